@@ -21,6 +21,8 @@ export interface Connection {
   readonly localPort: number
   /** The peer's certificate in DER format, if it presented a trusted one. */
   readonly certificate?: Buffer | undefined
+  /** True if the connection has been through `ListenOptions.beforeHandshake`. */
+  readonly wasPending?: boolean
   /**
    * Queues the buffers in order, and writes them in one system call if possible. They must not be
    * modified while `queuedBytes` includes them.
@@ -42,10 +44,24 @@ export interface ListenOptions {
   readonly host: string
   /** The port to bind, or 0 for any free port. */
   readonly port: number
-  /** Enables TLS, with the certificate that the network was created with. */
+  /** The listener's name, which selects its certificate if the network has several. */
+  readonly name?: string
+  /** Enables TLS, with a certificate that the network was created with. */
   readonly isEncrypted?: boolean
   /** Whether a TLS client certificate is requested or required (`ssl.client.auth`). */
   readonly asksCertificate?: CertificateDemand
+  /**
+   * Called for each TCP connection to a TLS listener, and must start or destroy it. The returned
+   * function is called once, when the connection closes or just before it is passed to `accept`.
+   */
+  readonly beforeHandshake?: (connection: PendingConnection) => () => void
+}
+
+/** A connection whose TLS handshake has not started. Nothing is read from it until it starts. */
+export interface PendingConnection extends Pick<Connection, 'remote' | 'remoteAddress'> {
+  startHandshake(): void
+  /** Closes the connection, even during the handshake. Idempotent. */
+  destroy(): void
 }
 
 export type CertificateDemand = 'none' | 'requested' | 'required'

@@ -114,7 +114,9 @@ describe('config/alter', () => {
     })
     assert.deepEqual(one('brokerDefault', 'listeners', 'A://:1'), {
       error: 42,
-      message: 'Cannot set this config as a cluster default; specify a broker ID: listeners',
+      message:
+        'Cannot update this config dynamically: listeners; change it in the configuration file ' +
+        'and restart the node',
     })
     const bad = one('broker', 'log.retention.ms', 'x')
     assert.ok('error' in bad && bad.error === 42)

@@ -6,7 +6,7 @@ import { INVALID_CONFIG, INVALID_REQUEST } from '../wire/errors.ts'
 import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
 import type { Setting } from './definition.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
-import { protectsFromStart } from './security.ts'
+import { isReadAtStartup, whyNotDynamic } from './security.ts'
 import { brokerSetting, complaintOf, type Settings } from './settings.ts'
 import { effectiveValue } from './topic-log-config.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
@@ -74,6 +74,9 @@ export function alterIncrementally(
     const names = nulls.map(({ name }) => name).join(',')
     return { error: INVALID_REQUEST, message: `Null value not supported for: ${names}` }
   }
+  const written = changes.filter(({ operation }) => operation !== OPERATION.delete)
+  const ineffective = checkEffective(kind, written, settings)
+  if (ineffective !== undefined) return ineffective
   const next = new Map(current)
   for (const change of changes) {
     const value = changedValue(kind, current, change, settings)
@@ -100,7 +103,26 @@ export function alterWhole(
     return { error: INVALID_REQUEST, message: `Null value not supported for: ${names}` }
   }
   const next = new Map(values.map(({ name, value }) => [name, value ?? '']))
-  return checked(kind, current, next, settings)
+  return checkEffective(kind, values, settings) ?? checked(kind, current, next, settings)
+}
+
+/**
+ * Rejects broker settings that would be stored but not applied. This includes a value that is
+ * already stored, because Kafka's users set a keystore location again to have it reloaded.
+ */
+function checkEffective(
+  kind: ResourceKind,
+  written: readonly { readonly name: string }[],
+  settings: Settings,
+): Refused | undefined {
+  if (kind !== 'broker' && kind !== 'brokerDefault') return undefined
+  for (const { name } of written) {
+    const advice = whyNotDynamic(name, settings)
+    if (advice === undefined) continue
+    const message = `Cannot update this config dynamically: ${name}; ${advice}`
+    return { error: INVALID_REQUEST, message }
+  }
+  return undefined
 }
 
 /** Validates the settings of a new topic. */
@@ -191,12 +213,12 @@ function checked(
 function checkOne(kind: ResourceKind, name: string, value: string | null): Refused | undefined {
   const setting = settingOf(kind, name)
   // A setting stored by an older release can always be deleted.
-  if (setting === undefined && value === null) return undefined
+  if (value === null && (setting === undefined || isReadAtStartup(name))) return undefined
   // Kafka stores unknown broker settings, because plugins may use them.
   if (setting === undefined && (kind === 'broker' || kind === 'brokerDefault')) return undefined
   if (setting === undefined) return { error: errorFor(kind), message: UNKNOWN[kind] + name }
   if (kind === 'broker' || kind === 'brokerDefault') {
-    if (setting.mode === 'read-only' || (value !== null && protectsFromStart(name))) {
+    if (setting.mode === 'read-only') {
       return { error: INVALID_REQUEST, message: `Cannot update this config dynamically: ${name}` }
     }
     if (kind === 'brokerDefault' && setting.mode === 'per-broker') {

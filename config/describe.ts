@@ -8,7 +8,7 @@ import { BROKER_SETTINGS, brokerSynonyms } from './broker-settings.ts'
 import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
 import { type Setting, TYPE_CODES } from './definition.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
-import { type Settings, SOURCE } from './settings.ts'
+import { brokerSetting, type Settings, SOURCE } from './settings.ts'
 import { effectiveValue } from './topic-log-config.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
 
@@ -136,7 +136,11 @@ export function describeBroker(
   isDefault: boolean,
 ): DescribedSetting[] {
   const rows: DescribedSetting[] = []
-  for (const setting of wanted(BROKER_SETTINGS, names)) {
+  const overrides = settings.listenerOverrideNames.map((name) => ({
+    ...brokerSetting(name)!,
+    name,
+  }))
+  for (const setting of wanted([...BROKER_SETTINGS, ...overrides], names)) {
     const all = brokerEntries(settings, setting.name)
     const readOnly = setting.mode === 'read-only'
     if (isDefault) {

@@ -152,7 +152,7 @@ describe('config/load', () => {
       ['listeners=SSL://:1\nssl.principal.mapping.rules=RULE:x', /invalid rule 'RULE:x'/],
       [`${login}\nssl.cipher.suites=TLS_AES_128_GCM_SHA256`, /ssl.cipher.suites is not supported/],
       [`${login}\nssl.enabled.protocols=TLSv1.1`, /must be TLSv1.3, TLSv1.2/],
-      [`${login}\nlistener.name.sasl_ssl.ssl.client.auth=required`, /use ssl.client.auth$/],
+      [`${login}\nlistener.name.sasl_sl.ssl.client.auth=required`, /no listener SASL_SL/],
       [
         'listeners=PLAINTEXT://:1,CONTROLLER://:2\n' +
           'listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL',

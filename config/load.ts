@@ -4,6 +4,7 @@
  */
 import { UserError } from '../base/errors.ts'
 import { BROKER_SETTINGS } from './broker-settings.ts'
+import { parseOverride } from './listener-overrides.ts'
 import {
   hintFor,
   isMissed,
@@ -71,7 +72,7 @@ export function loadSettings(sources: SettingsSources): Settings {
     if (!values.has('broker.id')) values.set('broker.id', nodeId)
   }
   const settings = new Settings(values, { notes, file: sources.file?.path })
-  settings.checkTogether()
+  notes.push(...settings.checkTogether())
   return settings
 }
 
@@ -91,7 +92,8 @@ function mergeSources(sources: SettingsSources): { values: Map<string, string>; 
   for (const { name, value, place } of given) {
     const note = check(name, value, place)
     if (note !== undefined && !notes.includes(note)) notes.push(note)
-    values.set(name, value.trim())
+    // Listener names are not case-sensitive, and the rest of a valid name is in lower case.
+    values.set(parseOverride(name) === undefined ? name : name.toLowerCase(), value.trim())
   }
   return { values, notes }
 }

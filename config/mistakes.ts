@@ -25,9 +25,8 @@ const GONE: readonly (readonly [pattern: RegExp, why: string])[] = [
       'log.message.timestamp.after.max.ms',
   ],
   [
-    /^listener\.name\.[^.]+\.[^.]+\.sasl\./,
-    'all listeners authenticate against the users stored in the cluster; remove this ' +
-      'setting, and use sasl.enabled.mechanisms and sasl.first.users',
+    /^listener\.name\.[^.]+\.(?!(plain|scram-sha-\d+|oauthbearer)\.)[^.]+\.sasl\./,
+    'the mechanism in the name must be plain, scram-sha-256, scram-sha-512 or oauthbearer',
   ],
   [
     /^config\.providers\./,
@@ -75,20 +74,18 @@ export const isMissed = (name: string, value: string): boolean =>
 export const isOfService = (variable: string, value: string): boolean =>
   OF_SERVICE.test(variable) || /^(tcp|udp):\/\//.test(value)
 
-/** Converts a variable name such as `LOG_RETENTION_MS` to `log.retention.ms`. */
-export const settingName = (variable: string) => variable.toLowerCase().replaceAll('_', '.')
+/**
+ * Converts a variable name such as `LOG_RETENTION_MS` to `log.retention.ms`. As in Kafka's
+ * container image, two underscores stand for one underscore, and three for a hyphen.
+ */
+export const settingName = (variable: string) =>
+  variable.toLowerCase().replace(/_{1,3}/g, (run) => '._-'[run.length - 1]!)
 
 /** Explains why an otherwise valid value must be a mistake, or returns undefined. */
 export function mistakeIn(name: string, value: string): string | undefined {
   const protection = PROTECTIONS[name]
   if (protection !== undefined && value.trim() !== '') {
     return `${protection}. Remove this setting to start without it`
-  }
-  if (name === 'security.inter.broker.protocol' && value.trim().toUpperCase() !== 'PLAINTEXT') {
-    return (
-      'traffic between nodes uses the controller listener; remove this setting, and add ' +
-      'CONTROLLER:SSL to listener.security.protocol.map'
-    )
   }
   if (!PATHS.has(name)) return undefined
   for (const path of value.split(',').map((one) => one.trim())) {

@@ -5,6 +5,7 @@ import type { Setting } from './definition.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
 import { profileSettings } from './load.ts'
 import { QUOTA_SETTINGS } from './quota-settings.ts'
+import { isReadAtStartup } from './security.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
 
 const INTRODUCTION = `# Configuration
@@ -38,7 +39,8 @@ This page is generated from the tables in \`config/\`. After you change them, ru
 
 const DYNAMIC = `The "Dynamic" column says whether a setting can be changed at runtime: *no*, for
 one *broker*, or for the whole *cluster* as well as for one broker. A *runtime only* setting is
-rejected at startup.
+rejected at startup. Some settings can differ
+[between listeners](security.md#per-listener-settings).
 `
 
 const REJECTED_INTRODUCTION = `Odradek does not implement these settings. A node does not start if
@@ -57,7 +59,7 @@ export const REJECTED: Readonly<Record<string, string>> = {
   'replica.alter.log.dirs.io.max.bytes.per.second':
     'It is set at startup. It can only be set at runtime.',
   'security.inter.broker.protocol':
-    'It is not `PLAINTEXT`. Put `CONTROLLER:SSL` in `listener.security.protocol.map` instead.',
+    'It is not `PLAINTEXT`, and the controller listener does not use `SSL`.',
 }
 
 const CHANGE = { 'read-only': 'no', 'per-broker': 'broker', 'cluster-wide': 'cluster' } as const
@@ -84,7 +86,8 @@ const brokerRow = (setting: Setting) => [
   code(setting.name),
   defaultOf(setting),
   values(setting),
-  CHANGE[setting.mode] + (setting.isDynamicOnly ? ', runtime only' : ''),
+  CHANGE[isReadAtStartup(setting.name) ? 'read-only' : setting.mode] +
+    (setting.isDynamicOnly ? ', runtime only' : ''),
   cell(setting.documentation),
 ]
 

@@ -11,6 +11,7 @@ import type { CertificateDemand } from '../base/network.ts'
 import { isMechanism, type Mechanism } from '../security/mechanisms.ts'
 import { BROKER_SETTINGS } from './broker-settings.ts'
 import type { ParsedValue, Setting } from './definition.ts'
+import { applyOverrides, overrideName, withoutPrefix } from './listener-overrides.ts'
 import {
   type ListenerAddress,
   parseListeners,
@@ -18,7 +19,7 @@ import {
   parseVoters,
   type VoterAddress,
 } from './listeners.ts'
-import { authorizerOptionsOf, checkSecurity } from './security.ts'
+import { authorizerOptionsOf, checkSecurity, isReadAtStartup } from './security.ts'
 import { parseValue } from './validators.ts'
 
 type Overrides = ReadonlyMap<string, string>
@@ -27,9 +28,9 @@ const NOTHING: Overrides = new Map()
 const LOOPBACK: readonly string[] = ['localhost', '127.0.0.1', '::1', '[::1]']
 const byName = new Map(BROKER_SETTINGS.map((setting) => [setting.name, setting]))
 
-/** Returns the definition of a broker setting, ignoring any `listener.name.X.` prefix. */
+/** Returns the definition of a broker setting, ignoring any listener or mechanism prefix. */
 export function brokerSetting(name: string): Setting | undefined {
-  return byName.get(name) ?? byName.get(name.replace(/^listener\.name\.[^.]+\./, ''))
+  return byName.get(name) ?? byName.get(withoutPrefix(name))
 }
 
 /** Whether a setting is for a plugin or another Kafka distribution, neither of which applies. */
@@ -101,9 +102,25 @@ export class Settings {
     return this.origin.notes ?? []
   }
 
-  /** Returns a copy with the given cluster-wide and per-broker dynamic settings. */
+  /**
+   * Returns a copy with the given cluster-wide and per-broker dynamic settings. Older releases
+   * stored values that are read only at startup. Those are left out, since they are not in effect.
+   */
   withDynamic(clusterDefaults: Overrides, own: Overrides): Settings {
-    return new Settings(this.statics, this.origin, clusterDefaults, own)
+    const effective = (values: Overrides) =>
+      new Map([...values].filter(([name]) => !isReadAtStartup(name)))
+    return new Settings(this.statics, this.origin, effective(clusterDefaults), effective(own))
+  }
+
+  /** Returns the static settings as they apply to a listener, or to one of its SASL mechanisms. */
+  forListener(listener: string, mechanism?: string): Settings {
+    return new Settings(applyOverrides(this.statics, listener, mechanism), this.origin)
+  }
+
+  /** The names of the settings that are set for a single listener, from all sources. */
+  get listenerOverrideNames(): string[] {
+    const names = [...this.#own.keys(), ...this.#clusterDefaults.keys(), ...this.statics.keys()]
+    return [...new Set(names)].filter((name) => !byName.has(name) && brokerSetting(name))
   }
 
   /** Returns the names of unknown dynamic settings, which Kafka stores for plugins. */
@@ -195,11 +212,15 @@ export class Settings {
   securityOf(listener: string): {
     readonly isEncrypted: boolean
     readonly mechanisms: readonly Mechanism[]
-    /** As in Kafka, clients that authenticate with SASL are not asked for a certificate. */
+    /** As in Kafka, a SASL listener asks for certificates only if it has its own setting. */
     readonly certificates: CertificateDemand
   } {
     const protocol = this.#protocols().get(listener) ?? 'PLAINTEXT'
-    const mechanisms = this.list('sasl.enabled.mechanisms').filter(isMechanism)
+    const own = this.forListener(listener)
+    const mechanisms = own.list('sasl.enabled.mechanisms').filter(isMechanism)
+    const hasClientAuth =
+      protocol === 'SSL' ||
+      (protocol === 'SASL_SSL' && this.statics.has(overrideName(listener, 'ssl.client.auth')))
     assert(
       !protocol.startsWith('SASL_') || mechanisms.length > 0,
       'a SASL listener has a mechanism',
@@ -207,8 +228,7 @@ export class Settings {
     return {
       isEncrypted: protocol.endsWith('SSL'),
       mechanisms: protocol.startsWith('SASL_') ? mechanisms : [],
-      certificates:
-        protocol === 'SSL' ? (this.text('ssl.client.auth') as CertificateDemand) : 'none',
+      certificates: hasClientAuth ? (own.text('ssl.client.auth') as CertificateDemand) : 'none',
     }
   }
 
@@ -240,8 +260,11 @@ export class Settings {
     return { host, port: Number(address.slice(colon + 1)) }
   }
 
-  /** Checks the constraints between settings. Throws a UserError that explains the fix. */
-  checkTogether(): void {
+  /**
+   * Checks the constraints between settings, and returns notes about those that have no effect.
+   * Throws a UserError that explains the fix.
+   */
+  checkTogether(): string[] {
     if (this.optionalText('node.id') === null) {
       throw new UserError('node.id is missing; set it, for example node.id=1')
     }
@@ -251,7 +274,12 @@ export class Settings {
     for (const listener of listeners) checkProtocol(listener.name, protocols, controllers)
     checkPorts(listeners)
     authorizerOptionsOf(this)
-    checkSecurity(this, new Set(this.clientListeners.map(({ name }) => protocols.get(name))))
+    const secured = listeners.map(({ name }) => ({
+      name,
+      protocol: protocols.get(name) ?? 'PLAINTEXT',
+      isController: controllers.has(name),
+    }))
+    const notes = checkSecurity(this, secured, new Set([...protocols.keys(), ...controllers]))
     const names = new Set(listeners.map((listener) => listener.name))
     for (const { name, host } of this.advertisedListeners) {
       if (!names.has(name)) {
@@ -273,6 +301,7 @@ export class Settings {
     }
     this.#checkNumbers()
     this.#checkCompany()
+    return notes
   }
 
   /**

@@ -56,7 +56,6 @@ import {
 } from '../proto/methods.ts'
 import type { RaftProbe } from '../raft/probe.ts'
 import { ReplicationProbe } from '../replication/probe.ts'
-import { ownersBy } from '../security/principal-rules.ts'
 import { QuotaTable } from '../security/quotas.ts'
 import { NodeController } from './adapters/controller.ts'
 import { NodeTopics } from './adapters/topics.ts'
@@ -71,12 +70,12 @@ import { ClusterLags } from './monitoring/cluster-lags.ts'
 import { ClusterThroughput } from './monitoring/cluster-throughput.ts'
 import { PartitionLags } from './monitoring/partition-lags.ts'
 import { ThroughputMeter } from './monitoring/throughput.ts'
-import { connectionLimits, serverOptions } from './options.ts'
+import { connectionLimits, listenerLimits, serverOptions } from './options.ts'
 import { DiskGenerations } from './replicas/disk-generations.ts'
 import { Partitions } from './replicas/partitions.ts'
 import { ProducerExpiration } from './replicas/producer-expiration.ts'
 import { firstUsers } from './security/first-users.ts'
-import { tokensOf } from './security/oauth-verifier.ts'
+import { listenerSecurity } from './security/listener-security.ts'
 import { VERSION } from './version.ts'
 
 const SAMPLE_MS = 1000
@@ -221,7 +220,7 @@ export class Node {
       users: member.users,
     })
     this.server = new KafkaServer(
-      { network: world.network, clock, turn, logger, random, tokens: tokensOf(settings, world) },
+      { network: world.network, clock, turn, logger, random },
       broker,
       serverOptions(settings),
     )
@@ -378,7 +377,7 @@ export class Node {
     member.mesh.server.routeCall(CLUSTER_OWNERS, (request, identity) =>
       this.health.openTransactions.answer(request, identity),
     )
-    member.endpoints = await listen(this.server, settings)
+    member.endpoints = await listen(this.server, settings, this.#deps.world)
     await store.makeRecoveryPoints()
     await marks.begin()
     await member.session.start()
@@ -417,7 +416,8 @@ export class Node {
     const known = this.#limitsOf
     if (quotas !== known?.quotas) this.server.quotas.set(new QuotaTable(quotas.entries()))
     if (configs !== known?.configs) {
-      this.server.counts.set(connectionLimits(this.#deps.member.settings()))
+      const settings = this.#deps.member.settings()
+      this.server.counts.set(connectionLimits(settings), listenerLimits(settings))
     }
     this.#limitsOf = { quotas, configs }
   }
@@ -604,13 +604,10 @@ async function isCurrent(quorum: MetadataQuorum): Promise<boolean> {
   }
 }
 
-async function listen(server: KafkaServer, settings: Settings): Promise<Endpoint[]> {
+async function listen(server: KafkaServer, settings: Settings, world: World): Promise<Endpoint[]> {
   const endpoints: Endpoint[] = []
-  const nameOf = ownersBy(settings.text('ssl.principal.mapping.rules'))
   for (const { name, host, port } of settings.clientListeners) {
-    const { certificates: demand, ...security } = settings.securityOf(name)
-    const certificates = { demand, nameOf }
-    const listener = await server.listen(name, host, port, { ...security, certificates })
+    const listener = await server.listen(name, host, port, listenerSecurity(settings, name, world))
     endpoints.push({ name, host, port: listener.port })
   }
   return endpoints

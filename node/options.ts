@@ -1,4 +1,5 @@
 /** Converts settings into options for the Kafka server and the coordinators. */
+import { overrideName } from '../config/listener-overrides.ts'
 import type { Settings } from '../config/settings.ts'
 import { countsByAddress } from '../config/validators.ts'
 import { DEFAULT_GROUP_OPTIONS, type GroupOptions } from '../coordinator/group/options.ts'
@@ -30,13 +31,24 @@ export function serverOptions(settings: Settings): Partial<ServerOptions> {
   }
 }
 
-/** Limits on client connections. They can be changed at runtime. */
-export const connectionLimits = (settings: Settings): ConnectionLimits => ({
-  connectionsMax: settings.number('max.connections'),
-  connectionsPerAddressMax: settings.number('max.connections.per.ip'),
-  connectionsOfAddressMax: countsByAddress(settings.text('max.connections.per.ip.overrides')),
-  connectionsPerSecondMax: settings.number('max.connection.creation.rate'),
-})
+/** The broker's limits on client connections, or a listener's. They can be changed at runtime. */
+export function connectionLimits(settings: Settings, listener?: string): ConnectionLimits {
+  const name = (setting: string) =>
+    listener === undefined ? setting : overrideName(listener, setting)
+  const overrides = settings.text(name('max.connections.per.ip.overrides'))
+  return {
+    connectionsMax: settings.number(name('max.connections')),
+    connectionsPerAddressMax: settings.number(name('max.connections.per.ip')),
+    connectionsOfAddressMax: countsByAddress(overrides),
+    connectionsPerSecondMax: settings.number(name('max.connection.creation.rate')),
+  }
+}
+
+export function listenerLimits(settings: Settings): Map<string, ConnectionLimits> {
+  return new Map(
+    settings.clientListeners.map(({ name }) => [name, connectionLimits(settings, name)]),
+  )
+}
 
 export function groupOptions(settings: Settings): GroupOptions {
   return {

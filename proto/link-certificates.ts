@@ -4,6 +4,7 @@
  * call that adds them.
  */
 import type { experimental } from '@grpc/grpc-js'
+import { asTrustAnchors } from '../base/pem.ts'
 import type { NodeCertificates } from './certificates.ts'
 
 type OnAuthorities = experimental.CaCertificateUpdateListener
@@ -43,7 +44,7 @@ export class LinkCertificates implements experimental.CertificateProvider {
   }
 
   #publishCas(listener: OnAuthorities): void {
-    listener({ caCertificate: Buffer.from(this.current.authorities) })
+    listener({ caCertificate: Buffer.from(asTrustAnchors(this.current.authorities)) })
   }
 
   #publishIdentity(listener: OnIdentity): void {

@@ -45,14 +45,18 @@ const OID = {
   clientAuth: [1, 3, 6, 1, 5, 5, 7, 3, 2],
 } as const
 
-export function makeAuthority(options: CertificateOptions): MadeCertificate {
+/** Creates a root CA, or an intermediate CA that is signed by `parent`. */
+export function makeAuthority(
+  options: CertificateOptions,
+  parent?: { readonly name: string; readonly key: string },
+): MadeCertificate {
   const { publicDer, key } = newKey()
   const extensions = [
     extension(OID.basicConstraints, sequence(boolean(true)), 'critical'),
     extension(OID.keyUsage, tlv(0x03, Buffer.of(1, 0x06)), 'critical'), // keyCertSign, cRLSign
     extension(OID.subjectKey, tlv(0x04, keyId(publicDer))),
   ]
-  const issuer = { name: options.name, key }
+  const issuer = parent ?? { name: options.name, key }
   return { certificate: signed(options, publicDer, issuer, extensions), key }
 }
 

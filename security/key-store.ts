@@ -4,6 +4,7 @@
  */
 import { createHash, createPrivateKey, timingSafeEqual, X509Certificate } from 'node:crypto'
 import { createRequire } from 'node:module'
+import { normalizePem } from '../base/pem.ts'
 import { DerError, itemsOf } from './der.ts'
 
 export interface KeyStore {
@@ -43,7 +44,7 @@ const WRONG = 'the password is wrong, or the file is corrupt'
 export function readKeyStore(bytes: Buffer, passwords: StorePasswords): KeyStore {
   const isJks = bytes.length >= 4 && bytes.readUInt32BE(0) === JKS_MAGIC
   if (!isJks && bytes[0] !== DER_SEQUENCE) {
-    const text = bytes.toString('utf8')
+    const text = normalizePem(bytes.toString('utf8'))
     return { chain: text, key: text, authorities: text }
   }
   try {

@@ -155,6 +155,28 @@ describe('security/tls', () => {
     }
   })
 
+  it('does not let one address take all handshake slots', async function () {
+    // Only Linux has more than one loopback address by default.
+    if (process.platform !== 'linux') this.skip()
+    const refused: string[] = []
+    const listeners = new TlsListeners({
+      certificate: authority.sign(),
+      oldest: 'TLSv1.2',
+      newest: 'TLSv1.3',
+      handshakesMax: 3,
+      onRefused: (remote) => refused.push(remote.split(':')[0]!),
+    })
+    const options = { host: '127.0.0.1', port: 0, isEncrypted: true }
+    const listener = await new RealNetwork({ tls: listeners }).listen(options, () => silent)
+    const target = { host: '127.0.0.1', port: listener.port, localAddress: '127.0.0.2' }
+    const held = Array.from({ length: 4 }, () => net.connect(target).on('error', () => {}))
+    await until('the fourth is rejected', () => refused.length === 1)
+    await shown(listener.port)
+    assert.deepEqual(refused, ['127.0.0.2', '127.0.0.2'])
+    for (const socket of held) socket.destroy()
+    await listener.close()
+  })
+
   it('connects to nobody whom it does not trust', async () => {
     const { listener, port } = await listening()
     const to = (authorities: string | undefined, host: string) => {

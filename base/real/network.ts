@@ -5,11 +5,9 @@ import { assert } from '../assert.ts'
 import type { Connection, ConnectionHandler, Listener, ListenOptions, Network } from '../network.ts'
 import { realNames } from './names.ts'
 import { type OnBytes, onReadInto, type ReceiveMode, receiveFrom } from './receive.ts'
-import { certificateOf, TlsClient, type TlsListeners, type TlsTrust } from './tls.ts'
+import { certificateOf, peerAddress, TlsClient, type TlsListeners, type TlsTrust } from './tls.ts'
 
 const BACKLOG = 1024
-/** The prefix with which a dual-stack socket reports an IPv4 address. */
-const IPV4_IN_IPV6 = /^::ffff:(?=\d+\.)/
 /** The idle time before TCP keepalive starts, which detects a vanished peer within minutes. */
 const KEEP_ALIVE_AFTER_MS = 60_000
 
@@ -18,6 +16,7 @@ class RealConnection implements Connection {
   readonly remoteAddress: string
   readonly localPort: number
   readonly certificate: Buffer | undefined
+  wasPending = false
   readonly #socket: net.Socket
   #error: Error | undefined
 
@@ -78,15 +77,15 @@ type Accept = (connection: Connection) => ConnectionHandler
 export interface RealNetworkOptions {
   /** How accepted connections are read. 'events' is the fallback, and tests can force it. */
   readonly receives?: ReceiveMode
-  /** Required for TLS listeners. */
-  readonly tls?: TlsListeners | undefined
+  /** Required for TLS listeners: one configuration for all, or one for each listener name. */
+  readonly tls?: TlsListeners | Map<string, TlsListeners> | undefined
   /** If set, all outgoing connections use TLS. Otherwise they are plaintext. */
   readonly trust?: TlsTrust | undefined
 }
 
 export class RealNetwork implements Network {
   readonly #receives: ReceiveMode
-  readonly #tls: TlsListeners | undefined
+  readonly #tls: RealNetworkOptions['tls']
   readonly #client: TlsClient | undefined
 
   constructor(options: RealNetworkOptions = {}) {
@@ -155,21 +154,24 @@ export class RealNetwork implements Network {
     return server
   }
 
-  #encrypted({ asksCertificate }: ListenOptions, accept: Accept): net.Server {
-    assert(this.#tls !== undefined, 'a TLS listener has a certificate')
-    return this.#tls.server((socket) => this.#accepted(socket, accept, 'events'), asksCertificate)
+  #encrypted(options: ListenOptions, accept: Accept): net.Server {
+    const tls = this.#tls instanceof Map ? this.#tls.get(options.name ?? '') : this.#tls
+    assert(tls !== undefined, 'a TLS listener has a certificate')
+    const wasPending = options.beforeHandshake !== undefined
+    return tls.server((socket) => this.#accepted(socket, accept, 'events', wasPending), options)
   }
 
-  #accepted(accepted: net.Socket, accept: Accept, receives: ReceiveMode): void {
+  #accepted(accepted: net.Socket, accept: Accept, receives: ReceiveMode, wasPending = false): void {
     accepted.on('error', () => {})
     const { remoteAddress: seen, remotePort: port, localPort } = accepted
     // The peer has already disconnected.
     if (seen === undefined || port === undefined) return void accepted.destroy()
-    const address = seen.replace(IPV4_IN_IPV6, '')
+    const address = peerAddress(seen)
     let handler: ConnectionHandler | undefined
     const onBytes: OnBytes = (slab, start, end) => handler?.onBytes(slab, start, end)
     const socket = receiveFrom(accepted, receives, onBytes)
     const connection = new RealConnection(socket, { address, port, localPort: localPort ?? 0 })
+    connection.wasPending = wasPending
     handler = accept(connection)
     connection.attach(handler)
   }

@@ -1,12 +1,10 @@
-/**
- * TLS for client connections. All listeners share one certificate, and a renewed certificate
- * applies to new connections.
- */
+/** TLS for client connections. A renewed certificate applies to new connections. */
 import { constants } from 'node:crypto'
 import net from 'node:net'
 import tls from 'node:tls'
 import { hostPort } from '../address.ts'
-import type { CertificateDemand } from '../network.ts'
+import type { CertificateDemand, ListenOptions } from '../network.ts'
+import { asTrustAnchors } from '../pem.ts'
 import type { OnBytes } from './receive.ts'
 
 export interface TlsCertificate {
@@ -30,6 +28,8 @@ export interface TlsOptions {
   readonly certificate: TlsCertificate
   readonly oldest: 'TLSv1.2' | 'TLSv1.3'
   readonly newest: 'TLSv1.2' | 'TLSv1.3'
+  /** The limit on concurrent handshakes. Defaults to `HANDSHAKES_MAX`. */
+  readonly handshakesMax?: number
   /** Called when a handshake fails or a client is rejected. */
   onRefused(remote: string, reason: string): void
 }
@@ -42,17 +42,33 @@ const isHybrid = Number.parseFloat(process.versions.openssl) >= HYBRID_SINCE
  * configuration, and a P-384 handshake costs the server three times as much.
  */
 const CURVES = `${isHybrid ? 'X25519MLKEM768:' : ''}X25519:P-256:P-384:P-521`
-/** The handshake timeout, which limits how long a silent client can hold a socket. */
+/** The time allowed for a whole handshake, which limits how long a client can hold a socket. */
 const HANDSHAKE_MS = 30_000
-/** The limit on concurrent handshakes. Further connections are rejected. */
+/** The limit on concurrent handshakes. */
 const HANDSHAKES_MAX = 1000
+const TOO_MANY = 'too many TLS handshakes are in progress'
+/** The prefix with which a dual-stack socket reports an IPv4 address. */
+const IPV4_IN_IPV6 = /^::ffff:(?=\d+\.)/
+
+/** Returns a socket's remote address in the form that limits and ACLs use. */
+export const peerAddress = (reported: string): string => reported.replace(IPV4_IN_IPV6, '')
+
+/** A TCP connection that has not completed its handshake. */
+interface Pending {
+  readonly socket: net.Socket
+  readonly address: string
+  readonly remote: string
+  deadline?: NodeJS.Timeout
+  onSettled?: () => void
+}
 
 export class TlsListeners {
   readonly #options: TlsOptions
   readonly #servers = new Set<tls.Server>()
   #certificate: TlsCertificate
-  /** The remote addresses of the handshakes in progress. */
-  readonly #beginning = new Set<string>()
+  /** The handshakes in progress by remote address, oldest first. */
+  readonly #handshakes = new Map<string, Set<Pending>>()
+  #handshakeCount = 0
 
   constructor(options: TlsOptions) {
     this.#options = options
@@ -67,44 +83,108 @@ export class TlsListeners {
   }
 
   /** Creates a server that calls `accept` after the handshake and any client authentication. */
-  server(accept: (socket: net.Socket) => void, asks: CertificateDemand = 'none'): net.Server {
-    const server = tls.createServer({
+  server(
+    accept: (socket: net.Socket) => void,
+    options: Pick<ListenOptions, 'asksCertificate' | 'beforeHandshake'> = {},
+  ): net.Server {
+    const { asksCertificate: asks = 'none', beforeHandshake } = options
+    // This server does not listen. It is given only the connections that were admitted.
+    const secure = tls.createServer({
       ...this.#contextOf(this.#certificate),
-      handshakeTimeout: HANDSHAKE_MS,
       // Untrusted clients are rejected below, where the reason can be reported.
       ...(asks !== 'none' && { requestCert: true, rejectUnauthorized: false }),
     })
-    this.#servers.add(server)
-    server.on('close', () => this.#servers.delete(server))
-    server.on('connection', (socket: net.Socket) => this.#count(socket))
-    server.on('secureConnection', (socket) => {
-      this.#beginning.delete(remoteOf(socket))
+    const server = net.createServer({ pauseOnConnect: true })
+    const pendings = new Map<string, Pending>()
+    const settle = (key: string, pending: Pending) => {
+      if (pendings.get(key) === pending) pendings.delete(key)
+      this.#endHandshake(pending)
+      const { onSettled } = pending
+      delete pending.onSettled
+      onSettled?.()
+    }
+    this.#servers.add(secure)
+    server.on('close', () => this.#servers.delete(secure))
+    server.on('connection', (socket) => {
+      socket.on('error', () => {})
+      // The peer has already disconnected.
+      if (socket.remoteAddress === undefined) return void socket.destroy()
+      const address = peerAddress(socket.remoteAddress)
+      const pending: Pending = { socket, address, remote: remoteOf(socket) }
+      const key = keyOf(socket)
+      pendings.set(key, pending)
+      socket.once('close', () => settle(key, pending))
+      const startHandshake = () => this.#startHandshake(secure, pending)
+      if (beforeHandshake === undefined) return startHandshake()
+      pending.onSettled = beforeHandshake({
+        remote: pending.remote,
+        remoteAddress: address,
+        startHandshake,
+        destroy: () => socket.destroy(),
+      })
+    })
+    secure.on('secureConnection', (socket) => {
+      socket.on('error', () => {})
+      const key = keyOf(socket)
+      const pending = pendings.get(key)
+      if (pending === undefined || pending.socket.destroyed) return void socket.destroy()
+      settle(key, pending)
       const reason = asks === 'none' ? undefined : rejectionReason(socket, asks)
       if (reason === undefined) return accept(socket)
-      this.#options.onRefused(remoteOf(socket), reason)
-      socket.on('error', () => {})
+      this.#options.onRefused(pending.remote, reason)
       socket.destroy()
     })
-    server.on('tlsClientError', (error, socket) => {
+    secure.on('tlsClientError', (error, socket) => {
+      const remote = remoteOf(socket)
       socket.on('error', () => {})
       socket.destroy()
       // Do not report port probes, which disconnect without sending anything.
       if ('code' in error && error.code === 'ECONNRESET') return
-      this.#options.onRefused(remoteOf(socket), reasonOf(error))
+      this.#options.onRefused(remote, reasonOf(error))
     })
     return server
   }
 
-  #count(socket: net.Socket): void {
-    const remote = remoteOf(socket)
-    socket.on('error', () => {})
-    if (this.#beginning.size >= HANDSHAKES_MAX) {
-      socket.destroy()
-      this.#options.onRefused(remote, 'too many TLS handshakes are in progress')
-      return
+  #startHandshake(secure: tls.Server, pending: Pending): void {
+    const { socket, address } = pending
+    if (socket.destroyed) return
+    if (this.#handshakeCount >= (this.#options.handshakesMax ?? HANDSHAKES_MAX)) {
+      const evicted = this.#toEvictFor(address)
+      this.#abort(evicted ?? pending, TOO_MANY)
+      if (evicted === undefined) return
     }
-    this.#beginning.add(remote)
-    socket.once('close', () => this.#beginning.delete(remote))
+    this.#handshakes.set(address, (this.#handshakes.get(address) ?? new Set()).add(pending))
+    this.#handshakeCount++
+    const onTimeout = () => this.#abort(pending, 'the TLS handshake timed out')
+    pending.deadline = setTimeout(onTimeout, HANDSHAKE_MS)
+    secure.emit('connection', socket)
+  }
+
+  /**
+   * Returns the oldest handshake of the address that has the most, unless `address` has as many.
+   * One address therefore cannot keep the others out, even without `max.connections.per.ip`.
+   */
+  #toEvictFor(address: string): Pending | undefined {
+    const own = this.#handshakes.get(address)
+    let most = own
+    for (const others of this.#handshakes.values()) {
+      if (others.size > (most?.size ?? 0)) most = others
+    }
+    return most === own ? undefined : most?.values().next().value
+  }
+
+  #abort(pending: Pending, reason: string): void {
+    this.#endHandshake(pending)
+    pending.socket.destroy()
+    this.#options.onRefused(pending.remote, reason)
+  }
+
+  #endHandshake(pending: Pending): void {
+    const ofAddress = this.#handshakes.get(pending.address)
+    if (ofAddress?.delete(pending) !== true) return
+    clearTimeout(pending.deadline)
+    this.#handshakeCount--
+    if (ofAddress.size === 0) this.#handshakes.delete(pending.address)
   }
 
   #contextOf({ chain, key, authorities: ca }: TlsCertificate): tls.SecureContextOptions {
@@ -117,7 +197,10 @@ export class TlsListeners {
       ecdhCurve: CURVES,
       // Disable session tickets, because resumption skips verifying a client that may no longer be
       // trusted.
-      ...(ca !== undefined && { ca, secureOptions: constants.SSL_OP_NO_TICKET }),
+      ...(ca !== undefined && {
+        ca: asTrustAnchors(ca),
+        secureOptions: constants.SSL_OP_NO_TICKET,
+      }),
     }
   }
 }
@@ -137,7 +220,7 @@ export class TlsClient {
     const { authorities, checksHost } = this.#trust
     const { host = '' } = target
     this.#context ??= tls.createSecureContext({
-      ...(authorities !== undefined && { ca: authorities }),
+      ...(authorities !== undefined && { ca: asTrustAnchors(authorities) }),
       ecdhCurve: CURVES,
       minVersion: 'TLSv1.2',
     })
@@ -169,6 +252,9 @@ function rejectionReason(socket: tls.TLSSocket, asks: CertificateDemand): string
   const code = String(socket.authorizationError)
   return `the client certificate is not trusted (${code}): check ssl.truststore`
 }
+
+/** Identifies a TCP connection to one port. A TLS socket has the same key as its TCP socket. */
+const keyOf = (socket: net.Socket) => `${remoteOf(socket)} ${socket.localAddress}`
 
 function remoteOf({ remoteAddress: host, remotePort: port }: net.Socket): string {
   return host === undefined || port === undefined ? 'unknown' : hostPort({ host, port })

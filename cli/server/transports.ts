@@ -10,6 +10,7 @@ import {
   type ClientCertificates,
   clientCertificate,
   nodeCertificates,
+  type SslDeps,
 } from '../../node/peers/ssl.ts'
 import type { NodeCertificates } from '../../proto/certificates.ts'
 import { GrpcRpc } from '../../proto/rpc.ts'
@@ -19,32 +20,53 @@ export interface Transports {
   readonly rpc: GrpcRpc
   /** Undefined if no client listener uses TLS. */
   readonly network: RealNetwork | undefined
-  /** Returns when this node's certificate expires, or undefined if it has none. */
+  /** Returns when the first of this node's certificates expires, or undefined if it has none. */
   certificateEndsMs(): number | undefined
 }
 
-interface AllCertificates {
-  readonly clients: ClientCertificates | undefined
-  readonly nodes: NodeCertificates | undefined
+interface Expiring {
   readonly expiresAtMs: number
 }
 
 const LOOPBACK: readonly string[] = ['127.0.0.1', 'localhost', '::1']
 
-/** Throws UserError for problems that the operator must fix. */
+/**
+ * Each listener reloads its certificates independently, so that an invalid file of one listener
+ * does not hold up the renewal of another. Throws UserError for problems the operator must fix.
+ */
 export function transportsOf(settings: Settings, logger: Logger): Transports {
-  const reloader = new CertificateReloader<AllCertificates>({
-    logger,
-    read: (path) => readFileSync(path),
-    nowMs: () => realClock.nowMs(),
-    load: (read) => certificatesOf(settings, read),
-    use: ({ clients, nodes }) => {
-      if (clients !== undefined) tls?.renew(clients)
-      if (nodes !== undefined) rpc.renew(nodes)
-    },
-  })
-  const { clients, nodes } = reloader.current
-  const tls = clients && listenersWith(clients, settings, logger)
+  const reloaders: Pick<CertificateReloader<Expiring>, 'current' | 'start'>[] = []
+  const watch = <T extends Expiring>(
+    listener: string,
+    load: (deps: SslDeps) => T,
+    use: (renewed: T) => void,
+  ): T => {
+    const reloader = new CertificateReloader<T>({
+      logger: logger.child({ listener }),
+      read: (path) => readFileSync(path),
+      nowMs: () => realClock.nowMs(),
+      load: (read) => loadFor(listener, settings, read, load),
+      use,
+    })
+    reloaders.push(reloader)
+    return reloader.current
+  }
+  const tls = new Map<string, TlsListeners>()
+  for (const name of tlsClientListeners(settings)) {
+    const renew = (renewed: ClientCertificates) => tls.get(name)!.renew(renewed)
+    const certificate = watch(name, (deps) => clientCertificate(deps, name), renew)
+    const own = settings.forListener(name)
+    tls.set(name, listenersWith(certificate, own, logger.child({ listener: name })))
+  }
+  const controller = tlsControllerListener(settings)
+  const nodes: NodeCertificates | undefined =
+    controller === undefined
+      ? undefined
+      : watch(
+          controller,
+          (deps) => nodeCertificates(deps)!,
+          (renewed) => rpc.renew(renewed),
+        )
   const takesPlain = settings.boolean('ssl.links.optional')
   const rpc = new GrpcRpc({
     clock: realClock,
@@ -52,26 +74,51 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
     takesPlain,
     ...(nodes && { certificates: nodes }),
   })
-  const hasCertificate = clients !== undefined || nodes !== undefined
-  if (hasCertificate) reloader.start()
   if (nodes === undefined || takesPlain) checkPlainLinks(settings, logger)
+  for (const reloader of reloaders) reloader.start()
   return {
     rpc,
-    network: tls && new RealNetwork({ tls }),
-    certificateEndsMs: () => (hasCertificate ? reloader.current.expiresAtMs : undefined),
+    network: tls.size === 0 ? undefined : new RealNetwork({ tls }),
+    certificateEndsMs: () =>
+      reloaders.length === 0 ? undefined : firstExpiry(reloaders.map(({ current }) => current)),
   }
 }
 
-/** Loads the certificates. `expiresAtMs` is infinite if none are configured. Throws UserError. */
-export function certificatesOf(
+/** Loads all certificates. `expiresAtMs` is infinite if none are configured. Throws UserError. */
+export function certificatesOf(settings: Settings, read: (path: string) => Buffer): Expiring {
+  const all: Expiring[] = tlsClientListeners(settings).map((name) =>
+    loadFor(name, settings, read, (deps) => clientCertificate(deps, name)),
+  )
+  const controller = tlsControllerListener(settings)
+  if (controller !== undefined) all.push(loadFor(controller, settings, read, nodeCertificates)!)
+  return { expiresAtMs: firstExpiry(all) }
+}
+
+const firstExpiry = (all: readonly Expiring[]) => Math.min(...all.map((one) => one.expiresAtMs))
+
+function tlsClientListeners(settings: Settings): string[] {
+  const names = settings.clientListeners.map(({ name }) => name)
+  return names.filter((name) => settings.securityOf(name).isEncrypted)
+}
+
+function tlsControllerListener(settings: Settings): string | undefined {
+  const name = settings.controllerListener?.name
+  return name !== undefined && settings.securityOf(name).isEncrypted ? name : undefined
+}
+
+/** Calls `load`, and adds the listener's name to the message of any UserError. */
+function loadFor<T>(
+  listener: string,
   settings: Settings,
   read: (path: string) => Buffer,
-): AllCertificates {
-  const deps = { settings, read, nowMs: realClock.nowMs() }
-  const clients = clientCertificate(deps)
-  const nodes = nodeCertificates(deps)
-  const ends = [clients, nodes].flatMap((one) => one?.expiresAtMs ?? [])
-  return { clients, nodes, expiresAtMs: Math.min(...ends) }
+  load: (deps: SslDeps) => T,
+): T {
+  try {
+    return load({ settings, read, nowMs: realClock.nowMs() })
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error
+    throw new UserError(`listener ${listener}: ${error.message}`, error.exitCode, { cause: error })
+  }
 }
 
 function listenersWith(

@@ -54,6 +54,10 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
       '`SCRAM-SHA-512=[name=NAME,password=PASSWORD]`, the format of `kafka-storage format ' +
       '--add-scram`. Remove this setting once they exist.',
   ),
+  password('sasl.jaas.config', null, null, MEDIUM, PER_BROKER).is(
+    'As `listener.name.NAME.plain.sasl.jaas.config`, its `user_NAME` options are the users that ' +
+      'can authenticate with PLAIN on that listener. Other JAAS options are ignored.',
+  ),
   int('sasl.oauthbearer.clock.skew.seconds', 30, null, LOW, FIXED).is(
     'The maximum clock skew allowed between the token issuer and this broker.',
   ),
@@ -83,8 +87,8 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
   ),
   text('ssl.client.auth', 'none', oneOf('required', 'requested', 'none'), MEDIUM, PER_BROKER).is(
     'Whether clients of `SSL` listeners must present a certificate signed by a CA in the ' +
-      'truststore. It does not apply to `SASL_SSL` listeners. A change takes effect after a ' +
-      'restart.',
+      'truststore. It applies to a `SASL_SSL` listener only with the prefix ' +
+      '`listener.name.NAME.`. A change takes effect after a restart.',
   ),
   list(
     'ssl.enabled.protocols',
@@ -102,6 +106,10 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
   ),
   password('ssl.keystore.key', null, null, MEDIUM, PER_BROKER).is(
     'The private key of this node, in PEM format.',
+  ),
+  text('ssl.keystore.key.location', null, null, MEDIUM, FIXED).is(
+    'A PEM file with the private key, such as `tls.key`, if `ssl.keystore.location` holds only ' +
+      'the certificate chain. The node reloads it when it changes.',
   ),
   text('ssl.keystore.location', null, null, MEDIUM, PER_BROKER).is(
     'A JKS, PKCS12 or PEM file with the private key and certificate of this node. The node ' +

@@ -246,7 +246,6 @@ org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder medi
 
 users are stored in the metadata log, and nodes authenticate each other with certificates.
   sasl.client.callback.handler.class class - medium fixed
-  sasl.jaas.config password - medium broker
   sasl.mechanism.controller.protocol string GSSAPI high fixed
   sasl.mechanism.inter.broker.protocol string GSSAPI medium broker
   sasl.server.callback.handler.class class - medium fixed

@@ -1,6 +1,6 @@
 /**
- * Limits the number of client connections and their creation rate, per IP address and in total. The
- * limits can change at runtime; existing connections are not affected.
+ * Limits the number of client connections and their creation rate, per IP address, per listener and
+ * in total. The limits can change at runtime; existing connections are not affected.
  */
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Connection, ConnectionHandler } from '../../base/network.ts'
@@ -19,41 +19,76 @@ export interface ConnectionLimits {
   readonly connectionsPerSecondMax: number
 }
 
+/** The connections of the broker or of one listener, and the limits on them. */
+class Scope {
+  count = 0
+  readonly #perAddress = new Map<string, number>()
+  readonly #rate: Allowance
+  #limits: ConnectionLimits | undefined
+
+  constructor(burstMs: number) {
+    this.#rate = new Allowance(1, burstMs)
+  }
+
+  set(limits: ConnectionLimits | undefined): void {
+    this.#limits = limits
+    this.#rate.perSecond = Math.max(1, limits?.connectionsPerSecondMax ?? 1)
+  }
+
+  isFullFor(address: string): boolean {
+    if (this.#limits === undefined) return false
+    const { connectionsMax, connectionsPerAddressMax, connectionsOfAddressMax } = this.#limits
+    const most = connectionsOfAddressMax.get(address) ?? connectionsPerAddressMax
+    return this.count >= connectionsMax || (this.#perAddress.get(address) ?? 0) >= most
+  }
+
+  delayMs(nowMs: number): number {
+    return this.#limits === undefined ? 0 : this.#rate.use(1, nowMs)
+  }
+
+  change(address: string, by: 1 | -1): void {
+    this.count += by
+    const count = (this.#perAddress.get(address) ?? 0) + by
+    if (count > 0) this.#perAddress.set(address, count)
+    else this.#perAddress.delete(address)
+  }
+}
+
+/** Counts client connections, including those that have not completed the TLS handshake. */
 export class ConnectionCounts {
   /** Number of file descriptors that clients may use, whatever `max.connections` allows. */
   descriptorsMax = Number.POSITIVE_INFINITY
   readonly #clock: Clock
   readonly #quotas: ClientQuotas
-  readonly #perAddress = new Map<string, number>()
   readonly #ofAddresses: Allowances
-  readonly #ofAll: Allowance
-  #limits: ConnectionLimits
-  #count = 0
+  readonly #broker: Scope
+  readonly #listeners = new Map<string, Scope>()
 
   constructor(clock: Clock, quotas: ClientQuotas, limits: ConnectionLimits) {
     this.#clock = clock
     this.#quotas = quotas
-    this.#limits = limits
     const { burstMs } = quotas.options
     this.#ofAddresses = new Allowances(burstMs)
-    this.#ofAll = new Allowance(Math.max(1, limits.connectionsPerSecondMax), burstMs)
+    this.#broker = new Scope(burstMs)
+    this.#broker.set(limits)
   }
 
-  set(limits: ConnectionLimits): void {
-    this.#limits = limits
-    this.#ofAll.perSecond = Math.max(1, limits.connectionsPerSecondMax)
+  /** As in Kafka, the limits of a listener apply in addition to those of the broker. */
+  set(limits: ConnectionLimits, ofListeners?: ReadonlyMap<string, ConnectionLimits>): void {
+    this.#broker.set(limits)
+    for (const name of new Set([...this.#listeners.keys(), ...(ofListeners?.keys() ?? [])])) {
+      this.#scopeOf(name).set(ofListeners?.get(name))
+    }
   }
 
   /** Another connection would take a file descriptor that is reserved for the logs. */
   get isOutOfDescriptors(): boolean {
-    return this.#count >= this.descriptorsMax
+    return this.#broker.count >= this.descriptorsMax
   }
 
-  /** Returns true if the total limit or the address's limit has been reached. */
-  isFullFor(address: string): boolean {
-    const { connectionsMax, connectionsPerAddressMax, connectionsOfAddressMax } = this.#limits
-    const most = connectionsOfAddressMax.get(address) ?? connectionsPerAddressMax
-    return this.#count >= connectionsMax || (this.#perAddress.get(address) ?? 0) >= most
+  /** Returns true if a limit of the broker, the listener or the address has been reached. */
+  isFullFor(listener: string, address: string): boolean {
+    return this.#broker.isFullFor(address) || this.#scopeOf(listener).isFullFor(address)
   }
 
   /**
@@ -69,18 +104,26 @@ export class ConnectionCounts {
     return this.#said(Math.min(waitMs, this.#quotas.options.waitMsMax))
   }
 
-  /** Counts a new connection. Returns how long to mute it for the broker-wide creation rate. */
-  add(address: string): number {
-    this.#count++
-    this.#perAddress.set(address, (this.#perAddress.get(address) ?? 0) + 1)
-    return this.#said(this.#ofAll.use(1, this.#clock.monotonicMs()))
+  /** Applies the broker's and the listener's creation rate. Returns the delay for the client. */
+  delayMs(listener: string): number {
+    const nowMs = this.#clock.monotonicMs()
+    return this.#said(Math.max(this.#broker.delayMs(nowMs), this.#scopeOf(listener).delayMs(nowMs)))
   }
 
-  remove(address: string): void {
-    this.#count--
-    const left = this.#perAddress.get(address)! - 1
-    if (left > 0) this.#perAddress.set(address, left)
-    else this.#perAddress.delete(address)
+  add(listener: string, address: string): void {
+    this.#broker.change(address, 1)
+    this.#scopeOf(listener).change(address, 1)
+  }
+
+  remove(listener: string, address: string): void {
+    this.#broker.change(address, -1)
+    this.#scopeOf(listener).change(address, -1)
+  }
+
+  #scopeOf(listener: string): Scope {
+    const scope = this.#listeners.get(listener) ?? new Scope(this.#quotas.options.burstMs)
+    this.#listeners.set(listener, scope)
+    return scope
   }
 
   #said(waitMs: number): number {

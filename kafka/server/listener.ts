@@ -14,6 +14,7 @@ import type {
   ConnectionHandler,
   Listener,
   Network,
+  PendingConnection,
 } from '../../base/network.ts'
 import type { Random } from '../../base/random.ts'
 import { RepeatedLine } from '../../base/repeated-line.ts'
@@ -70,6 +71,12 @@ export interface ListenerSecurity {
   readonly isEncrypted: boolean
   /** The enabled SASL mechanisms. Empty if the listener does not use SASL. */
   readonly mechanisms: readonly Mechanism[]
+  /** The passwords by user name for PLAIN. If set, they replace the users of the cluster. */
+  readonly plainUsers?: ReadonlyMap<string, string> | undefined
+  /** The listener's verifier for OAUTHBEARER. Defaults to that of the server. */
+  readonly tokens?: TokenVerifier | undefined
+  /** `connections.max.reauth.ms` by mechanism. Defaults to that of the server. */
+  readonly sessionMsMaxOf?: ReadonlyMap<Mechanism, number>
   /** Mutual TLS: on a listener without SASL, clients are identified by their certificates. */
   readonly certificates?: {
     readonly demand: CertificateDemand
@@ -103,6 +110,7 @@ export class KafkaServer {
   readonly quotas: ClientQuotas
   readonly counts: ConnectionCounts
   readonly #descriptorsLine = new RepeatedLine()
+  readonly #limitLine = new RepeatedLine()
   readonly options: ServerOptions
   readonly #world: KafkaServerDeps
   readonly #deps: ServerDeps
@@ -110,6 +118,8 @@ export class KafkaServer {
   readonly #writer: ResponseWriter
   readonly #listeners: Listener[] = []
   readonly #connections = new Set<ManagedConnection>()
+  /** Admitted connections that have not completed the TLS handshake, with their delay timers. */
+  readonly #pending = new Map<PendingConnection, Timer | undefined>()
   /**
    * Dependencies for authenticated connections. Created with the first listener that needs them.
    */
@@ -196,19 +206,26 @@ export class KafkaServer {
     listenerName: string,
     host: string,
     port: number,
-    { isEncrypted, mechanisms, certificates }: ListenerSecurity = OPEN,
+    security: ListenerSecurity = OPEN,
   ): Promise<Listener> {
+    const { isEncrypted, mechanisms, certificates } = security
     assert(!this.#isClosing, 'a closed server does not listen')
     const open =
       mechanisms.length > 0
-        ? this.#openLogin(mechanisms)
+        ? this.#openLogin(security)
         : this.#openWith(certificates?.demand === 'required')
-    const tls = { isEncrypted, asksCertificate: certificates?.demand ?? 'none' }
+    const tls = {
+      name: listenerName,
+      isEncrypted,
+      asksCertificate: certificates?.demand ?? 'none',
+      beforeHandshake: (pending: PendingConnection) => this.#admit(listenerName, pending),
+    }
     const listener = await this.#world.network.listen(
       { host, port, ...(isEncrypted && tls) },
       (connection) => {
         const { certificate } = connection
-        if (certificate === undefined || certificates === undefined) {
+        // With SASL, a certificate only admits the client, and SASL determines the principal.
+        if (certificate === undefined || certificates === undefined || mechanisms.length > 0) {
           return this.#accept(listenerName, connection, open)
         }
         const name = certificates.nameOf(certificate)
@@ -227,14 +244,17 @@ export class KafkaServer {
     return (options) => new KafkaConnection({ ...options, deps })
   }
 
-  #openLogin(mechanisms: readonly Mechanism[]): Open {
+  #openLogin(security: ListenerSecurity): Open {
+    const { mechanisms, plainUsers, sessionMsMaxOf, tokens = this.#world.tokens } = security
     const deps = this.#partsOfKnown()
     const { users } = this.#broker
-    const { random, clock, logger, tokens } = this.#world
+    const { random, clock, logger } = this.#world
     const { failedLoginDelayMs, sessionMsMax } = this.options
     const logins = new SaslListener({
       ...{ clock, logger, random, users, mechanisms, tokens, failedLoginDelayMs, sessionMsMax },
       checks: this.#checks,
+      plainUsers,
+      sessionMsMaxOf,
     })
     return (options) => new SaslConnection({ ...options, deps, logins })
   }
@@ -251,15 +271,53 @@ export class KafkaServer {
     return { ...this.#deps, slow: new SlowRequests(this.#broker, this.#world.clock, apis) }
   }
 
-  #accept(listener: string, connection: Connection, open: Open): ConnectionHandler {
+  #rejectionOf(
+    listener: string,
+    address: string,
+  ): 'stopping' | 'limit' | 'descriptors' | undefined {
+    if (this.#isClosing) return 'stopping'
+    if (this.counts.isFullFor(listener, address)) return 'limit'
+    return this.counts.isOutOfDescriptors ? 'descriptors' : undefined
+  }
+
+  /**
+   * Applies the connection limits and rates before the TLS handshake, which is the expensive part.
+   * Returns a function that releases the connection's slot, which `#accept` then takes over.
+   */
+  #admit(listener: string, connection: PendingConnection): () => void {
     const address = connection.remoteAddress
-    if (this.#isClosing || this.counts.isFullFor(address)) {
-      return this.#turnAway(listener, connection, this.#isClosing ? 'stopping' : 'limit')
+    const rejection = this.#rejectionOf(listener, address)
+    if (rejection !== undefined) {
+      this.#turnAway(listener, connection, rejection)
+      return () => {}
     }
-    if (this.counts.isOutOfDescriptors) return this.#turnAway(listener, connection, 'descriptors')
-    const onGone = (gone: ManagedConnection) => this.#onGone(gone, address)
+    const { clock } = this.#world
     const refusedAfterMs = this.counts.refusedAfterMs(address)
-    const waitMs = this.counts.add(address)
+    const waitMs = this.counts.delayMs(listener)
+    this.counts.add(listener, address)
+    let timer: Timer | undefined
+    if (refusedAfterMs > 0) {
+      this.probe.onRefused(listener, 'limit')
+      timer = clock.after(refusedAfterMs, () => connection.destroy())
+    } else if (waitMs > 0) timer = clock.after(waitMs, () => connection.startHandshake())
+    else connection.startHandshake()
+    this.#pending.set(connection, timer)
+    return () => {
+      timer?.cancel()
+      this.#pending.delete(connection)
+      this.counts.remove(listener, address)
+    }
+  }
+
+  #accept(listener: string, connection: Connection, open: Open): ConnectionHandler {
+    const { remoteAddress: address, wasPending = false } = connection
+    const rejection = this.#rejectionOf(listener, address)
+    if (rejection !== undefined) return this.#turnAway(listener, connection, rejection)
+    const onGone = (gone: ManagedConnection) => this.#onGone(gone, listener, address)
+    // The creation rates apply once to each connection.
+    const refusedAfterMs = wasPending ? 0 : this.counts.refusedAfterMs(address)
+    const waitMs = wasPending ? 0 : this.counts.delayMs(listener)
+    this.counts.add(listener, address)
     let accepted: ManagedConnection & ConnectionHandler
     if (refusedAfterMs > 0) {
       this.probe.onRefused(listener, 'limit')
@@ -299,7 +357,7 @@ export class KafkaServer {
 
   #turnAway(
     listener: string,
-    connection: Connection,
+    connection: Pick<Connection, 'remote' | 'destroy'>,
     reason: 'stopping' | 'limit' | 'denied' | 'descriptors',
   ): ConnectionHandler {
     this.probe.onRefused(listener, reason === 'descriptors' ? 'limit' : reason)
@@ -318,21 +376,26 @@ export class KafkaServer {
         )
       })
     } else if (reason !== 'stopping') {
-      const message = `Rejected a connection: ${REFUSALS[reason]}`
-      this.#world.logger.warn(message, {
-        event: 'connection.rejected',
-        remote: connection.remote,
-        listener,
-      })
+      const { clock, logger } = this.#world
+      const log = (leftOut?: number) => {
+        logger.warn(`Rejected a connection: ${REFUSALS[reason]}`, {
+          event: 'connection.rejected',
+          remote: connection.remote,
+          listener,
+          leftOut,
+        })
+      }
+      if (reason === 'limit') this.#limitLine.write(clock, log)
+      else log()
     }
     connection.destroy()
     return { onBytes() {}, onDrain() {}, onClose() {} }
   }
 
-  #onGone(connection: ManagedConnection, address: string): void {
+  #onGone(connection: ManagedConnection, listener: string, address: string): void {
     const wasThere = this.#connections.delete(connection)
     assert(wasThere, 'a connection is removed only once')
-    this.counts.remove(address)
+    this.counts.remove(listener, address)
     if (this.#connections.size > 0) return
     this.#sweep?.cancel()
     this.#sweep = undefined
@@ -359,6 +422,10 @@ export class KafkaServer {
   async close(): Promise<void> {
     if (this.#isClosing) return
     this.#isClosing = true
+    for (const [connection, timer] of this.#pending) {
+      timer?.cancel()
+      connection.destroy()
+    }
     await Promise.all(this.#listeners.map((listener) => listener.close()))
     await this.#drain()
     this.#wheel.close()

@@ -237,6 +237,25 @@ describe('kafka/server/quotas', () => {
     assert.deepEqual([dial('10.0.0.1'), dial('10.0.0.1')], [false, true])
   })
 
+  it('delays the TLS handshake by the creation rate of its listener', async () => {
+    const { server, network, clock } = fixture
+    const slow = { ...server.options, connectionsPerSecondMax: 1 }
+    server.counts.set(server.options, new Map([['SSL', slow]]))
+    await server.listen('SSL', '127.0.0.1', 9094, { isEncrypted: true, mechanisms: [] })
+    let started = 0
+    const peer = { remote: '10.0.0.1:1', remoteAddress: '10.0.0.1', destroy: assert.fail }
+    const burst = server.options.quotas.burstMs / 1000
+    const releases = Array.from({ length: burst + 2 }, () =>
+      network.options!.beforeHandshake!({ ...peer, startHandshake: () => started++ }),
+    )
+    assert.equal(started, burst)
+    clock.advance(1000)
+    assert.equal(started, burst + 1)
+    for (const release of releases) release()
+    clock.advance(1000)
+    assert.equal(started, burst + 1, 'a connection that has closed is not started')
+  })
+
   it('reads again when the node stops, so that the connection can end', async () => {
     limit(EVERY_CLIENT, { producer_byte_rate: 1000 })
     send(client, 50)

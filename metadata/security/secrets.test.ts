@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
-import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { alterUserScramCredentials } from '../../kafka/api/51-alter-user-scram-credentials.ts'
 import { Vault } from '../../security/vault.ts'
+import { replay } from '../image/apply.ts'
 import { type MetadataImage, overridesOf, parseUserKey, RESOURCE } from '../image/image.ts'
 import { encodeRecord } from '../image/records.ts'
 import { snapshotRecords } from '../image/snapshot-records.ts'
@@ -23,11 +23,13 @@ const upsertion = (name: string) => ({
 async function change(fixture: ControllerFixture): Promise<void> {
   const users = { deletions: [], upsertions: [upsertion('alice'), upsertion('bob')] }
   await fixture.complete(fixture.controller.ask(alterUserScramCredentials, users))
-  const configs = [{ name: SETTING, configOperation: 0, value: PASSWORD }]
-  const resources = [{ resourceType: RESOURCE.broker, resourceName: '1', configs }]
-  const request = { resources, validateOnly: false }
-  const result = await fixture.complete(fixture.controller.ask(incrementalAlterConfigs, request))
-  assert.equal(result.responses[0]!.errorCode, 0)
+  // Only older releases accepted a password as a dynamic setting.
+  const broker = { resourceType: RESOURCE.broker, resourceName: '1' }
+  const record = { type: 'ConfigRecord', ...broker, name: SETTING, value: PASSWORD } as const
+  const { image } = fixture
+  const { configs } = replay(image, [record], image.offset + 1, image.epoch).image
+  fixture.quorum.image = { ...image, configs }
+  await fixture.scheduler.runFor(2500)
 }
 
 /** Returns the bytes that a snapshot of the image would store. */

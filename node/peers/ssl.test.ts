@@ -2,24 +2,14 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
+import { Settings } from '../../config/settings.ts'
 import { TestAuthority, whyNoCertificates } from '../../proto/testing/certificates.ts'
 import { nodeCertificates } from './ssl.ts'
 
-/** Implements only the methods that are used, with Kafka's defaults. */
+/** Skips the validation of `loadSettings`, which would reject some of these values first. */
 function settingsOf(values: Readonly<Record<string, string>>) {
-  const defaults: Readonly<Record<string, string>> = {
-    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT',
-    'ssl.keystore.type': 'JKS',
-    'ssl.truststore.type': 'JKS',
-  }
-  const optionalText = (name: string) => values[name] ?? defaults[name] ?? null
-  const controllerListener = { name: 'CONTROLLER', host: '', port: 9093 }
-  return {
-    nodeId: 4,
-    controllerListener,
-    optionalText,
-    text: (name: string) => optionalText(name)!,
-  }
+  const node = { 'node.id': '4', listeners: 'PLAINTEXT://:9092,CONTROLLER://:9093' }
+  return new Settings(new Map(Object.entries({ ...node, ...values })))
 }
 
 const SSL = { 'listener.security.protocol.map': 'CONTROLLER:SSL,PLAINTEXT:PLAINTEXT' }

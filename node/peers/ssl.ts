@@ -1,8 +1,10 @@
 /**
  * Loads TLS certificates using Kafka's settings. `listener.security.protocol.map` selects SSL for a
- * listener, and `ssl.keystore.*` and `ssl.truststore.*` name files or contain PEM.
+ * listener, and `ssl.keystore.*` and `ssl.truststore.*` name files or contain PEM. Each listener
+ * can override them with the prefix `listener.name.NAME.`.
  */
 import { UserError } from '../../base/errors.ts'
+import { hasValidCertificates, normalizePem } from '../../base/pem.ts'
 import { parseProtocolMap } from '../../config/listeners.ts'
 import type { Settings } from '../../config/settings.ts'
 import {
@@ -15,7 +17,7 @@ import {
 import { type KeyStore, readKeyStore } from '../../security/key-store.ts'
 
 export interface SslDeps {
-  readonly settings: Pick<Settings, 'optionalText' | 'text' | 'controllerListener' | 'nodeId'>
+  readonly settings: Settings
   /** Reads a file. */
   read(path: string): Buffer
   readonly nowMs: number
@@ -34,7 +36,8 @@ export function nodeCertificates(deps: SslDeps): NodeCertificates | undefined {
       `${map}: the controller listener must use PLAINTEXT or SSL; set ${listener.name}:SSL`,
     )
   }
-  const texts = { ...ownTexts(deps), authorities: authorities(deps) }
+  const own = { ...deps, settings: settings.forListener(listener.name) }
+  const texts = { ...ownTexts(own), authorities: authorities(own) }
   const certificates = readCertificates(texts, settings.nodeId, deps.nowMs)
   const { clusterId } = certificates.identity
   // A cluster that generated its own ID would reject its own certificates.
@@ -50,6 +53,7 @@ const PASSWORDS = {
   'ssl.keystore': 'ssl.keystore.password',
   'ssl.truststore': 'ssl.truststore.password',
 } as const
+const KEY_LOCATION = 'ssl.keystore.key.location'
 const TYPES: readonly string[] = ['JKS', 'PKCS12', 'PEM']
 
 /** The certificate presented to clients, and the CAs trusted for client certificates. */
@@ -58,20 +62,14 @@ export interface ClientCertificates extends ServerCertificate {
   readonly authorities: string | undefined
 }
 
-/**
- * Returns the certificates for client listeners, or undefined if none of them uses TLS. Throws
- * UserError for invalid settings.
- */
-export function clientCertificate(
-  deps: SslDeps & { readonly settings: Pick<Settings, 'clientListeners' | 'securityOf'> },
-): ClientCertificates | undefined {
+/** Returns the certificates of a client listener that uses TLS. Throws UserError. */
+export function clientCertificate(deps: SslDeps, listener: string): ClientCertificates {
   const { settings } = deps
-  const all = settings.clientListeners.map(({ name }) => settings.securityOf(name))
-  if (!all.some(({ isEncrypted }) => isEncrypted)) return undefined
-  const requestsClientCertificates = all.some(({ certificates }) => certificates !== 'none')
-  const own = ownTexts(deps)
-  const trust = { authorities: requestsClientCertificates ? authorities(deps) : undefined }
-  return { ...readServerCertificate({ ...own, ...trust }, deps.nowMs), ...trust }
+  const own = { ...deps, settings: settings.forListener(listener) }
+  const requestsCertificates = settings.securityOf(listener).certificates !== 'none'
+  const texts = ownTexts(own)
+  const trust = { authorities: requestsCertificates ? authorities(own) : undefined }
+  return { ...readServerCertificate({ ...texts, ...trust }, deps.nowMs), ...trust }
 }
 
 function ownTexts(deps: SslDeps): Omit<CertificateTexts, 'authorities'> {
@@ -80,11 +78,34 @@ function ownTexts(deps: SslDeps): Omit<CertificateTexts, 'authorities'> {
   if (own?.chain === '') {
     throw new UserError('ssl.keystore.location: the keystore contains no private key')
   }
+  const hasKey = own === undefined || own.key.includes('PRIVATE KEY-----')
+  if (!hasKey && !settings.isSet(KEY_LOCATION)) {
+    throw new UserError(
+      `ssl.keystore.location: the file contains no private key; set ${KEY_LOCATION} if the key ` +
+        'is in a separate file',
+    )
+  }
   return {
     chain: own?.chain ?? inlinePem(deps, 'ssl.keystore.certificate.chain', 'ssl.keystore.location'),
-    key: own?.key ?? inlinePem(deps, 'ssl.keystore.key', 'ssl.keystore.location'),
+    key: keyFile(deps) ?? own?.key ?? inlinePem(deps, 'ssl.keystore.key', 'ssl.keystore.location'),
     passphrase: settings.optionalText('ssl.key.password') ?? undefined,
   }
+}
+
+/** Returns the private key if it has a file of its own. */
+function keyFile({ settings, read }: SslDeps): string | undefined {
+  const path = settings.optionalText(KEY_LOCATION)
+  if (path === null) return undefined
+  try {
+    return normalizePem(read(path).toString('utf8'))
+  } catch (error) {
+    throw unreadable(KEY_LOCATION, path, error)
+  }
+}
+
+function unreadable(setting: string, path: string, cause: unknown): UserError {
+  const reason = cause instanceof Error ? cause.message : String(cause)
+  return new UserError(`${setting}: cannot read ${path}: ${reason}`, 2, { cause })
 }
 
 function authorities(deps: SslDeps): string {
@@ -92,15 +113,18 @@ function authorities(deps: SslDeps): string {
   if (store?.authorities === '') {
     throw new UserError('ssl.truststore.location: the truststore contains no CA certificate')
   }
-  return (
+  const pem =
     store?.authorities ?? inlinePem(deps, 'ssl.truststore.certificates', 'ssl.truststore.location')
-  )
+  // OpenSSL would silently skip what it cannot parse, such as the end of a partly written file.
+  if (hasValidCertificates(pem)) return pem
+  const setting = store === undefined ? 'ssl.truststore.certificates' : 'ssl.truststore.location'
+  throw new UserError(`${setting}: the CA certificates are not valid PEM`)
 }
 
 /** Returns PEM text that is given directly in a setting. */
 function inlinePem({ settings }: SslDeps, setting: string, alternative: string): string {
   const text = settings.optionalText(setting)
-  if (text !== null) return text
+  if (text !== null) return normalizePem(text)
   throw new UserError(`${alternative} (or ${setting}) must be set because a listener uses TLS`)
 }
 
@@ -120,7 +144,6 @@ function storeIn(
   try {
     return readKeyStore(read(path), { store, key })
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error)
-    throw new UserError(`${which}.location: cannot read ${path}: ${reason}`, 2, { cause: error })
+    throw unreadable(`${which}.location`, path, error)
   }
 }

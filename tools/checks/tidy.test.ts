@@ -65,6 +65,8 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ],
   ['security/tokens.ts', 'Date', 'only converts a time that is passed in'],
   ['security/plain.ts', 'node:crypto', 'digests: pure'],
+  ['security/static-plain.ts', 'node:crypto', 'digests: pure'],
+  ['base/pem.ts', 'node:crypto', 'parses certificates: pure'],
   ['security/quotas.ts', 'node:net', 'parses IP addresses: pure'],
   ['security/tls.test.ts', 'node:net node:tls', 'TLS and plaintext test clients'],
   ['security/scram-client.ts', 'node:crypto', 'digests: pure'],

@@ -21,6 +21,7 @@ import {
   saltPassword,
   type TokenLogin,
 } from '../../../security/scram.ts'
+import { StaticPlainExchange } from '../../../security/static-plain.ts'
 import { TokenExchange } from '../../../security/token-exchange.ts'
 import type { TokenVerifier } from '../../../security/tokens.ts'
 import {
@@ -44,6 +45,10 @@ export interface SaslListenerDeps {
   readonly tokens: TokenVerifier | undefined
   /** `connections.max.reauth.ms`. With 0, a session lasts as long as its connection. */
   readonly sessionMsMax: number
+  /** Overrides `sessionMsMax` by mechanism. */
+  readonly sessionMsMaxOf?: ReadonlyMap<Mechanism, number> | undefined
+  /** The passwords by user name for PLAIN. If set, they replace `users` for that mechanism. */
+  readonly plainUsers?: ReadonlyMap<string, string> | undefined
   readonly failedLoginDelayMs: number
 }
 
@@ -66,6 +71,8 @@ export class SaslListener {
     const randomBytes = (count: number) => random.bytes(count)
     if (mechanism === 'OAUTHBEARER') return new TokenExchange(tokens ?? NO_TOKENS)
     if (mechanism === 'PLAIN') {
+      const { plainUsers } = this.deps
+      if (plainUsers !== undefined) return new StaticPlainExchange(plainUsers)
       const find: UsersPort['credential'] = (kept, user) => users.credential(kept, user)
       return new PlainExchange({ checks, find, secret, randomBytes })
     }
@@ -85,8 +92,9 @@ export class SaslListener {
   }
 
   /** Returns the session lifetime from now, or 0 if it does not expire. */
-  lifetimeMs({ endsAtMs }: LoggedIn): number {
-    const { clock, sessionMsMax } = this.deps
+  lifetimeMs({ endsAtMs }: LoggedIn, mechanism: Mechanism): number {
+    const { clock, sessionMsMaxOf } = this.deps
+    const sessionMsMax = sessionMsMaxOf?.get(mechanism) ?? this.deps.sessionMsMax
     const mostMs = sessionMsMax > 0 ? sessionMsMax : Number.POSITIVE_INFINITY
     const leftMs = endsAtMs === undefined ? mostMs : Math.max(1, endsAtMs - clock.nowMs())
     const lifetimeMs = Math.min(mostMs, leftMs)
@@ -172,7 +180,7 @@ export class SaslSession implements Reauthentication {
   }
 
   #last(login: LoggedIn): number {
-    const lifetimeMs = this.#logins.lifetimeMs(login)
+    const lifetimeMs = this.#logins.lifetimeMs(login, this.#mechanism)
     this.lifetimeMs = lifetimeMs
     const nowMs = this.#logins.deps.clock.monotonicMs()
     this.#endsAtMs = lifetimeMs === 0 ? Number.POSITIVE_INFINITY : nowMs + lifetimeMs

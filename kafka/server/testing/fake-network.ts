@@ -105,12 +105,15 @@ export class FakeConnection implements Connection {
 export class FakeNetwork implements Network {
   #accept: ((connection: Connection) => ConnectionHandler) | undefined
   isListening = false
+  /** The options of the latest listener. */
+  options: ListenOptions | undefined
 
   listen(
     options: ListenOptions,
     accept: (connection: Connection) => ConnectionHandler,
   ): Promise<Listener> {
     this.#accept = accept
+    this.options = options
     this.isListening = true
     const close = () => {
       this.isListening = false

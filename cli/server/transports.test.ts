@@ -1,0 +1,207 @@
+/** Starts a node from a properties file, and connects to its TLS listeners over real sockets. */
+import assert from 'node:assert/strict'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import net from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import tls from 'node:tls'
+import { UNSCRAPED } from '../../base/metrics.ts'
+import { realClock } from '../../base/real/clock.ts'
+import { RealNetwork } from '../../base/real/network.ts'
+import { realWorld } from '../../base/real/world.ts'
+import { SimLogger } from '../../base/sim/logger.ts'
+import { until } from '../../base/testing/until.ts'
+import { loadSettings } from '../../config/load.ts'
+import type { Settings } from '../../config/settings.ts'
+import { saslHandshake } from '../../kafka/api/17-sasl-handshake.ts'
+import { saslAuthenticate } from '../../kafka/api/36-sasl-authenticate.ts'
+import { frame } from '../../kafka/server/testing/fixture.ts'
+import { Node } from '../../node/node.ts'
+import { makeAuthority, makeCertificate } from '../../security/certificate-maker.ts'
+import { SASL_AUTHENTICATION_FAILED } from '../../wire/errors.ts'
+import { transportsOf } from './transports.ts'
+
+const CLUSTER_ID = 'Zm9vYmFyYmF6cXV4cXV1eA'
+const HOST = '127.0.0.1'
+
+type Issuer = { readonly name: string; readonly key: string; readonly certificate: string }
+
+let serial = 0
+const common = (name: string) => ({
+  name,
+  nowMs: realClock.nowMs(),
+  days: 90,
+  serial: Buffer.of(++serial),
+})
+const authorityOf = (name: string, parent?: Issuer): Issuer => ({
+  name,
+  ...makeAuthority(common(name), parent),
+})
+function issue(issuer: Issuer, uris: readonly string[] = []) {
+  const names = { hosts: [], addresses: [Buffer.of(127, 0, 0, 1)], uris }
+  const { certificate: cert, key } = makeCertificate({ ...common('test'), names }, issuer)
+  return { cert, key }
+}
+
+/** Formats PEM as Kafka's documentation shows it in a properties file. */
+const inline = (pem: string) => pem.trim().replaceAll('\n', ' \\\n  ')
+
+describe('cli/server/transports', () => {
+  const root = authorityOf('root')
+  const clientCa = authorityOf('clients', root)
+  const publicCa = authorityOf('public')
+  const nodeCa = authorityOf('nodes', root)
+  const sockets: net.Socket[] = []
+  let folder: string
+  let node: Node | undefined
+
+  beforeEach(() => {
+    folder = mkdtempSync(join(tmpdir(), 'odradek-transports-'))
+    mkdirSync(join(folder, 'certificates'))
+    const { cert, key } = issue(nodeCa, [`odradek://${CLUSTER_ID}/nodes/1`])
+    write('certificates/node-1.pem', key + cert)
+    write('certificates/ca.pem', nodeCa.certificate)
+  })
+
+  afterEach(async () => {
+    for (const socket of sockets.splice(0)) socket.destroy()
+    await node?.stop()
+    node = undefined
+    rmSync(folder, { recursive: true })
+  })
+
+  function write(name: string, text: string): string {
+    writeFileSync(join(folder, name), text)
+    return join(folder, name).replaceAll('\\', '/')
+  }
+
+  function settingsOf(text: string, flags: Record<string, string> = {}): Settings {
+    const absolute = text.replaceAll(
+      '=certificates/',
+      `=${folder.replaceAll('\\', '/')}/certificates/`,
+    )
+    const file = { path: 'server.properties', text: absolute }
+    return loadSettings({ file, flags: { ...flags, 'log.dirs': join(folder, 'data') } })
+  }
+
+  /** Returns the port of each client listener. */
+  async function start(settings: Settings): Promise<number[]> {
+    const logger = new SimLogger()
+    const { rpc, network } = transportsOf(settings, logger)
+    const world = realWorld({ logger, metrics: UNSCRAPED, rpc, network: network! })
+    node = await Node.start(world, settings, (error) => assert.ifError(error))
+    return node.endpoints.map(({ port }) => port)
+  }
+
+  /** Starts a node whose one client listener has a certificate of its own. */
+  function startWith(protocol: string, more: string): Promise<number[]> {
+    const { cert, key } = issue(publicCa)
+    return start(
+      settingsOf(`node.id=1
+cluster.id=${CLUSTER_ID}
+listeners=CLIENTS://${HOST}:0,CONTROLLER://${HOST}:0
+listener.security.protocol.map=CLIENTS:${protocol},CONTROLLER:SSL
+ssl.keystore.location=certificates/node-1.pem
+ssl.truststore.location=certificates/ca.pem
+listener.name.clients.ssl.keystore.location=${write('tls.crt', cert)}
+listener.name.clients.ssl.keystore.key.location=${write('tls.key', key)}
+${more}`),
+    )
+  }
+
+  function track<T extends net.Socket>(socket: T): T {
+    sockets.push(socket)
+    return socket.on('error', () => {})
+  }
+
+  /** Resolves with whether the handshake completes. */
+  function shakesHands(port: number, ca = publicCa.certificate): Promise<boolean> {
+    return new Promise((resolve) => {
+      const socket = track(tls.connect({ host: HOST, port, ca }, () => resolve(true)))
+      socket.on('close', () => resolve(false))
+    })
+  }
+
+  /** Resolves with the error code of a PLAIN authentication, or 'closed'. */
+  async function authenticate(port: number, credentials: string, own?: tls.ConnectionOptions) {
+    const socket = track(tls.connect({ host: HOST, port, ca: publicCa.certificate, ...own }))
+    const ask = (request: Buffer) =>
+      new Promise<number | 'closed'>((resolve) => {
+        if (socket.destroyed) resolve('closed')
+        socket.once('data', (response: Buffer) => resolve(response.readInt16BE(8)))
+        socket.once('close', () => resolve('closed'))
+        socket.write(request)
+      })
+    await ask(frame(saslHandshake, 1, 1, { mechanism: 'PLAIN' }))
+    return ask(frame(saslAuthenticate, 1, 2, { authBytes: Buffer.from(credentials) }))
+  }
+
+  it('starts from the sample file in the manual', async () => {
+    const page = readFileSync(new URL('../../../docs/security.md', import.meta.url), 'utf8')
+    const sample = page.split('```').find((block) => block.includes('listeners=SASL_SSL://:9092'))!
+    const printed = settingsOf(sample)
+    assert.equal(printed.voters.length, 3)
+    assert.notEqual(printed.advertisedListeners[0]!.host, '')
+    const alone = {
+      listeners: `SASL_SSL://${HOST}:0,CONTROLLER://${HOST}:0`,
+      'controller.quorum.voters': '',
+    }
+    const [port] = await start(settingsOf(sample, alone))
+    const trust = { authorities: nodeCa.certificate, checksHost: true }
+    const ignore = () => ({ onBytes() {}, onDrain() {}, onClose() {} })
+    const target = { host: HOST, port: port!, timeoutMs: 10_000 }
+    const connection = await new RealNetwork({ trust }).connect(target, ignore)
+    connection.destroy()
+  })
+
+  it('gives a listener its own stores, client authentication and users', async () => {
+    const [port] = await startWith(
+      'SASL_SSL',
+      `listener.name.clients.ssl.client.auth=required
+listener.name.clients.ssl.truststore.certificates=${inline(clientCa.certificate)}
+listener.name.clients.sasl.enabled.mechanisms=PLAIN
+connection.failed.authentication.delay.ms=0
+sasl.first.users=SCRAM-SHA-512=[name=stored,password=secret]
+listener.name.clients.plain.sasl.jaas.config=\
+org.apache.kafka.common.security.plain.PlainLoginModule required user_app='secret';`,
+    )
+    const own = issue(clientCa)
+    assert.equal(await authenticate(port!, '\0app\0secret', own), 0)
+    for (const wrong of ['\0app\0other', '\0stored\0secret', '\0nobody\0', 'admin\0app\0secret']) {
+      assert.equal(await authenticate(port!, wrong, own), SASL_AUTHENTICATION_FAILED, wrong)
+    }
+    // Trusting an intermediate CA does not extend to its parent or its siblings.
+    const sibling = issue(nodeCa)
+    const withChain = { ...sibling, cert: sibling.cert + nodeCa.certificate + root.certificate }
+    for (const other of [undefined, issue(root), withChain]) {
+      assert.equal(await authenticate(port!, '\0app\0secret', other), 'closed')
+    }
+  })
+
+  it('reads a key and a certificate that are continued over several lines', async () => {
+    const { cert, key } = issue(publicCa)
+    const [port] = await start(
+      settingsOf(`node.id=1
+listeners=SSL://${HOST}:0
+ssl.keystore.key=${inline(key)}
+ssl.keystore.certificate.chain=${inline(cert)}`),
+    )
+    assert.ok(await shakesHands(port!))
+  })
+
+  for (const limit of ['max.connections.per.ip', 'listener.name.clients.max.connections']) {
+    it(`applies ${limit} before the TLS handshake`, async () => {
+      const [port] = await startWith('SSL', `${limit}=3`)
+      assert.ok(await shakesHands(port!))
+      const silent = Array.from({ length: 6 }, () => track(net.connect(port!, HOST)).resume())
+      const open = () => silent.filter(({ destroyed }) => !destroyed)
+      await until('four are closed', () => open().length <= 2, { timeoutMs: 10_000 })
+      assert.equal(await shakesHands(port!), false)
+      assert.equal(open().length, 2)
+      open()[0]!.destroy()
+      await until('the slot is free', () => shakesHands(port!), { timeoutMs: 10_000 })
+      await node!.stop()
+      await until('stopping closes the rest', () => open().length === 0, { timeoutMs: 10_000 })
+    })
+  }
+})
