@@ -1,6 +1,6 @@
 /**
- * Authorization checks for one client. Topic results are cached until an ACL changes, so a repeated
- * Produce or Fetch costs one map lookup.
+ * Authorization checks for one client. Permissions for topics are cached until an ACL changes, so a
+ * repeated Produce or Fetch costs one lookup.
  */
 import {
   CLUSTER_NAME,
@@ -70,9 +70,9 @@ export class CheckedAcls implements ClientPermissions {
   readonly #port: AclChecks
   readonly #audit: Audit
   readonly #subject: Subject
-  /** Cached authorization results by topic. */
-  #reads: Map<string, boolean> | undefined
-  #writes: Map<string, boolean> | undefined
+  /** The topics that the client is known to be allowed to read and to write. */
+  #reads: Set<string> | undefined
+  #writes: Set<string> | undefined
   #epoch = -1
 
   constructor(port: AclChecks, audit: Audit, subject: Subject) {
@@ -92,7 +92,7 @@ export class CheckedAcls implements ClientPermissions {
       this.#writes = undefined
     }
     const known = to === 'read' ? this.#reads : this.#writes
-    return known?.get(name) ?? this.#learn(to, name)
+    return known?.has(name) === true || this.#learn(to, name)
   }
 
   check(to: Operation, on: Resource, name = CLUSTER_NAME): boolean {
@@ -115,11 +115,13 @@ export class CheckedAcls implements ClientPermissions {
 
   #learn(to: 'read' | 'write', name: string): boolean {
     const isAllowed = this.#find(to, 'topic', name)
+    // Only existing topics that the client may use are cached, so it cannot choose what is kept.
+    if (!isAllowed || !this.#port.hasTopic(name)) return isAllowed
     let known = to === 'read' ? this.#reads : this.#writes
-    if (known === undefined || known.size >= KNOWN_MAX) known = new Map()
+    if (known === undefined || known.size >= KNOWN_MAX) known = new Set()
     if (to === 'read') this.#reads = known
     else this.#writes = known
-    known.set(name, isAllowed)
-    return isAllowed
+    known.add(name)
+    return true
   }
 }

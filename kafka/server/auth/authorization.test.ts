@@ -44,7 +44,7 @@ class FakePort implements AuthorizerPort {
   }
 
   hasTopic(): boolean {
-    return false
+    return true
   }
 
   describe() {
@@ -131,12 +131,12 @@ describe('kafka/server rights', () => {
     assert.deepEqual(produced(9, { id: 'mine' }), [0, 29, 29])
   })
 
-  it('are looked up once, and again when they have changed', () => {
+  it('are cached if granted, until they change', () => {
     authorizer.grant('write', 'topic', 'open')
     produced(9)
     const { looks } = authorizer
     for (let i = 0; i < 10; i++) assert.deepEqual(produced(9), [0, 29, 29])
-    assert.equal(authorizer.looks, looks)
+    assert.equal(authorizer.looks, looks + 10 * 2, 'only the two denied topics are checked again')
     authorizer.granted.clear()
     authorizer.changes++
     assert.deepEqual(produced(9), [29, 29, 29])
