@@ -53,6 +53,12 @@ export const OWN_SETTINGS: readonly Setting[] = [
     'The size at which a partition of `__consumer_offsets` also keeps its latest records in a ' +
       'table under `state/`, which speeds up coordinator failover. -1 disables these tables.',
   ),
+  int('delegation.token.max.count', 10_000, atLeast(1), LOW, FIXED).is(
+    'The maximum number of unexpired delegation tokens in the cluster.',
+  ),
+  int('delegation.token.max.count.per.owner', 1000, atLeast(1), LOW, FIXED).is(
+    'The maximum number of unexpired delegation tokens that one user can own.',
+  ),
   text('secrets.key.file', null, null, MEDIUM, FIXED).is(
     'A file with the keys that encrypt secrets in the metadata log; see [security](security.md).',
   ),

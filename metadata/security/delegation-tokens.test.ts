@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
 import { loadSettings } from '../../config/load.ts'
 import type { CreateTokenRequest } from '../../kafka/api/38-create-delegation-token.ts'
+import { INVALID_REQUEST, NONE, POLICY_VIOLATION } from '../../wire/errors.ts'
 import { replay } from '../image/apply.ts'
 import { EMPTY_IMAGE, type MetadataImage } from '../image/image.ts'
 import { decodeRecord, encodeRecord, type MetadataRecord } from '../image/records.ts'
@@ -38,7 +39,7 @@ function after(image: MetadataImage, records: readonly MetadataRecord[]): Metada
 describe('metadata/security/delegation-tokens', () => {
   const at = (nowMs: number, principal = ALICE) => ({ principal, nowMs })
   const create = (given?: Partial<CreateTokenRequest>, principal = ALICE) =>
-    decideCreateToken({ settings }, asked(given), at(1000, principal), random)
+    decideCreateToken({ image: EMPTY_IMAGE, settings }, asked(given), at(1000, principal), random)
 
   it('are created for the caller or another owner, with an expiry time', () => {
     const { records, result } = create()
@@ -65,15 +66,11 @@ describe('metadata/security/delegation-tokens', () => {
     const renew = (asker = at(2000), hmac = result.hmac as Buffer, periodMs = 2 * DAY_MS) =>
       decideRenewToken(view, { hmac, periodMs }, asker)
     for (const principal of [ALICE, 'User:bob']) {
-      assert.equal(renew(at(2000, principal)).result.expiryTimestampMs, 2000 + 2 * DAY_MS)
+      assert.equal(renew(at(2000, principal)).result.expiryTimestampMs, 2000 + DAY_MS)
     }
     assert.equal(renew(at(2000, 'User:eve')).result.errorCode, 63)
     assert.equal(renew(at(2000), Buffer.alloc(64)).result.errorCode, 62)
     assert.equal(renew(at(2 * DAY_MS)).result.errorCode, 66)
-    assert.equal(
-      renew(undefined, undefined, 9 * DAY_MS).result.expiryTimestampMs,
-      1000 + 7 * DAY_MS,
-    )
     assert.equal(renew(undefined, undefined, -1).result.expiryTimestampMs, 2000 + DAY_MS)
     const end = (periodMs: number, principal = ALICE) =>
       decideExpireToken(view, { hmac: result.hmac as Buffer, periodMs }, at(2000, principal))
@@ -94,10 +91,67 @@ describe('metadata/security/delegation-tokens', () => {
 
   it("are rejected with Kafka's error codes", () => {
     const without = loadSettings({ flags: { 'node.id': '1' } })
-    const { result } = decideCreateToken({ settings: without }, asked(), at(1), random)
+    const { result } = decideCreateToken(
+      { image: EMPTY_IMAGE, settings: without },
+      asked(),
+      at(1),
+      random,
+    )
     assert.equal(result.errorCode, 61)
     assert.equal(describeTokens(EMPTY_IMAGE, without, 1), 61)
     const group = [{ principalType: 'Group', principalName: 'x' }]
     assert.equal(create({ renewers: group }).result.errorCode, 67)
+  })
+
+  it('are never extended beyond the expiry time or the maximum lifetime', () => {
+    for (const decide of [decideRenewToken, decideExpireToken]) {
+      const expiryAfter = (periodMs: number, maxLifetimeMs = -1) => {
+        const { records, result } = create({ maxLifetimeMs })
+        const view = { image: after(EMPTY_IMAGE, records), settings }
+        return decide(view, { hmac: result.hmac as Buffer, periodMs }, at(2000)).result
+          .expiryTimestampMs
+      }
+      assert.equal(expiryAfter(HOUR_MS), 2000 + HOUR_MS)
+      assert.equal(expiryAfter(5 * DAY_MS), 2000 + DAY_MS)
+      assert.equal(expiryAfter(5 * DAY_MS, HOUR_MS), 1000 + HOUR_MS)
+    }
+  })
+
+  it('are limited in size', () => {
+    const errorOf = (count: number, principalName: string) => {
+      const renewers = new Array(count).fill({ principalType: 'User', principalName })
+      return create({ renewers }).result.errorCode
+    }
+    assert.equal(errorOf(100, 'bob'), NONE)
+    assert.equal(errorOf(101, 'bob'), INVALID_REQUEST)
+    assert.equal(errorOf(1, 'x'.repeat(9000)), INVALID_REQUEST)
+  })
+
+  it('are limited in number, for each owner and for the cluster', () => {
+    const flags = {
+      'node.id': '1',
+      'delegation.token.secret.key': 'secret',
+      'delegation.token.max.count': '3',
+      'delegation.token.max.count.per.owner': '2',
+    }
+    const limited = loadSettings({ flags })
+    let image = EMPTY_IMAGE
+    const errorOf = (user: string, nowMs = 1000) => {
+      const view = { image, settings: limited }
+      const { records, result } = decideCreateToken(
+        view,
+        asked(),
+        at(nowMs, `User:${user}`),
+        random,
+      )
+      if (records.length > 0) image = after(image, records)
+      return result.errorCode
+    }
+    assert.deepEqual(
+      ['ann', 'ann', 'ann', 'bob', 'eve'].map((user) => errorOf(user)),
+      [NONE, NONE, POLICY_VIOLATION, NONE, POLICY_VIOLATION],
+    )
+    assert.equal(errorOf('ann', 2 * DAY_MS), NONE)
+    assert.equal(image.tokens.size, 1, 'expired tokens are removed')
   })
 })

@@ -20,7 +20,9 @@ import {
   DELEGATION_TOKEN_NOT_FOUND,
   DELEGATION_TOKEN_OWNER_MISMATCH,
   INVALID_PRINCIPAL_TYPE,
+  INVALID_REQUEST,
   NONE,
+  POLICY_VIOLATION,
 } from '../../wire/errors.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { newUuid } from '../identity/meta-properties.ts'
@@ -35,9 +37,14 @@ export interface TokenCaller {
 
 const USER = 'User'
 const SECRET = 'delegation.token.secret.key'
+const RENEWERS_MAX = 100
+/** The limit on the total size of a token's owner, requester and renewers. */
+const PRINCIPALS_BYTES_MAX = 8192
+/** The number of expired tokens that are removed along with the creation of a new one. */
+const REMOVALS_MAX = 100
 
 export function decideCreateToken(
-  { settings }: Pick<View, 'settings'>,
+  { image, settings }: Pick<View, 'image' | 'settings'>,
   request: CreateTokenRequest,
   { principal, nowMs }: TokenCaller,
   random: Random,
@@ -46,9 +53,11 @@ export function decideCreateToken(
   const rejected = (errorCode: number) => ({ records: [], result: noToken(errorCode) })
   if (secret === null) return rejected(DELEGATION_TOKEN_AUTH_DISABLED)
   const owner = ownerOf(request) ?? principal
+  if (request.renewers.length > RENEWERS_MAX) return rejected(INVALID_REQUEST)
   const renewers = [...request.renewers]
   const hasInvalidRenewer = renewers.some(({ principalType }) => principalType !== USER)
   if (hasInvalidRenewer || !owner.startsWith(`${USER}:`)) return rejected(INVALID_PRINCIPAL_TYPE)
+  if (!hasCapacity({ image, settings }, owner, nowMs)) return rejected(POLICY_VIOLATION)
   const longestMs = settings.number('delegation.token.max.lifetime.ms')
   const { maxLifetimeMs } = request
   const lifetimeMs = maxLifetimeMs > 0 ? Math.min(maxLifetimeMs, longestMs) : longestMs
@@ -63,15 +72,40 @@ export function decideCreateToken(
     expirationTimestamp: Math.min(maxTimestamp, nowMs + settings.number(EXPIRY_TIME_SETTING)),
     tokenId: newUuid(random),
   }
-  const { renewers: _, issueTimestamp, expiryTimestamp, ...shown } = describe(record, secret)
+  const principals = [owner, principal, ...record.renewers].join('')
+  if (Buffer.byteLength(principals) > PRINCIPALS_BYTES_MAX) return rejected(INVALID_REQUEST)
+  const {
+    renewers: _,
+    issueTimestamp,
+    expiryTimestamp,
+    ...shown
+  } = describe(record, hmacOfToken(secret, record.tokenId))
   const times = { issueTimestampMs: issueTimestamp, expiryTimestampMs: expiryTimestamp }
   const result = { ...shown, ...times, maxTimestampMs: maxTimestamp, errorCode: NONE }
-  return { records: [record], result }
+  // Expired tokens do not count towards the limits, so they must not pile up until the next sweep.
+  return { records: [...expiredTokenRecords(image, nowMs).slice(0, REMOVALS_MAX), record], result }
+}
+
+/** Whether the cluster and the owner are both below their limits on unexpired tokens. */
+function hasCapacity(
+  { image, settings }: Pick<View, 'image' | 'settings'>,
+  owner: string,
+  nowMs: number,
+): boolean {
+  const live = [...image.tokens.values()].filter((token) => !isExpired(token, nowMs))
+  const owned = live.filter((token) => token.owner === owner)
+  return (
+    live.length < settings.number('delegation.token.max.count') &&
+    owned.length < settings.number('delegation.token.max.count.per.owner')
+  )
 }
 
 const EXPIRY_TIME_SETTING = 'delegation.token.expiry.time.ms'
 
-/** Renews a token for `periodMs` from now. A negative period selects the configured default. */
+/**
+ * Renews a token for `periodMs` from now, but for no longer than the configured expiry time, which
+ * is also the default for a period that is not positive.
+ */
 export function decideRenewToken(
   view: Pick<View, 'image' | 'settings'>,
   { hmac, periodMs }: { readonly hmac: Buffer; readonly periodMs: number },
@@ -79,11 +113,14 @@ export function decideRenewToken(
 ): Decision<TokenEndResponse> {
   const found = findFor(view, hmac, caller)
   if (typeof found === 'number') return errorDecision(found)
-  const renewalMs = periodMs < 0 ? view.settings.number(EXPIRY_TIME_SETTING) : periodMs
-  return endAt(found, caller.nowMs + renewalMs)
+  const longestMs = view.settings.number(EXPIRY_TIME_SETTING)
+  return endAt(found, caller.nowMs + (periodMs > 0 ? Math.min(periodMs, longestMs) : longestMs))
 }
 
-/** Expires a token `periodMs` from now. A negative period removes it immediately. */
+/**
+ * Expires a token `periodMs` from now. A negative period removes it immediately. A long period has
+ * the effect of a renewal, so it has the same limit.
+ */
 export function decideExpireToken(
   view: Pick<View, 'image' | 'settings'>,
   { hmac, periodMs }: { readonly hmac: Buffer; readonly periodMs: number },
@@ -91,7 +128,8 @@ export function decideExpireToken(
 ): Decision<TokenEndResponse> {
   const found = findFor(view, hmac, caller)
   if (typeof found === 'number') return errorDecision(found)
-  if (periodMs >= 0) return endAt(found, caller.nowMs + periodMs)
+  const longestMs = view.settings.number(EXPIRY_TIME_SETTING)
+  if (periodMs >= 0) return endAt(found, caller.nowMs + Math.min(periodMs, longestMs))
   const record: MetadataRecord = { type: 'RemoveDelegationTokenRecord', tokenId: found.tokenId }
   return { records: [record], result: { errorCode: NONE, expiryTimestampMs: caller.nowMs } }
 }
@@ -119,13 +157,24 @@ function findFor(
   const secret = settings.optionalText(SECRET)
   if (secret === null) return DELEGATION_TOKEN_AUTH_DISABLED
   for (const [tokenId, token] of image.tokens.entries()) {
-    if (!hmacOfToken(secret, tokenId).equals(hmac)) continue
+    if (!cachedHmac(secret, tokenId, token).equals(hmac)) continue
     if (token.owner !== principal && !token.renewers.includes(principal)) {
       return DELEGATION_TOKEN_OWNER_MISMATCH
     }
     return isExpired(token, nowMs) ? DELEGATION_TOKEN_EXPIRED : { tokenId, ...token }
   }
   return DELEGATION_TOKEN_NOT_FOUND
+}
+
+const hmacs = new WeakMap<TokenImage, { readonly secret: string; readonly hmac: Buffer }>()
+
+/** A request may need the HMAC of every token, which is too slow to compute each time. */
+function cachedHmac(secret: string, tokenId: string, token: TokenImage): Buffer {
+  const known = hmacs.get(token)
+  if (known?.secret === secret) return known.hmac
+  const hmac = hmacOfToken(secret, tokenId)
+  hmacs.set(token, { secret, hmac })
+  return hmac
 }
 
 export const isExpired = (token: TokenImage, nowMs: number): boolean =>
@@ -147,10 +196,10 @@ export function describeTokens(
   if (secret === null) return DELEGATION_TOKEN_AUTH_DISABLED
   return [...tokens.entries()]
     .filter(([, token]) => !isExpired(token, nowMs))
-    .map(([tokenId, token]) => describe({ tokenId, ...token }, secret))
+    .map(([tokenId, token]) => describe({ tokenId, ...token }, cachedHmac(secret, tokenId, token)))
 }
 
-function describe(token: FoundToken, secret: string): DescribedToken {
+function describe(token: FoundToken, hmac: Buffer): DescribedToken {
   const owner = partsOf(token.owner)
   const requester = partsOf(token.requester)
   return {
@@ -161,7 +210,7 @@ function describe(token: FoundToken, secret: string): DescribedToken {
     expiryTimestamp: token.expirationTimestamp,
     maxTimestamp: token.maxTimestamp,
     tokenId: token.tokenId,
-    hmac: hmacOfToken(secret, token.tokenId),
+    hmac,
     renewers: token.renewers.map(partsOf),
   }
 }
