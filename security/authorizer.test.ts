@@ -29,6 +29,8 @@ describe('security/authorizer', () => {
       authorizer.allows({ principal: 'User:alice', host }, read, topic, 'orders')
     assert.ok(reads('::1'))
     assert.ok(!reads('::2'))
+    authorizer.add(acl({ host: '::ffff:10.0.0.1' }))
+    assert.ok(reads('10.0.0.1'))
     authorizer.add(acl({ host: 'not:an:address' }))
     assert.ok(!reads('::2'))
   })

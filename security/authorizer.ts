@@ -17,6 +17,7 @@ import {
   RESOURCES,
   WILDCARD,
 } from './acls.ts'
+import { normalAddress } from './quotas.ts'
 
 export const ROLE = 'Role:'
 
@@ -221,15 +222,19 @@ function isFor(acl: Acl, operation: number): boolean {
   return isAllowing && IMPLIED.get(operation)?.includes(acl.operation) === true
 }
 
-function isFrom({ host }: Acl, from: string): boolean {
-  return host === WILDCARD || host === from || (host.includes(':') && plainAddress(host) === from)
+function isFrom(acl: Acl, from: string): boolean {
+  const { host } = acl
+  return host === WILDCARD || host === from || (host.includes(':') && addressOf(acl) === from)
 }
 
-/** Normalizes an IPv6 address to Node's form. ACLs written for Kafka spell out all eight groups. */
-function plainAddress(address: string): string {
-  try {
-    return new URL(`http://[${address}]`).hostname.slice(1, -1)
-  } catch {
-    return address
-  }
+const addresses = new WeakMap<Acl, string>()
+
+/**
+ * Returns an ACL's IPv6 host in the form that connections report. ACLs written for Kafka spell out
+ * all eight groups, and an IPv4-mapped address stands for the IPv4 address.
+ */
+function addressOf(acl: Acl): string {
+  const address = addresses.get(acl) ?? normalAddress(acl.host) ?? acl.host
+  addresses.set(acl, address)
+  return address
 }

@@ -4,6 +4,7 @@ import { UserError } from '../../base/errors.ts'
 import { describeAcls } from '../../kafka/api/29-describe-acls.ts'
 import { createAcls } from '../../kafka/api/30-create-acls.ts'
 import { deleteAcls } from '../../kafka/api/31-delete-acls.ts'
+import { topicNameFault } from '../../kafka/api/topic-names.ts'
 import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import {
   type Acl,
@@ -12,6 +13,7 @@ import {
   aclWords,
   CLUSTER_NAME,
   EVERYONE,
+  isAclHost,
   OPERATIONS,
   PATTERNS,
   PERMISSIONS,
@@ -22,6 +24,7 @@ import { ROLE } from '../../security/authorizer.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { type Format, printRows, printStatus } from '../output.ts'
+import { superUsersOf } from './super-users.ts'
 
 interface AclOptions extends SharedOptions {
   readonly user?: string[]
@@ -62,6 +65,7 @@ export function addAclCommands(program: Command): void {
           )
           await addAcls(cluster, acls)
           printStatus(`created ${acls.length} ${acls.length === 1 ? 'ACL' : 'ACLs'}`)
+          if (permission === PERMISSIONS.deny) await warnOfSuperUsers(cluster, options)
         }),
     )
   }
@@ -87,6 +91,14 @@ export function addAclCommands(program: Command): void {
     )
 }
 
+async function warnOfSuperUsers(cluster: Cluster, options: AclOptions): Promise<void> {
+  const superUsers = await superUsersOf(cluster)
+  for (const principal of principalsOf(options)) {
+    if (superUsers?.has(principal) !== true) continue
+    printStatus(`warning: ${principal} is in super.users, so deny ACLs do not apply to it`)
+  }
+}
+
 function withEntry(command: Command): Command {
   return withSharedOptions(command)
     .option('--user <name...>', 'Users that the ACLs apply to')
@@ -97,7 +109,7 @@ function withEntry(command: Command): Command {
     .option('--transactional-id <id...>', 'Transactional IDs that the ACLs apply to')
     .option('--cluster', 'Use the cluster resource')
     .option('--prefix', 'Treat resource names as prefixes (pattern type PREFIXED)')
-    .option('--host <address>', 'Client IP address that the ACLs apply to (default: any)')
+    .option('--host <address>', 'One client IP address, not a host name or a range (default: any)')
 }
 
 function principalsOf({ user = [], role = [], everybody }: AclOptions): string[] {
@@ -135,10 +147,32 @@ function entriesOf(options: AclOptions): Omit<Acl, 'operation' | 'permissionType
     const message = 'specify a resource with --topic, --group, --transactional-id or --cluster'
     throw new UserError(message, EXIT.usage)
   }
+  checkCanMatch(options)
   const host = options.host ?? WILDCARD
   return principals.flatMap((principal) =>
     patterns.map((pattern) => ({ ...pattern, principal, host })),
   )
+}
+
+/** Rejects a new ACL that would match nothing. Filters are exempt, so that one can be deleted. */
+function checkCanMatch({ host = WILDCARD, topic = [], prefix }: AclOptions): void {
+  if (!isAclHost(host)) {
+    throw new UserError(
+      `--host '${host}' would match no client; specify one IP address, because host names and ` +
+        'address ranges are not supported',
+      EXIT.usage,
+    )
+  }
+  for (const name of topic) {
+    // '.' and '..' are not topic names, but they are prefixes of some.
+    const isValid = prefix === true ? /^\.\.?$/.test(name) : name === WILDCARD
+    if (isValid || topicNameFault(name) === undefined) continue
+    throw new UserError(
+      `--topic '${name}' would match no topic; specify a topic name, the start of one with ` +
+        "--prefix, or '*' without --prefix",
+      EXIT.usage,
+    )
+  }
 }
 
 /** Builds ACL filters from the options. An omitted option matches anything. */

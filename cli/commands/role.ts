@@ -59,9 +59,13 @@ export function addRoleCommands(program: Command): void {
     withCluster(options, async (cluster) => {
       const filters = users.map((user) => membership(role, `User:${user}`))
       const found = await findAcls(cluster, filters)
+      const members = new Set(found.map(({ principal }) => principal))
+      const removed = users.filter((user) => members.has(`User:${user}`))
       if (found.length === 0) throw new UserError(`role ${role} has no such member`, EXIT.notFound)
       await removeAcls(cluster, filters)
-      printStatus(`removed from role ${role}: ${users.join(', ')}`)
+      printStatus(`removed from role ${role}: ${removed.join(', ')}`)
+      const others = users.filter((user) => !members.has(`User:${user}`))
+      if (others.length > 0) printStatus(`warning: not found in role ${role}: ${others.join(', ')}`)
     }),
   )
   withSharedOptions(

@@ -20,6 +20,7 @@ import {
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { type Format, print, printRows, printStatus } from '../output.ts'
+import { superUsersOf } from './super-users.ts'
 
 const MECHANISMS = Object.keys(SCRAM) as ScramMechanism[]
 const PASSWORD_BYTES = 18
@@ -49,10 +50,40 @@ export function addUserCommands(program: Command): void {
     .option('--yes', 'Do not ask for confirmation')
     .action((name: string, options: SharedOptions & { yes?: boolean }) =>
       withCluster(options, async (cluster) => {
+        const warning = deletionWarning(name, await namesOf(cluster), await superUsersOf(cluster))
+        if (warning !== undefined) printStatus(`warning: ${warning}`)
         await ask(`delete user ${name}?`, options.yes === true)
         await remove(cluster, name)
       }),
     )
+}
+
+async function namesOf(cluster: Cluster): Promise<string[]> {
+  const response = await cluster.request(undefined, describeUserScramCredentials, { users: null })
+  check(response.errorCode, 'users')
+  return response.results.map(({ user }) => user)
+}
+
+/** Returns a warning if deleting one of the SCRAM `users` may lock the administrators out. */
+export function deletionWarning(
+  name: string,
+  users: readonly string[],
+  superUsers: ReadonlySet<string> | undefined,
+): string | undefined {
+  if (!users.includes(name)) return undefined
+  const others = users.filter((user) => user !== name)
+  const isSuper = (user: string) => superUsers?.has(`User:${user}`) === true
+  if (isSuper(name) && !others.some(isSuper)) {
+    return (
+      `${name} is the only super user with SCRAM credentials; without it, you may be unable to ` +
+      'manage users and ACLs until you change super.users and restart the nodes'
+    )
+  }
+  if (others.length === 0) {
+    return `${name} is the only user; without it, no client can authenticate with SCRAM`
+  }
+  if (superUsers !== undefined) return undefined
+  return `cannot read super.users to check whether ${name} is the only super user`
 }
 
 async function list(cluster: Cluster, format: Format): Promise<void> {

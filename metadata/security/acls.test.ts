@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
 import type { CreateAclsRequest } from '../../kafka/api/30-create-acls.ts'
 import type { DeleteAclsRequest } from '../../kafka/api/31-delete-acls.ts'
+import { INVALID_REQUEST, NONE, POLICY_VIOLATION } from '../../wire/errors.ts'
 import { replay } from '../image/apply.ts'
 import { EMPTY_IMAGE, type MetadataImage } from '../image/image.ts'
 import { decodeRecord, encodeRecord, type MetadataRecord } from '../image/records.ts'
@@ -148,5 +149,31 @@ describe('metadata/security/acls', () => {
     const refused = remove(more, filter())
     assert.equal(refused.results[0]?.errorCode, 44)
     assert.equal(refused.image.acls.size, 10_001)
+  })
+
+  it('rejects a deny ACL whose host can match no client', () => {
+    const hosts = ['127.0.0.0/8', 'localhost', '10.0.*', '[::1]', '10.0.0.1', '::1', '*']
+    const { errors } = create(
+      EMPTY_IMAGE,
+      ...hosts.map((host) => creation({ host, permissionType: DENY })),
+    )
+    assert.deepEqual(errors, [...new Array(4).fill(INVALID_REQUEST), NONE, NONE, NONE])
+  })
+
+  it('limits the broad filters of a deletion, but not the specific ones', () => {
+    const names = Array.from({ length: 2000 }, (_, i) => `topic-${i}`)
+    const { image } = create(
+      EMPTY_IMAGE,
+      ...names.map((resourceName) => creation({ resourceName })),
+    )
+    const specific = remove(
+      image,
+      ...names.map((resourceNameFilter) => filter({ resourceNameFilter })),
+    )
+    assert.equal(specific.image.acls.size, 0)
+    for (const broad of [filter(), filter({ hostFilter: '10.0.0.1' })]) {
+      const { results } = remove(image, ...names.map(() => broad))
+      assert.deepEqual([results[0]!.errorCode, results.at(-1)!.errorCode], [NONE, POLICY_VIOLATION])
+    }
   })
 })

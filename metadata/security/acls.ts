@@ -13,6 +13,7 @@ import {
   ANY,
   aclKey,
   CLUSTER_NAME,
+  isAclHost,
   isAclMatching,
   MATCH,
   OPERATIONS,
@@ -29,6 +30,10 @@ import type { MetadataRecord } from '../image/records.ts'
 /** Limit per request, as in Kafka, because all changes of a request go into one batch. */
 const CHANGES_MAX = 10_000
 const TOO_MANY = `Cannot change more than ${CHANGES_MAX} ACLs in one request.`
+/** Limits on the ACLs that the filters of one DeleteAcls request are compared with, and match. */
+const COMPARISONS_MAX = 2_000_000
+const MATCHES_MAX = 100_000
+const TOO_BROAD = 'The request has too many broad ACL filters; send them in several requests.'
 
 const valuesOf = (codes: Readonly<Record<string, number>>) => new Set(Object.values(codes))
 const RESOURCE_TYPES = valuesOf(RESOURCES)
@@ -64,6 +69,9 @@ export function decideDeleteAcls(
   { filters }: DeleteAclsRequest,
 ): Decision<DeleteAclsResponse> {
   const deleted = new Set<string>()
+  const candidatesOf = indexAcls(image)
+  let comparisons = 0
+  let matches = 0
   const filterResults = filters.map((requested) => {
     const filter = knownFilter(requested)
     const rejected = (errorCode: number, errorMessage: string) => {
@@ -74,7 +82,13 @@ export function decideDeleteAcls(
         INVALID_REQUEST,
         'The ACL filter has an unknown resource type, pattern type, operation or permission type.',
       )
-    const found = [...matching(image, filter)]
+    if (comparisons >= COMPARISONS_MAX || matches >= MATCHES_MAX) {
+      return rejected(POLICY_VIOLATION, TOO_BROAD)
+    }
+    const candidates = candidatesOf(filter)
+    const found = candidates.filter(([, acl]) => isAclMatching(filter, acl))
+    comparisons += candidates.length
+    matches += found.length
     const fresh = found.filter(([id]) => !deleted.has(id))
     if (deleted.size + fresh.length > CHANGES_MAX) return rejected(POLICY_VIOLATION, TOO_MANY)
     for (const [id] of fresh) deleted.add(id)
@@ -85,6 +99,30 @@ export function decideDeleteAcls(
     (id) => ({ type: 'RemoveAccessControlEntryRecord', id }) as const,
   )
   return { records, result: { filterResults } }
+}
+
+type Entry = readonly [id: string, acl: Acl]
+
+/** Returns a function that narrows the ACLs down by a filter's principal or resource name. */
+function indexAcls(image: MetadataImage): (filter: AclFilter) => readonly Entry[] {
+  const all: Entry[] = [...image.acls.entries()]
+  const indexBy = (field: 'principal' | 'resourceName') => {
+    const index = new Map<string, Entry[]>()
+    for (const entry of all) {
+      const list = index.get(entry[1][field])
+      if (list === undefined) index.set(entry[1][field], [entry])
+      else list.push(entry)
+    }
+    return index
+  }
+  const byPrincipal = indexBy('principal')
+  const byName = indexBy('resourceName')
+  return ({ principal, resourceName, patternType }) => {
+    const ofPrincipal = principal === null ? all : (byPrincipal.get(principal) ?? [])
+    if (resourceName === null || patternType === MATCH) return ofPrincipal
+    const ofName = byName.get(resourceName) ?? []
+    return ofName.length < ofPrincipal.length ? ofName : ofPrincipal
+  }
 }
 
 export function describeAcls(
@@ -136,7 +174,11 @@ function validationError(acl: Acl): string | undefined {
   }
   if (!/^[^:]+:./s.test(acl.principal))
     return `Could not parse principal from '${acl.principal}'. Use TYPE:NAME, such as User:alice.`
-  return acl.host === ''
-    ? 'Host should not be empty. Use an IP address, or * for all hosts.'
-    : undefined
+  if (acl.host === '') return 'Host should not be empty. Use an IP address, or * for all hosts.'
+  // Kafka accepts any host. That is harmless for an allow ACL, but a deny ACL would deny nothing.
+  if (acl.permissionType !== PERMISSIONS.deny || isAclHost(acl.host)) return undefined
+  return (
+    `Host '${acl.host}' would match no client. Use one IP address, or * for all hosts; host ` +
+    'names and address ranges are not supported.'
+  )
 }
