@@ -162,7 +162,8 @@ function unknownOfBroker(
   names: WantedNames,
   isDefault: boolean,
 ): DescribedSetting[] {
-  const isWanted = (name: string) => names === null || names.length === 0 || names.includes(name)
+  const requested = new Set(names)
+  const isWanted = (name: string) => requested.size === 0 || requested.has(name)
   return [...settings.unknownDynamicNames(isDefault)].filter(isWanted).map((name) => {
     const synonyms = settings.layers
       .filter(({ source }) => !isDefault || source === SOURCE.brokerDefault)

@@ -38,7 +38,7 @@ describe('kafka/audit', () => {
     for (let i = 0; i < 500; i++) audit.refused(BOB, { ...orders, name: `topic-${i}` })
     assert.equal(logger.lines.length, 100)
     // Refusals do not drive out changes.
-    audit.changed(BOB, { request: 'CreateTopics', names: ['a'], errors: [] })
+    audit.changed(BOB, { request: 'CreateTopics', names: ['a'], errors: [], hasFailed: false })
     assert.equal(logger.lines.length, 101)
     clock.advance(10_000)
     audit.refused(BOB, { ...orders, name: 'another' })
@@ -48,8 +48,34 @@ describe('kafka/audit', () => {
   it('keeps lines short, whatever names are', () => {
     audit.refused(BOB, { ...orders, name: 'x'.repeat(30_000) })
     const names = Array.from({ length: 1000 }, () => 'y'.repeat(1000))
-    audit.changed(BOB, { request: 'DeleteTopics', names, errors: ['UNKNOWN_TOPIC_OR_PARTITION'] })
+    audit.changed(BOB, {
+      request: 'DeleteTopics',
+      names,
+      errors: ['UNKNOWN_TOPIC_OR_PARTITION'],
+      hasFailed: true,
+    })
     assert.ok(JSON.stringify(logger.lines).length < 20_000)
     assert.equal(logger.lines[1]!.fields['moreNames'], 950)
+  })
+
+  it('limits failed changes, but logs every change that took effect', () => {
+    const change = { request: 'CreateTopics', names: ['a'], errors: [] }
+    for (let i = 0; i < 1100; i++) audit.changed(BOB, { ...change, hasFailed: true })
+    assert.equal(logger.lines.length, 1000)
+    for (let i = 0; i < 1100; i++) audit.changed(BOB, { ...change, hasFailed: false })
+    assert.equal(logger.lines.length, 2100)
+  })
+
+  it('logs all names of a change that took effect', () => {
+    const names = Array.from({ length: 120 }, (_, i) => `topic-${i}`)
+    audit.changed(BOB, { request: 'DeleteTopics', names, errors: [], hasFailed: false })
+    assert.deepEqual(
+      logger.lines.flatMap(({ fields }) => fields['names']),
+      names,
+    )
+    assert.deepEqual(
+      logger.lines.map(({ fields }) => fields['moreNames']),
+      [70, 20, undefined],
+    )
   })
 })

@@ -2,8 +2,9 @@
  * The audit log: one line in the node's log for each denied request and each administrative change,
  * marked by the field `audit`. Lines contain names but never values, which may be secrets.
  *
- * A denied client may retry in a tight loop, so identical denials are logged once a minute, and
- * each kind of line is rate limited per ten seconds. The next line reports how many were dropped.
+ * A change that took effect, or may have, is always logged with all of its names. A denied client
+ * may retry in a tight loop, so identical denials are logged once a minute, and denials and failed
+ * changes are rate limited per ten seconds. The next line reports how many were dropped.
  */
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
@@ -14,9 +15,9 @@ const AGAIN_AFTER_MS = 60_000
 const SAID_MAX = 10_000
 const PERIOD_MS = 10_000
 const REFUSALS_PER_PERIOD = 100
-const CHANGES_PER_PERIOD = 1000
+const FAILED_CHANGES_PER_PERIOD = 1000
 const TEXT_CHARACTERS_MAX = 300
-const NAMES_MAX = 50
+const NAMES_PER_LINE = 50
 
 /** A rate limit that counts the lines it suppresses. */
 class Limit {
@@ -59,13 +60,15 @@ export interface AdminChange {
   readonly names: readonly string[]
   /** Kafka error names; empty if the whole request succeeded. */
   readonly errors: readonly string[]
+  /** True if the request is known to have changed nothing. */
+  readonly hasFailed: boolean
 }
 
 export class Audit {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #refusals = new Limit(REFUSALS_PER_PERIOD)
-  readonly #changes = new Limit(CHANGES_PER_PERIOD)
+  readonly #failedChanges = new Limit(FAILED_CHANGES_PER_PERIOD)
   /** When each denial may be logged again and how often it has repeated, oldest first. */
   readonly #said = new Map<string, { readonly dueMs: number; repeats: number }>()
 
@@ -100,22 +103,27 @@ export class Audit {
     })
   }
 
-  changed({ principal, host }: Subject, { request, names, errors }: AdminChange): void {
-    const leftOut = this.#changes.take(this.#clock.monotonicMs())
+  changed({ principal, host }: Subject, { request, names, errors, hasFailed }: AdminChange): void {
+    const leftOut = hasFailed ? this.#failedChanges.take(this.#clock.monotonicMs()) : 0
     if (leftOut === undefined) return
-    this.#logger.info('Administrative change requested', {
-      event: 'audit.change_requested',
-      audit: 'change',
-      principal: shorten(principal),
-      host,
-      request,
-      names: names.slice(0, NAMES_MAX).map(shorten),
-      ...(names.length > NAMES_MAX && { moreNames: names.length - NAMES_MAX }),
-      ...(errors.length > 0 && { errors }),
-      ...(leftOut > 0 && { leftOut }),
-    })
+    const lines = hasFailed ? 1 : Math.max(1, Math.ceil(names.length / NAMES_PER_LINE))
+    for (let line = 0; line < lines; line++) {
+      const end = (line + 1) * NAMES_PER_LINE
+      this.#logger.info('Administrative change requested', {
+        event: 'audit.change_requested',
+        audit: 'change',
+        principal: shorten(principal),
+        host,
+        request,
+        names: names.slice(end - NAMES_PER_LINE, end).map(shorten),
+        ...(names.length > end && { moreNames: names.length - end }),
+        ...(errors.length > 0 && { errors }),
+        ...(leftOut > 0 && { leftOut }),
+      })
+    }
   }
 }
 
-const shorten = (text: string) =>
+/** Truncates a name to the length that the audit log keeps. */
+export const shorten = (text: string) =>
   text.length > TEXT_CHARACTERS_MAX ? `${text.slice(0, TEXT_CHARACTERS_MAX)}...` : text

@@ -184,7 +184,7 @@ export interface TopicsPort {
   describeById(id: string): TopicDescription | undefined
   /**
    * Creates missing topics named in a Metadata request, using the broker's defaults. Returns an
-   * error code for each name, which is 0 once the topic is in this node's metadata.
+   * error code for each name, which is 0 if this call created the topic.
    */
   autoCreate(
     context: RequestContext,

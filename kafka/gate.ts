@@ -7,11 +7,20 @@ import { assert } from '../base/assert.ts'
 import { CLUSTER_NAME, type Resource } from '../security/acls.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
+  COORDINATOR_NOT_AVAILABLE,
   DELEGATION_TOKEN_AUTHORIZATION_FAILED,
   errorName,
   GROUP_AUTHORIZATION_FAILED,
+  INVALID_REQUEST,
+  KAFKA_STORAGE_ERROR,
+  NONE,
+  NOT_COORDINATOR,
+  NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+  NOT_LEADER_OR_FOLLOWER,
+  REQUEST_TIMED_OUT,
   TOPIC_AUTHORIZATION_FAILED,
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+  UNKNOWN_SERVER_ERROR,
 } from '../wire/errors.ts'
 import type { Api } from './api/define.ts'
 import type { Naming, Need } from './api/required-acls.ts'
@@ -41,6 +50,8 @@ export function pass(
   request: unknown,
   handle: (allowed: unknown) => unknown,
 ): unknown {
+  const excess = api.excess?.(request)
+  if (excess !== undefined) return refusal(api, asking, request, INVALID_REQUEST, excess)
   const { requiredAcls: declared } = api
   if (declared === 'anybody' || asking.permissions === ALLOW_ALL) return handle(request)
   assert(declared !== 'nodes', `${api.name} is not an inter-broker API`)
@@ -110,9 +121,14 @@ function nameOf({ name }: Need<never>, asked: unknown, naming: Naming): string |
   return name === undefined ? CLUSTER_NAME : name(asked as never, naming)
 }
 
-function refusal(api: Api, asking: Asking, request: unknown, errorCode: number): Message {
+function refusal(
+  api: Api,
+  asking: Asking,
+  request: unknown,
+  errorCode: number,
+  message = 'Authorization failed; check the ACLs.',
+): Message {
   assert(api.refuse !== undefined, `${api.name} can build an error response`)
-  const message = 'Authorization failed; check the ACLs.'
   return api.refuse(asking, request, { errorCode, message }) as Message
 }
 
@@ -155,7 +171,7 @@ export function changeIn(
   api: Api,
   { apiVersion, permissions }: Asking,
   request: unknown,
-): Omit<AdminChange, 'errors'> | undefined {
+): Pick<AdminChange, 'request' | 'names'> | undefined {
   if (permissions === ALLOW_ALL || !isAdministrative(api)) return undefined
   if ((request as { validateOnly?: unknown }).validateOnly === true) return undefined
   const naming = { apiVersion, topicOf: permissions.topicOf, hasTopic: permissions.hasTopic }
@@ -163,11 +179,72 @@ export function changeIn(
   return { request: api.name, names }
 }
 
-/** Returns the distinct names of the errors in a response. */
-export function errorsIn(answer: unknown): string[] {
+/** Errors after which a change may still take effect, because its record may have been written. */
+const UNCERTAIN: ReadonlySet<number> = new Set([
+  UNKNOWN_SERVER_ERROR,
+  REQUEST_TIMED_OUT,
+  KAFKA_STORAGE_ERROR,
+  NOT_LEADER_OR_FOLLOWER,
+  NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+  NOT_COORDINATOR,
+  COORDINATOR_NOT_AVAILABLE,
+])
+
+/** Whether a change with this result took effect, or still may. */
+export const mayTakeEffect = (errorCode: number): boolean =>
+  errorCode === NONE || UNCERTAIN.has(errorCode)
+
+/** Returns the distinct error names in a response, and whether all of its results are failures. */
+export function outcomeOf(response: unknown): Pick<AdminChange, 'errors' | 'hasFailed'> {
   const errors = new Set<number>()
-  collectErrors(answer, errors)
-  return [...errors].map(errorName)
+  let hasFailed = true
+  /** Returns whether `value` contains an error code. Only the innermost codes are results. */
+  const visit = (value: unknown): boolean => {
+    if (typeof value !== 'object' || value === null || Buffer.isBuffer(value)) return false
+    let hasInnerCode = false
+    // Object.values does not see the elements of a lazy array.
+    for (const inner of Array.isArray(value) ? value : Object.values(value)) {
+      if (visit(inner)) hasInnerCode = true
+    }
+    const { errorCode } = value as { errorCode?: number }
+    if (errorCode === undefined) return hasInnerCode
+    if (errorCode !== NONE) errors.add(errorCode)
+    if (!hasInnerCode && mayTakeEffect(errorCode)) hasFailed = false
+    return true
+  }
+  visit(response)
+  return { errors: [...errors].map(errorName), hasFailed }
+}
+
+/**
+ * Like `pass`, and records an administrative change in the audit log. The entry covers the parts
+ * that reached the handler, so denied parts cannot hide them. `handle` must not reject with
+ * Unavailable, but return the response for it.
+ */
+export function passAndAudit(
+  api: Api,
+  asking: Asking,
+  request: unknown,
+  handle: (allowed: unknown) => unknown,
+): unknown {
+  const { permissions } = asking
+  if (permissions === ALLOW_ALL || !isAdministrative(api)) return pass(api, asking, request, handle)
+  let isHandled = false
+  const response = pass(api, asking, request, (allowed) => {
+    isHandled = true
+    const change = changeIn(api, asking, allowed)
+    const note = (result: unknown) => {
+      if (change !== undefined) permissions.noteChange({ ...change, ...outcomeOf(result) })
+      return result
+    }
+    const result = handle(allowed)
+    return result instanceof Promise ? result.then(note) : note(result)
+  })
+  const denied = isHandled ? undefined : changeIn(api, asking, request)
+  if (denied !== undefined) {
+    permissions.noteChange({ ...denied, errors: outcomeOf(response).errors, hasFailed: true })
+  }
+  return response
 }
 
 function namesIn({ requiredAcls }: Api, request: Message, naming: Naming): string[] {
@@ -180,12 +257,4 @@ function namesIn({ requiredAcls }: Api, request: Message, naming: Naming): strin
       ((request[list] ?? []) as readonly unknown[]).flatMap((part) => named(needs[0]!, part)),
     ),
   ]
-}
-
-function collectErrors(value: unknown, errors: Set<number>): void {
-  if (typeof value !== 'object' || value === null || Buffer.isBuffer(value)) return
-  for (const [name, inner] of Object.entries(value)) {
-    if (name !== 'errorCode') collectErrors(inner, errors)
-    else if (inner !== 0) errors.add(inner as number)
-  }
 }

@@ -67,7 +67,12 @@ import {
   type TransactionRecord,
   transactionRecords,
 } from './records.ts'
-import { describedTransaction, isListed, undescribed, unknownStates } from './transaction-reads.ts'
+import {
+  describedTransaction,
+  listFilter,
+  undescribed,
+  unknownStates,
+} from './transaction-reads.ts'
 import {
   type MaybeProducer,
   NEEDS_PRODUCER_ID,
@@ -285,10 +290,10 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
       const errorCode = INVALID_REGULAR_EXPRESSION
       return { errorCode, unknownStateFilters: [], transactionStates: [] }
     }
-    const nowMs = this.#deps.clock.nowMs()
+    const isListed = listFilter(request, this.#deps.clock.nowMs())
     const transactionStates = []
     for (const [transactionalId, transaction] of this.snapshot()) {
-      if (!isListed(transaction, request, nowMs) || !pattern.matches(transactionalId)) continue
+      if (!isListed(transaction) || !pattern.matches(transactionalId)) continue
       const { producerId, state: transactionState } = transaction
       transactionStates.push({ transactionalId, producerId, transactionState })
     }

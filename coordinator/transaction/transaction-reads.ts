@@ -48,18 +48,17 @@ export const unknownStates = ({ stateFilters }: Pick<ListTransactionsRequest, 's
   [...stateFilters].filter((name) => !isState(name))
 
 /** An empty filter matches everything. An unknown state name matches nothing. */
-export function isListed(
-  transaction: Transaction,
+export function listFilter(
   request: Pick<ListTransactionsRequest, 'stateFilters' | 'producerIdFilters' | 'durationFilter'>,
   nowMs: number,
-): boolean {
-  const { state, producerId, startedMs } = transaction
-  if (state === 'Dead') return false
-  const states = [...request.stateFilters]
-  if (states.length > 0 && !states.includes(state)) return false
-  const producerIds = [...request.producerIdFilters]
-  if (producerIds.length > 0 && !producerIds.includes(producerId)) return false
-  return (
-    request.durationFilter < 0 || (startedMs >= 0 && nowMs - startedMs > request.durationFilter)
-  )
+): (transaction: Transaction) => boolean {
+  const states = new Set(request.stateFilters)
+  const producerIds = new Set(request.producerIdFilters)
+  const { durationFilter } = request
+  return ({ state, producerId, startedMs }) => {
+    if (state === 'Dead') return false
+    if (states.size > 0 && !states.has(state)) return false
+    if (producerIds.size > 0 && !producerIds.has(producerId)) return false
+    return durationFilter < 0 || (startedMs >= 0 && nowMs - startedMs > durationFilter)
+  }
 }

@@ -3,12 +3,15 @@
 // v5 offline replicas; v7 leader epoch; v8 authorized operations (KIP-430); v9 flexible; v10 topic
 // IDs; v11 cluster operations moved to DescribeCluster; v12 lookup by topic ID; v13 top-level error
 import {
+  errorName,
   INVALID_REQUEST,
   INVALID_TOPIC_EXCEPTION,
   LEADER_NOT_AVAILABLE,
   LISTENER_NOT_FOUND,
   NONE,
   REPLICA_NOT_AVAILABLE,
+  THROTTLING_QUOTA_EXCEEDED,
+  TOPIC_ALREADY_EXISTS,
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
@@ -27,6 +30,7 @@ import {
   ZERO_UUID,
 } from '../../wire/schema.ts'
 import type { PartitionDescription, TopicDescription } from '../control.ts'
+import { mayTakeEffect } from '../gate.ts'
 import { Unavailable } from '../unavailable.ts'
 import { clusterOperations, NOT_REQUESTED, operationsOn } from './authorized-operations.ts'
 import { defineApi, type HandlerContext } from './define.ts'
@@ -144,7 +148,7 @@ function answerTopics(
       return topic === undefined ? [] : [described(context, request, topic, liveness)]
     })
   }
-  const byKey = new Map(asked.map((topic) => [topic.name ?? topic.topicId, topic]))
+  const byKey = new Map(asked.map((topic) => [keyOf(topic), topic]))
   return [...byKey.values()].map((topic) => {
     const found =
       topic.topicId === ZERO_UUID
@@ -164,6 +168,10 @@ function answerTopics(
   })
 }
 
+/** Identifies the topic that an entry selects. An ID takes precedence over a name. */
+const keyOf = ({ name, topicId }: AskedTopic): string =>
+  topicId === ZERO_UUID && name !== null ? `name ${name}` : `id ${topicId}`
+
 /** Before v12, topics can be requested only by name. */
 function isRefused(context: HandlerContext, { name, topicId }: AskedTopic): boolean {
   return context.apiVersion < 12 && (name === null || topicId !== ZERO_UUID)
@@ -181,23 +189,21 @@ async function createMissing(
   const { permissions, broker } = context
   const { topics } = broker
   if (!request.allowAutoTopicCreation) return new Map()
-  const names = (request.topics ?? []).flatMap(({ name, topicId }) => {
-    const isMissing =
-      name !== null &&
-      topicId === ZERO_UUID &&
+  const byName = (request.topics ?? []).flatMap(({ name, topicId }) =>
+    name !== null && topicId === ZERO_UUID ? [name] : [],
+  )
+  const names = [...new Set(byName)].filter(
+    (name) =>
       topics.describe(name) === undefined &&
       topicNameFault(name) === undefined &&
-      permissions.allows('describe', 'topic', name)
-    return isMissing ? [name] : []
-  })
+      permissions.allows('describe', 'topic', name),
+  )
   if (names.length === 0 || !topics.isAutoCreating()) return new Map()
   const mayAll = permissions.allows('create', 'cluster')
   const mayCreate = (name: string) => mayAll || permissions.check('create', 'topic', name)
   const refused = new Set(names.filter((name) => !mayCreate(name)))
   const wanted = new Set(names.filter((name) => !refused.has(name)))
-  const errors = new Map(
-    wanted.size === 0 ? [] : await created(topics.autoCreate(context, [...wanted])),
-  )
+  const errors = new Map(wanted.size === 0 ? [] : await create(context, [...wanted]))
   for (const name of refused) errors.set(name, TOPIC_AUTHORIZATION_FAILED)
   // Kafka returns LEADER_NOT_AVAILABLE for a topic that it has just created. This node usually has
   // the topic by now and describes it immediately, which all clients accept and which saves them a
@@ -205,20 +211,46 @@ async function createMissing(
   return new Map(
     names.map((name) => {
       const error = errors.get(name) ?? UNKNOWN_TOPIC_OR_PARTITION
-      return [name, error === NONE ? LEADER_NOT_AVAILABLE : error]
+      return [name, RETRIED.has(error) ? LEADER_NOT_AVAILABLE : error]
     }),
   )
 }
 
-/** If topics cannot be created at the moment, the client still gets those that exist. */
-async function created(
-  creation: Promise<ReadonlyMap<string, number>>,
+/** Results of a creation after which the client should request the topic's metadata again. */
+const RETRIED: ReadonlySet<number> = new Set([
+  NONE,
+  TOPIC_ALREADY_EXISTS,
+  THROTTLING_QUOTA_EXCEEDED,
+])
+
+/**
+ * Creates topics and records them in the audit log. If topics cannot be created at the moment, the
+ * client still gets those that exist.
+ */
+async function create(
+  context: HandlerContext,
+  names: readonly string[],
 ): Promise<ReadonlyMap<string, number>> {
+  const note = (errorCode: number, names: readonly string[]) =>
+    context.permissions.noteChange({
+      request: 'Metadata',
+      names,
+      errors: errorCode === NONE ? [] : [errorName(errorCode)],
+      hasFailed: !mayTakeEffect(errorCode),
+    })
   try {
-    return await creation
+    const results = await context.broker.topics.autoCreate(context, names)
+    for (const errorCode of new Set(results.values())) {
+      note(
+        errorCode,
+        names.filter((name) => results.get(name) === errorCode),
+      )
+    }
+    return results
   } catch (error) {
-    if (error instanceof Unavailable) return new Map()
-    throw error
+    if (!(error instanceof Unavailable)) throw error
+    note(error.errorCode, names)
+    return new Map()
   }
 }
 

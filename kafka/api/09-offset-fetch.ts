@@ -12,6 +12,7 @@ import {
   request,
   response,
 } from './messages/09-offset-fetch.ts'
+import { excessRepeats, partitionKeys } from './request-limits.ts'
 
 export type * from './messages/09-offset-fetch.ts'
 
@@ -65,6 +66,13 @@ export const offsetFetch = defineApi({
       ),
     }
   },
+  excess: ({ groups, topics }) =>
+    excessRepeats('groups or partitions', [
+      ...partitionKeys(topics ?? []),
+      ...groups.flatMap(({ groupId, topics }) =>
+        topics === null ? [`/${groupId}`] : partitionKeys(topics, groupId),
+      ),
+    ]),
   refuse: ({ apiVersion }, request, { errorCode }) => {
     if (apiVersion < 8)
       return singleAnswer(apiVersion, request, { groups: [{ groupId: '', topics: [], errorCode }] })

@@ -77,10 +77,16 @@ async function find(
   const { permissions, broker } = context
   const kind = KINDS[keyType]
   if (kind === undefined) return { coordinators: keys.map((key) => refusal(key, keyType)) }
-  const allowed = keys.filter((key) => permissions.check('describe', kind.resource, key))
-  const coordinators = keys
-    .filter((key) => !allowed.includes(key))
-    .map((key) => ({ key, ...nowhere(kind.denial, 'Authorization failed; check the ACLs.') }))
+  const allowed: string[] = []
+  const denied: string[] = []
+  for (const key of keys) {
+    const list = permissions.check('describe', kind.resource, key) ? allowed : denied
+    list.push(key)
+  }
+  const coordinators = denied.map((key) => ({
+    key,
+    ...nowhere(kind.denial, 'Authorization failed; check the ACLs.'),
+  }))
   if (allowed.length === 0) return { coordinators }
   const answer = await broker[kind.port].findCoordinator(context, {
     ...request,

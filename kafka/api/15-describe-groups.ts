@@ -5,6 +5,7 @@ import { GROUP_ID_NOT_FOUND, NONE } from '../../wire/errors.ts'
 import { NOT_REQUESTED, operationsOn } from './authorized-operations.ts'
 import { defineApi } from './define.ts'
 import { request, response } from './messages/15-describe-groups.ts'
+import { excessRepeats } from './request-limits.ts'
 
 export type * from './messages/15-describe-groups.ts'
 
@@ -44,6 +45,7 @@ export const describeGroups = defineApi({
       }),
     }
   },
+  excess: ({ groups }) => excessRepeats('groups', groups),
   refuse: (_context, { groups }, { errorCode }) => ({
     groups: groups.map((groupId) => ({
       errorCode,

@@ -41,6 +41,10 @@ const response = struct({
 export type DeleteTopicsRequest = Infer<typeof request>
 export type DeleteTopicsResponse = Written<typeof response>
 
+const same = (name: string) => name
+const givenName = ({ name, topicId }: DeleteTopicsRequest['topics'][number]) =>
+  topicId === ZERO_UUID ? (name ?? undefined) : undefined
+
 export const deleteTopics: Api<typeof request, typeof response> = defineApi({
   key: 20,
   name: 'DeleteTopics',
@@ -50,9 +54,9 @@ export const deleteTopics: Api<typeof request, typeof response> = defineApi({
   response,
   requiredAcls: {
     parts: [
-      { list: 'topics', answers: 'responses', needs: deletion(topicName) },
+      { list: 'topics', answers: 'responses', needs: deletion(topicName, givenName) },
       // Used up to v5.
-      { list: 'topicNames', answers: 'responses', needs: deletion((name: string) => name) },
+      { list: 'topicNames', answers: 'responses', needs: deletion(same, same) },
     ],
   },
   async handle(context, request) {
@@ -83,17 +87,28 @@ export const deleteTopics: Api<typeof request, typeof response> = defineApi({
   }),
 })
 
-/** The ACLs for a deletion. Describe is enough to learn that the topic does not exist. */
-function deletion<T>(nameOf: (topic: T, naming: Naming) => string | undefined): readonly Need<T>[] {
+/**
+ * The ACLs for a deletion, as in Kafka. A topic given by name also needs Describe, which Delete
+ * implies unless it is denied. Describe is enough to learn that the topic does not exist.
+ */
+function deletion<T>(
+  nameOf: (topic: T, naming: Naming) => string | undefined,
+  givenNameOf: (topic: T) => string | undefined,
+): readonly Need<T>[] {
   const missing = (topic: T, naming: Naming) => {
     const name = nameOf(topic, naming)
     return name === undefined || naming.hasTopic(name) ? undefined : name
   }
-  const or = [
-    { to: 'delete', on: 'cluster' },
-    { to: 'describe', on: 'topic', name: missing },
-  ] as const
-  return [{ to: 'delete', on: 'topic', name: nameOf, or }]
+  const onCluster = { to: 'delete', on: 'cluster' } as const
+  return [
+    {
+      to: 'delete',
+      on: 'topic',
+      name: nameOf,
+      or: [onCluster, { to: 'describe', on: 'topic', name: missing }],
+    },
+    { to: 'describe', on: 'topic', name: givenNameOf, or: [onCluster] },
+  ]
 }
 
 function visibleName(

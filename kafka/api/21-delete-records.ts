@@ -2,6 +2,7 @@
 // v2 flexible
 import { defineApi } from './define.ts'
 import { request, response } from './messages/21-delete-records.ts'
+import { excessRepeats } from './request-limits.ts'
 
 export type * from './messages/21-delete-records.ts'
 
@@ -22,6 +23,13 @@ export const deleteRecords = defineApi({
     ],
   },
   handle: (context, request) => context.broker.topics.deleteRecords(context, request),
+  excess: ({ topics }) =>
+    excessRepeats(
+      'partitions',
+      topics.flatMap(({ name, partitions }) =>
+        partitions.map(({ partitionIndex }) => `${partitionIndex}/${name}`),
+      ),
+    ),
   refuse: (_context, { topics }, { errorCode }) => ({
     topics: topics.map(({ name, partitions }) => ({
       name,

@@ -2,6 +2,7 @@
 // v1 synonyms (KIP-226); v3 types and documentation (KIP-569); v4 flexible
 import { defineApi } from './define.ts'
 import { request, response } from './messages/32-describe-configs.ts'
+import { excessRepeats } from './request-limits.ts'
 import { configNeeds } from './required-acls.ts'
 
 export type * from './messages/32-describe-configs.ts'
@@ -30,6 +31,11 @@ export const describeConfigs = defineApi({
       })),
     }
   },
+  excess: ({ resources }) =>
+    excessRepeats(
+      'resources',
+      resources.map(({ resourceType, resourceName }) => `${resourceType}/${resourceName}`),
+    ),
   refuse: (_context, { resources }, { errorCode, message: errorMessage }) => ({
     results: resources.map(({ resourceType, resourceName }) => ({
       errorCode,

@@ -25,12 +25,12 @@ export const describeDelegationToken = defineApi({
     }
     const all = broker.users.tokens(nowMs())
     if (typeof all === 'number') return { errorCode: all, tokens: [] }
-    const asked = owners && [...owners].map((one) => `${one.principalType}:${one.principalName}`)
     const nameOf = (one: { principalType: string; principalName: string }) =>
       `${one.principalType}:${one.principalName}`
+    const asked = owners && new Set(owners.map(nameOf))
     const tokens = all.filter((token) => {
       const owner = nameOf(token)
-      if (asked !== null && !asked.includes(owner)) return false
+      if (asked !== null && !asked.has(owner)) return false
       return (
         owner === principal ||
         [...token.renewers].some((renewer) => nameOf(renewer) === principal) ||

@@ -10,6 +10,7 @@ import {
   type Written,
 } from '../../wire/schema.ts'
 import { type Api, defineApi } from './define.ts'
+import { excessRepeats } from './request-limits.ts'
 
 const request = struct({
   timeoutMs: int32({ default: 60_000 }),
@@ -48,6 +49,7 @@ export const listPartitionReassignments: Api<typeof request, typeof response> = 
   requiredAcls: { whole: [{ to: 'describe', on: 'cluster' }] },
   handle: (context, request) =>
     context.broker.controller.ask(listPartitionReassignments, request, context),
+  excess: ({ topics }) => excessRepeats('topics', topics?.map(({ name }) => name) ?? []),
   refuse: (_context, _request, { errorCode, message: errorMessage }) => ({
     errorCode,
     errorMessage,

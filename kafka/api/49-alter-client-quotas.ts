@@ -12,6 +12,7 @@ import {
   struct,
   type Written,
 } from '../../wire/schema.ts'
+import { shorten } from '../audit.ts'
 import { type Api, defineApi } from './define.ts'
 
 const entity = array({ entityType: string(), entityName: nullableString() })
@@ -43,7 +44,8 @@ export const alterClientQuotas: Api<typeof request, typeof response> = defineApi
   names: ({ entries }) =>
     entries.flatMap(({ entity, ops }) => {
       const whose = entity.map((one) => `${one.entityType} ${one.entityName ?? 'default'}`)
-      return ops.map(({ key }) => `${whose.join(' ')} ${key}`)
+      const entityName = shorten(whose.join(' '))
+      return ops.map(({ key }) => `${entityName} ${key}`)
     }),
   handle: (context, request) => context.broker.controller.ask(alterClientQuotas, request, context),
   refuse: (_context, { entries }, { errorCode, message: errorMessage }) => ({

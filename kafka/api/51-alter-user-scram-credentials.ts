@@ -32,6 +32,9 @@ const response = struct({
 export type AlterUsersRequest = Infer<typeof request>
 export type AlterUsersResponse = Written<typeof response>
 
+/** Limited as in Kafka, because all changes of a request go into one metadata batch. */
+const CREDENTIALS_MAX = 10_000
+
 export const alterUserScramCredentials: Api<typeof request, typeof response> = defineApi({
   key: 51,
   name: 'AlterUserScramCredentials',
@@ -43,6 +46,10 @@ export const alterUserScramCredentials: Api<typeof request, typeof response> = d
   names: (request) => usersOf(request),
   handle: (context, request) =>
     context.broker.controller.ask(alterUserScramCredentials, request, context),
+  excess: ({ deletions, upsertions }) =>
+    deletions.length + upsertions.length > CREDENTIALS_MAX
+      ? `Cannot change more than ${CREDENTIALS_MAX} credentials in one request.`
+      : undefined,
   refuse: (_context, request, { errorCode, message: errorMessage }) => ({
     results: usersOf(request).map((user) => ({ user, errorCode, errorMessage })),
   }),

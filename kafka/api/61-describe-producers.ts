@@ -7,6 +7,7 @@ import {
   request,
   response,
 } from './messages/61-describe-producers.ts'
+import { excessRepeats, partitionKeys } from './request-limits.ts'
 import { topicNameFault } from './topic-names.ts'
 
 export type * from './messages/61-describe-producers.ts'
@@ -48,6 +49,7 @@ export const describeProducers = defineApi({
       }),
     }
   },
+  excess: ({ topics }) => excessRepeats('partitions', partitionKeys(topics)),
   refuse: (_context, { topics }, { errorCode, message: errorMessage }) => ({
     topics: topics.map(({ name, partitionIndexes }) => ({
       name,

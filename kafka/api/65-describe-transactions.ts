@@ -1,6 +1,7 @@
 // DescribeTransactions, v0 (KIP-664)
 import { defineApi } from './define.ts'
 import { request, response } from './messages/65-describe-transactions.ts'
+import { excessRepeats } from './request-limits.ts'
 
 export type * from './messages/65-describe-transactions.ts'
 
@@ -33,6 +34,7 @@ export const describeTransactions = defineApi({
       })),
     }
   },
+  excess: ({ transactionalIds }) => excessRepeats('transactional IDs', transactionalIds),
   refuse: (_context, { transactionalIds }, { errorCode }) => ({
     transactionStates: transactionalIds.map((transactionalId) => ({
       errorCode,

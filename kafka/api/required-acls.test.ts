@@ -7,7 +7,7 @@ import { CLUSTER_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { ALLOW_ALL, type ClientPermissions, DENY_ALL } from '../client-permissions.ts'
 import type { TopicDescription } from '../control.ts'
-import { changeIn, errorsIn, pass } from '../gate.ts'
+import { changeIn, outcomeOf, pass } from '../gate.ts'
 import { metadata } from './03-metadata.ts'
 import { offsetFetch } from './09-offset-fetch.ts'
 import { findCoordinator } from './10-find-coordinator.ts'
@@ -667,10 +667,24 @@ describe('changes for the audit log', () => {
   it('say which errors there were, and nothing of what was only tried', () => {
     const api = createTopics as unknown as Api
     const answer = { topics: [{ errorCode: 36 }, { errorCode: 0 }, { errorCode: 36 }] }
-    assert.deepEqual(errorsIn(answer), ['TOPIC_ALREADY_EXISTS'])
+    assert.deepEqual(outcomeOf(answer).errors, ['TOPIC_ALREADY_EXISTS'])
     const request = { topics: [{ name: 'a' }, { name: 'b' }], validateOnly: false }
     assert.deepEqual(changeIn(api, asking, request)?.names, ['a', 'b'])
     assert.equal(changeIn(api, asking, { ...request, validateOnly: true }), undefined)
     assert.equal(changeIn(metadata as unknown as Api, asking, { topics: [] }), undefined)
+  })
+
+  it('count as failed only if no part can have taken effect', () => {
+    const each = (...codes: number[]) => codes.map((errorCode) => ({ errorCode }))
+    for (const [response, hasFailed] of [
+      [{ topics: each(29, 36) }, true],
+      [{ topics: [] }, true],
+      [{ errorCode: 0, topics: [{ partitions: each(3) }] }, true],
+      [{ topics: each(29, 0) }, false],
+      [{ errorCode: 0, results: [] }, false],
+      [{ topics: each(7) }, false],
+    ] as const) {
+      assert.equal(outcomeOf(response).hasFailed, hasFailed, JSON.stringify(response))
+    }
   })
 })

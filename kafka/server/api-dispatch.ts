@@ -10,9 +10,10 @@ import { Writer } from '../../wire/writer.ts'
 import type { Api, HandlerContext, RequestConnection } from '../api/define.ts'
 import type { Reauthentication } from '../api/reauthentication.ts'
 import { registry } from '../api/registry.ts'
+import { checkNameWork } from '../api/request-limits.ts'
 import type { Broker } from '../broker.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
-import { changeIn, errorsIn, pass } from '../gate.ts'
+import { passAndAudit } from '../gate.ts'
 import { Unavailable } from '../unavailable.ts'
 import { Chunk } from './response-writer.ts'
 import type { Ticket } from './ticket.ts'
@@ -73,6 +74,7 @@ export class SlowRequests {
     const clientId = header.clientId(frame)
     if (api.isFlexible(version)) header.skipTags(frame, frame.length)
     const request = api.requestCodec(version).decodeRequest(frame, header.position, frame.length)
+    checkNameWork(request, frame.length)
     if (api.key === API_VERSIONS) noteSoftware(request, peer)
     const context: HandlerContext = {
       clientId,
@@ -89,21 +91,20 @@ export class SlowRequests {
       permissions: peer.permissions,
       reauthentication: peer.reauthentication,
     }
-    const change = changeIn(api, context, request)
-    const give = (value: unknown) => {
-      if (change !== undefined) peer.permissions.noteChange({ ...change, errors: errorsIn(value) })
-      encode(api, ticket, value)
+    const give = (value: unknown) => encode(api, ticket, value)
+    const handle = (allowed: unknown) => {
+      const answer = api.handle!(context, allowed)
+      if (!(answer instanceof Promise)) return answer
+      return answer.catch((error: unknown) => {
+        if (!(error instanceof Unavailable) || api.refuse === undefined) throw error
+        const { errorCode, message } = error
+        const failure = { errorCode: api.unavailableCode ?? errorCode, message }
+        return api.refuse(context, allowed, failure)
+      })
     }
     return () => {
-      const answer = pass(api, context, request, (allowed) => api.handle!(context, allowed))
-      if (answer instanceof Promise) {
-        return answer.then(give, (error: unknown) => {
-          if (!(error instanceof Unavailable) || api.refuse === undefined) throw error
-          const { errorCode, message } = error
-          const failure = { errorCode: api.unavailableCode ?? errorCode, message }
-          give(api.refuse(context, request, failure))
-        })
-      }
+      const answer = passAndAudit(api, context, request, handle)
+      if (answer instanceof Promise) return answer.then(give)
       give(answer)
       return undefined
     }

@@ -23,6 +23,7 @@ import { INVALID_REQUEST, NONE, UNSUPPORTED_VERSION } from '../../wire/errors.ts
 import type { MetadataImage } from '../image/image.ts'
 import { entityOf, type Part, partsOf } from '../image/quota-entities.ts'
 import type { MetadataRecord } from '../image/records.ts'
+import { repeated } from '../topics/topic-changes.ts'
 import type { Decision, View } from './decision.ts'
 
 type Alteration = AlterQuotasRequest['entries'][number]
@@ -46,12 +47,13 @@ export function decideAlterQuotas(
 ): Decision<AlterQuotasResponse> {
   const alterations = [...entries]
   const keys = alterations.map(({ entity }) => quotaKey(entityOf(entity)))
+  const duplicates = repeated(keys)
   const results = new Map<string, AlterQuotasResponse['entries'][number]>()
   const records: MetadataRecord[] = []
   for (const [at, alteration] of alterations.entries()) {
     const key = keys[at]!
     if (results.has(key)) continue
-    const isDuplicate = keys.indexOf(key) !== keys.lastIndexOf(key)
+    const isDuplicate = duplicates.has(key)
     const error = isDuplicate
       ? 'Ignoring duplicate quota entity in the request'
       : validateAlteration(alteration)

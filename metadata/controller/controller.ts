@@ -397,7 +397,7 @@ export class Controller implements ControllerPort {
       const result = await this.#decisions.add((view) => {
         return decideCreateTopics(view, random, portion, ignoresCase, mutations)
       })
-      topics.push(...result.topics)
+      for (const topic of result.topics) topics.push(topic)
     }
     return this.mutationQuotas.withThrottleTime({ topics }, mutations)
   }

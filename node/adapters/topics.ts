@@ -25,7 +25,6 @@ import {
   NOT_LEADER_OR_FOLLOWER,
   OFFSET_OUT_OF_RANGE,
   POLICY_VIOLATION,
-  TOPIC_ALREADY_EXISTS,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
 import type { Partitions } from '../replicas/partitions.ts'
@@ -74,7 +73,11 @@ export class NodeTopics implements TopicsPort {
     context: RequestContext,
     names: readonly string[],
   ): Promise<ReadonlyMap<string, number>> {
-    return this.create(context, names)
+    // The mutation quota rejects only API versions that support its error, so the controller must
+    // see the CreateTopics request that is sent on the client's behalf.
+    const { principal, clientId, clientHost } = context
+    const api = { apiKey: createTopics.key, apiVersion: createTopics.versions[1] }
+    return this.create({ principal, clientId, clientHost, ...api }, names)
   }
 
   /** Creates the missing topics, regardless of `auto.create.topics.enable`. */
@@ -97,13 +100,7 @@ export class NodeTopics implements TopicsPort {
       validateOnly: false,
     }
     const result = await this.#controller.ask(createTopics, request, caller)
-    return new Map(
-      result.topics.map(({ name, errorCode }) => [
-        name,
-        // Another request created the topic first.
-        errorCode === TOPIC_ALREADY_EXISTS && this.#image.topics.has(name) ? 0 : errorCode,
-      ]),
-    )
+    return new Map(result.topics.map(({ name, errorCode }) => [name, errorCode]))
   }
 
   async deleteRecords(
