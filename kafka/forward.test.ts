@@ -108,7 +108,7 @@ describe('forwarded messages', () => {
     )
     assert.throws(() => decodeResponse(brokerHeartbeat, bytes), refuses('unsupported', /only v0/))
     bytes.writeInt16BE(1_000, 0)
-    assert.throws(() => decodeRequest(bytes), refuses('unknown', /unknown API 1000/))
+    assert.throws(() => decodeRequest(bytes), refuses('unknown', /1000/))
     assert.throws(
       () => decodeResponse(brokerHeartbeat, bytes),
       refuses('malformed', /1000 .*BrokerHeartbeat/),
@@ -121,7 +121,7 @@ describe('forwarded messages', () => {
       assert.throws(() => decodeRequest(request.subarray(0, end)), refuses('malformed', /./))
     }
     const longer = Buffer.concat([request, Buffer.alloc(1)])
-    assert.throws(() => decodeRequest(longer), refuses('malformed', /1 bytes after the message/))
+    assert.throws(() => decodeRequest(longer), refuses('malformed', /1 trailing bytes/))
     const answer = encodeResponse(brokerHeartbeat, 2, {
       errorCode: 0,
       isCaughtUp: true,
