@@ -3,7 +3,7 @@
  * operation on resources of one type, selected by literal name or by prefix. The numeric codes are
  * those of the wire protocol.
  */
-import { isIP } from 'node:net'
+import { normalAddress } from './quotas.ts'
 
 export const RESOURCES = {
   topic: 2,
@@ -58,7 +58,8 @@ export interface Acl {
 }
 
 /** Whether an ACL with this host can match a client. Host names and ranges never do. */
-export const isAclHost = (host: string): boolean => host === WILDCARD || isIP(host) !== 0
+export const isAclHost = (host: string): boolean =>
+  host === WILDCARD || normalAddress(host.replace(/%\w+$/, '')) !== undefined
 
 /** Returns a key that is equal for two ACLs if and only if the ACLs are equal. */
 export function aclKey(acl: Acl): string {
