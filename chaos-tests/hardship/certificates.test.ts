@@ -44,10 +44,13 @@ describe('hardship/certificates', () => {
       writeFileSync(garbage, 'no certificate')
       const foreign = join(root, 'foreign.pem')
       copyFileSync(stranger.make(CLUSTER, 1).own, foreign)
+      const keyless = join(root, 'tls.crt')
+      writeFileSync(keyless, leaf)
       const cases: readonly [Record<string, string>, RegExp][] = [
         [{ 'ssl.keystore.location': gone }, /ssl\.keystore\.location: .*gone\.pem/],
         [{ 'ssl.truststore.location': gone }, /ssl\.truststore\.location: .*gone\.pem/],
-        [{ 'ssl.keystore.location': garbage }, /not valid PEM: .*certs\.sh/],
+        [{ 'ssl.keystore.location': garbage }, /not valid PEM: .*odradek certs/],
+        [{ 'ssl.keystore.location': keyless }, /ssl\.keystore\.key\.location/],
         [{ 'ssl.keystore.location': two }, /belongs to node 2.* node 1/],
         [{ 'ssl.keystore.location': mixed }, /private key does not match/],
         [{ 'ssl.keystore.location': foreign }, /not signed by .*ssl\.truststore/],

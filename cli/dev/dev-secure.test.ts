@@ -144,7 +144,9 @@ describe('cli/dev --secure', () => {
     await admin.connect()
     const configEntries = [{ name: 'ssl.truststore.password', value: secret }]
     const resources = [{ ...broker, configEntries }]
-    await admin.alterConfigs({ validateOnly: false, resources })
+    await assert.rejects(admin.alterConfigs({ validateOnly: false, resources }), {
+      type: 'INVALID_REQUEST',
+    })
     const response = await admin.describeConfigs({ includeSynonyms: true, resources: [broker] })
     await admin.disconnect()
     assert.match(JSON.stringify(response), /"ssl\.truststore\.password"/)

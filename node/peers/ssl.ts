@@ -78,8 +78,8 @@ function ownTexts(deps: SslDeps): Omit<CertificateTexts, 'authorities'> {
   if (own?.chain === '') {
     throw new UserError('ssl.keystore.location: the keystore contains no private key')
   }
-  const hasKey = own === undefined || own.key.includes('PRIVATE KEY-----')
-  if (!hasKey && !settings.isSet(KEY_LOCATION)) {
+  const lacksKey = own?.chain.includes('CERTIFICATE-----') && !own.key.includes('PRIVATE KEY-----')
+  if (lacksKey && !settings.isSet(KEY_LOCATION)) {
     throw new UserError(
       `ssl.keystore.location: the file contains no private key; set ${KEY_LOCATION} if the key ` +
         'is in a separate file',
