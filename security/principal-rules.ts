@@ -5,6 +5,7 @@
  */
 import { UserError } from '../base/errors.ts'
 import { DerError } from './der.ts'
+import { type JavaRegex, JavaRegexError, translateJavaRegex } from './java-regex.ts'
 import { subjectOf } from './subject.ts'
 
 /** Returns the principal name, or undefined if no rule matches and the client must be rejected. */
@@ -53,27 +54,61 @@ export function ownersBy(rules: string): (certificate: Buffer) => string | undef
 
 function ruleOf(pattern: string, name: string, letters: string): NameOf {
   let whole: RegExp
+  let each: RegExp
+  let replacement: Replacement
   try {
-    whole = new RegExp(`^(?:${pattern})$`)
+    const regex = translateJavaRegex(pattern)
+    whole = new RegExp(`^(?:${regex.source})$`, 'u')
+    each = new RegExp(regex.source, 'gu')
+    replacement = parseReplacement(name, regex)
   } catch (error) {
+    if (!(error instanceof JavaRegexError || error instanceof SyntaxError)) throw error
     throw malformed(`RULE:${pattern}/${name}/${letters}`, error)
   }
   return (subject) => {
-    const groups = whole.exec(subject)
-    if (groups === null) return undefined
-    const made = name.replace(/\\(.)|\$(\d)/g, (all, literal?: string, group?: string) => {
-      if (literal !== undefined) return literal
-      // As in Kafka, a reference to a group that does not exist is kept as literal text.
-      return Number(group) < groups.length ? (groups[Number(group)] ?? '') : all
-    })
-    if (letters === 'L') return made.toLowerCase()
-    return letters === 'U' ? made.toUpperCase() : made
+    if (!whole.test(subject)) return undefined
+    // Kafka tests the whole subject, but then replaces every match, which can be a shorter one.
+    const principal = subject.replace(each, (...groups: (string | undefined)[]) =>
+      replacement.map((part) => (typeof part === 'string' ? part : (groups[part] ?? ''))).join(''),
+    )
+    if (letters === 'L') return principal.toLowerCase()
+    return letters === 'U' ? principal.toUpperCase() : principal
   }
 }
 
-const malformed = (rule: string, cause?: unknown) =>
-  new UserError(
-    `${SETTING}: invalid rule '${rule}'; a valid example is RULE:^CN=(.*?),.*$/$1/,DEFAULT`,
-    2,
-    { cause },
-  )
+/** Literal text and group numbers. */
+type Replacement = readonly (string | number)[]
+
+/** Parses a replacement as Java's `Matcher.appendReplacement` does. Throws `JavaRegexError`. */
+function parseReplacement(text: string, regex: JavaRegex): Replacement {
+  const { groupCount, groupsByName, unreliableGroups } = regex
+  // Kafka keeps one reference to a missing group as literal text. It garbles or rejects the rest.
+  const missing = [...text.matchAll(/(\\?)\$(\d)/g)].filter((one) => Number(one[2]) > groupCount)
+  const isEscaped = (one: RegExpMatchArray) => one[1] !== ''
+  const isLiteral =
+    groupCount === 0 ? missing.every(isEscaped) : missing.length < 2 && !missing.some(isEscaped)
+  if (!isLiteral) throw new JavaRegexError(`the pattern has no group ${missing[0]![2]}`)
+  const parts: (string | number)[] = []
+  for (const [all, escaped, digits, name] of text.matchAll(/\\(.)|\$(\d+)|\$\{(\w+)\}|./gs)) {
+    if (all === '$') throw new JavaRegexError("'$' must be followed by a group number or {name}")
+    if (name !== undefined) {
+      const group = groupsByName.get(name)
+      if (group === undefined) throw new JavaRegexError(`the pattern has no group '${name}'`)
+      parts.push(group)
+    } else if (digits !== undefined && Number(digits[0]) <= groupCount) {
+      // The group number is the longest prefix of the digits that names a group.
+      let length = digits.length
+      while (Number(digits.slice(0, length)) > groupCount) length--
+      parts.push(Number(digits.slice(0, length)), digits.slice(length))
+    } else parts.push(escaped ?? all)
+  }
+  const unreliable = parts.find((part) => typeof part === 'number' && unreliableGroups.has(part))
+  if (unreliable === undefined) return parts
+  throw new JavaRegexError(`group ${unreliable} is inside a repeated group or a lookaround`)
+}
+
+function malformed(rule: string, cause?: Error): UserError {
+  const reason = cause === undefined ? '' : ` (${cause.message})`
+  const example = 'a valid example is RULE:^CN=(.*?),.*$/$1/,DEFAULT'
+  return new UserError(`${SETTING}: invalid rule '${rule}'${reason}; ${example}`, 2, { cause })
+}

@@ -45,6 +45,41 @@ describe('security/principal-rules', () => {
     assert.equal(called('RULE:^CN=(.*?),.*$/$1$7/'), 'Alice-1$7')
   })
 
+  // The expected names are the results of Java 17.
+  it("follows Java's regular expressions and replacements", () => {
+    for (const [rule, expected] of [
+      ['^CN=(?<n>[^,]+),.*$/$\x7bn}', 'Alice-1'],
+      ['(?i)^cn=([a-z]+).*/$1', 'Alice'],
+      ['\\ACN=(\\p{Alpha}+)\\Q-1,\\E.*\\z/$1', 'Alice'],
+      ['CN=([^],]+),.*/$1', 'Alice-1'],
+      ['(.)(.)(.)(.)(.)(.)(.)(.)(.)(.).*/$10$11', '1C1'],
+      ['.*/app', 'appapp'],
+      ['CN=(.*?)/$1', 'Alice-1,OU=Payments,O=A\\, B,C=DE'],
+    ]) {
+      assert.equal(called(`RULE:${rule}/`), expected, rule)
+    }
+    assert.equal(called('RULE:CN=a\\sb/x/', 'CN=a\u00a0b'), undefined)
+    assert.equal(called('RULE:(?i)CN=\u00e4/x/', 'CN=\u00c4'), undefined)
+  })
+
+  it('rejects a rule that would behave differently from Java', () => {
+    const patterns = [
+      'a*+',
+      '(?>a)',
+      '[a-z&&[^b]]',
+      '(?x)a',
+      '\\bA',
+      '(a)\\1',
+      '(a*)*',
+      '[a',
+      '(?<!.*)',
+    ]
+    const replacements = ['(a)/$\x7bn}', '(a)/$', 'a/$1', '(a)/$7$8', '(?:(a)|b)+/$1']
+    for (const rule of [...patterns.map((pattern) => `${pattern}/x`), ...replacements]) {
+      assert.throws(() => principalRules(`RULE:${rule}/`), /invalid rule/, rule)
+    }
+  })
+
   it('knows nobody whom no rule fits', () => {
     assert.equal(called('RULE:^CN=(Bob),.*$/$1/'), undefined)
   })
