@@ -4,9 +4,9 @@
  */
 import { UserError } from '../base/errors.ts'
 import type { AuthorizerOptions } from '../security/authorizer.ts'
+import { faultOfUrl } from '../security/issuer-keys.ts'
 import { isMechanism, MECHANISMS } from '../security/mechanisms.ts'
 import { principalRules } from '../security/principal-rules.ts'
-import { faultOfUrl } from '../security/tokens.ts'
 import { parseJaas } from './jaas.ts'
 import {
   ALTERNATIVE_SOURCES,

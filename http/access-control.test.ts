@@ -5,6 +5,7 @@ import { SimLogger } from '../base/sim/logger.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
 import type { AuthorizerPort, UsersPort } from '../kafka/control.ts'
 import { CLUSTER_NAME, OPERATIONS, RESOURCES } from '../security/acls.ts'
+import { KeysUnavailable } from '../security/issuer-keys.ts'
 import { credentialOf, type ScramCredential, saltPassword } from '../security/scram.ts'
 import { TokenRefused, type TokenVerifier } from '../security/tokens.ts'
 import { HttpAccessControl } from './access-control.ts'
@@ -21,6 +22,7 @@ describe('http/access-control', () => {
   const tokens = {
     verify: async (token: string) => {
       if (token === 'good') return { user: 'alice', endsAtMs: 0 }
+      if (token === 'later') throw new TokenRefused('no keys', { cause: new KeysUnavailable() })
       throw new TokenRefused('its token is not accepted')
     },
   } as unknown as TokenVerifier
@@ -102,6 +104,10 @@ describe('http/access-control', () => {
       assert.equal(logger.lines.length, lines + 1, given)
     }
     assert.ok(!JSON.stringify(logger.lines).includes('of:'))
+  })
+
+  it('asks the caller to retry if its credentials cannot be checked', async () => {
+    assert.equal(await knock('Bearer later'), 'unavailable')
   })
 
   it('answers no page of another site, although the browser knows the password', async () => {

@@ -34,7 +34,7 @@ export interface HttpCaller {
 }
 
 /** The reason why a caller is not authenticated. */
-export type HttpDenial = 'unknown' | 'cross-site'
+export type HttpDenial = 'unknown' | 'cross-site' | 'unavailable'
 
 /** The permissions of an authenticated caller. */
 export interface HttpPermissions {
@@ -50,6 +50,14 @@ export const UNRESTRICTED: HttpPermissions = {
   principal: 'User:ANONYMOUS',
   allows: () => true,
   authorize: () => true,
+}
+
+/** The credentials could not be checked, so the caller should retry. */
+const UNAVAILABLE = Symbol('unavailable')
+
+interface Failure {
+  readonly reason: string
+  readonly isRetriable?: boolean
 }
 
 const FOREIGN: readonly (string | undefined)[] = ['cross-site', 'same-site']
@@ -69,6 +77,7 @@ export class HttpAccessControl {
     if (FOREIGN.includes(caller.fetchSite)) return 'cross-site'
     if (authorization === undefined) return 'unknown'
     const user = await this.#userOf(authorization, host)
+    if (user === UNAVAILABLE) return 'unavailable'
     if (user === undefined) {
       await delay(this.#deps.clock, this.#deps.failedLoginDelayMs)
       return 'unknown'
@@ -88,7 +97,10 @@ export class HttpAccessControl {
     }
   }
 
-  async #userOf(authorization: string, remote: string): Promise<string | undefined> {
+  async #userOf(
+    authorization: string,
+    remote: string,
+  ): Promise<string | typeof UNAVAILABLE | undefined> {
     const [, scheme = '', given = ''] = /^(\w+) +(\S+)$/.exec(authorization) ?? []
     const found = await this.#identify(scheme.toLowerCase(), given)
     if (typeof found === 'string') return found
@@ -99,16 +111,17 @@ export class HttpAccessControl {
       remote,
       reason,
     })
-    return undefined
+    return found.isRetriable === true ? UNAVAILABLE : undefined
   }
 
-  async #identify(scheme: string, given: string): Promise<string | { readonly reason: string }> {
+  async #identify(scheme: string, given: string): Promise<string | Failure> {
     const { users, tokens, randomBytes } = this.#deps
     if (scheme === 'bearer' && tokens !== undefined) {
       try {
         return (await tokens.verify(given)).user
       } catch (error) {
-        if (error instanceof TokenRefused) return { reason: error.message }
+        if (error instanceof TokenRefused)
+          return { reason: error.message, isRetriable: error.isRetriable }
         throw error
       }
     }
@@ -121,6 +134,6 @@ export class HttpAccessControl {
     const message = `\0${text.slice(0, Math.max(0, colon))}\0${text.slice(colon + 1)}`
     const step = await login.step(Buffer.from(message))
     if (step.kind === 'done') return step.user
-    return { reason: step.kind === 'refused' ? step.reason : 'malformed' }
+    return step.kind === 'refused' ? step : { reason: 'malformed' }
   }
 }

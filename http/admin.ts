@@ -99,6 +99,7 @@ const REFUSED: Readonly<Record<HttpDenial, Answer>> = {
   unknown: refusal(401, 'authentication required: send the password of a SASL user, or a token', {
     'www-authenticate': 'Basic realm="odradek", charset="UTF-8"',
   }),
+  unavailable: refusal(503, 'the credentials cannot be checked now; try again later'),
   'cross-site': refusal(403, 'cross-site requests are not allowed'),
 }
 
@@ -276,7 +277,7 @@ export class AdminServer {
     }
     if (token?.matches(String(request.headers[DRAIN_TOKEN_HEADER]))) return 'DrainToken'
     const permissions = await source.authenticate(callerOf(request))
-    if (permissions === 'cross-site') return REFUSED[permissions]
+    if (permissions === 'cross-site' || permissions === 'unavailable') return REFUSED[permissions]
     if (permissions === 'unknown') {
       const error = "authentication required: send the node's drain token or a user's credentials"
       return { ...REFUSED.unknown, ...json(401, { error, tokenFile: token?.file }) }

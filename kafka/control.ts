@@ -325,6 +325,8 @@ export interface UsersPort {
   credential(mechanism: ScramMechanism, user: string): ScramCredential | undefined
   /** See `ScramDeps.secret`. */
   readonly secret: Buffer | undefined
+  /** True if the credentials are encrypted with a key that this node does not have. */
+  readonly lacksKey?: boolean
   /** Describes all users if the request names none. */
   describe(request: DescribeUsersRequest): DescribeUsersResponse
   /** Looks up a delegation token. Returns undefined if it does not exist or has expired. */

@@ -338,6 +338,7 @@ export class ClusterMember {
       endpoints: [...this.#advertised(), ...this.#ownAddress()],
       directoryIds: claim.logDirectoryIds,
       previousEpoch: -1,
+      keyIds: this.#vault?.().keyIds,
     })
   }
 

@@ -36,4 +36,12 @@ export type Step =
       readonly isByToken?: boolean
     }
   /** `reason` is only logged. The client learns only that authentication failed. */
-  | { readonly kind: 'refused'; readonly reason: string }
+  | {
+      readonly kind: 'refused'
+      readonly reason: string
+      /**
+       * True if the credentials could not be checked. The connection is then closed without a
+       * response, because clients retry after a disconnect but treat any SASL error as fatal.
+       */
+      readonly isRetriable?: boolean
+    }

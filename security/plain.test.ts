@@ -66,13 +66,31 @@ describe('security/plain', () => {
     assert.equal((await logIn('second')).kind, 'done')
   })
 
-  it('refuses who comes while a thousand wait', async () => {
+  it('fails retriably when the queue is full', async () => {
     const own = new PasswordChecks()
     const others = Array.from({ length: 1002 }, () => own.run(async () => true))
     const exchange = new PlainExchange({ checks: own, find, secret: undefined, randomBytes })
     const step = await exchange.step(Buffer.from('\0alice\0of alice'))
-    assert.deepEqual(step, { kind: 'refused', reason: 'too many password checks are pending' })
+    assert.deepEqual(step, { ...step, kind: 'refused', isRetriable: true })
     assert.ok((await Promise.all(others)).every((wasChecked) => wasChecked))
+  })
+
+  it('accepts 2,000 concurrent clients with the same correct password', async () => {
+    const deps = { checks: new PasswordChecks(), find, secret: undefined, randomBytes }
+    const passwords = [...Array.from({ length: 2000 }, () => 'of alice'), 'wrong']
+    const steps = await Promise.all(
+      passwords.map((one) => new PlainExchange(deps).step(Buffer.from(`\0alice\0${one}`))),
+    )
+    assert.equal(steps.pop()!.kind, 'refused')
+    assert.ok(steps.every(({ kind }) => kind === 'done'))
+  })
+
+  it('rejects a password whose credential is deleted during the check', async () => {
+    kept.set('SCRAM-SHA-512 dave', kept.get('SCRAM-SHA-512 alice')!)
+    const deps = { checks: new PasswordChecks(), find, secret: undefined, randomBytes }
+    const step = new PlainExchange(deps).step(Buffer.from('\0dave\0of alice'))
+    kept.delete('SCRAM-SHA-512 dave')
+    assert.equal((await step).kind, 'refused')
   })
 
   it('checks two passwords at a time, in order', async () => {

@@ -5,13 +5,14 @@
  * Invariants: an unknown user takes as much work as a wrong password. Only a few passwords are
  * verified concurrently, because the same thread pool also writes records.
  */
-import { createHmac, timingSafeEqual } from 'node:crypto'
+import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import { assert } from '../base/assert.ts'
 import type { Exchange, ScramMechanism, Step } from './mechanisms.ts'
 import {
   credentialOf,
   type ScramCredential,
   type ScramDeps,
+  type Successor,
   saltPassword,
   unknownCredential,
 } from './scram.ts'
@@ -20,6 +21,11 @@ const CHECKS_AT_ONCE = 2
 const SECRET_BYTES = 32
 const CHECKS_WAITING_MAX = 1000
 const WRONG: Step = { kind: 'refused', reason: 'unknown user or wrong password' }
+const OVERLOADED: Step = {
+  kind: 'refused',
+  reason: 'too many password checks are pending',
+  isRetriable: true,
+}
 /** The SCRAM credentials to verify against, strongest first. */
 const KEPT: readonly ScramMechanism[] = ['SCRAM-SHA-512', 'SCRAM-SHA-256']
 
@@ -32,6 +38,7 @@ export class PasswordChecks {
   readonly #right = new WeakMap<ScramCredential, Buffer>()
   #secret: Buffer | undefined
   readonly #waiting: (() => void)[] = []
+  readonly #pending = new Map<string, Promise<boolean | undefined>>()
   #running = 0
 
   isKnown(kept: ScramCredential, password: string): boolean {
@@ -47,6 +54,17 @@ export class PasswordChecks {
   #digestOf(password: string): Buffer {
     assert(this.#secret !== undefined, 'the secret is set before a digest is computed')
     return createHmac('sha512', this.#secret).update(password).digest()
+  }
+
+  /** Like `run`, but clients that send the same credentials concurrently share one check. */
+  runShared(credentials: string, check: () => Promise<boolean>): Promise<boolean | undefined> {
+    const key = createHash('sha256').update(credentials).digest('base64')
+    let pending = this.#pending.get(key)
+    if (pending === undefined) {
+      pending = this.run(check).finally(() => this.#pending.delete(key))
+      this.#pending.set(key, pending)
+    }
+    return pending
   }
 
   /** Runs a check when a slot is free. Resolves with undefined if the queue is full. */
@@ -86,26 +104,50 @@ export class PlainExchange implements Exchange {
     if (actsAs !== '' && actsAs !== user) {
       return { kind: 'refused', reason: 'the authorization ID does not match the username' }
     }
-    const { checks, find } = this.#deps
-    const known = KEPT.map((one) => find(one, user)).find((kept) => kept !== undefined)
+    const { checks } = this.#deps
+    const known = this.#newest(user)?.credential
     if (known !== undefined && checks.isKnown(known, password)) {
       return { kind: 'done', answer: Buffer.alloc(0), user }
     }
-    const isRight = await checks.run(() => this.#check(user, password))
-    if (isRight === undefined)
-      return { kind: 'refused', reason: 'too many password checks are pending' }
+    const isRight = await checks.runShared(`${user}\0${password}`, () =>
+      this.#check(user, password),
+    )
+    if (isRight === undefined) return OVERLOADED
     return isRight ? { kind: 'done', answer: Buffer.alloc(0), user } : WRONG
   }
 
-  async #check(user: string, password: string): Promise<boolean> {
-    const { find, secret, randomBytes } = this.#deps
-    const mechanism = KEPT.find((one) => find(one, user) !== undefined)
-    const tried = mechanism ?? 'SCRAM-SHA-512'
-    const kept =
-      find(tried, user) ?? unknownCredential({ mechanism: tried, secret, randomBytes }, user)
-    const made = credentialOf(tried, await saltPassword(tried, password, kept), kept)
-    const isRight = timingSafeEqual(made.storedKey, kept.storedKey) && mechanism !== undefined
-    if (isRight) this.#deps.checks.remember(kept, password, randomBytes)
-    return isRight
+  /** Returns the credential that was set last, or the strongest if they were set together. */
+  #newest(user: string): { mechanism: ScramMechanism; credential: ScramCredential } | undefined {
+    const stored = KEPT.flatMap((mechanism) => {
+      const credential = this.#deps.find(mechanism, user)
+      return credential === undefined ? [] : [{ mechanism, credential }]
+    })
+    return stored.find(({ credential }) => credential.successor === undefined) ?? stored[0]
   }
+
+  async #check(user: string, password: string): Promise<boolean> {
+    const { checks, secret, randomBytes } = this.#deps
+    const newest = this.#newest(user)
+    const mechanism = newest?.mechanism ?? 'SCRAM-SHA-512'
+    const credential =
+      newest?.credential ?? unknownCredential({ mechanism, secret, randomBytes }, user)
+    if (!(await verifies(mechanism, credential, password)) || newest === undefined) return false
+    const { successor } = credential
+    const other = KEPT.find((one) => one !== mechanism)!
+    if (successor !== undefined && !(await verifies(other, successor, password))) return false
+    // The credential may have been replaced or deleted while the key was derived.
+    const current = this.#newest(user)?.credential
+    if (current?.storedKey.equals(credential.storedKey) !== true) return this.#check(user, password)
+    checks.remember(credential, password, randomBytes)
+    return true
+  }
+}
+
+async function verifies(
+  mechanism: ScramMechanism,
+  stored: Successor,
+  password: string,
+): Promise<boolean> {
+  const derived = credentialOf(mechanism, await saltPassword(mechanism, password, stored), stored)
+  return timingSafeEqual(derived.storedKey, stored.storedKey)
 }

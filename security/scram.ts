@@ -13,7 +13,17 @@ export interface ScramCredential {
   readonly storedKey: Buffer
   readonly serverKey: Buffer
   readonly iterations: number
+  /** Present if the user's password was later set for the other mechanism. */
+  readonly successor?: Successor
 }
+
+/**
+ * Verifies the password that a user was given after an older credential was stored. Salted hashes
+ * do not show whether two passwords are the same, so PLAIN checks the client's password against
+ * both. The successor outlives its own credential, whose deletion would otherwise make a replaced
+ * password valid again.
+ */
+export type Successor = Pick<ScramCredential, 'salt' | 'storedKey' | 'iterations'>
 
 interface Variant {
   /** Kafka's code for the mechanism in requests and records. */
@@ -39,6 +49,10 @@ export function scramOfCode(code: number): ScramMechanism | undefined {
   const names = Object.keys(SCRAM) as ScramMechanism[]
   return names.find((name) => SCRAM[name].code === code)
 }
+
+/** Returns the code of the other SCRAM mechanism. */
+export const otherScramCode = (code: number): number =>
+  SCRAM[scramOfCode(code) === 'SCRAM-SHA-256' ? 'SCRAM-SHA-512' : 'SCRAM-SHA-256'].code
 
 /** Derives the salted password with PBKDF2, off the event loop. */
 export function saltPassword(
@@ -71,6 +85,8 @@ export interface TokenLogin {
   /** The user as whom the client is authenticated. */
   readonly owner: string
   readonly endsAtMs: number
+  /** Returns true if the token has expired or was revoked since it was looked up. */
+  isRevoked?(): boolean
 }
 
 /** Returns the HMAC of a delegation token. Its base64 form is the client's SCRAM password. */
@@ -162,8 +178,14 @@ export class ScramExchange implements Exchange {
     for (let at = 0; at < keyBytes; at++) proof[at] = proof[at]! ^ signature[at]!
     const isRight = timingSafeEqual(createHash(hash).update(proof).digest(), storedKey)
     if (!isRight || !offer.isKnown) return refused('unknown user or wrong password')
-    const answer = Buffer.from(`v=${hmac(hash, serverKey, signed).toString('base64')}`)
     const { user, token } = offer
+    // A client can delay its final message until after its credential has been revoked.
+    const isRevoked =
+      token === undefined
+        ? this.#deps.find(user)?.storedKey.equals(storedKey) !== true
+        : token.isRevoked?.() === true
+    if (isRevoked) return refused('the credential was revoked during authentication')
+    const answer = Buffer.from(`v=${hmac(hash, serverKey, signed).toString('base64')}`)
     if (token === undefined) return { kind: 'done', answer, user }
     return { kind: 'done', answer, user: token.owner, endsAtMs: token.endsAtMs, isByToken: true }
   }

@@ -41,6 +41,7 @@ export class TokenExchange implements Exchange {
       this.#refusal = 'the authorization ID does not match the subject of the token'
     } catch (error) {
       if (!(error instanceof TokenRefused)) throw error
+      if (error.isRetriable) return { kind: 'refused', reason: error.message, isRetriable: true }
       this.#refusal = error.message
     }
     return { kind: 'next', answer: INVALID }

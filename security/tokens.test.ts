@@ -9,8 +9,9 @@ import {
 } from 'jose'
 import { SimClock } from '../base/sim/clock.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
+import { faultOfUrl } from './issuer-keys.ts'
 import { TokenExchange } from './token-exchange.ts'
-import { faultOfUrl, type TokenOptions, TokenRefused, TokenVerifier } from './tokens.ts'
+import { type TokenOptions, TokenRefused, TokenVerifier } from './tokens.ts'
 
 const ISSUER = 'https://id.example.com'
 const KEYS = `${ISSUER}/keys`
@@ -136,6 +137,47 @@ describe('security/tokens', () => {
     await scheduler.runFor(26 * HOUR * 1000)
     const token = await sign()
     await Promise.all([1, 2].map(() => refuses(token, /no applicable key/, tokens)))
+  })
+
+  it('rejects a withdrawn key on the first use after the refresh interval', async () => {
+    const tokens = verifier()
+    await tokens.verify(await sign())
+    await provider.rotate('two')
+    await scheduler.runFor(HOUR * 1000 + 1)
+    await refuses(await sign(), /no applicable key/, tokens)
+  })
+
+  it('tries every matching key, and follows a key that is replaced under its ID', async () => {
+    const [first] = provider.keys
+    const second = await provider.rotate('one')
+    provider.keys.push(first!)
+    const tokens = verifier()
+    for (const by of [key, second]) assert.ok(await tokens.verify(await sign({}, by)))
+    await refuses(await sign({ aud: 'shop' }), /"aud" claim/, tokens)
+    const third = await provider.rotate('one')
+    await refuses(await sign({}, third), /signature verification failed/, tokens)
+    await scheduler.runFor(30_000)
+    assert.ok(await tokens.verify(await sign({}, third)))
+  })
+
+  it('keeps its keys after one empty key set, but not if the set stays empty', async () => {
+    const tokens = verifier()
+    const { keys } = provider
+    await tokens.verify(await sign())
+    provider.keys = []
+    await scheduler.runFor(HOUR * 1000 + 1)
+    for (const _ of [1, 2]) assert.ok(await tokens.verify(await sign()))
+    await scheduler.runFor(30_000)
+    await refuses(await sign(), /no keys/, tokens)
+    provider.keys = keys
+    assert.ok(await tokens.verify(await sign()))
+  })
+
+  it('fails retriably while the keys cannot be fetched', async () => {
+    provider.isDown = true
+    const message = Buffer.from(`n,,\x01auth=Bearer ${await sign()}\x01\x01`)
+    const step = await new TokenExchange(verifier()).step(message)
+    assert.deepEqual(step, { ...step, kind: 'refused', isRetriable: true })
   })
 
   it('lets a user with a comma or an equals sign name themselves beside the token', async () => {

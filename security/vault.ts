@@ -42,6 +42,11 @@ export class Vault {
     if (this.#keys.length === 0) throw new UserError('secrets.key.file contains no key')
   }
 
+  /** The public IDs of the keys, starting with the one that encrypts. */
+  get keyIds(): string[] {
+    return this.#keys.map(({ id }) => id.toString('hex'))
+  }
+
   seal(secret: Buffer, purpose: string): Buffer {
     const { id, bytes } = this.#keys[0]!
     // The nonce is derived from the secret, so it differs between secrets and needs no randomness.

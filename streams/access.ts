@@ -1,18 +1,24 @@
 /** The connection settings of an application: bootstrap servers, TLS and SASL credentials. */
+import { readFileSync } from 'node:fs'
 import { UserError } from '../base/errors.ts'
 import { realClock } from '../base/real/clock.ts'
 import { RealNetwork } from '../base/real/network.ts'
 import { realRandom } from '../base/real/random.ts'
 import type { TlsTrust } from '../base/real/tls.ts'
 import { Cluster } from '../kafka/client/cluster.ts'
-import type { Login, StartOptions } from './app.ts'
+import type { Login as ClientLogin } from '../kafka/client/connection.ts'
+import { clientIdentity } from '../security/client-identity.ts'
+import { faultOfUrl } from '../security/issuer-keys.ts'
+import { KeyStoreError } from '../security/key-store.ts'
+import { tokenSupplier } from '../security/token-source.ts'
+import type { Login, OAuthLogin, StartOptions, TlsOptions } from './app.ts'
 
 /** Contains only plain values, so that it can be passed to a worker thread. */
 export interface Access {
   readonly clientId: string
   readonly bootstrap: readonly string[]
   readonly trust: TlsTrust | undefined
-  readonly login: Required<Login> | undefined
+  readonly login: Required<Login> | OAuthLogin | undefined
 }
 
 const REQUEST_TIMEOUT_MS = 15_000
@@ -27,7 +33,7 @@ export function accessOf(clientId: string, { brokers, tls, login }: StartOptions
     clientId,
     bootstrap: addressesOf(brokers),
     trust: trustOf(tls),
-    login: login && loginOf(login),
+    login: login && (login.mechanism === 'OAUTHBEARER' ? oauthLoginOf(login) : loginOf(login)),
   }
 }
 
@@ -38,9 +44,16 @@ export function clusterOf({ clientId, bootstrap, trust, login }: Access): Cluste
       bootstrap,
       clientId,
       timeoutMs: REQUEST_TIMEOUT_MS,
-      login: login && { ...login, random: realRandom },
+      login: login && clientLoginOf(login),
     },
   )
+}
+
+function clientLoginOf(login: Required<Login> | OAuthLogin): ClientLogin {
+  if (login.mechanism !== 'OAUTHBEARER') return { ...login, random: realRandom }
+  const readText = (path: string) => readFileSync(path, 'utf8')
+  const token = tokenSupplier(login, { clock: realClock, fetch, readText })
+  return { mechanism: login.mechanism, token }
 }
 
 function addressesOf(brokers: string | readonly string[]): string[] {
@@ -54,14 +67,46 @@ function addressesOf(brokers: string | readonly string[]): string[] {
 function trustOf(tls: StartOptions['tls'] = false): TlsTrust | undefined {
   if (typeof tls === 'boolean')
     return tls ? { authorities: undefined, checksHost: true } : undefined
-  const authorities = String(tls.ca)
-  if (authorities.includes('-----BEGIN ')) return { authorities, checksHost: true }
+  const identity = identityOf(tls)
+  const authorities = tls.ca === undefined && identity !== undefined ? undefined : String(tls.ca)
+  if (authorities === undefined || authorities.includes('-----BEGIN ')) {
+    return { authorities, checksHost: true, ...(identity && { identity }) }
+  }
   throw new UserError("tls.ca must contain PEM certificates, as in { ca: readFileSync('ca.pem') }")
+}
+
+function identityOf({ cert, key, passphrase }: TlsOptions): TlsTrust['identity'] {
+  if (cert === undefined && key === undefined) return undefined
+  try {
+    return clientIdentity({ chain: String(cert), key: String(key) }, passphrase)
+  } catch (error) {
+    if (!(error instanceof KeyStoreError)) throw error
+    throw new UserError(`cannot use the pair of tls.cert and tls.key: ${error.message}`)
+  }
+}
+
+function oauthLoginOf(login: OAuthLogin): OAuthLogin {
+  const { mechanism } = login
+  const isText = (value: unknown) => typeof value === 'string' && value !== ''
+  if ('token' in login && isText(login.token)) return { mechanism, token: login.token }
+  if ('tokenFile' in login && isText(login.tokenFile)) {
+    return { mechanism, tokenFile: login.tokenFile }
+  }
+  if ('tokenEndpoint' in login && isText(login.clientId) && isText(login.clientSecret)) {
+    const { tokenEndpoint, clientId, clientSecret, scope } = login
+    const fault = faultOfUrl(tokenEndpoint)
+    if (fault !== undefined) throw new UserError(`login.tokenEndpoint ${fault}`)
+    return { mechanism, tokenEndpoint, clientId, clientSecret, ...(scope && { scope }) }
+  }
+  throw new UserError(
+    'an OAUTHBEARER login requires a token, a tokenFile, or a tokenEndpoint with a clientId and ' +
+      'a clientSecret',
+  )
 }
 
 function loginOf({ user, password, mechanism = 'SCRAM-SHA-512' }: Login): Required<Login> {
   if (!user || !password) throw new UserError('login requires both a user and a password')
   if (MECHANISMS.includes(mechanism)) return { user, password, mechanism }
-  const expected = MECHANISMS.join(', ')
+  const expected = [...MECHANISMS, 'OAUTHBEARER'].join(', ')
   throw new UserError(`login.mechanism must be one of ${expected}, not '${mechanism}'`)
 }

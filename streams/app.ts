@@ -64,16 +64,41 @@ export interface Login {
   readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN'
 }
 
+/**
+ * OAUTHBEARER credentials: a fixed token, a file that is read for each authentication, or the OAuth
+ * client credentials with which tokens are requested from an identity provider.
+ */
+export type OAuthLogin = { readonly mechanism: 'OAUTHBEARER' } & (
+  | { readonly token: string }
+  | { readonly tokenFile: string }
+  | {
+      readonly tokenEndpoint: string
+      readonly clientId: string
+      readonly clientSecret: string
+      readonly scope?: string
+    }
+)
+
+/** TLS options. Certificates and keys are in PEM format. */
+export interface TlsOptions {
+  /** The CA certificates to trust. Default: Node's default CAs. */
+  readonly ca?: string | Buffer
+  /** The client certificate, followed by any intermediate CA certificates. */
+  readonly cert?: string | Buffer
+  /** The private key of the client certificate. */
+  readonly key?: string | Buffer
+  /** The password of `key`, if it is encrypted. */
+  readonly passphrase?: string
+}
+
 /** Options for `App.start`. */
 export interface StartOptions {
   /** The bootstrap servers as 'HOST:PORT', in an array or separated by commas. */
   readonly brokers: string | readonly string[]
-  /**
-   * Enables TLS. `true` trusts Node's default CAs; `ca` gives the CA certificates to trust (PEM).
-   */
-  readonly tls?: boolean | { readonly ca: string | Buffer }
+  /** Enables TLS. `true` trusts Node's default CAs and presents no client certificate. */
+  readonly tls?: boolean | TlsOptions
   /** SASL credentials, for brokers that require authentication. */
-  readonly login?: Login
+  readonly login?: Login | OAuthLogin
   /**
    * The processing guarantee. With 'at-least-once', results may be written again after a crash.
    * Default: 'exactly-once'.

@@ -47,7 +47,11 @@ export async function withExplanation(
 ): Promise<unknown> {
   const at = cluster.options.bootstrap.join(',')
   if (error instanceof ClientError && error.code === 'denied') {
-    const text = `authentication as ${cluster.options.login?.user} failed at ${at}`
+    const { login } = cluster.options
+    if (login?.mechanism === 'OAUTHBEARER') {
+      return new UserError(`authentication with an OAuth token failed at ${at} (${error.message})`)
+    }
+    const text = `authentication as ${login?.user} failed at ${at}`
     return new UserError(`${text} (${error.message}); check the user, password and mechanism`)
   }
   if (error instanceof ClientError && !cluster.hasServed) return unreached(at, error)

@@ -22,6 +22,8 @@ export interface TlsTrust {
   readonly authorities: string | undefined
   /** Enables hostname verification. */
   readonly checksHost: boolean
+  /** The client certificate, for servers that request one. */
+  readonly identity?: Pick<TlsCertificate, 'chain' | 'key'> | undefined
 }
 
 export interface TlsOptions {
@@ -217,10 +219,11 @@ export class TlsClient {
 
   /** Returns a socket that is usable after 'secureConnect'. It may emit an error before that. */
   connect(target: net.TcpNetConnectOpts, onBytes: OnBytes): tls.TLSSocket {
-    const { authorities, checksHost } = this.#trust
+    const { authorities, checksHost, identity } = this.#trust
     const { host = '' } = target
     this.#context ??= tls.createSecureContext({
       ...(authorities !== undefined && { ca: asTrustAnchors(authorities) }),
+      ...(identity !== undefined && { cert: identity.chain, key: identity.key }),
       ecdhCurve: CURVES,
       minVersion: 'TLSv1.2',
     })

@@ -13,7 +13,7 @@ import { realRandom } from '../../base/real/random.ts'
 import { until } from '../../base/testing/until.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
-import type { Login } from '../../kafka/client/connection.ts'
+import type { PasswordLogin } from '../../kafka/client/connection.ts'
 import { Consumer } from '../../kafka/client/consumer.ts'
 import { splitAddress } from '../../kafka/client/nodes.ts'
 import { Producer } from '../../kafka/client/producer.ts'
@@ -26,7 +26,7 @@ const TOPIC = 'going-on'
 const PARTITIONS = 3
 const PAUSE_MS = 20
 const LIMIT_MS = 120_000
-const LOGIN: Login = {
+const LOGIN: PasswordLogin = {
   mechanism: 'SCRAM-SHA-512',
   user: 'alice',
   password: 'of-alice',
@@ -184,7 +184,7 @@ async function makeTopic(cluster: Cluster): Promise<void> {
   await cluster.request(undefined, createTopics, { topics, ...request })
 }
 
-const clusterAt = (bootstrap: readonly string[], network: Network, login?: Login) =>
+const clusterAt = (bootstrap: readonly string[], network: Network, login?: PasswordLogin) =>
   new Cluster(
     { network, clock: realClock },
     { bootstrap, clientId: 'securing', timeoutMs: 20_000, login },

@@ -3,12 +3,18 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { UserError } from '../../base/errors.ts'
-import { realNetwork } from '../../base/real/network.ts'
+import { RealNetwork, realNetwork } from '../../base/real/network.ts'
+import { TlsListeners } from '../../base/real/tls.ts'
+import { makeAuthority, makeCertificate } from '../../security/certificate-maker.ts'
+import { subjectOf } from '../../security/subject.ts'
 import { accessOf } from './client-properties.ts'
 
 const LOGIN =
   'security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n' +
   'sasl.jaas.config=a.b.Module required username="al ice" password="p\\\\"w;";\n'
+
+const OAUTH = 'security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n'
+const ENDPOINT = 'sasl.oauthbearer.token.endpoint.url'
 
 describe('cli/client/client-properties', () => {
   const directory = mkdtempSync(join(tmpdir(), 'odradek-access-'))
@@ -23,8 +29,63 @@ describe('cli/client/client-properties', () => {
     assert.deepEqual(accessOf(undefined), { network: realNetwork, login: undefined })
     const { network, login } = access(LOGIN)
     assert.equal(network, realNetwork)
-    assert.deepEqual([login?.mechanism, login?.user, login?.password], ['PLAIN', 'al ice', 'p"w;'])
+    assert.deepEqual(login, { ...login, mechanism: 'PLAIN', user: 'al ice', password: 'p"w;' })
+    assert.deepEqual(access(LOGIN.replace(';\n', '\n')).login, login)
+    assert.deepEqual(access(LOGIN.replace('"al ice"', "'al ice' /* user */")).login, login)
     assert.notEqual(access('security.protocol=SSL').network, realNetwork)
+  })
+
+  it('reads the token file again for each authentication', async () => {
+    const path = join(directory, 'token')
+    const { login } = access(`${OAUTH}${ENDPOINT}=file:${path}`)
+    assert.ok(login?.mechanism === 'OAUTHBEARER')
+    for (const token of ['a.b.c', 'd.e.f']) {
+      writeFileSync(path, `${token}\n`)
+      assert.equal(await login.token(), token)
+    }
+  })
+
+  it('presents a client certificate from a file or from inline PEM', async () => {
+    const options = { nowMs: Date.now(), days: 1, serial: Buffer.of(1) }
+    const ca = makeAuthority({ ...options, name: 'ca' })
+    const names = { hosts: [], addresses: [Buffer.of(127, 0, 0, 1)], uris: [] }
+    const issued = { ...options, name: 'app', names }
+    const { certificate: chain, key } = makeCertificate(issued, { name: 'ca', key: ca.key })
+    const tls = new TlsListeners({
+      certificate: { chain, key, authorities: ca.certificate },
+      oldest: 'TLSv1.2',
+      newest: 'TLSv1.3',
+      onRefused: () => {},
+    })
+    const handler = { onBytes: () => {}, onDrain: () => {}, onClose: () => {} }
+    let onClient = (_subject: string) => {}
+    const listener = await new RealNetwork({ tls }).listen(
+      { host: '127.0.0.1', port: 0, isEncrypted: true, asksCertificate: 'required' },
+      ({ certificate }) => {
+        onClient(subjectOf(certificate!))
+        return handler
+      },
+    )
+    const store = join(directory, 'client.pem')
+    writeFileSync(store, key + chain)
+    const inline = (pem: string) => pem.trim().replaceAll('\n', ' \\\n')
+    const trust = `security.protocol=SSL\nssl.truststore.certificates=${inline(ca.certificate)}\n`
+    try {
+      for (const identity of [
+        `ssl.keystore.location=${store}`,
+        `ssl.keystore.key=${inline(key)}\nssl.keystore.certificate.chain=${inline(chain)}`,
+      ]) {
+        const subject = new Promise<string>((resolve) => {
+          onClient = resolve
+        })
+        const target = { host: '127.0.0.1', port: listener.port, timeoutMs: 5000 }
+        const connection = await access(trust + identity).network.connect(target, () => handler)
+        assert.match(await subject, /CN=app/)
+        connection.destroy()
+      }
+    } finally {
+      await listener.close()
+    }
   })
 
   it('names the setting to fix when the file is invalid', () => {
@@ -32,8 +93,11 @@ describe('cli/client/client-properties', () => {
       ['security.protocol=TLS', /security.protocol .* PLAINTEXT, SSL/],
       [LOGIN.replace('=PLAIN\n', '=GSSAPI\n'), /sasl.mechanism .* SCRAM-SHA-256/],
       [LOGIN.replace('username', 'user'), /sasl.jaas.config=/],
-      ['security.protocol=SSL\nssl.truststore.location=x.jks', /ssl.truststore.type=PEM/],
-      ['security.protocol=SSL\nssl.keystore.location=x', /remove ssl.keystore/],
+      ['security.protocol=SSL\nssl.truststore.location=x.jks', /x\.jks/],
+      [`security.protocol=SSL\nssl.keystore.location=${file}`, /ssl.keystore/],
+      [OAUTH, /token.endpoint.url/],
+      [`${OAUTH}${ENDPOINT}=http://id.example.com`, /https:/],
+      [`${OAUTH}${ENDPOINT}=https://id.example.com`, /client.secret/],
     ] as const) {
       assert.throws(
         () => access(text),

@@ -3,13 +3,21 @@
  * that Kafka's tools accept with --command-config.
  */
 import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import { UserError } from '../../base/errors.ts'
 import type { Network } from '../../base/network.ts'
+import { normalizePem } from '../../base/pem.ts'
+import { realClock } from '../../base/real/clock.ts'
 import { RealNetwork, realNetwork } from '../../base/real/network.ts'
 import { realRandom } from '../../base/real/random.ts'
+import { parseJaas } from '../../config/jaas.ts'
 import { parseProperties } from '../../config/properties.ts'
 import type { Login } from '../../kafka/client/connection.ts'
-import { isPasswordMechanism, PASSWORD_MECHANISMS } from '../../security/mechanisms.ts'
+import { clientIdentity } from '../../security/client-identity.ts'
+import { faultOfUrl } from '../../security/issuer-keys.ts'
+import { KeyStoreError, readKeyStore } from '../../security/key-store.ts'
+import { isMechanism, MECHANISMS } from '../../security/mechanisms.ts'
+import { type TokenSource, tokenSupplier } from '../../security/token-source.ts'
 
 export interface Access {
   readonly network: Network
@@ -34,33 +42,78 @@ export function accessOf(file: string | undefined): Access {
   }
 }
 
-function encrypted(file: string, settings: ReadonlyMap<string, string>): Network {
-  if (settings.has('ssl.keystore.location') || settings.has('ssl.keystore.key')) {
-    const message = 'the CLI does not support client certificates; remove ssl.keystore.*'
-    throw new UserError(`${file}: ${message}`, USAGE)
-  }
-  const location = settings.get('ssl.truststore.location')
-  if (location !== undefined && settings.get('ssl.truststore.type')?.toUpperCase() !== 'PEM') {
-    const hint = 'set ssl.truststore.type=PEM and use a PEM file of CA certificates'
-    throw new UserError(`${file}: only PEM truststores are supported; ${hint}`, USAGE)
-  }
-  const given = settings.get('ssl.truststore.certificates')
-  const authorities = location === undefined ? given : textOf(location)
+type Properties = ReadonlyMap<string, string>
+
+function encrypted(file: string, settings: Properties): Network {
+  const authorities = fromStore(file, 'ssl.truststore', () => authoritiesIn(settings))
+  const identity = fromStore(file, 'ssl.keystore', () => identityIn(settings))
   const checksHost = settings.get('ssl.endpoint.identification.algorithm')?.trim() !== ''
-  return new RealNetwork({ trust: { authorities, checksHost } })
+  return new RealNetwork({ trust: { authorities, checksHost, identity } })
 }
 
-function loginIn(file: string, settings: ReadonlyMap<string, string>): Login {
-  const mechanism = settings.get('sasl.mechanism')?.trim() ?? ''
-  if (!isPasswordMechanism(mechanism)) {
-    throw new UserError(
-      `${file}: sasl.mechanism must be one of ${PASSWORD_MECHANISMS.join(', ')}`,
-      USAGE,
-    )
+function fromStore<T>(file: string, store: string, read: () => T): T {
+  try {
+    return read()
+  } catch (error) {
+    if (!(error instanceof KeyStoreError)) throw error
+    throw new UserError(`${file}: cannot use ${store}: ${error.message}`, USAGE, { cause: error })
   }
-  const jaas = settings.get('sasl.jaas.config') ?? ''
-  const user = optionIn(jaas, 'username')
-  const password = optionIn(jaas, 'password')
+}
+
+function authoritiesIn(settings: Properties): string | undefined {
+  const location = settings.get('ssl.truststore.location')?.trim()
+  const passwords = { store: settings.get('ssl.truststore.password'), key: undefined }
+  const pem = location
+    ? readKeyStore(bytesOf(location), passwords).authorities
+    : settings.get('ssl.truststore.certificates')
+  if (pem === undefined) return undefined
+  if (pem.includes('CERTIFICATE-----')) return normalizePem(pem)
+  throw new KeyStoreError('it contains no CA certificate')
+}
+
+function identityIn(settings: Properties): { chain: string; key: string } | undefined {
+  const location = settings.get('ssl.keystore.location')?.trim()
+  const store = settings.get('ssl.keystore.password')
+  const password = settings.get('ssl.key.password')
+  if (location) {
+    const pem = readKeyStore(bytesOf(location), { store, key: password })
+    return clientIdentity(pem, password ?? store)
+  }
+  const chain = settings.get('ssl.keystore.certificate.chain') ?? ''
+  const key = settings.get('ssl.keystore.key') ?? ''
+  return chain === '' && key === '' ? undefined : clientIdentity({ chain, key }, password)
+}
+
+function tokenSourceIn(file: string, settings: Properties, jaas: Properties): TokenSource {
+  const setting = 'sasl.oauthbearer.token.endpoint.url'
+  const url = settings.get(setting)?.trim() ?? ''
+  if (url === '') throw new UserError(`${file}: OAUTHBEARER requires ${setting}`, USAGE)
+  if (/^file:(?:\/\/\/|\/(?!\/))/.test(url)) return { tokenFile: fileURLToPath(url) }
+  const fault = faultOfUrl(url)
+  if (fault !== undefined) throw new UserError(`${file}: ${setting} ${fault}`, USAGE)
+  const prefix = 'sasl.oauthbearer.client.credentials.client'
+  const clientId = settings.get(`${prefix}.id`)?.trim() ?? jaas.get('clientId')
+  const clientSecret = settings.get(`${prefix}.secret`)?.trim() ?? jaas.get('clientSecret')
+  if (clientId === undefined || clientSecret === undefined) {
+    const hint = `set ${prefix}.id and ${prefix}.secret`
+    throw new UserError(`${file}: no OAuth client credentials found; ${hint}`, USAGE)
+  }
+  const scope = settings.get('sasl.oauthbearer.scope')?.trim() ?? jaas.get('scope')
+  return { tokenEndpoint: url, clientId, clientSecret, scope }
+}
+
+function loginIn(file: string, settings: Properties): Login {
+  const mechanism = settings.get('sasl.mechanism')?.trim() ?? ''
+  if (!isMechanism(mechanism)) {
+    throw new UserError(`${file}: sasl.mechanism must be one of ${MECHANISMS.join(', ')}`, USAGE)
+  }
+  const jaas = jaasOptionsIn(file, settings)
+  if (mechanism === 'OAUTHBEARER') {
+    const deps = { clock: realClock, fetch, readText: textOf }
+    return { mechanism, token: tokenSupplier(tokenSourceIn(file, settings, jaas), deps) }
+  }
+  const user = jaas.get('username')
+  const password = jaas.get('password')
   if (user === undefined || password === undefined) {
     const example = 'sasl.jaas.config=MODULE required username="NAME" password="PASSWORD";'
     throw new UserError(`${file}: no username and password found; set ${example}`, USAGE)
@@ -68,15 +121,19 @@ function loginIn(file: string, settings: ReadonlyMap<string, string>): Login {
   return { mechanism, user, password, random: realRandom }
 }
 
-/** Reads a `name="value"` option from a JAAS configuration, in which a backslash is an escape. */
-function optionIn(jaas: string, name: string): string | undefined {
-  const match = new RegExp(`\\s${name}\\s*=\\s*(?:"((?:[^"\\\\]|\\\\.)*)"|([^\\s;"]+))`).exec(jaas)
-  return match?.[1]?.replace(/\\(.)/g, '$1') ?? match?.[2]
+function jaasOptionsIn(file: string, settings: Properties): Properties {
+  const text = settings.get('sasl.jaas.config')?.trim() ?? ''
+  if (text === '') return new Map()
+  // Unlike Kafka's tools, the commands accept a missing final semicolon.
+  const isUnterminated = !text.replace(/"(?:[^"\\]|\\.)*"/g, '').includes(';')
+  return parseJaas(`${file}: sasl.jaas.config`, isUnterminated ? `${text};` : text).options
 }
 
-function textOf(path: string): string {
+const textOf = (path: string) => bytesOf(path).toString('utf8')
+
+function bytesOf(path: string): Buffer {
   try {
-    return readFileSync(path, 'utf8')
+    return readFileSync(path)
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
     throw new UserError(`cannot read ${path}: ${reason}`, USAGE, { cause: error })

@@ -68,7 +68,9 @@ async function bundle(options: BundleOptions): Promise<void> {
   const nowMs = Date.now()
   const addresses = options.http.split(',').map((address) => address.trim())
   const nodes = await Promise.all(
-    addresses.map((address) => pagesOf(address, httpHeaders(address, options.commandConfig))),
+    addresses.map(async (address) =>
+      pagesOf(address, await httpHeaders(address, options.commandConfig)),
+    ),
   )
   const entries = [
     textEntry('machine.json', JSON.stringify(machine(nowMs), null, 2)),

@@ -95,7 +95,7 @@ async function drain(options: DrainOptions): Promise<void> {
     const token = await tokenFor(response, new URL(url))
     response = await post(
       token === undefined
-        ? httpHeaders(options.http, options.commandConfig)
+        ? await httpHeaders(options.http, options.commandConfig)
         : { [DRAIN_TOKEN_HEADER]: token },
     )
   }

@@ -38,7 +38,10 @@ async function top(options: TopOptions): Promise<void> {
   const lines = wholeNumber(options.lines, '--lines')
   const isOnce = options.once === true || format !== 'text' || process.stdout.isTTY !== true
   for (;;) {
-    const throughput = await ask(options.http, httpHeaders(options.http, options.commandConfig))
+    const throughput = await ask(
+      options.http,
+      await httpHeaders(options.http, options.commandConfig),
+    )
     if (!isOnce) process.stdout.write(CLEAR)
     show(throughput, lines, format)
     if (isOnce) return

@@ -69,7 +69,7 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
     "The issuer that a token's `iss` claim must name. Required for OAUTHBEARER.",
   ),
   long('sasl.oauthbearer.jwks.endpoint.refresh.ms', 3_600_000, null, LOW, FIXED).is(
-    "How often the issuer's keys are refreshed. The cached keys remain in use during a refresh.",
+    "How often the issuer's keys are refreshed. The cached keys remain in use if a refresh fails.",
   ),
   text('sasl.oauthbearer.jwks.endpoint.url', null, null, MEDIUM, FIXED).is(
     "The URL of the issuer's key set (JWKS). If not set, it is found through OpenID Connect " +

@@ -9,6 +9,7 @@ import type { Connection, ConnectionHandler, Network } from '../../base/network.
 import type { Random } from '../../base/random.ts'
 import type { PasswordMechanism, ScramMechanism } from '../../security/mechanisms.ts'
 import { ScramClient, ScramKeys } from '../../security/scram-client.ts'
+import { TokenSourceError } from '../../security/token-source.ts'
 import { requestHeaderCodecs } from '../../wire/header.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import { Writer } from '../../wire/writer.ts'
@@ -40,7 +41,15 @@ export interface ClientDeps {
   readonly clock: Clock
 }
 
-export interface Login {
+export type Login = PasswordLogin | BearerLogin
+
+export interface BearerLogin {
+  readonly mechanism: 'OAUTHBEARER'
+  /** Returns a current token for each authentication. Rejects with `TokenSourceError`. */
+  token(): Promise<string>
+}
+
+export interface PasswordLogin {
   readonly mechanism: PasswordMechanism
   readonly user: string
   readonly password: string
@@ -78,6 +87,10 @@ interface Rest {
 
 /** The fraction of the SASL session lifetime after which the client re-authenticates. */
 const RENEWED_AFTER = 0.85
+/** Keeps a token that is about to expire from causing a tight loop of re-authentications. */
+const RENEWAL_MS_MIN = 50
+/** The longest delay that a timer supports. */
+const RENEWAL_MS_MAX = 2 ** 31 - 1
 /** A timeout that fires this late was delayed locally, so the response may be waiting unread. */
 const LATE_MS = 100
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
@@ -223,6 +236,7 @@ export class BrokerConnection implements ConnectionHandler {
 
   async #logIn(login: Login, timeoutMs: number, keys = new ScramKeys()): Promise<void> {
     const { mechanism } = login
+    const token = login.mechanism === 'OAUTHBEARER' ? await tokenOf(login) : undefined
     const shake = await this.request(saslHandshake, { mechanism }, timeoutMs, 1)
     if (shake.errorCode !== 0) {
       const known = [...shake.mechanisms].join(', ')
@@ -238,17 +252,25 @@ export class BrokerConnection implements ConnectionHandler {
       if (answer.errorCode === 0) return answer.authBytes
       throw new ClientError('denied', answer.errorMessage ?? 'SASL authentication failed')
     }
-    if (mechanism === 'PLAIN') {
+    if (login.mechanism === 'OAUTHBEARER') {
+      const challenge = await tell(Buffer.from(`n,,\x01auth=Bearer ${token}\x01\x01`))
+      if (challenge.length > 0) {
+        // The broker reports a failure as a challenge, which must be acknowledged (RFC 7628).
+        await tell(Buffer.from('\x01'))
+        throw new ClientError('denied', `the broker rejected the token: ${challenge}`)
+      }
+    } else if (login.mechanism === 'PLAIN') {
       await tell(Buffer.from(`\0${login.user}\0${login.password}`))
-    } else await this.#proveByScram({ ...login, mechanism }, tell, keys)
+    } else await this.#proveByScram({ ...login, mechanism: login.mechanism }, tell, keys)
     if (lifetimeMs === 0 || this.#closed !== undefined) return
-    this.#renewal = this.#clock.after(lifetimeMs * RENEWED_AFTER, () => {
+    const renewalMs = Math.min(Math.max(lifetimeMs * RENEWED_AFTER, RENEWAL_MS_MIN), RENEWAL_MS_MAX)
+    this.#renewal = this.#clock.after(renewalMs, () => {
       this.#logIn(login, timeoutMs, keys).catch((error: unknown) => this.#fail(error as Error))
     })
   }
 
   async #proveByScram(
-    login: Login & { readonly mechanism: ScramMechanism },
+    login: PasswordLogin & { readonly mechanism: ScramMechanism },
     tell: (message: Buffer) => Promise<Buffer>,
     keys: ScramKeys,
   ): Promise<void> {
@@ -373,6 +395,17 @@ export class BrokerConnection implements ConnectionHandler {
     this.#rest?.end()
     this.#connection?.destroy()
     for (const pending of this.#pending.splice(0)) pending.settle(undefined, error)
+  }
+}
+
+/** Returns a current token. Throws ClientError. */
+export async function tokenOf(login: BearerLogin): Promise<string> {
+  try {
+    return await login.token()
+  } catch (error) {
+    if (!(error instanceof TokenSourceError)) throw error
+    const code = error.isRetriable ? 'unreachable' : 'denied'
+    throw new ClientError(code, error.message, { cause: error })
   }
 }
 

@@ -144,7 +144,12 @@ export function encode(api: Api, ticket: Ticket, value: unknown): void {
   const isOwn = ticket.throttleMs > throttleTimeMs
   if (!isOwn) ticket.throttleMs = throttleTimeMs
   const answered = isOwn ? { ...(value as object), throttleTimeMs: ticket.throttleMs } : value
-  api.responseCodec(apiVersion).write(writer, answered as never)
+  try {
+    api.responseCodec(apiVersion).write(writer, answered as never)
+  } catch (error) {
+    // Responses echo client input, so even a failed assertion must only close the connection.
+    throw new Error(`failed to encode the ${api.name} response: ${error}`, { cause: error })
+  }
   const answer = writer.finish()
   writeResponseHeader(answer, 0, answer.length - headerBytes, correlationId, headerVersion)
   ticket.chunk = new Chunk(answer, undefined)

@@ -21,7 +21,7 @@ import { WireError } from '../../wire/reader.ts'
 import type { Api, RequestConnection } from '../api/define.ts'
 import { ANONYMOUS, type ClientPermissions } from '../client-permissions.ts'
 import { API_VERSIONS, FETCH, type Peer, PRODUCE } from './api-dispatch.ts'
-import type { SaslSession } from './auth/sasl-session.ts'
+import { AuthenticationUnavailable, logUnavailable, type SaslSession } from './auth/sasl-session.ts'
 import type { ServerDeps } from './deps.ts'
 import type { FetchOwner } from './fetch/fetch.ts'
 import { FrameCutter, type FrameOwner } from './frames.ts'
@@ -323,6 +323,12 @@ export class KafkaConnection
   /** An exception from a handler is a bug, so the connection is closed without a response. */
   #onFailed(ticket: Ticket, error: unknown): void {
     if (error instanceof AssertionFailed) throw error
+    if (error instanceof AuthenticationUnavailable) {
+      logUnavailable(this.#deps.logger, this.#connection.remote, error.message)
+      if (!this.isClosed) this.close('limit')
+      ticket.done()
+      return
+    }
     this.#deps.logger.error('Unexpected error while handling a request', {
       event: 'request.failed',
       remote: this.#connection.remote,

@@ -34,6 +34,7 @@ import {
   type PartitionRules,
   type PartitionTarget,
 } from '../partitions/partition-change.ts'
+import { keyFeature } from '../security/secrets.ts'
 
 /** The information that a starting broker sends to the controller. */
 export interface Registration {
@@ -54,17 +55,20 @@ export interface Registration {
   readonly previousEpoch: number
   /** False for older releases that do not report their replicas (see replica-reports.ts). */
   readonly reportsReplicas?: boolean
+  /** The IDs of the keys in the broker's `secrets.key.file`. */
+  readonly keyIds?: readonly string[] | undefined
 }
 
 const PLAINTEXT = 0
 
 export function registrationRequest(registration: Registration): BrokerRegistrationRequest {
+  const features = [...SUPPORTED_FEATURES, ...(registration.keyIds ?? []).map(keyFeature)]
   return {
     brokerId: registration.nodeId,
     clusterId: registration.clusterId,
     incarnationId: registration.incarnationId,
     listeners: registration.endpoints.map((one) => ({ securityProtocol: PLAINTEXT, ...one })),
-    features: SUPPORTED_FEATURES.map(({ name, minVersion, maxVersion }) => ({
+    features: features.map(({ name, minVersion, maxVersion }) => ({
       name,
       minSupportedVersion: minVersion,
       maxSupportedVersion: maxVersion,

@@ -99,7 +99,7 @@ import {
   decideRenewToken,
   expiredTokenRecords,
 } from '../security/delegation-tokens.ts'
-import { sealRecord, staleSecrets } from '../security/secrets.ts'
+import { nodesAwaitingKey, sealIfReady, staleSecrets } from '../security/secrets.ts'
 import { decideAlterUsers, firstUserRecords, type NewUser } from '../security/users.ts'
 import {
   decideCreatePartitions,
@@ -179,6 +179,8 @@ export class Controller implements ControllerPort {
   #expiredAtMs = Number.NEGATIVE_INFINITY
   #balancedAtMs = 0
   #reencryptedAtMs = Number.NEGATIVE_INFINITY
+  /** The nodes that were last logged as lacking the encryption key. */
+  #awaitingKey = ''
   #errorLoggedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: ControllerDeps) {
@@ -191,7 +193,9 @@ export class Controller implements ControllerPort {
       nodeId: deps.nodeId,
       quorum,
       settings: () => deps.settings(),
-      ...(vault && { seal: (record: MetadataRecord) => sealRecord(record, vault()) }),
+      ...(vault && {
+        seal: (record: MetadataRecord) => sealIfReady(record, quorum.image, vault()),
+      }),
       onCommitted: (records, before) => this.elections.committed(records, before),
     })
     this.#sessions = new BrokerSessions({
@@ -546,6 +550,15 @@ export class Controller implements ControllerPort {
     if (vault === undefined || nowMs - this.#reencryptedAtMs < REENCRYPT_INTERVAL_MS) return
     this.#reencryptedAtMs = nowMs
     if (staleSecrets(quorum.image, vault(), 1).length === 0) return
+    const nodes = nodesAwaitingKey(quorum.image, vault()).join(',')
+    if (nodes !== '' && nodes !== this.#awaitingKey) {
+      logger.warn('Secrets stay unencrypted until all nodes have started with the same key', {
+        event: 'secrets.awaiting_key',
+        nodes,
+      })
+    }
+    this.#awaitingKey = nodes
+    if (nodes !== '') return
     void this.#decisions
       .add(({ image }) => {
         const records = staleSecrets(image, vault(), REENCRYPT_BATCH_SIZE)

@@ -298,11 +298,15 @@ export class ImageBuilder {
 
   /** Copies the buffers, which would otherwise keep the record's whole batch in memory. */
   #setUser(record: RecordOf<'UserScramCredentialRecord'>): void {
+    const { successorSalt: salt, successorStoredKey: key, successorIterations: iterations } = record
+    const successor = salt &&
+      key && { salt: Buffer.from(salt), storedKey: Buffer.from(key), iterations }
     this.#users.set(userKey(record.mechanism, record.name), {
       salt: Buffer.from(record.salt),
       storedKey: Buffer.from(record.storedKey),
       serverKey: Buffer.from(record.serverKey),
       iterations: record.iterations,
+      ...(successor && { successor }),
     })
   }
 

@@ -5,6 +5,7 @@
  * because a node that ignored a record would diverge from its peers.
  */
 import { CorruptionError } from '../../base/errors.ts'
+import type { ScramCredential } from '../../security/scram.ts'
 import { defineRecord, readPrefix } from '../../wire/record.ts'
 import {
   array,
@@ -17,6 +18,7 @@ import {
   int16,
   int32,
   int64,
+  nullableBytes,
   nullableString,
   type Struct,
   string,
@@ -35,6 +37,7 @@ const DELETED_TOPICS_TAG = 10_001
 const RECOVERY_ID_TAG = 10_002
 const DISK_GENERATION_TAG = 10_003
 const LOGIN_SECRET_TAG = 10_004
+const SUCCESSOR_TAG = 10_005
 
 const endPoints = array({
   name: string(),
@@ -170,6 +173,10 @@ export const DEFINITIONS = {
       storedKey: bytes(),
       serverKey: bytes(),
       iterations: int32(),
+      /** An extension that earlier releases ignore; see `Successor` in security/scram.ts. */
+      successorSalt: nullableBytes({ tag: SUCCESSOR_TAG, default: null }),
+      successorStoredKey: nullableBytes({ tag: SUCCESSOR_TAG + 1, default: null }),
+      successorIterations: int32({ tag: SUCCESSOR_TAG + 2 }),
     }),
   ),
   DelegationTokenRecord: define(
@@ -242,6 +249,21 @@ export function decodeRecord(value: Buffer): MetadataRecord {
     throw new CorruptionError('__cluster_metadata-0', `unknown version ${version} of ${name}`)
   }
   return { type: name, ...DEFINITIONS[name].decode(value) } as MetadataRecord
+}
+
+export function credentialRecord(
+  { name, mechanism }: { readonly name: string; readonly mechanism: number },
+  { successor, ...credential }: ScramCredential,
+): RecordOf<'UserScramCredentialRecord'> {
+  return {
+    type: 'UserScramCredentialRecord',
+    name,
+    mechanism,
+    ...credential,
+    successorSalt: successor?.salt ?? null,
+    successorStoredKey: successor?.storedKey ?? null,
+    successorIterations: successor?.iterations ?? 0,
+  }
 }
 
 /** Builds a NoOpRecord with only the given fields set. */

@@ -12,7 +12,7 @@ import {
   parseUserKey,
 } from './image.ts'
 import { partsOf } from './quota-entities.ts'
-import { type MetadataRecord, noOpRecord, type RecordOf } from './records.ts'
+import { credentialRecord, type MetadataRecord, noOpRecord, type RecordOf } from './records.ts'
 
 const IDS_PER_RECORD = 1000
 
@@ -64,7 +64,7 @@ export function* snapshotRecords(image: MetadataImage): Generator<MetadataRecord
   }
   if (image.loginSecret !== undefined) yield noOpRecord({ loginSecret: image.loginSecret })
   for (const [key, credential] of sorted(image.users.entries())) {
-    yield { type: 'UserScramCredentialRecord', ...parseUserKey(key), ...credential }
+    yield credentialRecord(parseUserKey(key), credential)
   }
   for (const [tokenId, token] of sorted(image.tokens.entries())) {
     yield { type: 'DelegationTokenRecord', tokenId, ...token }

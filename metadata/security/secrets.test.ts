@@ -23,6 +23,9 @@ const upsertion = (name: string) => ({
 async function change(fixture: ControllerFixture): Promise<void> {
   const users = { deletions: [], upsertions: [upsertion('alice'), upsertion('bob')] }
   await fixture.complete(fixture.controller.ask(alterUserScramCredentials, users))
+  const second = { ...upsertion('alice'), mechanism: 1, saltedPassword: Buffer.alloc(32, 3) }
+  const more = { deletions: [], upsertions: [second] }
+  await fixture.complete(fixture.controller.ask(alterUserScramCredentials, more))
   // Only older releases accepted a password as a dynamic setting.
   const broker = { resourceType: RESOURCE.broker, resourceName: '1' }
   const record = { type: 'ConfigRecord', ...broker, name: SETTING, value: PASSWORD } as const
@@ -75,7 +78,7 @@ describe('metadata/security/secrets', () => {
     assert.deepEqual({ users, setting }, { users: expected.users, setting: PASSWORD })
     assert.equal(fixture.image.features.get('odradek.version'), 2)
     // Nothing can be decrypted without the key.
-    const none = { users: [undefined, undefined], login: undefined, setting: undefined }
+    const none = { users: [undefined, undefined, undefined], login: undefined, setting: undefined }
     assert.deepEqual(secretsIn(fixture.image), none)
 
     const login = secretsIn(fixture.image, vault).login
@@ -89,10 +92,33 @@ describe('metadata/security/secrets', () => {
 
     // A cluster with plaintext secrets gets a key file.
     const later = await ControllerFixture.start({ vault: () => vault! })
-    later.quorum.image = { ...plain.image, offset: later.image.offset, epoch: later.image.epoch }
+    const { brokers, offset: laterOffset, epoch } = later.image
+    later.quorum.image = { ...plain.image, brokers, offset: laterOffset, epoch }
     await later.scheduler.runFor(2500)
     assert.ok(!stored(later.image).includes(PASSWORD))
     assert.deepEqual(secretsIn(later.image, vault).users, expected.users)
+  })
+
+  it('stay readable on every node while the key file is added node by node', async () => {
+    const vault = new Vault(keyOf(1))
+    const fixture = await ControllerFixture.start({ vault: () => vault })
+    await fixture.join(2, { keyIds: undefined })
+    await fixture.join(3, { keyIds: new Vault(keyOf(2)).keyIds })
+    await change(fixture)
+    for (const id of [2, 3]) {
+      await fixture.scheduler.runFor(2500)
+      const { users, setting } = secretsIn(fixture.image)
+      assert.ok(!users.includes(undefined) && setting === PASSWORD, `before node ${id}`)
+      await fixture.join(id)
+    }
+    await fixture.scheduler.runFor(2500)
+    assert.ok(!stored(fixture.image).includes(PASSWORD))
+    assert.ok(secretsIn(fixture.image).users.every((user) => user === undefined))
+
+    // Encryption does not stop when a node without the key joins later.
+    await fixture.join(4, { keyIds: undefined })
+    await change(fixture)
+    assert.ok(!stored(fixture.image).includes(PASSWORD))
   })
 
   it('are encrypted only when every node can decrypt them', async () => {

@@ -4,7 +4,7 @@
  * never hold plaintext. They are decrypted (opened) only at the point of use.
  */
 import { brokerSetting } from '../../config/settings.ts'
-import type { ScramCredential } from '../../security/scram.ts'
+import { otherScramCode, type ScramCredential } from '../../security/scram.ts'
 import { isSealed, type Vault } from '../../security/vault.ts'
 import {
   type ConfigOverrides,
@@ -12,7 +12,7 @@ import {
   parseConfigKey,
   parseUserKey,
 } from '../image/image.ts'
-import { type MetadataRecord, noOpRecord, type RecordOf } from '../image/records.ts'
+import { credentialRecord, type MetadataRecord, noOpRecord } from '../image/records.ts'
 
 /** Encrypted values share a prefix, so they can be recognized in base64 too. */
 const asText = (sealed: Buffer) => sealed.toString('base64')
@@ -25,21 +25,71 @@ const PURPOSES = {
 } as const
 const purposeOfUser = (name: string, mechanism: number, what: string) =>
   JSON.stringify([what, mechanism, name])
+/** A successor's key is copied from the other mechanism's credential, possibly encrypted. */
+const purposeOfSuccessor = (name: string, mechanism: number) =>
+  purposeOfUser(name, otherScramCode(mechanism), PURPOSES.storedKey)
 const purposeOfSetting = (name: string) => JSON.stringify(['setting', name])
 
 const isPassword = (name: string) => brokerSetting(name)?.type === 'PASSWORD'
+const isEncryptedPassword = ([name, value]: readonly [string, string]) =>
+  isPassword(name) && isSealed(ofText(value))
+
+/**
+ * A broker announces each of its keys as a supported feature in its registration, which earlier
+ * releases store without interpreting it. The feature is never finalized.
+ */
+export const keyFeature = (keyId: string) => ({
+  name: `odradek.secrets.key.${keyId}`,
+  minVersion: 0,
+  maxVersion: 1,
+})
+
+/**
+ * Returns the registered nodes that must get the key before encryption starts, because they could
+ * not authenticate anyone otherwise. Once it has started, it continues regardless: a node without
+ * the key must not cause secrets to be written in plaintext.
+ */
+export function nodesAwaitingKey(image: MetadataImage, vault: Vault): number[] {
+  const { name } = keyFeature(vault.keyIds[0]!)
+  const lacking = [...image.brokers.values()].filter(
+    ({ features }) => !features.some((feature) => feature.name === name),
+  )
+  if (lacking.length === 0 || hasEncryptionStarted(image)) return []
+  return lacking.map(({ id }) => id).sort((a, b) => a - b)
+}
+
+function hasEncryptionStarted({ loginSecret, users, configs }: MetadataImage): boolean {
+  if (loginSecret !== undefined && isSealed(ofText(loginSecret))) return true
+  for (const [, { storedKey }] of users.entries()) if (isSealed(storedKey)) return true
+  for (const [, overrides] of configs.entries()) {
+    if ([...overrides].some(isEncryptedPassword)) return true
+  }
+  return false
+}
+
+/** Encrypts the secrets of a record, unless some node is still waiting for the key. */
+export function sealIfReady(
+  record: MetadataRecord,
+  image: MetadataImage,
+  vault: Vault,
+): MetadataRecord {
+  const sealed = sealRecord(record, vault)
+  return sealed === record || nodesAwaitingKey(image, vault).length === 0 ? sealed : record
+}
 
 /** Returns the record with its secrets encrypted. */
 export function sealRecord(record: MetadataRecord, vault: Vault): MetadataRecord {
   switch (record.type) {
     case 'UserScramCredentialRecord': {
-      const { name, mechanism, storedKey, serverKey } = record
-      const seal = (secret: Buffer, what: string) =>
-        isSealed(secret) ? secret : vault.seal(secret, purposeOfUser(name, mechanism, what))
+      const { name, mechanism, storedKey, serverKey, successorStoredKey } = record
+      const seal = (secret: Buffer, purpose: string) =>
+        isSealed(secret) ? secret : vault.seal(secret, purpose)
       return {
         ...record,
-        storedKey: seal(storedKey, PURPOSES.storedKey),
-        serverKey: seal(serverKey, PURPOSES.serverKey),
+        storedKey: seal(storedKey, purposeOfUser(name, mechanism, PURPOSES.storedKey)),
+        serverKey: seal(serverKey, purposeOfUser(name, mechanism, PURPOSES.serverKey)),
+        successorStoredKey:
+          successorStoredKey && seal(successorStoredKey, purposeOfSuccessor(name, mechanism)),
       }
     }
     case 'ConfigRecord': {
@@ -76,13 +126,17 @@ export function openCredential(
   credential: ScramCredential,
   vault: Vault | undefined,
 ): ScramCredential | undefined {
-  if (!isSealed(credential.storedKey)) return credential
-  const open = (secret: Buffer, what: string) =>
-    vault?.open(secret, purposeOfUser(user.name, user.mechanism, what))
-  const storedKey = open(credential.storedKey, PURPOSES.storedKey)
-  const serverKey = open(credential.serverKey, PURPOSES.serverKey)
+  const { name, mechanism } = user
+  const { successor } = credential
+  const open = (secret: Buffer, purpose: string) =>
+    isSealed(secret) ? vault?.open(secret, purpose) : secret
+  const storedKey = open(credential.storedKey, purposeOfUser(name, mechanism, PURPOSES.storedKey))
+  const serverKey = open(credential.serverKey, purposeOfUser(name, mechanism, PURPOSES.serverKey))
   if (storedKey === undefined || serverKey === undefined) return undefined
-  return { ...credential, storedKey, serverKey }
+  const opened = { ...credential, storedKey, serverKey }
+  if (successor === undefined) return opened
+  const successorKey = open(successor.storedKey, purposeOfSuccessor(name, mechanism))
+  return successorKey && { ...opened, successor: { ...successor, storedKey: successorKey } }
 }
 
 export function openLoginSecret(text: string, vault: Vault | undefined): string | undefined {
@@ -95,8 +149,6 @@ export function openOverrides(
   overrides: ConfigOverrides,
   vault: Vault | undefined,
 ): ConfigOverrides {
-  const isEncryptedPassword = ([name, value]: readonly [string, string]) =>
-    isPassword(name) && isSealed(ofText(value))
   if (![...overrides].some(isEncryptedPassword)) return overrides
   return new Map(
     [...overrides].flatMap(([name, value]) => {
@@ -115,16 +167,11 @@ export function staleSecrets(image: MetadataImage, vault: Vault, limit: number):
   const records: MetadataRecord[] = []
   for (const [key, credential] of image.users.entries()) {
     if (records.length >= limit) return records
-    if (vault.isFresh(credential.storedKey)) continue
+    const { storedKey, successor = credential } = credential
+    if (vault.isFresh(storedKey) && vault.isFresh(successor.storedKey)) continue
     const user = parseUserKey(key)
     const opened = openCredential(user, credential, vault)
-    if (opened === undefined) continue
-    const record: RecordOf<'UserScramCredentialRecord'> = {
-      type: 'UserScramCredentialRecord',
-      ...user,
-      ...opened,
-    }
-    records.push(record)
+    if (opened !== undefined) records.push(credentialRecord(user, opened))
   }
   const { loginSecret } = image
   if (loginSecret !== undefined && !vault.isFresh(ofText(loginSecret))) {

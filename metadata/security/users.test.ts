@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
 import type { AlterUsersRequest } from '../../kafka/api/51-alter-user-scram-credentials.ts'
+import { PasswordChecks, PlainExchange } from '../../security/plain.ts'
+import { SCRAM, saltPassword, scramOfCode } from '../../security/scram.ts'
 import { replay } from '../image/apply.ts'
 import { EMPTY_IMAGE, type MetadataImage, userKey } from '../image/image.ts'
 import { decodeRecord, encodeRecord } from '../image/records.ts'
@@ -43,6 +45,47 @@ describe('metadata/security/users', () => {
     assert.deepEqual(again.users.get(userKey(SHA_512, 'alice')), kept)
     assert.equal(again.loginSecret, withAlice.loginSecret)
   })
+
+  // A step such as '256=a 512=b' is one request that sets passwords; '-512' deletes a credential.
+  for (const [steps, accepted] of [
+    [['256=a 512=a', '512=b'], 'b'],
+    [['256=a 512=a', '256=b'], 'b'],
+    [['256=a 512=a', '512=b', '-512'], ''],
+    [['256=a 512=a', '256=b', '-256'], ''],
+    [['256=a 512=a', '512=b', '-256'], 'b'],
+    [['256=a 512=a', '512=b', '-512', '256=b'], 'b'],
+    [['256=a 512=b', '-512'], ''],
+    [['256=a 512=a', '-512'], 'a'],
+    [['512=a', '256=a', '-256'], 'a'],
+    [['256=a', '512=b', '-512'], ''],
+  ] as const) {
+    it(`accepts only the newest password over PLAIN after ${steps.join(', ')}`, async () => {
+      let image = EMPTY_IMAGE
+      const codeOf = (text: string) => (text.includes('256') ? SHA_256 : SHA_512)
+      const set = async (text: string) => {
+        const mechanism = codeOf(text)
+        const salted = { salt: random.bytes(16), iterations: 4096 }
+        const saltedPassword = await saltPassword(scramOfCode(mechanism)!, text.at(-1)!, salted)
+        return { name: 'alice', mechanism, ...salted, saltedPassword }
+      }
+      for (const step of steps) {
+        const request = step.startsWith('-')
+          ? { deletions: [{ name: 'alice', mechanism: codeOf(step) }] }
+          : { upsertions: await Promise.all(step.split(' ').map(set)) }
+        const { after } = alter(image, request)
+        image = imageOfSnapshot(snapshotRecords(after), after.offset, 1)
+      }
+      for (const password of ['a', 'b']) {
+        const step = await new PlainExchange({
+          checks: new PasswordChecks(),
+          find: (mechanism, user) => image.users.get(userKey(SCRAM[mechanism].code, user)),
+          secret: undefined,
+          randomBytes: (count) => random.bytes(count),
+        }).step(Buffer.from(`\0alice\0${password}`))
+        assert.equal(step.kind, password === accepted ? 'done' : 'refused', password)
+      }
+    })
+  }
 
   it('alters and deletes users without changing the cluster secret', () => {
     const { after } = alter(withAlice, {

@@ -18,6 +18,7 @@ import {
   credentialOf,
   ITERATIONS_MAX,
   ITERATIONS_MIN,
+  otherScramCode,
   SCRAM,
   type ScramCredential,
   scramOfCode,
@@ -31,7 +32,12 @@ import {
 } from '../../wire/errors.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { type MetadataImage, parseUserKey, userKey } from '../image/image.ts'
-import { type MetadataRecord, noOpRecord, type RecordOf } from '../image/records.ts'
+import {
+  credentialRecord,
+  type MetadataRecord,
+  noOpRecord,
+  type RecordOf,
+} from '../image/records.ts'
 import { repeated } from '../topics/topic-changes.ts'
 
 const SECRET_BYTES = 32
@@ -90,11 +96,48 @@ export function decideAlterUsers(
   const upserted = upsertions.filter(({ name }) => !rejected.has(name)).map(newUser)
   if (upserted.length > 0)
     records.push(...secretRecords(image, random), ...upserted.map(userRecord))
+  const deleted = deletions.filter(({ name }) => !rejected.has(name))
+  records.push(...successorRecords(image, deleted, upserted, seen))
   const results = usersOf(request).map((user) => {
     const [errorCode, errorMessage] = rejected.get(user) ?? [NONE, null]
     return { user, errorCode, errorMessage }
   })
   return { records, result: { results } }
+}
+
+/**
+ * When only one of a user's two credentials changes, records in the other which password is the
+ * newest (see `Successor`). `altered` has the keys of all credentials that the request names.
+ */
+function successorRecords(
+  { users }: MetadataImage,
+  deleted: readonly { readonly name: string; readonly mechanism: number }[],
+  upserted: readonly NewUser[],
+  altered: ReadonlySet<string>,
+): MetadataRecord[] {
+  const records: MetadataRecord[] = []
+  const untouched = (name: string, mechanism: number) => {
+    const key = userKey(otherScramCode(mechanism), name)
+    return altered.has(key) ? undefined : users.get(key)
+  }
+  const succeed = (name: string, mechanism: number, successor: ScramCredential) => {
+    const other = untouched(name, mechanism)
+    if (other === undefined) return
+    const user = { name, mechanism: otherScramCode(mechanism) }
+    records.push(credentialRecord(user, { ...other, successor }))
+  }
+  for (const { name, mechanism, credential } of upserted) {
+    succeed(name, SCRAM[mechanism].code, credential)
+  }
+  for (const { name, mechanism } of deleted) {
+    // Without a successor on either credential, PLAIN has been using the SHA-512 one.
+    const credential = users.get(userKey(mechanism, name))!
+    const wasInUse =
+      mechanism === SCRAM['SCRAM-SHA-512'].code ||
+      untouched(name, mechanism)?.successor !== undefined
+    if (wasInUse && credential.successor === undefined) succeed(name, mechanism, credential)
+  }
+  return records
 }
 
 export function describeUsers(
@@ -179,12 +222,7 @@ function userRecord({
   mechanism,
   credential,
 }: NewUser): RecordOf<'UserScramCredentialRecord'> {
-  return {
-    type: 'UserScramCredentialRecord',
-    name,
-    mechanism: SCRAM[mechanism].code,
-    ...credential,
-  }
+  return credentialRecord({ name, mechanism: SCRAM[mechanism].code }, credential)
 }
 
 /** The secret is generated with the first user and never changes. */

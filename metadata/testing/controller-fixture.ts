@@ -53,8 +53,10 @@ export class ControllerFixture {
   readonly brokers = new Map<number, FixtureBroker>()
   /** Brokers that the controller currently cannot reach. */
   readonly cutOff = new Set<number>()
+  readonly #vault: (() => Vault) | undefined
 
   constructor(options: FixtureOptions = {}) {
+    this.#vault = options.vault
     this.random = new SimRandom(options.seed ?? 11)
     const clock = new SimClock(this.scheduler)
     const flags = { 'node.id': '1', 'min.insync.replicas': '1', ...options.flags }
@@ -109,6 +111,7 @@ export class ControllerFixture {
       endpoints: [{ name: 'PLAINTEXT', host: 'localhost', port: 9092 + id }],
       directoryIds: [idOf(100 + id)],
       previousEpoch: -1,
+      keyIds: this.#vault?.().keyIds,
       ...more,
     }
   }

@@ -19,6 +19,9 @@ describe('node/adapters/users', () => {
       storedKey: Buffer.alloc(64, 1),
       serverKey: Buffer.alloc(64, 2),
       iterations: 4096,
+      successorSalt: null,
+      successorStoredKey: null,
+      successorIterations: 0,
     }
     const draft = EMPTY_IMAGE.users.draft()
     draft.set(userKey(2, 'alice'), sealRecord(record, vault) as typeof record)

@@ -42,6 +42,10 @@ export class NodeUsers implements UsersPort {
     return opened === undefined ? undefined : Buffer.from(opened, 'base64url')
   }
 
+  get lacksKey(): boolean {
+    return this.#quorum.image.loginSecret !== undefined && this.secret === undefined
+  }
+
   credential(mechanism: ScramMechanism, user: string): ScramCredential | undefined {
     const { code } = SCRAM[mechanism]
     const credential = this.#quorum.image.users.get(userKey(code, user))

@@ -31,7 +31,8 @@ describe('deploy/local/secrets.sh', () => {
     writeFileSync(join(directory, 'admin-password'), 'my-own\n')
     await make()
     assert.equal(read('admin-password'), 'my-own')
-    assert.equal(accessOf(join(directory, 'client.properties')).login?.password, 'my-own')
+    const { login } = accessOf(join(directory, 'client.properties'))
+    assert.equal(login && 'password' in login && login.password, 'my-own')
   })
 
   it('rejects a password with unsafe characters, and a node without a host', async () => {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import fc from 'fast-check'
+import type { Exchange } from '../../../security/mechanisms.ts'
 import { credentialOf, type ScramCredential, saltPassword } from '../../../security/scram.ts'
 import { ScramClient } from '../../../security/scram-client.ts'
 import {
@@ -18,6 +19,7 @@ import type { Api } from '../../api/define.ts'
 import { registry } from '../../api/registry.ts'
 import type { ServerOptions } from '../options.ts'
 import { type Client, decodeResponse, Fixture, frame } from '../testing/fixture.ts'
+import { SaslListener } from './sasl-session.ts'
 
 const saslHandshake = saslHandshakeApi as unknown as Api
 const saslAuthenticate = saslAuthenticateApi as unknown as Api
@@ -73,20 +75,6 @@ describe('kafka/server/auth/sasl-handshake', () => {
     client.send(saslAuthenticate, 2, { authBytes: await scram.last(first.authBytes) })
     return scram
   }
-
-  it('shows no users where nobody logs in', async () => {
-    await fixture.start()
-    const plain = fixture.client()
-    const ask = (users: { name: string }[] | null) => {
-      plain.send(describeUsers, 0, { users })
-      const { results } = plain.answer(describeUsers, 0).body as {
-        results: { errorCode: number }[]
-      }
-      return results.map(({ errorCode }) => errorCode)
-    }
-    assert.deepEqual(ask(null), [])
-    assert.deepEqual(ask([{ name: 'alice' }]), [91])
-  })
 
   it('serves who has logged in, under their name', async () => {
     const versions = ask<{ apiKeys: { apiKey: number }[] }>(apiVersions, 3, SOFTWARE)
@@ -201,6 +189,68 @@ describe('kafka/server/auth/sasl-handshake', () => {
       assert.equal(client.connection.answers().length, 0)
     }
     assert.deepEqual(answers[0], answers[1])
+  })
+
+  it('rejects a credential that is deleted in the middle of a SCRAM exchange', async () => {
+    KNOWN.push('carol')
+    const scram = begin('carol', 'pw')
+    ask(saslHandshake, 1, { mechanism: MECHANISM })
+    const first = ask<{ authBytes: Buffer }>(saslAuthenticate, 2, { authBytes: scram.first() })
+    KNOWN.pop()
+    client.send(saslAuthenticate, 2, { authBytes: await scram.last(first.authBytes) })
+    fixture.clock.advance(100)
+    const end = client.answer(saslAuthenticate, 2).body as Ended
+    assert.equal(end.errorCode, SASL_AUTHENTICATION_FAILED)
+  })
+
+  /** Makes the listeners use `step` in place of a mechanism, and sends one SASL message. */
+  async function authenticateWith(step: Exchange['step']): Promise<void> {
+    const { exchangeOf } = SaslListener.prototype
+    SaslListener.prototype.exchangeOf = () => ({ step })
+    try {
+      ask(saslHandshake, 1, { mechanism: MECHANISM })
+    } finally {
+      SaslListener.prototype.exchangeOf = exchangeOf
+    }
+    client.send(saslAuthenticate, 2, { authBytes: Buffer.from('message') })
+    await new Promise(setImmediate)
+    fixture.clock.advance(100)
+    fixture.clock.endTurn()
+  }
+  const DONE = { kind: 'done', answer: Buffer.alloc(0), user: 'alice' } as const
+
+  it('closes without a SASL error if the credentials cannot be checked', async () => {
+    for (const isReauthentication of [false, true]) {
+      client = fixture.client()
+      if (isReauthentication) {
+        await authenticateWith(() => DONE)
+        client.answer(saslAuthenticate, 2)
+      }
+      await authenticateWith(() => ({ kind: 'refused', reason: 'busy', isRetriable: true }))
+      assert.ok(client.connection.isDestroyed)
+      assert.deepEqual(client.connection.answers(), [])
+      assert.equal(fixture.logger.lines.at(-1)!.fields['event'], 'sasl.authentication_unavailable')
+    }
+  })
+
+  it('accepts a credential with a fractional or very distant expiry time', async () => {
+    for (const leftMs of [60_000.5, 1e300]) {
+      client = fixture.client()
+      await authenticateWith(async () => ({ ...DONE, endsAtMs: fixture.clock.nowMs() + leftMs }))
+      const end = client.answer(saslAuthenticate, 2).body as Ended
+      assert.equal(end.errorCode, 0)
+      assert.ok(end.sessionLifetimeMs >= 60_000)
+    }
+  })
+
+  it('closes only the connection if a response cannot be encoded', async () => {
+    const unencodable = { ...DONE, answer: 5 as unknown as Buffer }
+    for (const step of [() => unencodable, async () => unencodable]) {
+      client = fixture.client()
+      await authenticateWith(step)
+      assert.ok(client.connection.isDestroyed)
+      assert.equal(fixture.logger.lines.at(-1)!.fields['event'], 'sasl.authentication_error')
+    }
   })
 
   it('answers nothing else before a login', () => {
@@ -336,8 +386,9 @@ describe('kafka/server/auth/sasl-handshake', () => {
       versions.apiKeys.map(({ apiKey }) => apiKey),
       registry.map(({ key }) => key),
     )
-    client.send(alterUsers, 0, { deletions: [], upsertions: [] })
-    assert.ok(client.connection.isDestroyed, 'nobody makes users there')
+    assert.ok(versions.apiKeys.some(({ apiKey }) => apiKey === alterUsers.key))
+    client.send(saslHandshake, 1, { mechanism: MECHANISM })
+    assert.ok(client.connection.isDestroyed)
   })
 
   it('serves nobody whose login is cut, repeated, reordered or changed', async () => {
@@ -396,9 +447,8 @@ describe('kafka/server/auth/sasl-handshake', () => {
       const isIn = !client.connection.isDestroyed
       assert.equal(isIn, principal !== 'nobody', 'no rule fits a stranger')
       if (!isIn) continue
-      // Users are listed only on listeners where every client is authenticated.
       const { results } = ask<{ results: unknown[] }>(describeUsers, 0, { users: null })
-      assert.equal(results.length, principal === undefined ? 0 : 1)
+      assert.equal(results.length, 1)
       assert.equal(seen.length, 1)
       if (principal !== undefined) assert.equal(seen[0], principal)
     }

@@ -5,6 +5,7 @@
  *
  * Invariant: no other request is processed before authentication, whatever the client sends.
  */
+import { AssertionFailed } from '../../../base/assert.ts'
 import type { Timer } from '../../../base/clock.ts'
 import type { Connection, ConnectionHandler } from '../../../base/network.ts'
 import {
@@ -31,7 +32,7 @@ import type { ServerDeps } from '../deps.ts'
 import type { ManagedConnection } from '../managed-connection.ts'
 import type { CloseReason } from '../probe.ts'
 import { Ticket } from '../ticket.ts'
-import { type SaslListener, SaslSession } from './sasl-session.ts'
+import { logUnavailable, type SaslListener, SaslSession } from './sasl-session.ts'
 
 export interface LoginOptions {
   readonly connectionId: number
@@ -171,9 +172,23 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       if (this.#isBare) this.#step(frame, (step) => this.#answerBare(step))
       else this.#onRequest(frame)
     } catch (error) {
-      if (!(error instanceof WireError)) throw error
-      this.#refuse('malformed', `malformed request before authentication (${error.message})`)
+      this.#onError(error)
     }
+  }
+
+  /** An exception closes this connection, so that no input from a client can stop the node. */
+  #onError(error: unknown): void {
+    if (error instanceof AssertionFailed) throw error
+    if (error instanceof WireError) {
+      this.#refuse('malformed', `malformed request before authentication (${error.message})`)
+      return
+    }
+    this.#options.deps.logger.error('Unexpected error during authentication', {
+      event: 'sasl.authentication_error',
+      remote: this.#options.connection.remote,
+      error: error instanceof Error ? (error.stack ?? error.message) : String(error),
+    })
+    this.close('failed')
   }
 
   #onRequest(frame: Buffer): void {
@@ -238,16 +253,23 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       this.#onStep(made, answer)
       this.#proceed()
     }
-    step.then(done, (error: unknown) => done({ kind: 'refused', reason: String(error) }))
+    step.then(done).catch((error: unknown) => this.#onError(error))
   }
 
   #onStep(step: Step, answer: (step: Step) => void): void {
     if (step.kind === 'refused') {
-      this.#sayRefused(step.reason)
+      const { logins, deps, connection } = this.#options
+      const retriable = logins.retriableReason(this.#mechanism!, step)
+      if (retriable === undefined) this.#sayRefused(step.reason)
+      else logUnavailable(deps.logger, connection.remote, retriable)
       this.#isBusy = true
       // Delay each failure to slow down password guessing.
       this.#options.deps.clock.after(this.#options.deps.options.failedLoginDelayMs, () => {
         if (this.#closeReason !== undefined) return
+        if (retriable !== undefined) {
+          this.close('limit')
+          return
+        }
         answer(step)
         this.#end()
       })

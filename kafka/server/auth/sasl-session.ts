@@ -56,7 +56,22 @@ export type LoggedIn = Extract<Step, { kind: 'done' }>
 
 const SASL_HANDSHAKE = 17
 const SASL_AUTHENTICATE = 36
+/** About 100 years. Java clients convert the lifetime to nanoseconds in a 64-bit integer. */
+const LIFETIME_MS_MAX = 3e12
 const REFUSED = 'invalid credentials'
+
+/** The credentials of a client could not be checked. Its connection is closed, so it retries. */
+export class AuthenticationUnavailable extends Error {
+  override readonly name = 'AuthenticationUnavailable'
+}
+
+export function logUnavailable(logger: Logger, remote: string, reason: string): void {
+  logger.warn('Could not check the credentials of a client; closing its connection', {
+    event: 'sasl.authentication_unavailable',
+    remote,
+    reason,
+  })
+}
 
 export class SaslListener {
   readonly deps: SaslListenerDeps
@@ -88,7 +103,17 @@ export class SaslListener {
     if (token === undefined) return undefined
     const salted = { salt: random.bytes(SALT_BYTES), iterations: ITERATIONS_MIN }
     const key = await saltPassword(mechanism, token.hmac.toString('base64'), salted)
-    return { ...token, credential: credentialOf(mechanism, key, salted) }
+    const isRevoked = () => users.token(id, clock.nowMs()) === undefined
+    return { ...token, isRevoked, credential: credentialOf(mechanism, key, salted) }
+  }
+
+  /** Returns the reason why the credentials could not be checked, if the client should retry. */
+  retriableReason(mechanism: Mechanism, step: Step): string | undefined {
+    if (step.kind !== 'refused') return undefined
+    if (step.isRetriable === true) return step.reason
+    const isStatic = mechanism === 'PLAIN' && this.deps.plainUsers !== undefined
+    if (mechanism === 'OAUTHBEARER' || isStatic || !this.deps.users.lacksKey) return undefined
+    return 'secrets.key.file on this node lacks the key that encrypts the credentials'
   }
 
   /** Returns the session lifetime from now, or 0 if it does not expire. */
@@ -98,7 +123,7 @@ export class SaslListener {
     const mostMs = sessionMsMax > 0 ? sessionMsMax : Number.POSITIVE_INFINITY
     const leftMs = endsAtMs === undefined ? mostMs : Math.max(1, endsAtMs - clock.nowMs())
     const lifetimeMs = Math.min(mostMs, leftMs)
-    return Number.isFinite(lifetimeMs) ? lifetimeMs : 0
+    return Number.isFinite(lifetimeMs) ? Math.ceil(Math.min(lifetimeMs, LIFETIME_MS_MAX)) : 0
   }
 }
 
@@ -155,6 +180,11 @@ export class SaslSession implements Reauthentication {
     this.#exchange = undefined
     if (step.kind === 'done' && isSame(step, this)) {
       return { ...GOOD, authBytes: step.answer, sessionLifetimeMs: this.#last(step) }
+    }
+    const retriable = this.#logins.retriableReason(this.#mechanism, step)
+    if (retriable !== undefined) {
+      this.#endsAtMs = Number.NEGATIVE_INFINITY
+      throw new AuthenticationUnavailable(retriable)
     }
     const reason =
       step.kind === 'done' ? 'the principal changed during re-authentication' : step.reason
