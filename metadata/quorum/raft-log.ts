@@ -125,7 +125,7 @@ export class RaftLog implements RaftStorage {
     let log: PartitionLog | undefined
     try {
       quorumState = await QuorumState.open(disk, directory, retries)
-      log = await PartitionLog.open({
+      const logOptions = {
         directory: `${directory}/${METADATA_LOG}`,
         topic: METADATA_TOPIC,
         partition: 0,
@@ -138,7 +138,8 @@ export class RaftLog implements RaftStorage {
         isCleanShutdown: false,
         isContinuous: true,
         deps: { disk, clock, logger, probe, maybe, freeSpace, shared },
-      })
+      }
+      log = await retries.run(() => PartitionLog.open(logOptions))
       const checkpoints = new Checkpoints(disk, log.directory, logger, retries)
       const loaded = await checkpoints.open()
       await checkLog(log, quorumState, checkpoints.newest)

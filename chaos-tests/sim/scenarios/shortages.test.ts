@@ -90,6 +90,22 @@ describe('chaos-tests/sim: shortages', () => {
     })
   })
 
+  it('waits for space if the recovery of the metadata log needs some', async () => {
+    await ScenarioCluster.play('metadata recovery', async (day) => {
+      const node = day.cluster.nodes[2]!
+      const { disk } = node.host
+      // After a failed fsync the log is rewritten, which needs space on copy-on-write file systems.
+      disk.open('/data/__cluster_metadata-0/sync-failed', 'write').close()
+      disk.fault = (operation, file) =>
+        operation === 'write' && /__cluster_metadata-0.*\.log$/.test(file) ? 'ENOSPC' : undefined
+      day.restart(node)
+      await day.runFor(2000)
+      disk.fault = () => undefined
+      await day.until('the node serves', () => node.running !== undefined)
+      assert.deepEqual(day.cluster.crashes, [])
+    })
+  })
+
   it('keeps no memory for replicated transactions on any replica', async () => {
     await ScenarioCluster.play('ended transactions', async (day) => {
       await createTopic(day, 'tx')
