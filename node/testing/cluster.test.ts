@@ -128,8 +128,10 @@ describe('node/testing in a directory', () => {
         assert.equal(await sendTo(cluster, 'two'), 1)
         await cluster.nodes[0]!.start()
       }
-      await using cluster = await startCluster({ directory })
-      assert.equal(await sendTo(cluster, 'three'), 2)
+      for (const offset of [2, 3]) {
+        await using cluster = await startCluster({ directory })
+        assert.equal(await sendTo(cluster, 'later'), offset)
+      }
     } finally {
       rmSync(directory, { recursive: true })
     }

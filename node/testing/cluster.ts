@@ -31,7 +31,10 @@ export interface TestClusterOptions {
   readonly nodes?: number
   /** Settings for every node, named as in a properties file. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>
-  /** Seed for elections, latencies and other random choices. Defaults to 1. */
+  /**
+   * Seed for elections, latencies and other random choices. Defaults to 1. A cluster that reopens
+   * a `directory` makes different choices each time.
+   */
   readonly seed?: number
   /** Directory for the nodes' files, created if it is missing. By default, files are in memory. */
   readonly directory?: string
@@ -83,10 +86,11 @@ export class TestCluster {
   /** Use `startCluster`. */
   constructor(options: TestClusterOptions) {
     const count = options.nodes ?? 3
-    this.#world = new SimWorld(options.seed ?? 1)
-    this.#pump = new Pump(this.#world.scheduler, realClock)
-    const { directory } = options
+    const { directory, seed = 1 } = options
     if (directory !== undefined) rejectForeignLocation(new RealDisk(), directory)
+    // The same seed would repeat the incarnation and topic IDs that the directory already contains.
+    this.#world = new SimWorld(isNew(directory) ? seed : `${seed} ${newUuid(realRandom)}`)
+    this.#pump = new Pump(this.#world.scheduler, realClock)
     this.#isOnDisk = directory !== undefined
     const names = Array.from({ length: count }, (_, at) => `node-${at + 1}`)
     const voters = names.map((name, at) => `${at + 1}@${name}:${CLUSTER_PORT}`).join(',')
