@@ -13,6 +13,7 @@ import type { Logger } from '../base/logger.ts'
 import { Tombstones } from './compaction/tombstones.ts'
 import { allOf } from './concurrency.ts'
 import type { LogConfig } from './config.ts'
+import type { JournalPort } from './journal/port.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 import type { LogProbe } from './probe.ts'
 import { Producers } from './producers/producer-state.ts'
@@ -34,6 +35,7 @@ export interface LogDeps {
   freeSpace?(): boolean
   /** Shared by the logs of one log directory. The metadata log has none. */
   readonly gate?: FullDiskGate
+  readonly journal?: JournalPort
   /** Resources shared between logs. A standalone log creates its own. */
   readonly shared?: LogShared
 }

@@ -14,6 +14,7 @@ import type { CleanableSegment, CleanedSegment } from './compaction/cleaner.ts'
 import { discard, prepareReplacement, swapIn } from './compaction/replacement.ts'
 import { Lock } from './concurrency.ts'
 import { Housekeeping } from './housekeeping.ts'
+import type { JournaledLog } from './journal/port.ts'
 import type { LogState } from './log-state.ts'
 import { markFailedSync } from './recovery/failed-sync.ts'
 import { copyToQuarantine, type QuarantineCopy } from './recovery/quarantine.ts'
@@ -26,6 +27,7 @@ export class LogWork {
   readonly #state: LogState
   readonly #log: Flushable
   readonly #syncer: Syncer
+  readonly #journaled: JournaledLog
   readonly #housekeeping: Housekeeping
   readonly #lock = new Lock()
   /** An operation that needs both locks acquires `#lock` first. */
@@ -47,7 +49,10 @@ export class LogWork {
   constructor(state: LogState, log: Flushable) {
     this.#state = state
     this.#log = log
-    this.#syncer = new Syncer(state, log)
+    const name = state.directory.slice(state.directory.lastIndexOf('/') + 1)
+    const syncJournaled = () => this.#syncLock.run(() => this.#syncJournaled())
+    this.#journaled = { name, syncJournaled }
+    this.#syncer = new Syncer(state, log, this.#journaled)
     const isAwaited = () => this.#isEndChanging || this.#isClosing
     this.#housekeeping = new Housekeeping(state, () => this.#writer(), isAwaited)
   }
@@ -192,6 +197,26 @@ export class LogWork {
     })
   }
 
+  /** The caller holds the sync lock. A failed log keeps its entries until the next startup. */
+  async #syncJournaled(): Promise<void> {
+    if (!this.#syncer.hasJournaled) return
+    if (this.#failure !== undefined) throw this.#failure
+    try {
+      await this.#syncer.syncJournaled()
+    } catch (error) {
+      this.#survives(error)
+      throw error
+    } finally {
+      if (this.#isClosed) this.#state.release()
+    }
+  }
+
+  /** Must precede any change to written bytes, which a replay of the journal would undo. */
+  async #leaveJournal(): Promise<void> {
+    await this.#syncJournaled()
+    await this.#state.deps.journal?.release(this.#journaled.name)
+  }
+
   /**
    * Truncates the log, waiting out shortages. The lock is released between attempts to prepare, so
    * that retention can free space. When this rejects, the log is offline or closing.
@@ -211,6 +236,8 @@ export class LogWork {
       await this.#exclusively(async () => {
         // The directory may now belong to a newer log with the same name.
         if (this.#isClosed) throw new StorageError('ENOENT', this.#state.directory, 'truncate')
+        // Mutation test: truncate-in-journal
+        await this.#leaveJournal()
         const truncate = await prepare()
         isPrepared = true
         await truncate()
@@ -319,6 +346,9 @@ export class LogWork {
     return this.#lock.run(async () => {
       let isReady = false
       try {
+        const isUsable = !this.#isClosed && this.#failure === undefined
+        // Mutation test: replace-in-journal
+        if (isUsable) await this.#syncLock.run(() => this.#leaveJournal())
         // Compaction must not turn a hole into a gap.
         const mayReplace = isRepair || this.#state.corruption.suspects.length === 0
         // Mutation test: compact-truncated-log
@@ -360,6 +390,7 @@ export class LogWork {
         await this.#trySync()
         await this.#exclusively(async () => {
           if (this.#appender?.needsRepair) await this.#appender.repair()
+          await this.#syncJournaled()
           await this.#housekeeping.saveAll()
         })
       }

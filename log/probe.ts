@@ -13,6 +13,13 @@ export class LogProbe {
   writes = 0
   writtenBytes = 0
   syncs = 0
+  /** Frames that the journals made durable, each with one fsync, and their size. */
+  journalCommits = 0
+  journalBytes = 0
+  journalCheckpoints = 0
+  journalErrors = 0
+  /** Journals that were corrupt or incomplete at startup. */
+  journalLosses = 0
   readBatches = 0
   readBytes = 0
   /** Fetches that found their position through a hint, and those that needed the index. */

@@ -1,12 +1,13 @@
 /**
  * Fsyncs one log and tracks how long its records have been waiting for an fsync.
  *
- * Invariants: `syncedOffset` advances only after an fsync that began after the records were
- * written. While there are unsynced records, either the log's owner syncs them (group commit,
- * `flush=group`) or the log is in the flush schedule.
+ * Invariants: `syncedOffset` advances only after an fsync, of the segment or of the journal, that
+ * began after the records were written. While there are unsynced records, either the log's owner
+ * syncs them (group commit, `flush=group`) or the log is in the flush schedule.
  */
 import { assert } from '../base/assert.ts'
 import { allOf } from './concurrency.ts'
+import type { JournaledLog } from './journal/port.ts'
 import type { LogState } from './log-state.ts'
 import type { Segment } from './segment/segment.ts'
 import { makeGapsDurable } from './segment/segment-files.ts'
@@ -20,10 +21,12 @@ const SYNC_AT_LEAST_MS = 60_000
 export class Syncer {
   readonly #state: LogState
   readonly #log: Flushable
+  readonly #journaled: JournaledLog
   #unsyncedSinceMs = -1
   #hasSynced = false
 
-  constructor(state: LogState, log: Flushable) {
+  constructor(state: LogState, log: Flushable, journaled: JournaledLog) {
+    this.#journaled = journaled
     this.#state = state
     this.#log = log
   }
@@ -90,10 +93,11 @@ export class Syncer {
       for (let i = state.segments.length - 1; i >= 0; i--) {
         const segment = state.segments[i]!
         if (segment.writtenBytes > segment.syncedBytes) {
-          work.push(syncSegment(segment))
+          work.push(this.#makeDurable(segment))
           const areGapsUnsaved = segment.hasGaps && !segment.areGapsDurable
           if (areGapsUnsaved) work.push(makeGapsDurable(state, segment))
-        } else if (segment.nextOffset <= state.syncedOffset) break
+        } else if (segment.isSealed && segment.isJournaled) work.push(syncFile(segment))
+        else if (segment.nextOffset <= state.syncedOffset) break
       }
       // Mutation test: skip-directory-fsync
       if (!state.areNamesDurable) work.push(state.settleNames())
@@ -113,9 +117,31 @@ export class Syncer {
     probe.syncs++
     probe.syncSeconds.observe((clock.monotonicMs() - startedMs) / 1000)
   }
+
+  /** Makes a segment's written bytes durable, through the journal if it takes them. */
+  async #makeDurable(segment: Segment): Promise<void> {
+    const { config, deps } = this.#state
+    const { baseOffset, syncedBytes, writtenBytes } = segment
+    const journal = config.flush === 'group' && !segment.isSealed ? deps.journal : undefined
+    const file = segment.file.use()
+    const commit = journal?.append(this.#journaled, baseOffset, file, syncedBytes, writtenBytes)
+    // Mutation test: ack-before-journal
+    if (commit !== undefined && (await commit)) segment.isJournaled = true
+    else await syncFile(segment)
+    segment.syncedBytes = Math.max(segment.syncedBytes, writtenBytes)
+  }
+
+  get hasJournaled(): boolean {
+    return this.#state.segments.some(({ isJournaled }) => isJournaled)
+  }
+
+  /** Fsyncs the segments that rely on the journal. The rules of `sync` apply. */
+  syncJournaled(): Promise<void> {
+    return allOf(this.#state.segments.filter(({ isJournaled }) => isJournaled).map(syncFile))
+  }
 }
 
-async function syncSegment(segment: Segment): Promise<void> {
+async function syncFile(segment: Segment): Promise<void> {
   const bytes = segment.writtenBytes
   const file = segment.file.pin()
   try {
@@ -124,6 +150,6 @@ async function syncSegment(segment: Segment): Promise<void> {
   } finally {
     segment.file.unpin()
   }
-  segment.syncedBytes = Math.max(segment.syncedBytes, bytes)
-  if (segment.syncedBytes === segment.writtenBytes) segment.file.isDirty = false
+  segment.isJournaled = false
+  if (bytes === segment.writtenBytes) segment.file.isDirty = false
 }

@@ -37,7 +37,7 @@ import {
   hasBeenMember,
   rejectUnidentifiedDirectories,
 } from '../metadata/identity/metadata-location.ts'
-import { RunMarks } from '../metadata/identity/run-marks.ts'
+import { RunMarks, readRunMark } from '../metadata/identity/run-marks.ts'
 import type { MetadataDelta } from '../metadata/image/apply.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../metadata/image/image.ts'
 import type { ElectionKind } from '../metadata/partitions/election-counts.ts'
@@ -243,6 +243,7 @@ export class Node {
     const logger: Logger = lines
     const directories = settings.logDirectories
     const descriptors = descriptorBudget(world.descriptorLimit?.())
+    const incarnationId = newUuid(random)
     const store = await LogStore.open({
       directories,
       openFilesMax: descriptors.logFiles,
@@ -253,6 +254,11 @@ export class Node {
         logger,
         maybe: world.maybe,
         ...(world.spendYoung && { spendYoung: world.spendYoung }),
+      },
+      journal: {
+        isEnabled: settings.boolean('log.journal.enable'),
+        runId: incarnationId,
+        lastRunOf: (directory) => readRunMark(disk, directory)?.incarnationIds[0],
       },
       maintenanceMs: settings.number('log.retention.check.interval.ms'),
       cleaning: settings.boolean('log.cleaner.enable')
@@ -277,7 +283,7 @@ export class Node {
         claim,
         firstUsers: users === null ? [] : await firstUsers(users, random),
         wasMember,
-        incarnationId: newUuid(random),
+        incarnationId,
         ignoresCase: store.ignoresCase,
         lastTimeMs: store.expiryTimeMs,
         state: () => node?.state ?? 'starting',

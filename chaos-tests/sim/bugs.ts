@@ -41,6 +41,7 @@ const CLOCKS = 'chaos-tests/sim/scenarios/clocks.test.js'
 const TOMBSTONES = 'replication/tombstones.test.js'
 const MODEL = 'metadata/controller/controller-model.test.js'
 const CORRUPTION = 'chaos-tests/sim/scenarios/corruption.test.js'
+const JOURNAL = 'log/journal/journal.test.js'
 const OBJECTION = 'replication/follower/objection.test.js'
 
 export const BUGS: readonly Bug[] = [
@@ -493,6 +494,7 @@ export const BUGS: readonly Bug[] = [
   },
   {
     id: 'expiry-by-local-clock',
+    namesFrom: 'base/real/clock.js',
     name: 'committed offsets expire by the clock of their coordinator',
     file: 'node/coordination/coordinators.js',
     mutation: value('() => world.clock.nowMs()'),
@@ -665,5 +667,68 @@ export const BUGS: readonly Bug[] = [
     file: 'coordinator/transaction/transactions.js',
     mutation: rewrite('@ !== @ || ', ''),
     faults: FAILOVER,
+  },
+  {
+    id: 'skip-journal-fsync',
+    name: 'the journal is not fsynced',
+    file: 'log/journal/generation.js',
+    mutation: never,
+    faults: POWER,
+  },
+  {
+    id: 'ack-before-journal',
+    name: 'records are acknowledged before their journal frame is durable',
+    file: 'log/syncer.js',
+    mutation: rewrite(' && (await @)', ''),
+    faults: POWER,
+  },
+  {
+    id: 'skip-checkpoint-fsync',
+    name: 'a checkpoint of the journal does not fsync the segments',
+    file: 'log/journal/journal.js',
+    mutation: never,
+    faults: POWER,
+  },
+  {
+    id: 'skip-replay-fsync',
+    name: 'replayed journal entries are not fsynced',
+    file: 'log/journal/replay.js',
+    mutation: omit,
+    test: JOURNAL,
+  },
+  {
+    id: 'replay-released-entries',
+    name: 'the journal replays entries of a released log',
+    file: 'log/journal/replay.js',
+    mutation: never,
+    test: JOURNAL,
+  },
+  {
+    id: 'hide-journal-loss',
+    name: 'a corrupt journal is treated as complete',
+    file: 'log/journal/replay.js',
+    mutation: value('false'),
+    test: JOURNAL,
+  },
+  {
+    id: 'truncate-in-journal',
+    name: 'a log is truncated without leaving the journal',
+    file: 'log/log-work.js',
+    mutation: omit,
+    test: JOURNAL,
+  },
+  {
+    id: 'replace-in-journal',
+    name: 'a segment is compacted without leaving the journal',
+    file: 'log/log-work.js',
+    mutation: never,
+    test: 'log/store/store-model.test.js',
+  },
+  {
+    id: 'recreate-in-journal',
+    name: 'a new log inherits the journal entries of a deleted one',
+    file: 'log/store/log-directory.js',
+    mutation: omit,
+    test: JOURNAL,
   },
 ]

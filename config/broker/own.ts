@@ -35,6 +35,11 @@ export const OWN_SETTINGS: readonly Setting[] = [
     'The rate at which the scrubber reads segments in the background, to detect corruption ' +
       'while another replica can still repair it. 0 disables the scrubber.',
   ),
+  bool('log.journal.enable', true, null, MEDIUM, FIXED).is(
+    'Make small appends durable through one write-ahead journal per log directory, so that a ' +
+      'single fsync covers all partitions. If false, every partition fsyncs its own segment, ' +
+      'which is equally durable but slow with many partitions.',
+  ),
   int('log.scrub.interval.ms', 3_600_000, atLeast(1), LOW, CLUSTER).is(
     'The time between two scrubs of the same segment. A newly rolled segment is scrubbed ' +
       'immediately.',

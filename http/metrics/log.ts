@@ -41,8 +41,38 @@ const WORK: readonly Family[] = [
   ),
   perDirectory(
     'odradek_log_flush_seconds',
-    'Duration of a log fsync.',
+    'Time to make the appends of a log durable, in its segment or in the journal.',
     (source) => source.node.store.probe.syncSeconds,
+  ),
+  single(
+    'odradek_journal_commits_total',
+    'counter',
+    'Fsyncs of the write-ahead journal. Each covers the small appends of any number of partitions.',
+    ({ node }) => node.store.probe.journalCommits,
+  ),
+  single(
+    'odradek_journal_written_bytes_total',
+    'counter',
+    'Bytes written to the write-ahead journal.',
+    ({ node }) => node.store.probe.journalBytes,
+  ),
+  single(
+    'odradek_journal_checkpoints_total',
+    'counter',
+    'Completed checkpoints of the write-ahead journal, after which its space is reused.',
+    ({ node }) => node.store.probe.journalCheckpoints,
+  ),
+  single(
+    'odradek_journal_errors_total',
+    'counter',
+    'Failed writes and checkpoints of the write-ahead journal. Logs then fsync their segments.',
+    ({ node }) => node.store.probe.journalErrors,
+  ),
+  single(
+    'odradek_journal_incomplete_total',
+    'counter',
+    'Write-ahead journals that were corrupt or missing at startup.',
+    ({ node }) => node.store.probe.journalLosses,
   ),
   single(
     'odradek_log_rolled_segments_total',

@@ -63,6 +63,8 @@ export class Segment implements IndexedSegment {
   /** `writtenBytes` plus the gathered batches that have not been written yet. */
   sizeBytes = 0
   syncedBytes = 0
+  /** Some of the synced bytes are durable only in the journal. */
+  isJournaled = false
   /** First offset after the segment, including any gathered batches. */
   nextOffset: number
   maxTimestampMs = -1

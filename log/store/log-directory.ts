@@ -9,7 +9,10 @@ import { makeDurably, parentOf } from '../../base/directories.ts'
 import type { Disk, DiskLock } from '../../base/disk.ts'
 import { isShortage, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
+import type { Random } from '../../base/random.ts'
 import { SharedWork } from '../concurrency.ts'
+import { Journal, type JournalOptions } from '../journal/journal.ts'
+import type { LogProbe } from '../probe.ts'
 import { FullDiskGate } from '../shortage.ts'
 import {
   CheckpointTable,
@@ -39,6 +42,12 @@ interface DirectoryDeps {
   readonly disk: Disk
   readonly clock: Clock
   readonly logger: Logger
+  readonly random: Random
+  readonly probe: LogProbe
+  readonly journal: JournalOptions | undefined
+  /** See `JournalDeps.logsMax`. */
+  readonly logsMax: number
+  maybe(name: string): boolean
 }
 
 export class LogDirectory {
@@ -61,6 +70,7 @@ export class LogDirectory {
   /** Number of open logs in this directory. */
   logCount = 0
   readonly gate: FullDiskGate
+  readonly journal: Journal
   readonly #names: SharedWork
   readonly #startsKept: SharedWork
   readonly #disk: Disk
@@ -75,6 +85,7 @@ export class LogDirectory {
     this.#disk = disk
     this.#reserve = new Reserve({ ...deps, directory: path, ...RESERVE })
     this.gate = new FullDiskGate(deps, path)
+    this.journal = new Journal(path, { ...deps, gate: this.gate }, deps.journal)
     this.#lock = lock
     this.#names = new SharedWork(() => disk.syncDirectory(path))
     this.#startsKept = new SharedWork(async () => {
@@ -213,8 +224,10 @@ export class LogDirectory {
     this.expiryTimeMs = expiryTimeMs
   }
 
-  /** Before a log is created, removes any checkpoint rows of an earlier log with that name. */
+  /** Before a log is created, removes the checkpoint rows and journal entries of its name. */
   async admit(name: string): Promise<void> {
+    // Mutation test: recreate-in-journal
+    await this.journal.release(name)
     if (this.#forgotten.has(name)) await this.save()
   }
 

@@ -5,7 +5,7 @@ import { StorageError } from '../../base/errors.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { LogPlace } from './openings.ts'
 
-export function nameOf(log: PartitionLog): string {
+export function nameOf(log: Pick<PartitionLog, 'topic' | 'partition'>): string {
   return `${log.topic}-${log.partition}`
 }
 

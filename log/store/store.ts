@@ -17,12 +17,12 @@ import type { CleanerCheckpoint } from '../compaction/cleaner.ts'
 import { Cleaning, type CleaningOptions } from '../compaction/cleaning-schedule.ts'
 import { allOf, Slices } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
+import type { JournalOptions } from '../journal/journal.ts'
 import { type LogDeps, PartitionLog } from '../partition-log.ts'
 import { LogProbe } from '../probe.ts'
 import { Scrubber, type ScrubbingOptions } from '../repair/scrubber.ts'
-import { PARTITION_METADATA, parseTopicId, readIfThere, renderTopicId } from './checkpoints.ts'
+import { PARTITION_METADATA, renderTopicId } from './checkpoints.ts'
 import { FlushSchedule } from './flush-schedule.ts'
-import { ForeignDirectories } from './foreign-files.ts'
 import {
   bytesOfRecords,
   type CopyRank,
@@ -31,10 +31,11 @@ import {
   newestCopies,
 } from './found-logs.ts'
 import { LogDirectory } from './log-directory.ts'
-import { nameOf, occupied, pathOf } from './log-paths.ts'
-import { type FailedLog, type ListedLog, type LogPlace, Openings } from './openings.ts'
+import { LogListing } from './log-listing.ts'
+import { nameOf, occupied } from './log-paths.ts'
+import { type FailedLog, type ListedLog, Openings } from './openings.ts'
 import { REMOVED, Removals } from './removals.ts'
-import { type CheckpointKeeper, LogShared } from './shared-resources.ts'
+import { type CheckpointKeeper, LogShared, OPEN_FILES_MAX } from './shared-resources.ts'
 
 export interface StoreDeps {
   readonly disk: Disk
@@ -58,6 +59,8 @@ export interface StoreOptions {
   readonly openFilesMax?: number
   /** Compaction options, by default Kafka's. With 'off', compacted topics keep all records. */
   readonly cleaning?: CleaningOptions | 'off'
+  /** Without it, each log fsyncs its own segments. */
+  readonly journal?: JournalOptions
 }
 
 export type { CopyRank } from './found-logs.ts'
@@ -88,12 +91,12 @@ const CLOSE_PARALLEL = 32
 const MAINTENANCE_PARALLEL = 4
 /** Number of small logs that each checkpoint saves regardless of the fsync load. */
 const SMALL_SAVES_MIN = 100
+/** The share of the open segment files that may be waiting for a checkpoint of the journal. */
+const JOURNALED_FILES_SHARE = 0.75
 const CROWDED_MS = 20
-const NAME = /^([a-zA-Z0-9._-]{1,249})-(\d{1,10})$/
-const METADATA_TOPIC = '__cluster_metadata'
 
 export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
-  readonly probe = new LogProbe()
+  readonly probe: LogProbe
   readonly directories: readonly string[]
   readonly #deps: StoreDeps
   readonly #options: StoreOptions
@@ -105,11 +108,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   /** Logs that no longer belong to a partition on this node and are kept unchanged. */
   readonly #retired = new Map<string, PartitionLog>()
   readonly #openings: Openings
-  /** Corrupt topic ID files that have already been logged. */
-  readonly #corruptIds = new Set<string>()
-  readonly #foreign: ForeignDirectories
-  /** Topic IDs of the logs found at startup, keyed by directory. */
-  readonly #topicIds = new Map<string, string>()
+  readonly #listing: LogListing
   /** Sizes of the never-synced logs that were removed at startup, keyed by name. */
   readonly #neverSynced = new Map<string, number>()
   /** Directories that a failed `create` left behind. */
@@ -136,12 +135,17 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   #areOpened = false
   #isClosed = false
 
-  private constructor(options: StoreOptions, directories: readonly LogDirectory[]) {
+  private constructor(
+    options: StoreOptions,
+    probe: LogProbe,
+    directories: readonly LogDirectory[],
+  ) {
+    this.probe = probe
     this.directories = options.directories
     this.#options = options
     this.#deps = options.deps
     this.#directories = directories
-    this.#foreign = new ForeignDirectories(options.deps)
+    this.#listing = new LogListing({ ...options.deps, probe }, directories)
     const { cleaning } = options
     const { clock, logger } = options.deps
     this.#flushes = new FlushSchedule(clock)
@@ -160,7 +164,9 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       ...(options.openFilesMax === undefined ? {} : { openFilesMax: options.openFilesMax }),
     })
     const logDeps = { ...options.deps, probe: this.probe, shared: this.#shared }
-    this.#logDeps = new Map(directories.map((one) => [one, { ...logDeps, gate: one.gate }]))
+    this.#logDeps = new Map(
+      directories.map((one) => [one, { ...logDeps, gate: one.gate, journal: one.journal }]),
+    )
     const { unlinks } = this.#shared
     this.#out = new Removals({ disk, clock, random, logger, directories, unlinks, leave })
     if (cleaning !== 'off') {
@@ -183,15 +189,20 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   /** Locks the directories and reads the checkpoints. Throws UserError if one is in use. */
   static async open(options: StoreOptions): Promise<LogStore> {
     const directories: LogDirectory[] = []
+    const probe = new LogProbe()
+    const { journal, openFilesMax = OPEN_FILES_MAX } = options
+    const logsMax = (openFilesMax * JOURNALED_FILES_SHARE) / options.directories.length
     try {
       for (const path of options.directories) {
-        directories.push(await LogDirectory.claim(path, options.deps))
+        directories.push(
+          await LogDirectory.claim(path, { ...options.deps, probe, journal, logsMax }),
+        )
       }
     } catch (error) {
       for (const directory of directories) await directory.release()
       throw error
     }
-    const store = new LogStore(options, directories)
+    const store = new LogStore(options, probe, directories)
     store.#logCorruptCheckpoints()
     return store
   }
@@ -230,11 +241,11 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
    */
   async openLogs(configOf: (topic: string) => LogConfig, rank: CopyRank = () => []): Promise<void> {
     const { disk } = this.#deps
-    const { newest, older } = newestCopies(
-      disk,
-      await this.#dropNeverSynced(await this.#list()),
-      rank,
-    )
+    const listed = await this.#listing.load()
+    for (const { path, journal } of this.#directories) {
+      await journal.recover(listed.filter(({ parent }) => parent === path).map(nameOf))
+    }
+    const { newest, older } = newestCopies(disk, await this.#dropNeverSynced(listed), rank)
     const away = this.#takenOut()
     this.#missing.look(this.#directories, newest, new Set(away.map(({ name }) => name)))
     for (const { directory, path } of away) this.#out.removeLater(directory, path)
@@ -320,11 +331,12 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     return directory
   }
 
-  #openListed(listed: ListedLog, config: LogConfig, isRetry: boolean): Promise<PartitionLog> {
+  async #openListed(listed: ListedLog, config: LogConfig, isRetry: boolean): Promise<PartitionLog> {
     const directory = this.#directoryAt(listed.parent)
     const name = `${listed.topic}-${listed.partition}`
     const path = `${listed.parent}/${name}`
     const makeDurable = () => this.#makeDurable(directory, path)
+    await directory.journal.prepare(name)
     return PartitionLog.open({
       directory: path,
       topic: listed.topic,
@@ -414,46 +426,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /** Logs found on disk. */
   listed(): ListedLog[] {
-    return [...this.#listing()]
-  }
-
-  /** Like `listed`, but yields to the event loop, since there may be thousands of cold files. */
-  async #list(): Promise<ListedLog[]> {
-    const slices = new Slices(this.#deps.clock)
-    const found: ListedLog[] = []
-    for (const one of this.#listing()) {
-      if (one.topicId !== undefined) this.#topicIds.set(pathOf(one), one.topicId)
-      found.push(one)
-      if (slices.isOver()) await slices.rest()
-    }
-    return found
-  }
-
-  *#listing(): Generator<ListedLog> {
-    for (const { path } of this.#directories) {
-      for (const { name, isDirectory } of this.#deps.disk.list(path)) {
-        if (!isDirectory) continue
-        const match = NAME.exec(name)
-        if (match === null || REMOVED.test(name) || match[1] === METADATA_TOPIC) continue
-        const place = { topic: match[1]!, partition: Number(match[2]), parent: path }
-        const topicId = this.#topicIds.get(pathOf(place))
-        if (topicId === undefined && this.#foreign.has(this.#directoryAt(path), name)) continue
-        yield { ...place, topicId: topicId ?? this.#topicIdOf(place) }
-      }
-    }
-  }
-
-  #topicIdOf(place: LogPlace): string | undefined {
-    const { disk, logger } = this.#deps
-    const path = `${pathOf(place)}/${PARTITION_METADATA}`
-    const text = readIfThere(disk, path)?.toString('utf8')
-    const topicId = text === undefined ? undefined : parseTopicId(text)
-    if (text === undefined || topicId !== undefined || this.#corruptIds.has(path)) return topicId
-    if (isNeverSynced(disk, this.#directoryAt(place.parent), place)) return undefined
-    this.#corruptIds.add(path)
-    this.probe.corruptCheckpoints++
-    logger.error('The topic ID file of a log is corrupt', { event: 'log.topic_id_corrupt', path })
-    return undefined
+    return [...this.#listing.logs()]
   }
 
   get(topic: string, partition: number): PartitionLog | undefined {
@@ -521,7 +494,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   async #makeDirectory(directory: string, topicId: string): Promise<void> {
     const { disk } = this.#deps
     if (disk.exists(directory)) throw occupied(disk, directory)
-    this.#topicIds.delete(directory)
+    this.#listing.forget(directory)
     disk.makeDirectory(directory)
     const text = Buffer.from(renderTopicId(topicId))
     try {
@@ -652,6 +625,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     try {
       // These can be slow, so they are not awaited.
       void this.#openings.retry()
+      for (const { journal } of this.#directories) journal.maintain()
       this.#scrubber?.look()
       const isDue = clock.monotonicMs() - this.#lastMaintenanceMs >= this.#maintenanceMs
       // On a full disk, run retention early: it may be the only way to free space.
@@ -870,13 +844,16 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const hadFailures = await this.#openings.close()
     await this.#maintenance
     await this.#out.close()
+    for (const { journal } of this.#directories) await journal.stop()
     const haveAllClosed = await this.#closeLogs()
     const isClean = haveAllClosed && !hadFailures
     try {
+      const areComplete = await Promise.all(this.#directories.map(({ journal }) => journal.close()))
       await this.checkpoint()
-      for (const directory of this.#directories) {
+      for (const [i, directory] of this.#directories.entries()) {
         // If the logs were never opened, keep the shutdown state of the previous process.
-        if (isClean && (this.#areOpened || directory.isClean)) await directory.markClean()
+        if (isClean && (this.#areOpened ? areComplete[i] : directory.isClean))
+          await directory.markClean()
       }
     } catch (error) {
       if (!isShortage(error)) throw error

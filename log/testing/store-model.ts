@@ -276,9 +276,12 @@ export class StoreModel {
     const isOfLife = { run: (act: () => void) => (life === this.#life ? act() : undefined) }
     const clock = new SimClock(this.#scheduler, isOfLife)
     const random = this.#random.split(`life ${life}`)
-    const deps = { disk: this.#disk, clock, random, logger: SILENT, maybe: () => false }
+    const checkpoints = this.#random.split(`journal ${life}`)
+    const maybe = (name: string) => name === 'log.journal' && checkpoints.chance(0.1)
+    const deps = { disk: this.#disk, clock, random, logger: SILENT, maybe }
     const times = { checkpointMs: 60, maintenanceMs: 150, cleaning: { intervalMs: 100 } }
-    const options = { directories: [ROOT], deps, ...times }
+    const journal = { isEnabled: this.#random.chance(0.8), runId: 'run', lastRunOf: () => 'run' }
+    const options = { directories: [ROOT], deps, journal, ...times }
     this.#store = await this.#scheduler.complete(LogStore.open(options))
     await this.#scheduler.complete(this.#store.openLogs((topic) => CONFIGS[topic as Topic]))
     assert.deepEqual(this.#store.failedLogs(), [])

@@ -43,8 +43,9 @@ const FOREIGN_FILES: readonly Owner[] = [
 /** Files that identify Kafka in a directory that Odradek has never used. */
 const KAFKA_FILES = [META_PROPERTIES, 'bootstrap.checkpoint', RECOVERY_POINTS, WATERMARKS]
 
-/** Checksum files and reserved space, which only Odradek writes. */
-const OWN_FILE = /^\d{20}\.sums$|(-checkpoint|^expiry-time|^tombstones-from)\.sum$|^\.reserve-/
+/** Checksum files, reserved space and the journal, which only Odradek writes. */
+const OWN_FILE =
+  /^\d{20}\.sums$|(-checkpoint|^expiry-time|^tombstones-from)\.sum$|^\.(reserve|journal)-/
 const PARTITION = /-\d+$/
 const SEGMENT = /^\d{20}\.log$/
 /** Subdirectories that a node would take for its own: logs, state stores and reserved space. */

@@ -6,6 +6,7 @@ import { crc32c } from '../../../base/crc32c.ts'
 import type { SimDisk } from '../../../base/sim/disk.ts'
 import type { Violation } from '../../checkers/history.ts'
 import { DATA_DIRECTORY, type SimCluster, type SimNode } from '../runner/cluster.ts'
+import { withJournal } from './journal-contents.ts'
 
 const HEADER_BYTES = 61
 const LENGTH_AT = 8
@@ -94,7 +95,7 @@ function isDurableIn(
   for (const [index, path] of paths.entries()) {
     const following = paths[index + 1]
     if (following !== undefined && baseOffsetOf(following) <= next) continue
-    for (const [base, last] of batchesOf(disk.durableContent(path))) {
+    for (const [base, last] of batchesOf(withJournal(disk, parent, path))) {
       if (base <= next && last >= next) next = last + 1
     }
     if (next >= to) return true

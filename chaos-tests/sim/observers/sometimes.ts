@@ -59,6 +59,7 @@ const HAPPENED: readonly string[] = [
 /** The product's `world.maybe` points, each of which must return true at least once. */
 const MAYBES: readonly string[] = [
   'log.roll',
+  'log.journal',
   'log.snapshot',
   'log.hints',
   'log.indexes',

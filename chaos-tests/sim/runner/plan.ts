@@ -280,6 +280,7 @@ function makeSettings(random: SimRandom, nodes: number): Record<string, string> 
     ...(random.chance(0.5) ? { 'replica.lag.time.max.ms': random.pick(['2000', '10000']) } : {}),
     'leader.imbalance.check.interval.seconds': random.pick(['2', '300']),
     'offsets.table.min.bytes': random.pick(['0', '0', '5000', '16777216']),
+    ...(random.chance(0.1) ? { 'log.journal.enable': 'false' } : {}),
   }
 }
 

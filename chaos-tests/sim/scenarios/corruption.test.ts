@@ -27,6 +27,9 @@ function story(name: string, play: Story, nodes = 3, cleanerIds = [1, 2, 3, 4]):
     const settingsOf = (id: number) => ({
       'log.cleaner.enable': String(cleanerIds.includes(id)),
       'log.cleaner.backoff.ms': '1000',
+      // After a kill, the journal restores recent records by itself. Only odd seeds use it, so that
+      // the other tests depend on a repair from the replicas.
+      'log.journal.enable': String(/seed \d*[13579]\b/.test(name)),
       'offsets.topic.num.partitions': '2',
       'transaction.state.log.num.partitions': '2',
     })

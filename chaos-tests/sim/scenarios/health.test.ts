@@ -328,7 +328,7 @@ describe('chaos-tests/sim: health findings', () => {
 
     scenario('reports a replica whose storage failed', async (all) => {
       all.node(3).host.disk.fault = (operation, path) =>
-        operation === 'sync' && path.includes('orders') ? 'EIO' : undefined
+        operation === 'write' && path.includes('orders') ? 'EIO' : undefined
       await all.write('orders', 1)
       const { evidence } = await expectFinding(all, 'replica-offline', 'orders-0', 3)
       assert.match(evidence, /EIO/)

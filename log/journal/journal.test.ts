@@ -1,0 +1,318 @@
+import assert from 'node:assert/strict'
+import { StorageError } from '../../base/errors.ts'
+import { SimClock } from '../../base/sim/clock.ts'
+import { SimDisk } from '../../base/sim/disk.ts'
+import { SimLogger } from '../../base/sim/logger.ts'
+import { SimRandom } from '../../base/sim/random.ts'
+import { Scheduler } from '../../base/sim/scheduler.ts'
+import { DEFAULT_LOG_CONFIG } from '../config.ts'
+import { decodeBatches, encodeBatch } from '../format/records.ts'
+import { AppendOutcome } from '../partition-log.ts'
+import { LogStore } from '../store/store.ts'
+
+const JOURNAL = '/data/.journal-0'
+const MANIFESTS = ['/data/write-ahead-manifest-0', '/data/write-ahead-manifest-1']
+const segmentOf = (partition: number) => `/data/t-${partition}/${'0'.repeat(20)}.log`
+
+/** A store with the partitions of one topic, whose journal is in use. */
+class Fixture {
+  readonly scheduler = new Scheduler()
+  readonly disk: SimDisk
+  readonly random: SimRandom
+  store!: LogStore
+  lastRun = 'first'
+  #life = 0
+
+  constructor(seed: number) {
+    this.random = new SimRandom(seed)
+    this.disk = new SimDisk({ random: this.random.split('disk'), scheduler: this.scheduler })
+  }
+
+  static async start(partitions: number, seed = 1, openFilesMax = 2000) {
+    const fixture = new Fixture(seed)
+    await fixture.open(openFilesMax)
+    for (let partition = 0; partition < partitions; partition++) await fixture.create(partition)
+    await fixture.write(
+      Array.from({ length: partitions }, (_, i) => i),
+      'first',
+    )
+    await fixture.scheduler.runFor(1000)
+    return fixture
+  }
+
+  async open(openFilesMax = 2000) {
+    const life = ++this.#life
+    const clock = new SimClock(this.scheduler, { run: (act) => life === this.#life && act() })
+    const { disk, random } = this
+    const deps = { disk, clock, random, logger: new SimLogger(), maybe: () => false }
+    const journal = { isEnabled: true, runId: 'first', lastRunOf: () => this.lastRun }
+    const options = { directories: ['/data'], deps, journal, openFilesMax }
+    this.store = await this.done(LogStore.open(options))
+    await this.done(this.store.openLogs(() => DEFAULT_LOG_CONFIG))
+    this.store.startMaintenance(() => 0)
+  }
+
+  done<T>(work: Promise<T>) {
+    return this.scheduler.complete(work)
+  }
+
+  create(partition: number) {
+    const topicId = 'A'.repeat(22)
+    return this.done(
+      this.store.create({ topic: 't', partition, topicId, config: DEFAULT_LOG_CONFIG }),
+    )
+  }
+
+  log(partition: number) {
+    return this.store.get('t', partition)!
+  }
+
+  /** Appends one record to each partition, and waits until all are durable. */
+  write(partitions: number[], value: string) {
+    const syncs = partitions.map((partition) => {
+      const batch = encodeBatch([{ timestampMs: 1, key: null, value: Buffer.from(value) }])
+      const context = { leaderEpoch: 0, nowMs: 1, origin: 'client' as const, allowsZstd: true }
+      const log = this.log(partition)
+      log.append(batch, 0, batch.length, context, new AppendOutcome())
+      log.write()
+      return log.sync()
+    })
+    return this.done(Promise.all(syncs))
+  }
+
+  /** A power loss in which the segments keep only what was fsynced. */
+  async losePower(meanwhile: () => unknown = () => {}) {
+    const sizes = [...this.store.logs()].map(({ partition }) => {
+      return {
+        path: segmentOf(partition),
+        size: this.disk.durableContent(segmentOf(partition)).length,
+      }
+    })
+    this.disk.fault = () => undefined
+    this.disk.powerLoss()
+    for (const { path, size } of sizes) await this.truncate(path, size)
+    await meanwhile()
+    await this.open()
+  }
+
+  async truncate(path: string, size: number) {
+    const file = this.disk.open(path, 'write')
+    await this.done(file.truncate(size).then(() => file.sync()))
+    file.close()
+  }
+
+  values(partition: number) {
+    const bytes = this.disk.readFile(segmentOf(partition))
+    return decodeBatches(bytes, 0, bytes.length).map(({ value }) => String(value))
+  }
+
+  /** Records the files that are fsynced from now on. */
+  watchSyncs() {
+    const paths: string[] = []
+    this.disk.fault = (operation, path) => void (operation === 'sync' && paths.push(path))
+    return paths
+  }
+}
+
+describe('log/journal', () => {
+  it('makes small appends to many partitions durable with one fsync', async () => {
+    const fixture = await Fixture.start(100)
+    const all = Array.from({ length: 100 }, (_, i) => i)
+    const syncs = fixture.watchSyncs()
+    await fixture.write(all, 'second')
+    assert.deepEqual(syncs, [JOURNAL])
+    await fixture.losePower()
+    for (const partition of all) {
+      assert.deepEqual(fixture.values(partition), ['first', 'second'])
+      assert.equal(fixture.log(partition).cutBytes, 0)
+    }
+  })
+
+  it('does not copy large appends', async () => {
+    const fixture = await Fixture.start(1)
+    const syncs = fixture.watchSyncs()
+    await fixture.write([0], 'x'.repeat(500_000))
+    assert.deepEqual(syncs, [segmentOf(0)])
+  })
+
+  it('fsyncs the segments at a checkpoint, and then reuses its files', async () => {
+    const fixture = await Fixture.start(2)
+    for (const value of ['a', 'b', 'c']) {
+      await fixture.write([0, 1], value)
+      assert.notDeepEqual(
+        fixture.disk.durableContent(segmentOf(1)),
+        fixture.disk.readFile(segmentOf(1)),
+      )
+      await fixture.scheduler.runFor(40_000)
+      assert.deepEqual(
+        fixture.disk.durableContent(segmentOf(1)),
+        fixture.disk.readFile(segmentOf(1)),
+      )
+    }
+    await fixture.write([1], 'd')
+    await fixture.losePower()
+    assert.deepEqual(fixture.values(1), ['first', 'a', 'b', 'c', 'd'])
+  })
+
+  it('leaves complete segments and no journal after a clean shutdown', async () => {
+    const fixture = await Fixture.start(1)
+    await fixture.write([0], 'second')
+    await fixture.done(fixture.store.close())
+    fixture.disk.powerLoss()
+    assert.deepEqual(fixture.values(0), ['first', 'second'])
+    const names = fixture.disk.list('/data').map(({ name }) => name)
+    assert.deepEqual(
+      names.filter((name) => /journal|write-ahead/.test(name)),
+      [],
+    )
+  })
+
+  it('keeps the replayed records through a second power loss', async () => {
+    const fixture = await Fixture.start(1)
+    await fixture.write([0], 'second')
+    await fixture.done(fixture.store.checkpoint())
+    await fixture.losePower()
+    await fixture.losePower()
+    assert.deepEqual(fixture.values(0), ['first', 'second'])
+  })
+
+  it('does not bring back truncated records, even on a full disk', async () => {
+    const fixture = await Fixture.start(2)
+    await fixture.write([0, 1], 'second')
+    fixture.disk.quotaBytes = fixture.disk.usedBytes()
+    await fixture.done(fixture.log(0).truncateTo(1))
+    await fixture.losePower(() => {
+      fixture.disk.quotaBytes = Number.POSITIVE_INFINITY
+    })
+    assert.deepEqual([fixture.values(0), fixture.values(1)], [['first'], ['first', 'second']])
+  })
+
+  for (const isReleaseDelayed of [false, true]) {
+    const when = isReleaseDelayed ? ' while the manifest could not be written' : ''
+    it(`does not replay a log that was deleted${when} into its successor`, async () => {
+      const fixture = await Fixture.start(1)
+      await fixture.write([0], 'old')
+      fixture.disk.fault = (_, path) =>
+        isReleaseDelayed && MANIFESTS.includes(path) ? 'EIO' : undefined
+      await fixture.done(fixture.store.delete('t', 0))
+      fixture.disk.fault = () => undefined
+      await fixture.create(0)
+      await fixture.write([0], 'new')
+      await fixture.losePower()
+      assert.deepEqual(fixture.values(0), ['new'])
+    })
+  }
+
+  it('falls back to the segments when its own fsync fails, and resumes later', async () => {
+    const fixture = await Fixture.start(1)
+    await fixture.write([0], 'a')
+    fixture.disk.fault = (operation, path) =>
+      operation === 'sync' && path === JOURNAL ? 'EIO' : undefined
+    await fixture.write([0], 'b')
+    assert.deepEqual(fixture.disk.durableContent(segmentOf(0)), fixture.disk.readFile(segmentOf(0)))
+    const syncs = fixture.watchSyncs()
+    await fixture.scheduler.runFor(20_000)
+    await fixture.write([0], 'c')
+    assert.equal(syncs.at(-1), '/data/.journal-1')
+    await fixture.losePower()
+    assert.deepEqual(fixture.values(0), ['first', 'a', 'b', 'c'])
+    assert.equal(fixture.log(0).cutBytes, 0)
+  })
+
+  it('keeps the entries of a log whose fsync has failed until the next start', async () => {
+    const fixture = await Fixture.start(2)
+    await fixture.write([0, 1], 'a')
+    fixture.disk.fault = (operation, path) =>
+      operation === 'sync' && path === segmentOf(0) ? 'EIO' : undefined
+    await fixture.scheduler.runFor(40_000)
+    await assert.rejects(fixture.done(fixture.log(0).sync()), StorageError)
+    fixture.disk.fault = () => undefined
+    for (const value of ['b', 'c']) {
+      await fixture.write([1], value)
+      await fixture.scheduler.runFor(40_000)
+    }
+    await fixture.losePower()
+    assert.deepEqual(fixture.values(0), ['first', 'a'])
+    assert.deepEqual(fixture.values(1), ['first', 'a', 'b', 'c'])
+  })
+
+  it('opens a log only once it has been replayed, and the others meanwhile', async () => {
+    const fixture = await Fixture.start(2)
+    await fixture.write([0, 1], 'a')
+    await fixture.losePower(() => {
+      fixture.disk.fault = (operation, path) =>
+        operation === 'write' && path === segmentOf(0) ? 'ENOSPC' : undefined
+    })
+    assert.equal(fixture.log(0), undefined)
+    await fixture.done(fixture.log(1).truncateTo(1))
+    const { fault } = fixture.disk
+    await fixture.losePower(() => {
+      fixture.disk.fault = fault
+    })
+    fixture.disk.fault = () => undefined
+    await fixture.scheduler.runFor(60_000)
+    assert.equal(fixture.log(0).logEndOffset, 2)
+    assert.deepEqual([fixture.values(0), fixture.values(1)], [['first', 'a'], ['first']])
+  })
+
+  it('limits the files that stay open until a checkpoint', async () => {
+    const fixture = await Fixture.start(40, 1, 16)
+    for (let partition = 0; partition < 40; partition++) await fixture.write([partition], 'a')
+    assert.ok(fixture.store.probe.journalCommits > 0)
+    const isDurable = (i: number) =>
+      fixture.disk.durableContent(segmentOf(i)).length === fixture.disk.sizeOf(segmentOf(i))
+    assert.equal(Array.from({ length: 40 }, (_, i) => i).filter((i) => !isDurable(i)).length, 12)
+  })
+
+  const LOSSES: Record<string, (fixture: Fixture) => unknown> = {
+    'its file is missing': (one) => one.done(one.disk.remove(JOURNAL)),
+    'its file is empty': (one) => one.truncate(JOURNAL, 0),
+    'its file ends after the first frame': (one) => one.truncate(JOURNAL, 512),
+    'its last frames are zeroed': (one) => one.disk.corrupt(JOURNAL, 512, Buffer.alloc(4096)),
+    'both manifests are missing': (one) =>
+      one.done(Promise.all(MANIFESTS.map((path) => one.disk.remove(path)))),
+    'both manifests are corrupt': (one) => MANIFESTS.map((path) => one.disk.flip(path, 20)),
+    'an older release has run since': (one) => {
+      one.lastRun = 'older'
+    },
+  }
+  for (const [what, inflict] of Object.entries(LOSSES)) {
+    it(`reports a possible loss if ${what}, also after another crash`, async () => {
+      const fixture = await Fixture.start(1)
+      for (const value of ['a', 'b']) await fixture.write([0], value)
+      await fixture.losePower(() => inflict(fixture))
+      assert.equal(fixture.store.probe.journalLosses, 1)
+      assert.ok(!fixture.values(0).includes('b'))
+      await fixture.losePower()
+      assert.ok(fixture.log(0).cutBytes > 0)
+      assert.equal(fixture.store.probe.journalLosses, 0)
+    })
+  }
+
+  for (const path of MANIFESTS) {
+    it(`loses nothing if only ${path} is corrupt`, async () => {
+      const fixture = await Fixture.start(1)
+      await fixture.write([0], 'a')
+      await fixture.losePower(() => fixture.disk.flip(path, 20))
+      assert.deepEqual(fixture.values(0), ['first', 'a'])
+      assert.equal(fixture.log(0).cutBytes, 0)
+    })
+  }
+
+  it('loses no record silently, whichever bit of a frame is flipped', async () => {
+    let losses = 0
+    for (let position = 0; position < 2048; position += 13) {
+      const fixture = await Fixture.start(3, position)
+      await fixture.write([0], 'a')
+      await fixture.write([0, 1], 'b')
+      await fixture.write([2], 'c')
+      await fixture.losePower(() => fixture.disk.flip(JOURNAL, position))
+      for (const [partition, endOffset] of [3, 2, 2].entries()) {
+        const log = fixture.log(partition)
+        if (log.cutBytes > 0) losses++
+        else assert.equal(log.logEndOffset, endOffset, `byte ${position}, partition ${partition}`)
+      }
+    }
+    assert.ok(losses > 0)
+  })
+})

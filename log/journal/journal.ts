@@ -1,0 +1,407 @@
+/**
+ * The write-ahead journal of one log directory: group commit across partitions. Instead of fsyncing
+ * its own segment after a small append, a log copies the new bytes into the journal, and one fsync
+ * makes the appends of all logs durable. A checkpoint fsyncs the segments in the background, after
+ * which the journal's space is reused. See docs/decisions/0018-journal.md.
+ *
+ * The journal never makes a log wait for space: it declines, and the log fsyncs its segment.
+ *
+ * Invariants:
+ * - An entry stays in a generation that the manifest lists until its segment has been fsynced.
+ * - Replaying an entry rewrites a segment, so a log is released before it changes any bytes that it
+ *   has written, and before another log takes its name.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Disk, DiskFile } from '../../base/disk.ts'
+import { StorageError } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Random } from '../../base/random.ts'
+import { allOf, SharedWork, Slots } from '../concurrency.ts'
+import type { LogProbe } from '../probe.ts'
+import { FrameBuilder, filterBitOf, SALT_BYTES, type Writer } from './frames.ts'
+import { CHECKPOINT_BYTES, Generation, JOURNAL_FILES } from './generation.ts'
+import { MANIFEST_FILES, type Manifest, writeManifest } from './manifest.ts'
+import type { JournaledLog, JournalPort } from './port.ts'
+import { type Replay, readJournal, replayLog } from './replay.ts'
+
+/** A log with more unsynced bytes fsyncs its segment, so that bulk data is not written twice. */
+const ENTRY_BYTES_MAX = 131_072
+const FRAME_BYTES_MAX = 4_194_304
+/** The longest time between checkpoints, which matches the kernel's delay for writeback. */
+const CHECKPOINT_MS = 30_000
+const RETRY_MS = 5000
+/** Few, because the journal's own fsyncs compete with those of a checkpoint. */
+const CHECKPOINT_SYNCS = 2
+const REPLAY_SYNCS = 16
+
+export interface JournalOptions {
+  /** If false, a journal that a crash has left is still replayed. */
+  readonly isEnabled: boolean
+  /** Identifies this run of the node. */
+  readonly runId: string
+  /** Returns the last run that used a log directory, if that is known. Throws StorageError. */
+  lastRunOf(directory: string): string | undefined
+}
+
+export interface JournalDeps {
+  readonly disk: Disk
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  readonly probe: LogProbe
+  readonly gate: { readonly isFull: boolean }
+  /** A log keeps a file open while it relies on the journal, so their number is limited. */
+  readonly logsMax: number
+  maybe(name: string): boolean
+}
+
+interface LogWriter extends Writer {
+  readonly log: JournaledLog
+  /** The newest generation with an entry of this writer. */
+  generation: number
+}
+
+/** The entries that the next fsync covers. */
+interface Commit {
+  readonly writers: LogWriter[]
+  readonly done: Promise<boolean>
+  readonly resolve: (isDurable: boolean) => void
+}
+
+export class Journal implements JournalPort {
+  readonly #directory: string
+  readonly #deps: JournalDeps
+  readonly #options: JournalOptions | undefined
+  readonly #frame = new FrameBuilder()
+  #next: Commit | undefined = undefined
+  /** Settles when no commit is scheduled or in flight. */
+  #committing: Promise<void> | undefined = undefined
+
+  /** The generation that takes new frames. There is none before the first use or after an error. */
+  #current: Generation | undefined = undefined
+  /** The generations in the manifest, oldest first. */
+  #generations: Generation[] = []
+  #nextGeneration = 0
+  readonly #writers = new Map<string, LogWriter>()
+  #nextWriterId = 0
+  /** Released writers, each with the newest generation that has one of its entries. */
+  readonly #released = new Map<number, number>()
+  /** Logs whose release is not durable yet. Names are in lower case, as a disk may ignore case. */
+  readonly #releasing = new Map<string, number>()
+  #releases = 0
+  readonly #manifest = new SharedWork(() => this.#writeManifest())
+  #runs: string[] = []
+  #hasManifest = false
+  /** The manifest on disk may list generations that are no longer needed. */
+  #isManifestStale = false
+
+  /** The previous run's manifest, until all its entries have been replayed. */
+  #found: Manifest | undefined = undefined
+  readonly #replays = new Map<string, Replay>()
+  #isRecovered = false
+
+  #checkpoint: Promise<void> | undefined = undefined
+  #checkpointedMs = 0
+  #retryAtMs = 0
+  #hasWarned = false
+  #isClosed = false
+
+  constructor(directory: string, deps: JournalDeps, options: JournalOptions | undefined) {
+    this.#directory = directory
+    this.#deps = deps
+    this.#options = options
+  }
+
+  append(
+    log: JournaledLog,
+    baseOffset: number,
+    file: DiskFile,
+    from: number,
+    to: number,
+  ): Promise<boolean> | undefined {
+    if (to - from > ENTRY_BYTES_MAX || this.#frame.frameBytes >= FRAME_BYTES_MAX) return undefined
+    if (this.#current === undefined) {
+      this.#startCheckpoint()
+      return undefined
+    }
+    const writer = this.#writers.get(log.name) ?? this.#addWriter(log)
+    if (writer === undefined) return undefined
+    this.#frame.add(writer, baseOffset, file, from, to)
+    writer.generation = this.#current.number
+    this.#next ??= newCommit()
+    this.#next.writers.push(writer)
+    this.#committing ??= this.#commitAll()
+    return this.#next.done
+  }
+
+  #addWriter(log: JournaledLog): LogWriter | undefined {
+    if (this.#writers.size >= this.#deps.logsMax) return undefined
+    const name = Buffer.from(log.name)
+    const id = this.#nextWriterId++
+    const writer = { id, name, filterBit: filterBitOf(name), log, generation: -1 }
+    this.#writers.set(log.name, writer)
+    return writer
+  }
+
+  async #commitAll(): Promise<void> {
+    // The logs that were written in this turn are all one step from here, so they join the frame.
+    await undefined
+    for (let commit = this.#next; commit !== undefined; commit = this.#next) {
+      this.#next = undefined
+      commit.resolve(await this.#commit(commit))
+      // Let the logs of this frame add what they have written meanwhile.
+      if (this.#next !== undefined) await new Promise<void>((run) => this.#deps.clock.soon(run))
+    }
+    this.#committing = undefined
+  }
+
+  async #commit({ writers }: Commit): Promise<boolean> {
+    const { gate, probe, maybe } = this.#deps
+    const generation = this.#current
+    const { frameBytes } = this.#frame
+    const committing = generation?.commit(this.#frame, !gate.isFull)
+    this.#frame.reset()
+    if (generation === undefined) return false
+    for (const writer of writers) writer.generation = generation.number
+    try {
+      if ((await committing) !== true) return false
+    } catch (error) {
+      // The records are still in the segments' pages, whose fsync has not failed.
+      if (this.#current === generation) this.#current = undefined
+      this.#onError('Failed to write the journal; logs are fsynced individually', error)
+      return false
+    }
+    probe.journalCommits++
+    probe.journalBytes += frameBytes
+    if (generation.usedBytes >= CHECKPOINT_BYTES || maybe('log.journal')) this.#startCheckpoint()
+    return true
+  }
+
+  async release(name: string): Promise<void> {
+    const writer = this.#writers.get(name)
+    this.#writers.delete(name)
+    if (writer !== undefined) this.#noteReleased(name, [writer.id], writer.generation)
+    const replay = this.#replays.get(name)
+    this.#replays.delete(name)
+    if (replay !== undefined) {
+      const ids = replay.entries.map(({ writerId }) => writerId)
+      this.#noteReleased(name, ids, Number.POSITIVE_INFINITY)
+    }
+    if (this.#releasing.has(name.toLowerCase())) await this.#manifest.request()
+  }
+
+  /** Releases a log that is about to be deleted or quarantined, even if the disk is failing. */
+  async remove(name: string): Promise<void> {
+    await this.#writers.get(name)?.log.syncJournaled().catch(ignoreStorageError)
+    // If this fails, it is repeated before the name is used again.
+    await this.release(name).catch(ignoreStorageError)
+  }
+
+  #noteReleased(name: string, ids: readonly number[], generation: number): void {
+    for (const id of ids) this.#released.set(id, generation)
+    if (ids.length > 0) this.#releasing.set(name.toLowerCase(), ++this.#releases)
+  }
+
+  async #writeManifest(): Promise<void> {
+    const releases = this.#releases
+    const own = this.#generations.map(({ number, salt }) => ({
+      number,
+      salt: salt.toString('hex'),
+    }))
+    await writeManifest(this.#deps.disk, this.#directory, {
+      version: 1,
+      runs: this.#runs,
+      generations: this.#found?.generations ?? own,
+      released: [...(this.#found?.released ?? []), ...this.#released.keys()],
+    })
+    for (const [name, change] of this.#releasing) {
+      if (change <= releases) this.#releasing.delete(name)
+    }
+  }
+
+  /** Starts a checkpoint if one is due. Called every few seconds. */
+  maintain(): void {
+    const ageMs = this.#deps.clock.monotonicMs() - this.#checkpointedMs
+    const isOld = ageMs >= CHECKPOINT_MS && (this.#current?.usedBytes ?? 0) > 0
+    const isUnfinished = this.#generations.some((one) => one !== this.#current)
+    if (isOld || isUnfinished) this.#startCheckpoint()
+  }
+
+  #startCheckpoint(): void {
+    if (this.#options?.isEnabled !== true || this.#checkpoint !== undefined) return
+    if (!this.#isRecovered || this.#replays.size > 0 || this.#isClosed) return
+    if (this.#deps.clock.monotonicMs() < this.#retryAtMs) return
+    this.#checkpoint = this.#runCheckpoint()
+      .catch((error: unknown) => this.#onError('Failed to checkpoint the journal', error))
+      .finally(() => {
+        this.#checkpoint = undefined
+      })
+  }
+
+  async #runCheckpoint(): Promise<void> {
+    // The next generation reuses a file, so the manifest must no longer list an earlier one in it.
+    await this.#dropOldGenerations()
+    const { disk, random, clock, probe } = this.#deps
+    if (!this.#hasManifest) {
+      // Journal files without a manifest count as a loss, so the manifest is created first.
+      await this.#manifest.request()
+      await disk.syncDirectory(this.#directory)
+      this.#hasManifest = true
+    }
+    const salt = random.bytes(SALT_BYTES)
+    const next = await Generation.create(disk, this.#directory, this.#nextGeneration, salt)
+    this.#generations.push(next)
+    await this.#manifest.request()
+    this.#current = next
+    this.#nextGeneration++
+    this.#checkpointedMs = clock.monotonicMs()
+    await this.#dropOldGenerations()
+    this.#hasWarned = false
+    probe.journalCheckpoints++
+  }
+
+  /** Fsyncs the segments, then removes all generations but the current one from the manifest. */
+  async #dropOldGenerations(): Promise<void> {
+    assert(this.#replays.size === 0, 'no entry is waiting to be replayed')
+    this.#found = undefined
+    const current = this.#current
+    const old = this.#generations.filter((one) => one !== current)
+    if (old.length > 0) {
+      const slots = new Slots(CHECKPOINT_SYNCS)
+      const sync = async ({ log }: LogWriter) => {
+        // Mutation test: skip-checkpoint-fsync
+        if (this.#writers.get(log.name)?.log === log) await log.syncJournaled()
+      }
+      await allOf([...this.#writers.values()].map((writer) => slots.run(() => sync(writer))))
+      for (const generation of old) generation.close()
+      this.#generations = current === undefined ? [] : [current]
+      this.#isManifestStale = true
+    }
+    if (!this.#isManifestStale) return
+    await this.#manifest.request()
+    this.#isManifestStale = false
+    // The ID of a writer stays in the manifest for as long as it may have entries.
+    const first = current?.number ?? Number.POSITIVE_INFINITY
+    for (const [id, generation] of this.#released) {
+      if (generation < first || generation === Number.POSITIVE_INFINITY) this.#released.delete(id)
+    }
+    for (const [name, { generation }] of this.#writers) {
+      if (generation < first) this.#writers.delete(name)
+    }
+  }
+
+  #onError(message: string, error: unknown): void {
+    if (!(error instanceof StorageError)) throw error
+    const { clock, logger, probe } = this.#deps
+    this.#retryAtMs = clock.monotonicMs() + RETRY_MS
+    probe.journalErrors++
+    if (this.#hasWarned) return
+    this.#hasWarned = true
+    logger.warn(message, { event: 'journal.failed', path: this.#directory, error: error.message })
+  }
+
+  /**
+   * Replays what a crash has left for the named logs. A log that cannot be written is left to
+   * `prepare`. Throws StorageError if the journal cannot be read.
+   */
+  async recover(logs: readonly string[]): Promise<void> {
+    const { disk, logger, probe } = this.#deps
+    const path = this.#directory
+    const lastRun = this.#options?.lastRunOf(path)
+    this.#runs = [this.#options?.runId ?? [], lastRun ?? []].flat()
+    const { manifest, replays, problem } = readJournal(disk, path, logs, lastRun)
+    if (problem !== undefined) {
+      probe.journalLosses++
+      logger.error('Journal is incomplete; its logs may lack their newest records', {
+        event: 'journal.incomplete',
+        path,
+        reason: problem,
+      })
+    }
+    this.#found = manifest
+    this.#isManifestStale = manifest !== undefined || problem !== undefined
+    for (const [name, replay] of replays) this.#replays.set(name, replay)
+    const slots = new Slots(REPLAY_SYNCS)
+    const replay = (name: string) => slots.run(() => this.#replay(name)).catch(ignoreStorageError)
+    await Promise.all([...replays.keys()].map(replay))
+    this.#isRecovered = true
+    if (replays.size > 0) {
+      const failed = this.#replays.size
+      logger.info('Replayed the journal', {
+        event: 'journal.replayed',
+        path,
+        logs: replays.size,
+        failed,
+      })
+    }
+    await this.#finishRecovery().catch(ignoreStorageError)
+  }
+
+  async #replay(name: string): Promise<void> {
+    const replay = this.#replays.get(name)
+    if (replay === undefined) return
+    await replayLog(this.#deps.disk, `${this.#directory}/${name}`, replay)
+    this.#replays.delete(name)
+    const ids = replay.entries.map(({ writerId }) => writerId)
+    this.#noteReleased(name, ids, Number.POSITIVE_INFINITY)
+  }
+
+  async #finishRecovery(): Promise<void> {
+    if (this.#replays.size === 0) await this.#dropOldGenerations()
+    else if (this.#found !== undefined) await this.#manifest.request()
+  }
+
+  /** Must succeed before a log is opened. Rejects with StorageError. */
+  async prepare(name: string): Promise<void> {
+    await this.#replay(name)
+    await this.release(name)
+  }
+
+  /** Stops starting checkpoints. Logs can still append until they are closed. */
+  async stop(): Promise<void> {
+    this.#isClosed = true
+    await this.#checkpoint
+  }
+
+  /**
+   * Closes the files, after all logs have been closed. If every segment is complete, the journal is
+   * removed. Returns whether that is so.
+   */
+  async close(): Promise<boolean> {
+    await this.stop()
+    await this.#committing
+    await this.#manifest.current?.catch(ignoreStorageError)
+    this.#current = undefined
+    try {
+      if (!this.#isRecovered || this.#replays.size > 0) return false
+      await this.#dropOldGenerations()
+      const { disk } = this.#deps
+      for (const names of [JOURNAL_FILES, MANIFEST_FILES]) {
+        const paths = names
+          .map((name) => `${this.#directory}/${name}`)
+          .filter((path) => disk.exists(path))
+        for (const path of paths) await disk.remove(path)
+        if (paths.length > 0) await disk.syncDirectory(this.#directory)
+      }
+      return true
+    } catch (error) {
+      this.#onError('Failed to remove the journal; the next start replays it', error)
+      return false
+    } finally {
+      for (const generation of this.#generations) generation.close()
+    }
+  }
+}
+
+function newCommit(): Commit {
+  let resolve: (isDurable: boolean) => void = () => {}
+  const done = new Promise<boolean>((given) => {
+    resolve = given
+  })
+  return { writers: [], done, resolve }
+}
+
+function ignoreStorageError(error: unknown): void {
+  if (!(error instanceof StorageError)) throw error
+}

@@ -1,0 +1,107 @@
+/**
+ * Reads the journal that a crash has left, and writes its entries back into the segment files.
+ * Ordinary log recovery runs afterwards and does not know about the journal.
+ *
+ * A log whose entries may be lost gets the marker of a truncated log (truncated-end.ts). It is then
+ * reported to the controller, which prefers another replica as the leader.
+ */
+import type { Disk, DiskFile } from '../../base/disk.ts'
+import { TRUNCATION_MARKER } from '../recovery/truncated-end.ts'
+import { LOG_SUFFIX, segmentName } from '../segment/segment.ts'
+import { readIfThere } from '../store/checkpoints.ts'
+import { Contents, type Entry } from './frames.ts'
+import { JOURNAL_FILES, journalPath } from './generation.ts'
+import { type Manifest, readManifest } from './manifest.ts'
+
+/** What must be done to one log before it is opened. */
+export interface Replay {
+  readonly entries: readonly Entry[]
+  readonly mayHaveLost: boolean
+}
+
+export interface FoundJournal {
+  /** Undefined if there is none that can be used. */
+  readonly manifest: Manifest | undefined
+  /** Keyed by the name of the log's directory. */
+  readonly replays: Map<string, Replay>
+  /** Why the journal cannot be trusted in full. A torn last frame is not a problem. */
+  readonly problem: string | undefined
+}
+
+/**
+ * `logs` names the logs in the directory, and `lastRun` the node's last run that used it. Throws
+ * StorageError.
+ */
+export function readJournal(
+  disk: Disk,
+  directory: string,
+  logs: readonly string[],
+  lastRun: string | undefined,
+): FoundJournal {
+  const contents = new Contents()
+  let manifest = readManifest(disk, directory)
+  let problem: string | undefined
+  if (manifest === undefined) {
+    const hasFiles = JOURNAL_FILES.some((name) => disk.exists(`${directory}/${name}`))
+    if (hasFiles) problem = 'the manifest is missing or corrupt'
+  } else if (isOutdated(manifest, lastRun)) {
+    problem = 'a release without the journal has used the directory since'
+    manifest = undefined
+  }
+  for (const { number, salt } of manifest?.generations ?? []) {
+    const file = readIfThere(disk, journalPath(directory, number))
+    if (file === undefined) problem = 'a journal file is missing'
+    else contents.read(file, Buffer.from(salt, 'hex'))
+  }
+  if (problem !== undefined) contents.isIncomplete = true
+  const released = new Set(manifest?.released)
+  const entries = new Map<string, Entry[]>(logs.map((name) => [name, []]))
+  for (const entry of contents.entries) {
+    // Mutation test: replay-released-entries
+    if (released.has(entry.writerId)) continue
+    entries.get(entry.name)?.push(entry)
+  }
+  const replays = new Map<string, Replay>()
+  for (const [name, own] of entries) {
+    // Mutation test: hide-journal-loss
+    const mayHaveLost = contents.mayHaveLost(name)
+    if (own.length > 0 || mayHaveLost) replays.set(name, { entries: own, mayHaveLost })
+  }
+  const isCorrupt = contents.isIncomplete || contents.isCorrupt
+  if (isCorrupt) problem ??= 'a frame is corrupt'
+  return { manifest, replays, problem }
+}
+
+/** A run that did not update the manifest may have changed the logs, so the entries do not fit. */
+function isOutdated({ generations, runs }: Manifest, lastRun: string | undefined): boolean {
+  return generations.length > 0 && lastRun !== undefined && !runs.includes(lastRun)
+}
+
+/** Writes a log's entries into its segments and makes them durable. Rejects with StorageError. */
+export async function replayLog(disk: Disk, directory: string, replay: Replay): Promise<void> {
+  // The marker comes first, so that it outlasts the evidence in the journal.
+  if (replay.mayHaveLost) {
+    disk.open(`${directory}/${TRUNCATION_MARKER}`, 'write').close()
+    await disk.syncDirectory(directory)
+  }
+  for (const baseOffset of new Set(replay.entries.map((entry) => entry.baseOffset))) {
+    const path = `${directory}/${segmentName(baseOffset)}${LOG_SUFFIX}`
+    // Retention has deleted the segment, or it is lost, which log recovery detects.
+    if (!disk.exists(path)) continue
+    const file = disk.open(path, 'write')
+    try {
+      writeEntries(file, baseOffset, replay.entries)
+      // Mutation test: skip-replay-fsync
+      await file.sync()
+    } finally {
+      file.close()
+    }
+  }
+}
+
+/** Bytes that are already there are written too, because a failed fsync leaves pages clean. */
+function writeEntries(file: DiskFile, segment: number, entries: readonly Entry[]): void {
+  for (const { baseOffset, position, bytes } of entries) {
+    if (baseOffset === segment) file.write(bytes, 0, bytes.length, position)
+  }
+}
