@@ -51,7 +51,7 @@ describe('cli/program', () => {
       [['bogus'], EXIT.usage, /unknown command 'bogus'/],
       [['topic', 'lst'], EXIT.usage, /Did you mean list\?/],
       [['topic', 'list', '-b', 'nowhere'], EXIT.usage, /HOST:PORT, not 'nowhere'/],
-      [['topic', 'list', '-b', '127.0.0.1:1'], EXIT.unreachable, /no broker answers/],
+      [['topic', 'list', '-b', '127.0.0.1:1'], EXIT.unreachable, /no broker is reachable/],
       [['start', 'no-such-file'], EXIT.usage, /no-such-file: no such file/],
     ] as const) {
       const { status, stdout, stderr } = odradek(...words)
@@ -64,10 +64,10 @@ describe('cli/program', () => {
 
   it('suggests `odradek dev` only if the default address is unreachable', async () => {
     const options = { output: 'text', timeout: '1000' }
-    const nobody = () => Promise.reject(new ClientError('unreachable', 'no broker answers'))
+    const nobody = () => Promise.reject(new ClientError('unreachable', 'no broker is reachable'))
     const asked = (bootstrap: string) => withCluster({ ...options, bootstrap }, nobody)
     await assert.rejects(asked('127.0.0.1:9092'), /start a cluster with `odradek dev`/)
-    await assert.rejects(asked('127.0.0.1:9093'), { message: 'no broker answers' })
+    await assert.rejects(asked('127.0.0.1:9093'), { message: 'no broker is reachable' })
     const away = () => Promise.reject(new ClientError('unreachable', 'no connection to a:9092'))
     const leaderIsAway = withCluster({ ...options, bootstrap: '127.0.0.1:9092' }, away)
     await assert.rejects(leaderIsAway, /no connection to a:9092: a node of the cluster may be down/)

@@ -80,6 +80,6 @@ describe('hardship/pipes', () => {
     })
     const nobody = top('--http', '127.0.0.1:9')
     assert.equal(nobody.status, 3)
-    assert.match(nobody.stderr, /^odradek: cannot reach a node at [^\n]+--http[^\n]+\n$/)
+    assert.match(nobody.stderr, /^odradek: cannot reach a node at [^\n]+--http\n$/)
   })
 })

@@ -10,7 +10,7 @@ const wordsOf = (text: string) => new Set(text.match(/#?[a-z]\w*/gi))
 
 /** Names that a mutation may introduce although its module does not use them. */
 const NEW_NAMES = new Set(
-  'try catch true false undefined Math min max filter includes some splice one id exists nowMs'.split(
+  'try catch true false undefined Math min max filter includes some splice one id exists'.split(
     ' ',
   ),
 )

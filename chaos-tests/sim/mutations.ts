@@ -29,7 +29,7 @@ export function mutate(text: string, id: string, mutation: Mutation): string {
 }
 
 /**
- * Replaces the first match of `pattern`, in which each `@` stands for a name such as `this.#log.end`
+ * Replaces the first match of `pattern`, in which each `@` stands for a name such as `this.#end`
  * and everything else is literal. `replacement` refers to the names as `$1`, `$2` and so on.
  */
 export function rewrite(pattern: string, replacement: string): Mutation {

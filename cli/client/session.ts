@@ -110,7 +110,7 @@ function withHint(error: unknown, bootstrap: string): unknown {
     const hint = 'the broker disconnected; if it requires TLS or SASL, pass --command-config FILE'
     return new UserError(`${error.message}: ${hint}`, EXIT.unreachable, { cause: error })
   }
-  const isBootstrapDown = error.message.startsWith('no broker answers')
+  const isBootstrapDown = error.message.startsWith('no broker is reachable')
   if (isBootstrapDown && bootstrap !== DEFAULT_BOOTSTRAP) return error
   const hint = isBootstrapDown
     ? 'start a cluster with `odradek dev`, or specify yours with --bootstrap HOST:PORT'

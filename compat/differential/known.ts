@@ -31,7 +31,10 @@ export const KNOWN: readonly Known[] = [
   },
   {
     request: /CreateTopics|DescribeConfigs/,
-    path: /\.configs\.(flush|flush\.policy|corrupt\.skip\.ranges|http\.|cluster\.id|log\.scrub\.|metrics\.partition\.level|offsets\.table\.)/,
+    path: new RegExp(
+      String.raw`\.configs\.(flush|flush\.policy|corrupt\.skip\.ranges|http\.|cluster\.id` +
+        String.raw`|log\.(scrub|journal)\.|metrics\.partition\.level|offsets\.table\.)`,
+    ),
     kafka: /^absent$/,
     reason: 'settings that Kafka does not have',
   },

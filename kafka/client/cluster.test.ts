@@ -27,7 +27,7 @@ describe('kafka/client/cluster', () => {
     const error = await fake.world.complete(asked, 5000)
     assert.ok(error instanceof ClientError)
     assert.equal(error.code, 'unreachable')
-    assert.match(error.message, /no broker answers at node-1:9092, node-2:9092, node-3:9092/)
+    assert.match(error.message, /no broker is reachable at node-1:9092, node-2:9092, node-3:9092/)
     assert.ok(client.clock.monotonicMs() - startMs < 100)
     await client.close()
   })
@@ -98,7 +98,7 @@ describe('kafka/client/cluster', () => {
     await client.close()
     await fake.world.complete(paused, 1)
     await client.pause(60_000)
-    await assert.rejects(client.any(), /the client is closed|no broker answers/)
+    await assert.rejects(client.any(), /the client is closed|no broker is reachable/)
   })
 
   it('reads addresses', () => {

@@ -92,7 +92,7 @@ export class Nodes {
       }
     }
     const where = this.#options.bootstrap.join(', ')
-    throw new ClientError('unreachable', `no broker answers at ${where}`, { cause: last })
+    throw new ClientError('unreachable', `no broker is reachable at ${where}`, { cause: last })
   }
 
   /**

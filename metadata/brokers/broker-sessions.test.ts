@@ -156,7 +156,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.deepEqual([...fixture.partition('a').eligibleLeaderReplicas].sort(), [2, 3])
   })
 
-  it('does not treat a broker as the last complete one because its peer restarts first', async () => {
+  it('does not treat a broker as the last complete one if its peer restarts first', async () => {
     const fixture = await ControllerFixture.start({ brokers: 3 })
     await fixture.create('a', [2, 3])
     for (const id of [2, 3]) {

@@ -102,7 +102,7 @@ describe('metadata/partitions/replica-reports', () => {
   })
 
   for (const replicas of [[1], [1, 2]]) {
-    it(`keeps the last of ${replicas.length} replicas offline while its log is missing`, async () => {
+    it(`keeps the last of ${replicas.length} replicas offline if its log is missing`, async () => {
       const fixture = await ControllerFixture.start({ brokers: 3 })
       await fixture.create('a', replicas)
       await fixture.alterIsr('a', [1])

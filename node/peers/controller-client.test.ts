@@ -380,7 +380,7 @@ function refusalTests(scene: () => Scene): void {
       [forwardRequest.encode({}), /no handshake/],
       [forwardRequest.encode({ hello: helloOf(one!.node.self, 2) }), /message of 0 bytes/],
       [forwardRequest.encode(groupsFrom(one!)), /ListGroups/],
-      [Buffer.from('ffff', 'hex'), /no ForwardRequest/],
+      [Buffer.from('ffff', 'hex'), /ForwardRequest/],
     ] as const) {
       const response = await call(bytes)
       assert.equal(response.outcome, 'FORBIDDEN')

@@ -532,7 +532,7 @@ describe('node/replicas/partitions', () => {
   })
 
   for (const end of ['opened', 'deleted'] as const) {
-    it(`hosts a partition whose log could not be opened at the start, until it is ${end}`, async () => {
+    it(`hosts a partition whose log failed to open at startup, until it is ${end}`, async () => {
       const fixture = new Fixture(8)
       await fixture.start()
       await fixture.register(5)

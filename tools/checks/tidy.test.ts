@@ -22,21 +22,6 @@ const LONG_FUNCTIONS: Readonly<Record<string, string>> = {
   'node/node.ts': 'the composition root constructs every component in order',
 }
 
-/** Folders that are still exempt from the line width limit. This list should become empty. */
-const LONG_LINES = [
-  'chaos-tests/',
-  'cli/',
-  'config/',
-  'coordinator/',
-  'compat/',
-  'tools/',
-  'http/',
-  'kafka/',
-  'metadata/',
-  'node/',
-  'wire/',
-]
-
 /**
  * Files, or folders ending in '/', with the globals and Node modules that they may use directly,
  * and the reason. '*' allows everything.
@@ -228,6 +213,9 @@ const AMBIENT_NAMES = new RegExp(
 const IMPORTED =
   /(?:\bfrom |\bimport |\bimport\(|\bload\(|\bcreateRequire\([^)]*\)\()'([@.\w][\w./:-]*)'/g
 const PURE_BUILTINS: ReadonlySet<string> = new Set(['node:assert', 'node:assert/strict'])
+/** The formatter keeps an import of one name on one line, however long it is. */
+const SINGLE_IMPORT = /^import (type )?\{ \w+ \} from /
+const LOG_CALL = /[lL]ogger\??\.(?:debug|info|warn|error)\(/g
 const FILE_NAME = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|suite))?\.ts$/
 // The words are split so that this file does not violate the rule itself.
 const UNFINISHED = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X'].join('|')})\\b`)
@@ -321,7 +309,49 @@ describe('tools/checks/tidy', () => {
 
 type Findings = (look: (file: SourceFile) => string[]) => void
 
+/** Returns the text of the call whose arguments begin at `start`. */
+function argumentsAt(code: string, start: number): string {
+  let end = start
+  for (let depth = 1; depth > 0 && end < code.length; end++) {
+    if (code[end] === '(') depth++
+    else if (code[end] === ')') depth--
+  }
+  return code.slice(start, end)
+}
+
+/** Returns each cycle of static imports as the chain of its files. Type-only imports count. */
+function importCycles(files: readonly SourceFile[]): string[] {
+  const targets = new Map(
+    files.map((file) => {
+      const isStatic = (name: string) => !file.uncommented.includes(`import('${name}')`)
+      const names = imports(file).filter(({ name }) => name.startsWith('.') && isStatic(name))
+      return [file.path, names.map(({ name }) => posix.join(posix.dirname(file.path), name))]
+    }),
+  )
+  const cycles: string[] = []
+  const done = new Set<string>()
+  const visit = (path: string, chain: readonly string[]) => {
+    if (chain.includes(path)) cycles.push([...chain.slice(chain.indexOf(path)), path].join(' > '))
+    else if (!done.has(path)) {
+      for (const target of targets.get(path) ?? []) visit(target, [...chain, path])
+      done.add(path)
+    }
+  }
+  for (const path of targets.keys()) visit(path, [])
+  return cycles
+}
+
 function codeTests(findings: Findings): void {
+  it('gives every log line an event', () => {
+    findings(({ path, code }) => {
+      // PartitionLines passes on the lines of other modules.
+      if (isTest(path) || path === 'base/partition-lines.ts') return []
+      return [...code.matchAll(LOG_CALL)]
+        .filter((match) => !/\bevent\b/.test(argumentsAt(code, match.index + match[0].length)))
+        .map((match) => `${path}:${lineOf(code, match.index)}: no event`)
+    })
+  })
+
   it('receives time, randomness and I/O through constructors', () => {
     findings((file) => {
       const { path, code } = file
@@ -353,6 +383,8 @@ function codeTests(findings: Findings): void {
 }
 
 function importTests(findings: Findings, files: () => readonly SourceFile[]): void {
+  it('has no import cycles', () => assertNone(importCycles(files())))
+
   it('imports npm packages only in the designated files', () => {
     findings((file) => {
       const { path } = file
@@ -420,10 +452,9 @@ function shapeTests(findings: Findings): void {
 
   it('keeps lines, functions and files short', () => {
     findings(({ path, lines, code }) => {
-      const mayBeLong = LONG_LINES.some((folder) => path.startsWith(folder))
       const found = lines.flatMap((line, index) => {
         const { length } = [...line]
-        const isLong = length > LINE_LENGTH_MAX && !mayBeLong
+        const isLong = length > LINE_LENGTH_MAX && !SINGLE_IMPORT.test(line)
         return isLong ? [`${path}:${index + 1}: ${length} columns`] : []
       })
       if (lines.length > FILE_LINES_MAX && LONG_FILES[path] === undefined) {

@@ -17,8 +17,8 @@ throughput of the cluster in records per second. The setting \`metrics.partition
 whether series are reported per partition, per topic or not at all.
 
 Connections that fail to authenticate are counted in \`odradek_connections_closed_total\` with
-\`reason="denied"\`, and authorization errors in \`odradek_request_errors_total\`. There are no metrics
-for replica fetch requests, because a leader streams records to its followers; use
+\`reason="denied"\`, and authorization errors in \`odradek_request_errors_total\`. There are no
+metrics for replica fetch requests, because a leader streams records to its followers; use
 \`odradek_replica_lag_seconds\` to monitor replication.
 
 This page is generated from the definitions in \`http/metrics/\`. After changing them, run

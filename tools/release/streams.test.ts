@@ -15,7 +15,7 @@ const ENTRIES = [
 const LOAD_MS_MAX = 100
 const RUNS = 5
 const BROKER =
-  /^dist\/(?!(base|wire|log|streams|kafka\/(api|client))\/|kafka\/[\w-]+\.js|security\/(scram|acls))/
+  /^dist\/(?!(base|wire|log|streams|kafka\/(api|client))\/|kafka\/[^/]+$|security\/(scram|acls))/
 
 describe('tools/release: odradek/streams', () => {
   it('loads no broker code', async () => {

@@ -171,7 +171,7 @@ describe('simulation: corrupt metadata logs', () => {
     })
   })
 
-  it('does not elect a voter that lacks a committed entry whose intact copy is offline', async () => {
+  it('elects no voter that lacks a committed entry whose intact copy is offline', async () => {
     for (const kind of ['flipped', 'truncated']) {
       await Scenario.play(`stale-${kind}`, {}, async (scenario) => {
         const { operated } = scenario
