@@ -30,6 +30,7 @@ import {
   makeReplicatedTopic,
 } from './cluster/failover.ts'
 import { idleBenchmark } from './cluster/idle.ts'
+import { KEYED_BENCHMARKS } from './cluster/keyed.ts'
 import { manyReplicasBenchmark, type Shape } from './cluster/many-replicas.ts'
 import { npmStartBenchmark } from './cluster/npm-start.ts'
 import { pacedBenchmark } from './cluster/paced.ts'
@@ -454,6 +455,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   replicatedBenchmark('replicated-durable-250', { connections: 50, inFlight: 5 }, SYNCED),
   replicatedBenchmark('replicated-100b-1x1', { inFlight: 1 }),
   { name: 'paced-10mb', startsOwnServers: true, runs: 2, inShort: false, run: pacedBenchmark },
+  ...KEYED_BENCHMARKS,
   { name: 'timeline', startsOwnServers: true, runs: 1, inShort: false, run: timelineBenchmark },
   { name: 'simulation', startsOwnServers: true, runs: 1, inShort: false, run: simulationBenchmark },
   { name: 'start-3', startsOwnServers: true, runs: 3, inShort: false, run: groupStartBenchmark },
