@@ -12,7 +12,7 @@ import { StorageError } from '../../base/errors.ts'
 
 export const SECTOR_BYTES = 512
 export const SALT_BYTES = 8
-/** Unused space is filled with this byte, so that zeroed sectors can be recognised as corrupt. */
+/** Unused space is filled with this byte, so that it differs from a sector that was zeroed. */
 export const FILL = 0xa5
 
 const CRC_AT = 8
@@ -21,6 +21,8 @@ const SEQUENCE_AT = 16
 /** Zero in an end marker. */
 const BODY_BYTES_AT = 20
 const BODY_CRC_AT = 24
+/** The checksum of the sector that the frame's end marker overwrites. */
+const OVERWRITTEN_CRC_AT = 28
 /** A Bloom filter of the logs in the frame, which tells whom an unreadable body concerns. */
 const FILTER_AT = 32
 const FILTER_BYTES = 128
@@ -102,8 +104,10 @@ export class FrameBuilder {
   }
 
   /** Completes the frame and its end marker, and returns their length in `buffer`. */
-  seal(salt: Buffer, position: number, sequence: number): number {
+  seal(file: DiskFile, salt: Buffer, position: number, sequence: number): number {
     const { buffer, frameBytes } = this
+    file.read(buffer, frameBytes, SECTOR_BYTES, position + frameBytes)
+    buffer.writeUInt32BE(crc32c(buffer, frameBytes, frameBytes + SECTOR_BYTES), OVERWRITTEN_CRC_AT)
     buffer.writeUInt32BE(this.#end - HEADER_BYTES, BODY_BYTES_AT)
     buffer.writeUInt32BE(crc32c(buffer, HEADER_BYTES, this.#end), BODY_CRC_AT)
     sealHeader(buffer, 0, salt, position, sequence)
@@ -162,6 +166,7 @@ export class Contents {
     let sequence = 0
     let end = 0
     let isLastUnreadable = false
+    let overwrittenCrc = -1
     const markers: number[] = []
     for (let at = 0; at + SECTOR_BYTES <= file.length; at += SECTOR_BYTES) {
       if (!isHeader(file, at, salt)) continue
@@ -174,14 +179,17 @@ export class Contents {
       if (isLastUnreadable) this.isCorrupt = true
       isLastUnreadable = !this.#readBody(file, at, bodyBytes)
       sequence = file.readUInt32BE(at + SEQUENCE_AT) + 1
+      overwrittenCrc = file.readUInt32BE(at + OVERWRITTEN_CRC_AT)
       end = at + aligned(HEADER_BYTES + bodyBytes)
     }
     if (markers.includes(end)) return
-    // A torn write can omit the end marker, and leave whatever the sector held before. But a later
-    // marker belongs to a frame whose header is lost, and zeros were not written by the journal.
-    const isBlank = file.subarray(end, end + SECTOR_BYTES).every((byte) => byte === 0)
-    const isShort = end + SECTOR_BYTES > file.length
-    if (end === 0 || isBlank || isShort || markers.some((at) => at > end)) this.isIncomplete = true
+    // A torn write can omit the end marker, but then its sector is unchanged and no marker follows.
+    // Anything else may have been the header of another frame.
+    const isTorn =
+      end + SECTOR_BYTES <= file.length &&
+      crc32c(file, end, end + SECTOR_BYTES) === overwrittenCrc &&
+      markers.every((at) => at < end)
+    if (!isTorn) this.isIncomplete = true
   }
 
   #readBody(file: Buffer, frameAt: number, bodyBytes: number): boolean {

@@ -69,7 +69,7 @@ export class Generation {
     const { frameBytes } = frame
     const fits = this.usedBytes + frameBytes + SECTOR_BYTES <= this.#allocatedBytes
     if (fits) {
-      const length = frame.seal(this.salt, this.usedBytes, this.#sequence++)
+      const length = frame.seal(this.#file, this.salt, this.usedBytes, this.#sequence++)
       this.#file.write(frame.buffer, 0, length, this.usedBytes)
       this.usedBytes += frameBytes
     }

@@ -264,11 +264,71 @@ describe('log/journal', () => {
     assert.equal(Array.from({ length: 40 }, (_, i) => i).filter((i) => !isDurable(i)).length, 12)
   })
 
+  it('opens a thousand replayed logs on a full disk', async () => {
+    const fixture = await Fixture.start(1000)
+    const all = Array.from({ length: 1000 }, (_, i) => i)
+    // The journal grows while it is used, and declines frames until it is large enough.
+    for (let i = 0; i < 4; i++) await fixture.write(all, 'a')
+    assert.ok(fixture.store.probe.journalCommits > 0)
+    fixture.disk.killProcess()
+    fixture.disk.quotaBytes = fixture.disk.usedBytes()
+    await fixture.open()
+    assert.deepEqual(fixture.store.failedLogs(), [])
+  })
+
+  it('has recovery rewrite a segment whose fsync failed during the replay', async () => {
+    const fixture = await Fixture.start(1)
+    await fixture.write([0], 'a')
+    const removed: string[] = []
+    let failures = 1
+    await fixture.losePower(() => {
+      fixture.disk.fault = (operation, path) => {
+        if (operation === 'remove') removed.push(path)
+        return operation === 'sync' && path === segmentOf(0) && failures-- > 0 ? 'EIO' : undefined
+      }
+    })
+    assert.ok(removed.includes('/data/t-0/sync-failed'), 'recovery has acted on the marker')
+    assert.deepEqual(fixture.values(0), ['first', 'a'])
+  })
+
+  it('does not replay a log that was missing at startup into its successor', async () => {
+    const fixture = await Fixture.start(2)
+    await fixture.write([0, 1], 'old')
+    await fixture.losePower(async () => {
+      await fixture.done(fixture.disk.removeDirectory('/data/t-1'))
+      fixture.disk.fault = (_, path) => (path === segmentOf(0) ? 'EMFILE' : undefined)
+    })
+    await fixture.create(1)
+    for (const value of ['first', 'new']) await fixture.write([1], value)
+    await fixture.losePower()
+    assert.deepEqual([fixture.values(0)[1], fixture.values(1)[1]], ['old', 'new'])
+  })
+
+  it('uses the second manifest if the first is unreadable', async () => {
+    const fixture = await Fixture.start(1)
+    await fixture.write([0], 'a')
+    await fixture.losePower(() => {
+      fixture.disk.fault = (operation, path) =>
+        operation === 'read' && path === MANIFESTS[0] ? 'EIO' : undefined
+    })
+    assert.deepEqual(fixture.values(0), ['first', 'a'])
+  })
+
+  it('reports no loss if a torn write left out only the end marker', async () => {
+    const fixture = await Fixture.start(1)
+    const before = fixture.disk.readFile(JOURNAL).subarray(512, 1024)
+    await fixture.write([0], 'a')
+    await fixture.losePower(() => fixture.disk.corrupt(JOURNAL, 512, before))
+    assert.equal(fixture.log(0).cutBytes, 0)
+  })
+
   const LOSSES: Record<string, (fixture: Fixture) => unknown> = {
     'its file is missing': (one) => one.done(one.disk.remove(JOURNAL)),
     'its file is empty': (one) => one.truncate(JOURNAL, 0),
     'its file ends after the first frame': (one) => one.truncate(JOURNAL, 512),
     'its last frames are zeroed': (one) => one.disk.corrupt(JOURNAL, 512, Buffer.alloc(4096)),
+    'its last frames are overwritten': (one) =>
+      one.disk.corrupt(JOURNAL, 512, Buffer.alloc(4096, 0xff)),
     'both manifests are missing': (one) =>
       one.done(Promise.all(MANIFESTS.map((path) => one.disk.remove(path)))),
     'both manifests are corrupt': (one) => MANIFESTS.map((path) => one.disk.flip(path, 20)),

@@ -23,7 +23,7 @@ import { FrameBuilder, filterBitOf, SALT_BYTES, type Writer } from './frames.ts'
 import { CHECKPOINT_BYTES, Generation, JOURNAL_FILES } from './generation.ts'
 import { MANIFEST_FILES, type Manifest, writeManifest } from './manifest.ts'
 import type { JournaledLog, JournalPort } from './port.ts'
-import { type Replay, readJournal, replayLog } from './replay.ts'
+import { type FoundJournal, type Replay, readJournal, replayLog } from './replay.ts'
 
 /** A log with more unsynced bytes fsyncs its segment, so that bulk data is not written twice. */
 const ENTRY_BYTES_MAX = 131_072
@@ -188,6 +188,11 @@ export class Journal implements JournalPort {
       const ids = replay.entries.map(({ writerId }) => writerId)
       this.#noteReleased(name, ids, Number.POSITIVE_INFINITY)
     }
+    await this.awaitRelease(name)
+  }
+
+  /** Must succeed before a name is used for a new log. Rejects with StorageError. */
+  async awaitRelease(name: string): Promise<void> {
     if (this.#releasing.has(name.toLowerCase())) await this.#manifest.request()
   }
 
@@ -209,11 +214,13 @@ export class Journal implements JournalPort {
       number,
       salt: salt.toString('hex'),
     }))
+    const generations = this.#found?.generations ?? own
+    const released = [...(this.#found?.released ?? []), ...this.#released.keys()]
     await writeManifest(this.#deps.disk, this.#directory, {
       version: 1,
       runs: this.#runs,
-      generations: this.#found?.generations ?? own,
-      released: [...(this.#found?.released ?? []), ...this.#released.keys()],
+      generations,
+      released: generations.length === 0 ? [] : released,
     })
     for (const [name, change] of this.#releasing) {
       if (change <= releases) this.#releasing.delete(name)
@@ -306,11 +313,14 @@ export class Journal implements JournalPort {
    * `prepare`. Throws StorageError if the journal cannot be read.
    */
   async recover(logs: readonly string[]): Promise<void> {
-    const { disk, logger, probe } = this.#deps
+    const { logger, probe } = this.#deps
     const path = this.#directory
     const lastRun = this.#options?.lastRunOf(path)
     this.#runs = [this.#options?.runId ?? [], lastRun ?? []].flat()
-    const { manifest, replays, problem } = readJournal(disk, path, logs, lastRun)
+    const { manifest, replays, orphans, problem } = this.#read(logs, lastRun)
+    for (const { name, writerId } of orphans) {
+      this.#noteReleased(name, [writerId], Number.POSITIVE_INFINITY)
+    }
     if (problem !== undefined) {
       probe.journalLosses++
       logger.error('Journal is incomplete; its logs may lack their newest records', {
@@ -336,6 +346,21 @@ export class Journal implements JournalPort {
       })
     }
     await this.#finishRecovery().catch(ignoreStorageError)
+  }
+
+  /** A read error may be temporary, so only the operator can decide to give the journal up. */
+  #read(logs: readonly string[], lastRun: string | undefined): FoundJournal {
+    const { disk, logger } = this.#deps
+    try {
+      return readJournal(disk, this.#directory, logs, lastRun)
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      logger.error('Cannot read the journal; fix the disk, or delete the file to accept a loss', {
+        event: 'journal.unreadable',
+        error: error.message,
+      })
+      throw error
+    }
   }
 
   async #replay(name: string): Promise<void> {

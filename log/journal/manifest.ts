@@ -7,11 +7,13 @@
  */
 import { crc32c } from '../../base/crc32c.ts'
 import type { Disk } from '../../base/disk.ts'
+import { StorageError } from '../../base/errors.ts'
 import { readIfThere } from '../store/checkpoints.ts'
 
 export const MANIFEST_FILES = ['write-ahead-manifest-0', 'write-ahead-manifest-1'] as const
-/** The files are padded to a multiple of this size, which is enough for about 500 writers. */
 const BLOCK_BYTES = 4096
+/** The space that each copy takes from the start, which is enough for 4,000 released writers. */
+const FILE_BYTES_MIN = 32_768
 const TEXT = /^([0-9a-f]{8}) (.*)\n/
 
 export interface Manifest {
@@ -23,12 +25,19 @@ export interface Manifest {
   readonly released: readonly number[]
 }
 
-/** Returns the first intact copy, if there is one. Throws StorageError. */
+/** Returns the first intact copy. Throws StorageError if there is none and one is unreadable. */
 export function readManifest(disk: Disk, directory: string): Manifest | undefined {
+  let failure: StorageError | undefined
   for (const name of MANIFEST_FILES) {
-    const match = TEXT.exec(readIfThere(disk, `${directory}/${name}`)?.toString('latin1') ?? '')
-    if (match !== null && checksumOf(match[2]!) === match[1]) return JSON.parse(match[2]!)
+    try {
+      const match = TEXT.exec(readIfThere(disk, `${directory}/${name}`)?.toString('latin1') ?? '')
+      if (match !== null && checksumOf(match[2]!) === match[1]) return JSON.parse(match[2]!)
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      failure = error
+    }
   }
+  if (failure !== undefined) throw failure
   return undefined
 }
 
@@ -46,8 +55,9 @@ export async function writeManifest(
     const file = disk.open(`${directory}/${name}`, 'write')
     try {
       // Extend the file first, so that a full disk cannot leave a partly written manifest.
-      if (bytes.length > file.size()) {
-        const padding = Buffer.alloc(bytes.length - file.size(), ' ')
+      const size = Math.max(bytes.length, FILE_BYTES_MIN)
+      if (size > file.size()) {
+        const padding = Buffer.alloc(size - file.size(), ' ')
         file.write(padding, 0, padding.length, file.size())
       }
       file.write(bytes, 0, bytes.length, 0)

@@ -6,6 +6,7 @@
  * reported to the controller, which prefers another replica as the leader.
  */
 import type { Disk, DiskFile } from '../../base/disk.ts'
+import { FAILED_SYNC_MARKER } from '../recovery/failed-sync.ts'
 import { TRUNCATION_MARKER } from '../recovery/truncated-end.ts'
 import { LOG_SUFFIX, segmentName } from '../segment/segment.ts'
 import { readIfThere } from '../store/checkpoints.ts'
@@ -24,6 +25,8 @@ export interface FoundJournal {
   readonly manifest: Manifest | undefined
   /** Keyed by the name of the log's directory. */
   readonly replays: Map<string, Replay>
+  /** The entries of logs that no longer exist, which must not reach a successor. */
+  readonly orphans: readonly Entry[]
   /** Why the journal cannot be trusted in full. A torn last frame is not a problem. */
   readonly problem: string | undefined
 }
@@ -56,10 +59,12 @@ export function readJournal(
   if (problem !== undefined) contents.isIncomplete = true
   const released = new Set(manifest?.released)
   const entries = new Map<string, Entry[]>(logs.map((name) => [name, []]))
+  const orphans: Entry[] = []
   for (const entry of contents.entries) {
     // Mutation test: replay-released-entries
     if (released.has(entry.writerId)) continue
-    entries.get(entry.name)?.push(entry)
+    const own = entries.get(entry.name) ?? orphans
+    own.push(entry)
   }
   const replays = new Map<string, Replay>()
   for (const [name, own] of entries) {
@@ -69,7 +74,7 @@ export function readJournal(
   }
   const isCorrupt = contents.isIncomplete || contents.isCorrupt
   if (isCorrupt) problem ??= 'a frame is corrupt'
-  return { manifest, replays, problem }
+  return { manifest, replays, orphans, problem }
 }
 
 /** A run that did not update the manifest may have changed the logs, so the entries do not fit. */
@@ -93,6 +98,10 @@ export async function replayLog(disk: Disk, directory: string, replay: Replay): 
       writeEntries(file, baseOffset, replay.entries)
       // Mutation test: skip-replay-fsync
       await file.sync()
+    } catch (error) {
+      // The fsync also covered bytes that are not in the journal, which recovery must now rewrite.
+      disk.open(`${directory}/${FAILED_SYNC_MARKER}`, 'write').close()
+      throw error
     } finally {
       file.close()
     }

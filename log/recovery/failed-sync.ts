@@ -11,7 +11,7 @@ import { StorageError } from '../../base/errors.ts'
 import type { LogState } from '../log-state.ts'
 import { removeIfThere } from '../segment/segment-files.ts'
 
-const NAME = 'sync-failed'
+export const FAILED_SYNC_MARKER = 'sync-failed'
 const CHUNK_BYTES = 65_536
 
 /** Creates the marker file, if the disk allows it. */
@@ -67,4 +67,4 @@ export async function removeFailedSyncMarker(state: LogState): Promise<void> {
   await removeIfThere(state, pathOf(state))
 }
 
-const pathOf = (state: LogState): string => `${state.directory}/${NAME}`
+const pathOf = (state: LogState): string => `${state.directory}/${FAILED_SYNC_MARKER}`

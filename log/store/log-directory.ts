@@ -227,7 +227,7 @@ export class LogDirectory {
   /** Before a log is created, removes the checkpoint rows and journal entries of its name. */
   async admit(name: string): Promise<void> {
     // Mutation test: recreate-in-journal
-    await this.journal.release(name)
+    await this.journal.awaitRelease(name)
     if (this.#forgotten.has(name)) await this.save()
   }
 
