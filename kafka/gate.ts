@@ -11,7 +11,6 @@ import {
   DELEGATION_TOKEN_AUTHORIZATION_FAILED,
   errorName,
   GROUP_AUTHORIZATION_FAILED,
-  INVALID_REQUEST,
   KAFKA_STORAGE_ERROR,
   NONE,
   NOT_COORDINATOR,
@@ -50,8 +49,6 @@ export function pass(
   request: unknown,
   handle: (allowed: unknown) => unknown,
 ): unknown {
-  const excess = api.excess?.(request)
-  if (excess !== undefined) return refusal(api, asking, request, INVALID_REQUEST, excess)
   const { requiredAcls: declared } = api
   if (declared === 'anybody' || asking.permissions === ALLOW_ALL) return handle(request)
   assert(declared !== 'nodes', `${api.name} is not an inter-broker API`)
@@ -121,14 +118,9 @@ function nameOf({ name }: Need<never>, asked: unknown, naming: Naming): string |
   return name === undefined ? CLUSTER_NAME : name(asked as never, naming)
 }
 
-function refusal(
-  api: Api,
-  asking: Asking,
-  request: unknown,
-  errorCode: number,
-  message = 'Authorization failed; check the ACLs.',
-): Message {
+function refusal(api: Api, asking: Asking, request: unknown, errorCode: number): Message {
   assert(api.refuse !== undefined, `${api.name} can build an error response`)
+  const message = 'Authorization failed; check the ACLs.'
   return api.refuse(asking, request, { errorCode, message }) as Message
 }
 

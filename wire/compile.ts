@@ -30,8 +30,14 @@ export interface Codec<R, W = R> {
   /**
    * Like `decode`, but ignores trailing bytes, as Kafka does, because some clients send fields of
    * later versions (librdkafka in Metadata v13). The limit on array elements is lower.
+   * `check` may throw to reject the request.
    */
-  decodeRequest(buffer: Buffer, start?: number, end?: number): R
+  decodeRequest(
+    buffer: Buffer,
+    start?: number,
+    end?: number,
+    check?: (request: unknown, longestTextBytes: number) => void,
+  ): R
   /** Like `decode`, but always decodes arrays lazily. */
   decodeLazily(buffer: Buffer, start?: number, end?: number): R
   encode(value: W): Buffer
@@ -74,10 +80,12 @@ export function compile<S extends Struct>(
     decode(buffer, start = 0, end = buffer.length) {
       return readWhole(program(), new Reader(buffer, start, end), rejectTrailing) as Infer<S>
     },
-    decodeRequest(buffer, start = 0, end = buffer.length) {
+    decodeRequest(buffer, start = 0, end = buffer.length, check = undefined) {
       const reader = new Reader(buffer, start, end)
       reader.allowElements(REQUEST_ELEMENTS_MAX)
-      return readWhole(program(), reader, acceptTrailing) as Infer<S>
+      const request = readWhole(program(), reader, acceptTrailing)
+      check?.(request, reader.longestTextBytes)
+      return request as Infer<S>
     },
     decodeLazily(buffer, start = 0, end = buffer.length) {
       return readLazily(program(), new Reader(buffer, start, end), rejectTrailing) as Infer<S>

@@ -53,6 +53,8 @@ export class Reader {
   /** The number of array elements that the rest of the message may declare. */
   elements = ELEMENTS_MAX
   #elementsMax = ELEMENTS_MAX
+  /** The size of the longest string that was read or skipped. */
+  longestTextBytes = 0
 
   constructor(buffer: Buffer, position: number, end: number) {
     this.buffer = buffer
@@ -260,6 +262,7 @@ export class Reader {
 
   checkedText(length: number): number {
     const start = this.checkedBytes(length)
+    if (length > this.longestTextBytes) this.longestTextBytes = length
     const { buffer } = this
     for (let i = start; i < this.position; i++) {
       if (buffer[i]! >= 0x80) {

@@ -8,6 +8,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { Audit } from '../../kafka/audit.ts'
 import { CheckedAcls } from '../../kafka/client-permissions.ts'
+import { newUuid } from '../../metadata/identity/meta-properties.ts'
 import { replay } from '../../metadata/image/apply.ts'
 import { EMPTY_IMAGE } from '../../metadata/image/image.ts'
 import { decideCreateAcls } from '../../metadata/security/acls.ts'
@@ -55,6 +56,11 @@ export async function authorizationBenchmark(): Promise<Results> {
     new CheckedAcls(port, audit, { principal: `User:user-${user}`, host: '10.0.0.1' })
 
   const names = Array.from({ length: TOPICS }, (_, i) => `topic-${7 + i * USERS}`)
+  // Only permissions for existing topics are cached.
+  const topics = names.map(
+    (name) => ({ type: 'TopicRecord', name, topicId: newUuid(realRandom) }) as const,
+  )
+  quorum.image = replay(quorum.image, topics, quorum.image.offset + topics.length, 1).image
   const client = clientOf(7)
   let allowed = 0
   const warmMs = timeMs(() => {

@@ -2,7 +2,9 @@
  * The definition of a Kafka API: its key, versions, schemas and handler. The codecs of a version
  * are compiled on first use.
  */
+import { assert } from '../../base/assert.ts'
 import { type Codec, compile } from '../../wire/compile.ts'
+import { INVALID_REQUEST } from '../../wire/errors.ts'
 import type { CompileOptions } from '../../wire/generate.ts'
 import type { Field, Infer, Struct, Written } from '../../wire/schema.ts'
 import type { Broker } from '../broker.ts'
@@ -48,6 +50,7 @@ export function defineApi<Q extends Struct, S extends Struct>(
   const isFlexible = (version: number) => version >= flexibleSince
   return {
     ...definition,
+    ...(definition.excess && { handle: limitedHandler(definition) }),
     requiredAcls: definition.requiredAcls as RequiredAcls,
     advertised: definition.advertised ?? versions,
     serves: (version) => version >= versions[0] && version <= versions[1],
@@ -63,6 +66,24 @@ export function defineApi<Q extends Struct, S extends Struct>(
         isFlexible: isFlexible(version),
         isTrusted: true,
       }),
+  }
+}
+
+/** Wraps a handler so that it rejects the requests for which `excess` returns a message. */
+function limitedHandler<Q extends Struct, S extends Struct>({
+  name,
+  excess,
+  refuse,
+  handle,
+}: ApiDefinition<Q, S> & ApiHandler<Q, S>): NonNullable<ApiHandler<Q, S>['handle']> {
+  assert(
+    excess !== undefined && refuse !== undefined && handle !== undefined,
+    `${name} has a limit, so it needs a handler and an error response`,
+  )
+  return (context, request) => {
+    const message = excess(request)
+    if (message === undefined) return handle(context, request)
+    return refuse(context, request, { errorCode: INVALID_REQUEST, message })
   }
 }
 

@@ -33,8 +33,8 @@ const NAME_CHARACTERS_MAX = 64 * 1024 * 1024
 /** V8 hashes longer strings by length alone, so a Set or Map of them takes quadratic time. */
 const LONG_NAME_CHARACTERS = 16_000
 const LONG_NAMES_MAX = 100
-/** A smaller frame cannot exceed either limit. */
-const UNCHECKED_BYTES = 16_000
+/** A request without a longer string is not checked, since that would decode lazy arrays. */
+const ORDINARY_NAME_BYTES = 300
 /** Fields that hold data, which handlers do not use as keys. */
 const NOT_NAMES: ReadonlySet<string> = new Set(['value', 'committedMetadata'])
 
@@ -43,8 +43,8 @@ const NOT_NAMES: ReadonlySet<string> = new Set(['value', 'committedMetadata'])
  * function counts each name once for each such element, and throws WireError if the sum is too
  * large.
  */
-export function checkNameWork(request: unknown, frameBytes: number): void {
-  if (frameBytes < UNCHECKED_BYTES) return
+export function checkNameWork(request: unknown, longestTextBytes: number): void {
+  if (longestTextBytes <= ORDINARY_NAME_BYTES) return
   let characters = 0
   let longNames = 0
   const count = (length: number) => {

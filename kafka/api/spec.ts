@@ -42,7 +42,7 @@ export interface ApiDefinition<Q extends Struct, S extends Struct> {
   readonly names?: (request: Infer<Q>) => readonly string[]
   /**
    * Returns an error message if the request exceeds a limit of this API (see `request-limits.ts`).
-   * The whole request is then rejected with INVALID_REQUEST, using `refuse`.
+   * Its authorized parts are then rejected with INVALID_REQUEST, using `refuse`.
    */
   readonly excess?: (request: Infer<Q>) => string | undefined
   /** The error code that clients get instead of the one in Unavailable. */

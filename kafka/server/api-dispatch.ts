@@ -73,8 +73,9 @@ export class SlowRequests {
     header.parse(frame, 0, frame.length)
     const clientId = header.clientId(frame)
     if (api.isFlexible(version)) header.skipTags(frame, frame.length)
-    const request = api.requestCodec(version).decodeRequest(frame, header.position, frame.length)
-    checkNameWork(request, frame.length)
+    const request = api
+      .requestCodec(version)
+      .decodeRequest(frame, header.position, frame.length, checkNameWork)
     if (api.key === API_VERSIONS) noteSoftware(request, peer)
     const context: HandlerContext = {
       clientId,
