@@ -332,6 +332,8 @@ describe('log/journal', () => {
     'both manifests are missing': (one) =>
       one.done(Promise.all(MANIFESTS.map((path) => one.disk.remove(path)))),
     'both manifests are corrupt': (one) => MANIFESTS.map((path) => one.disk.flip(path, 20)),
+    'an older release has shut down since': (one) =>
+      one.done(one.disk.replaceFile('/data/.kafka_cleanshutdown', Buffer.from('{"version":0}\n'))),
     'an older release has run since': (one) => {
       one.lastRun = 'older'
     },

@@ -23,7 +23,7 @@ import { FrameBuilder, filterBitOf, SALT_BYTES, type Writer } from './frames.ts'
 import { CHECKPOINT_BYTES, Generation, JOURNAL_FILES } from './generation.ts'
 import { MANIFEST_FILES, type Manifest, writeManifest } from './manifest.ts'
 import type { JournaledLog, JournalPort } from './port.ts'
-import { type FoundJournal, type Replay, readJournal, replayLog } from './replay.ts'
+import { type FoundJournal, type LastRun, type Replay, readJournal, replayLog } from './replay.ts'
 
 /** A log with more unsynced bytes fsyncs its segment, so that bulk data is not written twice. */
 const ENTRY_BYTES_MAX = 131_072
@@ -312,12 +312,12 @@ export class Journal implements JournalPort {
    * Replays what a crash has left for the named logs. A log that cannot be written is left to
    * `prepare`. Throws StorageError if the journal cannot be read.
    */
-  async recover(logs: readonly string[]): Promise<void> {
+  async recover(logs: readonly string[], wasClean: boolean): Promise<void> {
     const { logger, probe } = this.#deps
     const path = this.#directory
     const lastRun = this.#options?.lastRunOf(path)
     this.#runs = [this.#options?.runId ?? [], lastRun ?? []].flat()
-    const { manifest, replays, orphans, problem } = this.#read(logs, lastRun)
+    const { manifest, replays, orphans, problem } = this.#read(logs, { id: lastRun, wasClean })
     for (const { name, writerId } of orphans) {
       this.#noteReleased(name, [writerId], Number.POSITIVE_INFINITY)
     }
@@ -349,7 +349,7 @@ export class Journal implements JournalPort {
   }
 
   /** A read error may be temporary, so only the operator can decide to give the journal up. */
-  #read(logs: readonly string[], lastRun: string | undefined): FoundJournal {
+  #read(logs: readonly string[], lastRun: LastRun): FoundJournal {
     const { disk, logger } = this.#deps
     try {
       return readJournal(disk, this.#directory, logs, lastRun)

@@ -20,6 +20,13 @@ export interface Replay {
   readonly mayHaveLost: boolean
 }
 
+/** The last run of a node that used the log directory. */
+export interface LastRun {
+  readonly id: string | undefined
+  /** It shut down cleanly, which a run with the journal does only after removing it. */
+  readonly wasClean: boolean
+}
+
 export interface FoundJournal {
   /** Undefined if there is none that can be used. */
   readonly manifest: Manifest | undefined
@@ -31,15 +38,12 @@ export interface FoundJournal {
   readonly problem: string | undefined
 }
 
-/**
- * `logs` names the logs in the directory, and `lastRun` the node's last run that used it. Throws
- * StorageError.
- */
+/** `logs` names the logs in the directory. Throws StorageError. */
 export function readJournal(
   disk: Disk,
   directory: string,
   logs: readonly string[],
-  lastRun: string | undefined,
+  lastRun: LastRun,
 ): FoundJournal {
   const contents = new Contents()
   let manifest = readManifest(disk, directory)
@@ -78,8 +82,8 @@ export function readJournal(
 }
 
 /** A run that did not update the manifest may have changed the logs, so the entries do not fit. */
-function isOutdated({ generations, runs }: Manifest, lastRun: string | undefined): boolean {
-  return generations.length > 0 && lastRun !== undefined && !runs.includes(lastRun)
+function isOutdated({ generations, runs }: Manifest, { id, wasClean }: LastRun): boolean {
+  return generations.length > 0 && (wasClean || (id !== undefined && !runs.includes(id)))
 }
 
 /** Writes a log's entries into its segments and makes them durable. Rejects with StorageError. */

@@ -242,8 +242,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   async openLogs(configOf: (topic: string) => LogConfig, rank: CopyRank = () => []): Promise<void> {
     const { disk } = this.#deps
     const listed = await this.#listing.load()
-    for (const { path, journal } of this.#directories) {
-      await journal.recover(listed.filter(({ parent }) => parent === path).map(nameOf))
+    for (const { path, journal, isClean } of this.#directories) {
+      await journal.recover(listed.filter(({ parent }) => parent === path).map(nameOf), isClean)
     }
     const { newest, older } = newestCopies(disk, await this.#dropNeverSynced(listed), rank)
     const away = this.#takenOut()
