@@ -82,8 +82,8 @@ export function registrationRequest(registration: Registration): BrokerRegistrat
 }
 
 /**
- * Returns the error code for an invalid registration, or NONE. `isAlive` refers to the broker that
- * is currently registered under the same ID.
+ * Returns the error code for an invalid registration, or NONE. `isAlive` is true if the broker that
+ * is currently registered under the same ID is still alive.
  */
 export function registrationError(
   image: MetadataImage,
@@ -103,7 +103,8 @@ export function registrationError(
   }
   const before = image.brokers.get(request.brokerId)
   if (before !== undefined && isAlive && before.incarnationId !== request.incarnationId) {
-    // A shared directory proves that the old process has exited, since it held the lock.
+    // If the two registrations share a log directory, the old process must have exited, because it
+    // held that directory's lock while it ran.
     if (!before.logDirs.some((id) => directories.has(id))) return DUPLICATE_BROKER_REGISTRATION
   }
   for (const [name, level] of image.features) {
@@ -203,7 +204,10 @@ class PreviousReplicas {
   readonly #id: number
   readonly #isClean: boolean
   readonly #directories: readonly string[]
-  /** True if replicas with no assigned directory may have been in one that is now missing. */
+  /**
+   * True if a log directory is missing and the broker will not report where its replicas are. A
+   * replica with no assigned directory may then have been in the missing one.
+   */
   readonly #isDirectoryGone: boolean
   readonly #only: string
   readonly #reports: boolean
@@ -212,7 +216,8 @@ class PreviousReplicas {
     this.#id = request.brokerId
     this.#isClean = before !== undefined && request.previousBrokerEpoch === before.epoch
     this.#directories = request.logDirs
-    // The previous directories of an unregistered broker are unknown.
+    // If the broker was not registered, its previous directories are unknown, so assume that one of
+    // them is missing.
     const isGone =
       before === undefined || before.logDirs.some((id) => !request.logDirs.includes(id))
     this.#reports = request.reportsReplicas
@@ -239,7 +244,9 @@ class PreviousReplicas {
   }
 }
 
-/** Unregisters the broker. Its partitions are handled by the usual repairs. */
+/**
+ * Returns the records that unregister the broker and update the leaders and ISRs of its partitions.
+ */
 export function unregistrationRecords(view: View, broker: BrokerImage): MetadataRecord[] {
   const { image } = view
   const records: MetadataRecord[] = [

@@ -62,7 +62,8 @@ const POLL_AGAIN_MS = 10
 const CONFIRM_SESSIONS = 3
 
 /**
- * A controlled shutdown that is no longer blocked, and the metadata offset at which it unblocked.
+ * Records the metadata offset from which no partition needs a broker that is in controlled
+ * shutdown.
  */
 interface Departure {
   readonly epoch: number
@@ -85,7 +86,10 @@ export class BrokerSessions {
     this.#liveness = new Liveness({ sessionTimeoutMs: deps.sessionTimeoutMs })
   }
 
-  /** `silent` maps a node ID to the time since that node was last heard from, where known. */
+  /**
+   * Called when this node becomes the active controller. `silent` maps a node ID to the
+   * milliseconds since that node was last heard from, where that is known.
+   */
   begin(silent: ReadonlyMap<number, number>): void {
     this.#departures.clear()
     this.#fencing.clear()
@@ -108,7 +112,9 @@ export class BrokerSessions {
     if (this.#isUnsettled) this.settle()
   }
 
-  /** Records that the node's current process has exited, even if this node is not yet leader. */
+  /**
+   * Records that the process of `nodeId` has exited, even if this node is not yet the controller.
+   */
   nodeIsDead(nodeId: number): void {
     const broker = this.#image.brokers.get(nodeId)
     if (broker === undefined) return
@@ -168,7 +174,8 @@ export class BrokerSessions {
     if (isFirst) this.check() // fencing other brokers may have been waiting for this heartbeat
     if (!isHeard) return heartbeatResponse(this.#image, request)
     if (request.offlineLogDirs.length > 0) await this.#onOffline(broker, request.offlineLogDirs)
-    // The image is stale while fencing is in progress, and responding from it would grant a lease.
+    // While the broker is being fenced, the image still shows it as unfenced. A response based on
+    // that image would wrongly renew the broker's lease.
     const isSettled = !this.#fencing.has(broker.id)
     if (isSettled && this.#stepOf(this.#image, broker, request) === 'stay') {
       return heartbeatResponse(this.#image, request)
@@ -227,7 +234,9 @@ export class BrokerSessions {
     return result
   }
 
-  /** Repairs, one batch at a time, leaders and ISRs that do not match the state of the brokers. */
+  /**
+   * Updates, one batch at a time, the leaders and ISRs that no longer match the brokers' states.
+   */
   settle(): void {
     this.#isUnsettled = true
     if (this.#isSettling) return
@@ -334,9 +343,9 @@ export class BrokerSessions {
 
   /**
    * After a full cluster outage, the metadata still lists dead brokers as unfenced. Resolves once
-   * every broker other than `brokerId` has sent a heartbeat or is about to be fenced. The dead are
-   * fenced together, including the old process of `brokerId`, which the new registration would
-   * otherwise remove from every ISR.
+   * every broker other than `brokerId` has sent a heartbeat or is about to be fenced. The dead
+   * brokers are fenced in one batch, including the old process of `brokerId`. Otherwise the new
+   * registration would remove that broker from every ISR and leave only dead brokers in them.
    */
   async #awaitOtherBrokers(brokerId: number): Promise<void> {
     const { decisions, clock } = this.#deps
@@ -364,7 +373,8 @@ export class BrokerSessions {
   #stepOf(image: MetadataImage, broker: BrokerImage, request: BrokerHeartbeatRequest): Step {
     const step = nextStep(image, broker, request, this.#progressOf(image, broker))
     if (step !== 'depart') return step
-    // Do not hand partitions to brokers that may be dead. They will soon heartbeat or be fenced.
+    // Delay the shutdown rather than move leadership to brokers that may be dead. Each of them will
+    // soon send a heartbeat or be fenced.
     const others = [...image.brokers.values()].filter(({ isFenced }) => !isFenced)
     return others.every((one) => this.#liveness.isKnownAlive(one)) ? step : 'stay'
   }

@@ -43,14 +43,15 @@ export function nextStep(
     return request.currentMetadataOffset >= broker.epoch ? 'unfence' : 'stay'
   }
   if (!request.wantShutDown) return request.wantFence ? 'fence' : 'stay'
-  // No other broker can take over or observe the change, so keep the state for the next start.
+  // The last active broker has nobody to hand its partitions to, so it stays unfenced and the
+  // metadata is unchanged when the cluster starts again.
   if (isAlone(image, broker.id)) return 'stay'
   if (!broker.isInControlledShutdown) return 'depart'
   const { departedOffset, slowestOffset } = progress
   if (departedOffset === undefined) return 'stay'
-  // Leaving fences the broker, and new leaders do not wait for a fenced broker's lease to expire
-  // (decision 4). The broker must therefore apply the leader changes itself first, or it could
-  // respond with a stale end offset.
+  // The `leave` step fences the broker, and new leaders do not wait for a fenced broker's lease to
+  // expire (docs/decisions/0004). The broker must therefore apply the leader changes itself first,
+  // or it could still respond as the leader with a stale end offset.
   const knownOffset = Math.min(slowestOffset, request.currentMetadataOffset)
   return knownOffset >= departedOffset ? 'leave' : 'stay'
 }
@@ -90,8 +91,8 @@ export function stepRecords(view: View, broker: BrokerImage, step: Step): Metada
 }
 
 /**
- * Fences the brokers in one batch. If they were fenced one by one, each would leave the ISR to the
- * next, and the last would be treated as the only complete replica.
+ * Fences the brokers in one batch. If they were fenced one by one, the ISR would shrink with each
+ * of them, and the last one would be treated as the only complete replica.
  */
 export function fenceRecords(view: View, brokers: readonly BrokerImage[]): MetadataRecord[] {
   return withRepairs(
@@ -125,7 +126,10 @@ function stepRecord(
   }
 }
 
-/** Records a broker's disk generation. Disks with a lower generation are an outdated copy. */
+/**
+ * Stores a broker's disk generation in the metadata. A log directory with a lower generation is
+ * later recognized as an outdated copy (see run-marks.ts).
+ */
 export function decideDiskGeneration(view: View, report: DiskGeneration): Decision<number> {
   const broker = view.image.brokers.get(report.brokerId)
   if (broker?.epoch !== report.brokerEpoch) return { records: [], result: STALE_BROKER_EPOCH }

@@ -101,8 +101,8 @@ export class Liveness {
   }
 
   /**
-   * Returns true if the broker has sent a heartbeat since `gone` was known to be dead or stopped
-   * responding. If it has not, both may have failed together.
+   * Returns true if the first broker has sent a heartbeat since the broker `gone` was found dead or
+   * stopped responding. If it has not, the two may have failed together.
    */
   hasOutlived({ id }: LivenessBroker, gone: LivenessBroker, nowMs: number): boolean {
     const heardAtMs = this.#contacts.get(id)?.heardAtMs ?? Number.NEGATIVE_INFINITY

@@ -33,7 +33,10 @@ export const LOST_METADATA =
   'Restore the disk with __cluster_metadata-0, start other nodes that have the log, or use ' +
   'empty directories to create a new cluster'
 
-/** Explains which voters prevent an empty node from bootstrapping a cluster, and what to do. */
+/**
+ * Returns a message that names the voters that keep a node without metadata from bootstrapping a
+ * cluster, and tells the operator what to do.
+ */
 export function foundingSentence({ silentIds, informedIds }: Founding): string {
   const list = (ids: readonly number[]) => `node${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`
   if (informedIds.length > 0) {

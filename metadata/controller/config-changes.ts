@@ -141,8 +141,9 @@ const ELECTION_SETTINGS: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Returns the partition changes that must be in the same batch as the config change. Once fewer
- * replicas are enough to acknowledge a write, ELR members may miss acknowledged records.
+ * Returns the partition changes that must be in the same batch as the config change. For example,
+ * lowering `min.insync.replicas` can clear the ELR, because its members may then miss acknowledged
+ * records.
  */
 function consequences(view: View, records: readonly MetadataRecord[]): MetadataRecord[] {
   const concerns = records.some(
@@ -155,7 +156,7 @@ function consequences(view: View, records: readonly MetadataRecord[]): MetadataR
   return someRepairs(new ClusterRules(after, settings), CONSEQUENCES_MAX)
 }
 
-/** High enough to include all changes in any batch that can be written at all. */
+/** The limit on those partition changes. A batch with more would be too large to write anyway. */
 const CONSEQUENCES_MAX = 100_000
 
 /** Returns the kind of the resource, or an error if it does not exist or cannot be altered. */

@@ -146,7 +146,7 @@ export interface ControllerDeps {
 
 /** Interval between session expiry checks: a twelfth of the default session timeout. */
 const CHECK_MS = 100
-/** A check that is this late means that this node itself was paused. */
+/** If a periodic check runs this much too late, this node's own process was paused. */
 const PAUSE_MS = 500
 /** Minimum interval between log lines about failed writes, such as on a full disk. */
 const ERROR_LOG_INTERVAL_MS = 10_000
@@ -273,7 +273,10 @@ export class Controller implements ControllerPort {
     return this.#apis.get(key)?.api
   }
 
-  /** Authorizes again here, as the forwarding broker may have stale ACLs or not check them. */
+  /**
+   * Returns the caller's permissions. The controller authorizes forwarded requests again, because
+   * the forwarding broker may have stale ACLs or may not check them.
+   */
   #permissionsOf({ principal, clientHost: host }: Caller): ClientPermissions {
     const { authorizer } = this.#deps
     return authorizer === undefined
@@ -355,7 +358,10 @@ export class Controller implements ControllerPort {
     this.#apis.set(api.key, { api, handle: handle as Handler['handle'] })
   }
 
-  /** Pass `settles` if the change may require new leader elections. */
+  /**
+   * Registers a handler that runs one decision. Pass `'settles'` if the change may require leader
+   * elections afterwards.
+   */
   #decide<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
     decide: (view: View, request: Infer<Q>, caller?: Caller) => Decision<Written<S>>,
@@ -455,8 +461,8 @@ export class Controller implements ControllerPort {
   }
 
   /**
-   * `loopProgress` increases with each iteration of the broker's main loop. A heartbeat in which it
-   * has not increased does not prove that the broker is alive.
+   * Handles a broker heartbeat. `loopProgress` increases with each iteration of the broker's main
+   * loop. A heartbeat in which it has not increased does not prove that the broker is alive.
    */
   heartbeat(
     request: BrokerHeartbeatRequest,
@@ -487,7 +493,10 @@ export class Controller implements ControllerPort {
       .catch((error: unknown) => this.#onError(error))
   }
 
-  /** Waits for all voters to register, since only then is their support for user records known. */
+  /**
+   * Creates the users in `sasl.first.users` once all voters have registered. Only then does the
+   * controller know whether they can all read user records.
+   */
   async #createFirstUsers(): Promise<void> {
     const { quorum, random, firstUsers = [] } = this.#deps
     const isEachKnown = quorum.voters.every(({ nodeId }) => quorum.image.brokers.has(nodeId))
@@ -523,7 +532,7 @@ export class Controller implements ControllerPort {
     this.#checkedAtMs = nowMs
     if (lateMs > PAUSE_MS) this.#sessions.extendSessions(lateMs)
     if (!this.#decisions.leads) return
-    // Retry if the first attempt failed because the disk was full.
+    // Bootstrap the cluster again if the first attempt failed, for example on a full disk.
     if (this.#deps.quorum.image.clusterId === undefined) this.#bootstrap()
     this.#sessions.check()
     this.#recovered.check().catch((error: unknown) => this.#onError(error))

@@ -93,7 +93,10 @@ function validateUpdate(update: Update, image: MetadataImage): Refused | undefin
   return invalid(message)
 }
 
-/** Never downgraded, as the log may hold newer records. Kafka also rejects unsafe downgrades. */
+/**
+ * These features are never downgraded, because the metadata log may already hold records in the
+ * newer format. Kafka also rejects unsafe downgrades.
+ */
 const RECORD_FORMAT_FEATURES: ReadonlySet<string> = new Set(['metadata.version', RECORDS_FEATURE])
 
 /** The request is atomic, so the first error becomes the top-level error. */

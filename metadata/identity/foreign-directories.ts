@@ -28,9 +28,12 @@ interface Owner {
 
 const KAFKA = 'Apache Kafka'
 
-/** Files that Odradek never writes. They identify a directory whatever else it contains. */
+/**
+ * Files that Odradek never writes. Any one of them proves that the directory belongs to another
+ * product, even if it also contains Odradek's files.
+ */
 const FOREIGN_FILES: readonly Owner[] = [
-  // Odradek keeps this file next to the metadata log, not inside it.
+  // Kafka keeps this file inside the metadata log's directory; Odradek keeps it one level up.
   { product: KAFKA, evidence: `${METADATA_LOG}/${QUORUM_STATE}` },
   { product: 'Redpanda', evidence: 'redpanda/controller' },
   { product: 'Redpanda', evidence: 'redpanda/kvstore' },
@@ -48,7 +51,9 @@ const OWN_FILE =
   /^\d{20}\.sums$|(-checkpoint|^expiry-time|^tombstones-from)\.sum$|^\.(reserve|journal)-/
 const PARTITION = /-\d+$/
 const SEGMENT = /^\d{20}\.log$/
-/** Subdirectories that a node would take for its own: logs, state stores and reserved space. */
+/**
+ * Subdirectory names that a node would mistake for its own logs, state stores or reserved space.
+ */
 const RESERVED_NAME = /-\d+$|\.[0-9a-f]{32}-delete$|^(state|reserve)$/
 
 /**
@@ -91,11 +96,12 @@ export function rejectForeignLocation(
     `a data directory of ${product} (it contains ${evidence})`
   const owner = existing === directory ? foreignOwnerOf(disk, directory, all) : undefined
   if (owner !== undefined) throw rejection(`${directory} is ${describe(owner)}`)
-  // A node that already runs in such a place must still start after an upgrade.
+  // Skip the remaining checks for a directory that a node has already used, so that the node still
+  // starts after an upgrade.
   if (disk.exists(`${directory}/${LAST_RUN}`)) return
   const real = disk.realPath?.(existing) ?? existing
   for (const ancestor of pathsUpFrom(existing === directory ? parentOf(real) : real)) {
-    // An ancestor may not even be listable, so only a broker's directory is examined.
+    // Listing an ancestor may not be permitted, so examine only those with a meta.properties file.
     if (!disk.exists(`${ancestor}/${META_PROPERTIES}`)) continue
     const outer = foreignOwnerOf(disk, ancestor, all)
     if (outer === undefined) continue
@@ -136,14 +142,16 @@ function foreignOwnerOf(disk: Disk, directory: string, all: readonly string[]): 
   const foreign = FOREIGN_FILES.find(({ evidence }) => has(evidence))
   if (foreign !== undefined) return foreign
   if (has(META_PROPERTIES)) {
-    // A corrupt file is reported when it is parsed, which is also before the first write.
+    // Skip a file that Odradek wrote or that is corrupt. Corruption is reported later, when the
+    // file is parsed, which is still before the first write.
     if (!isOfKafka(disk, directory)) return undefined
     if (propertyOf(disk, directory, 'version') === '0') {
       return { product: `${KAFKA} in ZooKeeper mode`, evidence: META_PROPERTIES }
     }
   }
-  // An operator may have restored meta.properties by hand, and earlier releases accepted
-  // directories that were formatted by kafka-storage.
+  // A meta.properties without a checksum does not prove that Kafka owns the directory. An operator
+  // may have restored the file by hand, and earlier releases accepted directories that were
+  // formatted by kafka-storage.
   if (wasUsedByOdradek(disk, directory) || isUnusedSibling(disk, directory, all)) return undefined
   const evidence = KAFKA_FILES.find(has) ?? kafkaPartitionIn(disk, directory)
   return evidence === undefined ? undefined : { product: KAFKA, evidence }
@@ -152,12 +160,16 @@ function foreignOwnerOf(disk: Disk, directory: string, all: readonly string[]): 
 function wasUsedByOdradek(disk: Disk, directory: string): boolean {
   const names = disk.list(directory).map(({ name }) => name)
   if (names.includes(LAST_RUN)) return true
-  // Earlier releases left files of their own among Kafka's partitions when they failed to start.
+  // Odradek's files prove nothing next to Kafka's partitions: earlier releases left such files
+  // behind when they failed to start in a Kafka directory.
   if (kafkaPartitionIn(disk, directory) !== undefined) return false
   return names.some((name) => name === QUORUM_STATE || OWN_FILE.test(name))
 }
 
-/** True for a formatted directory without logs whose cluster and node are those of a used one. */
+/**
+ * Returns true if the directory is formatted, has no logs, and has the same cluster ID and node ID
+ * as another directory that Odradek has used.
+ */
 function isUnusedSibling(disk: Disk, directory: string, all: readonly string[]): boolean {
   const isFormatted = (path: string) => disk.exists(`${path}/${META_PROPERTIES}`)
   const identityOf = (path: string) =>
@@ -169,7 +181,10 @@ function isUnusedSibling(disk: Disk, directory: string, all: readonly string[]):
     .some((other) => identityOf(other) === identityOf(directory))
 }
 
-/** Returns a partition with segments, unless any partition has one of Odradek's checksum files. */
+/**
+ * Returns the name of a partition directory that has segments and so appears to be Kafka's. Returns
+ * undefined if any partition has one of Odradek's checksum files.
+ */
 function kafkaPartitionIn(disk: Disk, directory: string): string | undefined {
   let found: string | undefined
   for (const partition of partitionsIn(disk, directory)) {

@@ -77,7 +77,10 @@ export function isOfKafka(disk: Disk, directory: string): boolean {
   return originOf(disk.readFile(`${directory}/${META_PROPERTIES}`).toString('utf8')) === 'kafka'
 }
 
-/** Kafka reads this line as a comment. It detects corruption that would change the owner. */
+/**
+ * Prefix of the checksum line, which Kafka reads as a comment. The checksum detects corruption that
+ * would change the node ID or cluster ID.
+ */
 const CHECKSUM = '#crc32c='
 /** The properties that Kafka writes. Only older files have `broker.id`. */
 const NAMES: ReadonlySet<string> = new Set([
@@ -87,7 +90,10 @@ const NAMES: ReadonlySet<string> = new Set([
   'broker.id',
   'directory.id',
 ])
-/** Kafka's first line is an empty comment, which may be gone from an edited file. */
+/**
+ * Matches the start of a file that Kafka wrote: an empty comment line, or a property name if an
+ * operator has removed that line.
+ */
 const KAFKA_BEGINNING = /^(#\r?\n|[a-z])/
 
 function checksumOf(text: string): string {

@@ -1,8 +1,8 @@
 /**
- * Locates a node's metadata log and determines whether it should have one. The log may not be in
+ * Locates a node's metadata log and determines whether it should have one. The log can be outside
  * the configured directory, because the setting changed or another disk was listed first. In that
- * case it is used where it is found. An empty directory is never taken as proof that the node had
- * no log.
+ * case the node uses the log where it is. An empty directory is never taken as proof that the node
+ * had no log.
  */
 import type { Disk } from '../../base/disk.ts'
 import { CorruptionError, UserError } from '../../base/errors.ts'
@@ -82,7 +82,10 @@ export async function findMetadataLog(options: PlaceOptions): Promise<string> {
   return found
 }
 
-/** Preserves the log's voter identity if its files have been, or will be, moved. */
+/**
+ * Writes the log's voter ID to a file of its own, so that the ID stays the same when the log is, or
+ * already has been, moved to another directory.
+ */
 async function keepVoterId(found: string, options: PlaceOptions): Promise<void> {
   const { disk, directories, wanted, nodeId } = options
   if (disk.exists(`${found}/${VOTER_ID}`)) return
@@ -99,7 +102,7 @@ async function keepVoterId(found: string, options: PlaceOptions): Promise<void> 
 
 interface Evidence {
   readonly directory: string
-  /** Number of topics with local logs that this metadata log knows. */
+  /** How many of the topics with partition logs on this node appear in this metadata log. */
   readonly knownTopics: number
   readonly term: number
   readonly endOffset: number
@@ -226,8 +229,9 @@ async function linesFor(
 
 /**
  * Returns true if the node has ever belonged to a cluster, even if its metadata log is gone. Such a
- * node must not bootstrap a cluster or pose as a new node. `clusterId` is the configured ID, which
- * proves nothing because a node has it before its first start.
+ * node must not bootstrap a cluster or pose as a new node. `clusterId` is the configured cluster
+ * ID. If it is set, a cluster ID in meta.properties proves nothing, because it may have been copied
+ * from the configuration.
  */
 export function hasBeenMember(
   disk: Disk,

@@ -1,16 +1,17 @@
 /**
- * Detects stale log directories with a `last-run` file (a mark), which lists the runs of the node
- * that used the directory.
+ * Detects stale log directories. Each directory has a `last-run` file, called its mark, that lists
+ * the runs of the node that used the directory. A run is one process, identified by its incarnation
+ * ID.
  *
- * The metadata holds each broker's last registration and its incarnation ID. A directory whose mark
- * does not know that registration was absent from the run: it has returned from repair or was
- * restored from a copy, and other replicas have moved on. During a run, a generation counter
- * advances in the marks and in the metadata, which also exposes a copy taken during the last run.
+ * The metadata holds the incarnation ID of each broker's last registration. If a directory's mark
+ * does not list that ID, the directory missed the run: it has returned from repair or was restored
+ * from a copy, and other replicas have newer records. During a run, a generation counter advances
+ * in the marks and in the metadata, which also exposes a copy taken during the last run.
  *
- * Invariants: a mark durably names a run before that run registers, and its generation advances
- * before the one in the metadata. A stale directory keeps its old mark until the controller knows
- * its contents, so that a crash cannot make it look current. A missing or corrupt mark proves
- * nothing.
+ * Invariants: a run is durably written to the marks before it registers, and the generation
+ * advances in the marks before it does in the metadata. A stale directory keeps its old mark until
+ * its replicas have been reported to the controller, so that a crash cannot make it look current. A
+ * missing or corrupt mark does not make a directory stale.
  */
 import { assert } from '../../base/assert.ts'
 import type { Disk } from '../../base/disk.ts'
@@ -23,7 +24,8 @@ import { hasValidChecksum, withChecksum } from './meta-properties.ts'
 
 export interface RunMark {
   /**
-   * The runs that the directory knows, newest first. Any but the last may have registered since.
+   * Incarnation IDs of recent runs, newest first. The last entry is the last run known to have
+   * registered. The others may or may not have registered after it.
    */
   readonly incarnationIds: readonly string[]
   /** Epoch of the last registration known when the newest run started, or -1. */
@@ -36,7 +38,7 @@ export interface RunMark {
   readonly generation: number
 }
 
-/** Limit on remembered consecutive runs that exited before registering. */
+/** The most consecutive runs that a mark lists although they exited before registering. */
 const RUNS_MAX = 16
 
 export function readRunMark(disk: Disk, directory: string): RunMark | undefined {
@@ -66,7 +68,7 @@ async function write(disk: Disk, directory: string, mark: RunMark): Promise<void
   await disk.replaceFile(`${directory}/${LAST_RUN}`, withChecksum(lines))
 }
 
-/** Leaves an empty file, which still tells the next start that a node has run here. */
+/** Empties the mark instead of deleting it, so the next start still sees that a node ran here. */
 async function erase(disk: Disk, path: string): Promise<void> {
   if (!disk.exists(path)) return
   const file = disk.open(path, 'write')
@@ -88,7 +90,8 @@ export function isOldMark(
 ): boolean {
   if (mark === undefined || registered === undefined) return false
   if (mark.recoveryId !== recoveryId) return false
-  // Only this run's mark can be behind: later runs write marks only to current directories.
+  // The generation is compared only if the mark's newest run is the registered one. A later run
+  // writes a mark only to a directory that it has already found to be current.
   if (mark.incarnationIds[0] === registered.incarnationId) {
     return mark.generation < registered.diskGeneration
   }
@@ -119,7 +122,10 @@ export interface RunMarksDeps {
   readonly directoryIds: ReadonlyMap<string, string>
 }
 
-/** The marks of one process. They are read before logs open and written before registration. */
+/**
+ * Manages the `last-run` files (marks) for one process. They are read before the logs are opened,
+ * and written before the broker registers.
+ */
 export class RunMarks {
   readonly #deps: RunMarksDeps
   readonly #image: MetadataImage
@@ -184,7 +190,10 @@ export class RunMarks {
     return this.#old.has(path)
   }
 
-  /** True if the last run lacked this directory, so replicas still assigned to it are complete. */
+  /**
+   * Returns true if the directory is stale because the last run did not have it. Replicas that are
+   * still assigned to it were offline during that run, so they are complete.
+   */
   wasAbsent(path: string): boolean {
     const { directoryIds, nodeId } = this.#deps
     const logDirs = this.#image.brokers.get(nodeId)?.logDirs ?? []
@@ -224,7 +233,10 @@ export class RunMarks {
     })
   }
 
-  /** Resets the marks once the controller knows all directories. Rejects with StorageError. */
+  /**
+   * Resets the marks once the stale and missing directories have been reported to the controller.
+   * Rejects with StorageError.
+   */
   async settle(registered: BrokerImage): Promise<void> {
     const { directoryIds, incarnationId } = this.#deps
     assert(registered.incarnationId === incarnationId, 'this process is registered')
@@ -251,7 +263,10 @@ export class RunMarks {
     return generation
   }
 
-  /** Writes the marks. On a full disk, empties the old mark, which would otherwise look stale. */
+  /**
+   * Writes the marks. If a disk is full, its old mark is emptied instead, because that mark would
+   * make the directory look stale at the next start.
+   */
   async #write(markOf: (path: string) => RunMark | undefined): Promise<void> {
     const { disk, directoryIds, logger } = this.#deps
     await Promise.all(

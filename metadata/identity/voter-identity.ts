@@ -1,7 +1,8 @@
 /**
- * The ID under which this node's metadata log votes. It is the directory ID until the vote or the
- * log is corrupt beyond repair. The corrupt files are then quarantined, and the node continues with
- * an empty log and a new ID, because it can no longer honour the promises made under the old one.
+ * The ID under which this node votes in the metadata quorum. It is the directory ID, unless the
+ * stored vote or the metadata log has become corrupt beyond repair. The corrupt files are then
+ * quarantined, and the node continues with an empty log and a new ID, because it has forgotten the
+ * votes and acknowledgements that it gave under the old one.
  */
 import type { Disk } from '../../base/disk.ts'
 import { CorruptionError } from '../../base/errors.ts'
@@ -28,7 +29,10 @@ export function writeVoterId(disk: Disk, directory: string, id: string): Promise
   return disk.replaceFile(`${directory}/${VOTER_ID}`, Buffer.from(`${id}\n`))
 }
 
-/** Durably quarantines the log and the vote. After a crash, it is repeated with another ID. */
+/**
+ * Durably switches to the voter ID `id` and quarantines the log and the stored vote. If a crash
+ * interrupts this, the next start repeats it with another ID.
+ */
 export async function quarantineLog(disk: Disk, directory: string, id: string): Promise<void> {
   await writeVoterId(disk, directory, id)
   const log = `${directory}/${METADATA_LOG}`
@@ -37,7 +41,7 @@ export async function quarantineLog(disk: Disk, directory: string, id: string): 
   await quarantineVote(disk, directory)
 }
 
-/** The caller must have written a new voter ID. */
+/** Quarantines the stored vote. The caller must have written a new voter ID first. */
 export async function quarantineVote(disk: Disk, directory: string): Promise<void> {
   const state = `${directory}/${QUORUM_STATE}`
   if (disk.exists(state)) disk.rename(state, state + QUARANTINE_SUFFIX)

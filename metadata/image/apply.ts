@@ -28,7 +28,7 @@ export interface MetadataDelta {
   readonly createdTopics: readonly TopicImage[]
   /** Removed topics in their previous state. A recreated topic is also in `createdTopics`. */
   readonly removedTopics: readonly TopicImage[]
-  /** IDs of removed topics with no known deletion: they are just absent from the new metadata. */
+  /** IDs of removed topics that are absent from the new metadata without a recorded deletion. */
   readonly missingTopicIds: ReadonlySet<string>
   /** Indexes of new or changed partitions, by topic ID. Covers only topics that already existed. */
   readonly changedPartitions: ReadonlyMap<string, ReadonlySet<number>>

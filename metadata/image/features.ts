@@ -30,7 +30,8 @@ export const RECORDS_FEATURE = 'odradek.version'
 const RECORD_LEVELS: Partial<Record<RecordName, number>> = {
   UserScramCredentialRecord: 1,
   RemoveUserScramCredentialRecord: 1,
-  // Earlier releases can read this record, but omit it from their snapshots.
+  // Earlier releases can read this record, but it needs level 2 because they would omit it from
+  // their snapshots.
   ClientQuotaRecord: 2,
   AccessControlEntryRecord: 2,
   RemoveAccessControlEntryRecord: 2,
@@ -68,9 +69,10 @@ export function rangeOf(
 }
 
 /**
- * Whether producers may start transactions. A release without transactions applies the offsets of
- * aborted transactions, and only a finalized level keeps such a node from registering. A cluster
- * that already uses transactions at level 0 keeps them while every registered node supports them.
+ * Returns true if producers may start transactions. This normally requires a finalized
+ * `transaction.version`, which keeps older releases from registering: they would apply the offset
+ * commits of aborted transactions. A cluster that already uses transactions at level 0 may continue
+ * to do so while every registered node supports them.
  */
 export function allowsTransactions(image: MetadataImage, areInUse: boolean): boolean {
   if ((image.features.get(TRANSACTION_FEATURE) ?? 0) > 0) return true
@@ -107,7 +109,10 @@ export function levelFor(
   )
 }
 
-/** Users created before this feature existed prove that all nodes can read level 1 records. */
+/**
+ * Returns the current level of RECORDS_FEATURE. A cluster that created users before the feature
+ * existed is at level 1, because all its nodes already read user records.
+ */
 function levelOfRecords({ features, loginSecret }: MetadataImage): number {
   return features.get(RECORDS_FEATURE) ?? (loginSecret === undefined ? 0 : 1)
 }

@@ -84,7 +84,7 @@ export interface MetadataImage {
   readonly recoveryId: string | undefined
   readonly topics: SharedMap<TopicImage>
   readonly topicNames: SharedMap<string>
-  /** Detects topic names that would collide in metric names, where '.' and '_' are the same. */
+  /** Topic names keyed by normalized name, to detect names that differ only in '.' and '_'. */
   readonly normalizedNames: SharedMap<string>
   readonly brokers: ReadonlyMap<number, BrokerImage>
   readonly configs: SharedMap<ConfigOverrides>
@@ -110,7 +110,10 @@ export interface MetadataImage {
   readonly deletedTopicIds: readonly string[]
 }
 
-/** More than are likely to be deleted while a node is down, yet cheap to keep. */
+/**
+ * The limit on `deletedTopicIds`. It exceeds the number of topics that are likely to be deleted
+ * while a node is down.
+ */
 export const DELETED_TOPICS_MAX = 10_000
 
 export const EMPTY_IMAGE: MetadataImage = {

@@ -31,7 +31,7 @@ import {
 const NO_LEADER_CHANGE = -2
 export const NO_LEADER = -1
 
-/** Chosen to avoid collisions with Kafka's own tags. */
+/** Tags of Odradek's own fields. They are high to avoid collisions with Kafka's tags. */
 const CLUSTER_ID_TAG = 10_000
 const DELETED_TOPICS_TAG = 10_001
 const RECOVERY_ID_TAG = 10_002
@@ -122,8 +122,8 @@ const registrationChange = struct({
 /**
  * Carries state that Kafka has no record for, in tagged fields that Kafka ignores. The first leader
  * publishes the cluster ID (which Kafka sets when formatting directories). Snapshots store the
- * recently deleted topics and the ID of the last forced recovery. The first user comes with a
- * secret from which SCRAM responses for unknown users are derived.
+ * recently deleted topics and the ID of the last forced recovery. The first user is created
+ * together with a secret from which SCRAM responses for unknown users are derived.
  */
 const noOp = struct({
   clusterId: nullableString({ tag: CLUSTER_ID_TAG, default: null }),

@@ -28,9 +28,9 @@ export function imageOf(storage: RaftLog): MetadataImage {
 }
 
 /**
- * Returns the stored brokers if the log has a voter that is not in the configuration. After a full
- * restart, nothing is applied until there is a leader, and electing one requires the addresses of
- * such voters.
+ * Returns the brokers in the stored metadata if the log has a voter that is not in the
+ * configuration. After a full restart, no metadata is applied until there is a leader, but electing
+ * one requires the addresses of such voters.
  */
 export function brokersForAddedVoters(
   storage: RaftLog,

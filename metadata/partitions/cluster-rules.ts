@@ -21,7 +21,10 @@ export function directoryOn(broker: Pick<BrokerImage, 'logDirs'> | undefined): s
   return broker?.logDirs.length === 1 ? broker.logDirs[0]! : ZERO_UUID
 }
 
-/** Returns false if the broker lacks the directory. Its replicas are offline until it returns. */
+/**
+ * Returns false if the broker lacks the directory, in which case the directory's replicas are
+ * offline until it is back.
+ */
 export function hasDirectory(
   broker: Pick<BrokerImage, 'logDirs'> | undefined,
   directory: string | undefined,

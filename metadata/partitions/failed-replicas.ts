@@ -2,8 +2,9 @@
  * Handles replicas that their brokers report as failed, individually or by log directory.
  *
  * After a disk failure, the replica is offline until its broker registers again or its leader
- * reports that it has caught up. After corruption, a leader hands leadership to an in-sync replica
- * and is repaired from it. If there is no such replica, it continues with the data it has.
+ * reports that it has caught up. A leader whose log is corrupt hands leadership to an in-sync
+ * replica and is repaired from that replica. If there is none, the leader continues with the data
+ * it has.
  */
 import {
   FENCED_LEADER_EPOCH,
@@ -41,7 +42,8 @@ export function decideFailedReplica(view: View, report: FailedReplica): Decision
     if (report.leaderEpoch > partition.leaderEpoch) return unchanged(NOT_CONTROLLER)
   }
   const rules = new ClusterRules(image, view.settings).of(topic.name)
-  // Keep the last replica: with no leader, it could not catch up and return once space is freed.
+  // Keep the last active replica online even though its disk is full. If it went offline, there
+  // would be no leader to catch up with once space is freed, so it could not rejoin the ISR.
   if (report.isFull && isLastActive(partition, report.brokerId, rules)) return unchanged(NONE)
   const afterBadData = report.isDropping ? afterLoss : afterCorruption
   const decide = report.isDamaged ? afterBadData : afterStorageFailure
@@ -96,7 +98,9 @@ function isLastActive(partition: PartitionImage, brokerId: number, rules: Partit
   return partition.isr.every((id) => id === brokerId || !rules.isActive(partition, id))
 }
 
-/** Handles a follower that drops records. Its leader still has a complete log. */
+/**
+ * Removes a follower from the ISR and ELR because it is about to drop records and fetch them again.
+ */
 function afterLoss(
   topicId: string,
   partition: PartitionImage,
@@ -109,8 +113,9 @@ function afterLoss(
 }
 
 /**
- * Handles a corrupt replica. A leaderless partition waits for a complete replica, if there is one.
- * The corrupt replica remains the last resort until another replica can acknowledge writes.
+ * Removes a corrupt replica from the ISR and ELR, unless that would leave the partition without its
+ * leader or without any other eligible replica. The corrupt replica can still be elected as a last
+ * resort until the other replicas can acknowledge writes.
  */
 export function afterCorruption(
   topicId: string,

@@ -5,8 +5,8 @@
  *
  * A replica that is in the ISR, or was in it when it fell below the minimum, has all acknowledged
  * records, so its report is accepted and another leader is elected. Reports from other replicas are
- * not, since their records may belong to a history that an unclean election discarded or that
- * continued without them.
+ * rejected, because their extra records may have been discarded by an unclean election, or replaced
+ * while the replica was out of sync.
  *
  * Invariant: each accepted report removes one replica from those known to be complete, and it can
  * return only by catching up. Leadership therefore cannot alternate forever.
@@ -30,7 +30,8 @@ import { changedPartition, changePartition, type PartitionRules } from './partit
 import type { LeaderObjection, LeaderYield } from './replica-apis.ts'
 
 /**
- * Responds with NONE if the leader was removed, ELECTION_NOT_NEEDED if it keeps this epoch, or
+ * Decides a follower's report that its leader is missing committed records. Responds with NONE if
+ * the leader was removed, ELECTION_NOT_NEEDED if the leader stays, or
  * ELIGIBLE_LEADERS_NOT_AVAILABLE if the partition must wait for a complete replica.
  */
 export function decideObjection(view: View, objection: LeaderObjection): Decision<number> {
@@ -106,7 +107,8 @@ function objectionError(
     return id !== leader && image.brokers.has(id)
   })
   if (isr.includes(brokerId) || outside.includes(brokerId)) return NONE
-  // No write is acknowledged until one of those replicas returns, and it may object as well.
+  // Below the minimum ISR, no write is acknowledged until a replica in `outside` returns. That
+  // replica may report the leader too, so the follower is told to wait.
   const hasMinIsr = isr.length >= Math.min(rules.minInsyncReplicas, replicas.length)
   const isAwaited = !hasMinIsr && outside.length > 0 && !rules.isUncleanAllowed
   return isAwaited ? ELIGIBLE_LEADERS_NOT_AVAILABLE : ELECTION_NOT_NEEDED

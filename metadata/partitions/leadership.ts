@@ -9,7 +9,10 @@ import { type MetadataRecord, NO_LEADER } from '../image/records.ts'
 import type { ClusterRules } from './cluster-rules.ts'
 import { changePartition, type PartitionRules } from './partition-change.ts'
 
-/** Kept small because each node applies a batch in a single event loop iteration. */
+/**
+ * The limit on partition changes per batch. It is small because each node applies a batch in a
+ * single event loop iteration.
+ */
 export const CHANGES_PER_BATCH = 250
 
 /** Yields one repair record for each unhealthy partition. */

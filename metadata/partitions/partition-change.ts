@@ -29,9 +29,15 @@ import { NO_LEADER, partitionChangeRecord, type RecordOf } from '../image/record
 
 export const RECOVERED = 0
 export const RECOVERING = 1
-/** After a forced recovery, no leader is elected until all brokers have reported their logs. */
+/**
+ * A leader recovery state, set by a forced quorum recovery. No leader is elected until all brokers
+ * have reported their logs.
+ */
 export const UNVERIFIED = 2
-/** Every replica that should be complete is missing records, so the logs must be compared. */
+/**
+ * A leader recovery state, set when every replica that should be complete is missing records. No
+ * leader is elected until the replicas' logs have been compared.
+ */
 export const UNCOMPARED = 3
 
 export const isLeaderUnknown = (recoveryState: number): boolean => recoveryState >= UNVERIFIED
@@ -60,7 +66,10 @@ export interface PartitionTarget {
   readonly wanted?: readonly number[]
   /** True if `wanted` is the original replica set and the reassignment is being cancelled. */
   readonly isCancel?: boolean
-  /** A non-replica that has the records. It is added until the target replicas have copied them. */
+  /**
+   * A broker that has the partition's records but is not one of its replicas. It is added to the
+   * replica list until the target replicas have copied the records from it.
+   */
   readonly source?: number
   readonly leaderRecoveryState?: number
   /** New directory IDs, by broker ID. */
@@ -70,7 +79,10 @@ export interface PartitionTarget {
    * elected again.
    */
   readonly uncertain?: ReadonlySet<number>
-  /** Like `uncertain`, but probably complete. They are a last resort if the others are lost. */
+  /**
+   * Replicas that are treated like `uncertain` ones but probably have all records. They join the
+   * last known ELR, so they can be elected if all other replicas are lost.
+   */
   readonly suspect?: ReadonlySet<number>
   /** Replicas that are known to have lost records. */
   readonly lost?: ReadonlySet<number>
@@ -139,13 +151,16 @@ export function changedPartition(before: PartitionImage, change: Change): Partit
   }
 }
 
-/** Returns true if the metadata treats the replica as complete, or probably complete. */
+/**
+ * Returns true if the replica is in the ISR, the ELR or the last known ELR. The controller may
+ * elect such a replica because it expects it to have every acknowledged record.
+ */
 export function isCounted(partition: PartitionImage, brokerId: number): boolean {
   const { isr, eligibleLeaderReplicas, lastKnownElr } = partition
   return [isr, eligibleLeaderReplicas, lastKnownElr].some((ids) => ids.includes(brokerId))
 }
 
-/** Returns true if the replica is the only one for which `isCounted` holds. */
+/** Returns true if the replica is the only one in the ISR, the ELR and the last known ELR. */
 export function isLastWithAll(partition: PartitionImage, brokerId: number): boolean {
   const { isr, eligibleLeaderReplicas, lastKnownElr } = partition
   const isOther = (id: number) => id !== brokerId
@@ -255,9 +270,9 @@ class PartitionChange {
   }
 
   /**
-   * Returns the partial copies that a cancellation can drop immediately, instead of copying on
-   * while another replica is offline. Only active brokers qualify, because one that is restarting
-   * may have been complete a moment ago.
+   * Returns the incomplete new replicas that a cancellation can remove immediately. Otherwise they
+   * would keep replicating for as long as an original replica is offline. Only replicas on active
+   * brokers qualify, because one that is restarting may have been complete a moment ago.
    */
   #partialCopies(wanted: readonly number[]): number[] {
     const { addingReplicas, eligibleLeaderReplicas, isr, lastKnownElr } = this.#before
@@ -297,9 +312,9 @@ class PartitionChange {
   }
 
   /**
-   * Returns true for a partition's only replica if it is durable. It stays leader while its broker
-   * is down: no other could lead, and it returns with everything that consumers saw. Electing it
-   * again would only cost a record.
+   * Returns true if the partition has a single replica and uses `flush=group`. That replica stays
+   * leader while its broker is down, because no other could lead and it returns with every record
+   * that consumers saw. This saves the metadata record for electing it again.
    */
   #isSole(): boolean {
     const [only] = this.#replicas
@@ -316,7 +331,10 @@ class PartitionChange {
     )
   }
 
-  /** Updates the last known ELR, newest first. The last leader has at least what the others had. */
+  /**
+   * Updates the last known ELR. The last leader goes first, because it has every acknowledged
+   * record that the other members have.
+   */
   #keepLastKnown(): void {
     if (!this.#rules.isElrEnabled || this.#hasMinIsr()) return
     const { eligibleLeaderReplicas, isr, leader, lastKnownElr } = this.#before
@@ -331,7 +349,10 @@ class PartitionChange {
     )
   }
 
-  /** True if the ISR can acknowledge writes, which replicas outside it may then be missing. */
+  /**
+   * Returns true if the ISR is large enough to acknowledge writes. Replicas outside it may then be
+   * missing acknowledged records.
+   */
   #hasMinIsr(): boolean {
     return this.#isr.length >= this.#minIsr()
   }
@@ -383,7 +404,10 @@ class PartitionChange {
     return active[0] ?? this.#replicas.find((id) => this.#elr.includes(id) && this.#isActive(id))
   }
 
-  /** Elects the first of the last known ELR, or waits for it, once the ISR and ELR are empty. */
+  /**
+   * Once the ISR and ELR are empty, returns the first member of the last known ELR. Returns
+   * undefined while that replica is inactive, so that the partition waits for it.
+   */
   #lastResort(): number | undefined {
     if (this.#isr.length > 0 || this.#elr.length > 0) return undefined
     const [first] = this.#lastKnown

@@ -225,7 +225,10 @@ export function listReassignments(
   return { errorCode: NONE, errorMessage: null, topics }
 }
 
-/** Returns the brokers left holding a partition whose reassignment would complete immediately. */
+/**
+ * Returns the target brokers of the reassignments that would complete immediately because they only
+ * remove replicas and all remaining ones are in sync.
+ */
 export function remainingNodes(
   image: MetadataImage,
   request: AlterPartitionReassignmentsRequest,

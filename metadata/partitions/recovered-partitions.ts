@@ -65,7 +65,10 @@ export interface RecoveredPartitionsDeps {
 
 const POLL_AGAIN_MS = 500
 const WARNING_INTERVAL_MS = 30_000
-/** Time to wait after the last new broker registers, as recovered metadata may not list all. */
+/**
+ * How long elections wait after a previously unseen broker registers. More brokers may follow,
+ * because the recovered metadata may not list all of them.
+ */
 const GATHER_MS = 10_000
 
 interface BrokerReport {
@@ -79,7 +82,7 @@ interface BrokerReport {
 export class RecoveredPartitions {
   readonly #deps: RecoveredPartitionsDeps
   readonly #reports = new Map<number, BrokerReport>()
-  /** True if any partition may need such an election. */
+  /** True if some partition may be in the `UNVERIFIED` or `UNCOMPARED` state. */
   #isPending = false
   #querying: Promise<void> | undefined
   #nextQueryMs = Number.NEGATIVE_INFINITY
@@ -91,12 +94,18 @@ export class RecoveredPartitions {
     this.#deps = deps
   }
 
-  /** Called on becoming leader, and whenever a partition may have entered one of these states. */
+  /**
+   * Called when this node becomes the controller, and whenever a partition may have become
+   * `UNVERIFIED` or `UNCOMPARED`.
+   */
   begin(): void {
     this.#isPending = true
   }
 
-  /** Must be called frequently on the leader. Rejects if a decision fails. */
+  /**
+   * Queries the brokers and elects leaders where possible. The active controller must call this
+   * frequently. Rejects if a decision fails.
+   */
   async check(): Promise<void> {
     if (!this.#isPending) return
     const nowMs = this.#deps.clock.monotonicMs()
@@ -245,7 +254,10 @@ export class RecoveredPartitions {
     return this.#unreadableIds(topic, partition).length === 0
   }
 
-  /** Returns the brokers whose log is unreadable, or is missing while no other has records. */
+  /**
+   * Returns the brokers whose log of the partition is unreadable. If no broker has any records,
+   * also returns those whose log is missing.
+   */
   #unreadableIds({ id: topicId }: TopicImage, { index }: PartitionImage): number[] {
     const key = keyOf({ topicId, partition: index })
     const ends = [...this.#reports].map(([id, report]) => ({ id, end: report.ends.get(key) }))

@@ -21,7 +21,7 @@ export interface LogFacts {
   readonly directoryId: string
   /** The directory is older than the node's last run. */
   readonly isOld: boolean
-  /** The directory was absent during that run. */
+  /** The node's last run did not have this directory. */
   readonly wasAbsent: boolean
   /** The log ends before an offset that was known to be committed. */
   readonly isShort: boolean
@@ -36,8 +36,8 @@ export function knownDirectory(partition: PartitionImage, nodeId: number): strin
 }
 
 /**
- * For a replica with no log, returns true if it had one that the metadata relies on. `isRemembered`
- * is true if the checkpoint files list it.
+ * Returns true if a replica that has no log on disk has lost one that the metadata relies on.
+ * `isRemembered` is true if the checkpoint files list the log.
  */
 export function isLogGone(
   partition: PartitionImage,

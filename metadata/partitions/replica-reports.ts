@@ -71,7 +71,10 @@ class ReportedReplica {
     this.#rules = rules
   }
 
-  /** See `ReplicaGroup` for the meaning of `directoryId`. */
+  /**
+   * Returns the partition change for a reported state. `directoryId` is the log directory that
+   * holds, or last held, the replica, and is empty if unknown.
+   */
   changeAs(state: ReplicaState, directoryId: string): Change {
     if (state === 'missing') return this.#whenMissing(directoryId)
     const location = directoryId === '' ? undefined : new Map([[this.#id, directoryId]])

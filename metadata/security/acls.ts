@@ -30,7 +30,7 @@ import type { MetadataRecord } from '../image/records.ts'
 /** Limit per request, as in Kafka, because all changes of a request go into one batch. */
 const CHANGES_MAX = 10_000
 const TOO_MANY = `Cannot change more than ${CHANGES_MAX} ACLs in one request.`
-/** Limits on the ACLs that the filters of one DeleteAcls request are compared with, and match. */
+/** Limits on the work of one DeleteAcls request: filter comparisons, and ACLs matched. */
 const COMPARISONS_MAX = 2_000_000
 const MATCHES_MAX = 100_000
 const TOO_BROAD = 'The request has too many broad ACL filters; send them in several requests.'
@@ -175,7 +175,8 @@ function validationError(acl: Acl): string | undefined {
   if (!/^[^:]+:./s.test(acl.principal))
     return `Could not parse principal from '${acl.principal}'. Use TYPE:NAME, such as User:alice.`
   if (acl.host === '') return 'Host should not be empty. Use an IP address, or * for all hosts.'
-  // Kafka accepts any host. That is harmless for an allow ACL, but a deny ACL would deny nothing.
+  // Kafka accepts any string as the host. An invalid host is harmless in an allow ACL, but a deny
+  // ACL with one would silently deny nothing.
   if (acl.permissionType !== PERMISSIONS.deny || isAclHost(acl.host)) return undefined
   return (
     `Host '${acl.host}' would match no client. Use one IP address, or * for all hosts; host ` +

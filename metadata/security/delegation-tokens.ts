@@ -82,7 +82,8 @@ export function decideCreateToken(
   } = describe(record, hmacOfToken(secret, record.tokenId))
   const times = { issueTimestampMs: issueTimestamp, expiryTimestampMs: expiryTimestamp }
   const result = { ...shown, ...times, maxTimestampMs: maxTimestamp, errorCode: NONE }
-  // Expired tokens do not count towards the limits, so they must not pile up until the next sweep.
+  // Also remove expired tokens. They do not count towards the limits, so they could otherwise
+  // accumulate without bound until the next periodic removal.
   return { records: [...expiredTokenRecords(image, nowMs).slice(0, REMOVALS_MAX), record], result }
 }
 
@@ -148,7 +149,10 @@ interface FoundToken extends TokenImage {
   readonly tokenId: string
 }
 
-/** Returns the token, or an error code if it is unknown, expired or not this client's to change. */
+/**
+ * Returns the token, or an error code if it is unknown or expired, or if the caller is neither its
+ * owner nor a renewer.
+ */
 function findFor(
   { image, settings }: Pick<View, 'image' | 'settings'>,
   hmac: Buffer,
@@ -168,7 +172,7 @@ function findFor(
 
 const hmacs = new WeakMap<TokenImage, { readonly secret: string; readonly hmac: Buffer }>()
 
-/** A request may need the HMAC of every token, which is too slow to compute each time. */
+/** Caches a token's HMAC. A request may need the HMACs of all tokens, which is slow to compute. */
 function cachedHmac(secret: string, tokenId: string, token: TokenImage): Buffer {
   const known = hmacs.get(token)
   if (known?.secret === secret) return known.hmac

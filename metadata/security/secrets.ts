@@ -14,7 +14,7 @@ import {
 } from '../image/image.ts'
 import { credentialRecord, type MetadataRecord, noOpRecord } from '../image/records.ts'
 
-/** Encrypted values share a prefix, so they can be recognized in base64 too. */
+/** Encodes an encrypted value as base64. Its prefix identifies it as encrypted after decoding. */
 const asText = (sealed: Buffer) => sealed.toString('base64')
 const ofText = (text: string) => Buffer.from(text, 'base64')
 
@@ -25,7 +25,10 @@ const PURPOSES = {
 } as const
 const purposeOfUser = (name: string, mechanism: number, what: string) =>
   JSON.stringify([what, mechanism, name])
-/** A successor's key is copied from the other mechanism's credential, possibly encrypted. */
+/**
+ * A successor's key (see `Successor`) is copied from the other mechanism's credential while still
+ * encrypted, so it must be decrypted with that credential's purpose string.
+ */
 const purposeOfSuccessor = (name: string, mechanism: number) =>
   purposeOfUser(name, otherScramCode(mechanism), PURPOSES.storedKey)
 const purposeOfSetting = (name: string) => JSON.stringify(['setting', name])

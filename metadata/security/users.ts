@@ -106,8 +106,9 @@ export function decideAlterUsers(
 }
 
 /**
- * When only one of a user's two credentials changes, records in the other which password is the
- * newest (see `Successor`). `altered` has the keys of all credentials that the request names.
+ * Returns the records that tell SASL/PLAIN which password is the newest. When a request changes
+ * only one of a user's two SCRAM credentials, the newest password's verifier is stored in the other
+ * credential (see `Successor`). `altered` has the keys of all credentials in the request.
  */
 function successorRecords(
   { users }: MetadataImage,
@@ -130,7 +131,7 @@ function successorRecords(
     succeed(name, SCRAM[mechanism].code, credential)
   }
   for (const { name, mechanism } of deleted) {
-    // Without a successor on either credential, PLAIN has been using the SHA-512 one.
+    // If neither credential has a successor, PLAIN has been checking the SCRAM-SHA-512 one.
     const credential = users.get(userKey(mechanism, name))!
     const wasInUse =
       mechanism === SCRAM['SCRAM-SHA-512'].code ||
@@ -225,7 +226,7 @@ function userRecord({
   return credentialRecord({ name, mechanism: SCRAM[mechanism].code }, credential)
 }
 
-/** The secret is generated with the first user and never changes. */
+/** Generates the secret for SCRAM responses to unknown users, once, with the first user. */
 function secretRecords(image: MetadataImage, random: Random): MetadataRecord[] {
   if (image.loginSecret !== undefined) return []
   return [noOpRecord({ loginSecret: random.bytes(SECRET_BYTES).toString('base64url') })]

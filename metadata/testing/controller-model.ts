@@ -74,7 +74,9 @@ export class ControllerModel {
   readonly #parted = new Set<string>()
   /** The leader of each partition and epoch. */
   readonly #leaders = new Map<string, number>()
-  /** Partitions whose last replica lost records, and whose topic prefers that to waiting. */
+  /**
+   * Partitions whose last replica lost records, and whose topic settings allow it to lead anyway.
+   */
   readonly #hurried = new Set<string>()
   #nextOffset = 0
   #nextId = 1
@@ -250,7 +252,8 @@ export class ControllerModel {
     if (kept === acknowledged.length) return
     // Disks may be corrupt or restored from old copies, so compare with the best remaining log.
     const best = Math.max(...partition.replicas.map((id) => this.#kept(key, this.#log(key, id))))
-    // Of two diverged histories the newer one wins, whichever was acknowledged last.
+    // If the replicas have diverged, the log with the newer epoch wins, even if the other one holds
+    // the records that were acknowledged last.
     const isCompared = was?.leaderRecoveryState === UNCOMPARED
     const isNewer = (isCompared && this.#parted.has(key)) || this.#hurried.delete(key)
     const what = `${key}: ${leader} leads with ${log}, and ${acknowledged} was acknowledged`
@@ -290,7 +293,9 @@ export class ControllerModel {
     disks.checkpoint((key, log) => this.#kept(key, log))
   }
 
-  /** Starts a new process, with whatever survived the way in which the previous one ended. */
+  /**
+   * Starts a new broker process. `end` determines how the previous one ended and what data is left.
+   */
   #start(end: 'clean' | 'crash' | 'wiped' | 'changed', machine = this.#anyMachine()): void {
     const { id, disks } = machine
     const before = this.image.brokers.get(id)
@@ -435,7 +440,10 @@ export class ControllerModel {
     this.#acknowledged.set(key, log)
   }
 
-  /** A zombie leader that does not know it is fenced and can acknowledge writes on its own. */
+  /**
+   * Simulates a write to a zombie leader, which does not know that it is fenced and can acknowledge
+   * writes on its own.
+   */
   #zombie(): void {
     const held = this.#anyPartition()
     if (held === undefined) return
@@ -450,7 +458,7 @@ export class ControllerModel {
     // A replica that has since become suspect was also in the leader's ISR.
     const hadOthers = [...eligibleLeaderReplicas, ...lastKnownElr].some((id) => id !== leader)
     const isFenced = this.image.brokers.get(leader)?.isFenced !== false
-    // Continue only if it led with an ISR of one and that met the minimum.
+    // Continue only if the zombie was the only ISR member and `min.insync.replicas` is 1.
     if (!isAlone || hadOthers || !isFenced || minInsyncReplicas > 1) return
     if (!partition.eligibleLeaderReplicas.includes(leader)) return
     const log = [...this.#log(key, leader), this.#nextRecord++]

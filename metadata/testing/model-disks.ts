@@ -135,7 +135,10 @@ export class ModelDisks {
     return taken
   }
 
-  /** Restores a copy from before the last run. Newer copies are left to follower objections. */
+  /**
+   * Restores a directory from a copy taken before the last run. Newer copies are not used, because
+   * only a follower's report (leader-objections.ts) would detect them.
+   */
   #restore(registered: BrokerImage | undefined): void {
     const at = this.#copies.findIndex(({ id, lastRun }) => {
       const isKnown = registered !== undefined && lastRun >= 0 && registered.epoch > lastRun
@@ -233,7 +236,10 @@ export class ModelDisks {
     this.follow(image, nodeId)
   }
 
-  /** Restarts missing logs empty once the metadata stops relying on them, or elects them. */
+  /**
+   * Lets a replica whose log is missing start again with an empty one, once the metadata no longer
+   * relies on the log or the replica is elected leader.
+   */
   follow(image: MetadataImage, nodeId: number): void {
     for (const [key, toldIn] of this.#awaited) {
       const [topicId, index] = key.split('/')

@@ -131,7 +131,10 @@ function pick(
   return replicas
 }
 
-/** Prefers unfenced brokers, then the rack with the fewest replicas, then the host. */
+/**
+ * Ranks a broker for the next replica; lower is better. Unfenced brokers come first, then those in
+ * the rack with the fewest replicas so far, then those on the host with the fewest.
+ */
 function cost(broker: Located, taken: ReadonlyMap<string, number>): number {
   const inRack = taken.get(broker.inRack) ?? 0
   const onHost = taken.get(broker.onHost) ?? 0

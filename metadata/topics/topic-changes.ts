@@ -54,7 +54,10 @@ const DUPLICATE_NAME: Refused = {
   message: 'Duplicate topic name.',
 }
 
-/** Each node applies a batch in one event loop iteration. A topic is never split over batches. */
+/**
+ * The target size of a batch, kept small because each node applies a batch in one event loop
+ * iteration. A topic is never split over batches.
+ */
 const PARTITIONS_PER_BATCH = 250
 /** Applying a topic and its settings costs about as much as this many partitions. */
 const TOPIC_WEIGHT = 5
@@ -244,7 +247,10 @@ function topicToDelete(
   return topicById(image, topicId) ?? UNKNOWN_ID
 }
 
-/** A group's partition depends on the partition count, so adding any would orphan most groups. */
+/**
+ * The error for internal topics. A group's coordinator partition depends on the partition count, so
+ * after adding partitions most groups would no longer find their state.
+ */
 const NEVER_GROWS: Refused = {
   error: INVALID_PARTITIONS,
   message:

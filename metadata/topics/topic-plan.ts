@@ -123,8 +123,8 @@ function placed(topic: NewTopic, context: PlanContext): Assignments | Refused {
 }
 
 /**
- * Chooses brokers for `count` new partitions. A dedicated controller cannot serve clients, so it is
- * used only if there are too few other nodes, and then as a fenced broker is: never as the leader.
+ * Chooses brokers for `count` new partitions. A dedicated controller cannot serve clients, so it
+ * gets replicas only if there are too few other nodes, and is never chosen as the leader.
  */
 export function placeOn(
   { image, settings }: Pick<PlanContext, 'image' | 'settings'>,
