@@ -104,7 +104,8 @@ export class ClusterMember {
       directoryId: claim.directoryIds.get(claim.metadataDirectory)!,
       incarnationId: deps.incarnationId,
       clusterId: () => this.quorum.image.clusterId ?? claim.clusterId,
-      // Other nodes may have sent their hello before the image is loaded.
+      // This is evaluated for each handshake, because other nodes may connect before this node has
+      // loaded its metadata image.
       isNew: () => !deps.wasMember && this.quorum.image.clusterId === undefined,
     }
     this.self = self
@@ -236,7 +237,8 @@ export class ClusterMember {
   }
 
   /**
-   * Served from the start, because a node that denies the call is assumed to be an older release.
+   * Registers the handler for range reads. This happens before the node has any replicas, because
+   * callers assume that a node without the handler runs an older release.
    */
   #serveRangeReads(): RangeReads {
     const reads = new RangeReads({

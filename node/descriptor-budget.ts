@@ -4,7 +4,10 @@
  */
 import { OPEN_FILES_MAX } from '../log/store/shared-resources.ts'
 
-/** For indexes, checkpoints, unsynced segments, state stores, other nodes and HTTP. */
+/**
+ * Descriptors reserved for indexes, checkpoints, unsynced segments, state stores, connections to
+ * other nodes and HTTP.
+ */
 const OTHER_FILES_MAX = 4096
 
 export interface DescriptorBudget {

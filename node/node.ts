@@ -80,7 +80,7 @@ import { VERSION } from './version.ts'
 
 const SAMPLE_MS = 1000
 const CLEANING_MS_MIN = 100
-/** How often startup logs what it is waiting for: a new reason, and an unchanged one. */
+/** How often startup logs what it is waiting for, if the reason has changed and if it has not. */
 const WAITING_LOG_MS = 5000
 const WAITING_STILL_MS = 60_000
 const POLL_AGAIN_MS = 20
@@ -389,7 +389,8 @@ export class Node {
     await member.session.start()
     await partitions.settled()
     const isReported = await partitions.reportReplicas()
-    // The image may be stale, or contain another process with this node's ID.
+    // Use the image's registration only if it is this process's. The image may be stale, or may
+    // hold the registration of another process with this node's ID.
     const { image } = member.quorum
     const registered =
       member.brokerEpoch(image) < 0 ? undefined : image.brokers.get(settings.nodeId)
@@ -529,7 +530,10 @@ async function claimAll(world: World, settings: Settings, logger: Logger, store:
   return { claim, wasMember }
 }
 
-/** Reads the log directories' run marks, before any log is opened or the broker registers. */
+/**
+ * Reads the `last-run` file of each log directory, which reveals whether the directory is an
+ * outdated copy (see run-marks.ts). This must run before any log is opened or the broker registers.
+ */
 function marksOf({ disk }: World, logger: Logger, member: ClusterMember, claim: Claim): RunMarks {
   const { nodeId, incarnationId } = member.self
   const paths = [...claim.directoryIds].filter(([, id]) => claim.logDirectoryIds.includes(id))
@@ -537,7 +541,11 @@ function marksOf({ disk }: World, logger: Logger, member: ClusterMember, claim: 
   return new RunMarks(deps, member.quorum.image)
 }
 
-/** Ranks duplicate copies of a log by recency. The metadata has its directory of the last run. */
+/**
+ * Ranks one of several copies of a log that were found in different directories. The criteria, in
+ * order: the copy has the current topic ID, its directory was used more recently, and the metadata
+ * assigns the replica to that directory.
+ */
 function rankOf(copy: ListedLog, image: MetadataImage, nodeId: number, marks: RunMarks): number[] {
   const topic = image.topics.get(copy.topic)
   const partition = topic?.partitions[copy.partition]
@@ -552,8 +560,8 @@ function settingsOf(topic: string, member: ClusterMember) {
 }
 
 /**
- * Waits until this node has applied all metadata committed so far and knows its cluster ID. The
- * local metadata may be stale, and would make valid logs look like strays.
+ * Waits until this node has applied all metadata committed so far and knows its cluster ID. Until
+ * then the local metadata may be stale, and valid logs could be mistaken for stray logs.
  */
 async function joinCluster(
   { clock, disk }: World,

@@ -55,7 +55,7 @@ export class NodeConfigs implements ConfigsPort {
         error === undefined ? this.#describe(resourceType, resourceName, configurationKeys) : []
       return {
         errorCode: error?.errorCode ?? 0,
-        // Kafka leaves the field at its schema's default here, which is not null.
+        // On success, Kafka sends an empty error message here rather than null.
         errorMessage: error?.errorMessage ?? '',
         resourceType,
         resourceName,

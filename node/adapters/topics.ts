@@ -73,8 +73,9 @@ export class NodeTopics implements TopicsPort {
     context: RequestContext,
     names: readonly string[],
   ): Promise<ReadonlyMap<string, number>> {
-    // The mutation quota rejects only API versions that support its error, so the controller must
-    // see the CreateTopics request that is sent on the client's behalf.
+    // Present the request to the controller as CreateTopics at its latest version, instead of the
+    // client's Metadata request. The mutation quota rejects only API versions that support
+    // THROTTLING_QUOTA_EXCEEDED.
     const { principal, clientId, clientHost } = context
     const api = { apiKey: createTopics.key, apiVersion: createTopics.versions[1] }
     return this.create({ principal, clientId, clientHost, ...api }, names)

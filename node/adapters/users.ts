@@ -20,7 +20,10 @@ export class NodeUsers implements UsersPort {
   readonly #quorum: Pick<MetadataQuorum, 'image'>
   readonly #settings: Pick<Settings, 'optionalText'> | undefined
   readonly #vault: (() => Vault) | undefined
-  /** Decrypted credentials. Password checks rely on getting the same object until it changes. */
+  /**
+   * Caches decrypted credentials. Password checks rely on getting the same object back for as long
+   * as a credential is unchanged.
+   */
   #opened = new WeakMap<ScramCredential, ScramCredential>()
   #openedBy: Vault | undefined
 

@@ -47,12 +47,13 @@ export interface CoordinatorsDeps {
   readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'brokerEpoch'>
 }
 
-/** The request context for calls that another node makes on behalf of a client. */
+/** The request context for AddPartitionsToTxn calls that a node makes on behalf of a client. */
 const OF_NODE = { apiVersion: addPartitionsToTxn.versions[1], connectionId: -1 }
 
 /**
- * Releases without transactions return the same code, so a client gets the same result from every
- * node during an upgrade. It is also the only code that librdkafka does not retry forever.
+ * Returns an error if the cluster's feature levels do not allow transactions. Releases without
+ * transactions return the same error code, so a client gets the same result from every node during
+ * an upgrade. It is also the only code that librdkafka does not retry forever.
  */
 function transactionsDisabled(
   image: MetadataImage,

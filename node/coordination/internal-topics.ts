@@ -50,7 +50,8 @@ function configsOf(
     { name: 'segment.bytes', value: String(settings.number(topic.settings.segmentBytes)) },
     { name: 'max.message.bytes', value: String(topic.maxMessageBytes) },
   ]
-  // Committed records survive the loss of any one node, even while another is offline.
+  // With three replicas and a minimum ISR of two, committed records survive the loss of any one
+  // node, even while another is offline.
   const isSafe = replicasOf(topic, settings, brokerCount) >= 3
   const minimum = topic.settings.minInsyncReplicas
   const value = minimum === undefined ? '2' : String(settings.number(minimum))

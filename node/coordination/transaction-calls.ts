@@ -5,8 +5,9 @@
  * Invariants:
  * - A marker is retried until it is written, its partition is deleted, or another coordinator takes
  *   over.
- * - A late marker is not written, since the next transaction may be open by then.
- * - A coordinator adds only partitions that it knows, so an unknown one has been deleted.
+ * - A marker that arrives late is not written, because it could end the next transaction.
+ * - A coordinator adds only partitions that are in its metadata, so a partition that is missing
+ *   when the marker is due has been deleted.
  */
 import { Backoff } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -126,7 +127,7 @@ export class TransactionCalls implements MarkerWriter {
     return this.#stalled.size
   }
 
-  /** See TransactionsPort. */
+  /** Verifies or adds a partition with the transaction's coordinator; see TransactionsPort. */
   async admit(admission: Admission): Promise<number> {
     const { transactionalId, producerId, producerEpoch, topic, partition, adds } = admission
     const { knowsAbortable = adds } = admission
@@ -214,8 +215,8 @@ export class TransactionCalls implements MarkerWriter {
   }
 
   /**
-   * The topic takes no transactional records, so there is nothing for a marker to end. Earlier
-   * releases let a producer add such a topic to its transaction.
+   * Gives up on a marker for a topic that does not accept transactional records, where there is no
+   * transaction to end. Earlier releases let a producer add such a topic to its transaction.
    */
   #skip(marker: PendingMarker, errorCode: number): void {
     this.failed++
@@ -226,7 +227,10 @@ export class TransactionCalls implements MarkerWriter {
     this.#finish(marker)
   }
 
-  /** Giving up would leave the transaction open in the partition, so the retries never end. */
+  /**
+   * Schedules another attempt. There is no retry limit, because giving up would leave the
+   * transaction open in the partition.
+   */
   #retryLater(marker: PendingMarker, errorCode: number): void {
     const { clock, logger } = this.#deps
     marker.failingSinceMs ??= clock.monotonicMs()
@@ -272,7 +276,8 @@ export class TransactionCalls implements MarkerWriter {
           })
     markers.forEach((marker, i) => {
       const errorCode = reply?.markers[i]?.topics[0]?.partitions[0]?.errorCode ?? NETWORK_EXCEPTION
-      // INVALID_PRODUCER_EPOCH: a later epoch has written there, so the transaction has ended.
+      // INVALID_PRODUCER_EPOCH means that the producer has already written to the partition in a
+      // later epoch, so this transaction has ended.
       if (errorCode === NONE || errorCode === INVALID_PRODUCER_EPOCH) this.#finish(marker)
       else if (errorCode === INVALID_TOPIC_EXCEPTION) this.#skip(marker, errorCode)
       else this.#retryLater(marker, errorCode)

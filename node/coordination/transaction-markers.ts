@@ -91,8 +91,9 @@ export class TransactionMarkers {
   }
 
   /**
-   * A coordinator starts a transaction only after all markers of the previous one are replicated,
-   * so an open transaction of an earlier epoch is one that it has lost. The caller must abort it.
+   * Returns the producer's open transaction if it belongs to an earlier epoch. A coordinator starts
+   * a transaction only after all markers of the previous one are replicated, so the coordinator
+   * must have lost track of such a transaction. The caller must abort it.
    */
   #findHanging({ topic, partition, producerId, producerEpoch }: Writer) {
     const replica = this.#partitions.find(topic, partition)

@@ -42,7 +42,7 @@ export interface HealthReport {
   readonly counts: Readonly<Record<FindingKind, number>>
 }
 
-/** One failed disk affects thousands of partitions; responses and metric series stay bounded. */
+/** Keeps responses and metric series small when a failed disk affects thousands of partitions. */
 export const LISTED_PER_KIND_MAX = 20
 
 /** A suspicious state. It becomes a finding once it has lasted for `graceMs` without progress. */

@@ -16,8 +16,8 @@ import { replicaSymptoms, STALL_MS } from './replicas.ts'
 import { Shortages } from './shortages.ts'
 
 /**
- * A follower of the metadata log may be installing a snapshot, during which its offset does not
- * advance.
+ * How long a follower's metadata log may stall before it is reported. The limit allows for
+ * installing a snapshot, during which the offset does not advance.
  */
 const FOLLOWER_STALL_MS = 15_000
 
@@ -113,7 +113,8 @@ function* metadataSymptoms(nodeId: number, quorum: RaftQuorum): Generator<Sympto
     }
   }
   if (leaderId !== nodeId) return
-  // A follower that receives heartbeats but no entries cannot tell that it is behind.
+  // The leader checks its followers, because a follower that receives heartbeats but no entries
+  // cannot tell that it is behind.
   for (const [id, endOffset] of followerOffsets(quorum)) {
     const isServing = quorum.image.brokers.get(id)?.isFenced === false
     if (id === nodeId || !isServing || endOffset < 0 || endOffset >= highWatermark) continue
@@ -133,7 +134,8 @@ function* metadataSymptoms(nodeId: number, quorum: RaftQuorum): Generator<Sympto
 }
 
 /**
- * A node whose disk was replaced is listed once per directory ID; the highest offset is current.
+ * Returns each node's metadata log end offset. A node whose disk was replaced is listed once per
+ * directory ID, and its highest offset is the current one.
  */
 function followerOffsets(quorum: RaftQuorum): Map<number, number> {
   const { voters, observers } = quorum.describe()

@@ -22,7 +22,7 @@ import { nameOf, STALL_MS } from './replicas.ts'
 const ASK_AFTER_MS = 5000
 const RESPONSE_TIMEOUT_MS = 2000
 const QUESTIONS_MAX = 5000
-/** Clients choose transactional IDs, which can be as long as a whole string of the protocol. */
+/** Transactional IDs are truncated to this length in findings, as clients may choose long ones. */
 const ID_LENGTH_MAX = 250
 
 export interface OpenTransactionsDeps {
@@ -67,7 +67,8 @@ export class OpenTransactions {
       if (replica.state !== 'leading') continue
       const offset = replica.lastStableOffset
       if (offset >= replica.highWatermark) continue
-      // The marker may be in a corrupt range, which has its own finding. An abort would be wrong.
+      // The transaction's marker may be in a corrupt range, which is reported separately. Advising
+      // the operator to abort the transaction would be wrong in that case.
       if (replica.log.corruptRanges.some(({ toOffset }) => toOffset > offset)) continue
       let blocked = before.get(replica)
       if (blocked?.offset !== offset) {
@@ -106,8 +107,9 @@ export class OpenTransactions {
   }
 
   /**
-   * A coordinator forgets a transaction only after its markers are replicated. If that happens
-   * during this call, the offset has moved and the suspect is discarded before the next report.
+   * Asks the coordinators which transaction blocks each partition. A transaction that ends during
+   * the call is not misreported as hanging: its coordinator forgets it only after the markers are
+   * replicated, and by then the last stable offset has moved and the suspect is discarded.
    */
   async #findOwners(suspects: Blocked[], transactions: OpenTransaction[]): Promise<void> {
     const partitions = this.#deps.image().topics.get(TRANSACTIONS_TOPIC.name)?.partitions ?? []
@@ -171,7 +173,10 @@ export class OpenTransactions {
   }
 }
 
-/** Undefined if the transaction has ended and only its marker is not replicated yet. */
+/**
+ * Returns the ID of the producer whose open transaction holds back the last stable offset. Returns
+ * undefined if the transaction has ended and its marker is not replicated yet.
+ */
 function blockingProducer({ replica, offset }: Blocked): number | undefined {
   return replica.log.activeProducers().find(({ currentTransactionStartOffset: start }) => {
     return start >= 0 && start <= offset

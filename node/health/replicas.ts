@@ -112,7 +112,7 @@ function* corruption(replica: Partition): Generator<Symptom> {
 function blockedWrites(replica: Partition): Symptom | undefined {
   const { topic, isr, minIsr, highWatermark, logEndOffset } = replica
   const kind = 'partition-not-writable'
-  // This check comes first because `refusal` would count it as a rejected request.
+  // Check the ISR size first, because `appendError` would count a rejected request in the metrics.
   if (replica.isLeader && isr.length < minIsr) {
     const explain = () => ({
       evidence:

@@ -7,7 +7,7 @@ import type { Symptom } from './findings.ts'
 
 /** With less free space, a single batch of the default maximum size no longer fits. */
 const FULL_BELOW_BYTES = 1024 * 1024
-/** Caps that threshold on a very small disk. */
+/** On a very small disk, the threshold is this fraction of the disk's size instead. */
 const FULL_BELOW_SHARE = 1 / 16
 /** A shortage is reported for this long after the last failure, so that it does not flap. */
 const REMEMBER_MS = 5000
@@ -43,12 +43,16 @@ export class Shortages {
     if (this.#deps.isRejectingClients()) this.#rejectingAtMs = clock.monotonicMs()
     if (probe.fullDiskRejections === this.#rejectedWrites) return
     this.#rejectedWrites = probe.fullDiskRejections
-    // The counter also includes some writes that were rejected after EMFILE.
+    // The counter also includes some writes that failed for lack of file descriptors (EMFILE), so
+    // rule that out before reporting a full disk.
     this.checkDescriptors()
     if (!this.#isRecent(this.#noDescriptorAtMs)) this.#noSpaceAtMs = clock.monotonicMs()
   }
 
-  /** Opens and closes one file, which works on every platform and under every kind of limit. */
+  /**
+   * Tests for a lack of file descriptors by opening and closing one file. This works on every
+   * platform and under every kind of limit.
+   */
   checkDescriptors(): void {
     const { clock, disk, directories } = this.#deps
     try {
@@ -96,7 +100,8 @@ export class Shortages {
     this.#measuring.add(directory)
     try {
       const space = await this.#deps.disk.space(directory)
-      // The rejected writes are explained by this disk, and the finding ends when it has space.
+      // If this disk was full, it explains the rejected writes. Forget them, so that the finding
+      // ends as soon as the disk has space again.
       if (isFull(this.#spaces.get(directory))) this.#noSpaceAtMs = Number.NEGATIVE_INFINITY
       this.#spaces.set(directory, space)
     } catch (error) {

@@ -114,7 +114,7 @@ export class ClusterLags {
     }
   }
 
-  /** During a rolling upgrade, a node that lacks the Lag call can still report its watermarks. */
+  /** Computes lags from high watermarks, for a node whose release does not have the Lag call. */
   async #askHighWatermarks(
     nodeId: number,
     positions: readonly CommittedPosition[],

@@ -1,9 +1,9 @@
 /**
  * Measures consumer lag in the partitions that this node hosts, on behalf of group coordinators.
  *
- * The reads of one request are limited in bytes and time. Scans are kept between requests, so an
- * offset that does not move costs no further reads, and a long run of aborted records is crossed
- * over several requests.
+ * The reads of one request are limited in bytes and time. The position of each scan is cached
+ * between requests, so a committed offset that does not move costs no further reads, and a long run
+ * of aborted records is scanned over several requests.
  */
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
@@ -85,7 +85,8 @@ export class PartitionLags {
   #scanOf(partition: Partition, offset: number, endOffset: number): Scan {
     const { topic, topicId, index, leaderEpoch, logStartOffset, log } = partition
     const fromOffset = Math.max(offset, logStartOffset)
-    // Only truncation and compaction change the records below the last stable offset.
+    // A cached scan stays valid until the log is truncated or compacted, so the key includes the
+    // leader epoch and the compaction count.
     const key = [topic, topicId, index, leaderEpoch, log.compactions, fromOffset].join('/')
     const scan = this.#scans.get(key) ??
       this.#olderScans.get(key) ?? { unread: new UnreadRecords(fromOffset), deferrals: 0 }

@@ -32,7 +32,8 @@ export interface Throughput {
 }
 
 class Track {
-  // Plain arrays: typed arrays of this size are allocated off-heap, which is slow for thousands.
+  // These are plain arrays because typed arrays of this size are allocated off-heap, which is slow
+  // with thousands of partitions.
   readonly records = new Array<number>(WINDOW_SECONDS + 1).fill(0)
   readonly bytes = new Array<number>(WINDOW_SECONDS + 1).fill(0)
   /** Number of recent samples that the rate covers; 0 while another node leads. */
@@ -69,7 +70,8 @@ export class ThroughputMeter {
       }
       track.records[slot] = flow.recordsIn
       track.bytes[slot] = flow.bytesIn
-      // A partition absent from the last sample had counters of 0, just like a new track.
+      // A partition that was absent from the last sample had counters of 0. A new track starts with
+      // zeros too, so the first interval can already be measured.
       track.steps = flow.isLeader ? Math.min(track.steps + 1, WINDOW_SECONDS, this.#samples - 1) : 0
       track.lastSeen = this.#samples
       recordsPerSecond += this.#rate(track, track.records)

@@ -20,7 +20,7 @@ export interface AddressDiscoveryDeps {
   onDiscovered(addresses: ReadonlyMap<number, PeerAddress>): void
 }
 
-/** A newly bootstrapped cluster has an image within this time. */
+/** The delay before each round of questions. In a new cluster, the node has an image by then. */
 const ASK_AFTER_MS = 500
 const RESPOND_WITHIN_MS = 500
 

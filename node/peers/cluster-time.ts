@@ -17,7 +17,7 @@ export interface ClusterTimeDeps {
   readonly logger: Logger
   /** The registered brokers. */
   brokers(): Iterable<{ readonly isFenced: boolean }>
-  /** The last cluster time that a previous process of this node saw; undefined if unknown. */
+  /** The last cluster time that this node saw before it restarted, or undefined if unknown. */
   readonly lastTimeMs?: number | undefined
 }
 
@@ -82,8 +82,9 @@ export class ClusterTime {
   }
 
   /**
-   * A clock for stored timestamps: the later of cluster time and local time. Anything stamped too
-   * early would expire too early once a jump in cluster time is finally accepted.
+   * Returns a clock for stored timestamps, which reads the later of cluster time and local time.
+   * While cluster time is ignoring a clock jump, timestamps taken from it would be too old, and the
+   * data would expire too early once the jump is accepted.
    */
   asClock(): Clock {
     const { clock } = this.#deps
@@ -99,7 +100,8 @@ export class ClusterTime {
   onControllerTime(wallMs: number): void {
     if (wallMs === NO_TIME) return
     this.#agreed = { wallMs, monotonicMs: this.#deps.clock.monotonicMs() }
-    // Only the controller knows whether the jump has been corrected since.
+    // Forget any clock jump that this node saw as the controller. Only the current controller knows
+    // whether it has been corrected since.
     this.#jumpedAtMs = undefined
   }
 
@@ -146,7 +148,7 @@ export class ClusterTime {
     return this.#agreed === undefined ? NO_TIME : Math.floor(at(this.#agreed, nowMs))
   }
 
-  /** Undefined while too few clocks are known. */
+  /** Returns the lower median of the brokers' clocks, or undefined while too few are known. */
   #median(nowMs: number): number | undefined {
     const wallsMs = [this.#deps.clock.nowMs()]
     for (const [broker, moment] of this.#clocks) {
@@ -176,7 +178,9 @@ export class ClusterTime {
     return nowMs - this.#jumpedAtMs >= JUMP_WAIT_MS
   }
 
-  /** Logs at info level at startup, where a jump usually means that the node was down for long. */
+  /**
+   * Logs a clock jump. At startup the level is info, because the usual cause is a long downtime.
+   */
   #logJump(aheadMs: number): void {
     const { logger } = this.#deps
     const fields = { aheadHours: Math.round(aheadMs / 3_600_000) }

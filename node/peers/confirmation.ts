@@ -22,9 +22,7 @@ export class Confirmation {
     this.#quorum = quorum
   }
 
-  /**
-   * True if this node was the leader at some moment after the call, with no successor until then.
-   */
+  /** Resolves to true if a majority confirmed this node as the quorum leader after the call. */
   ask(): Promise<boolean> {
     if (this.#running === undefined) return this.#begin()
     this.#next ??= this.#running.then(() => {
@@ -54,7 +52,8 @@ export class Confirmation {
     const leads = () => quorum.leaderId === this.#nodeId && quorum.leaderEpoch === leaderEpoch
     if (!leads()) return false
     try {
-      // A follower would forward the read; leading before and after proves that it stayed local.
+      // On a follower, `readIndex` is forwarded and succeeds too. Checking leadership before and
+      // after the call proves that this node served it as the leader.
       await quorum.readIndex(canWait)
     } catch (error) {
       if (error instanceof NotLeaderError || error instanceof QuorumTimeoutError) return false

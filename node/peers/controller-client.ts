@@ -35,7 +35,7 @@ const TIMEOUT_MS_MAX = 60_000
 const ADMIN_TIMEOUT_MS = 30_000
 /** Timeout for broker-to-controller requests, which the broker retries itself. */
 const BROKER_TIMEOUT_MS = 5000
-/** Timeout of one attempt. The node that was asked may have lost its leadership. */
+/** Timeout of one attempt, after which the request is sent to the current leader again. */
 const RESPOND_WITHIN_MS = 5000
 const RETRY_BACKOFF_MS = 20
 

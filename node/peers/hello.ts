@@ -150,7 +150,8 @@ export function rejectionReason(
       'correct controller.quorum.voters'
     )
   }
-  // Different voter lists would bootstrap two clusters, or leave the voter set to chance.
+  // Two new nodes must list the same voters. Otherwise they could bootstrap two clusters, or the
+  // voter set would depend on which node is elected first.
   const mismatch = isNew(self) && hello.isNew ? voterMismatch(self, hello, false) : undefined
   return mismatch ?? metadataVersionMismatch(self, hello)
 }

@@ -24,7 +24,10 @@ import type { Clock } from '../../base/clock.ts'
 
 /** Shortens the lease by 5% to allow for clock drift between machines. */
 const CLOCK_RATE = 0.95
-/** Limit on responses that wait for the image. A node further behind may lose its lease. */
+/**
+ * The most heartbeat responses that can wait for this node's image to catch up. A node that is
+ * further behind may lose its lease.
+ */
 const PENDING_MAX = 64
 
 interface Term {

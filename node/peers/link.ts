@@ -35,8 +35,9 @@ export interface LinkEvents {
   onUp(link: PeerLink, remote: RemoteNode): void
   onDown(link: PeerLink, error: RpcError | undefined): void
   /**
-   * `incarnationId` names the dead process if a newer one has responded. It is undefined if nothing
-   * listens at the address. `isFirstReport` is false for repeated notifications.
+   * Called when the node's process is known to be dead. `incarnationId` identifies that process if
+   * a newer one has responded, and is undefined if nothing listens at the address. `isFirstReport`
+   * is false for repeated notifications.
    */
   onDead(link: PeerLink, incarnationId: string | undefined, isFirstReport: boolean): void
   /** Two live processes have this node ID: the one at its address, and the caller `callerId`. */
@@ -53,7 +54,7 @@ const HELLO_WITHIN_MS = 1000
 const RETRY_AFTER_MS: readonly number[] = [10, 25, 50, 100, 200, 400, 1000]
 const BRIEF_MS = 100
 const RETRY_DENIED_AFTER_MS = 1000
-/** Bounds on how long a silent connection lasts before it is closed. */
+/** How long a connection is silent, at least and at most, before the transport closes it. */
 const SILENT_BEFORE_DOWN_MS_MIN = 400
 const SILENT_BEFORE_DOWN_MS_MAX = 1000
 const OFTEN_MS = 500
@@ -131,16 +132,19 @@ export class PeerLink {
     this.#connect()
   }
 
-  /** Records that a message arrived. The pulse carries none, so other streams must report them. */
+  /**
+   * Records that a message arrived from the node. The pulse stream carries no messages, so the
+   * other streams must call this.
+   */
   heard(): void {
     this.#heardBeforeMs = this.#heardAtMs
     this.#heardAtMs = this.#deps.clock.monotonicMs()
   }
 
   /**
-   * Estimates how long the node has been silent; undefined if it is connected or was never reached.
-   * For a frequent sender (a leader), the silence starts at its last message. For other nodes, only
-   * the time at which keep-alives stopped is known.
+   * Estimates how long the node has been silent. Returns undefined if it is connected or was never
+   * reached. For a node that sends frequently, such as the quorum leader, the silence starts at its
+   * last message. For other nodes it is estimated from when the connection was closed.
    */
   silentForMs(nowMs: number): number | undefined {
     if (this.isUp || this.remote === undefined) return undefined
@@ -151,8 +155,9 @@ export class PeerLink {
   }
 
   /**
-   * Probes a node that seems alive here but is suspected to be dead. `callerId` identifies another
-   * process that has called with this node ID; if the known process responds, the ID is duplicated.
+   * Opens a new connection to check a node that appears connected but may be dead. `callerId` is
+   * the incarnation ID of another process that has called with the same node ID. If the known
+   * process still responds, two processes are using that node ID.
    */
   suspect(callerId?: string): void {
     if (!this.isUp) this.reconnectNow()
@@ -270,7 +275,8 @@ export class PeerLink {
     const isFailing = isDenied || (!this.isRefusing && nowMs - this.#downAtMs > WAIT_LIMIT_MS)
     if (isFailing && error !== undefined) this.#events.onFailing(this, error)
     if (!this.isRefusing) return
-    // Still reported as a death: a node that cannot be called is useless, even as a leader.
+    // A node with a wrong address is reported as dead too. Other nodes cannot call it, so it cannot
+    // act as a leader.
     this.hasWrongAddress = this.#isDeathReported && this.#isStillSending(nowMs)
     if (this.hasWrongAddress) this.#events.onWrongAddress(this)
     if (this.#isDeathReported && nowMs - this.#deathReportedAtMs < DEAD_AGAIN_AFTER_MS) return

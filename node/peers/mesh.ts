@@ -207,9 +207,9 @@ export class Mesh {
   }
 
   /**
-   * Refreshes the node addresses. Also call it after the quorum has loaded a snapshot, which
-   * notifies no listener: the leader may be missing from this node's settings and be known only
-   * from there. `brokers` are registrations in the log that have not been applied yet.
+   * Refreshes the node addresses. It must also be called after the quorum has loaded a snapshot,
+   * which notifies no listener, because the snapshot may be the only source of the leader's
+   * address. `brokers` are registrations that are in the log but have not been applied yet.
    */
   meet(brokers?: MetadataImage['brokers']): void {
     assert(this.#membership !== undefined, 'join() must be called first')
@@ -294,7 +294,10 @@ export class Mesh {
   }
 }
 
-/** Keeps the death of one process from being attributed to a successor that has registered. */
+/**
+ * Returns true if the dead process is the one that is registered for the node. This keeps its death
+ * from fencing a newer process that has registered since.
+ */
 function isRegisteredAs(
   image: MetadataImage,
   nodeId: number,

@@ -36,12 +36,16 @@ export interface PeerState {
 }
 
 /**
- * `incarnationId` names the process that died, if a newer one has responded. It is undefined if
- * nothing listens at the node's address; that notification repeats every second.
+ * Called when a node's process has died. If the death was detected because a newer process
+ * responded, `incarnationId` identifies the old one. If it was detected because nothing listens at
+ * the node's address, `incarnationId` is undefined and the call repeats every second.
  */
 export type DeathListener = (nodeId: number, incarnationId: string | undefined) => void
 
-/** How long a duplicate process is rejected. It retries sooner, and is rechecked each time. */
+/**
+ * How long a process with a duplicate node ID stays rejected. It retries more often than this, and
+ * each retry checks again whether the other process is alive.
+ */
 const DUPLICATE_FOR_MS = 2500
 /** Nodes retry within a second, so a rejection older than this no longer applies. */
 const REJECTED_FOR_MS = 5000
@@ -167,8 +171,9 @@ export class Peers {
   }
 
   /**
-   * Called when a node has contacted us, so reconnecting is worthwhile. If a different process
-   * responded to our last call, that one may have vanished silently, as after a power loss.
+   * Called when a node has contacted this one, so that a broken link reconnects immediately. If the
+   * caller is not the process that the link is connected to, that process is probed: it may have
+   * died without closing its connections, as after a power loss.
    */
   heardFrom({ nodeId, incarnationId }: RemoteNode): void {
     const link = this.#links.get(nodeId)
@@ -209,9 +214,9 @@ export class Peers {
   }
 
   /**
-   * Returns how long the last quorum leader has been silent, if it is unreachable. A quorum that
-   * elected a successor has not heard from it either. Other nodes are not reported: the last leader
-   * may have heard from them, and their leases rely on that (see lease.ts).
+   * Returns how long the last quorum leader has been silent, if it is unreachable. The voters that
+   * elected its successor have not heard from it either. Other nodes are not included, because the
+   * last leader may have renewed their leases in the meantime (see lease.ts).
    */
   silentFor(): Map<number, number> {
     const silent = new Map<number, number>()

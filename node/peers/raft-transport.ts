@@ -34,7 +34,10 @@ export class PeerRaftTransport implements RaftTransport {
   droppedCount = 0
   readonly #deps: RaftTransportDeps
   readonly #outboxes = new Map<number, Outbox>()
-  /** The process that last sent as the leader. `incarnationId` is '' if it used our stream. */
+  /**
+   * The process that last sent a message as the quorum leader. `incarnationId` is '' if the message
+   * arrived on a stream that this node opened, where the sender's process is not tracked.
+   */
   #leader = { nodeId: -1, incarnationId: '' }
 
   constructor(deps: RaftTransportDeps) {
@@ -70,8 +73,9 @@ export class PeerRaftTransport implements RaftTransport {
   }
 
   /**
-   * Given that a process of the node has died, returns whether another process of that node has
-   * since sent as the leader. An undefined `incarnationId` means that all of them are dead.
+   * Returns true if the node has restarted and its new process has already sent messages as the
+   * quorum leader. `incarnationId` identifies the process that died. It is undefined if nothing
+   * listens at the node's address, in which case there is no new process.
    */
   hasNewerLeaderProcess(nodeId: number, incarnationId: string | undefined): boolean {
     const { nodeId: leaderId, incarnationId: leader } = this.#leader
@@ -113,7 +117,8 @@ export class PeerRaftTransport implements RaftTransport {
       const clusterId = this.#deps.clusterId() ?? ''
       const frame = { clusterId, messages: messages.map(toProto) }
       const isOpen = stream.send(raftFrame.encode(frame))
-      // An inbound stream carries only small messages, so its own buffering is enough.
+      // Apply backpressure only to outbound streams. An inbound stream carries only small messages,
+      // which the stream can buffer itself.
       if (!isOpen && stream === outbox.outbound) outbox.isBlocked = true
     }
   }

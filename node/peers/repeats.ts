@@ -1,7 +1,8 @@
 /**
- * Corrects the response to a retried request whose first attempt may have succeeded, in which case
- * the retry's error was caused by that attempt. The image from before the first attempt decides:
- * for example, a topic that did not exist then and now matches the request was created.
+ * Corrects the response to a retried request. If the first attempt succeeded but its response was
+ * lost, the retry fails with an error such as TOPIC_ALREADY_EXISTS. The image from before the first
+ * attempt reveals this: for example, if a topic did not exist then and now matches the request, the
+ * client is told that it was created.
  */
 import {
   type CreateTopicsRequest,
@@ -60,7 +61,10 @@ export function amended<Q extends Struct, S extends Struct>(
   return amend === undefined ? response : (amend(images, request, response) as Written<S>)
 }
 
-/** A request may name thousands of topics. Duplicates are rejected and never corrected. */
+/**
+ * Indexes a request's topics, of which there may be thousands. Duplicate names do not matter,
+ * because their error is never corrected.
+ */
 function byName<T extends { readonly name: string }>(topics: readonly T[]): Map<string, T> {
   return new Map(topics.map((topic) => [topic.name, topic]))
 }

@@ -28,8 +28,8 @@ export interface SessionServiceDeps {
   metadataOffset(): number
   readonly time: ClusterTime
   /**
-   * Called for each heartbeat. Returns a reason to keep the broker fenced if no other node could
-   * follow the partitions that it would lead.
+   * Called for each heartbeat. Returns a reason to keep the broker fenced if other nodes cannot
+   * connect to it, and so could not replicate the partitions that it would lead.
    */
   reasonToFence(nodeId: number): string | undefined
 }
@@ -65,7 +65,8 @@ export class SessionService {
       const wantsFence = heartbeat.wantsFence || reasonToFence !== undefined
       const request = heartbeatRequest(remote.nodeId, { ...heartbeat, wantsFence })
       const response = await this.#deps.controller.heartbeat(request, heartbeat.loopProgress)
-      // Read before the confirmation, so that any later controller's changes come after it.
+      // Read the offset before confirming leadership, so that every change by a later controller is
+      // sure to come after this offset.
       const metadataOffset = this.#deps.metadataOffset()
       const hasChanged = !session.knowsItIsUnfenced || response.isFenced !== false
       const canWait = !hasChanged && !heartbeat.wantsShutdown

@@ -1,7 +1,8 @@
 /**
  * The broker's session with the controller. The broker registers, then sends heartbeats to
- * whichever node is the controller, and learns whether it is fenced and when it may shut down.
- * Heartbeats do not wait for the previous response, so a slow response cannot get it fenced.
+ * whichever node is the controller, and learns whether it is fenced and when it may shut down. A
+ * heartbeat does not wait for the previous response, so a slow response cannot get the broker
+ * fenced.
  */
 import { assert } from '../../base/assert.ts'
 import { type Clock, delay, type Timer } from '../../base/clock.ts'
@@ -322,8 +323,8 @@ export class BrokerSession {
   }
 
   /**
-   * Extends the lease. An isolated controller still responds to its own broker, so it must first
-   * confirm that it leads.
+   * Extends the lease. If this node is the controller, it first confirms its leadership with a
+   * majority, because an isolated controller would still respond to its own broker.
    */
   async #extend(answer: HeartbeatAnswer, isOwn: boolean): Promise<void> {
     const { sequence, metadataOffset } = answer

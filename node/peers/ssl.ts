@@ -40,7 +40,8 @@ export function nodeCertificates(deps: SslDeps): NodeCertificates | undefined {
   const texts = { ...ownTexts(own), authorities: authorities(own) }
   const certificates = readCertificates(texts, settings.nodeId, deps.nowMs)
   const { clusterId } = certificates.identity
-  // A cluster that generated its own ID would reject its own certificates.
+  // Require `cluster.id` to be set. Otherwise the cluster would generate a different ID and then
+  // reject its own certificates.
   if (settings.optionalText('cluster.id') !== clusterId) {
     throw new UserError(
       `this node's certificate is for cluster ${clusterId}: set cluster.id=${clusterId}`,

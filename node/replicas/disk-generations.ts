@@ -12,7 +12,10 @@ import type { RunMarks } from '../../metadata/identity/run-marks.ts'
 import { noteDiskGeneration } from '../../metadata/partitions/replica-apis.ts'
 import { NONE } from '../../wire/errors.ts'
 
-/** After a crash, a restored copy that lacks only the last interval's writes goes undetected. */
+/**
+ * How often the generation advances. After a crash, a restored copy goes undetected if it lacks
+ * only the writes of the last interval.
+ */
 const INCREMENT_INTERVAL_MS = 5000
 /** Limits the final report at shutdown: if all nodes are stopping, there may be no controller. */
 const FINAL_REPORT_TIMEOUT_MS = 500

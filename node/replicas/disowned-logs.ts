@@ -110,11 +110,13 @@ export class DisownedLogs {
       if (slices.isOver()) await slices.rest()
       const image = this.#deps.image()
       const named = image.topics.get(topic)
-      // Topics are never renamed, so if the ID belongs to another topic, the file is wrong.
+      // Topics are never renamed, so if the log's topic ID belongs to a topic with another name,
+      // the log's partition.metadata file is wrong and the ID is ignored.
       const owner = found === undefined ? undefined : topicById(image, found)
       const topicId = owner === undefined || owner.name === topic ? found : undefined
       const isOurs = named?.partitions[partition]?.replicas.includes(nodeId) === true
-      // Without an ID, the log cannot be told from that of an earlier topic of this name. Keep it.
+      // Keep a log that is assigned to this node. One without a topic ID is kept too, although it
+      // could belong to an earlier topic with the same name.
       if (isOurs && (topicId === undefined || topicId === named?.id)) continue
       if (topicId !== undefined && this.#deps.isHosted(topicId, partition)) continue
       if (this.#deps.isClosed()) return
@@ -288,7 +290,10 @@ export class DisownedLogs {
     })
   }
 
-  /** `why` is 'deleted' if the metadata records a deletion, 'missing' if it lacks the topic. */
+  /**
+   * Deletes the log if the metadata records the topic's deletion (`why` is 'deleted'), or
+   * quarantines it if the topic is merely absent from the metadata ('missing').
+   */
   onTopicGone(
     topic: { readonly name: string; readonly id: string },
     partition: number,
@@ -343,7 +348,10 @@ function isStable({ leader, isr, replicas, addingReplicas, removingReplicas }: P
   return leader >= 0 && isSettled && isr.length === replicas.length
 }
 
-/** Checks whether the leader has all of a kept log. Its ISR has all below the high watermark. */
+/**
+ * Checks whether the new leader has all records of a kept log below its high watermark, which means
+ * that every in-sync replica has them too.
+ */
 function compare(
   kept: Pick<KeptLog, 'epoch' | keyof Departure>,
   leader: LogEnd,

@@ -155,7 +155,10 @@ export class Yields {
   }
 }
 
-/** If both logs contain the epoch of the local last record, they agree up to that record. */
+/**
+ * Returns true if the other replica has all records of the local log. Two logs that both contain
+ * the epoch of the last local record are identical up to the end of that epoch in the shorter one.
+ */
 function holdsAllOf({ latestEpoch, logEndOffset }: PartitionLog, other: LogEnd): boolean {
   if (other.state === 'NONE' || other.state === 'UNREADABLE') return false
   // Mutation test: hand-over-to-diverged

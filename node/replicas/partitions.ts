@@ -93,8 +93,8 @@ export interface PartitionsDeps {
   leaseMs?(): number
   /**
    * The broker epoch of this process, or -1 until the image contains its registration. Earlier
-   * images describe a previous process whose records may be lost, so its leader epochs are not
-   * reused.
+   * images describe a previous process, which may have lost records, so this process must not lead
+   * in the leader epochs that they assign.
    */
   brokerEpoch(image: MetadataImage): number
 }
@@ -116,7 +116,10 @@ export class Partitions implements DataPort {
   readonly #listeners: LeadershipListener[] = []
   #image: MetadataImage
   #brokerEpoch = -1
-  /** Pending log operations by directory name, which successive topics of one name share. */
+  /**
+   * Pending log operations. They are keyed by directory name, because a deleted topic and a new one
+   * with the same name use the same directories.
+   */
   readonly #busy = new Map<string, Promise<void>>()
   /** Paces log creation and deletion, since one metadata change may affect thousands of logs. */
   readonly #starts: Starts
@@ -124,7 +127,10 @@ export class Partitions implements DataPort {
   readonly #evidence: ReplicaEvidence
   /** The last image without the registration of this process. */
   #before: MetadataImage | undefined
-  /** Logs that a shortage kept from being created, with the leader epoch that was reported. */
+  /**
+   * Logs that could not be created for lack of disk space or file descriptors, each with the leader
+   * epoch in which that was reported to the controller.
+   */
   readonly #uncreated = new Map<string, { hosted: HostedTopic; index: number; epoch: number }>()
   #createRetry: Timer | undefined
   #hasStarted = false
@@ -202,7 +208,10 @@ export class Partitions implements DataPort {
     })
   }
 
-  /** The image is known to be current once it contains this process's registration. */
+  /**
+   * Returns the partition's leader epoch, or -1 while the image may be stale. The image is known to
+   * be current once it contains this process's registration.
+   */
   #currentLeaderEpoch(topicId: string, index: number): number {
     if (this.#brokerEpoch < 0) return -1
     return topicById(this.#image, topicId)?.partitions[index]?.leaderEpoch ?? -1
@@ -287,7 +296,10 @@ export class Partitions implements DataPort {
     for (const nodeId of delta.changedBrokers) this.#fetchers.reconnect(nodeId)
   }
 
-  /** Once this process is registered it may lead, so all deferred work is resumed. */
+  /**
+   * Updates the broker epoch. When this process's registration first appears in the image, resumes
+   * all work that was waiting for it, such as leading partitions.
+   */
   #register(): void {
     const before = this.#brokerEpoch
     this.#brokerEpoch = this.#deps.brokerEpoch(this.#image)
@@ -300,7 +312,10 @@ export class Partitions implements DataPort {
     this.#track(this.#updateAll())
   }
 
-  /** Yields to the event loop between slices, so the image may change during the update. */
+  /**
+   * Applies the image to every hosted partition. Yields to the event loop periodically, so the
+   * image may change during the update.
+   */
   async #updateAll(): Promise<void> {
     const slices = new Slices(this.#deps.clock)
     for (const [id, hosted] of this.#byId) {
@@ -351,7 +366,10 @@ export class Partitions implements DataPort {
     }
   }
 
-  /** For another node's repair. A log that was reassigned away serves while it is kept. */
+  /**
+   * Copies a range of records for another node that is repairing its log. The log of a replica that
+   * was reassigned to other nodes is used too, for as long as it is kept.
+   */
   async copyRange(range: RangeRequest): Promise<RangeCopy> {
     const { topicId, partition: index, fromOffset, toOffset } = range
     const partition = this.#byId.get(topicId)?.partitions[index]
@@ -367,8 +385,8 @@ export class Partitions implements DataPort {
 
   /**
    * Reports to the controller, while this broker is still fenced, which replicas have lost records
-   * and which directory holds each replica. Resolves when the resulting logs exist, to false if the
-   * controller did not receive the report.
+   * and which directory holds each replica. Resolves once any logs that this allows to be created
+   * exist. The result is false if the controller did not receive the report.
    */
   async reportReplicas(): Promise<boolean> {
     const isAccepted = await this.#evidence.report()
@@ -385,7 +403,10 @@ export class Partitions implements DataPort {
     return isAccepted
   }
 
-  /** Reports again after the broker was unregistered, since the metadata treats it as new. */
+  /**
+   * Reports the replicas again after the broker was unregistered and has registered anew, because
+   * the controller then treats it as a new broker.
+   */
   async #reportAgain(): Promise<void> {
     try {
       await this.reportReplicas()
@@ -485,7 +506,8 @@ export class Partitions implements DataPort {
     const { store, nodeId } = this.#deps
     if (hosted.partitions[index] !== undefined) return
     if (this.#imageOf(hosted, index) === undefined) return
-    // A later image will show which of the two topics was deleted.
+    // The log on disk belongs to another topic with the same name. Wait for a later image to show
+    // which of the two topics was deleted.
     if (this.#disowned.isOfAnother(hosted, index)) return
     this.#disowned.reinstate(hosted.id, index)
     if (this.#evidence.isAwaited(hosted, this.#imageOf(hosted, index)!)) return
@@ -543,7 +565,10 @@ export class Partitions implements DataPort {
     }
   }
 
-  /** Lets another replica lead in the meantime, if there is one. */
+  /**
+   * Schedules another attempt to create the log, and reports the failure to the controller so that
+   * another replica, if there is one, can lead in the meantime.
+   */
   #createLater(hosted: HostedTopic, index: number, error: StorageError): void {
     const epoch = this.#imageOf(hosted, index)?.leaderEpoch
     if (epoch === undefined) return
@@ -571,7 +596,7 @@ export class Partitions implements DataPort {
       const { hosted, index } = waiting
       this.#queue(hosted, index, async () => {
         await this.#open(hosted, index)
-        // Another failure has replaced the entry.
+        // If this attempt failed too, it has replaced the entry, and the new entry must stay.
         if (this.#uncreated.get(key) === waiting) this.#uncreated.delete(key)
       })
     }
@@ -596,7 +621,8 @@ export class Partitions implements DataPort {
   #departureOf(hosted: HostedTopic, partition: Partition): Departure {
     const { log, leader, highWatermark, watermark, partitionEpoch } = partition
     const next = this.#image.topics.get(hosted.name)?.partitions[partition.index]
-    // Clean only if this was a single change, in which an unclean election would be visible.
+    // The next leader is known to be cleanly elected only if exactly one partition change has
+    // happened. With several, an unclean election among them might no longer be visible.
     const isClean =
       next?.partitionEpoch === partitionEpoch + 1 && next.leaderRecoveryState === RECOVERED
     const successorEpoch = isClean ? next.leaderEpoch : -1
@@ -637,10 +663,10 @@ export class Partitions implements DataPort {
   }
 
   /**
-   * A previous process of this node may have lost the unsynced tail of a log that followers have
-   * partly copied. Leading again in the same epoch would produce two different logs for one epoch.
-   * A partition that had a single replica then had no followers; any that a reassignment has added
-   * since follow this process.
+   * Returns true if this process may lead the partition in the image's leader epoch. A previous
+   * process of this node may have lost the unsynced tail of a log that followers had partly copied,
+   * so leading again in the same epoch could produce two different logs for one epoch. The
+   * exception is a partition that had a single replica before the restart, and so had no followers.
    */
   #mayLead({ topicId, index }: Partition, image: PartitionImage): boolean {
     if (this.#brokerEpoch < 0) return false

@@ -33,18 +33,19 @@ export class RangeReads {
     } catch (error) {
       if (error instanceof ProtocolError) return noCopy('UNAVAILABLE')
       if (!(error instanceof RpcError)) throw error
-      // A batch that exceeds the size of a call can still be fetched over the replication stream.
+      // UNSUPPORTED makes the caller fall back to the replication stream, which also works for a
+      // batch that is too large for a call.
       const isUnsupported = error.code === 'denied' || error.code === 'too-large'
       return noCopy(isUnsupported ? 'UNSUPPORTED' : 'UNAVAILABLE')
     }
   }
 
-  /** For PeerServer. Rejects nodes of another cluster with RpcError. */
+  /** Handles a peer's request. Rejects nodes of another cluster with RpcError. */
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#deps
     const { hello, ...range } = readRangeRequest.decode(bytes)
     const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
-    // Not 'denied', which the caller takes for a release without this call.
+    // Do not use the code 'denied', which the caller interprets as a release without this call.
     if (rejection !== undefined) throw new RpcError('unavailable', rejection)
     const copy = await this.#deps.copy(range)
     return readRangeResponse.encode({

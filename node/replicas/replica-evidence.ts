@@ -112,7 +112,8 @@ export class ReplicaEvidence {
     const reportedEpoch = this.#reportedMissing.get(`${topic.id}/${image.index}`)
     const isRemembered = reportedEpoch !== undefined || store.isMissing(topic.name, image.index)
     if (!isLogGone(image, this.#facts, isRemembered)) return false
-    // The replica is offline, so only an operator's election can have made it the leader.
+    // A replica whose log is missing is offline. If it has become the leader since it was reported,
+    // an operator must have forced the election, so it starts with an empty log.
     const isForced =
       reportedEpoch !== undefined && image.leader === nodeId && image.leaderEpoch > reportedEpoch
     return !isForced
@@ -161,7 +162,10 @@ export class ReplicaEvidence {
     return findings
   }
 
-  /** A log that could not be opened is not missing; that failure is reported where it occurs. */
+  /**
+   * Returns a finding if the replica's log is missing. A log that exists but could not be opened is
+   * not included, because that failure is reported separately.
+   */
   #absence(topic: TopicImage, image: PartitionImage): Finding | undefined {
     if (!this.isAwaited(topic, image)) return undefined
     const [gone = ''] = this.#deps.directories.goneIds
@@ -214,7 +218,8 @@ export class ReplicaEvidence {
     try {
       await forEachConcurrently(incomplete, REPORTS_IN_FLIGHT_MAX, async (one) => {
         await this.#sendOne(one, one.state === 'cut' ? 'damaged' : 'dropping')
-        // No other replica has all the records, so none may lead.
+        // If the metadata still relies on the missing log, no other replica has all the records.
+        // Take this replica offline, so that it does not lead with an empty log.
         if (one.state === 'missing' && this.#isStillCounted(one)) {
           await this.#sendOne(one, 'storage')
         }
@@ -309,7 +314,7 @@ export class ReplicaEvidence {
     })
   }
 
-  /** If this report fails, it is repeated at the next start. */
+  /** Reports the directories of new logs. If this fails, the next start reports them. */
   async #reportDirectories(): Promise<void> {
     const replicas = [...this.#unplaced].filter(({ state }) => state !== 'closed')
     this.#unplaced.clear()

@@ -65,7 +65,8 @@ export class ReplicaFailures {
   }
 
   /**
-   * Resolves to true if the controller accepted it in this leader epoch, false if that has ended.
+   * Reports a failed replica. Resolves to true if the controller accepted the report, or to false
+   * if the leader epoch has ended or the partition no longer exists.
    */
   report(failure: Failure): Promise<boolean> {
     assert(failure.leaderEpoch >= -1, 'the leader epoch must be -1 (unknown) or higher')

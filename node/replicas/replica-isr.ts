@@ -16,7 +16,10 @@ import {
 } from '../../replication/leader/isr.ts'
 import { REQUEST_TIMED_OUT } from '../../wire/errors.ts'
 
-/** Limited because the controller and every node process a request in one event loop turn. */
+/**
+ * The limit on ISR changes per request. The controller and every node process all changes of a
+ * request in one event loop turn.
+ */
 const CHANGES_PER_REQUEST = 250
 const RECOVERED = 0
 
@@ -35,7 +38,7 @@ export class ControllerIsr implements IsrPort {
 
   constructor(deps: ControllerIsrDeps) {
     this.#deps = deps
-    // The queue never retries here: the leader does, with its ISR as it is by then.
+    // This queue never retries. The partition leader does, using its latest ISR.
     this.#queue = new ControllerQueue<IsrChange, IsrVerdict>({
       clock: deps.clock,
       batchSize: CHANGES_PER_REQUEST,
@@ -56,7 +59,8 @@ export class ControllerIsr implements IsrPort {
     try {
       const response = await this.#deps.controller.ask(alterPartition, this.#request(changes))
       if (response.errorCode !== 0) {
-        // For example a stale broker epoch, which the next image corrects.
+        // The whole request failed, for example with a stale broker epoch. Report a timeout, so
+        // that the leaders retry.
         return changes.map(() => errorVerdict(REQUEST_TIMED_OUT))
       }
       const found = new Map<string, IsrVerdict>()

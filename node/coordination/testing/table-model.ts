@@ -65,7 +65,7 @@ export class TableModel {
   async run(lives: number): Promise<void> {
     for (let life = 0; life < lives; life++) {
       await this.#open()
-      // A load drops a mismatched table, so some mismatches arise only while no load is running.
+      // A load discards a mismatched table, so sometimes skip it to let a mismatch persist.
       if (this.#random.chance(0.3)) await this.#compare()
       for (let step = this.#random.between(5, 50); step > 0; step--) {
         await this.#step()
@@ -241,7 +241,7 @@ export class TableModel {
       minBytes: this.#random.pick([0, 0, 0, 1000]),
       logs: () => [new ReplicaTableLog(this.#log, this.#topicId, () => this.#highWatermark)],
     })
-    // If it is not started, the table falls behind and compaction passes its end.
+    // Sometimes leave the tables stopped, so that compaction passes the end of the table.
     if (this.#random.chance(0.7)) this.#tables.start()
   }
 
