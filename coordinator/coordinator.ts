@@ -18,7 +18,7 @@ export interface InternalTopic {
     readonly replicas: string
     readonly segmentBytes: string
     /**
-     * Applies if the topic has three replicas. For other cases, see
+     * This setting applies only if the topic has at least three replicas; see
      * node/coordination/internal-topics.ts.
      */
     readonly minInsyncReplicas?: string

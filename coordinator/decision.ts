@@ -7,7 +7,10 @@
  * it, and it is discarded when the shard is unloaded.
  */
 
-/** A producer's transaction. The next may start, in a new epoch, while this one is still ending. */
+/**
+ * Identifies a producer's transaction. The epoch is needed because the producer's next transaction
+ * may start while this one is still ending.
+ */
 export interface OpenTransaction {
   readonly producerId: number
   readonly producerEpoch: number
@@ -32,13 +35,13 @@ export interface Decision<Response, R> {
    */
   readonly settled?: (error: number, excess?: Excess) => Change<R> | undefined
   /**
-   * Called once the records are replicated, with no timeout, after which it is safe to act on them.
-   * Not called if the shard is unloaded; the next load finds the records instead.
+   * Called once the records are replicated, however long that takes. Only then is it safe to act on
+   * them. Not called if the shard is unloaded; the next load finds the records instead.
    */
   readonly replicated?: () => void
   /**
-   * The records take effect when this transaction commits. They are written in their own batch, so
-   * that the log can reject the producer.
+   * If set, the records take effect only when this transaction commits. They are written in a batch
+   * of their own, so that the log can reject a fenced producer without affecting other records.
    */
   readonly transaction?: OpenTransaction
   /** If true, no request is waiting for the records, so they may linger to share a batch. */
@@ -55,7 +58,10 @@ const NO_RECORDS: readonly never[] = Object.freeze([])
 /** A change that writes nothing. */
 export const UNCHANGED: Change<never> = { records: NO_RECORDS, response: undefined }
 
-/** A response without records that waits for replication, so that it holds after a failover. */
+/**
+ * Returns a response that writes no records but is sent only once the current state is replicated,
+ * so that it remains true after a failover.
+ */
 export function confirm<Response>(response: Response): Decision<Response, never> {
   return { records: NO_RECORDS, response, isConfirmed: true }
 }

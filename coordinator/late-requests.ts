@@ -3,10 +3,10 @@
  * abandoned. Before transaction version 2 (KIP-890) a producer keeps its epoch from one transaction
  * to the next, so such a request would be applied to the wrong transaction (KAFKA-17754).
  *
- * A request may be late in two cases: this node has seen the producer on a newer connection, or the
- * producer made progress under another coordinator after the request may have been sent. Neither
- * case proves that the request is late, so the connection is closed after the error response, and
- * a producer that was still using it reconnects.
+ * A request may be late in two cases: this node has since seen the producer on a newer connection,
+ * or the producer made progress under another coordinator and the request may be older than that.
+ * Neither case proves that the request is late, so the connection is closed after the error
+ * response, and a producer that was still using it reconnects.
  *
  * kafkajs keeps one connection per broker and does not retry most of these errors, but it does
  * reconnect when an idle connection is closed. So when a coordinator returns and finds that a
@@ -31,10 +31,10 @@ interface Absence {
 
 interface Leadership {
   epoch: number
-  /** The end of the previous term, or undefined while this node leads. */
+  /** When this node last stopped leading the partition, or undefined while it leads. */
   resignedMs: number | undefined
   lastAbsence?: Absence
-  /** The producers' progress during `lastAbsence` has not been checked yet. */
+  /** True until the coordinator has checked which producers made progress during `lastAbsence`. */
   isUnchecked?: boolean
   /** Defined while the coordinator is active. */
   progressOf?: ProgressOf | undefined
@@ -45,9 +45,9 @@ interface Producer {
   readonly name: string
   /** The newest connection on which the producer was seen. */
   readonly origin: RequestOrigin
-  /** The last absence during which the producer made progress. */
+  /** The last period in which the producer made progress under another coordinator. */
   overtaken: Absence | undefined
-  /** Its progress when the coordinator was last deactivated. */
+  /** The producer's progress when this node's coordinator was last deactivated. */
   progress?: string | undefined
 }
 
@@ -63,7 +63,10 @@ export class LateRequestGuard {
   readonly #partitions = new Map<number, Leadership>()
   /** By partition and name, least recently seen first. */
   readonly #producers = new Map<string, Producer>()
-  /** The highest evicted connection ID, which stands in for every producer without an entry. */
+  /**
+   * The highest connection ID of any evicted producer. It is assumed to be the newest connection of
+   * every producer that has no entry.
+   */
   #evictedId = -1
 
   constructor(clock: Clock, producersMax = PRODUCERS_MAX) {
@@ -72,8 +75,9 @@ export class LateRequestGuard {
   }
 
   /**
-   * A request can only be overtaken elsewhere if this node was the coordinator, then another node,
-   * then this one again. That skips at least one leader epoch and cannot happen before epoch 2.
+   * Called when this node becomes the partition's leader. Records a period in which another node
+   * may have been the coordinator, if at least one leader epoch was skipped. Epochs 0 and 1 never
+   * count: a request can be overtaken only if leadership moved from this node to another and back.
    */
   onLeadership(partition: number, epoch: number): void {
     const leadership = this.#partitions.get(partition) ?? { epoch: 0, resignedMs: NEVER }
@@ -92,7 +96,7 @@ export class LateRequestGuard {
     if (leadership !== undefined) leadership.resignedMs ??= this.#clock.monotonicMs()
   }
 
-  /** The coordinator has loaded its log and has not served a request yet. */
+  /** Called when the coordinator has loaded its log, before it serves any request. */
   onActivated(partition: number, progressOf: ProgressOf): void {
     const leadership = this.#partitions.get(partition)!
     leadership.progressOf = progressOf
@@ -106,7 +110,7 @@ export class LateRequestGuard {
     }
   }
 
-  /** The coordinator is about to drop its state. */
+  /** Saves each producer's progress. Called before the coordinator drops its state. */
   onDeactivated(partition: number): void {
     const leadership = this.#partitions.get(partition)!
     for (const producer of this.#producers.values()) {
@@ -141,7 +145,10 @@ export class LateRequestGuard {
     return false
   }
 
-  /** If this node has not seen a producer, whatever the log has from it was written elsewhere. */
+  /**
+   * Returns the last absence if the log has records of a producer that this node has not seen,
+   * because another coordinator must have written them.
+   */
   #assumedAbsence(partition: number, name: string): Absence | undefined {
     const { lastAbsence, progressOf } = this.#partitions.get(partition)!
     return progressOf!(name) === undefined ? undefined : lastAbsence
@@ -152,7 +159,8 @@ export class LateRequestGuard {
 function mayPredate(connection: RequestConnection | undefined, absence?: Absence): boolean {
   if (connection === undefined || absence === undefined) return false
   if (connection.openedMs <= absence.resignedMs) return true
-  // A connection that was opened during the absence normally serves other requests. If none arrived
-  // in time, a client that had not yet heard of the move may have opened it for this request.
+  // A connection that was opened while another node was the coordinator normally carries some
+  // request during that time. If it carried none, a client with stale metadata may have opened it
+  // for this very request, which was then delayed.
   return connection.openedMs <= absence.returnedMs && connection.firstUsedMs > absence.returnedMs
 }

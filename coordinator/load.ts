@@ -67,7 +67,10 @@ export async function loadLog(options: LoadOptions): Promise<number> {
   return records
 }
 
-/** With `isWhole`, resolves to undefined if the range has a gap. */
+/**
+ * Replays the log from `startOffset` and resolves with the number of records. If `isWhole` is true
+ * and compaction has left a gap in that range, resolves to undefined instead.
+ */
 async function replayFrom(
   startOffset: number,
   options: LoadOptions,

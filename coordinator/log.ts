@@ -25,14 +25,20 @@ export interface LoadedRows {
   readonly records: number
 }
 
-/** The newest value of each key up to an offset, which saves a load from reading the whole log. */
+/**
+ * A snapshot that holds the newest value of each key up to an offset, so that a coordinator does
+ * not have to read its whole log.
+ */
 export interface LogTable {
   /**
    * Resolves to undefined if there is no valid table, in which case the caller must discard what
    * was replayed. Never rejects.
    */
   load(options: TableLoad): Promise<LoadedRows | undefined>
-  /** Drops the table because records after its end, which may supersede its rows, are gone. */
+  /**
+   * Discards the table. Called when compaction has removed records after the table's end, because
+   * those records may have superseded its rows.
+   */
   drop(): void
 }
 

@@ -1,4 +1,4 @@
-/** Coordinator metrics, read by `http/metrics/exposition.ts` and the admin endpoints. */
+/** Coordinator metrics, read by the metrics endpoint and the admin endpoints. */
 import { Histogram, SECONDS_BUCKETS } from '../base/metrics.ts'
 
 /** The reasons for which a classic group starts a rebalance. */

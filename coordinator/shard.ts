@@ -79,7 +79,8 @@ export interface ShardDeps<S extends StateMachine<R>, R> {
   readonly probe: CoordinatorProbe
   readonly codec: RecordCodec<R>
   /**
-   * After this, a write fails with COORDINATOR_NOT_AVAILABLE, though its records may still commit.
+   * A write that is not replicated within this time fails with COORDINATOR_NOT_AVAILABLE, although
+   * its records may still be committed.
    */
   readonly appendTimeoutMs: number
   /** Fault injection hook for simulations; see `World`. */
@@ -91,7 +92,10 @@ export interface ShardDeps<S extends StateMachine<R>, R> {
   onDeactivated?(partition: number): void
 }
 
-/** `unloaded`: this node is not the leader. `failed`: it is, but the log cannot be read. */
+/**
+ * The shard's load state. `unloaded` means that this node is not the partition's leader, and
+ * `failed` means that it is the leader but cannot read the log.
+ */
 export type Phase = 'unloaded' | 'loading' | 'active' | 'failed'
 
 /** Linger time for records that no request waits for, so that they can share a batch. */
@@ -413,7 +417,8 @@ export class Shard<S extends StateMachine<R>, R> implements Flushable, ShardPort
         return
       }
       this.#backoff.reset()
-      // Callbacks arrive in order, though a rejected batch may have been removed in between.
+      // Replication callbacks arrive in log order and rejected batches have been removed from the
+      // list, so this batch must be the first.
       assert(this.#inFlight[0] === batch, 'batches must be replicated in order')
       this.#inFlight.shift()
       for (const waiting of batch.waiting.splice(0)) waiting.settle(NONE)

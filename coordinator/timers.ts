@@ -8,7 +8,10 @@
 import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 
-/** Deadlines at least a second away are rounded up to this, so that many fire together. */
+/**
+ * Deadlines that are at least a second away are rounded up to a multiple of this, so that many of
+ * them fire together.
+ */
 const GRAIN_MS = 50
 const COARSE_FROM_MS = 1000
 const UNSET = -1

@@ -135,7 +135,7 @@ export class ClassicGroup {
   subscribedTopics: ReadonlySet<string> | undefined
   /** Monotonic time at which the current rebalance started. */
   rebalanceStartedMs = 0
-  /** Ends the join phase, as `syncDeadline` ends the sync phase. */
+  /** The timeout of the join phase. `syncDeadline` is the timeout of the sync phase. */
   joinDeadline: ScheduledTask | undefined
   /** True if the join phase must last until its deadline even when all members have joined. */
   isPaused = false

@@ -78,7 +78,7 @@ export interface GroupCoordinatorDeps {
   readonly options: GroupOptions
   readonly topics: TopicLookup
   readonly places: CoordinatorPlaces
-  /** See TransactionsPort. */
+  /** Verifies or adds a partition with the transaction's coordinator; see TransactionsPort. */
   admit(admission: Admission): Promise<number>
   /** Fault injection hook for simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
@@ -316,7 +316,8 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
         if (error !== NONE) return error === NOT_ENOUGH_REPLICAS ? COORDINATOR_NOT_AVAILABLE : error
         if (hasEnded || shard.state !== groups) continue
       }
-      // From version 5 on, the producer epoch fences late requests.
+      // Before TxnOffsetCommit version 5, the producer epoch does not fence delayed requests, so
+      // they must be detected here.
       if (!admission.adds && this.lateRequests.rejects(shard.partition, `${producerId}`, context)) {
         return NOT_COORDINATOR
       }
@@ -452,7 +453,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   }
 }
 
-/** See ProgressOf. A producer's progress consists of its last marker and its pending offsets. */
+/** Implements `ProgressOf` from the producer's last transaction marker and its pending offsets. */
 function progressOf(producerId: number, groups: Groups, log: CoordinatorLog): string | undefined {
   const markerOffset = log.lastMarkerOffset?.(producerId) ?? -1
   const pending = groups.pending.summaryOf(producerId)

@@ -53,7 +53,10 @@ export interface CommitRequest extends MemberClaim {
 export class Groups implements StateMachine<GroupRecord> {
   readonly offsets = new Offsets()
   readonly pending = new PendingOffsets()
-  /** Transactions being verified with their coordinator. One that ends meanwhile is removed. */
+  /**
+   * Transactions that are being verified with their coordinator. A transaction is removed from the
+   * set if it ends during the verification.
+   */
   readonly asked = new Set<OpenTransaction>()
   readonly #groups = new Map<string, Group>()
   readonly #deps: GroupDeps

@@ -61,7 +61,10 @@ export class Join {
     return memberId === '' ? this.#joinAsNew(group, attempt) : this.#joinAgain(group, attempt)
   }
 
-  /** During a rebalance only rejoined members are counted, so that a lowered limit takes effect. */
+  /**
+   * Returns true if `group.max.size` allows the member to join. During a rebalance only members
+   * that have rejoined are counted, so that a lowered limit takes effect.
+   */
   #hasCapacity(group: ClassicGroup, memberId: string): boolean {
     const { sizeMax } = this.#deps.options
     const member = group.members.get(memberId)

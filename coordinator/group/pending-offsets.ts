@@ -1,9 +1,9 @@
 /**
  * Offsets written by open transactions, which take effect when those transactions commit.
  *
- * Invariant: for each group and partition, the committed record that is latest in the log wins,
- * regardless of the order of the markers. Compaction considers only record order, so it does not
- * change the result.
+ * Invariant: for each group and partition, the committed offset is the one whose record is latest
+ * in the log, regardless of the order in which the transactions commit. Compaction keeps that same
+ * record, so it does not change the result.
  */
 import type { OpenTransaction } from '../decision.ts'
 import type { OffsetCommitRecord } from './records.ts'
@@ -21,7 +21,7 @@ interface Written {
 
 type Place = Pick<OffsetCommitRecord, 'group' | 'topic' | 'partition'>
 
-/** Unambiguous because topic names cannot contain a slash. */
+/** Builds a map key. It is unambiguous because topic names cannot contain a slash. */
 const keyOf = ({ group, topic, partition }: Place) => `${partition}/${topic}/${group}`
 
 export class PendingOffsets {

@@ -20,7 +20,10 @@ import { type GroupRecord, OFFSETS_TOPIC } from './records.ts'
 
 type GroupChange = Change<GroupRecord>
 
-/** Minimum delay before repeating a join phase that no member joined, whatever their timeouts. */
+/**
+ * The minimum delay before repeating a join phase in which no member rejoined. It applies even if
+ * the members' rebalance timeouts are shorter.
+ */
 const JOIN_AGAIN_MIN_MS = 500
 /** Delay before the next rebalance after the group's record exceeded the topic's size limit. */
 const EXCESS_PAUSE_MS = 10_000
@@ -184,8 +187,8 @@ export class Rebalance {
       response: undefined,
       isReplayed: false,
       settled: (error) => {
-        // After a restart the previous generation would return, and its members would time out
-        // again.
+        // A failure is only logged. At worst, the previous generation is loaded after a restart and
+        // its members time out again.
         if (error !== NONE) {
           this.#deps.logger.warn('Failed to persist the empty state of a group', {
             event: 'group.empty_state_write_failed',
@@ -242,7 +245,8 @@ export class Rebalance {
   }
 
   /**
-   * Holds the join phase open, as an immediate rebalance would produce another oversized record.
+   * Delays the next rebalance after the group's record was too large to write, because an immediate
+   * one would produce another oversized record.
    */
   #pause(group: ClassicGroup, excess: Excess): GroupChange {
     const pauseMs = Math.min(EXCESS_PAUSE_MS, group.rebalanceTimeoutMs / 2)
@@ -268,7 +272,8 @@ export class Rebalance {
     for (const member of group.members.values()) {
       member.assignment = assignments.get(member.memberId) ?? EMPTY_BYTES
       if (error !== NONE) member.assignment = EMPTY_BYTES
-      // Sessions do not expire during a pending request, so restart the timeout now.
+      // A member's session does not expire while its SyncGroup is pending, so restart the session
+      // timeout with the response.
       if (member.respondToSync(synced(group, member, error))) this.resetSession(member)
     }
   }

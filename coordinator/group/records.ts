@@ -77,7 +77,10 @@ export interface GroupMetadataRecord {
 
 export type GroupRecord = OffsetCommitRecord | GroupMetadataRecord
 
-/** The versions that Kafka 4.3 writes. Only OffsetCommit v2 to v4 can set an expiry time. */
+/**
+ * The value versions that Kafka 4.3 writes. An offset with an expiry time, which only OffsetCommit
+ * v2 to v4 can set, needs version 1.
+ */
 const OFFSET_COMMIT_WITH_EXPIRY_VERSION = 1
 const GROUP_METADATA_VERSION = 3
 

@@ -23,7 +23,7 @@ export interface TableHeader {
   readonly startOffset: number
   /** The rows reflect all records below this offset. */
   readonly endOffset: number
-  /** Epoch and CRC of the batch that ends at `endOffset`, used to detect a diverged log. */
+  /** Leader epoch and CRC of the batch that ends at `endOffset`, used to detect a diverged log. */
   readonly epoch: number
   readonly crc: number
   readonly rows: RowSums

@@ -30,7 +30,10 @@ export interface TablesDeps {
   readonly stores: KvStores
   readonly clock: Clock
   readonly logger: Logger
-  /** A table is used or updated only for at least this many log bytes. -1 disables tables. */
+  /**
+   * A table is used or updated only if that covers at least this many bytes of the log. -1 disables
+   * tables.
+   */
   readonly minBytes: number
   /** Returns the coordinator logs currently on this node. */
   logs(): Iterable<TableLog>
@@ -168,7 +171,7 @@ export class Tables {
 
   #isLarge(log: TableLog, fromOffset: number): boolean {
     const { logStartOffset, logEndOffset } = log
-    // The offset may be out of range if another log has taken over the name.
+    // The offset may be out of range if the log was replaced by a new one with the same name.
     const isWithin = fromOffset >= logStartOffset && fromOffset <= logEndOffset
     const bytes = log.bytesFrom(isWithin ? fromOffset : logStartOffset)
     return bytes > 0 && bytes >= this.#deps.minBytes

@@ -62,11 +62,12 @@ export interface Transaction {
   /** The producer epoch, or -1 if none has been assigned yet. */
   readonly epoch: number
   /**
-   * The epoch of a producer that may have missed the response with its next epoch. It is -1 if
-   * there is no such producer, and undefined after a load, because it is not persisted.
+   * The producer's epoch before the last bump, kept in case the producer missed the response with
+   * the new epoch and retries. It is -1 if no such retry is allowed, and undefined after a load
+   * because it is not persisted.
    */
   readonly lastEpoch: number | undefined
-  /** The coordinator started the last abort, without an EndTxn request. Not persisted. */
+  /** True if the coordinator started the last abort without an EndTxn request. Not persisted. */
   readonly isForcedAbort?: boolean
   readonly timeoutMs: number
   readonly state: TransactionState

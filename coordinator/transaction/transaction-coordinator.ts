@@ -257,7 +257,10 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     }
   }
 
-  /** Called for a local partition. The transaction's coordinator may be on another node. */
+  /**
+   * Asks a transaction's coordinator, which may be on another node, to verify or add a partition
+   * that this node leads.
+   */
   admit(admission: Admission): Promise<number> {
     return this.#deps.admit(admission)
   }
@@ -342,9 +345,9 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   }
 
   /**
-   * A producer continues as soon as its commit or abort is decided, so its next request often
-   * arrives before all markers are written. Waiting here saves the client from polling. Returns
-   * true if the request should be tried again.
+   * Waits for the previous transaction's markers after CONCURRENT_TRANSACTIONS, and returns true if
+   * the request should be tried again. A producer continues as soon as its commit or abort is
+   * decided, so its next request often arrives early. Waiting here saves the client from polling.
    */
   async #isFree(transactionalId: string, error: number): Promise<boolean> {
     const transactions = this.#shardOf(transactionalId)?.state

@@ -71,7 +71,10 @@ export class Transactions implements StateMachine<TransactionRecord> {
     return this.#byId.get(transactionalId)
   }
 
-  /** See ProgressOf. Completing a prepared transaction is not progress of the producer. */
+  /**
+   * Implements `ProgressOf`. The result does not change when the coordinator completes a prepared
+   * transaction, because the producer plays no part in that.
+   */
   progressOf(transactionalId: string): string | undefined {
     const found = this.#byId.get(transactionalId)
     if (found === undefined) return undefined
@@ -150,7 +153,7 @@ export class Transactions implements StateMachine<TransactionRecord> {
     const found = this.#byId.get(transactionalId)
     const isClaimed = producerId !== NONE_GIVEN
     const isCurrent = producerId === found?.producerId && producerEpoch === found.epoch
-    // A late request would fence the producer that sent it.
+    // A delayed InitProducerId request would bump the epoch and fence its own producer.
     if ((!isClaimed || isCurrent) && claim.isLate?.() === true) return reject(NOT_COORDINATOR)
     if (found === undefined) {
       if (freshId === undefined) return response(NEEDS_PRODUCER_ID)
@@ -263,7 +266,8 @@ export class Transactions implements StateMachine<TransactionRecord> {
     freshId: number | undefined,
   ): Decided<MaybeProducer> {
     if (isRetryOf(claim, found)) {
-      // INVALID_TXN_STATE would stop a Kafka Streams thread, which survives this (KAFKA-20785).
+      // The coordinator has aborted the transaction. Kafka Streams recovers from PRODUCER_FENCED,
+      // whereas INVALID_TXN_STATE would stop its thread (KAFKA-20785).
       if (isCommit && found.isForcedAbort === true) return reject(PRODUCER_FENCED)
       const needsNewId = found.state === 'CompleteAbort' && found.epoch === EPOCH_MAX
       if (isCommit || !needsNewId) return this.#endAgain(found, isCommit)
@@ -272,7 +276,8 @@ export class Transactions implements StateMachine<TransactionRecord> {
     const error = this.#errorOf(claim, found)
     if (error !== NONE) return reject(error)
     if (isEnding(found.state)) return reject(CONCURRENT_TRANSACTIONS)
-    // A producer may abort before any of its records has reached a partition.
+    // Without an open transaction, a commit is an error. An abort is allowed, because a producer
+    // may abort before any of its records has reached a partition.
     if (found.state !== 'Ongoing' && isCommit) return reject(INVALID_TXN_STATE)
     const isExhausted = found.epoch >= EPOCH_MAX - 1
     if (isExhausted && freshId === undefined) return response(NEEDS_PRODUCER_ID)
@@ -280,7 +285,10 @@ export class Transactions implements StateMachine<TransactionRecord> {
     return this.#end(claim.transactionalId, found, { isCommit, bumps: true, nextProducerId })
   }
 
-  /** A timeout has used the last epoch, so the producer continues under a new producer ID. */
+  /**
+   * Assigns a new producer ID after a transaction timeout has used up the last epoch of the old
+   * one.
+   */
   #rotate(
     transactionalId: string,
     found: Transaction,
@@ -408,7 +416,8 @@ export class Transactions implements StateMachine<TransactionRecord> {
     return {
       records: [{ transactionalId, value }],
       response: undefined,
-      // Can wait for the next transaction's write. After a failover, the markers are sent again.
+      // This record can wait to share a batch with the next transaction's. If a failover loses it,
+      // the new coordinator only sends the markers again.
       isPatient: true,
       // If the log rejected the record, retry later. The markers are already written.
       settled: () => {
@@ -475,7 +484,8 @@ export class Transactions implements StateMachine<TransactionRecord> {
       const isNext = found.nextProducerId !== -1 && found.nextProducerId === claim.producerId
       return isNext ? CONCURRENT_TRANSACTIONS : INVALID_PRODUCER_ID_MAPPING
     }
-    // A transaction in the highest epoch could not be aborted: no epoch is left to fence it.
+    // Reject the highest epoch too. A transaction started in it could never be aborted, because no
+    // higher epoch is left to fence the producer.
     // Mutation test: fenced-producer-ends
     if (found.epoch !== claim.producerEpoch || found.epoch === EPOCH_MAX) return PRODUCER_FENCED
     return claim.isLate?.() === true ? NOT_COORDINATOR : NONE
@@ -487,7 +497,10 @@ function isEnding(state: TransactionState): boolean {
   return state === 'PrepareCommit' || state === 'PrepareAbort' || state === 'PrepareEpochFence'
 }
 
-/** In version 2, whether the producer missed the response with its new epoch or producer ID. */
+/**
+ * Returns true if the request is a retry by a producer that missed the response with its new epoch
+ * or producer ID. This applies only to transaction version 2.
+ */
 function isRetryOf({ producerId, producerEpoch }: ProducerClaim, found: Transaction): boolean {
   if (found.version < 2 || found.state === 'Ongoing' || found.state === 'Empty') return false
   const { lastEpoch = producerEpoch } = found
