@@ -65,7 +65,8 @@ export class RaftCore {
   }
 
   /**
-   * For a voter with an empty log and no leader, the voters that blocked its last pre-vote round.
+   * The voters that blocked this member's last pre-vote round. Defined only while this member is a
+   * voter with an empty log and no leader.
    */
   get founding(): Founding | undefined {
     const { isVoter, leaderId, log } = this.state
@@ -110,7 +111,8 @@ export class RaftCore {
   }
 
   /**
-   * How long a follower waits for a silent leader: the election timeout, in the case of a voter.
+   * Returns how long this member waits for a silent leader: the election timeout if it is a voter,
+   * or three heartbeat intervals if it is a learner.
    */
   #electionTimeoutMs(): number {
     const { state } = this
@@ -423,8 +425,8 @@ export class RaftCore {
     state.reads = []
     state.suspects = []
     state.losses = []
-    // Appends in the same turn may have committed past the snapshot. Installing it would discard
-    // them.
+    // Appends in the same turn may have committed entries past the end of the snapshot. Installing
+    // the snapshot would then discard those entries.
     const isOvertaken = this.#install !== undefined && this.#install.endOffset <= log.commit
     const install = isOvertaken ? undefined : this.#install
     this.#install = undefined

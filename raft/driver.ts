@@ -103,7 +103,8 @@ export interface DriverStatus {
   /** The voters at the time this member was elected, or undefined if it is not the leader. */
   readonly electorate: Membership | undefined
   /**
-   * The voters that a member with an empty log is waiting for before it can bootstrap a cluster.
+   * The voters that prevent this member, whose log is empty, from bootstrapping a new cluster.
+   * Undefined once the member has records or a leader.
    */
   readonly founding: Founding | undefined
 }
@@ -309,7 +310,10 @@ export class RaftDriver {
     })
   }
 
-  /** Returns the event loop counter from a peer's last heartbeat response, or -1 if unknown. */
+  /**
+   * Returns the event loop counter (`loopProgress`) from a peer's last heartbeat response, or -1 if
+   * it is unknown. The counter stops increasing when the peer stalls.
+   */
   peerProgress(nodeId: number): number {
     return this.#core.leader?.sender.get(nodeId)?.loopProgress ?? -1
   }

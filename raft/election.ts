@@ -17,7 +17,7 @@ import {
 } from './quorum.ts'
 import type { RaftState } from './state.ts'
 
-/** Rejection reasons which show that the voter, or the leader that it follows, has records. */
+/** Reasons for rejecting a vote that imply that the voter, or its leader, already has records. */
 const KNOWS_RECORDS: ReadonlySet<VoteRefusal> = new Set(['log', 'stranger', 'lease'])
 
 /** What a member with an empty log has learned about the other voters from a pre-vote round. */
@@ -121,11 +121,13 @@ export function judgeVote(state: RaftState, message: VoteMessage, isLeading: boo
   if (message.term < state.term || (message.isPreVote && message.term === state.term)) return 'term'
   // Mutation test: ignore-leader-lease
   if (!message.isTransfer && (isLeading || state.isInLease)) return 'lease'
-  // The group has had a leader before, even though this member has lost its records.
+  // The quorum had records before this member lost its log, so a candidate with an empty log would
+  // bootstrap a second cluster.
   // Mutation test: wiped-voter-bootstraps
   if (state.hadRecords && message.endOffset === 0) return 'log'
-  // A replaced log must not vote in place of the old one. If the candidate lists its new directory
-  // ID, it has been added as a voter, and may need to vote before it can receive that change.
+  // A member whose log was replaced must not cast the vote of its old directory. However, a
+  // candidate that lists the new directory ID shows that this member has been added as a voter
+  // again, and the election may need its vote before it can replicate that change.
   if (state.isAwaitingVoterListing && message.voterDirectoryId !== state.self.directoryId)
     return 'mute'
   const { log, voted } = state

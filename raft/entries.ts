@@ -177,7 +177,8 @@ export class EntryLog {
   }
 
   /**
-   * Drops the entries that a full storage did not write. They were never sent to another member.
+   * Drops the entries that could not be written because the disk is full. They were never sent to
+   * another member.
    */
   refuse(writtenEnd: number): void {
     assert(

@@ -66,8 +66,8 @@ export class Follower {
   heartbeat(message: HeartbeatMessage): void {
     const { log, leaderId, loopProgress, storage } = this.#state
     assert(message.from === leaderId, 'heartbeats come from the leader')
-    // A heartbeat's commit position never exceeds what this log acknowledged, so the logs match up
-    // to it.
+    // The leader caps a heartbeat's commit position at what this follower has acknowledged, so the
+    // two logs match up to that position.
     this.#verifiedEnd = Math.max(this.#verifiedEnd, Math.min(message.commit, log.endOffset))
     this.#leaderCommit = Math.max(this.#leaderCommit, message.commit)
     this.#state.send(leaderId, {

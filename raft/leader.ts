@@ -28,7 +28,8 @@ import { Sender } from './sender.ts'
 import type { RaftState } from './state.ts'
 
 /**
- * Election timeouts that a leader with a full disk waits between attempts to transfer leadership.
+ * The number of election timeouts that a leader with a full disk waits between attempts to transfer
+ * leadership.
  */
 const OFFER_AGAIN_TIMEOUTS = 5
 
@@ -169,7 +170,10 @@ export class Leader {
     this.#uncommittedBytes += data.length
   }
 
-  /** Handles entries dropped by a full storage. Returns false if the leader must step down. */
+  /**
+   * Called after entries were dropped from the log because the disk is full. Returns false if the
+   * leader must step down.
+   */
   refused(): boolean {
     const { log } = this.#state
     while ((this.#uncommitted.at(-1)?.endOffset ?? -1) > log.endOffset) {
@@ -311,8 +315,8 @@ export class Leader {
     }
     const next = enterJoint(log.membership, voters)
     if (next === undefined) return undefined
-    // The new voter set takes effect immediately and cannot be reverted without its majority, so
-    // that majority has to be reachable now.
+    // The new voter set takes effect immediately, and reverting it would need a majority of the new
+    // voters. That majority therefore has to be reachable now.
     if (nowMs - this.#heardMs(next) > 2 * timing.heartbeatMs) {
       return 'too few of the new voters are reachable'
     }

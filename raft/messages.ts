@@ -65,16 +65,27 @@ export interface VoteMessage extends Addressed {
   readonly lastTerm: number
   /** Set during a leadership transfer, so that voters ignore the current leader's lease. */
   readonly isTransfer: boolean
-  /** A leader that the sender has proof is dead, or -1. The receiver verifies this itself. */
+  /**
+   * The node ID of the leader if the sender has proof that its process has exited, otherwise -1.
+   * The receiver verifies the claim itself.
+   */
   readonly deadLeaderId: number
   /**
-   * The directory ID under which the candidate lists the receiver (the voter key of KIP-853). It is
-   * empty if the candidate would count the vote of any directory, or runs an older release.
+   * The directory ID under which the candidate lists the receiver (the voter key of KIP-853). Empty
+   * if the candidate accepts a vote from any directory of that node, or runs an older release.
    */
   readonly voterDirectoryId: string
 }
 
-/** The reason why a vote was rejected, or '' if it was granted. */
+/**
+ * The reason why a vote was rejected, or '' if it was granted:
+ * - `lease`: the voter is still in contact with a leader, or is the leader.
+ * - `log`: the candidate's log is less up to date, or is empty although the quorum had records.
+ * - `voted`: the voter has voted for another candidate in this term.
+ * - `term`: the candidate's term is stale.
+ * - `mute`: the voter's log was replaced, and it is not listed under its new directory ID yet.
+ * - `stranger`: replaces any of these if the voter does not know the candidate as a voter.
+ */
 export type VoteRefusal = '' | 'lease' | 'log' | 'voted' | 'term' | 'stranger' | 'mute'
 
 export interface VoteResponseMessage extends Addressed {

@@ -12,8 +12,8 @@ export interface RaftTiming {
   readonly electionTimeoutMinMs: number
   readonly electionTimeoutMaxMs: number
   /**
-   * The first campaign starts after one to three times this delay. It can be short, because a
-   * pre-vote does not disrupt an existing leader.
+   * After startup, the first campaign begins after a random delay of one to three times this value.
+   * The delay can be short, because a pre-vote does not disrupt an existing leader.
    */
   readonly startTimeoutMs: number
   /**
@@ -78,8 +78,9 @@ export interface RaftOptions {
   /** The configured voters, used until the log holds a voter set. Directory IDs may be ''. */
   readonly voters: readonly Member[]
   /**
-   * Set if the log was replaced by an empty one. The member then votes only once it is listed under
-   * its new directory ID. A voter entry that matches any directory is not enough.
+   * Set if this member's log was replaced by an empty one. The member then votes only once the
+   * voter set lists it under its new directory ID. An entry with an empty directory ID, which
+   * normally matches any directory, is not enough.
    */
   readonly mustBeListed: boolean
   /**

@@ -61,7 +61,8 @@ export class Proposals {
   }
 
   /**
-   * Rejects proposals older than `term`. Runs after every event, so it creates the error lazily.
+   * Rejects the proposals of terms before `term`. This runs after every event, so the error object
+   * is created only if there is such a proposal.
    */
   failBefore(term: number, message: string): void {
     let count = 0

@@ -24,7 +24,10 @@ export function isListed(membership: Membership, { nodeId, directoryId }: Member
   return membership.voters.some(same) || membership.outgoing.some(same)
 }
 
-/** Returns the directory ID of a voter, or '' if either list accepts any directory of that node. */
+/**
+ * Returns the directory ID of a voter, or '' if the current or the outgoing voter set accepts any
+ * directory of that node.
+ */
 export function listedDirectoryId({ voters, outgoing }: Membership, nodeId: number): string {
   const listed = [...voters, ...outgoing].filter((voter) => voter.nodeId === nodeId)
   return listed.some(({ directoryId }) => directoryId === '') ? '' : (listed[0]?.directoryId ?? '')

@@ -66,7 +66,7 @@ export class Sender {
   heard(message: Message): Progress {
     const { nowMs, log, timing } = this.#state
     const progress = this.add(message.from)
-    // Assume that the messages sent during the silence were lost.
+    // If the follower has been silent for a while, assume that the messages sent to it were lost.
     if (nowMs - progress.lastHeardMs > 2 * timing.heartbeatMs) progress.wake()
     progress.lastHeardMs = nowMs
     if (progress.directoryId !== message.directoryId) {
@@ -122,8 +122,8 @@ export class Sender {
     if (progress.state !== 'snapshot') return
     if (!isSameSnapshot(progress.snapshot, response.snapshot)) return
     const { position, snapshot } = response
-    // No progress means a stale response, a full disk or a corrupt snapshot. In those cases, pause
-    // instead of resending immediately.
+    // If the position has not advanced, the response is stale, the follower's disk is full, or the
+    // snapshot was corrupt. In those cases, pause instead of resending immediately.
     const hasAdvanced = position > progress.snapshotPosition
     progress.snapshotPosition = Math.min(position, snapshot.sizeBytes)
     // After the last chunk, also pause: the follower sends an append response once it has installed
@@ -158,7 +158,8 @@ export class Sender {
       try {
         this.#flush(progress)
       } catch (error) {
-        // The storage replaces corrupt entries with a snapshot, which a later attempt sends.
+        // The storage repairs corrupt entries by replacing them with a snapshot. Pause this
+        // follower; a later attempt sends it that snapshot.
         const { log } = this.#state
         if (!(error instanceof CorruptionError) || progress.next >= log.applied) throw error
         progress.probeAt(progress.next)

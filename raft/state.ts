@@ -14,7 +14,7 @@ import { isListed, isVoter, voterIds } from './quorum.ts'
 import type { Vote } from './storage.ts'
 
 type WithoutAddress<M> = M extends Message ? Omit<M, 'from' | 'directoryId' | 'to' | 'term'> : never
-/** A message without what `send` fills in. */
+/** A message without the sender, recipient and term, which `send` fills in. */
 export type MessageBody = WithoutAddress<Message>
 
 export interface ReadResult {
@@ -38,7 +38,10 @@ export class RaftState {
   leaderId = NO_MEMBER_ID
   /** The time of the last message from the leader. */
   leaderHeardMs = Number.NEGATIVE_INFINITY
-  /** The dead leader of `deadTerm`. Its delayed messages are ignored until `deadUntilMs`. */
+  /**
+   * The leader of `deadTerm`, if its process is known to have exited. Messages from it that are
+   * still in flight are ignored until `deadUntilMs`.
+   */
   deadLeaderId = NO_MEMBER_ID
   deadTerm = -1
   deadUntilMs = -1
