@@ -1,15 +1,18 @@
 /**
- * A queue of reports from this node's replicas to the controller. ISR changes, replica failures and
- * objections to a leader each have one.
+ * A queue of reports from this node's replicas to the controller. There are separate queues for ISR
+ * changes, replica failures and objections to a leader.
  *
  * Reports are sent in rounds, one round at a time, so a failure that affects thousands of
- * partitions causes a bounded number of requests in flight. A report that arrives during a round
- * waits for the next, and so does one that the controller has not decided.
+ * partitions causes a bounded number of requests in flight. A report that is added during a round
+ * is sent in the next round, as is a report on which the controller has not decided yet.
  */
 import type { Clock, Timer } from '../base/clock.ts'
 import { forEachConcurrently } from '../base/concurrency.ts'
 
-/** Single reports are sent concurrently, so that the controller can write them as one batch. */
+/**
+ * Without `batchSize`, up to this many requests are sent concurrently, so that the controller can
+ * write their changes as one batch.
+ */
 export const REPORTS_IN_FLIGHT_MAX = 64
 
 export interface FinishedRound {

@@ -70,7 +70,10 @@ export class Impairment {
     })
   }
 
-  /** Returns true once per epoch, since another replica may have space in the next one. */
+  /**
+   * Returns true the first time it is called in each leader epoch. A full disk is reported again in
+   * a new epoch, because another replica may have space by then.
+   */
   shouldReportFull(leaderEpoch: number): boolean {
     if (this.#fullInEpoch === leaderEpoch) return false
     this.#fullInEpoch = leaderEpoch

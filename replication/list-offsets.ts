@@ -20,26 +20,30 @@ export interface ListedOffset {
 interface Replica {
   readonly log: PartitionLog
   readonly leaderEpoch: number
-  /** False on a new leader that may be behind what its predecessor had committed. */
+  /** False on a new leader whose high watermark may still be below the previous leader's. */
   readonly isWatermarkKnown: boolean
-  /** False on a leader that may have a successor without knowing it. */
+  /** False if the leader's lease has expired, so it may have been replaced without knowing. */
   readonly holdsLease: boolean
-  /** The offset that needs only a local fsync to be committed, or else the high watermark. */
+  /**
+   * The log end offset if only a local fsync is needed to commit all records (the leader is the
+   * only in-sync replica). Otherwise, the high watermark.
+   */
   readonly certainEnd: number
   readonly highWatermark: number
   committed(offset: number, timeoutMs: number): Promise<void>
   readLimit(isolation: 'uncommitted' | 'committed'): number
 }
 
-/** Maximum time that a response waits for that fsync. */
+/** Maximum time that a lookup waits for the records below `certainEnd` to be committed. */
 const CERTAIN_LIMIT_MS = 1_000
 
 const NOTHING: ListedOffset = { error: 0, offset: -1, timestampMs: -1, leaderEpoch: -1 }
 
 /**
- * Looks up an offset below the consumer's limit (high watermark or last stable offset). A sole
- * in-sync replica acknowledges acks=1 before its fsync, so a later lookup waits for that fsync. The
- * client then finds its own records, as it would in Kafka.
+ * Looks up an offset below the consumer's limit (high watermark or last stable offset). A leader
+ * that is the only in-sync replica acknowledges acks=1 before the fsync that commits the records.
+ * The lookup waits for that fsync, so that a client sees the records it has just produced, as it
+ * would in Kafka.
  */
 export async function offsetForListing(
   replica: Replica,
@@ -51,7 +55,7 @@ export async function offsetForListing(
   if (needsWatermark && replica.certainEnd > replica.highWatermark) {
     await replica.committed(replica.certainEnd, CERTAIN_LIMIT_MS)
   }
-  // A new leader may have deleted records that are still here.
+  // Without a lease, another leader may exist and may have advanced the log start offset.
   const needsLease = needsWatermark || timestampMs === EARLIEST || timestampMs === EARLIEST_LOCAL
   if ((needsWatermark && !replica.isWatermarkKnown) || (needsLease && !replica.holdsLease)) {
     return { ...NOTHING, error: OFFSET_NOT_AVAILABLE }

@@ -59,10 +59,10 @@ export interface PartitionDeps extends ReplicaDeps {
   /** The replica went offline. The node reports its directory and gives up the leadership. */
   onFailure(partition: Partition, error: unknown): void
   /**
-   * Asks the controller to move leadership away and remove this replica from the ISR, because
-   * records are corrupt, are about to be refetched, or the disk is full. The replica keeps running
-   * meanwhile. Resolves with true if the controller confirms, in this epoch, that it will not elect
-   * this replica.
+   * Asks the controller to move leadership away and remove this replica from the ISR. The reason is
+   * that records are corrupt ('damaged'), that records are about to be dropped and refetched
+   * ('dropping'), or that the disk is full. The replica keeps running meanwhile. Resolves with true
+   * if the controller confirms, in this epoch, that it will not elect this replica.
    */
   onImpairment(partition: Partition, reason: 'damaged' | 'dropping' | 'full'): Promise<boolean>
   /**
@@ -79,7 +79,10 @@ export interface PartitionDeps extends ReplicaDeps {
   onWaiting(partition: Partition): void
   /** The ISR may need to change, so the owner must call `watch` periodically. */
   onWatch(partition: Partition): void
-  /** The leader, epoch or replicas changed. `ledEpoch` is the epoch this replica led, or -1. */
+  /**
+   * Called when the leader, epoch or replicas change. `ledEpoch` is the epoch in which this replica
+   * was the leader before the change, or -1 if it was not the leader.
+   */
   onRole(partition: Partition, ledEpoch: number): void
 }
 
@@ -180,7 +183,7 @@ export class Partition
     return !this.#impairment.isNone
   }
 
-  /** Whether this follower is waiting for disk space. See objection.ts. */
+  /** Whether this follower is waiting for disk space to quarantine records (see objection.ts). */
   get isWaitingForSpace(): boolean {
     return this.end.isWaitingForSpace
   }
@@ -216,7 +219,8 @@ export class Partition
   }
 
   /**
-   * The last stable offset (LSO): at most the high watermark, and before undecided transactions.
+   * The last stable offset (LSO): the high watermark or the first offset of the earliest undecided
+   * transaction, whichever is lower.
    */
   get lastStableOffset(): number {
     return this.log.lastStableOffset(this.highWatermark)
@@ -287,7 +291,7 @@ export class Partition
     }
     this.wake()
     if (this.hold.check()) this.#deps.onWatch(this)
-    // The controller elected this replica, so it may not know about the failure.
+    // The controller has elected a replica whose storage has failed, so report the failure again.
     if (this.#failure !== undefined) this.#deps.onFailure(this, this.#failure)
   }
 
@@ -308,7 +312,10 @@ export class Partition
     return this.#leader?.isr.counts(nodeId) === true
   }
 
-  /** While the lease holds, no other node can have become the leader unnoticed. */
+  /**
+   * True while this node's lease is valid, which guarantees that no other node has been elected
+   * without this node knowing.
+   */
   get holdsLease(): boolean {
     const { leaseUntilMs, clock } = this.#deps
     if (leaseUntilMs === undefined || this.#leadership.replicas.length === 1) return true
@@ -387,12 +394,15 @@ export class Partition
   override appendError(acks: number): number {
     const error = this.#replicaError(acks)
     if (error !== 0 || !this.#isLeaseLongExpired) return error
-    // acks=all is safe while followers are connected, because they would know of a newer epoch.
+    // Another node may be the leader by now. An acks=all write is still safe while an in-sync
+    // follower is connected, because a follower stops acknowledging records from this leader as
+    // soon as it learns of a newer epoch.
     return acks !== -1 || this.#hasNoConnectedFollower ? NOT_LEADER_OR_FOLLOWER : 0
   }
 
   protected override coordinatorAppendError(): number {
-    // Skip the lease check: NOT_LEADER_OR_FOLLOWER would stop a coordinator that may continue.
+    // Skip the lease check. NOT_LEADER_OR_FOLLOWER would make the coordinator resign, although this
+    // replica may still be the leader.
     return this.#replicaError(-1)
   }
 
@@ -407,7 +417,10 @@ export class Partition
     return 0
   }
 
-  /** This node's lease expired so long ago (a pause or a partition) that another node may lead. */
+  /**
+   * True if this node's lease expired more than LEASE_GRACE_MS ago, for example during a process
+   * pause or a network partition. Another node may be the leader by now.
+   */
   get #isLeaseLongExpired(): boolean {
     const { leaseUntilMs, clock } = this.#deps
     if (leaseUntilMs === undefined || this.#leadership.replicas.length === 1) return false
@@ -415,8 +428,8 @@ export class Partition
   }
 
   /**
-   * No in-sync follower is connected. This is false for a leader that is alone in its ISR, because
-   * no other replica is elected then.
+   * True if the ISR has followers but none of them is connected. False for a leader that is alone
+   * in its ISR, because the controller then elects no other replica.
    */
   get #hasNoConnectedFollower(): boolean {
     return this.#leader !== undefined && this.isr.length > 1 && !this.#leader.isFollowed
@@ -432,7 +445,10 @@ export class Partition
     return lastOffset < this.highWatermark
   }
 
-  /** Ends a turn: writes, starts a group commit, advances the high watermark and responds. */
+  /**
+   * Runs at the end of an event loop turn: writes the appended batches, starts a group commit,
+   * advances the high watermark and completes delayed requests.
+   */
   flush(): void {
     const { state } = this
     if (state === 'closed') this.#failWaiters(NOT_LEADER_OR_FOLLOWER)
@@ -517,7 +533,10 @@ export class Partition
     this.#deletions.release(this.lowWatermark)
   }
 
-  /** Deleted records can neither be read from a former leader nor reappear under a new one. */
+  /**
+   * True if deleted records can neither be read from a former leader nor reappear under a new
+   * leader.
+   */
   get #isDeletionFinal(): boolean {
     const isEnough = this.#leader === undefined || this.#leader.isr.committed.length >= this.minIsr
     return isEnough && !this.hold.mayBeRead
@@ -585,7 +604,8 @@ export class Partition
     const before = this.replicated.size
     this.replicated.expire(monotonicMs, REQUEST_TIMED_OUT)
     this.#deps.probe.producesExpired += before - this.replicated.size
-    // This error makes clients refresh metadata. After a timeout they would retry this node.
+    // NOT_LEADER_OR_FOLLOWER makes clients refresh their metadata, whereas after REQUEST_TIMED_OUT
+    // they would retry on this node.
     if (this.#isLeaseLongExpired && this.#hasNoConnectedFollower)
       this.replicated.failTimed(NOT_LEADER_OR_FOLLOWER)
     if (this.#leader !== undefined) this.#releaseDeletions()
@@ -606,7 +626,8 @@ export class Partition
     // A follower that is refetching lacks some records that consumers have already seen.
     const { isWhole, shown } = this.watermark
     const isHealthy = this.state === 'following' && isWhole && shown <= this.log.writtenOffset
-    // It also must not serve records that the leader deleted while this node was disconnected.
+    // A follower also needs a current subscription and lease. Otherwise it could serve records that
+    // the leader deleted while this node was disconnected.
     const isHeard = this.#following.link?.isHeard === true && this.holdsLease
     return mayFollow && isHealthy && isHeard ? 0 : NOT_LEADER_OR_FOLLOWER
   }
@@ -672,8 +693,8 @@ export class Partition
   }
 
   /**
-   * A reader could not be served and got KAFKA_STORAGE_ERROR. If the cause was corruption, the log
-   * has already started the repair.
+   * Called after a read has failed with KAFKA_STORAGE_ERROR, to log the cause. If the cause was
+   * corruption, the log has already started the repair.
    */
   onCorruption(error: unknown): void {
     const known = error instanceof CorruptionError || error instanceof StorageError

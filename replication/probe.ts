@@ -1,7 +1,7 @@
 /** Counters for a node's replicas. They are plain fields that the metrics endpoint reads. */
 
 export class ReplicationProbe {
-  /** Partitions of this node that were taken out of service after a storage failure. */
+  /** The number of replicas on this node that went offline after a storage failure. */
   failedReplicas = 0
   producesExpired = 0
   rejectedNotEnoughReplicas = 0
@@ -9,7 +9,7 @@ export class ReplicationProbe {
   isrShrinks = 0
   isrExpansions = 0
   isrUpdatesFailed = 0
-  /** As leader: bytes of records and messages sent, by follower. */
+  /** As leader: the bytes sent to each follower. */
   readonly sentBytes = new Map<number, number>()
   sentMessages = 0
   /** Record bytes that were sent from memory. */

@@ -25,7 +25,7 @@ export abstract class ReadableReplica implements ReplicaIdentity {
   readonly topicId: string
   readonly index: number
   readonly log: PartitionLog
-  /** A cache of the latest records appended as the leader, kept if there are readers. */
+  /** A cache of the latest batches appended as the leader, for followers and delayed fetches. */
   abstract readonly tail: LogTail
   recordsIn = 0
   bytesIn = 0
@@ -79,7 +79,10 @@ export abstract class ReadableReplica implements ReplicaIdentity {
     return true
   }
 
-  /** Compaction removes aborted records and their index entries, so cached copies must go too. */
+  /**
+   * Returns the tail cache, after clearing it if the log has been compacted. Compaction removes
+   * aborted records from the transaction index, so a cached copy of them would look committed.
+   */
   #currentTail(): LogTail {
     const { compactions } = this.log
     if (compactions !== this.#compactions) this.tail.clear()
@@ -153,7 +156,10 @@ export abstract class ReadableReplica implements ReplicaIdentity {
     for (const reader of [...this.#readers]) reader.onData()
   }
 
-  /** Counts rejected records using the batch header, or one if its record count is implausible. */
+  /**
+   * Counts the records of a rejected batch. The count comes from the batch header; if that is
+   * implausible, the batch counts as one record.
+   */
   protected countRejection(error: number, source: Buffer, start: number, end: number): void {
     const said = end - start >= RECORDS_AT ? recordCountAt(source, start) : 1
     const count = said > 0 && said <= end - start ? said : 1

@@ -7,7 +7,10 @@ import type { ReplicaDeps, ReplicaState } from './role.ts'
 
 const RETRY_MS = 100
 const RETRY_MAX_MS = 5000
-/** Keeps replicas with the same problem from passing leadership around. */
+/**
+ * Minimum interval between leadership handovers, which keeps replicas with the same corruption from
+ * passing leadership back and forth.
+ */
 const HANDOVER_INTERVAL_MS = 20_000
 
 export interface RepairOwner {
@@ -19,13 +22,13 @@ export interface RepairOwner {
   readonly leaderId: number
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
-  /** Ranges that the operator has given up. */
+  /** Corrupt ranges that the operator has allowed to be dropped with `skip-corrupt`. */
   readonly skippable: readonly CorruptRange[]
   /** Asks the controller to elect another in-sync replica. */
   handOver(): void
   /** As a follower: drops the log from `offset` on, and fetches it from the leader. */
   refetchFrom(offset: number): void
-  /** Records have become readable. */
+  /** Called after a repair has made corrupt records readable again. */
   onRepaired(): void
 }
 
@@ -88,7 +91,8 @@ export class Repair {
   async #attempt(): Promise<void> {
     const owner = this.#owner
     const { log, isr, replicas, skippable } = owner
-    // A former replica keeps its log while the leader has a corrupt range, so all are asked.
+    // Ask every broker, not only the current replicas, because a former replica keeps its log for
+    // as long as the leader has a corrupt range.
     const donors = [...new Set([...replicas, ...(this.#deps.brokerIds?.() ?? [])])]
       .filter((nodeId) => nodeId !== this.#nodeId)
       .sort((a, b) => Number(isr.includes(b)) - Number(isr.includes(a)))
@@ -108,9 +112,10 @@ export class Repair {
   }
 
   /**
-   * Has the leader verify its copy of this log from `fromOffset` on. A leader that finds corruption
-   * starts its own repair, for which this replica is a donor. An older release cannot be asked, and
-   * counts as intact because it hands over when it finds corruption.
+   * Asks the leader to verify its copy of this log from `fromOffset` on. A leader that finds
+   * corruption starts its own repair, and may copy records from this replica. A leader on an older
+   * release does not support the request. Its copy is treated as intact, because such a leader
+   * gives up leadership when it finds corruption.
    */
   async checkLeader(fromOffset: number): Promise<'intact' | 'corrupt' | 'unknown'> {
     const { leaderId, log } = this.#owner
@@ -133,7 +138,10 @@ export class Repair {
     return this.#deps.readRange(nodeId, request)
   }
 
-  /** Typically a full disk. Another replica can serve the range until there is space. */
+  /**
+   * Handles a repair that failed on a storage error, typically a full disk. A leader hands over, so
+   * that another replica can serve the corrupt range until there is space.
+   */
   #onStorageError(error: StorageError): void {
     if (!this.#isWanted) return
     if (this.#owner.state === 'leading' && this.#owner.log.corruptRanges.length > 0)

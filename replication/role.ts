@@ -32,7 +32,7 @@ export interface Leadership {
 
 /** What a replica reports to its fetcher, at the end of a turn. */
 export interface FollowLink {
-  /** The leader has sent its state on the current subscription. */
+  /** True once the leader has sent its high watermark on the current subscription. */
   readonly isHeard: boolean
   /** The position or the log start offset has changed. */
   onProgress(): void
@@ -66,8 +66,9 @@ export interface ReplicaDeps {
   /** `replica.lag.time.max.ms`. */
   lagMaxMs(): number
   /**
-   * End of the leader lease, in monotonic time. Until then this node cannot have been fenced, so no
-   * other node leads in its place. Afterwards it may still lead, but may be stale.
+   * The end of the leader lease, in monotonic time. Until then this node cannot have been fenced,
+   * so no other node leads in its place. Afterwards this node may have been replaced without
+   * knowing.
    */
   leaseUntilMs?(): number
   /** How long a former leader may keep serving after this node has learned of its successor. */

@@ -2,8 +2,8 @@
  * Group commit for one replica (`flush=group`): a single fsync covers all records that were written
  * while the previous one was in flight.
  *
- * Invariants: at most one fsync is in flight. While records are unsynced, one is in flight or the
- * owner will start one in a later turn. No fsync follows a failed one.
+ * Invariants: at most one fsync is in flight. While there are unsynced records, an fsync is in
+ * flight or the owner will start one in a later turn. A failed fsync is never followed by another.
  */
 import { assert } from '../base/assert.ts'
 import type { Flushable, Turn } from '../base/turn.ts'

@@ -13,9 +13,12 @@ import type { ReplicaDeps } from './role.ts'
 
 const RETRY_MS = 50
 const RETRY_MAX_MS = 400
-/** The partition is unavailable while its leader waits. */
+/** How long a leader waits for other replicas. The partition is unavailable meanwhile. */
 const LEADER_WAIT_MS = 5000
-/** A follower must report its log end while a restarted leader still waits for it (handover.ts). */
+/**
+ * How long a follower waits for other replicas. This is shorter, because the follower has to report
+ * its log end offset before a restarted leader stops waiting for it (handover.ts).
+ */
 const FOLLOWER_WAIT_MS = 2000
 
 export interface TailOwner {
@@ -54,7 +57,7 @@ export class TailRepair {
     return log.salvage.length > 0 || log.latestEpoch > leaderEpoch
   }
 
-  /** Rejects with StorageError if the log has failed. */
+  /** Runs the repair. Rejects with StorageError if the log has failed. */
   async run(): Promise<void> {
     const { log, topic, index: partition } = this.#owner
     this.#isRunning = true
@@ -106,7 +109,7 @@ export class TailRepair {
     while (!this.#isStopped) {
       const leaderEpoch = currentLeaderEpoch?.(owner.topicId, owner.index) ?? owner.leaderEpoch
       if (leaderEpoch >= 0) {
-        // Waiting costs nothing while the partition has no leader.
+        // The timeout runs only while the partition has a leader. Until then, waiting is free.
         sinceMs = owner.leaderId < 0 ? undefined : (sinceMs ?? clock.monotonicMs())
         const waitMs = owner.leaderId === this.#nodeId ? LEADER_WAIT_MS : FOLLOWER_WAIT_MS
         const isLast = sinceMs !== undefined && clock.monotonicMs() - sinceMs >= waitMs

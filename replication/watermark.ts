@@ -1,7 +1,8 @@
 /**
- * A replica's high watermark. Its two values, `shown` and `sure`, differ only after committed
- * records were truncated: to refetch them from the leader (after corruption, or because a sole
- * in-sync leader lost epochs), or because of an unclean leader election.
+ * A replica's high watermark, kept as two values: `shown` is the highest offset exposed to
+ * consumers, and `sure` is the offset below which the records now in this log are committed. They
+ * differ only after committed records were truncated, either because of an unclean leader election
+ * or in order to refetch them (after corruption, or because the only in-sync replica lost epochs).
  *
  * Invariants: `sure` is never above `shown`. `shown` decreases only when this replica becomes the
  * leader, or joins the ISR, with a shorter log.
@@ -49,8 +50,9 @@ export class Watermark {
   }
 
   /**
-   * Called on joining the ISR. A joining replica has all committed records, even if a new leader
-   * does not know the high watermark yet, so anything exposed past `endOffset` is lost.
+   * Called when this replica joins the ISR with a log that ends at `endOffset`. A joining replica
+   * has all committed records, so any records that were exposed past `endOffset` have been lost,
+   * and the high watermark is lowered.
    */
   join(endOffset: number): void {
     if (endOffset >= this.#shown) return

@@ -20,7 +20,11 @@ import { type LeaderSink, MessageWriter, readLeaderMessage } from '../stream/mes
 import type { ReplicaTransport } from '../stream/transport.ts'
 import { Followed } from './follower.ts'
 
-/** Backpressure: after this many bytes, send a credit even if there is nothing else to send. */
+/**
+ * Backpressure: a credit tells the leader how many bytes this follower has processed, so that the
+ * leader may send more. After this many bytes, a credit is sent even if there is nothing else to
+ * send.
+ */
 const CREDIT_BYTES = 256 * 1024
 const RECONNECT_MS = 20
 const RECONNECT_MAX_MS = 500
@@ -175,7 +179,8 @@ export class Fetcher implements LeaderSink, Flushable {
     if (this.#followed.size === 0) return
     this.#processedBytes = 0
     this.#creditedBytes = 0
-    // Without a broker epoch, the leader could not tell this process from its predecessor.
+    // Connect only with a broker epoch. The leader needs it to tell this process from an earlier
+    // process of the same node.
     const isKnown = this.#deps.brokerEpoch() >= 0
     const handler = new FetchStream(this)
     handler.stream = isKnown ? this.#deps.transport.open(this.leaderId, handler) : undefined
@@ -344,7 +349,7 @@ export class Fetcher implements LeaderSink, Flushable {
     for (const followed of listed) followed.isListed = false
     const stream = this.#stream?.stream
     if (stream === undefined || this.#isClosed) return
-    // There is no broker epoch while an unregistered broker is registering again.
+    // The broker epoch is -1 while a broker that was unregistered is registering again.
     const brokerEpoch = this.#deps.brokerEpoch()
     if (brokerEpoch >= 0 && brokerEpoch !== this.#sentBrokerEpoch) this.#sendHello()
     let subscriptionsLeft = SUBSCRIPTIONS_PER_MESSAGE

@@ -29,7 +29,10 @@ export class FollowerRole {
     if (this.#link === link) this.#link = undefined
   }
 
-  /** Forgets the old leader's high watermark, since its successor may lack some of its records. */
+  /**
+   * Forgets the old leader's high watermark, because the new leader may lack some of the records
+   * below that offset.
+   */
   forgetWatermark(): void {
     this.#leaderWatermark = 0
   }

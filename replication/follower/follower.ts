@@ -9,7 +9,7 @@ import type { Partition } from '../partition.ts'
 import type { FollowLink } from '../role.ts'
 import type { Subscribe } from '../stream/messages.ts'
 
-/** The Fetcher, as a Followed sees it. */
+/** The methods of `Fetcher` that a followed partition calls. */
 export interface FollowerStream {
   list(followed: Followed): void
   unsubscribe(followed: Followed, isFailed: boolean): void
@@ -25,10 +25,11 @@ export class Followed implements FollowLink {
   /** The last handle for which the leader has sent something. */
   heardHandle = 0
   /**
-   * The handle belongs to a request to leave the ISR. The leader responds once the replica is out.
+   * True if `handle` identifies a request to leave the ISR instead of a subscription. The leader
+   * responds once the replica has been removed from the ISR.
    */
   isLeaving = false
-  /** Queued to send something at the end of the turn. */
+  /** True if the partition is queued to send an update at the end of the turn. */
   isListed = false
   /** The replica no longer follows this leader. */
   isOver = false
@@ -98,8 +99,9 @@ export class Followed implements FollowLink {
   }
 
   /**
-   * Truncates after a divergence. `epoch` is the leader's largest epoch not above this log's
-   * latest, and `endOffset` is where it ends in the leader's log.
+   * Truncates the log after the leader has reported a divergence. `epoch` is the largest epoch in
+   * the leader's log that does not exceed this log's latest epoch, and `endOffset` is its end
+   * offset in the leader's log.
    */
   onDiverged(epoch: number, endOffset: number): void {
     const { log } = this.partition
@@ -110,8 +112,9 @@ export class Followed implements FollowLink {
   }
 
   /**
-   * The leader has removed tombstones below `from`. A log that ends before that offset may still
-   * hold the deleted records and must start over, unless its own `tombstonesFrom` is as high.
+   * Called when the leader reports that compaction has removed tombstones below `from`. If this log
+   * ends before that offset, it may hold records whose tombstones it will never receive, so it is
+   * refetched in full. That is unnecessary if its own `tombstonesFrom` is at least `from`.
    */
   onTombstones(from: number): void {
     const { log, end } = this.partition
@@ -138,9 +141,10 @@ export class Followed implements FollowLink {
   }
 
   /**
-   * Returns true, and truncates to the batch's base offset, if this log ends inside the leader's
-   * next batch. Either the log is empty and DeleteRecords moved the leader's start offset into that
-   * batch, or the log ends with a misdirected write instead of one of the leader's batches.
+   * Checks whether this log ends in the middle of the leader's next batch. If so, starts a
+   * truncation to the batch's base offset and returns true. This happens in two cases: the log is
+   * empty and DeleteRecords moved the leader's log start offset into that batch, or the log ends
+   * with a misdirected write instead of one of the leader's batches.
    */
   mustBeginBefore(source: Buffer, start: number, end: number): boolean {
     const { partition } = this

@@ -1,18 +1,22 @@
 /**
- * The leader objection (docs/decisions/0011), which keeps a follower from truncating committed
- * records because its leader has lost them to a corrupt disk or a restored backup.
+ * The leader objection (docs/decisions/0011) keeps a follower from truncating committed records
+ * because its leader has lost them to a corrupt disk or a restored backup.
  *
  * 1. Instead of truncating, the follower objects to the leader of this epoch (`Objection`).
  * 2. Its node sends the objection to the controller until there is a decision (`ObjectionQueue`).
- * 3. The controller decides in metadata/partitions/leader-objections.ts, which needs the metadata
- *    image and so cannot be in this folder. There are three outcomes:
- *    - NONE: the follower is known to be complete, so the leader is removed and the epoch ends.
- *    - ELIGIBLE_LEADERS_NOT_AVAILABLE: a complete replica may still return, so the follower waits.
- *    - ELECTION_NOT_NEEDED: the leader stays. The follower copies the records into quarantine next
- *      to its log, and then truncates them.
+ * 3. The controller decides in metadata/partitions/leader-objections.ts.
  *
- * Invariants: no committed record is truncated until a copy of it is durable. Until the decision
- * the follower does not subscribe, so a leader that has it in the ISR acknowledges nothing.
+ * The decision needs the metadata image, so it cannot be in this folder. It has three outcomes:
+ * - NONE: the follower is known to have all committed records, so the leader is removed and the
+ *   epoch ends.
+ * - ELIGIBLE_LEADERS_NOT_AVAILABLE: a replica with all committed records may still return, so the
+ *   follower waits.
+ * - ELECTION_NOT_NEEDED: the leader stays. The follower copies the records into quarantine next to
+ *   its log, and then truncates them.
+ *
+ * Invariants: no committed record is truncated until a copy of it is durable. The follower does not
+ * subscribe until the controller has decided, so if it is in the ISR, the leader cannot commit new
+ * records in the meantime.
  */
 import { assert } from '../../base/assert.ts'
 import { Backoff } from '../../base/backoff.ts'
@@ -38,7 +42,7 @@ export class Objection {
   readonly #deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>
   /** The epoch for which an objection is in flight. */
   #objectedEpoch = -1
-  /** The epoch for which the controller has no better leader. */
+  /** The leader epoch in which the controller rejected the objection and kept the leader. */
   #rejectedEpoch = -1
   #isCopying = false
   /** The earliest monotonic time for the next attempt to copy. */
@@ -51,14 +55,14 @@ export class Objection {
     this.#deps = deps
   }
 
-  /** The records could not be copied, so the replica stays offline. */
+  /** True if there was no disk space to quarantine the records, so the replica stays offline. */
   get isWaitingForSpace(): boolean {
     return this.#fullEpoch === this.#owner.leaderEpoch && this.#fullEpoch >= 0
   }
 
   /**
-   * Whether the committed records from `offset` on may be truncated now. The decision can take as
-   * long as the cluster is without a controller.
+   * Resolves with true if the committed records from `offset` on may be truncated now. This needs a
+   * decision by the controller, so it stays pending while the cluster has no controller.
    */
   async allowsCut(offset: number): Promise<boolean> {
     const { leaderEpoch } = this.#owner
@@ -143,7 +147,10 @@ export class Objection {
 
 const RETRY_BACKOFF_MS = 200
 const RETRY_BACKOFF_MAX_MS = 5000
-/** After this many rejections, the controller is assumed to be a release without this request. */
+/**
+ * After this many consecutive errors that match `isUnsupported`, the controller is assumed to run
+ * an older release without ObjectToLeader, and the leader stays.
+ */
 const UNSUPPORTED_MAX = 3
 const WARNING_INTERVAL_MS = 60_000
 

@@ -14,7 +14,7 @@ import type { ReplicaDeps } from '../role.ts'
 import type { EndOwner } from './end-owner.ts'
 import { Objection } from './objection.ts'
 
-/** No part of the log can be kept. */
+/** Returned by `#keptTo` if no part of the log can be kept. */
 const NOTHING = -1
 
 export class LogEnd {
@@ -49,14 +49,15 @@ export class LogEnd {
 
   /**
    * Truncates a follower's log where it diverges from the leader's: at `offset`, or at the start of
-   * the batch that contains it. Returns false if it must wait because the leader lacks committed
-   * records.
+   * the batch that contains that offset. Returns false if the truncation has to wait because it
+   * would remove committed records that the leader lacks.
    */
   async cut(offset: number): Promise<boolean> {
     assert(offset >= 0, 'the offset is not negative')
     const { log, watermark } = this.#owner
     const isCommitted = offset < watermark.sure
-    // Compaction may have removed records that the truncated ones superseded, so refetch all.
+    // Compaction may have removed older records that the truncated records superseded. Those older
+    // records become current again, so the whole log has to be refetched.
     // Mutation test: truncate-compacted-log
     const isAllOutdated = isCommitted && log.config.isCompacted
     const from = isAllOutdated ? log.logStartOffset : offset
@@ -74,7 +75,10 @@ export class LogEnd {
     return true
   }
 
-  /** Empties the log because the leader's log ends before this one starts. Returns like `cut`. */
+  /**
+   * Empties the log because the leader's log ends before this one starts. Returns false if the
+   * truncation has to wait because the leader lacks committed records.
+   */
   async startOver(leaderStartOffset: number, leaderEndOffset: number): Promise<boolean> {
     assert(leaderEndOffset < this.#owner.log.logStartOffset, 'the logs do not overlap')
     // Only committed records are deleted, so everything below the log start offset was committed.
@@ -160,7 +164,10 @@ export class LogEnd {
     if (!this.#impairment.isEndUncertain) await this.#owner.log.forgetCut()
   }
 
-  /** Accepts the log as it is on becoming the leader, since followers will now match it. */
+  /**
+   * Called when this replica becomes the leader. Clears any doubt about the start and the end of
+   * its log, because the followers will now match this log.
+   */
   trust(): void {
     if (this.#impairment.isFrontLost) {
       this.#impairment.isFrontLost = false
@@ -172,10 +179,10 @@ export class LogEnd {
   }
 
   /**
-   * Truncates the part of the log that is suspect and cannot be repaired in place, in order to
-   * fetch it again. The leader has removed this replica from the ISR. It must also have verified
-   * its own copy, and the controller must know not to elect this replica. Returns false if the
-   * caller has to retry later.
+   * Truncates the part of the log that may be corrupt and cannot be repaired in place, in order to
+   * fetch it again. Called once the leader has removed this replica from the ISR. Before
+   * truncating, this asks the leader to verify its own copy, and tells the controller not to elect
+   * this replica. Returns false if the caller has to retry later.
    */
   async dropForRefetch(epoch: number): Promise<boolean> {
     assert(epoch >= 0, 'the leader epoch is known')
@@ -189,7 +196,8 @@ export class LogEnd {
     const leaderCopy = await owner.checkLeader(Math.max(keptTo, owner.log.logStartOffset))
     if (leaderCopy === 'unknown' || !isStill()) return false
     if (leaderCopy === 'corrupt') {
-      // A suspect tail is better than none, and the leader may need it for its own repair.
+      // The leader's copy is corrupt too. Keep the local records, because the leader may need them
+      // for its own repair.
       if (impairment.corruptFrom !== undefined || impairment.isFrontLost) return false
       impairment.isEndUncertain = false
       await owner.log.forgetCut()
@@ -200,14 +208,18 @@ export class LogEnd {
     return true
   }
 
-  /** Where the log has to be truncated. Undefined if it cannot be read at the moment. */
+  /**
+   * Returns the offset to truncate to, NOTHING if the whole log must be refetched, or undefined if
+   * the log cannot be read at the moment.
+   */
   #keptTo(): number | undefined {
     const { log } = this.#owner
     const { corruptFrom = log.logEndOffset, isFrontLost } = this.#impairment
     if (isFrontLost || corruptFrom < log.logStartOffset) return NOTHING
     try {
       const offset = log.trustedEnd(Math.min(corruptFrom, log.logEndOffset))
-      // The leader may have dropped the tombstones and markers that follow the kept records.
+      // If the leader may already have removed tombstones or transaction markers after this offset,
+      // the records before it cannot be kept either.
       return offset < Math.min(log.tombstonesFrom, log.logEndOffset) ? NOTHING : offset
     } catch (error) {
       if (!(error instanceof StorageError)) throw error

@@ -18,7 +18,7 @@ import type { RemoteReplica } from './remote-replica.ts'
 
 export type Admission =
   | { readonly kind: 'admitted'; readonly remote: RemoteReplica }
-  /** This node's metadata is behind the follower's. */
+  /** The subscription has to wait, for example because this node's metadata is behind. */
   | { readonly kind: 'later' }
   | { readonly kind: 'refused'; readonly error: number }
   | { readonly kind: 'diverged'; readonly epoch: number; readonly endOffset: number }
@@ -66,8 +66,9 @@ export function isBeforeAll(log: PartitionLog, offset: number): boolean {
 }
 
 /**
- * The end offset of an epoch according to the leader, including epochs without records. An empty
- * log may have no epoch history; everything before its end was then committed and deleted.
+ * Returns the end offset of the requested epoch according to the leader, even if that epoch has no
+ * records. An empty log may have no epoch history. In that case, all records before its log end
+ * offset were committed and then deleted, so the log end offset is returned.
  */
 export function endOfEpoch(log: PartitionLog, leaderEpoch: number, requested: number): EpochEnd {
   const { latestEpoch, logEndOffset } = log

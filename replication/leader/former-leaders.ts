@@ -1,17 +1,18 @@
 /**
- * Tracks unfenced former leaders that may not know of their successor yet. Until they learn of it
- * or their lease expires, they serve consumers with the high watermark they know. To keep those
- * responses from being stale, the new leader holds back its own high watermark, which also delays
- * acks=all and reads.
+ * Tracks former leaders that are not fenced and may not know yet that they have been replaced.
+ * Until they find out or their lease expires, they keep serving consumers with their own high
+ * watermark. To keep those responses from being stale, the new leader does not advance its high
+ * watermark during that time, which also delays acks=all responses and reads.
  *
- * The wait is long enough because it starts when the successor learns of the election, whereas a
- * lease starts from a heartbeat that the controller acknowledged before the election.
+ * Waiting for one lease duration is enough: the wait starts when the new leader learns of the
+ * election, whereas the old lease started at a heartbeat that the controller acknowledged before
+ * the election.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Leadership } from '../role.ts'
 
-/** The leader of an epoch that this node has missed. */
+/** A placeholder node ID for the leader of an epoch that this node never saw in the metadata. */
 export const UNKNOWN_LEADER = -1
 
 /**
@@ -26,7 +27,7 @@ export class FormerLeaders {
   /** Maps each node ID to the monotonic time at which its lease expires. */
   readonly #untilMs = new Map<number, number>()
 
-  /** `nodeId` no longer leads. */
+  /** Records that `nodeId` is no longer the leader, but may keep serving until `untilMs`. */
   add(nodeId: number, untilMs: number): void {
     assert(nodeId >= UNKNOWN_LEADER, 'the node ID is valid or UNKNOWN_LEADER')
     this.#untilMs.set(nodeId, Math.max(untilMs, this.#untilMs.get(nodeId) ?? untilMs))
@@ -37,7 +38,10 @@ export class FormerLeaders {
     return this.#untilMs.delete(nodeId)
   }
 
-  /** Whether any former leader may still serve requests. A fenced one's lease has expired. */
+  /**
+   * Returns true if any former leader may still serve requests. Nodes for which `isServing` is
+   * false are dropped, because the lease of a fenced broker has already expired.
+   */
   mayServe(nowMs: number, isServing: (nodeId: number) => boolean): boolean {
     for (const [nodeId, untilMs] of this.#untilMs) {
       const isGone = nodeId !== UNKNOWN_LEADER && !isServing(nodeId)
@@ -66,9 +70,12 @@ export class Hold {
   #predecessors: FormerLeaders | undefined
   /** Former leaders that may still serve deleted records, and until when. */
   #sources: FormerLeaders | undefined
-  /** The same deadline, in monotonic time, for leaders from before this process started. */
+  /**
+   * The monotonic time until which a leader from before this process started may still serve
+   * deleted records.
+   */
   #earlierLeadersUntilMs = Number.NEGATIVE_INFINITY
-  /** The last epoch whose leader this replica knows but in which it had no role. */
+  /** The latest epoch recorded by `passOver`, provided that no epoch before it was missed. */
   #passedOver = -1
 
   constructor(nodeId: number, deps: HoldDeps) {
@@ -118,15 +125,19 @@ export class Hold {
     this.#earlierLeadersUntilMs = clock.monotonicMs() + leaseMs() + LEASE_GRACE_WITH_DRIFT_MS
   }
 
-  /** Forgets a node that now follows in the current epoch. Returns true if it was awaited. */
+  /**
+   * Stops tracking a former leader that now follows in the current epoch. Returns true if the node
+   * was being tracked.
+   */
   forget(nodeId: number): boolean {
     const wasAwaited = this.#predecessors?.remove(nodeId) === true
     return this.#sources?.remove(nodeId) === true || wasAwaited
   }
 
   /**
-   * Whether a former leader may still serve records that were deleted here. A partitioned leader
-   * keeps doing so for a while after its lease expires, even if it is fenced.
+   * Whether a former leader may still serve records that were deleted here. A leader that is cut
+   * off by a network partition keeps serving them for LEASE_GRACE_MS after its lease expires, even
+   * if it is fenced.
    */
   get mayBeRead(): boolean {
     const nowMs = this.#deps.clock.monotonicMs()

@@ -1,10 +1,11 @@
 /**
- * After a full cluster outage no node knows what was last committed, and the first leader's disk
- * may have lost some of it. A leader that has not been a follower since it started therefore yields
- * to a follower that has all of its records and more. After a crash it first gives the other
- * replicas time to return.
+ * After a full cluster outage, no node knows which records were committed last, and the first
+ * leader may have lost some of them. A leader that has not been a follower since it started
+ * therefore hands leadership over to any follower that has all of its records and more. After a
+ * crash, the leader first gives the other replicas time to reconnect.
  *
- * Invariant: the leader accepts no writes until this is decided, so the other replica lacks none.
+ * Invariant: the leader accepts no writes until the handover is decided, so the follower that takes
+ * over has every record that the leader has.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -14,20 +15,23 @@ import type { Subscribe } from '../stream/messages.ts'
 
 const REPORT_TIMEOUT_MS = 5000
 
-/** The replica, as Yielding sees it. */
+/** The replica that may hand over its leadership. */
 export interface Yielder {
   readonly log: PartitionLog
   readonly leaderEpoch: number
-  /** Transfers leadership if the node's log contains all of this one. Returns false otherwise. */
+  /**
+   * Transfers leadership to `nodeId` if that node's log contains every record of this log. Resolves
+   * with false otherwise.
+   */
   yieldTo(nodeId: number): Promise<boolean>
-  /** This replica remains the leader, so the parked subscriptions can proceed. */
+  /** Called if this replica remains the leader, so that the waiting subscriptions can proceed. */
   onYieldRejected(): void
 }
 
 /** The replicas that have not reported their log end since a crash, and their deadline. */
 interface Awaited {
   readonly ids: Set<number>
-  /** Each of them has all acknowledged records, so one report is enough. */
+  /** True if every replica in `ids` has all acknowledged records, so one report is enough. */
   readonly isOneEnough: boolean
   readonly untilMs: number
 }
@@ -54,8 +58,9 @@ export class Yielding {
   }
 
   /**
-   * Whether it is settled that no replica with a longer log will take over. Called when a consumer
-   * is past the log end; the first call starts the time that followers have to report.
+   * Returns true once it is certain that no replica with a longer log will take over. Called when a
+   * consumer asks for an offset past the log end. The first such call in an epoch gives the
+   * followers REPORT_TIMEOUT_MS to report their log end offsets.
    */
   isOver(clock: Clock): boolean {
     const { leaderEpoch, log } = this.#owner

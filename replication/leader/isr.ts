@@ -51,7 +51,8 @@ export interface IsrPort {
 }
 
 /**
- * Logs ISR shrinks in one line, because a slow follower leaves many partitions at the same time.
+ * Logs all ISR shrinks of one request in a single line, because a slow follower is removed from the
+ * ISRs of many partitions at the same time.
  */
 export function logIsrShrinks(
   logger: Logger,
@@ -133,7 +134,7 @@ export class Isr {
     switch (error) {
       case NOT_CONTROLLER:
       case REQUEST_TIMED_OUT:
-        // The change may have been applied. The partition epoch will reveal that on a retry.
+        // The change may have been applied. If so, the retry fails on its stale partition epoch.
         return 'again'
       case INVALID_UPDATE_VERSION:
       case FENCED_LEADER_EPOCH:

@@ -1,10 +1,11 @@
 /**
- * A replica's state as the leader of one epoch: its followers, the ISR and the high watermark.
+ * A replica's state as the leader of one epoch: its followers, the ISR and the high watermark. A
+ * replica's position is the offset up to which it has acknowledged the log.
  *
  * Invariants: the high watermark is at most the position of every member of the maximal ISR, and a
- * position counts only after that follower's log was checked for divergence in this epoch. The high
- * watermark does not advance while the ISR is below min.insync.replicas (KIP-966), so that eligible
- * former members have all committed records.
+ * position is used only after that follower's log was checked for divergence in this epoch. The
+ * high watermark does not advance while the ISR is below min.insync.replicas (KIP-966), so that the
+ * eligible leader replicas (ELR) have all committed records.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -23,7 +24,10 @@ const PROPOSE_AGAIN_MS = 200
  * takes, and much shorter than replica.lag.time.max.ms.
  */
 const DISCONNECTED_MAX_MS = 1500
-/** Minimum ISR after removing disconnected followers: the leader and one more copy. */
+/**
+ * Disconnected followers are removed early only if the ISR keeps at least this many members: the
+ * leader and one follower.
+ */
 const TWO = 2
 
 export interface LeaderDeps {
@@ -36,7 +40,7 @@ export interface LeaderDeps {
   isEligible(nodeId: number): boolean
 }
 
-/** The partition, as its Leader sees it. */
+/** The partition that this leader belongs to. */
 export interface Led {
   readonly topic: string
   readonly topicId: string
@@ -195,8 +199,9 @@ export class Leader {
   }
 
   /**
-   * Removes a follower that is about to drop records from the ISR, and calls `tell` once it is in
-   * neither the committed nor a proposed ISR. It cannot rejoin until it subscribes again.
+   * Removes a follower from the ISR because it is about to drop records. Calls `tell` once the
+   * follower is in neither the committed nor a proposed ISR. The follower cannot rejoin until it
+   * subscribes again.
    */
   leave(nodeId: number, tell: () => void): void {
     const remote = this.remote(nodeId)
@@ -228,7 +233,10 @@ export class Leader {
     }
   }
 
-  /** The most advanced nearby in-sync follower that has `fetchOffset`, or -1 if there is none. */
+  /**
+   * Returns the ID of the in-sync follower with the highest position among those that satisfy
+   * `isNear` and have `fetchOffset`, or -1 if there is none.
+   */
   furthestOf(isNear: (nodeId: number) => boolean, fetchOffset: number): number {
     let best: RemoteReplica | undefined
     for (const remote of this.#remotes) {
@@ -289,7 +297,10 @@ export class Leader {
     return this.#isWatched
   }
 
-  /** Resends the log start offset to lagging non-members, which need it to join the ISR. */
+  /**
+   * Resends the log start offset to followers outside the ISR whose own is lower, because they
+   * cannot join the ISR until they have reached the leader's.
+   */
   #resendLogStart(): void {
     for (const remote of this.#remotes) {
       if (this.isr.counts(remote.nodeId)) continue

@@ -8,7 +8,7 @@ import { assert } from '../../base/assert.ts'
 
 /** The subscription through which the follower receives this partition. */
 export interface Feed {
-  /** There may be more to send. */
+  /** Called after records may have been written to the leader's log, so that they are sent. */
   onWritten(): void
   onWatermark(): void
   /** Ends the subscription, because the leader changed or the follower subscribed again. */

@@ -1,6 +1,7 @@
 /**
- * The leader's side of one follower's replication stream. Records are sent at the end of the turn
- * in which they were written, with many partitions per message. The rest waits in a queue.
+ * The leader's side of one follower's replication stream. Records are sent at the end of the event
+ * loop turn in which they were written, with many partitions per message. Partitions that do not
+ * fit in the flow-control window wait in a queue.
  *
  * Invariants: at most one window plus one message is in flight (backpressure). Partitions take
  * turns round-robin, and those for which the follower is in the ISR go first. The work depends on
@@ -39,16 +40,19 @@ import type { Throttle } from './throttle.ts'
 
 /** Maximum bytes in flight to one follower. */
 const WINDOW_BYTES = 2 * 1024 * 1024
-/** Partitions that have to catch up leave this much of the window to the others. */
+/** The part of the window that is reserved for partitions in which the follower is in sync. */
 const LIVE_WINDOW_BYTES = 1024 * 1024
 /** The larger window for a follower that is catching up while no producer waits for it. */
 const CATCH_UP_WINDOW_BYTES = 6 * 1024 * 1024
-/** A stream is quiet this long after the last record that a producer waited for. */
+/** A stream counts as quiet once no in-sync partition has had records to send for this long. */
 const QUIET_MS = 50
 const MESSAGE_BYTES = 1024 * 1024
 /** Maximum bytes for one partition before the next one gets its turn. */
 const SHARE_BYTES = 256 * 1024
-/** Catch-up reads are this multiple of the bytes sent to in-sync followers in the meantime. */
+/**
+ * A catch-up read is this many times as large as the data sent to in-sync followers since the
+ * previous read, so that the lagging follower gains on the producers.
+ */
 const CATCH_UP_TIMES = 4
 /** Delay before a high watermark update is sent on its own, if no records carry it. */
 const WATERMARK_MS = 5
@@ -111,7 +115,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   readonly #wanted: number[] = []
   #sentBytes = 0
   #processedBytes = 0
-  /** When a producer last waited for this follower. */
+  /** The last time that records were queued for a partition in which this follower is in sync. */
   #liveMs = Number.NEGATIVE_INFINITY
   /** The stream position after the last message sent while no producer was waiting. */
   #quietBytes = 0
@@ -247,7 +251,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     this.#wake()
   }
 
-  /** Sends `tombstonesFrom`, since the follower may hold records whose tombstones are gone. */
+  /**
+   * Tells the follower the offset below which compaction has removed tombstones, because the
+   * follower may still hold records that those tombstones deleted.
+   */
   #sendTombstones(subscription: Subscription): void {
     const { tombstonesFrom } = subscription.partition.log
     if (tombstonesFrom === subscription.sentTombstones || !this.#knowsTombstones) return
@@ -567,7 +574,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     writeDataHeader(message, at, { handle, highWatermark, logStartOffset, recordBytes })
   }
 
-  /** Old records are read on the thread pool, one partition of the stream at a time. */
+  /**
+   * Reads records that are unlikely to be in the page cache. The read runs on the thread pool, and
+   * each stream has at most one such read in flight.
+   */
   #readCold(subscription: Subscription, row: SendQueue): void {
     if (this.#isReading) {
       this.#putBack(subscription, row)
@@ -595,7 +605,10 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     )
   }
 
-  /** Sizes a catch-up read: small enough not to delay fsyncs, but large enough to reduce lag. */
+  /**
+   * Returns the size of the next catch-up read: small enough not to delay the fsyncs of other
+   * partitions, but large enough to reduce the follower's lag.
+   */
   #nextColdBytes(): number {
     const { bytes, atMs } = this.#service.live
     const gainingBytes = CATCH_UP_TIMES * (bytes - this.#liveBytesAtRead)
@@ -650,7 +663,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 }
 
-/** Throws RangeError if a follower reports a position past what it had or was sent. */
+/** Throws RangeError if a follower reports a position past the next offset to be sent to it. */
 function checkPosition(position: number, nextOffset: number): void {
   if (position > nextOffset) {
     throw new RangeError(

@@ -9,9 +9,9 @@ import type { Feed, RemoteReplica } from './remote-replica.ts'
 
 /** The stream that a subscription is on. */
 export interface FeedStream {
-  /** There may be records to send. */
+  /** Queues a subscription that may have records to send. */
   queue(subscription: Subscription): void
-  /** The high watermark or the log start offset has changed. */
+  /** Queues a subscription whose high watermark or log start offset has changed. */
   queueWatermark(subscription: Subscription): void
   onEnded(subscription: Subscription, error: number): void
 }
@@ -30,9 +30,9 @@ export class Subscription implements Feed {
   /** The subscription is in one of the stream's send queues. */
   isQueued = false
   isWatermarkQueued = false
-  /** Its records for the message being built come from the in-memory tail. */
+  /** True if this partition's records for the message being built come from the tail cache. */
   isInTail = false
-  /** Its records are being read from the device. */
+  /** True while an asynchronous disk read of this partition's records is in flight. */
   isReading = false
   isOver = false
   readonly #stream: FeedStream

@@ -79,7 +79,10 @@ export interface BatchPlace {
   readonly firstOffset: number
   readonly lastOffset: number
   readonly leaderEpoch: number
-  /** The batch is the only one of its turn, as with coordinators, and is cached even if small. */
+  /**
+   * Set for a coordinator's batch, which is the only one of its turn and is therefore cached even
+   * if it is small.
+   */
   readonly isOnlyBatch?: boolean
 }
 
@@ -94,7 +97,10 @@ export class LogTail {
     this.#memory = memory
   }
 
-  /** source[start, end) is the batch that was appended; it may lack its offset and epoch. */
+  /**
+   * Caches the appended batch source[start, end). The base offset and leader epoch in the cached
+   * copy are taken from `place`, because the source may not contain them.
+   */
   append(source: Buffer, start: number, end: number, place: BatchPlace): void {
     const { firstOffset, lastOffset, leaderEpoch, isOnlyBatch = false } = place
     assert(lastOffset >= firstOffset, 'a batch has records')

@@ -13,7 +13,10 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 const SMALLEST_BYTES = 32 * 1024
 /** Size classes: powers of two, plus space for the message headers. */
 const CLASSES: readonly number[] = [68, 136, 272, 544, 1088, 2176].map((size) => size * 1024)
-/** Limit for idle buffers: enough for the in-flight window even if they are only half full. */
+/**
+ * Limit on the total size of idle buffers. It is enough to cover the flow-control window even if
+ * the messages fill only half of each buffer.
+ */
 const KEPT_BYTES_MAX = 6 * 1024 * 1024
 
 interface InFlight {
@@ -31,8 +34,8 @@ export class MessageBuffers {
   take(sizeBytes: number): Buffer {
     const found = CLASSES.findIndex((classBytes) => classBytes >= sizeBytes)
     if (sizeBytes < SMALLEST_BYTES || found < 0) return Buffer.allocUnsafe(sizeBytes)
-    // Prefer a larger free buffer to a new one, which may live long and cause a full garbage
-    // collection.
+    // Prefer a larger free buffer to a new allocation, because long-lived new buffers can trigger a
+    // full garbage collection.
     for (let at = found; at < CLASSES.length; at++) {
       const buffer = this.#free[at]!.pop()
       if (buffer === undefined) continue

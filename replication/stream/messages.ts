@@ -48,7 +48,7 @@ export interface Subscribe {
   readonly leaderEpoch: number
   /** The follower's log end offset. */
   readonly fetchOffset: number
-  /** The leader epoch of the last record that it has; -1 when it has none. */
+  /** The leader epoch of the follower's last record, or -1 if its log is empty. */
   readonly lastEpoch: number
   /** Records below this offset are as durable on the follower as the topic requires. */
   readonly position: number

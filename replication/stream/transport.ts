@@ -10,7 +10,10 @@ import type { RpcPeer, RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
 export const REPLICATION_METHOD = 'replication/fetch'
 
 export interface ReplicaTransport {
-  /** Returns undefined if the leader's address is unknown. If it is down, the stream closes. */
+  /**
+   * Opens a stream to the leader, or returns undefined if the leader's address is unknown. If the
+   * leader is down, a stream is returned and then closed.
+   */
   open(leaderId: number, handler: RpcStreamHandler): RpcStream | undefined
 }
 
