@@ -83,7 +83,7 @@ export class TailRepair {
       })
     }
     if (logEndOffset < salvagedTo) {
-      logger.warn('Dropped the batches after a torn write that no other replica could complete', {
+      logger.warn('Discarded intact batches after a torn write; no replica could fill the gap', {
         event: 'replica.tail_dropped',
         ...{ topic, partition, fromOffset: logEndOffset, toOffset: salvagedTo },
       })

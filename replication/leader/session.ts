@@ -210,7 +210,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
 
   onSubscribe(subscribe: Subscribe): void {
     if (this.#isClosed) return // A later stream has superseded this one.
-    if (this.#followerId < 0) throw new RangeError('the first entry must be a hello')
+    if (this.#followerId < 0) throw new RangeError('a replication stream must start with HELLO')
     const isKnown = this.#subscriptions.has(subscribe.handle) || this.#parked.has(subscribe.handle)
     if (isKnown) throw new RangeError(`handle ${subscribe.handle} is used twice`)
     this.subscribe(subscribe)
@@ -287,7 +287,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   }
 
   onLeave(handle: number, topicId: string, index: number, leaderEpoch: number): void {
-    if (this.#followerId < 0) throw new RangeError('the first entry must be a hello')
+    if (this.#followerId < 0) throw new RangeError('a replication stream must start with HELLO')
     const answer = (error: number) => {
       if (this.#isClosed) return
       this.#writer.ended(handle, error, 0, 0)
