@@ -1,6 +1,7 @@
 /**
- * The write path of one log. Batches are validated, assigned offsets, gathered in a pooled buffer
- * and written once per event loop turn. Large batches are written immediately.
+ * The write path of one log. Batches are validated and assigned offsets. Small batches are then
+ * collected ("gathered") in a pooled buffer and written once per event loop turn, whereas large
+ * batches are written immediately.
  *
  * Invariants: a leader assigns offsets without gaps. The remains of a failed write are removed from
  * memory immediately, and from the file before the next append. `source` is never retained.
@@ -247,7 +248,10 @@ export class Appender {
     }
   }
 
-  /** Records that the segment has an offset gap, before the gap is written. See makeGapsDurable. */
+  /**
+   * Flags the active segment as having offset gaps, before the batch after a gap is written. See
+   * `makeGapsDurable`.
+   */
   #noteGap(): void {
     const { active, deps } = this.#state
     active.hasGaps = true
@@ -446,7 +450,8 @@ export class Appender {
   roll(nowMs: number): void {
     const state = this.#state
     this.write()
-    // The torn bytes would be sealed into the segment, and the producer snapshot would be wrong.
+    // Do not roll before a failed write has been cleaned up: its bytes would remain in the closed
+    // segment, and the producer snapshot would include its batches.
     if (this.needsRepair) throw new StorageError('ENOSPC', state.directory, 'roll')
     const old = state.active
     assert(!old.isEmpty, 'an empty segment does not roll')

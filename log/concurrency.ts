@@ -100,7 +100,8 @@ export async function allOf(work: readonly Promise<unknown>[]): Promise<void> {
   const errors: unknown[] = results.flatMap((one) =>
     one.status === 'rejected' ? [one.reason] : [],
   )
-  // A shortage is retried, so it must not hide a failed fsync.
+  // Callers retry after a shortage of disk space or file descriptors, so throw any other error
+  // first. A shortage must not hide a failed fsync.
   if (errors.length > 0) throw errors.find((error) => !isShortage(error)) ?? errors[0]
 }
 

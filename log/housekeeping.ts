@@ -38,7 +38,7 @@ export class Housekeeping {
   readonly #isAwaited: () => boolean
   #bytesAtSnapshot = 0
   #isStopped = false
-  /** The final save at close, which completes even if an operation is waiting. */
+  /** True during the final save at close, which completes even if an operation is waiting. */
   #isLast = false
   /** Timers for delayed deletions, keyed by path. Allocated lazily. */
   #removals: Map<string, Timer> | undefined = undefined
@@ -128,7 +128,7 @@ export class Housekeeping {
       sizeBytes: segment.sizeBytes,
       largestTimestampMs: isNew(segment) ? nowMs : segment.largestTimestampMs(),
     }))
-    // Never pass the recovery point: see dropNeverSynced in recovery.ts.
+    // Keep the segments at or above the recovery point (see `dropNeverSynced` in recovery.ts).
     const limit = Math.min(highWatermark, savedRecoveryPoint)
     return expiredSegments(facts, config, { nowMs, highWatermark: limit, logStartOffset })
   }
@@ -198,7 +198,8 @@ export class Housekeeping {
     if (Math.abs(size - this.#bytesAtSnapshot) < snapshotBytes) return
     this.#bytesAtSnapshot = size
     active.saveIndexes()
-    // Recovery resumes from these indexes. The snapshot's directory fsync covers their names.
+    // Recovery resumes from these indexes, so fsync them. Saving the snapshot also fsyncs the
+    // directory, which makes their directory entries durable.
     const { upkeepSyncs } = state.shared
     const paths = INDEX_SUFFIXES.map((suffix) => active.stem + suffix)
     await allOf([
@@ -231,8 +232,9 @@ export class Housekeeping {
   }
 
   /**
-   * Saves everything that a synced log needs for a fast restart. Indexes and producer state need no
-   * fsync: startup verifies their checksums and otherwise falls back to older synced files.
+   * Saves everything that a synced log needs for a fast restart. The indexes and the producer
+   * snapshot need no fsync, because startup verifies their checksums and falls back to older,
+   * synced files if they do not match.
    */
   async saveAll(): Promise<void> {
     const state = this.#state
@@ -282,7 +284,10 @@ export class Housekeeping {
   }
 }
 
-/** Segments with unsynced bytes are skipped, because the syncer relies on their `hasGaps` flag. */
+/**
+ * Whether the segment's indexes can be rebuilt now. A segment with unsynced bytes has to wait,
+ * because a rebuild may change the `hasGaps` flag that the syncer relies on.
+ */
 function isRebuildable(segment: Segment): boolean {
   const { needsRebuild, isSealed, isGone, syncedBytes, writtenBytes } = segment
   return needsRebuild && isSealed && !isGone && syncedBytes >= writtenBytes

@@ -70,7 +70,8 @@ export class LeaderEpochs {
     if (requestedEpoch > this.latest) return UNKNOWN
     const higher = this.#entries.findIndex((entry) => entry.epoch > requestedEpoch)
     assert(higher >= 0, 'a higher epoch exists')
-    // An epoch older than all known ones has no records left. It ends where the first one starts.
+    // A requested epoch that is older than all known epochs has no records left. It ends at the
+    // start offset of the first known epoch.
     const epoch = higher === 0 ? requestedEpoch : this.#entries[higher - 1]!.epoch
     return { epoch, endOffset: this.#entries[higher]!.startOffset }
   }

@@ -52,7 +52,8 @@ export interface LogOptions {
   /** The offset in the cleaner checkpoint, or 0 if the log was never compacted. */
   readonly compactedTo?: number
   /**
-   * `logStartOffset` is made durable before segments are deleted, so a missing segment was lost.
+   * True if earlier runs made `logStartOffset` durable before they deleted segments. A missing
+   * first segment then means data loss, and not retention.
    */
   readonly areStartsKept?: boolean
   /**
@@ -73,7 +74,10 @@ export interface NewLogOptions {
   readonly partition: number
   readonly config: LogConfig
   readonly deps: LogDeps
-  /** Size of a discarded predecessor that had no durable record. Reported as `cutBytes`. */
+  /**
+   * The size of an earlier log with this name that was discarded at startup because none of its
+   * records were durable. Reported as `cutBytes`.
+   */
   readonly lostBytes?: number
   /**
    * Makes the directory and its contents durable. Called before any record is considered durable.

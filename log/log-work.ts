@@ -30,7 +30,7 @@ export class LogWork {
   readonly #journaled: JournaledLog
   readonly #housekeeping: Housekeeping
   readonly #lock = new Lock()
-  /** An operation that needs both locks acquires `#lock` first. */
+  /** Serializes fsyncs. An operation that needs both locks acquires `#lock` first. */
   readonly #syncLock = new Lock()
   #appender: Appender | undefined = undefined
   #failure: unknown
@@ -41,7 +41,10 @@ export class LogWork {
   #shortage: StorageError | undefined = undefined
   /** The quarantine copy in progress. No segment is replaced or removed until it finishes. */
   #copying: Promise<QuarantineCopy | undefined> | undefined = undefined
-  /** A write error from an append. `write` rethrows it to the owner of the dropped batches. */
+  /**
+   * A write error that occurred during an append and dropped earlier batches. The next `write`
+   * rethrows it, so that the replica can fail the requests for those batches.
+   */
   #pendingError: unknown
   /** The upper limit for retention and compaction. */
   highWatermark = 0
@@ -197,7 +200,10 @@ export class LogWork {
     })
   }
 
-  /** The caller holds the sync lock. A failed log keeps its entries until the next startup. */
+  /**
+   * Fsyncs the segments that rely on the journal. The caller holds the sync lock. For a failed log
+   * this throws, so that its entries stay in the journal until the next startup.
+   */
   async #syncJournaled(): Promise<void> {
     if (!this.#syncer.hasJournaled) return
     if (this.#failure !== undefined) throw this.#failure
@@ -211,15 +217,19 @@ export class LogWork {
     }
   }
 
-  /** Must precede any change to written bytes, which a replay of the journal would undo. */
+  /**
+   * Fsyncs the journaled segments and releases the log from the journal. This must precede any
+   * change to written bytes, because a replay of the journal would undo that change.
+   */
   async #leaveJournal(): Promise<void> {
     await this.#syncJournaled()
     await this.#state.deps.journal?.release(this.#journaled.name)
   }
 
   /**
-   * Truncates the log, waiting out shortages. The lock is released between attempts to prepare, so
-   * that retention can free space. When this rejects, the log is offline or closing.
+   * Truncates the log, and retries while disk space or file descriptors are short. The lock is
+   * released between calls to `prepare`, so that retention can free space. If this rejects, the log
+   * is offline or closing.
    */
   changeEnd(prepare: () => Promise<Truncation>): Promise<void> {
     return this.#state.retries.run(() => this.#tryChangeEnd(prepare))
@@ -297,7 +307,8 @@ export class LogWork {
   roll(segment: Segment): Promise<void> {
     return this.#runHousekeeping(async () => {
       const appender = this.#writer()
-      // Gathered batches are left to the log's owner, which has to learn of a failed write.
+      // Do not roll while batches are buffered. A roll would write them, and the log's owner would
+      // not learn of a failed write.
       const isQuiet = !appender.needsRepair && segment.sizeBytes === segment.writtenBytes
       if (segment !== this.#state.active || segment.isEmpty || !isQuiet) return
       appender.roll(this.#state.deps.clock.nowMs())
@@ -349,7 +360,8 @@ export class LogWork {
         const isUsable = !this.#isClosed && this.#failure === undefined
         // Mutation test: replace-in-journal
         if (isUsable) await this.#syncLock.run(() => this.#leaveJournal())
-        // Compaction must not turn a hole into a gap.
+        // Compaction must wait for repairs, because it would make records lost to corruption look
+        // like a normal compaction gap.
         const mayReplace = isRepair || this.#state.corruption.suspects.length === 0
         // Mutation test: compact-truncated-log
         const isAsRead = this.#state.cuts === cuts && mayReplace

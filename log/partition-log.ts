@@ -162,7 +162,8 @@ export class PartitionLog implements CleanableLog {
       const isSaved = (await shared.checkpoints?.saveStart(directory, logStartOffset)) ?? true
       if (isSaved && !this.isEndChanging) this.logStartSaved(logStartOffset)
     } catch (error) {
-      // Report the shortage: deleting the segments below the log start offset would free space.
+      // Count this as a full-disk rejection, so that retention runs early. Deleting the segments
+      // below the log start offset frees space.
       if (isShortage(error)) this.#state.deps.probe.fullDiskRejections++
       throw error
     }
@@ -258,12 +259,15 @@ export class PartitionLog implements CleanableLog {
     return this.#state.salvage
   }
 
-  /** Throws StorageError. */
+  /** Reads one piece of `salvage`. Throws StorageError. */
   readSalvage(piece: SalvagedPiece): Buffer {
     return readSalvage(this.#state, piece)
   }
 
-  /** Waits out shortages. Rejects with StorageError. */
+  /**
+   * Deletes the salvage file, retrying while space or descriptors are short. Rejects with
+   * StorageError.
+   */
   discardSalvage(): Promise<void> {
     return this.retries.run(() => discardSalvage(this.#state))
   }
@@ -273,7 +277,10 @@ export class PartitionLog implements CleanableLog {
     return new LogRepair(this.#state, this.#work).correctLastEpoch(offset, epoch)
   }
 
-  /** True if the hole at `offset` may just be a compaction gap whose `.sums` file is lost. */
+  /**
+   * True if the records missing at `offset` may have been removed by compaction instead of lost.
+   * The two cannot be told apart when the segment's `.sums` file is lost.
+   */
   isPossibleGap(offset: number): boolean {
     const state = this.#state
     return isPossibleGap(state, state.segments[state.segmentIndexOf(offset)]!, offset)
@@ -285,9 +292,10 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * Bytes that recovery truncated as an incomplete write, at this startup or at an earlier one that
-   * was never reported. Corruption above the recovery point is indistinguishable from such a write.
-   * Also counts corrupt bytes that were dropped because their leader epochs are unknown.
+   * The number of bytes that recovery truncated as an incomplete write, at this startup or at an
+   * earlier one whose truncation was never reported to the controller. Those bytes may have been
+   * valid records, because corruption above the recovery point looks like an incomplete write. Also
+   * counts corrupt bytes that were dropped because their leader epochs are unknown.
    */
   get cutBytes(): number {
     return this.#state.cutBytes
@@ -298,7 +306,7 @@ export class PartitionLog implements CleanableLog {
     return this.#state.isFrontLost
   }
 
-  /** The first segment is gone, and its range is a hole that awaits repair. */
+  /** True if the first segment file is lost, and its offset range is waiting for repair. */
   get isFirstSegmentMissing(): boolean {
     return this.#state.segments[0]!.isMissing
   }
@@ -511,9 +519,10 @@ export class PartitionLog implements CleanableLog {
   }
 
   /**
-   * The offset to truncate to if the log is corrupt at `offset`, or recovery truncated it there,
-   * and another replica has the records. Valid batches just before it may be misdirected writes
-   * from another log. Throws StorageError.
+   * Returns the offset to truncate to before refetching from another replica, when the log is
+   * corrupt at `offset` or recovery truncated it there. The result is somewhat lower than `offset`,
+   * because the valid batches just before it may be misdirected writes from another log. Throws
+   * StorageError.
    */
   trustedEnd(offset: number): number {
     assert(offset >= this.logStartOffset && offset <= this.logEndOffset, 'the offset is in the log')
@@ -632,7 +641,7 @@ export class PartitionLog implements CleanableLog {
   cleanableLimit(): number {
     const { active, savedRecoveryPoint } = this.#state
     const stable = this.lastStableOffset(this.#work.highWatermark)
-    // Compaction would make a hole look like a gap, so it waits for the repair.
+    // Wait for the repair, because compaction would make lost records look like a normal gap.
     if (this.needsRepair) return this.logStartOffset
     // Stay below the recovery point, because recovery expects no gaps in the range it scans.
     return Math.min(stable, active.baseOffset, savedRecoveryPoint)

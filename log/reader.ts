@@ -111,7 +111,8 @@ export class LogReader {
     if (deps.maybe('log.hints')) this.forgetHints()
     if (deps.maybe('log.indexes')) segments[i]!.unloadIndexes()
     const hint = this.#hintFor(fromOffset)
-    // Trailing garbage can leave a hint in a segment that has no further batch.
+    // Check the hint's segment: if a segment ends in garbage bytes, a hint can point there although
+    // the next batch is in the following segment.
     if (hint !== undefined && hint.segment === segments[i]) {
       deps.probe.hintHits++
       hint.segment.load()
@@ -310,7 +311,8 @@ export class LogReader {
     while (at + RECORDS_AT <= start + length && expected < intactLimit) {
       const size = batchSizeAt(target, at)
       const isWhole = size >= RECORDS_AT && at + size <= start + length
-      // A batch that fits in the segment was only cut off by the read; any other length is bad.
+      // If the batch fits in the segment, the read merely ended inside it. Any other incomplete
+      // batch has a corrupt length.
       if (!isWhole && size >= RECORDS_AT && position + size <= segment.writtenBytes) break
       const fault = isWhole
         ? this.#fault(segment, target, at, size, position, expected, at === start && isFirst)
@@ -366,8 +368,8 @@ export class LogReader {
     }
     const baseOffset = baseOffsetAt(source, at)
     const lastOffset = baseOffset + lastOffsetDeltaAt(source, at)
-    // A read may start in the middle of its first batch, and compaction leaves gaps. Offsets that
-    // are missing before a segment do not invalidate its first batch.
+    // Three cases are not out of order: a read that starts in the middle of its first batch, a gap
+    // left by compaction, and a segment's first batch when offsets before the segment are missing.
     const follows = position === 0 ? segment.baseOffset : expected
     const isNext = segment.hasGaps ? baseOffset >= expected : baseOffset === follows
     const isInOrder = lastOffset >= expected && (isNext || (isFirst && baseOffset <= expected))

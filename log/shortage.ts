@@ -81,9 +81,12 @@ export class ShortageRetries {
 }
 
 const POLL_MS = 100
-/** More than the reserves of the metadata log and the checkpoints together. */
+/**
+ * The free space at which appends resume. It exceeds the combined reserves of the metadata log and
+ * the checkpoints.
+ */
 const RESUME_BYTES = 512 * 1024
-/** Caps the threshold on a very small disk. */
+/** On a very small disk, appends resume once this fraction of it is free. */
 const RESUME_SHARE_MAX = 1 / 32
 
 /**

@@ -42,12 +42,16 @@ export function trustedEnd(state: LogState, offset: number): number {
   return Math.max(logStartOffset, segment.baseOffset + relativeOffset)
 }
 
-/** Finishes a truncation. It waits out shortages, so any rejection leaves the log unusable. */
+/**
+ * Performs a prepared truncation. It retries while disk space or file descriptors are short, so any
+ * rejection is a permanent failure that leaves the log unusable.
+ */
 export type Truncation = () => Promise<void>
 
 /**
- * Prepares to truncate the log, under its lock and with nothing gathered. A rejection leaves the
- * records unchanged, so the caller may release the lock and try again later.
+ * Prepares to truncate the log. The caller holds the log's lock and has written all buffered
+ * batches. A rejection leaves the records unchanged, so the caller may release the lock and try
+ * again later.
  */
 export async function prepareTruncation(state: LogState, offset: number): Promise<Truncation> {
   // Retention may have deleted the segment while this call waited for the lock.
@@ -132,7 +136,7 @@ export async function prepareFullTruncation(state: LogState, offset: number): Pr
   return () => truncateFully(state, offset)
 }
 
-/** Readers see an empty log immediately, and the log has a segment at every moment. */
+/** Empties the log. Readers see it as empty immediately, and `state.segments` is never empty. */
 async function truncateFully(state: LogState, offset: number): Promise<void> {
   const { retries } = state
   const { logger, clock } = state.deps
@@ -143,8 +147,9 @@ async function truncateFully(state: LogState, offset: number): Promise<void> {
   state.segments = [fresh]
   state.logStartOffset = state.logEndOffset = state.writtenOffset = state.syncedOffset = offset
   state.epochs.clear()
-  // Delete the oldest segment first: recovery drops segments whose predecessors are missing, so a
-  // crash leaves all or nothing. Without checkpoints it cannot tell, so a prefix must remain.
+  // Delete the oldest segment first. Recovery drops segments whose predecessors are missing, so
+  // after a crash the log has either all its records or none. A log without checkpoints cannot
+  // detect missing predecessors, so it deletes the newest first and a crash leaves a prefix.
   const order = state.shared.checkpoints === undefined ? old.toReversed() : old
   for (const [i, segment] of order.entries()) {
     await retries.run(() => removeSegment(state, segment))
@@ -179,9 +184,9 @@ async function settle(state: LogState, endOffset: number): Promise<void> {
 }
 
 /**
- * The epoch checkpoint must not keep the truncated epochs. On a full disk it is removed instead of
- * rewritten, since waiting for space would also block the retention that frees it. The next
- * checkpoint writes the file again, and a start without it reads the epochs from the records.
+ * Saves the leader epoch checkpoint without the truncated epochs. On a full disk the file is
+ * removed instead, because waiting for space would also block the retention that frees it. The next
+ * checkpoint writes the file again, and a startup without it reads the epochs from the records.
  */
 async function replaceEpochs(state: LogState): Promise<void> {
   try {

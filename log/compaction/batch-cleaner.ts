@@ -124,7 +124,8 @@ export class BatchCleaner {
     const horizon = deleteHorizonAt(source, position)
     const isPastHorizon = horizon !== undefined && horizon <= this.#options.deletionsNowMs
     const count = recordCountAt(source, position)
-    // A marker is kept as long as a tombstone, so that slow consumers see their transaction end.
+    // A marker is kept for as long as a tombstone, so that slow consumers still see how the
+    // transaction ended.
     if (count === 0 || (isDiscarded && (!isControl || isPastHorizon))) {
       if (count > 0 && isControl) this.#noteGone(lastOffsetAt(source, position))
       this.#drop(source, position, count, sink)
@@ -202,7 +203,7 @@ export class BatchCleaner {
     const cursor = this.#cursor
     const offset = baseOffsetAt(source, position) + cursor.offsetDelta
     if (offset >= endOffset) return true
-    // A record without a key dates from before the topic was compacted, and is removed.
+    // A record without a key was written before compaction was enabled, and is removed.
     if (cursor.keyLength < 0) return false
     const key = records.subarray(cursor.keyStart, cursor.keyStart + cursor.keyLength)
     // Mutation test: compact-newest-record
@@ -280,7 +281,7 @@ export class CleanedTransactions {
 
   /**
    * Reads a control batch and returns true if it may be removed. `type` is undefined for an empty
-   * batch. `keep` receives the index entry of a retained abort marker.
+   * batch. If an abort marker is retained, `keep` is called with its transaction index entry.
    */
   mayDropMarker(
     producerId: number,

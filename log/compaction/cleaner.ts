@@ -6,9 +6,10 @@
  *
  * Invariants: offsets, batch offset ranges, leader epochs, the last sequence of each active
  * producer and the latest record of each key are preserved. A tombstone is kept for
- * `deleteRetentionMs` after the pass that first saw it (KIP-534), and then while any replica is out
- * of sync and may still hold the deleted record. Nothing at or above the end of the map is removed.
- * The work runs in 2 ms slices so that it does not block the event loop.
+ * `deleteRetentionMs` after the pass that first saw it (KIP-534). It is kept longer while any
+ * replica is out of sync, because that replica may still hold the deleted record. Nothing at or
+ * above the end of the map is removed. The work runs in 2 ms slices so that it does not block the
+ * event loop.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -47,8 +48,9 @@ export interface CleanableSegment {
     position: number,
   ): Promise<number>
   /**
-   * Whether the batch at source[at], whose CRC is valid, belongs at `position` after a batch that
-   * ends before `expected`. The CRC covers neither offsets nor position, so it cannot tell.
+   * Whether the batch at source[at] has the right offsets for file position `position`, given that
+   * the previous batch ends just before offset `expected`. A valid CRC does not prove this, because
+   * the CRC covers neither the base offset nor the position.
    */
   isInPlace(source: Uint8Array, at: number, position: number, expected: number): boolean
 }
@@ -367,8 +369,8 @@ class Pass {
         const lastOffset = lastOffsetAt(buffer, position)
         if (lastOffset < this.#need.firstDirtyOffset) return true
         isFull = !(await cleaner.readKeys(buffer, position))
-        // A first batch that overflows the map counts as read, so that the next pass starts after
-        // it. This is safe, because keys that are not in the map remove no records.
+        // If the very first batch overflows the map, treat it as read, so that the next pass starts
+        // after it. This is safe, because keys that are not in the map remove no records.
         if (!isFull || mapEnd === this.#need.firstDirtyOffset) mapEnd = lastOffset + 1
         return !isFull
       })

@@ -87,7 +87,7 @@ export class Cleaning {
     await this.#round
   }
 
-  /** Waits for any pass over an abandoned log, which aborts by itself. */
+  /** Forgets a log that is being removed, and waits for any pass over it to abort. */
   async leave(log: PartitionLog): Promise<void> {
     this.#giveAnotherChance(log)
     if (this.#current?.log === log) await this.#current.done

@@ -28,7 +28,10 @@ import { isForeignEntry } from '../store/foreign-files.ts'
 import type { AbortedRange } from './batch-cleaner.ts'
 import type { CleanableSegment, CleanedSegment } from './cleaner.ts'
 
-/** Indexes every batch. A compacted segment has gaps, so only the index can confirm its offsets. */
+/**
+ * An index interval that gives every batch an entry. A compacted segment has offset gaps, so the
+ * index is the only way to verify the base offset of a batch.
+ */
 const EVERY_BATCH = -1
 /** Index entries are saved in chunks, because a segment of small batches can have a million. */
 const ENTRIES_PER_SAVE = 4096
@@ -41,7 +44,10 @@ export class Replacement implements CleanedSegment {
   readonly #indexIntervalBytes: number
   #isOpen = true
 
-  /** A segment that is not expected to have gaps needs only a sparse index. Throws StorageError. */
+  /**
+   * Creates the `.cleaned` segment. Pass `indexIntervalBytes` to get a sparse index, which is
+   * enough for a segment without offset gaps. Throws StorageError.
+   */
   constructor(state: LogState, baseOffset: number, indexIntervalBytes = EVERY_BATCH) {
     this.#indexIntervalBytes = indexIntervalBytes
     const { disk, clock } = state.deps
@@ -64,7 +70,7 @@ export class Replacement implements CleanedSegment {
     this.#isOpen = false
   }
 
-  /** Appends bytes that are not a valid batch, to mark a hole that a repair could not fill. */
+  /** Appends bytes that are not a valid batch, to mark a corrupt range that was not repaired. */
   appendInvalid(bytes: Buffer): void {
     const { segment } = this
     segment.file.use().write(bytes, 0, bytes.length, segment.writtenBytes)
@@ -213,8 +219,8 @@ function placed(state: LogState, cleaned: Segment): Segment {
 
 /**
  * Durably removes a segment by renaming its files to `.deleted`; `remove` deletes them later. The
- * log file goes first: startup deletes orphaned indexes, but would have to scan a log file that has
- * none.
+ * log file is renamed first: after a crash, startup can simply delete indexes without a log file,
+ * but would have to scan a log file without indexes.
  */
 export async function setAside(
   state: LogState,
@@ -292,8 +298,8 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
     if (!name.endsWith(SWAP_SUFFIX) || swaps.includes(name)) continue
     const path = `${state.directory}/${name}`
     if (!disk.exists(path)) continue
-    // This index belongs to a replacement whose log file is already in place, or to one that never
-    // reached `.swap`. In the second case the old index still exists.
+    // This `.swap` index belongs to a replacement whose log file is either already in place, or was
+    // never renamed to `.swap`. In the second case the old index still exists and is kept.
     const place = path.slice(0, -SWAP_SUFFIX.length)
     const stem = path.slice(0, state.directory.length + 21)
     if (disk.exists(stem + LOG_SUFFIX) && !disk.exists(place)) disk.rename(path, place)
@@ -305,7 +311,10 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
   return isChanged
 }
 
-/** An interrupted swap explains a missing `.sums` file, so the segment's gaps are not data loss. */
+/**
+ * Writes a `.sums` file that allows offset gaps for each closed segment that has none. The
+ * interrupted swap explains the missing file, so gaps in that segment are not data loss.
+ */
 function vouchForGaps(state: LogState): void {
   const { disk } = state.deps
   const names = disk.list(state.directory).map(({ name }) => name)
@@ -315,7 +324,7 @@ function vouchForGaps(state: LogState): void {
     try {
       if (!disk.exists(segment.stem + SUMS_SUFFIX)) forgetSums(segment, disk)
     } catch (error) {
-      // Without the file, the gaps are checked against other replicas.
+      // If the file cannot be written, the gaps are checked against other replicas instead.
       if (!isShortage(error)) throw error
     }
   }

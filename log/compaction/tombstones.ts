@@ -4,9 +4,9 @@
  * ends before a removed tombstone may still hold the deleted record, and would keep it forever if
  * it resumed fetching from there.
  *
- * Invariant: below `from`, this log holds no record that a tombstone or marker deletes, whether or
- * not that tombstone still exists. `from` is therefore made durable before compaction removes a
- * tombstone, and before replicated records become durable.
+ * Invariant: every tombstone or marker below `from` has already been applied to this log, meaning
+ * that the records it deletes are gone. `from` is therefore made durable before compaction removes
+ * a tombstone, and before replicated records become durable.
  */
 import { assert } from '../../base/assert.ts'
 import type { Disk } from '../../base/disk.ts'
@@ -41,7 +41,10 @@ export class Tombstones {
     return this.#from === (this.#saved ?? 0)
   }
 
-  /** Without a file, assumes Kafka or an older release removed tombstones below `compactedTo`. */
+  /**
+   * Reads `from` from its file. If there is no intact file, assumes that Kafka or an older release
+   * has removed the tombstones below `compactedTo`.
+   */
   load(compactedTo: number): void {
     const stored = readChecked(this.#disk, this.#path)
     if (stored?.isIntact) this.#saved = Number(stored.text)
@@ -55,7 +58,7 @@ export class Tombstones {
     if (this.#saved !== this.#from) await this.save()
   }
 
-  /** Adopts the value of the log that this empty log replicates. Saved with the first records. */
+  /** Sets `from` of an empty log to the leader's value. It is saved with the first records. */
   adopt(from: number): void {
     this.#from = from
   }

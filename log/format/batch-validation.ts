@@ -119,7 +119,7 @@ export class BatchVerdict {
   isControl = false
   /** The recompressed or renumbered batch, if it had to be rewritten. */
   rewritten: Buffer | undefined = undefined
-  /** Bytes that were decompressed for validation and are now garbage. */
+  /** The number of bytes that were decompressed only for validation and can now be collected. */
   inflatedBytes = 0
 }
 
@@ -141,9 +141,10 @@ export function checkBatch(
 }
 
 /**
- * Checks for exactly one complete v2 batch, as Kafka does before it looks up the partition.
- * `checkBatch` starts with this; call it separately for errors that take precedence over partition
- * errors. Sets `error`, `message` and `sizeBytes`, and returns true on success.
+ * Checks that the input is exactly one complete v2 batch, as Kafka does before it looks up the
+ * partition. `checkBatch` includes this check. Call it separately when its errors must take
+ * precedence over partition errors. Sets `error`, `message` and `sizeBytes`, and returns true on
+ * success.
  */
 export function checkFrame(
   source: Buffer,
@@ -416,7 +417,10 @@ class BatchChecker {
     return undefined
   }
 
-  /** Checks the records in records[from, to). Sets the error, or max timestamp and its offset. */
+  /**
+   * Validates the records in records[from, to). Sets either the verdict's error, or its max
+   * timestamp and the offset delta of that timestamp.
+   */
   #walk(records: Buffer, from: number, to: number): boolean {
     const cursor = this.#cursor
     const verdict = this.#verdict

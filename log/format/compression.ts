@@ -165,7 +165,10 @@ function zlibError(codec: Codec, limitBytes: number, cause: unknown): Decompress
 const XERIAL_MAGIC = Buffer.from([0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00])
 const XERIAL_HEADER_BYTES = 16
 const XERIAL_BLOCK_BYTES = 32 * 1024
-/** Three bytes expand to at most 64. A larger declared size is rejected before allocation. */
+/**
+ * Snappy expands three bytes to at most 64, so a block that declares a larger ratio is rejected
+ * before any allocation.
+ */
 const SNAPPY_EXPANSION_MAX = 22
 /** Copying the output is faster than allocating and freeing native memory for each call. */
 const COPY_OUT = { copyOutputData: true }

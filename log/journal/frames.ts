@@ -18,12 +18,15 @@ export const FILL = 0xa5
 const CRC_AT = 8
 const POSITION_AT = 12
 const SEQUENCE_AT = 16
-/** Zero in an end marker. */
+/** The size of the frame's body, which is zero in an end marker. */
 const BODY_BYTES_AT = 20
 const BODY_CRC_AT = 24
 /** The checksum of the sector that the frame's end marker overwrites. */
 const OVERWRITTEN_CRC_AT = 28
-/** A Bloom filter of the logs in the frame, which tells whom an unreadable body concerns. */
+/**
+ * A Bloom filter of the logs that have entries in the frame. If the body is unreadable, the filter
+ * shows which logs may have lost records.
+ */
 const FILTER_AT = 32
 const FILTER_BYTES = 128
 const HEADER_BYTES = FILTER_AT + FILTER_BYTES
@@ -37,7 +40,10 @@ const ENTRY_NAME_AT = 22
 
 const FIRST_BUFFER_BYTES = 16_384
 
-/** Identifies a log in the entries that it writes until it is next released. */
+/**
+ * Identifies a log in its journal entries. A log gets a new writer ID after each release (see
+ * `JournalPort.release`).
+ */
 export interface Writer {
   readonly id: number
   /** The name of the log's directory. */
@@ -122,7 +128,7 @@ export class FrameBuilder {
   }
 }
 
-/** Writes a sector which says that the frame with this sequence number has not been written. */
+/** Writes an end marker: a sector which shows that frame `sequence` has not been written. */
 export function writeEndMarker(
   target: Buffer,
   at: number,
@@ -147,7 +153,7 @@ function sealHeader(
   target.writeUInt32BE(crc32c(target, at + POSITION_AT, at + HEADER_BYTES), at + CRC_AT)
 }
 
-/** What could be read of a generation, and which logs may have had more entries in it. */
+/** The entries read from the journal files, and the logs that may have lost entries. */
 export class Contents {
   readonly entries: Entry[] = []
   /** Frames are missing, so any log may have lost entries. */
@@ -183,8 +189,9 @@ export class Contents {
       end = at + aligned(HEADER_BYTES + bodyBytes)
     }
     if (markers.includes(end)) return
-    // A torn write can omit the end marker, but then its sector is unchanged and no marker follows.
-    // Anything else may have been the header of another frame.
+    // The end marker is missing. A torn write explains that only if the marker's sector still has
+    // its old content and no marker follows it. Otherwise the sector may have been the header of
+    // another frame, which is now lost.
     const isTorn =
       end + SECTOR_BYTES <= file.length &&
       crc32c(file, end, end + SECTOR_BYTES) === overwrittenCrc &&

@@ -11,12 +11,18 @@ import { FILL, type FrameBuilder, SECTOR_BYTES, writeEndMarker } from './frames.
 /** Generations alternate between two files. */
 export const JOURNAL_FILES = ['.journal-0', '.journal-1'] as const
 
-/** A checkpoint starts at this size. The file may grow further until the checkpoint switches. */
+/**
+ * A checkpoint starts when a generation reaches this size. The file may keep growing until the
+ * checkpoint has switched to the next generation.
+ */
 export const CHECKPOINT_BYTES = 33_554_432
 const FILE_BYTES_MAX = 2 * CHECKPOINT_BYTES
 const GROWTH_BYTES_MIN = 32_768
 const GROWTH_BYTES_MAX = 1_048_576
-/** Small writes keep the page cache from using large pages, which every frame would dirty whole. */
+/**
+ * The file is filled in small writes. Large writes would make the kernel cache it in large pages,
+ * and every frame would then dirty a whole large page.
+ */
 const FILLER = Buffer.alloc(4096, FILL)
 
 export function journalPath(directory: string, generation: number): string {
@@ -62,8 +68,9 @@ export class Generation {
   }
 
   /**
-   * Makes a frame durable, and resolves to false if it does not fit. The frame is written before
-   * this returns. After a StorageError the generation must not be written again.
+   * Makes a frame durable, or resolves with false if it does not fit. The frame is written
+   * synchronously, so the caller may reuse its buffer immediately. After a StorageError the
+   * generation must not be written again.
    */
   async commit(frame: FrameBuilder, mayGrow: boolean): Promise<boolean> {
     const { frameBytes } = frame

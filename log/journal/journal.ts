@@ -4,12 +4,13 @@
  * makes the appends of all logs durable. A checkpoint fsyncs the segments in the background, after
  * which the journal's space is reused. See docs/decisions/0018-journal.md.
  *
- * The journal never makes a log wait for space: it declines, and the log fsyncs its segment.
+ * A log never waits for journal space. If the journal is full, the log fsyncs its segment instead.
  *
  * Invariants:
  * - An entry stays in a generation that the manifest lists until its segment has been fsynced.
- * - Replaying an entry rewrites a segment, so a log is released before it changes any bytes that it
- *   has written, and before another log takes its name.
+ * - Replaying an entry overwrites part of a segment. A log is therefore "released", which makes
+ *   recovery skip its entries, before it changes any written bytes and before another log takes its
+ *   name.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -31,12 +32,12 @@ const FRAME_BYTES_MAX = 4_194_304
 /** The longest time between checkpoints, which matches the kernel's delay for writeback. */
 const CHECKPOINT_MS = 30_000
 const RETRY_MS = 5000
-/** Few, because the journal's own fsyncs compete with those of a checkpoint. */
+/** Concurrent segment fsyncs in a checkpoint. Kept low, as they compete with journal fsyncs. */
 const CHECKPOINT_SYNCS = 2
 const REPLAY_SYNCS = 16
 
 export interface JournalOptions {
-  /** If false, a journal that a crash has left is still replayed. */
+  /** Whether logs write to the journal. A journal left by a crash is replayed either way. */
   readonly isEnabled: boolean
   /** Identifies this run of the node. */
   readonly runId: string
@@ -51,7 +52,10 @@ export interface JournalDeps {
   readonly logger: Logger
   readonly probe: LogProbe
   readonly gate: { readonly isFull: boolean }
-  /** A log keeps a file open while it relies on the journal, so their number is limited. */
+  /**
+   * The maximum number of logs that use the journal at a time. Each keeps a segment file open until
+   * the next checkpoint.
+   */
   readonly logsMax: number
   maybe(name: string): boolean
 }
@@ -78,7 +82,7 @@ export class Journal implements JournalPort {
   /** Settles when no commit is scheduled or in flight. */
   #committing: Promise<void> | undefined = undefined
 
-  /** The generation that takes new frames. There is none before the first use or after an error. */
+  /** The generation that receives new frames. Undefined before first use and after an error. */
   #current: Generation | undefined = undefined
   /** The generations in the manifest, oldest first. */
   #generations: Generation[] = []
@@ -145,12 +149,12 @@ export class Journal implements JournalPort {
   }
 
   async #commitAll(): Promise<void> {
-    // The logs that were written in this turn are all one step from here, so they join the frame.
+    // Yield for one microtask, so that the other logs written in this turn join the same frame.
     await undefined
     for (let commit = this.#next; commit !== undefined; commit = this.#next) {
       this.#next = undefined
       commit.resolve(await this.#commit(commit))
-      // Let the logs of this frame add what they have written meanwhile.
+      // Yield, so that the logs of the finished frame can add newer writes to the next one.
       if (this.#next !== undefined) await new Promise<void>((run) => this.#deps.clock.soon(run))
     }
     this.#committing = undefined
@@ -167,7 +171,8 @@ export class Journal implements JournalPort {
     try {
       if ((await committing) !== true) return false
     } catch (error) {
-      // The records are still in the segments' pages, whose fsync has not failed.
+      // Falling back is safe: the records are still in the page cache of their segment files, and
+      // no fsync of those files has failed.
       if (this.#current === generation) this.#current = undefined
       this.#onError('Failed to write the journal; logs are fsynced individually', error)
       return false
@@ -191,7 +196,10 @@ export class Journal implements JournalPort {
     await this.awaitRelease(name)
   }
 
-  /** Must succeed before a name is used for a new log. Rejects with StorageError. */
+  /**
+   * Resolves once any pending release of `name` is durable. This must succeed before the name is
+   * used for a new log. Rejects with StorageError.
+   */
   async awaitRelease(name: string): Promise<void> {
     if (this.#releasing.has(name.toLowerCase())) await this.#manifest.request()
   }
@@ -199,7 +207,7 @@ export class Journal implements JournalPort {
   /** Releases a log that is about to be deleted or quarantined, even if the disk is failing. */
   async remove(name: string): Promise<void> {
     await this.#writers.get(name)?.log.syncJournaled().catch(ignoreStorageError)
-    // If this fails, it is repeated before the name is used again.
+    // If the release fails, `awaitRelease` retries it before the name is used again.
     await this.release(name).catch(ignoreStorageError)
   }
 
@@ -247,11 +255,11 @@ export class Journal implements JournalPort {
   }
 
   async #runCheckpoint(): Promise<void> {
-    // The next generation reuses a file, so the manifest must no longer list an earlier one in it.
+    // The next generation reuses a file, so first remove that file's generation from the manifest.
     await this.#dropOldGenerations()
     const { disk, random, clock, probe } = this.#deps
     if (!this.#hasManifest) {
-      // Journal files without a manifest count as a loss, so the manifest is created first.
+      // Recovery treats journal files without a manifest as data loss, so create it first.
       await this.#manifest.request()
       await disk.syncDirectory(this.#directory)
       this.#hasManifest = true
@@ -288,7 +296,7 @@ export class Journal implements JournalPort {
     if (!this.#isManifestStale) return
     await this.#manifest.request()
     this.#isManifestStale = false
-    // The ID of a writer stays in the manifest for as long as it may have entries.
+    // A released writer's ID stays in the manifest while a listed generation may have its entries.
     const first = current?.number ?? Number.POSITIVE_INFINITY
     for (const [id, generation] of this.#released) {
       if (generation < first || generation === Number.POSITIVE_INFINITY) this.#released.delete(id)
@@ -377,7 +385,10 @@ export class Journal implements JournalPort {
     else if (this.#found !== undefined) await this.#manifest.request()
   }
 
-  /** Must succeed before a log is opened. Rejects with StorageError. */
+  /**
+   * Finishes any pending replay of a log and releases its entries. This must succeed before the log
+   * is opened. Rejects with StorageError.
+   */
   async prepare(name: string): Promise<void> {
     await this.#replay(name)
     await this.release(name)
@@ -390,8 +401,8 @@ export class Journal implements JournalPort {
   }
 
   /**
-   * Closes the files, after all logs have been closed. If every segment is complete, the journal is
-   * removed. Returns whether that is so.
+   * Closes the journal, after all logs have been closed. If every entry has reached its segment
+   * durably, removes the journal files and returns true.
    */
   async close(): Promise<boolean> {
     await this.stop()

@@ -1,9 +1,10 @@
 /**
  * The journal's manifest: the generations that recovery must replay, and the writers whose entries
- * it must skip. It is overwritten in place, so that a log can be truncated on a full disk.
+ * it must skip. The manifest is overwritten in place, so that a log can be truncated on a full
+ * disk.
  *
- * There are two copies, written one after the other, so a torn write or corruption in one leaves
- * the other. A change takes effect only once both are durable, which makes either copy valid.
+ * There are two copies, written one after the other, so one survives if the other is torn or
+ * corrupt. A change takes effect only once both are durable, so recovery may use either copy.
  */
 import { crc32c } from '../../base/crc32c.ts'
 import type { Disk } from '../../base/disk.ts'
@@ -12,20 +13,26 @@ import { readIfThere } from '../store/checkpoints.ts'
 
 export const MANIFEST_FILES = ['write-ahead-manifest-0', 'write-ahead-manifest-1'] as const
 const BLOCK_BYTES = 4096
-/** The space that each copy takes from the start, which is enough for 4,000 released writers. */
+/** The preallocated size of each copy, which is enough for 4,000 released writers. */
 const FILE_BYTES_MIN = 32_768
 const TEXT = /^([0-9a-f]{8}) (.*)\n/
 
 export interface Manifest {
   readonly version: 1
-  /** The run of the node that wrote the manifest, and the newest run in `last-run` at the time. */
+  /**
+   * The ID of the node run that wrote the manifest, and the newest ID in the `last-run` file at
+   * that time.
+   */
   readonly runs: readonly string[]
   /** At most two, oldest first. The salt is in hexadecimal. */
   readonly generations: readonly { readonly number: number; readonly salt: string }[]
   readonly released: readonly number[]
 }
 
-/** Returns the first intact copy. Throws StorageError if there is none and one is unreadable. */
+/**
+ * Returns the first intact copy, or undefined if there is none. Throws StorageError instead of
+ * returning undefined if a copy could not be read.
+ */
 export function readManifest(disk: Disk, directory: string): Manifest | undefined {
   let failure: StorageError | undefined
   for (const name of MANIFEST_FILES) {
@@ -41,7 +48,10 @@ export function readManifest(disk: Disk, directory: string): Manifest | undefine
   return undefined
 }
 
-/** Rejects with StorageError. It may then be repeated, because it rewrites every page. */
+/**
+ * Writes both copies durably. Rejects with StorageError. A retry is safe even after a failed fsync,
+ * because it rewrites every page.
+ */
 export async function writeManifest(
   disk: Disk,
   directory: string,

@@ -11,9 +11,10 @@ export interface JournaledLog {
 
 export interface JournalPort {
   /**
-   * Copies the bytes [from, to) of a segment into the journal. Resolves to true once they are
-   * durable. Otherwise, or if nothing is returned, the log must fsync the segment itself. Throws
-   * StorageError if the segment cannot be read.
+   * Copies the bytes [from, to) of a segment into the journal, and resolves with true once they are
+   * durable. Returns undefined if the journal declines them, and resolves with false if it fails to
+   * commit them. In both cases the log must fsync the segment itself. Throws StorageError if the
+   * segment cannot be read.
    */
   append(
     log: JournaledLog,

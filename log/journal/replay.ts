@@ -28,13 +28,16 @@ export interface LastRun {
 }
 
 export interface FoundJournal {
-  /** Undefined if there is none that can be used. */
+  /** Undefined if the manifest is missing, corrupt or outdated. */
   readonly manifest: Manifest | undefined
   /** Keyed by the name of the log's directory. */
   readonly replays: Map<string, Replay>
-  /** The entries of logs that no longer exist, which must not reach a successor. */
+  /**
+   * The entries of logs that no longer exist. They must not be replayed into a new log with the
+   * same name.
+   */
   readonly orphans: readonly Entry[]
-  /** Why the journal cannot be trusted in full. A torn last frame is not a problem. */
+  /** The reason why entries may have been lost, if any. A torn last frame does not count. */
   readonly problem: string | undefined
 }
 
@@ -88,14 +91,14 @@ function isOutdated({ generations, runs }: Manifest, { id, wasClean }: LastRun):
 
 /** Writes a log's entries into its segments and makes them durable. Rejects with StorageError. */
 export async function replayLog(disk: Disk, directory: string, replay: Replay): Promise<void> {
-  // The marker comes first, so that it outlasts the evidence in the journal.
+  // Write the marker first, so that the possible loss stays on record once the journal is gone.
   if (replay.mayHaveLost) {
     disk.open(`${directory}/${TRUNCATION_MARKER}`, 'write').close()
     await disk.syncDirectory(directory)
   }
   for (const baseOffset of new Set(replay.entries.map((entry) => entry.baseOffset))) {
     const path = `${directory}/${segmentName(baseOffset)}${LOG_SUFFIX}`
-    // Retention has deleted the segment, or it is lost, which log recovery detects.
+    // The segment was either deleted by retention or lost. Log recovery detects a lost one.
     if (!disk.exists(path)) continue
     const file = disk.open(path, 'write')
     try {
@@ -103,7 +106,7 @@ export async function replayLog(disk: Disk, directory: string, replay: Replay): 
       // Mutation test: skip-replay-fsync
       await file.sync()
     } catch (error) {
-      // The fsync also covered bytes that are not in the journal, which recovery must now rewrite.
+      // The failed fsync also covered bytes outside the journal. Make log recovery rewrite them.
       disk.open(`${directory}/${FAILED_SYNC_MARKER}`, 'write').close()
       throw error
     } finally {
@@ -112,7 +115,10 @@ export async function replayLog(disk: Disk, directory: string, replay: Replay): 
   }
 }
 
-/** Bytes that are already there are written too, because a failed fsync leaves pages clean. */
+/**
+ * Writes the entries of one segment, even if the file appears to contain them. After a failed
+ * fsync, the kernel marks pages as clean although they never reached the disk.
+ */
 function writeEntries(file: DiskFile, segment: number, entries: readonly Entry[]): void {
   for (const { baseOffset, position, bytes } of entries) {
     if (baseOffset === segment) file.write(bytes, 0, bytes.length, position)

@@ -140,8 +140,9 @@ export class Producers {
   }
 
   /**
-   * Switches in one step to state that was rebuilt from the log in [startOffset, endOffset).
-   * A snapshot omits transactions that have ended but are not replicated yet, so those are kept.
+   * Atomically replaces the state with one that was rebuilt from the log in [startOffset,
+   * endOffset). Transactions that have ended but whose markers are not committed yet are carried
+   * over from the old state, because a snapshot does not record them.
    */
   replaceWith(rebuilt: Producers, startOffset: number, endOffset: number): void {
     const replayedFrom = rebuilt.#undecided[0]?.lastOffset ?? endOffset

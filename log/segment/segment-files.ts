@@ -11,7 +11,8 @@ import { forgetSums, INDEX_SUFFIXES, SUMS_SUFFIX, saveGaps } from './segment-ind
 const SNAPSHOT_SUFFIX = '.snapshot'
 
 /**
- * Creates an empty segment file, whose name records its base offset. Durable after the next sync.
+ * Creates an empty segment file, whose name records its base offset. The file becomes durable with
+ * the next directory fsync.
  */
 export function makeFile(state: LogState, segment: Segment): void {
   segment.file.mode = 'write'
@@ -54,7 +55,10 @@ export async function removeSegment(state: LogState, segment: Segment): Promise<
   assert(!disk.exists(segment.stem + LOG_SUFFIX), 'a removed file is gone')
 }
 
-/** Deletes a live segment's indexes, but keeps a `.sums` file that records offset gaps. */
+/**
+ * Deletes the indexes of a segment that stays in the log. If the segment has offset gaps, its
+ * `.sums` file is kept to record that.
+ */
 export async function removeIndexes(state: LogState, segment: Segment): Promise<void> {
   const { disk } = state.deps
   const keepsSums = segment.hasGaps && disk.exists(segment.stem + SUMS_SUFFIX)

@@ -143,7 +143,8 @@ function sumsOf(segment: IndexedSegment): Sums {
     indexCrc: saved.indexCrc,
     timeIndexBytes: saved.time * TIME_ENTRY_BYTES,
     timeIndexCrc: saved.timeCrc,
-    // An incomplete transaction index is given a wrong length, so that no later start trusts it.
+    // If the transaction index may be incomplete, store a wrong length on purpose, so that it fails
+    // verification at the next startup.
     abortedBytes: saved.aborted * ABORTED_ENTRY_BYTES + (segment.mayLackAborts ? 1 : 0),
     abortedCrc: saved.abortedCrc,
   }
@@ -171,8 +172,8 @@ export function readSums(segment: IndexedSegment, disk: Disk): Sums | undefined 
 
 /**
  * Loads the parts of the indexes that the `.sums` file covers, which may be only the start of the
- * segment. Returns undefined, without loading the offset and time indexes, if verification fails,
- * or if coverage is partial and `isPartWanted` is false.
+ * segment. Returns undefined without loading the offset and time indexes in two cases: they fail
+ * their checksums, or they cover only part of the segment and `isPartWanted` is false.
  */
 export function loadSaved(
   segment: IndexedSegment,

@@ -1,8 +1,9 @@
 /**
- * One log segment: its `.log` file, its indexes, and the lookup of batches by offset.
+ * One log segment: its `.log` file, its indexes, and the lookup of batches by offset. A "gap" is a
+ * range of offsets that compaction has removed. A "hole" is a range that is corrupt or lost.
  *
  * Invariants: `writtenBytes` is at a batch boundary. The indexes cover exactly those bytes, plus
- * the gathered batches in the active segment. A batch header is used only if it follows the
+ * the buffered batches of the active segment. A batch header is used only if it follows the
  * previous batch, and no part of a batch is served before its CRC has been verified.
  */
 
@@ -74,7 +75,10 @@ export class Segment implements IndexedSegment {
   createdMs: number
   /** Offsets may be missing between batches, because this replica or the leader compacted them. */
   hasGaps = false
-  /** The `.sums` file records that there may be gaps, so recovery does not truncate at one. */
+  /**
+   * True if the `.sums` file records `hasGaps`, so that recovery does not mistake a compaction gap
+   * for a torn write.
+   */
   areGapsSaved = false
   areGapsDurable = false
   /** The segment is closed and accepts no more appends. */
@@ -95,13 +99,13 @@ export class Segment implements IndexedSegment {
   needsRebuild = false
   /** The file is lost, and this object is only a placeholder for its offsets. */
   isMissing = false
-  /** The last verification, if it found holes. */
+  /** The result of the last verification, if it found corrupt or missing ranges. */
   verification: Verification | undefined = undefined
   /** A reader has found corruption that the last verification does not cover. */
   needsVerification = false
-  /** The transaction index was derived from records with a hole. */
+  /** The transaction index may be incomplete, because it was rebuilt across a corrupt range. */
   mayLackAborts = false
-  /** Records of transactions whose markers may be in one of the holes. */
+  /** The offset ranges of transactions whose commit or abort marker may be in a corrupt range. */
   undecided: readonly CorruptRange[] = NONE
   /** The length and CRC of the part of each index that has been written to its file. */
   readonly saved = {
@@ -297,7 +301,8 @@ export class Segment implements IndexedSegment {
     if (this.writtenBytes < RECORDS_AT) return
     window.reset(this.file.use())
     const start = this.#startOf(offset)
-    // The headers in a hole cannot be trusted to lead to the batches after it.
+    // Start after any corrupt range that precedes the offset, because the batch lengths in that
+    // range cannot be trusted.
     const hole = this.holes.findLast(({ toOffset }) => toOffset <= offset)
     if (hole !== undefined && hole.toPosition > start.position) {
       this.walk(hole.toPosition, hole.toOffset, offset, found)
@@ -406,12 +411,15 @@ export class Segment implements IndexedSegment {
     return entry < 0 ? 0 : index.positionAt(entry)
   }
 
-  /** If the index has an entry for `position`, the batch must end at that entry's offset. */
+  /** False if the index has an entry for `position` and the batch does not end at its offset. */
   agreesWithIndex(position: number, lastOffset: number): boolean {
     return this.needsRebuild || !this.contradictsIndex(position, lastOffset)
   }
 
-  /** In a segment with offset gaps, only the index can confirm a batch's base offset. */
+  /**
+   * Whether the index gives a different last offset for the batch at `position`. Checked only in
+   * segments with compaction gaps, where the previous batch does not determine the offset.
+   */
   contradictsIndex(position: number, lastOffset: number): boolean {
     if (!this.hasGaps || this.index === undefined) return false
     const entry = this.index.floorOfPosition(position)

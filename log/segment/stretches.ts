@@ -21,7 +21,7 @@ export interface Verification {
   /** In order, covering the segment as it was when the verification began. */
   readonly stretches: readonly Stretch[]
   readonly holes: readonly Stretch[]
-  /** The result is void once the segment has been truncated again. */
+  /** The segment's truncation count. The result is invalid once that count has changed. */
   readonly cuts: number
   readonly isSealed: boolean
 }

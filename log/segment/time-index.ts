@@ -1,7 +1,7 @@
 /**
  * A segment's sparse time index, in Kafka's `.timeindex` format: an int64 timestamp and an int32
  * relative offset per entry. No record up to that offset has a larger timestamp, and the batch that
- * ends at that offset is the first to reach it.
+ * ends at that offset is the first one with that timestamp.
  *
  * Invariant: timestamps are strictly increasing, and offsets never decrease.
  */

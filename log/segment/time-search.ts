@@ -100,7 +100,7 @@ async function atOffset(
     result = firstInBatch(buffer, at, end, maxTimestampAt(buffer, at), least)
     return true
   })
-  // The log start offset may be past that record, within the same batch.
+  // The record with the largest timestamp may be below the log start offset. Scan the rest then.
   return result ?? youngest(segment, least, segment.nextOffset)
 }
 

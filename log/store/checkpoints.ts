@@ -20,7 +20,10 @@ export const LEADER_EPOCHS = 'leader-epoch-checkpoint'
 export const PARTITION_METADATA = 'partition.metadata'
 export const EXPIRY_TIME = 'expiry-time'
 export const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
-/** Records the runs that a log directory took part in. Written after the recovery points exist. */
+/**
+ * The file that records which runs (process starts) of the node have used a log directory. It is
+ * written only after the recovery point checkpoint exists.
+ */
 export const LAST_RUN = 'last-run'
 const SUM_SUFFIX = '.sum'
 const TABLE_VERSION = '0'
@@ -94,8 +97,9 @@ export async function writeChecked(disk: Disk, path: string, text: string): Prom
 }
 
 /**
- * Like `writeChecked`, for a file that can be rebuilt if it is corrupt. The first version is
- * created in place with concurrent fsyncs, whereas two atomic replacements need four in sequence.
+ * Like `writeChecked`, for a file that can be rebuilt if it is corrupt. If the file does not exist
+ * yet, it is created in place with concurrent fsyncs. That is faster than `writeChecked`, whose two
+ * atomic replacements need four fsyncs in sequence.
  */
 export async function writeRebuildable(disk: Disk, path: string, text: string): Promise<void> {
   if (disk.exists(path) || disk.exists(path + SUM_SUFFIX)) return writeChecked(disk, path, text)
@@ -157,7 +161,10 @@ export class CheckpointTable {
   readonly #disk: Disk
   readonly #offsets: Offsets
   #isChanged = false
-  /** Names for which the file may hold a higher offset than the table, with a change number. */
+  /**
+   * The logs for which the file may hold a higher offset than this table, each with the sequence
+   * number of the change that lowered it.
+   */
   readonly #lowered = new Map<string, number>()
   #lowerings = 0
   readonly #writing = new SharedWork(() => this.#write())

@@ -13,11 +13,11 @@ const LOG_FILES = [
   /^(leader-epoch|log-start-offset)-checkpoint$/,
   /^(partition\.metadata|tombstones-from|sync-failed|end-cut|salvage)$/,
 ]
-/** Suffixes of the checksum files and temporary files that belong to those. */
+/** Suffixes that checksum files and temporary files add to the names in LOG_FILES. */
 const SUFFIXES = /(\.(sum|tmp|cleaned|swap|deleted))+$/
 /** Files that macOS, Windows and NFS clients leave in any directory. */
 const SYSTEM_FILE = /^(\.DS_Store$|\._|\.nfs[0-9a-f]+$|Thumbs\.db$)/
-/** Odradek adds a third line with a checksum. */
+/** Matches a `partition.metadata` written by Kafka. Odradek's has a third line with a checksum. */
 const KAFKA_TOPIC_ID = /^version: 0\r?\ntopic_id: [\w-]{22}(\r?\n)?$/
 
 /** True for a subdirectory, and for a file that no log contains. */
@@ -28,8 +28,9 @@ export function isForeignEntry({ name, isDirectory }: DiskEntry): boolean {
 }
 
 /**
- * Returns the entry which shows that the subdirectory `name` is not one of this node's logs, or
- * undefined. A log that the checkpoints or its own checksums identify may contain other files.
+ * Returns the name of a file or directory which shows that the subdirectory `name` is not one of
+ * this node's logs, or undefined if it is one. Unknown files are tolerated if the checkpoints list
+ * the log or it has Odradek's checksum files.
  */
 export function foreignEvidenceIn(
   disk: Disk,

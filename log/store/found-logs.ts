@@ -76,7 +76,10 @@ function endOf(disk: Disk, { parent, topic, partition }: ListedLog): number[] {
  */
 export class MissingLogs {
   readonly #names = new Set<string>()
-  /** The logs found at startup. Set only if lost checkpoints might have listed others. */
+  /**
+   * The logs found at startup. Set only if a directory's checkpoints were lost, in which case any
+   * log outside this set may be missing.
+   */
   #found: ReadonlySet<string> | undefined
 
   /** Finds the missing logs. `takenOut` has the name stems of logs that were deleted on purpose. */
@@ -127,9 +130,9 @@ export class MissingLogs {
 const NEVER_WRITTEN = /^\0*$/
 
 /**
- * A log's topic ID becomes durable with its first records. A log that has no ID and no checkpointed
- * fsync has therefore lost no durable data. It may also belong to a deleted topic whose name has
- * been reused.
+ * Whether the log has neither a topic ID nor a checkpointed fsync. The topic ID becomes durable
+ * with the first records, so such a log never had durable data. Without an ID, the log could also
+ * belong to a deleted topic whose name has been reused.
  */
 export function isNeverSynced(disk: Disk, directory: LogDirectory, place: LogPlace): boolean {
   const name = `${place.topic}-${place.partition}`

@@ -30,7 +30,8 @@ import { Reserve } from './reserve.ts'
 
 const LOCK = '.lock'
 /**
- * A small reserve is enough: a checkpoint takes a few blocks, and frees those of its old version.
+ * Disk space reserved for checkpoints. A small reserve is enough, because a checkpoint file takes a
+ * few blocks and frees those of its previous version.
  */
 const RESERVE = { prefix: '.reserve-', pieces: 4 }
 
@@ -224,14 +225,17 @@ export class LogDirectory {
     this.expiryTimeMs = expiryTimeMs
   }
 
-  /** Before a log is created, removes the checkpoint rows and journal entries of its name. */
+  /**
+   * Called before a log is created. Makes sure that no checkpoint row or journal entry of an
+   * earlier log with the same name is still in effect on disk.
+   */
   async admit(name: string): Promise<void> {
     // Mutation test: recreate-in-journal
     await this.journal.awaitRelease(name)
     if (this.#forgotten.has(name)) await this.save()
   }
 
-  /** Resolves when the checkpoints on disk name no log that was forgotten before the call. */
+  /** Resolves once the logs passed to `forget` so far are gone from the checkpoint files. */
   async saveForgotten(): Promise<void> {
     if (this.#forgotten.size > 0) await this.save()
   }

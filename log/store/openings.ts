@@ -128,7 +128,8 @@ export class Openings {
     } catch (error) {
       if (!isWanted()) return
       const backoff = before?.backoff ?? new Backoff(RETRY_MS, RETRY_MAX_MS)
-      // This includes an fsync that failed with ENOSPC, because a retry rewrites the suspect bytes.
+      // ENOSPC is retried even if an fsync returned it, because the retry rewrites the bytes that
+      // the failed fsync covered.
       const isTriedAgain =
         error instanceof StorageError && (error.code === 'ENOSPC' || error.code === 'EMFILE')
       const dueMs = isTriedAgain ? this.#deps.clock.monotonicMs() + backoff.next() : undefined

@@ -42,7 +42,7 @@ export class Removals {
   /** Directory deletions in flight, keyed by path. */
   readonly #removals = new Map<string, Promise<void>>()
   readonly #retries: ShortageRetries
-  /** Renamed directories whose new names a shortage has kept from being synced. */
+  /** Renamed directories whose rename could not be fsynced for lack of space or descriptors. */
   readonly #unsynced = new Set<string>()
 
   constructor(deps: RemovalDeps) {
@@ -56,8 +56,9 @@ export class Removals {
   }
 
   /**
-   * Deletes or quarantines a log. If it is not open, `log` is undefined, and it is taken from
-   * `parent` or from whichever directory contains it. Rejects with StorageError.
+   * Deletes a log, or quarantines it if `how.keeps` is set. `log` is undefined if the log is not
+   * open. The log is looked for in `how.parent` if that is given, and otherwise in all log
+   * directories. Rejects with StorageError.
    */
   takeOut(
     name: string,
@@ -75,7 +76,8 @@ export class Removals {
         if (log !== undefined) parent.logCount--
         const startOffset = log?.logStartOffset ?? parent.logStarts.get(name) ?? 0
         parent.forget(name)
-        // Save first: a `-stray` directory remains, so it cannot serve as evidence of one removal.
+        // Update the checkpoints before quarantining. A `-stray` directory is kept indefinitely, so
+        // unlike a `-delete` directory it does not show that a listed log was just removed.
         if (how.keeps) await this.#saveForgotten(parent)
         const away = await this.#rename(parent, name, how.keeps ? 'stray' : 'delete')
         if (!how.keeps) this.removeLater(parent, away)
@@ -99,7 +101,10 @@ export class Removals {
     })
   }
 
-  /** Lets `odradek topic restore` skip the deleted records of a quarantined log. */
+  /**
+   * Saves the log start offset in a quarantined log's directory, so that `odradek topic restore`
+   * skips the deleted records.
+   */
   async #saveLogStart(path: string, name: string, offset: number): Promise<void> {
     const { disk, logger } = this.#deps
     try {
@@ -130,7 +135,10 @@ export class Removals {
     return away
   }
 
-  /** Removes the log from the checkpoints. Errors are only logged, as the deletion frees space. */
+  /**
+   * Saves the checkpoints without the removed logs. An error is only logged, because the deletion
+   * has to proceed in order to free disk space.
+   */
   async #saveForgotten(parent: LogDirectory): Promise<void> {
     try {
       await parent.saveForgotten()
@@ -201,5 +209,5 @@ export class Removals {
   }
 }
 
-/** Ignores case, because on some disks a new log's name may collide in everything but case. */
+/** The key ignores case, because on a case-insensitive disk such names share a directory. */
 const keyOf = (name: string): string => name.toLowerCase()

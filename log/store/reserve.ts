@@ -1,12 +1,12 @@
 /**
  * Reserves disk space for small writes that must succeed on a full disk, such as the record of a
  * topic deletion or the checkpoint that allows segments to be deleted. The reserve is a set of
- * small files ("pieces"). One is released for each write that finds the disk full, and is recreated
- * when there is space.
+ * small files ("pieces"). One piece is released for each write that finds the disk full, and is
+ * recreated when there is space.
  *
- * Invariants: releasing is synchronous, so nothing else takes the space before the write is
- * retried. It needs no space itself: an empty file is renamed over the piece, and then serves as
- * the empty file for the next one. Storage errors never cause a call to reject.
+ * Invariants: a piece is released synchronously, so nothing else takes the space before the write
+ * is retried. Releasing needs no disk space: an empty file is renamed over the piece, and that file
+ * is later renamed over the next piece. Storage errors never cause a call to reject.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'

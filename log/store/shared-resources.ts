@@ -14,7 +14,10 @@ import type { LogProbe } from '../probe.ts'
 import type { FlushSchedule } from './flush-schedule.ts'
 
 export const OPEN_FILES_MAX = 2000
-/** After a failed eviction, this fraction of the limit is opened before the next attempt. */
+/**
+ * If no file can be evicted, the next attempt waits until the number of open files has grown by
+ * this fraction of the limit.
+ */
 const EVICT_AGAIN_AFTER = 1 / 32
 const WINDOW_BYTES = 16_384
 const WINDOW_READ_BYTES = 8192
@@ -98,7 +101,7 @@ export class FileCache {
       opened = this.#disk.open(file.path, file.mode)
     } catch (error) {
       if (!(error instanceof StorageError) || error.code !== 'EMFILE') throw error
-      // A cache without a limit promises that an open file stays open.
+      // The users of an unlimited cache rely on open files staying open, so evict nothing.
       if (this.#limit === Number.POSITIVE_INFINITY) throw error
       for (let i = this.#open.length >> 1; i > 0 && this.#evict(); i--);
       opened = this.#disk.open(file.path, file.mode)
@@ -259,9 +262,9 @@ export interface SharedOptions {
 
 /** Bytes between snapshots of the active segment, which bounds the scan in crash recovery. */
 const SNAPSHOT_BYTES = 16_777_216
-/** Half of the thread pool's 16 threads. */
+/** Maximum concurrent maintenance fsyncs: half of the thread pool's 16 threads. */
 const MAINTENANCE_SYNCS = 8
-/** High enough for many fsyncs to share each device flush. */
+/** Maximum concurrent first fsyncs of logs. High enough for many to share one device flush. */
 const FIRST_SYNCS = 64
 /** With more logs than this being fsynced, the thread pool has no capacity for maintenance. */
 const CROWDED_SYNCS = 16

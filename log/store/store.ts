@@ -59,7 +59,7 @@ export interface StoreOptions {
   readonly openFilesMax?: number
   /** Compaction options, by default Kafka's. With 'off', compacted topics keep all records. */
   readonly cleaning?: CleaningOptions | 'off'
-  /** Without it, each log fsyncs its own segments. */
+  /** The write-ahead journal's options. If absent, each log fsyncs its own segments. */
   readonly journal?: JournalOptions
 }
 
@@ -87,11 +87,14 @@ const SAVE_TIME_MS = 600_000
 /** A time at which nothing has expired yet. */
 const LONG_AGO_MS = 0
 const CLOSE_PARALLEL = 32
-/** With `MAINTENANCE_SYNCS`, this leaves threads in the pool for I/O that requests wait for. */
+/**
+ * The number of logs maintained concurrently. Together with `MAINTENANCE_SYNCS`, this limit leaves
+ * threads in the pool for the I/O that requests wait for.
+ */
 const MAINTENANCE_PARALLEL = 4
 /** Number of small logs that each checkpoint saves regardless of the fsync load. */
 const SMALL_SAVES_MIN = 100
-/** The share of the open segment files that may be waiting for a checkpoint of the journal. */
+/** The fraction of `openFilesMax` that may be held open by logs that rely on the journal. */
 const JOURNALED_FILES_SHARE = 0.75
 const CROWDED_MS = 20
 
@@ -690,7 +693,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /**
    * Creates the recovery point checkpoint in each directory. From then on, a missing checkpoint
-   * counts as corruption. A shortage leaves it to the next checkpoint. Rejects with StorageError.
+   * counts as corruption. If disk space or file descriptors are short, the next periodic checkpoint
+   * creates the file. Rejects with StorageError.
    */
   async makeRecoveryPoints(): Promise<void> {
     await Promise.all(this.#directories.map((one) => one.makeRecoveryPoints()))
@@ -698,8 +702,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /**
    * Writes the changed checkpoints. Thousands of small logs may need to save their leader epochs at
-   * the same time, so they yield to record fsyncs and may be deferred to the next checkpoint.
-   * Rejects with StorageError.
+   * the same time. Those saves wait while many record fsyncs are in flight, and may be deferred to
+   * the next checkpoint. Rejects with StorageError.
    */
   async checkpoint(): Promise<void> {
     const { clock } = this.#deps
@@ -744,7 +748,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       if (start > 0) directory.logStarts.set(name, start)
       else directory.logStarts.delete(name)
       const watermark = this.#retired.has(name) ? undefined : this.#watermarkOf(log)
-      // Cap it at the synced offset: after a power loss, other records may take those offsets.
+      // Cap the high watermark at the synced offset. After a power loss, the unsynced offsets may
+      // be assigned to different records.
       if (watermark !== undefined) {
         directory.watermarks.set(name, Math.min(watermark, log.syncedOffset))
       }
