@@ -13,7 +13,7 @@ const alter = (current: Record<string, string>, ...changes: ReturnType<typeof ch
   alterIncrementally('topic', new Map(Object.entries(current)), changes, settings)
 
 describe('config/alter', () => {
-  it('sets and takes back', () => {
+  it('sets and deletes values', () => {
     assert.deepEqual(alter({}, change('retention.ms', '5')), new Map([['retention.ms', '5']]))
     assert.deepEqual(
       alter({ 'retention.ms': '5' }, change('retention.ms', null, OPERATION.delete)),
@@ -23,7 +23,7 @@ describe('config/alter', () => {
     assert.deepEqual(alter({}, change('retention.ms', null, OPERATION.delete)), new Map())
   })
 
-  it('adds to lists and takes from them', () => {
+  it('appends to and subtracts from lists', () => {
     const append = change('cleanup.policy', 'compact', OPERATION.append)
     assert.deepEqual(alter({}, append), new Map([['cleanup.policy', 'delete,compact']]))
     assert.deepEqual(alter({ 'cleanup.policy': 'compact' }, append), new Map())
@@ -40,7 +40,7 @@ describe('config/alter', () => {
     })
   })
 
-  it('takes no longer than their length for long lists', () => {
+  it('handles long lists in linear time', () => {
     const name = 'leader.replication.throttled.replicas'
     const list = (broker: number) => Array.from({ length: 50_000 }, (_, i) => `${i}:${broker}`)
     const [here, there] = [list(1), list(2)]
@@ -51,7 +51,7 @@ describe('config/alter', () => {
     assert.deepEqual(alter(current, subtract), new Map([[name, '0:1']]))
   })
 
-  it('refuses what Kafka refuses, with the same codes', () => {
+  it('rejects the same changes as Kafka, with the same error codes', () => {
     assert.deepEqual(alter({}, change('retention', '5')), {
       error: 40,
       message: 'Unknown topic config name: retention',
@@ -104,7 +104,7 @@ describe('config/alter', () => {
     assert.ok('error' in refused && refused.error === 42)
   })
 
-  it('changes of a broker only what may be changed', () => {
+  it('changes only the broker settings that are dynamic', () => {
     const one = (kind: 'broker' | 'brokerDefault', name: string, value: string) =>
       alterIncrementally(kind, new Map(), [change(name, value)], settings)
     assert.ok(one('brokerDefault', 'log.retention.ms', '5') instanceof Map)
@@ -122,7 +122,7 @@ describe('config/alter', () => {
     assert.ok('error' in bad && bad.error === 42)
   })
 
-  it('keeps what it does not know of a broker, as Kafka does for plugins', () => {
+  it('stores unknown broker settings, as Kafka does for plugins', () => {
     for (const kind of ['broker', 'brokerDefault'] as const) {
       assert.deepEqual(
         alterIncrementally(kind, new Map(), [change('nothing', '1')], settings),
@@ -131,12 +131,12 @@ describe('config/alter', () => {
     }
   })
 
-  it('refuses unknown settings of client metrics as a bad request', () => {
+  it('rejects unknown client metrics settings with INVALID_REQUEST', () => {
     const outcome = alterIncrementally('clientMetrics', new Map(), [change('x', '1')], settings)
     assert.ok('error' in outcome && outcome.error === 42)
   })
 
-  it('keeps settings of groups between the limits of the broker', () => {
+  it('keeps group settings within the bounds of the broker', () => {
     const one = (value: string) =>
       alterIncrementally(
         'group',
@@ -162,7 +162,7 @@ describe('config/alter', () => {
     })
   })
 
-  it('makes the configuration of a log', () => {
+  it('builds the log configuration of a topic', () => {
     const dynamic = settings.withDynamic(
       new Map([
         ['flush.policy', 'none'],

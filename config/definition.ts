@@ -77,7 +77,7 @@ export interface Extras {
 }
 
 /** A setting definition that does not have its description yet. */
-export interface Unexplained {
+export interface UndocumentedSetting {
   is(documentation: string, extras?: Extras): Setting
   /** Marks the setting as accepted but ignored. Setting it logs one line. */
   hasNoEffect(reason: string, extras?: Extras): Setting
@@ -91,7 +91,7 @@ export function defineAs(
   validator: Validator | null,
   importance: Importance,
   mode: Mode,
-): Unexplained {
+): UndocumentedSetting {
   const complete = (
     documentation: string,
     noEffect: string | undefined,
@@ -124,7 +124,7 @@ type Define<D> = (
   validator: Validator | null,
   importance: Importance,
   mode: Mode,
-) => Unexplained
+) => UndocumentedSetting
 
 const define =
   (type: SettingType): Define<string | number | boolean | null> =>

@@ -46,7 +46,7 @@ const TABLES: Record<string, readonly Setting[]> = {
 const kafka = lines('kafka-settings.jsonl') as KafkaSetting[]
 const stock = lines('stock-configs.jsonl')
 
-/** The settings with which the broker ran whose answers are in the test data. */
+/** The settings of the Kafka broker whose responses are in the test data. */
 const STOCK = {
   'process.roles': 'broker,controller',
   'node.id': '1',
@@ -59,7 +59,7 @@ const STOCK = {
   'offsets.topic.replication.factor': '1',
   'transaction.state.log.replication.factor': '1',
 }
-/** A new cluster of Kafka 4.3 has this one from the start. */
+/** A new Kafka 4.3 cluster starts with this dynamic setting. */
 const CLUSTER_DEFAULTS = new Map([['min.insync.replicas', '1']])
 
 const settings = () => loadSettings({ flags: STOCK }).withDynamic(CLUSTER_DEFAULTS, new Map())
@@ -91,7 +91,7 @@ function compare(ours: readonly DescribedSetting[], theirs: readonly DescribedSe
 }
 
 describe('config/describe', () => {
-  it("has each of Kafka's settings, as Kafka has it", () => {
+  it("defines each of Kafka's settings as Kafka does", () => {
     assert.ok(kafka.length > 400)
     for (const theirs of kafka) {
       const own = TABLES[theirs.kind]!.find((setting) => setting.name === theirs.name)
@@ -123,7 +123,7 @@ describe('config/describe', () => {
     )
   })
 
-  it('shows that a broker was given a setting it does not know, and not its value', () => {
+  it('lists an unknown broker setting, but hides its value', () => {
     const given = new Map([['no.such', 'secret']])
     const row = (...sources: number[]) => ({
       name: 'no.such',
@@ -150,7 +150,7 @@ describe('config/describe', () => {
     assert.equal(new Set(names).size, names.length)
   })
 
-  it('takes its own defaults', () => {
+  it('accepts its own defaults as valid', () => {
     for (const setting of Object.values(TABLES).flat()) {
       if (setting.default === null) continue
       const complaint = setting.validator?.check(
@@ -195,7 +195,7 @@ describe('config/describe', () => {
     )
   })
 
-  it('lists the layers, the strongest first', () => {
+  it('lists synonyms in order of precedence', () => {
     const base = loadSettings({
       flags: { 'node.id': '1', 'log.retention.ms': '5', 'log.retention.hours': '1' },
     })

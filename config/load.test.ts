@@ -11,7 +11,7 @@ const file = (text: string) => ({ path: 'a.properties', text })
 const load = (text: string, more: SettingsSources = {}) =>
   loadSettings({ file: file(`node.id=1\n${text}`), ...more })
 
-function refusal(text: string, more: SettingsSources = {}): string {
+function errorOf(text: string, more: SettingsSources = {}): string {
   try {
     load(text, more)
   } catch (error) {
@@ -77,45 +77,46 @@ describe('config/load', () => {
     assert.equal(five.number('default.replication.factor'), 3)
   })
 
-  it('takes no notice of variables that other programs use', () => {
+  it('ignores environment variables of other programs', () => {
     const environment = { KAFKA_HEAP_OPTS: '-Xmx1g', PATH: '/bin', KAFKA_LOG_RETENTION_MS: '5' }
     const settings = load('', { environment })
     assert.equal(settings.number('log.retention.ms'), 5)
     assert.ok(settings.notes.some((note) => note.includes('KAFKA_HEAP_OPTS')))
     assert.match(
-      refusal('', { environment: { ODRADEK_NUM_PARTITION: '1' } }),
+      errorOf('', { environment: { ODRADEK_NUM_PARTITION: '1' } }),
       /ODRADEK_NUM_PARTITION: .* num.partition; did you mean num.partitions\?/,
     )
   })
 
-  it('says where an unknown name stands, and which one may be meant', () => {
+  it('reports the location of an unknown name, and suggests a known one', () => {
     assert.equal(
-      refusal('log.retention.hour=1'),
+      errorOf('log.retention.hour=1'),
       'line 2 of a.properties: unknown setting log.retention.hour; ' +
         'did you mean log.retention.hours?',
     )
     assert.equal(
-      refusal('zzzzzzzzzzzz.zzzzzzzzzzz=1'),
+      errorOf('zzzzzzzzzzzz.zzzzzzzzzzz=1'),
       'line 2 of a.properties: unknown setting zzzzzzzzzzzz.zzzzzzzzzzz',
     )
-    assert.match(refusal('', { flags: { 'node.ids': '1' } }), /^--set node.ids: unknown setting/)
+    assert.match(errorOf('', { flags: { 'node.ids': '1' } }), /^--set node.ids: unknown setting/)
   })
 
-  it('says what to write instead of a bad value', () => {
+  it('reports what is expected instead of an invalid value', () => {
     assert.equal(
-      refusal('num.partitions=0'),
+      errorOf('num.partitions=0'),
       'line 2 of a.properties: Invalid value 0 for configuration num.partitions: ' +
         'Value must be at least 1; expected [1,...]',
     )
-    assert.match(refusal('log.retention.ms=soon'), /type LONG/)
-    assert.match(refusal('flush.policy=never'), /\[group, interval, none\]/)
-    assert.match(refusal('process.roles=broker'), /controller\.quorum\.voters is missing/)
+    assert.match(errorOf('log.retention.ms=soon'), /type LONG/)
+    assert.match(errorOf('flush.policy=never'), /\[group, interval, none\]/)
+    assert.match(errorOf('process.roles=broker'), /controller\.quorum\.voters is missing/)
     for (const role of ['process.roles=broker', 'process.roles=broker,controller']) {
-      const text = `${role}\ncontroller.quorum.voters=1@a:9093,2@b:9093\nlisteners=PLAINTEXT://:9092`
-      assert.match(refusal(text), /listeners .* add CONTROLLER:\/\/:9093/)
+      const voters = 'controller.quorum.voters=1@a:9093,2@b:9093'
+      const text = `${role}\n${voters}\nlisteners=PLAINTEXT://:9092`
+      assert.match(errorOf(text), /listeners .* add CONTROLLER:\/\/:9093/)
     }
-    assert.match(refusal('process.roles=broker,zookeeper'), /one of: broker, controller/)
-    assert.match(refusal('follower.replication.throttled.rate=1'), /rate .*dynamically/)
+    assert.match(errorOf('process.roles=broker,zookeeper'), /one of: broker, controller/)
+    assert.match(errorOf('follower.replication.throttled.rate=1'), /rate .*dynamically/)
   })
 
   it('checks listeners against each other', () => {
@@ -135,10 +136,10 @@ describe('config/load', () => {
       ['broker.id=2\nnode.id=1', /remove broker.id/],
       ['broker.heartbeat.interval.ms=5000', /less than broker.session.timeout.ms/],
     ]
-    for (const [text, message] of cases) assert.match(refusal(text), message, text)
+    for (const [text, message] of cases) assert.match(errorOf(text), message, text)
   })
 
-  it('refuses protection that there is not, instead of doing without', () => {
+  it('rejects security settings that it cannot enforce', () => {
     const login = 'listeners=SASL_SSL://:1\nsasl.enabled.mechanisms=SCRAM-SHA-512'
     const tokens = `${login},OAUTHBEARER\nsasl.oauthbearer.expected.issuer=http://a.example`
     const cases: [text: string, message: RegExp][] = [
@@ -159,7 +160,7 @@ describe('config/load', () => {
         /certificates; use CONTROLLER:SSL/,
       ],
     ]
-    for (const [text, message] of cases) assert.match(refusal(text), message, text)
+    for (const [text, message] of cases) assert.match(errorOf(text), message, text)
     const settings = load(`${login}\nlistener.security.protocol.map=SASL_SSL:SASL_SSL`)
     const security = {
       isEncrypted: true,
@@ -184,7 +185,7 @@ describe('config/load', () => {
     ])
   })
 
-  it('passes settings of plugins and of single listeners', () => {
+  it('accepts plugin settings and per-listener settings', () => {
     const settings = load('rsm.config.bucket=x\nlistener.name.plaintext.ssl.key.password=secret')
     assert.ok(settings.notes.some((note) => note.startsWith('rsm.config.bucket is a plugin')))
   })
@@ -206,54 +207,54 @@ describe('config/load', () => {
     assert.ok(changed.isSet('log.retention.ms') && !changed.isSet('log.roll.ms'))
   })
 
-  it('measures how far names are apart', () => {
+  it('computes the edit distance between names', () => {
     assert.equal(editDistance('', 'abc'), 3)
     assert.equal(editDistance('kitten', 'sitting'), 3)
     assert.equal(nearestName('nod.id', ['node.id', 'broker.id']), 'node.id')
     assert.equal(nearestName('completely.else', ['node.id']), undefined)
   })
 
-  it('refuses what would protect in Kafka and protects nothing here', () => {
+  it('rejects restrictions that Kafka enforces and Odradek does not', () => {
     const servers = 'controller.quorum.bootstrap.servers'
     const three = `${WITH_CONTROLLER}\n${servers}=a:9093,b:9093,c:9093`
-    assert.match(refusal(three), /controller\.quorum\.voters=1@a:9093,2@b:9093,3@c:9093/)
-    assert.match(refusal(`${WITH_CONTROLLER}\n${servers}=a:9093`), /has no node IDs/)
+    assert.match(errorOf(three), /controller\.quorum\.voters=1@a:9093,2@b:9093,3@c:9093/)
+    assert.match(errorOf(`${WITH_CONTROLLER}\n${servers}=a:9093`), /has no node IDs/)
     load(`${WITH_CONTROLLER}\n${servers}=localhost:9093`)
     load(`listeners=PLAINTEXT://a:9092,CONTROLLER://a:9093\n${servers}=a:9093`)
     load(`${three}\ncontroller.quorum.voters=1@a:9093`)
-    assert.match(refusal('authorizer.class.name=com.example.Own'), /use org.apache.kafka.metadata/)
-    assert.match(refusal('create.topic.policy.class.name=a.B'), /would not be enforced/)
+    assert.match(errorOf('authorizer.class.name=com.example.Own'), /use org.apache.kafka.metadata/)
+    assert.match(errorOf('create.topic.policy.class.name=a.B'), /would not be enforced/)
     load('authorizer.class.name=')
   })
 
-  it('says what a path or a value was taken for', () => {
-    const path = (text: string) => refusal(`log.dirs=${text}`)
+  it('explains how a suspicious path or value was interpreted', () => {
+    const path = (text: string) => errorOf(`log.dirs=${text}`)
     assert.match(path('"/data"'), /Remove the quotes/)
     assert.match(path('~/data'), /full path of the home directory/)
     assert.match(path('/a,$' + '{HOME}/data'), /Variables are not expanded/)
     assert.match(path('/data # fast disk'), /A comment must be on its own line/)
     assert.match(path('C:\\data'), /use C:\/data or C:\\\\data/)
-    assert.match(refusal('num.partitions="3"'), /remove the quotes$/)
-    assert.match(refusal('num.partitions=3 # three'), /a comment must be on its own line$/)
-    assert.match(refusal('log.dirs=C:\\data\\\nnum.partitions=3'), /line 2 ends in a backslash/)
+    assert.match(errorOf('num.partitions="3"'), /remove the quotes$/)
+    assert.match(errorOf('num.partitions=3 # three'), /a comment must be on its own line$/)
+    assert.match(errorOf('log.dirs=C:\\data\\\nnum.partitions=3'), /line 2 ends in a backslash/)
     assert.deepEqual(load('log.dirs=./~/data,/a b').logDirectories, ['./~/data', '/a b'])
     assert.deepEqual(load('log.dirs=C:\\\\data').logDirectories, ['C:\\data'])
   })
 
-  it('says what is wrong with a line that is of another kind of file', () => {
+  it('explains a line that is not in properties format', () => {
     const nameValue = / NAME=VALUE, such as node\.id=1$/
     for (const text of ['[server]', '{', 'export node.id=1', 'kafka:']) {
-      assert.match(refusal(text), nameValue, text)
+      assert.match(errorOf(text), nameValue, text)
     }
-    assert.match(refusal('NODE_ID=1'), /did you mean node\.id\?/)
-    assert.match(refusal('LOG.DIRS=/data'), /did you mean log\.dirs\?/)
-    assert.match(refusal('log.segment.bytes=1GB'), /without a unit$/)
-    assert.match(refusal('num.partitions='), /num\.partitions has no value; expected/)
-    assert.match(refusal('log.dirs=file:///data'), /Remove the file: prefix/)
+    assert.match(errorOf('NODE_ID=1'), /did you mean node\.id\?/)
+    assert.match(errorOf('LOG.DIRS=/data'), /did you mean log\.dirs\?/)
+    assert.match(errorOf('log.segment.bytes=1GB'), /without a unit$/)
+    assert.match(errorOf('num.partitions='), /num\.partitions has no value; expected/)
+    assert.match(errorOf('log.dirs=file:///data'), /Remove the file: prefix/)
     load('ssl.key.password="a # b"')
   })
 
-  it('takes a text as it is, and says what may be meant otherwise', () => {
+  it('uses a string literally, and warns if that looks unintended', () => {
     const remarks: [text: string, remark: RegExp][] = [
       ['"eu-1"', /^line 2 of .* broker\.rack="eu-1": the quotes are part of the value/],
       ['eu-1 # rack', /a comment must be on its own line/],
@@ -266,7 +267,7 @@ describe('config/load', () => {
     }
   })
 
-  it('says that a name stands twice in a file, and takes one directory for one', () => {
+  it('warns about duplicate keys, and deduplicates directories', () => {
     const settings = load('log.dirs=/data/,/data\nmetadata.log.dir=/data/\nnode.id=2')
     assert.equal(settings.nodeId, 2)
     assert.ok(settings.notes.some((note) => note.startsWith('node.id is set on lines 1, 4 of')))
@@ -275,7 +276,7 @@ describe('config/load', () => {
     assert.deepEqual(load('log.dirs=/').logDirectories, ['/'])
   })
 
-  it('leaves alone what the environment has for commands, and of services of Kubernetes', () => {
+  it('ignores CLI variables and Kubernetes service variables', () => {
     const environment = {
       ODRADEK_BOOTSTRAP: 'a:9092',
       ODRADEK_LOG_LEVEL: 'debug',
@@ -288,8 +289,8 @@ describe('config/load', () => {
     assert.deepEqual(load('', { environment }).notes, [])
   })
 
-  it('refuses in the environment what would be missed: ZooKeeper would have joined the nodes', () => {
-    const missed = (name: string, value = 'x') => refusal('', { environment: { [name]: value } })
+  it('rejects removed settings in the environment that are unsafe to ignore', () => {
+    const missed = (name: string, value = 'x') => errorOf('', { environment: { [name]: value } })
     assert.match(
       missed('KAFKA_ZOOKEEPER_CONNECT', 'zookeeper:2181'),
       /variable KAFKA_ZOOKEEPER_CONNECT: .*ZooKeeper; remove/,
@@ -299,21 +300,21 @@ describe('config/load', () => {
     load('', { environment: { KAFKA_ZOOKEEPER_CONNECT: '' } })
   })
 
-  it('takes files of other distributions, or says what does not work in them', () => {
+  it('loads files of other distributions, or reports what is unsupported', () => {
     const confluent = load('confluent.license.topic.replication.factor=1')
     assert.ok(confluent.notes.some((note) => note.startsWith('confluent.license.topic')))
     const provider = 'config.providers.env.class=org.apache.kafka.common.config.provider.EnvVar'
-    assert.match(refusal(provider), /config providers are not supported/)
+    assert.match(errorOf(provider), /config providers are not supported/)
     const bitnami = load('', { environment: { KAFKA_KRAFT_CLUSTER_ID: 'MkU3OEVBNTcwNTJENDM2Qk' } })
     assert.ok(bitnami.notes.some((note) => note.startsWith('KAFKA_KRAFT_CLUSTER_ID is ignored')))
   })
 
-  it('names the cause where a name is of somewhere else', () => {
-    assert.match(refusal('zookeeper.connect=a:2181'), /ZooKeeper; remove/)
-    assert.match(refusal('KAFKA_NODE_ID=1'), /in a file, use node\.id/)
-    assert.match(refusal('super.users=User:a'), /super.users .*authorizer.class.name=/)
+  it('explains a name that belongs to another version or format', () => {
+    assert.match(errorOf('zookeeper.connect=a:2181'), /ZooKeeper; remove/)
+    assert.match(errorOf('KAFKA_NODE_ID=1'), /in a file, use node\.id/)
+    assert.match(errorOf('super.users=User:a'), /super.users .*authorizer.class.name=/)
     const standard = 'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer'
-    assert.match(refusal(`${standard}\nsuper.users=User:a;bob`), /such as User:bob/)
+    assert.match(errorOf(`${standard}\nsuper.users=User:a;bob`), /such as User:bob/)
     load(`${standard}\nsuper.users=User:CN=a,O=b; User:c`)
     const environment = { KAFKA_CFG_NUM_PARTITIONS: '5', CLUSTER_ID: 'MkU3OEVBNTcwNTJENDM2Qk' }
     const settings = load('', { environment })

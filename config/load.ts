@@ -7,12 +7,12 @@ import { BROKER_SETTINGS } from './broker-settings.ts'
 import { parseOverride } from './listener-overrides.ts'
 import {
   hintFor,
-  isMissed,
-  isOfService,
+  isKubernetesServiceVariable,
+  isUnsafeToIgnore,
   mistakeIn,
-  remarkOn,
   settingName,
   unknownNameReason,
+  warningFor,
 } from './mistakes.ts'
 import { parseProperties } from './properties.ts'
 import { brokerSetting, complaintOf, isPluginSetting, Settings } from './settings.ts'
@@ -33,7 +33,7 @@ const FEW_PARTITIONS = '8'
 /**
  * Variables for CLI commands. They are ignored, since a node may be started from the same shell.
  */
-const OF_COMMANDS: ReadonlySet<string> = new Set([
+const CLI_VARIABLES: ReadonlySet<string> = new Set([
   'ODRADEK_BOOTSTRAP',
   'ODRADEK_COMMAND_CONFIG',
   'ODRADEK_LOG_LEVEL',
@@ -135,12 +135,12 @@ function fromEnvironment(
     for (const variable of Object.keys(environment).sort()) {
       const value = environment[variable]
       if (value === undefined || !/^[A-Z][A-Z0-9_]*$/.test(variable)) continue
-      if (!variable.startsWith(prefix) || OF_COMMANDS.has(variable)) continue
-      if (isOfService(variable, value)) continue
+      if (!variable.startsWith(prefix) || CLI_VARIABLES.has(variable)) continue
+      if (isKubernetesServiceVariable(variable, value)) continue
       if (prefix === 'KAFKA_' && variable.startsWith('KAFKA_CFG_')) continue
       const name = settingName(variable.slice(prefix.length))
       // Unknown KAFKA_ variables are not errors: other programs use them (KAFKA_HEAP_OPTS).
-      const isOurs = prefix === 'ODRADEK_' || isMissed(name, value)
+      const isOurs = prefix === 'ODRADEK_' || isUnsafeToIgnore(name, value)
       if (!isOurs && brokerSetting(name) === undefined) {
         notes.push(`The environment variable ${variable} matches no setting and is ignored.`)
         continue
@@ -182,7 +182,7 @@ function check(name: string, value: string, place: string): string | undefined {
   }
   const mistake = mistakeIn(setting.name, value)
   if (mistake !== undefined) throw new UserError(`${place}: ${name}=${value.trim()}: ${mistake}`)
-  const remark = remarkOn(setting, value)
+  const remark = warningFor(setting, value)
   if (remark !== undefined) return `${place}: ${name}=${value.trim()}: ${remark}.`
   if (setting.noEffect === undefined) return undefined
   return `${name} is accepted but has no effect: ${setting.noEffect}`

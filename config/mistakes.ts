@@ -7,7 +7,7 @@ import type { Setting } from './definition.ts'
 const ZOOKEEPER_ONLY = 'it was removed along with ZooKeeper in Kafka 4; remove this setting'
 
 /** Kafka settings that were removed with ZooKeeper or before Kafka 4.0, matched by prefix. */
-const GONE: readonly (readonly [pattern: RegExp, why: string])[] = [
+const REMOVED: readonly (readonly [pattern: RegExp, why: string])[] = [
   [/^zookeeper\./, 'like Kafka 4, Odradek does not use ZooKeeper; remove this setting'],
   [
     /^(inter\.broker\.protocol|log\.message\.format)\.version$/,
@@ -38,18 +38,18 @@ const GONE: readonly (readonly [pattern: RegExp, why: string])[] = [
  * Removed settings that are errors even in the environment, where unknown names are usually ignored
  * because other programs may use them.
  */
-const MISSED = /^(zookeeper\.connect|advertised\.(host\.name|port))$/
+const UNSAFE_TO_IGNORE = /^(zookeeper\.connect|advertised\.(host\.name|port))$/
 
 /** Matches the variables that Kubernetes injects for a service named `odradek` or `kafka`. */
-const OF_SERVICE = /_SERVICE_(HOST|PORT)(_|$)|_PORT_\d+_(TCP|UDP)(_|$)/
+const KUBERNETES_SERVICE = /_SERVICE_(HOST|PORT)(_|$)|_PORT_\d+_(TCP|UDP)(_|$)/
 
-const CLASS_OF_JVM = 'Java classes cannot be loaded, so this restriction would not be enforced'
+const NO_JAVA_CLASSES = 'Java classes cannot be loaded, so this restriction would not be enforced'
 
 /** Protective settings that are not implemented, with the reason for rejecting each. */
 const PROTECTIONS: Readonly<Record<string, string>> = {
-  'create.topic.policy.class.name': CLASS_OF_JVM,
-  'alter.config.policy.class.name': CLASS_OF_JVM,
-  'client.quota.callback.class': CLASS_OF_JVM,
+  'create.topic.policy.class.name': NO_JAVA_CLASSES,
+  'alter.config.policy.class.name': NO_JAVA_CLASSES,
+  'client.quota.callback.class': NO_JAVA_CLASSES,
   'cordoned.log.dirs':
     'new replicas would still be placed there; remove the directory from log.dirs instead',
 }
@@ -58,7 +58,7 @@ const PATHS: ReadonlySet<string> = new Set(['log.dir', 'log.dirs', 'metadata.log
 
 /** Explains why a setting name is unknown, if there is a known explanation. */
 export function unknownNameReason(name: string): string | undefined {
-  const gone = GONE.find(([pattern]) => pattern.test(name))
+  const gone = REMOVED.find(([pattern]) => pattern.test(name))
   if (gone !== undefined) return gone[1]
   if (!/^[\w-]+([._][\w-]+)+$/.test(name))
     return 'each line must have the form NAME=VALUE, such as node.id=1'
@@ -68,11 +68,11 @@ export function unknownNameReason(name: string): string | undefined {
 }
 
 /** Whether an unknown setting is too important to be ignored. */
-export const isMissed = (name: string, value: string): boolean =>
-  value.trim() !== '' && MISSED.test(name)
+export const isUnsafeToIgnore = (name: string, value: string): boolean =>
+  value.trim() !== '' && UNSAFE_TO_IGNORE.test(name)
 
-export const isOfService = (variable: string, value: string): boolean =>
-  OF_SERVICE.test(variable) || /^(tcp|udp):\/\//.test(value)
+export const isKubernetesServiceVariable = (variable: string, value: string): boolean =>
+  KUBERNETES_SERVICE.test(variable) || /^(tcp|udp):\/\//.test(value)
 
 /**
  * Converts a variable name such as `LOG_RETENTION_MS` to `log.retention.ms`. As in Kafka's
@@ -96,7 +96,7 @@ export function mistakeIn(name: string, value: string): string | undefined {
 }
 
 /** Returns a warning for a value that is valid but probably not what the user intended. */
-export function remarkOn({ name, type }: Setting, value: string): string | undefined {
+export function warningFor({ name, type }: Setting, value: string): string | undefined {
   if (type === 'PASSWORD' || PATHS.has(name)) return undefined
   const text = value.trim()
   if (/^\$\{[^}]+\}$/.test(text)) return 'variables are not expanded; use a literal value'

@@ -7,7 +7,7 @@ import { configurationPage, REJECTED } from './page.ts'
 import { complaintOf } from './settings.ts'
 
 describe('config/page', () => {
-  it('is the page that is committed', () => {
+  it('matches the committed docs/configuration.md', () => {
     const committed = readFileSync(new URL('../../docs/configuration.md', import.meta.url), 'utf8')
     assert.ok(
       committed === configurationPage(),

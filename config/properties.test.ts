@@ -5,7 +5,7 @@ import { parseProperties, textOfFile } from './properties.ts'
 const pairs = (text: string) => parseProperties(text).map(({ name, value }) => [name, value])
 
 describe('config/properties', () => {
-  it('takes =, : and blanks between name and value', () => {
+  it('accepts =, : and whitespace as separators', () => {
     assert.deepEqual(pairs('a=1\nb:2\nc 3\nd = 4\ne\t:\t5\nf==6'), [
       ['a', '1'],
       ['b', '2'],
@@ -60,7 +60,7 @@ describe('config/properties', () => {
     assert.deepEqual(pairs('a=1  '), [['a', '1  ']])
   })
 
-  it('joins lines whose options have names with dots, as those of a login module', () => {
+  it('joins continuation lines with dotted option names, as in a JAAS config', () => {
     const text =
       'sasl.jaas.config=a.b.Module required \\\n  oauth.client.id="me" \\\n  oauth.scope="x";'
     assert.deepEqual(pairs(text), [
@@ -68,7 +68,7 @@ describe('config/properties', () => {
     ])
   })
 
-  it('reads what editors of Windows save', () => {
+  it('reads files saved by Windows editors', () => {
     const text = 'node.id=1\r\nnum.partitions=2\r\n'
     const little = Buffer.from(`\uFEFF${text}`, 'utf16le')
     for (const bytes of [Buffer.from(`\uFEFF${text}`), little, Buffer.from(little).swap16()]) {
@@ -77,7 +77,7 @@ describe('config/properties', () => {
     }
   })
 
-  it('reads letters as an old editor on Windows has saved them', () => {
+  it('falls back to Latin-1 for invalid UTF-8', () => {
     const [path] = parseProperties(textOfFile(Buffer.from('log.dirs=/m\u00fcll', 'latin1')))
     assert.equal(path!.value, '/m\u00fcll')
     assert.equal(textOfFile(Buffer.from('/m\u00fcll')), '/m\u00fcll')

@@ -19,7 +19,7 @@ const FOLDERS = [
   'raft',
   'replication',
 ]
-/** Tests, and the tables themselves. */
+/** Files that do not count as reading a setting: tests and the definitions. */
 const NOT_A_READER = /\.test\.ts$|\/testing\/|^config\/(broker\/|docs)/
 const TABLES = /^config\/(topic|group)-settings\.ts$/
 
@@ -34,7 +34,7 @@ function sources(skip: RegExp): string {
 }
 
 describe('config/read', () => {
-  it('is true of every setting that is not said to be without effect', () => {
+  it('reads every broker setting that is not marked as having no effect', () => {
     const text = sources(/^$/)
     // A broker setting that is the default of a topic setting is read under that name.
     const unread = BROKER_SETTINGS.filter(
@@ -46,7 +46,7 @@ describe('config/read', () => {
     )
   })
 
-  it('is true of every setting of topics and groups', () => {
+  it('reads every topic and group setting that has an effect', () => {
     const text = sources(TABLES)
     const unread = [...TOPIC_SETTINGS, ...GROUP_SETTINGS].filter(
       ({ name, noEffect }) => noEffect === undefined && !text.includes(`'${name}'`),

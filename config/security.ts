@@ -4,7 +4,7 @@
  */
 import { UserError } from '../base/errors.ts'
 import type { AuthorizerOptions } from '../security/authorizer.ts'
-import { faultOfUrl } from '../security/issuer-keys.ts'
+import { checkKeysUrl } from '../security/issuer-keys.ts'
 import { isMechanism, MECHANISMS } from '../security/mechanisms.ts'
 import { principalRules } from '../security/principal-rules.ts'
 import { parseJaas } from './jaas.ts'
@@ -269,7 +269,7 @@ function checkListener(all: SettingValues, listener: SecuredListener): string[] 
   const { name, protocol, isController } = listener
   const settings = all.forListener(name)
   if (protocol.startsWith('SASL_')) {
-    checkLogin(all.forListener(name, 'OAUTHBEARER'))
+    checkSasl(all.forListener(name, 'OAUTHBEARER'))
     if (settings.list('sasl.enabled.mechanisms').includes('PLAIN')) plainUsersOf(all, name)
   }
   if (!protocol.endsWith('SSL')) return []
@@ -302,7 +302,7 @@ function checkTls(settings: Pick<SettingValues, 'text' | 'list'>): void {
   )
 }
 
-function checkLogin(settings: Pick<SettingValues, 'list' | 'optionalText'>): void {
+function checkSasl(settings: Pick<SettingValues, 'list' | 'optionalText'>): void {
   const names = settings.list('sasl.enabled.mechanisms')
   const odd = names.find((name) => !isMechanism(name))
   if (odd !== undefined || names.length === 0) {
@@ -326,7 +326,7 @@ function checkTokens(settings: Pick<SettingValues, 'list' | 'optionalText'>): vo
   }
   const setting = 'sasl.oauthbearer.jwks.endpoint.url'
   const url = settings.optionalText(setting)
-  const fault = faultOfUrl(url ?? issuer)
+  const fault = checkKeysUrl(url ?? issuer)
   if (fault === undefined) return
   const which = url === null ? 'sasl.oauthbearer.expected.issuer' : setting
   throw new UserError(`${which} ${fault}; the keys that verify tokens are fetched from this URL`)

@@ -300,7 +300,7 @@ export class Settings {
       )
     }
     this.#checkNumbers()
-    this.#checkCompany()
+    this.#checkMultiNode()
     return notes
   }
 
@@ -333,7 +333,7 @@ export class Settings {
    * Checks the settings for a multi-node cluster. Every node needs a controller listener, even if
    * it is not a voter, because replication uses that listener too.
    */
-  #checkCompany(): void {
+  #checkMultiNode(): void {
     this.#checkBootstrap()
     if (!this.isController && this.voters.length === 0) {
       throw new UserError(

@@ -20,7 +20,7 @@ const parsedOf = (type: Parameters<typeof parseValue>[1], text: string) => {
 }
 
 describe('config/validators', () => {
-  it('parses each type, or says what is wrong', () => {
+  it('parses each type, or reports an error', () => {
     assert.equal(parsedOf('BOOLEAN', ' True '), true)
     assert.match(String(parsedOf('BOOLEAN', 'yes')), /yes .* x: .*true or false/)
     assert.equal(parsedOf('INT', '2147483647'), 2147483647)
@@ -51,13 +51,13 @@ describe('config/validators', () => {
     assert.match(atLeast(0).check('x', null)!, /non-null/)
   })
 
-  it('takes only the words it knows', () => {
+  it('accepts only the listed words', () => {
     assert.match(oneOf('a', 'b').check('x', 'A')!, /one of: a, b/)
     assert.equal(oneOfAnyCase('A').check('x', 'a'), undefined)
     assert.match(oneOfAnyCase('A').check('x', 'b')!, /insensitive\): A/)
   })
 
-  it('refuses lists that are null, empty, doubled or foreign', () => {
+  it('rejects lists that are null or empty, or have duplicate or unknown elements', () => {
     const policy = listOf(['compact', 'delete'], 'null', 'duplicates')
     assert.equal(policy.check('x', ['compact', 'delete']), undefined)
     assert.match(policy.check('x', ['other'])!, /one of: compact, delete/)
@@ -68,7 +68,7 @@ describe('config/validators', () => {
     assert.match(anyList('null').check('x', ['a', ''])!, /empty values/)
   })
 
-  it('knows the forms of single settings', () => {
+  it('validates settings that have their own syntax', () => {
     assert.equal(throttledReplicas.check('x', ['*']), undefined)
     assert.equal(throttledReplicas.check('x', ['0:1', '1:2']), undefined)
     assert.match(throttledReplicas.check('x', ['0:1:2'])!, /partition:broker/)

@@ -60,22 +60,22 @@ export function oneOfAnyCase(...words: string[]): Validator {
   }
 }
 
-export type Refusal = 'null' | 'empty' | 'duplicates'
+export type ListRestriction = 'null' | 'empty' | 'duplicates'
 
 /** Accepts a list of `words` (any elements if empty), except for the cases in `refuses`. */
-export function listOf(words: readonly string[], ...refuses: Refusal[]): Validator {
+export function listOf(words: readonly string[], ...restrictions: ListRestriction[]): Validator {
   return {
     describe() {
       const allowed = words.length > 0 ? [`[${oneLine(words)}]`] : []
-      return [...allowed, ...refuses.map((refusal) => `no ${refusal}`)].join('; ')
+      return [...allowed, ...restrictions.map((restriction) => `no ${restriction}`)].join('; ')
     },
     check(name, value) {
       if (value === null) {
-        if (!refuses.includes('null')) return undefined
+        if (!restrictions.includes('null')) return undefined
         return `Configuration ${name} must not be null.`
       }
       if (!Array.isArray(value)) return undefined
-      return checkElements(name, value, words, refuses)
+      return checkElements(name, value, words, restrictions)
     },
   }
 }
@@ -84,13 +84,13 @@ function checkElements(
   name: string,
   elements: readonly string[],
   words: readonly string[],
-  refuses: readonly Refusal[],
+  restrictions: readonly ListRestriction[],
 ): string | undefined {
-  if (elements.length === 0 && refuses.includes('empty')) {
+  if (elements.length === 0 && restrictions.includes('empty')) {
     const valid = words.length > 0 ? `[${oneLine(words)}]` : 'any non-empty value'
     return `Configuration ${name} must not be empty. Valid values include: ${valid}`
   }
-  if (refuses.includes('duplicates') && new Set(elements).size !== elements.length) {
+  if (restrictions.includes('duplicates') && new Set(elements).size !== elements.length) {
     return `Configuration ${name} must not contain duplicate values.`
   }
   if (elements.length > 1 && elements.some((element) => element === '')) {
@@ -101,7 +101,8 @@ function checkElements(
   return invalid(name, wrong, `String must be one of: ${oneLine(words)}`)
 }
 
-export const anyList = (...refuses: Refusal[]): Validator => listOf([], ...refuses)
+export const anyList = (...restrictions: ListRestriction[]): Validator =>
+  listOf([], ...restrictions)
 
 export const nonEmptyText: Validator = {
   describe: () => 'non-empty string',

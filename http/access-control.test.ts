@@ -7,7 +7,7 @@ import type { AuthorizerPort, UsersPort } from '../kafka/control.ts'
 import { CLUSTER_NAME, OPERATIONS, RESOURCES } from '../security/acls.ts'
 import { KeysUnavailable } from '../security/issuer-keys.ts'
 import { credentialOf, type ScramCredential, saltPassword } from '../security/scram.ts'
-import { TokenRefused, type TokenVerifier } from '../security/tokens.ts'
+import { TokenRejected, type TokenVerifier } from '../security/tokens.ts'
 import { HttpAccessControl } from './access-control.ts'
 
 describe('http/access-control', () => {
@@ -22,8 +22,8 @@ describe('http/access-control', () => {
   const tokens = {
     verify: async (token: string) => {
       if (token === 'good') return { user: 'alice', endsAtMs: 0 }
-      if (token === 'later') throw new TokenRefused('no keys', { cause: new KeysUnavailable() })
-      throw new TokenRefused('its token is not accepted')
+      if (token === 'later') throw new TokenRejected('no keys', { cause: new KeysUnavailable() })
+      throw new TokenRejected('its token is not accepted')
     },
   } as unknown as TokenVerifier
   const authorizer = {
@@ -67,14 +67,14 @@ describe('http/access-control', () => {
     logger.lines.length = 0
   })
 
-  it('lets in who has a password or a token, and the right to describe the cluster', async () => {
+  it('allows an authenticated user who has Describe on the cluster', async () => {
     assert.equal(await knock(basic('alice:of:alice')), undefined)
     assert.equal(await knock('Bearer good'), undefined)
     assert.equal(await knock(basic('bob:of:bob')), 'forbidden')
   })
 
-  it('has who lacks the right, and a failed login, in the audit log', async () => {
-    await scheduler.runFor(60_000) // the same refusal is written once a minute
+  it('writes denied access and failed authentication to the audit log', async () => {
+    await scheduler.runFor(60_000) // identical denials are logged once a minute
     await knock(basic('bob:of:bob'))
     await knock(basic('bob:wrong'))
     const lines = logger.lines.map(({ fields }) => [fields['audit'], fields['principal']])
@@ -84,7 +84,7 @@ describe('http/access-control', () => {
     ])
   })
 
-  it('asks everybody else to log in, and says why in the log alone', async () => {
+  it('rejects invalid credentials, and gives the reason only in the log', async () => {
     assert.equal(await knock(undefined), 'unknown')
     assert.equal(logger.lines.length, 0)
     for (const given of [
@@ -110,7 +110,7 @@ describe('http/access-control', () => {
     assert.equal(await knock('Bearer later'), 'unavailable')
   })
 
-  it('answers no page of another site, although the browser knows the password', async () => {
+  it('rejects cross-site requests even with valid credentials', async () => {
     for (const site of ['cross-site', 'same-site']) {
       assert.equal(await knock(basic('alice:of:alice'), site), 'cross-site')
     }

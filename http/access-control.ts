@@ -12,7 +12,7 @@ import { Audit } from '../kafka/audit.ts'
 import type { AuthorizerPort, UsersPort } from '../kafka/control.ts'
 import { OPERATIONS, type Operation, RESOURCES, type Resource } from '../security/acls.ts'
 import { PasswordChecks, PlainExchange } from '../security/plain.ts'
-import { TokenRefused, type TokenVerifier } from '../security/tokens.ts'
+import { TokenRejected, type TokenVerifier } from '../security/tokens.ts'
 
 export interface HttpAccessControlDeps {
   readonly clock: Clock
@@ -120,7 +120,7 @@ export class HttpAccessControl {
       try {
         return (await tokens.verify(given)).user
       } catch (error) {
-        if (error instanceof TokenRefused)
+        if (error instanceof TokenRejected)
           return { reason: error.message, isRetriable: error.isRetriable }
         throw error
       }

@@ -19,7 +19,7 @@ import type { AdminSource, Readiness } from './admin.ts'
 import { FAMILIES, registerFamilies, sourceOf } from './metrics/all.ts'
 import { KAFKA_FAMILIES } from './metrics/kafka.ts'
 import type { Source } from './metrics/source.ts'
-import { lacksOf } from './readiness.ts'
+import { notReadyReasons } from './readiness.ts'
 import { visibleSeries } from './visible-series.ts'
 
 const WARN_EVERY_MS = 3_600_000
@@ -59,7 +59,7 @@ export class NodeAdmin implements AdminSource {
     const { state, settings, partitions, member } = this.#node
     const reasons =
       state === 'running'
-        ? lacksOf(settings.nodeId, partitions.image, member.hasController())
+        ? notReadyReasons(settings.nodeId, partitions.image, member.hasController())
         : [state]
     return { isReady: reasons.length === 0, state, reasons }
   }

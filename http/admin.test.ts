@@ -97,7 +97,7 @@ describe('http/admin', () => {
   const ask = (line: string, headers = `Host: localhost:${port}`, body = '') =>
     talk(port, `${line} HTTP/1.1\r\n${headers}\r\nConnection: close\r\n\r\n${body}`)
 
-  it('says that the process lives before there is a node to show', async () => {
+  it('reports liveness before the node is attached', async () => {
     assert.equal((await ask('GET /livez')).status, 200)
     const ready = await ask('GET /readyz')
     assert.equal(ready.status, 503)
@@ -107,7 +107,7 @@ describe('http/admin', () => {
     server.show(pages)
   })
 
-  it('tells readiness with its reasons', async () => {
+  it('reports readiness with its reasons', async () => {
     assert.equal((await ask('GET /readyz')).status, 200)
     pages.isReady = false
     const answer = await ask('GET /readyz')
@@ -130,7 +130,7 @@ describe('http/admin', () => {
     assert.equal(rejected.status, 403)
   })
 
-  it('shows health to everybody, and the rest to who may see it', async () => {
+  it('serves health checks to everyone, and other endpoints only to authorized users', async () => {
     pages.visitors.length = 0
     const headers = `Host: localhost:${port}\r\nAuthorization: Basic eA==\r\nSec-Fetch-Site: none`
     for (const [refusal, status] of [
@@ -153,7 +153,7 @@ describe('http/admin', () => {
     assert.equal(pages.visitors.length, 15)
   })
 
-  it('shows each page, and only the head where that is asked for', async () => {
+  it('serves each endpoint, and only the headers for HEAD', async () => {
     for (const path of ['cluster', 'quorum', 'topics', 'groups', 'throughput', 'config']) {
       const answer = await ask(`GET /api/v1/${path}?pretty=1`)
       assert.equal(answer.status, 200, path)
@@ -175,7 +175,7 @@ describe('http/admin', () => {
     assert.equal(pages.asked.at(-1), 'openmetrics')
   })
 
-  it('refuses other methods, and says which are allowed', async () => {
+  it('rejects other methods, and lists the allowed ones', async () => {
     for (const method of ['POST', 'PUT', 'DELETE', 'PATCH', 'OPTIONS', 'TRACE']) {
       const answer = await ask(`${method} /api/v1/cluster`)
       assert.equal(answer.status, 405, method)
@@ -185,7 +185,7 @@ describe('http/admin', () => {
     assert.equal((await ask('BREW /pot')).status, 400)
   })
 
-  it('drains the node for who says so in a header of its own', async () => {
+  it('drains the node only if the drain header is present', async () => {
     const host = 'Host: localhost'
     const header = (value: string) => `${host}\r\nX-Odradek-Drain: ${value}`
     assert.equal((await ask('POST /api/v1/drain', host)).status, 403)
@@ -248,7 +248,7 @@ describe('http/admin', () => {
     pages.refusal = undefined
   })
 
-  it('takes no body, declared or in chunks', async () => {
+  it('rejects a request body, whether sized or chunked', async () => {
     const host = `Host: localhost:${port}`
     assert.equal((await ask('GET /livez', `${host}\r\nContent-Length: 5`, 'hello')).status, 413)
     const chunked = `${host}\r\nTransfer-Encoding: chunked`
@@ -259,7 +259,7 @@ describe('http/admin', () => {
     assert.equal((await ask('GET /livez', both, '0\r\n\r\n')).status, 400)
   })
 
-  it('refuses paths that are too long, climb, or are none', async () => {
+  it('rejects overlong, traversing and unknown paths', async () => {
     assert.equal((await ask(`GET /${'x'.repeat(3000)}`)).status, 414)
     const paths = [
       '/../../etc/passwd',
@@ -279,7 +279,7 @@ describe('http/admin', () => {
     assert.equal((await ask('GET /a b')).status, 400)
   })
 
-  it('refuses a foreign Host, as a page that was rebound to this address would send', async () => {
+  it('rejects an unknown Host header, to prevent DNS rebinding', async () => {
     for (const host of ['evil.example', `evil.example:${port}`, 'localhost.evil.example', '']) {
       assert.equal((await ask('GET /api/v1/cluster', `Host: ${host}`)).status, 421, host)
     }
@@ -289,14 +289,14 @@ describe('http/admin', () => {
     }
   })
 
-  it('cuts off headers that are too many or too long, and what is no HTTP', async () => {
+  it('rejects oversized headers and data that is not HTTP', async () => {
     const long = `Host: localhost\r\nX: ${'y'.repeat(20_000)}`
     assert.equal((await ask('GET /livez', long)).status, 400)
     assert.equal((await talk(port, '\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03')).status, 400)
     assert.equal((await talk(port, '\0\0\0\x12\0\x12\0\0\0\0\0\x01\0\0\r\n\r\n')).status, 400)
   })
 
-  it('does not wait for somebody who never finishes a request', async () => {
+  it('times out a request that is never completed', async () => {
     const impatient = new AdminServer(SILENT, [], 200)
     await impatient.listen('127.0.0.1', 0)
     const slow = await talk(impatient.port, 'GET /livez HTTP/1.1\r\nHost: localhost\r\n')
@@ -304,7 +304,7 @@ describe('http/admin', () => {
     await impatient.close()
   })
 
-  it('makes no more pages than somebody reads', async () => {
+  it('applies backpressure while responses are unread', async () => {
     pages.metricsBytes = 16 * 1024 * 1024
     const sockets: Socket[] = []
     for (let i = 0; i < 8; i++) {
@@ -328,7 +328,7 @@ describe('http/admin', () => {
     assert.equal(status, 200)
   })
 
-  it('survives a page that fails', async () => {
+  it('survives an endpoint that throws', async () => {
     pages.failure = new Error('a secret detail')
     const answer = await ask('GET /api/v1/cluster')
     pages.failure = undefined
@@ -337,7 +337,7 @@ describe('http/admin', () => {
     assert.equal((await ask('GET /api/v1/cluster')).status, 200)
   })
 
-  it('says which port is already in use', async () => {
+  it('reports a port that is already in use', async () => {
     const other = new AdminServer(SILENT, [])
     await assert.rejects(other.listen('127.0.0.1', port), (error: unknown) => {
       assert.ok(error instanceof UserError)
@@ -347,7 +347,7 @@ describe('http/admin', () => {
     await other.close()
   })
 
-  it('is for this machine alone, unless somebody says otherwise', () => {
+  it('listens only on loopback unless http.insecure is set', () => {
     for (const host of ['127.0.0.1', '127.8.9.1', '::1', 'localhost']) {
       assert.equal(isReachable(host, 9644, false), false, host)
     }

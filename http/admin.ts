@@ -66,41 +66,45 @@ const REQUEST_TIMEOUT_MS = 10_000
 /** How many times per request timeout the connections are checked. */
 const CHECKS = 10
 /** Idle timeout: no bytes in either direction. */
-const SILENCE_MS = 15_000
+const IDLE_TIMEOUT_MS = 15_000
 const KEEP_ALIVE_MS = 5_000
 const CONNECTIONS_MAX = 256
 const REQUESTS_PER_CONNECTION_MAX = 1_000
 /** Limit on the total size of responses that clients have not read yet. */
 const UNSENT_BYTES_MAX = 64 * 1024 * 1024
 
-interface Answer {
+interface HttpResponse {
   readonly status: number
   readonly type: string
   readonly pieces: readonly Buffer[]
   readonly headers?: Readonly<Record<string, string>>
 }
 
-const json = (status: number, value: unknown): Answer => ({
+const json = (status: number, value: unknown): HttpResponse => ({
   status,
   type: 'application/json; charset=utf-8',
   pieces: [Buffer.from(`${JSON.stringify(value, null, 2)}\n`)],
 })
 
-const refusal = (
+const errorResponse = (
   status: number,
   message: string,
   headers: Record<string, string> = {},
-): Answer => ({
+): HttpResponse => ({
   ...json(status, { error: message }),
   headers,
 })
 
-const REFUSED: Readonly<Record<HttpDenial, Answer>> = {
-  unknown: refusal(401, 'authentication required: send the password of a SASL user, or a token', {
-    'www-authenticate': 'Basic realm="odradek", charset="UTF-8"',
-  }),
-  unavailable: refusal(503, 'the credentials cannot be checked now; try again later'),
-  'cross-site': refusal(403, 'cross-site requests are not allowed'),
+const DENIED: Readonly<Record<HttpDenial, HttpResponse>> = {
+  unknown: errorResponse(
+    401,
+    'authentication required: send the password of a SASL user, or a token',
+    {
+      'www-authenticate': 'Basic realm="odradek", charset="UTF-8"',
+    },
+  ),
+  unavailable: errorResponse(503, 'the credentials cannot be checked now; try again later'),
+  'cross-site': errorResponse(403, 'cross-site requests are not allowed'),
 }
 
 /** Returns the response for a caller who lacks the permission, or undefined if it has it. */
@@ -109,10 +113,13 @@ function forbidden(
   operation: Operation,
   resource: Resource,
   name = CLUSTER_NAME,
-): Answer | undefined {
+): HttpResponse | undefined {
   if (permissions.authorize(operation, resource, name)) return undefined
   const target = resource === 'cluster' ? 'the cluster' : `${resource} ${name}`
-  return refusal(403, `access denied: this user needs the ${operation} permission on ${target}`)
+  return errorResponse(
+    403,
+    `access denied: this user needs the ${operation} permission on ${target}`,
+  )
 }
 
 const STARTING: Readiness = { isReady: false, state: 'starting', reasons: ['starting'] }
@@ -142,7 +149,7 @@ export class AdminServer {
     )
     this.#server.maxConnections = CONNECTIONS_MAX
     this.#server.maxRequestsPerSocket = REQUESTS_PER_CONNECTION_MAX
-    this.#server.setTimeout(SILENCE_MS)
+    this.#server.setTimeout(IDLE_TIMEOUT_MS)
     this.#server.on('clientError', (_error, socket) => {
       if (socket.writable) socket.end('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n')
       else socket.destroy()
@@ -183,78 +190,80 @@ export class AdminServer {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    let answer: Answer
+    let result: HttpResponse
     try {
-      answer = await this.#answer(request)
+      result = await this.#route(request)
     } catch (error) {
       this.#logger.error('HTTP request failed', {
         event: 'http.request_failed',
         path: request.url,
         error: String(error),
       })
-      answer = refusal(500, 'internal error; see the log of this node for details')
+      result = errorResponse(500, 'internal error; see the log of this node for details')
     }
     request.resume()
-    this.#send(response, answer, request.method === 'HEAD')
+    this.#send(response, result, request.method === 'HEAD')
   }
 
-  #send(response: ServerResponse, answer: Answer, isHead: boolean): void {
-    const sizeBytes = answer.pieces.reduce((sum, piece) => sum + piece.length, 0)
+  #send(response: ServerResponse, result: HttpResponse, isHead: boolean): void {
+    const sizeBytes = result.pieces.reduce((sum, piece) => sum + piece.length, 0)
     const isWritten = !isHead
     if (isWritten) this.#unsentBytes += sizeBytes
     response.once('close', () => {
       if (isWritten) this.#unsentBytes -= sizeBytes
     })
-    response.writeHead(answer.status, {
-      'content-type': answer.type,
+    response.writeHead(result.status, {
+      'content-type': result.type,
       'content-length': sizeBytes,
       'cache-control': 'no-store',
       'x-content-type-options': 'nosniff',
       'content-security-policy': "default-src 'none'; frame-ancestors 'none'",
-      ...answer.headers,
+      ...result.headers,
     })
-    if (isWritten) for (const piece of answer.pieces) response.write(piece)
+    if (isWritten) for (const piece of result.pieces) response.write(piece)
     response.end()
   }
 
-  #answer(request: IncomingMessage): Answer | Promise<Answer> {
+  #route(request: IncomingMessage): HttpResponse | Promise<HttpResponse> {
     if (!this.#isKnownHost(request.headers.host)) {
-      return refusal(
+      return errorResponse(
         421,
         'unknown Host header: use an IP address, localhost or a name in http.hosts',
       )
     }
     const url = request.url ?? '/'
-    if (url.length > PATH_LENGTH_MAX) return refusal(414, 'the path is too long')
+    if (url.length > PATH_LENGTH_MAX) return errorResponse(414, 'the path is too long')
     if (request.method === 'POST' && url === DRAIN_PATH) return this.#drain(request)
     if (request.method !== 'GET' && request.method !== 'HEAD') {
       const message = `method ${request.method} is not allowed: this endpoint is read-only`
-      return refusal(405, message, { allow: 'GET, HEAD', connection: 'close' })
+      return errorResponse(405, message, { allow: 'GET, HEAD', connection: 'close' })
     }
     const { 'content-length': length, 'transfer-encoding': encoding } = request.headers
     if ((length !== undefined && length !== '0') || encoding !== undefined) {
-      return refusal(413, 'this endpoint does not accept a request body', { connection: 'close' })
+      return errorResponse(413, 'this endpoint does not accept a request body', {
+        connection: 'close',
+      })
     }
     if (this.#unsentBytes > UNSENT_BYTES_MAX) {
-      return refusal(503, 'too many responses are waiting to be read; try again later')
+      return errorResponse(503, 'too many responses are waiting to be read; try again later')
     }
     const path = url.split('?', 1)[0]!
-    return this.#health(path) ?? this.#knownPage(path, request)
+    return this.#health(path) ?? this.#authorizedEndpoint(path, request)
   }
 
   /**
    * The only endpoint that changes state. It accepts only loopback connections, and requires a
    * header that a cross-site page cannot make a browser send.
    */
-  async #drain(request: IncomingMessage): Promise<Answer> {
+  async #drain(request: IncomingMessage): Promise<HttpResponse> {
     const limit = Number(request.headers[DRAIN_HEADER])
     if (!isLoopback(request.socket.remoteAddress) || !(limit > 0 && limit <= DRAIN_MAX_MS)) {
       const message =
         `a drain request must come from localhost and have the header ${DRAIN_HEADER}: ` +
         'TIMEOUT_MS'
-      return refusal(403, message, { connection: 'close' })
+      return errorResponse(403, message, { connection: 'close' })
     }
-    if (this.#source === undefined) return refusal(503, 'the node is starting')
+    if (this.#source === undefined) return errorResponse(503, 'the node is starting')
     const caller = await this.#drainCaller(request, this.#source)
     if (typeof caller !== 'string') return caller
     this.#logger.info('Drain requested over HTTP', {
@@ -269,39 +278,42 @@ export class AdminServer {
   }
 
   /** Returns the principal of a caller who may drain the node, or else the error response. */
-  async #drainCaller(request: IncomingMessage, source: AdminSource): Promise<string | Answer> {
+  async #drainCaller(
+    request: IncomingMessage,
+    source: AdminSource,
+  ): Promise<string | HttpResponse> {
     const token = this.#drainToken
     if (token === undefined && !source.requiresLogin) {
       if (!PROXY_HEADERS.some((name) => name in request.headers)) return UNRESTRICTED.principal
-      return refusal(403, 'an unauthenticated drain request must not come through a proxy')
+      return errorResponse(403, 'an unauthenticated drain request must not come through a proxy')
     }
     if (token?.matches(String(request.headers[DRAIN_TOKEN_HEADER]))) return 'DrainToken'
     const permissions = await source.authenticate(callerOf(request))
-    if (permissions === 'cross-site' || permissions === 'unavailable') return REFUSED[permissions]
+    if (permissions === 'cross-site' || permissions === 'unavailable') return DENIED[permissions]
     if (permissions === 'unknown') {
       const error = "authentication required: send the node's drain token or a user's credentials"
-      return { ...REFUSED.unknown, ...json(401, { error, tokenFile: token?.file }) }
+      return { ...DENIED.unknown, ...json(401, { error, tokenFile: token?.file }) }
     }
     return forbidden(permissions, 'alter', 'cluster') ?? permissions.principal
   }
 
-  #health(path: string): Answer | undefined {
+  #health(path: string): HttpResponse | undefined {
     if (path === '/livez') return json(200, { status: 'live' })
     if (path !== '/readyz') return undefined
     const readiness = this.#source?.readiness() ?? STARTING
     return json(readiness.isReady ? 200 : 503, readiness)
   }
 
-  async #knownPage(path: string, request: IncomingMessage): Promise<Answer> {
+  async #authorizedEndpoint(path: string, request: IncomingMessage): Promise<HttpResponse> {
     const source = this.#source
-    if (source === undefined) return refusal(503, 'the node is starting')
+    if (source === undefined) return errorResponse(503, 'the node is starting')
     const permissions = source.requiresLogin
       ? await source.authenticate(callerOf(request))
       : UNRESTRICTED
-    if (typeof permissions === 'string') return REFUSED[permissions]
+    if (typeof permissions === 'string') return DENIED[permissions]
     return (
       forbidden(permissions, 'describe', 'cluster') ??
-      page(source, path, request.headers.accept ?? '', permissions)
+      endpoint(source, path, request.headers.accept ?? '', permissions)
     )
   }
 
@@ -320,12 +332,12 @@ function callerOf({ headers, socket }: IncomingMessage): HttpCaller {
   }
 }
 
-function page(
+function endpoint(
   source: AdminSource,
   path: string,
   accept: string,
   permissions: HttpPermissions,
-): Answer | Promise<Answer> {
+): HttpResponse | Promise<HttpResponse> {
   switch (path) {
     case '/metrics':
       return metrics(accept, (exposition) => source.metrics(exposition, permissions))
@@ -355,23 +367,23 @@ async function named(
   source: AdminSource,
   path: string,
   permissions: HttpPermissions,
-): Promise<Answer> {
+): Promise<HttpResponse> {
   const match = /^\/api\/v1\/(topics|groups)\/([^/]+)$/.exec(path)
   const name = match === null ? undefined : decode(match[2]!)
-  if (match === null || name === undefined) return refusal(404, 'no such endpoint')
+  if (match === null || name === undefined) return errorResponse(404, 'no such endpoint')
   const resource = match[1] === 'topics' ? 'topic' : 'group'
   // Authorize first, so that the response does not reveal whether the resource exists.
   const denial = forbidden(permissions, 'describe', resource, name)
   if (denial !== undefined) return denial
   const found = resource === 'topic' ? source.topic(name) : await source.group(name, permissions)
   if (found !== undefined) return json(200, found)
-  return refusal(404, `${resource} ${name} was not found on this node`)
+  return errorResponse(404, `${resource} ${name} was not found on this node`)
 }
 
 async function metrics(
   accept: string,
   render: (exposition: Exposition) => Promise<readonly Buffer[]>,
-): Promise<Answer> {
+): Promise<HttpResponse> {
   const isOpen = accept.includes('application/openmetrics-text')
   const exposition: Exposition = isOpen ? 'openmetrics' : 'prometheus'
   return { status: 200, type: CONTENT_TYPES[exposition], pieces: await render(exposition) }

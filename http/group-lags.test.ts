@@ -1,4 +1,4 @@
-/** Cluster-wide figures on four simulated nodes, where no node hosts every partition. */
+/** Tests cluster-wide metrics on four simulated nodes, where no node hosts every partition. */
 import assert from 'node:assert/strict'
 import { PrometheusMetrics } from '../base/real/exposition.ts'
 import { RpcError } from '../base/rpc.ts'
@@ -69,7 +69,7 @@ describe('http/group-lags', () => {
     PARTITIONS.flatMap((partition) => records(count, partition, sizeBytes))
   const coordinator = () => nodes.findIndex(({ groups }) => groups.groupSnapshot('g') !== undefined)
 
-  /** Sums a family over the pages of these nodes, as a Prometheus query would. */
+  /** Sums a metric family over these nodes, as a Prometheus query would. */
   async function total(name: string, scraped = admins): Promise<number | undefined> {
     const values: number[] = []
     for (const admin of scraped) {

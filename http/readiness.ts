@@ -6,7 +6,7 @@
 import type { MetadataImage } from '../metadata/image/image.ts'
 
 /** Returns the reasons why the node is not ready; empty if it is ready. */
-export function lacksOf(
+export function notReadyReasons(
   nodeId: number,
   image: Pick<MetadataImage, 'brokers' | 'topics'>,
   hasController: boolean,

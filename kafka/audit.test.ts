@@ -17,7 +17,7 @@ describe('kafka/audit', () => {
     audit = new Audit(clock, logger)
   })
 
-  it('writes the same refusal once a minute, with how often it came', () => {
+  it('logs identical denials once a minute, with a repeat count', () => {
     for (let i = 0; i < 5; i++) audit.refused(BOB, orders)
     assert.equal(logger.lines.length, 1)
     assert.deepEqual(logger.lines[0]!.fields, {
@@ -34,10 +34,10 @@ describe('kafka/audit', () => {
     assert.equal(logger.lines[1]!.fields['repeats'], 4)
   })
 
-  it('has a limit, and says how much it left out', () => {
+  it('is rate limited, and reports how many lines it dropped', () => {
     for (let i = 0; i < 500; i++) audit.refused(BOB, { ...orders, name: `topic-${i}` })
     assert.equal(logger.lines.length, 100)
-    // Refusals do not drive out changes.
+    // Denials do not use up the limit for changes.
     audit.changed(BOB, { request: 'CreateTopics', names: ['a'], errors: [], hasFailed: false })
     assert.equal(logger.lines.length, 101)
     clock.advance(10_000)
@@ -45,7 +45,7 @@ describe('kafka/audit', () => {
     assert.equal(logger.lines[101]!.fields['leftOut'], 400)
   })
 
-  it('keeps lines short, whatever names are', () => {
+  it('truncates long names', () => {
     audit.refused(BOB, { ...orders, name: 'x'.repeat(30_000) })
     const names = Array.from({ length: 1000 }, () => 'y'.repeat(1000))
     audit.changed(BOB, {

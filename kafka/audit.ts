@@ -12,22 +12,22 @@ import type { Operation, Resource } from '../security/acls.ts'
 import type { Subject } from '../security/authorizer.ts'
 
 const AGAIN_AFTER_MS = 60_000
-const SAID_MAX = 10_000
+const LOGGED_MAX = 10_000
 const PERIOD_MS = 10_000
-const REFUSALS_PER_PERIOD = 100
+const DENIALS_PER_PERIOD = 100
 const FAILED_CHANGES_PER_PERIOD = 1000
 const TEXT_CHARACTERS_MAX = 300
 const NAMES_PER_LINE = 50
 
 /** A rate limit that counts the lines it suppresses. */
 class Limit {
-  readonly #most: number
+  readonly #linesMax: number
   #periodEndsMs = Number.NEGATIVE_INFINITY
   #lines = 0
   #leftOut = 0
 
-  constructor(most: number) {
-    this.#most = most
+  constructor(linesMax: number) {
+    this.#linesMax = linesMax
   }
 
   /** Returns the number of lines suppressed before this one, or undefined to suppress it too. */
@@ -36,7 +36,7 @@ class Limit {
       this.#periodEndsMs = nowMs + PERIOD_MS
       this.#lines = 0
     }
-    if (this.#lines >= this.#most) {
+    if (this.#lines >= this.#linesMax) {
       this.#leftOut++
       return undefined
     }
@@ -47,7 +47,7 @@ class Limit {
   }
 }
 
-export interface Refusal {
+export interface Denial {
   readonly to: Operation
   readonly on: Resource
   readonly name: string
@@ -67,29 +67,29 @@ export interface AdminChange {
 export class Audit {
   readonly #clock: Clock
   readonly #logger: Logger
-  readonly #refusals = new Limit(REFUSALS_PER_PERIOD)
+  readonly #denials = new Limit(DENIALS_PER_PERIOD)
   readonly #failedChanges = new Limit(FAILED_CHANGES_PER_PERIOD)
   /** When each denial may be logged again and how often it has repeated, oldest first. */
-  readonly #said = new Map<string, { readonly dueMs: number; repeats: number }>()
+  readonly #logged = new Map<string, { readonly dueMs: number; repeats: number }>()
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock
     this.#logger = logger
   }
 
-  refused({ principal, host }: Subject, { to, on, name }: Refusal): void {
+  refused({ principal, host }: Subject, { to, on, name }: Denial): void {
     const nowMs = this.#clock.monotonicMs()
     const key = JSON.stringify([principal, host, to, on, name.slice(0, TEXT_CHARACTERS_MAX)])
-    const said = this.#said.get(key)
-    if (said !== undefined && nowMs < said.dueMs) {
-      said.repeats++
+    const logged = this.#logged.get(key)
+    if (logged !== undefined && nowMs < logged.dueMs) {
+      logged.repeats++
       return
     }
-    const leftOut = this.#refusals.take(nowMs)
+    const leftOut = this.#denials.take(nowMs)
     if (leftOut === undefined) return
-    this.#said.delete(key)
-    this.#said.set(key, { dueMs: nowMs + AGAIN_AFTER_MS, repeats: 0 })
-    if (this.#said.size > SAID_MAX) this.#said.delete(this.#said.keys().next().value!)
+    this.#logged.delete(key)
+    this.#logged.set(key, { dueMs: nowMs + AGAIN_AFTER_MS, repeats: 0 })
+    if (this.#logged.size > LOGGED_MAX) this.#logged.delete(this.#logged.keys().next().value!)
     this.#logger.warn('Authorization denied', {
       event: 'audit.access_denied',
       audit: 'refusal',
@@ -98,7 +98,7 @@ export class Audit {
       operation: to,
       resource: on,
       name: shorten(name),
-      ...(said !== undefined && { repeats: said.repeats }),
+      ...(logged !== undefined && { repeats: logged.repeats }),
       ...(leftOut > 0 && { leftOut }),
     })
   }

@@ -21,7 +21,7 @@ interface GoldenMessage {
   readonly unknownTags?: readonly unknown[]
 }
 
-/** Messages of the latest version that numbers can hold, decoded. */
+/** Returns the decoded golden messages of the latest version whose int64s fit in numbers. */
 function samples(api: Api, kind: 'request' | 'response'): unknown[] {
   const version = api.versions[1]
   const codec = kind === 'request' ? api.requestCodec(version) : api.responseCodec(version)
@@ -80,7 +80,7 @@ describe('forwarded messages', () => {
     })
   })
 
-  it('answers in the version of an older node', () => {
+  it('responds in the version of an older node', () => {
     const bytes = encodeRequest(alterPartition, { brokerId: 1, topics: [] })
     bytes.writeInt16BE(2, 2)
     const { version } = decodeRequest(bytes)
@@ -99,7 +99,7 @@ describe('forwarded messages', () => {
     assert.equal(decodeResponse(alterPartition, answer).topics[0]?.partitions[0]?.partitionEpoch, 9)
   })
 
-  it('refuses what this release does not know, with a sentence', () => {
+  it('rejects unknown APIs and versions with a clear error', () => {
     const bytes = encodeRequest(brokerHeartbeat, HEARTBEAT)
     bytes.writeInt16BE(3, 2)
     assert.throws(
@@ -115,7 +115,7 @@ describe('forwarded messages', () => {
     )
   })
 
-  it('refuses what is cut anywhere or goes on', () => {
+  it('rejects truncated messages and trailing bytes', () => {
     const request = encodeRequest(brokerHeartbeat, HEARTBEAT)
     for (let end = 0; end < request.length; end++) {
       assert.throws(() => decodeRequest(request.subarray(0, end)), refuses('malformed', /./))

@@ -56,7 +56,7 @@ export function pass(
   const { topicOf, hasTopic } = asking.permissions
   const naming = { apiVersion: asking.apiVersion, topicOf, hasTopic }
   const lacking = whole.find((need) => !has(asking.permissions, need, request, naming))
-  if (lacking !== undefined) return refusal(api, asking, request, ERRORS[lacking.on])
+  if (lacking !== undefined) return errorResult(api, asking, request, ERRORS[lacking.on])
   let allowed = request as Message
   const refused: { readonly answers: PropertyKey; readonly answer: Message }[] = []
   for (const { list, answers, needs, othersGet } of parts) {
@@ -74,7 +74,7 @@ export function pass(
         : errors.map((error, i) => error || othersGet(all[i] as never, naming))
     for (const code of new Set(codes.filter((error) => error !== 0))) {
       const some = { ...allowed, [list]: all.filter((_, i) => codes[i] === code) }
-      refused.push({ answers, answer: refusal(api, asking, some, code) })
+      refused.push({ answers, answer: errorResult(api, asking, some, code) })
     }
     const rest = all.filter((_, i) => codes[i] === 0)
     // Skip the handler, because an empty list may mean "all".
@@ -118,10 +118,10 @@ function nameOf({ name }: Need<never>, asked: unknown, naming: Naming): string |
   return name === undefined ? CLUSTER_NAME : name(asked as never, naming)
 }
 
-function refusal(api: Api, asking: Asking, request: unknown, errorCode: number): Message {
-  assert(api.refuse !== undefined, `${api.name} can build an error response`)
+function errorResult(api: Api, asking: Asking, request: unknown, errorCode: number): Message {
+  assert(api.errorResponse !== undefined, `${api.name} can build an error response`)
   const message = 'Authorization failed; check the ACLs.'
-  return api.refuse(asking, request, { errorCode, message }) as Message
+  return api.errorResponse(asking, request, { errorCode, message }) as Message
 }
 
 function joined(

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { Allowance } from './allowance.ts'
 
 describe('security/allowance', () => {
-  it('lets through what ten seconds bring, then makes wait for each use', () => {
+  it('allows a burst of ten seconds of quota, then throttles each use', () => {
     const allowance = new Allowance(1000, 10_000)
     assert.equal(allowance.burst, 10_000)
     assert.equal(allowance.use(10_000, 5), 0)
@@ -12,7 +12,7 @@ describe('security/allowance', () => {
     assert.equal(allowance.waitMs(605), 0)
   })
 
-  it('keeps the average, however a client that obeys asks', () => {
+  it('holds a well-behaved client to the average rate for any request pattern', () => {
     const uses = fc.array(fc.tuple(fc.integer({ min: 1, max: 5000 }), fc.nat(300)))
     fc.assert(
       fc.property(uses, fc.boolean(), (asked, tries) => {
@@ -38,7 +38,7 @@ describe('security/allowance', () => {
     )
   })
 
-  it('does not hold back for ever what is larger than a burst', () => {
+  it('eventually admits an amount larger than the burst', () => {
     const allowance = new Allowance(10, 1000)
     assert.equal(allowance.tryToUse(100, 0), 0)
     assert.equal(allowance.tryToUse(100, 0), 10_000)
@@ -46,7 +46,7 @@ describe('security/allowance', () => {
     assert.equal(allowance.tryToUse(100, 10_000), 0)
   })
 
-  it('takes another limit while something is owed', () => {
+  it('applies a new rate while the client is throttled', () => {
     const allowance = new Allowance(1000, 1000)
     assert.equal(allowance.use(3000, 0), 2000)
     allowance.perSecond = 500

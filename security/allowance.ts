@@ -8,7 +8,7 @@
 import { assert } from '../base/assert.ts'
 
 /** The number of allowances at which idle ones are first purged. */
-const ALLOWANCES_FIRST = 1000
+const PURGE_THRESHOLD_MIN = 1000
 
 const ROUNDING_MS = 0.001
 
@@ -70,7 +70,7 @@ export class Allowance {
 export class Allowances {
   readonly #burstMs: number
   readonly #byKey = new Map<string, Allowance>()
-  #purgeAt = ALLOWANCES_FIRST
+  #purgeAt = PURGE_THRESHOLD_MIN
 
   constructor(burstMs: number) {
     this.#burstMs = burstMs
@@ -96,7 +96,7 @@ export class Allowances {
     for (const [key, allowance] of this.#byKey) {
       if (allowance.isWhole(nowMs)) this.#byKey.delete(key)
     }
-    this.#purgeAt = Math.max(ALLOWANCES_FIRST, 2 * this.#byKey.size)
+    this.#purgeAt = Math.max(PURGE_THRESHOLD_MIN, 2 * this.#byKey.size)
     return true
   }
 }

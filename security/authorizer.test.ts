@@ -4,7 +4,7 @@ import { Authorizer } from './authorizer.ts'
 import { compareRandomCases } from './testing/random-acls.ts'
 
 describe('security/authorizer', () => {
-  it('decides random cases as a reading of all ACLs does', () => {
+  it('matches a linear scan of all ACLs in random cases', () => {
     compareRandomCases(20, 10_000)
   })
 
@@ -22,7 +22,7 @@ describe('security/authorizer', () => {
   const { topic } = RESOURCES
   const strict = { superUsers: new Set<string>(), allowsWithoutAcl: false }
 
-  it('knows hosts by IPv6 in the form of Java too', () => {
+  it("matches IPv6 hosts written in Java's format", () => {
     const authorizer = new Authorizer(strict)
     authorizer.add(acl({ host: '0:0:0:0:0:0:0:1' }))
     const reads = (host: string) =>
@@ -35,7 +35,7 @@ describe('security/authorizer', () => {
     assert.ok(!reads('::2'))
   })
 
-  it('takes names as they are, whatever is in them', () => {
+  it('treats special characters in names literally', () => {
     const strange = ['User:*', 'a,b=c', 'Ünï:cödé', '日本', '..', '*', 'Role:r']
     for (const name of strange) {
       const authorizer = new Authorizer(strict)
@@ -56,7 +56,7 @@ describe('security/authorizer', () => {
 
   const alice = { principal: 'User:alice', host: '10.0.0.1' }
 
-  it('looks at no ACL of another resource among 100,000', () => {
+  it('does not scan the ACLs of other resources, with 100,000 ACLs', () => {
     const authorizer = new Authorizer(strict)
     const seen = new Set<string>()
     const watching: ProxyHandler<Acl> = {
@@ -75,7 +75,7 @@ describe('security/authorizer', () => {
     assert.deepEqual([...seen], ['500-', '501-'])
   })
 
-  it('gives members of a role its rights, and takes them from who is expelled', () => {
+  it('applies the ACLs of a role to its members, unless membership is denied', () => {
     const authorizer = new Authorizer(strict)
     const role = { resourceType: RESOURCES.user, resourceName: 'Role:readers' }
     const membership = { ...role, operation: OPERATIONS.all }
@@ -100,7 +100,7 @@ describe('security/authorizer', () => {
     assert.ok(!reads(), 'what the role is denied')
   })
 
-  it('lets who may write to some topic have a producer id, unless that is denied too', () => {
+  it('allows a producer ID with Write on any topic, unless that topic is denied', () => {
     const authorizer = new Authorizer(strict)
     const { write } = OPERATIONS
     const mayAny = () => authorizer.allowsAny(alice, write, topic)

@@ -37,14 +37,14 @@ export interface AuthorizerOptions {
 type Lists = Map<string, Acl[]>
 
 /** The ACLs of one principal for one resource type, by resource name. */
-class OfPrincipal {
+class PrincipalAcls {
   readonly literal: Lists = new Map()
   readonly prefixed: Lists = new Map()
 }
 
 /** The ACL index for one resource type. */
-class OfKind {
-  readonly principals = new Map<string, OfPrincipal>()
+class ResourceTypeIndex {
+  readonly principals = new Map<string, PrincipalAcls>()
   /** The number of ACLs for each resource name, across all principals. */
   readonly literal = new Map<string, number>()
   readonly prefixed = new Map<string, number>()
@@ -73,16 +73,16 @@ const IMPLIED: ReadonlyMap<number, readonly number[]> = new Map([
 
 export class Authorizer {
   readonly #options: AuthorizerOptions
-  readonly #kinds = new Map<number, OfKind>()
+  readonly #kinds = new Map<number, ResourceTypeIndex>()
 
   constructor(options: AuthorizerOptions) {
     this.#options = options
   }
 
   add(acl: Acl): void {
-    const kind = this.#kinds.get(acl.resourceType) ?? new OfKind()
+    const kind = this.#kinds.get(acl.resourceType) ?? new ResourceTypeIndex()
     this.#kinds.set(acl.resourceType, kind)
-    const own = kind.principals.get(acl.principal) ?? new OfPrincipal()
+    const own = kind.principals.get(acl.principal) ?? new PrincipalAcls()
     kind.principals.set(acl.principal, own)
     const place = acl.patternType === PATTERNS.prefixed ? 'prefixed' : 'literal'
     const list = own[place].get(acl.resourceName)
@@ -171,7 +171,7 @@ export class Authorizer {
     const isDenied = (role: string) =>
       own.some((principal) =>
         listsFor(users.principals.get(principal), role, users.prefixesOf(role)).some((list) =>
-          list.some((acl) => isFrom(acl, subject.host) && isExpelling(acl)),
+          list.some((acl) => isFrom(acl, subject.host) && deniesMembership(acl)),
         ),
       )
     return [...roles].filter((role) => !isDenied(role)).sort()
@@ -189,11 +189,11 @@ function isMember(acl: Acl, { host }: Subject): boolean {
   return isAll && isFrom(acl, host)
 }
 
-const isExpelling = (acl: Acl) =>
+const deniesMembership = (acl: Acl) =>
   acl.operation === OPERATIONS.all && acl.permissionType === PERMISSIONS.deny
 
 function listsFor(
-  own: OfPrincipal | undefined,
+  own: PrincipalAcls | undefined,
   name: string,
   prefixes: readonly string[],
 ): Acl[][] {

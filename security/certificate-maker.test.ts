@@ -21,7 +21,7 @@ describe('security/certificate-maker', () => {
     { name: 'cluster of tests', key: authority.key },
   )
 
-  it('makes what the authority has signed', () => {
+  it('issues a certificate signed by the CA', () => {
     const above = new X509Certificate(authority.certificate)
     const certificate = new X509Certificate(made.certificate)
     assert.equal(above.ca, true)

@@ -29,7 +29,7 @@ export interface SubjectNames {
 
 const DAY_MS = 86_400_000
 /** Certificates are backdated by this much, because client clocks may be behind. */
-const EARLIER_MS = DAY_MS
+const BACKDATE_MS = DAY_MS
 
 const OID = {
   ecdsaWithSha256: [1, 2, 840, 10045, 4, 3, 2],
@@ -111,7 +111,7 @@ function signed(
     integer(serial),
     algorithm,
     distinguishedName(issuer.name),
-    sequence(time(nowMs - EARLIER_MS), time(nowMs + days * DAY_MS)),
+    sequence(time(nowMs - BACKDATE_MS), time(nowMs + days * DAY_MS)),
     distinguishedName(name),
     publicDer,
     tlv(0xa3, sequence(...extensions)),

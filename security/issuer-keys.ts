@@ -29,7 +29,7 @@ const FETCH_MS = 5000
 /** The minimum interval between fetches while there are usable keys. */
 const COOLDOWN_MS = 30_000
 /** How long stale keys remain usable while the issuer is unreachable. */
-const KEPT_MS = 86_400_000
+const STALE_KEYS_MS = 86_400_000
 const LOOPBACK = /^(localhost|127\.\d+\.\d+\.\d+|\[::1\])$/
 const NEVER = Number.NEGATIVE_INFINITY
 
@@ -37,7 +37,7 @@ const NEVER = Number.NEGATIVE_INFINITY
  * Returns the reason why a URL is unsafe for fetching keys or tokens, or undefined if it is safe.
  * Anyone who can modify the keys in transit can forge tokens.
  */
-export function faultOfUrl(text: string): string | undefined {
+export function checkKeysUrl(text: string): string | undefined {
   const url = URL.canParse(text) ? new URL(text) : undefined
   if (url === undefined) return 'is not a valid URL'
   const { protocol, hostname } = url
@@ -91,7 +91,7 @@ export class IssuerKeys {
   }
 
   #usable(): JSONWebKeySet | undefined {
-    const isExpired = this.#since(this.#fetchedAtMs) > this.#options.refreshMs + KEPT_MS
+    const isExpired = this.#since(this.#fetchedAtMs) > this.#options.refreshMs + STALE_KEYS_MS
     return isExpired ? undefined : this.#keys
   }
 
@@ -135,7 +135,7 @@ export class IssuerKeys {
     const url = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`
     const { issuer: named, jwks_uri: uri } = await this.#get(url)
     if (named !== issuer) throw new Error(`${url} does not name the expected issuer ${issuer}`)
-    const fault = faultOfUrl(String(uri))
+    const fault = checkKeysUrl(String(uri))
     if (fault !== undefined) throw new Error(`jwks_uri of ${url} ${fault}`)
     this.#discoveredUrl = String(uri)
     return this.#discoveredUrl

@@ -34,7 +34,7 @@ describe('security/key-store', () => {
     })
   }
 
-  it('reads authorities alone', () => {
+  it('reads a trust store with only CA certificates', () => {
     for (const name of ['trust-jks', 'trust-pkcs12', 'openssl-trust']) {
       const { chain, key, authorities } = readKeyStore(storeOf(name), GOOD)
       assert.deepEqual([chain, key], ['', ''])
@@ -44,17 +44,17 @@ describe('security/key-store', () => {
     assert.equal(certificatesIn(open.authorities).length, 2)
   })
 
-  it('takes another password for the key of a JKS', () => {
+  it('reads a JKS key that has its own password', () => {
     const bytes = storeOf('jks-key-password')
     assert.throws(() => readKeyStore(bytes, GOOD), /set ssl.key.password/)
     assert.match(readKeyStore(bytes, { store: 'changeit', key: 'another' }).key, /PRIVATE KEY/)
   })
 
-  it('gives PEM as it is', () => {
+  it('returns PEM unchanged', () => {
     assert.equal(readKeyStore(Buffer.from('-----BEGIN'), GOOD).chain, '-----BEGIN')
   })
 
-  it('refuses a wrong password, and a file with any byte changed or missing, in a sentence', () => {
+  it('rejects a wrong password and a corrupt or truncated file with a clear error', () => {
     for (const name of ['jks-ec', 'pkcs12-ec']) {
       const bytes = storeOf(name)
       const refuses = (given: Buffer, passwords = GOOD) =>

@@ -22,7 +22,7 @@ describe('security/plain', () => {
     }
   })
 
-  it('lets in who knows the password, whichever SCRAM it is kept for', async () => {
+  it('accepts the correct password for a credential of either SCRAM mechanism', async () => {
     for (const user of ['alice', 'bob']) {
       const step = await tell(`\0${user}\0of ${user}`)
       assert.equal(step.kind === 'done' && step.user, user)
@@ -30,7 +30,7 @@ describe('security/plain', () => {
     }
   })
 
-  it('refuses everybody else, and an unknown user as a wrong password', async () => {
+  it('rejects bad credentials, and treats an unknown user like a wrong password', async () => {
     assert.deepEqual(await tell('\0alice\0wrong'), await tell('\0nobody\0wrong'))
     const messages = ['', 'alice', '\0alice', '\0alice\0', '\0\0of alice', '\0alice\0of bob']
     for (const message of [...messages, 'bob\0alice\0of alice', '\0alice\0of alice\0']) {
@@ -38,7 +38,7 @@ describe('security/plain', () => {
     }
   })
 
-  it('derives nothing for who comes again, until the password is changed', async () => {
+  it('caches a verified password until it is changed', async () => {
     const own = new PasswordChecks()
     let derived = 0
     const run = own.run.bind(own)

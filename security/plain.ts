@@ -17,7 +17,7 @@ import {
   unknownCredential,
 } from './scram.ts'
 
-const CHECKS_AT_ONCE = 2
+const CONCURRENT_CHECKS_MAX = 2
 const SECRET_BYTES = 32
 const CHECKS_WAITING_MAX = 1000
 const WRONG: Step = { kind: 'refused', reason: 'unknown user or wrong password' }
@@ -27,7 +27,7 @@ const OVERLOADED: Step = {
   isRetriable: true,
 }
 /** The SCRAM credentials to verify against, strongest first. */
-const KEPT: readonly ScramMechanism[] = ['SCRAM-SHA-512', 'SCRAM-SHA-256']
+const STORED_MECHANISMS: readonly ScramMechanism[] = ['SCRAM-SHA-512', 'SCRAM-SHA-256']
 
 /** Limits concurrent password checks with a FIFO queue, and caches successful ones. */
 export class PasswordChecks {
@@ -35,20 +35,20 @@ export class PasswordChecks {
    * Verified passwords, as HMACs under a per-process secret, so that a reconnecting client skips
    * the key derivation. The key is the credential object, which a password change replaces.
    */
-  readonly #right = new WeakMap<ScramCredential, Buffer>()
+  readonly #verified = new WeakMap<ScramCredential, Buffer>()
   #secret: Buffer | undefined
   readonly #waiting: (() => void)[] = []
   readonly #pending = new Map<string, Promise<boolean | undefined>>()
   #running = 0
 
   isKnown(kept: ScramCredential, password: string): boolean {
-    const right = this.#right.get(kept)
+    const right = this.#verified.get(kept)
     return right !== undefined && timingSafeEqual(right, this.#digestOf(password))
   }
 
   remember(kept: ScramCredential, password: string, randomBytes: PlainDeps['randomBytes']): void {
     this.#secret ??= randomBytes(SECRET_BYTES)
-    this.#right.set(kept, this.#digestOf(password))
+    this.#verified.set(kept, this.#digestOf(password))
   }
 
   #digestOf(password: string): Buffer {
@@ -69,7 +69,7 @@ export class PasswordChecks {
 
   /** Runs a check when a slot is free. Resolves with undefined if the queue is full. */
   async run<T>(check: () => Promise<T>): Promise<T | undefined> {
-    if (this.#running >= CHECKS_AT_ONCE) {
+    if (this.#running >= CONCURRENT_CHECKS_MAX) {
       if (this.#waiting.length >= CHECKS_WAITING_MAX) return undefined
       await new Promise<void>((resolve) => this.#waiting.push(resolve))
     } else this.#running++
@@ -97,11 +97,11 @@ export class PlainExchange implements Exchange {
   }
 
   async step(message: Buffer): Promise<Step> {
-    const [actsAs, user, password, ...rest] = message.toString('utf8').split('\0')
+    const [authorizationId, user, password, ...rest] = message.toString('utf8').split('\0')
     if (!user || !password || rest.length > 0) {
       return { kind: 'refused', reason: 'malformed PLAIN message' }
     }
-    if (actsAs !== '' && actsAs !== user) {
+    if (authorizationId !== '' && authorizationId !== user) {
       return { kind: 'refused', reason: 'the authorization ID does not match the username' }
     }
     const { checks } = this.#deps
@@ -109,16 +109,16 @@ export class PlainExchange implements Exchange {
     if (known !== undefined && checks.isKnown(known, password)) {
       return { kind: 'done', answer: Buffer.alloc(0), user }
     }
-    const isRight = await checks.runShared(`${user}\0${password}`, () =>
+    const isValid = await checks.runShared(`${user}\0${password}`, () =>
       this.#check(user, password),
     )
-    if (isRight === undefined) return OVERLOADED
-    return isRight ? { kind: 'done', answer: Buffer.alloc(0), user } : WRONG
+    if (isValid === undefined) return OVERLOADED
+    return isValid ? { kind: 'done', answer: Buffer.alloc(0), user } : WRONG
   }
 
   /** Returns the credential that was set last, or the strongest if they were set together. */
   #newest(user: string): { mechanism: ScramMechanism; credential: ScramCredential } | undefined {
-    const stored = KEPT.flatMap((mechanism) => {
+    const stored = STORED_MECHANISMS.flatMap((mechanism) => {
       const credential = this.#deps.find(mechanism, user)
       return credential === undefined ? [] : [{ mechanism, credential }]
     })
@@ -133,7 +133,7 @@ export class PlainExchange implements Exchange {
       newest?.credential ?? unknownCredential({ mechanism, secret, randomBytes }, user)
     if (!(await verifies(mechanism, credential, password)) || newest === undefined) return false
     const { successor } = credential
-    const other = KEPT.find((one) => one !== mechanism)!
+    const other = STORED_MECHANISMS.find((one) => one !== mechanism)!
     if (successor !== undefined && !(await verifies(other, successor, password))) return false
     // The credential may have been replaced or deleted while the key was derived.
     const current = this.#newest(user)?.credential

@@ -49,7 +49,7 @@ function reference(rules: readonly Rule[], user: string, clientId: string): Matc
 }
 
 describe('security/quotas', () => {
-  it("finds the quota that counts, as Kafka's precedence has it", () => {
+  it("resolves quotas in Kafka's order of precedence", () => {
     const name = fc.option(fc.constantFrom(...NAMES.slice(1)), { nil: null })
     const rule = fc.record(
       { user: name, 'client-id': name, perSecond: fc.integer({ min: 1, max: 99 }) },
@@ -72,7 +72,7 @@ describe('security/quotas', () => {
     )
   })
 
-  it('looks for each limit by itself', () => {
+  it('resolves each quota type independently', () => {
     const table = new QuotaTable([
       [quotaKey({ user: 'a' }), new Map([['consumer_byte_rate', 5]])],
       [quotaKey({ 'client-id': null }), new Map([[RATE, 7]])],
@@ -81,7 +81,7 @@ describe('security/quotas', () => {
     assert.equal(table.ofClient('consumer_byte_rate', 'a', 'x')?.perSecond, 5)
   })
 
-  it('has one key for one entity, and none for two', () => {
+  it('gives each entity exactly one key, and different entities different keys', () => {
     assert.equal(
       quotaKey({ user: 'a', 'client-id': 'b' }),
       quotaKey({ 'client-id': 'b', user: 'a' }),
@@ -95,7 +95,7 @@ describe('security/quotas', () => {
     for (const entity of entities) assert.deepEqual(parseQuotaKey(quotaKey(entity)), entity)
   })
 
-  it('knows an address in each of its forms', () => {
+  it('normalizes the different forms of an IP address', () => {
     assert.equal(normalAddress('0:0:0:0:0:0:0:1'), '::1')
     assert.equal(normalAddress('::ffff:10.0.0.1'), '10.0.0.1')
     assert.equal(normalAddress('localhost'), undefined)

@@ -15,7 +15,7 @@ export interface Login {
 
 const NONCE_BYTES = 24
 /** Limits the CPU time that a server can demand through its iteration count. */
-const ITERATIONS_TAKEN_MAX = 1_000_000
+const ACCEPTED_ITERATIONS_MAX = 1_000_000
 
 interface Keys {
   readonly clientKey: Buffer
@@ -28,7 +28,7 @@ interface Keys {
  * connections share them while the server's salt stays the same (RFC 5802, 5.1).
  */
 export class ScramKeys {
-  #madeOf = ''
+  #derivedFrom = ''
   #keys: Promise<Keys> | undefined
 
   of(
@@ -36,9 +36,9 @@ export class ScramKeys {
     salted: { readonly salt: Buffer; readonly iterations: number },
   ): Promise<Keys> {
     const { salt, iterations } = salted
-    const madeOf = JSON.stringify([mechanism, password, salt.toString('base64'), iterations])
-    if (this.#keys === undefined || this.#madeOf !== madeOf) {
-      this.#madeOf = madeOf
+    const derivedFrom = JSON.stringify([mechanism, password, salt.toString('base64'), iterations])
+    if (this.#keys === undefined || this.#derivedFrom !== derivedFrom) {
+      this.#derivedFrom = derivedFrom
       this.#keys = saltPassword(mechanism, password, salted).then((key) => {
         const clientKey = hmacOf(mechanism, key, 'Client Key')
         return { clientKey, ...credentialOf(mechanism, key, salted) }
@@ -49,13 +49,13 @@ export class ScramKeys {
 }
 
 export class ScramClient {
-  readonly #login: Login
+  readonly #credentials: Login
   readonly #keys: ScramKeys
   readonly #nonce: string
   #signature: Buffer | undefined
 
   constructor(login: Login, randomBytes: (count: number) => Buffer, keys = new ScramKeys()) {
-    this.#login = login
+    this.#credentials = login
     this.#keys = keys
     this.#nonce = randomBytes(NONCE_BYTES).toString('base64')
   }
@@ -70,13 +70,13 @@ export class ScramClient {
     const match = /^r=([^,]+),s=([A-Za-z0-9+/=]+),i=(\d{1,9})$/.exec(text)
     const iterations = Number(match?.[3])
     const isOurs = match !== null && match[1]!.length > this.#nonce.length
-    const isGood = iterations >= ITERATIONS_MIN && iterations <= ITERATIONS_TAKEN_MAX
+    const isGood = iterations >= ITERATIONS_MIN && iterations <= ACCEPTED_ITERATIONS_MAX
     if (!isOurs || !isGood || !match[1]!.startsWith(this.#nonce)) {
       throw new Error('the broker sent a malformed SCRAM server-first message')
     }
-    const { mechanism } = this.#login
+    const { mechanism } = this.#credentials
     const salt = Buffer.from(match[2]!, 'base64')
-    const keys = await this.#keys.of(this.#login, { salt, iterations })
+    const keys = await this.#keys.of(this.#credentials, { salt, iterations })
     const withoutProof = `c=biws,r=${match[1]}`
     const signed = `${this.#bare()},${text},${withoutProof}`
     const proof = hmacOf(mechanism, keys.storedKey, signed)
@@ -97,8 +97,8 @@ export class ScramClient {
   }
 
   #bare(): string {
-    const name = this.#login.user.replaceAll('=', '=3D').replaceAll(',', '=2C')
-    const extension = this.#login.isToken === true ? ',tokenauth=true' : ''
+    const name = this.#credentials.user.replaceAll('=', '=3D').replaceAll(',', '=2C')
+    const extension = this.#credentials.isToken === true ? ',tokenauth=true' : ''
     return `n=${name},r=${this.#nonce}${extension}`
   }
 }

@@ -42,7 +42,7 @@ class UserExchange extends ScramExchange {
 }
 
 describe('security/scram', () => {
-  it('keeps what the example of RFC 7677 is checked with', async () => {
+  it('derives the credential for the example in RFC 7677', async () => {
     const salted = { salt: Buffer.from('W22ZaJ0SNY7soEsUEjb6gQ==', 'base64'), iterations: 4096 }
     const key = await saltPassword('SCRAM-SHA-256', 'pencil', salted)
     const { serverKey } = credentialOf('SCRAM-SHA-256', key, salted)
@@ -55,7 +55,7 @@ describe('security/scram', () => {
   })
 
   for (const mechanism of MECHANISMS) {
-    it(`lets in who knows the password (${mechanism})`, async () => {
+    it(`accepts the correct password (${mechanism})`, async () => {
       const names = ['alice', 'User:*', 'a,b=c', 'Ünïcödé 名前']
       const deps = await partsWith(mechanism, Object.fromEntries(names.map((one) => [one, 'pw'])))
       for (const name of names) {
@@ -81,7 +81,7 @@ describe('security/scram', () => {
     assert.notEqual(saltOf(known[0]!.offer), saltOf(unknown[0]!.offer))
   })
 
-  it('takes the last message of librdkafka before 2.6.1, which repeats the nonce', async () => {
+  it('accepts the final message of librdkafka before 2.6.1, which repeats the nonce', async () => {
     const deps = await partsWith('SCRAM-SHA-256', { alice: 'pw' })
     const credential = deps.find('alice')!
     const key = await saltPassword('SCRAM-SHA-256', 'pw', credential)
@@ -120,7 +120,7 @@ describe('security/scram', () => {
     await enter(await partsWith('SCRAM-SHA-512', { alice: 'pw' }))
   })
 
-  it('refuses a proof of another login, and one for other bindings', async () => {
+  it('rejects a proof from another exchange or for another channel binding', async () => {
     const deps = await partsWith('SCRAM-SHA-512', { alice: 'pw' })
     const client = new ScramClient(
       { mechanism: 'SCRAM-SHA-512', user: 'alice', password: 'pw' },
@@ -135,7 +135,7 @@ describe('security/scram', () => {
     assert.equal(exchange.step(bound).kind, 'refused')
   })
 
-  it('lets in by a delegation token, as its owner and until its end', async () => {
+  it('authenticates a delegation token as its owner until it expires', async () => {
     const deps = await partsWith('SCRAM-SHA-512', { token1: 'hmac' })
     const token = { owner: 'alice', endsAtMs: 77, credential: deps.find('token1')! }
     const findToken = async (id: string) => (id === 'token1' ? token : undefined)
@@ -154,7 +154,7 @@ describe('security/scram', () => {
     assert.equal((await logIn('token1', deps)).kind, 'refused', 'a user is no token')
   })
 
-  it('refuses what is malformed, and who wants to act as another', async () => {
+  it('rejects malformed messages and a different authorization ID', async () => {
     const deps = await partsWith('SCRAM-SHA-512', { alice: 'pw' })
     for (const first of [
       '',

@@ -80,7 +80,7 @@ export function credentialOf(
 }
 
 /** The credential, owner and expiry time of a delegation token. */
-export interface TokenLogin {
+export interface TokenCredential {
   readonly credential: ScramCredential
   /** The user as whom the client is authenticated. */
   readonly owner: string
@@ -98,7 +98,7 @@ export interface ScramDeps {
   /** Returns a user's credential, or undefined if the user does not exist. */
   find(user: string): ScramCredential | undefined
   /** Looks up a delegation token (KIP-48), whose ID a client sends in place of a username. */
-  findToken?(id: string): Promise<TokenLogin | undefined>
+  findToken?(id: string): Promise<TokenCredential | undefined>
   /**
    * A cluster-wide secret, never sent to clients, from which the fake salts of unknown users are
    * derived. It is undefined only if there are no users.
@@ -113,7 +113,7 @@ const LAST = /^(c=([^,]+),r=([\x21-\x2b\x2d-\x7e]+)),p=([A-Za-z0-9+/]+={0,2})$/
 /** The server side of one SCRAM exchange. */
 export class ScramExchange implements Exchange {
   readonly #deps: ScramDeps
-  #offer: Offer | undefined
+  #challenge: Challenge | undefined
 
   constructor(deps: ScramDeps) {
     this.#deps = deps
@@ -121,34 +121,40 @@ export class ScramExchange implements Exchange {
 
   step(message: Buffer): Step | Promise<Step> {
     const text = message.toString('utf8')
-    return this.#offer === undefined ? this.#begin(text) : this.#finish(text, this.#offer)
+    return this.#challenge === undefined ? this.#begin(text) : this.#finish(text, this.#challenge)
   }
 
   #begin(text: string): Step | Promise<Step> {
     const match = FIRST.exec(text)
     if (match === null) return refused('malformed SCRAM client-first message')
-    const [, flag, actsAs, bare, name, clientNonce, isToken] = match
+    const [, flag, authorizationId, bare, name, clientNonce, isToken] = match
     const user = unescapeName(name!)
     if (user === undefined) return refused('malformed username')
-    if (actsAs !== undefined && actsAs !== '' && unescapeName(actsAs) !== user) {
+    if (
+      authorizationId !== undefined &&
+      authorizationId !== '' &&
+      unescapeName(authorizationId) !== user
+    ) {
       return refused('the authorization ID does not match the username')
     }
-    const offer = { flag, actsAs, bare: bare!, user, clientNonce: clientNonce! }
-    if (isToken === undefined) return this.#offerTo(offer, this.#deps.find(user))
+    const offer = { flag, authorizationId, bare: bare!, user, clientNonce: clientNonce! }
+    if (isToken === undefined) return this.#sendChallenge(offer, this.#deps.find(user))
     const found = this.#deps.findToken?.(user) ?? Promise.resolve(undefined)
-    return found.then((token) => this.#offerTo(offer, token?.credential, token))
+    return found.then((token) => this.#sendChallenge(offer, token?.credential, token))
   }
 
-  #offerTo(
-    { flag, actsAs, bare, user, clientNonce }: FirstMessage,
+  #sendChallenge(
+    { flag, authorizationId, bare, user, clientNonce }: FirstMessage,
     credential: ScramCredential | undefined,
-    token?: TokenLogin,
+    token?: TokenCredential,
   ): Step {
     const shown = credential ?? unknownCredential(this.#deps, user)
     const nonce = clientNonce + this.#deps.randomBytes(NONCE_BYTES).toString('base64')
     const answer = `r=${nonce},s=${shown.salt.toString('base64')},i=${shown.iterations}`
-    const binding = Buffer.from(`${flag},${actsAs === undefined ? '' : `a=${actsAs}`},`)
-    this.#offer = {
+    const binding = Buffer.from(
+      `${flag},${authorizationId === undefined ? '' : `a=${authorizationId}`},`,
+    )
+    this.#challenge = {
       user,
       token,
       credential: shown,
@@ -161,7 +167,7 @@ export class ScramExchange implements Exchange {
     return { kind: 'next', answer: Buffer.from(answer) }
   }
 
-  #finish(text: string, offer: Offer): Step {
+  #finish(text: string, offer: Challenge): Step {
     const match = LAST.exec(text)
     if (match === null) return refused('malformed SCRAM client-final message')
     const [, withoutProof, binding, nonce, proofText] = match
@@ -176,8 +182,8 @@ export class ScramExchange implements Exchange {
     const signature = hmac(hash, storedKey, signed)
     const proof = Buffer.from(proofText!, 'base64')
     for (let at = 0; at < keyBytes; at++) proof[at] = proof[at]! ^ signature[at]!
-    const isRight = timingSafeEqual(createHash(hash).update(proof).digest(), storedKey)
-    if (!isRight || !offer.isKnown) return refused('unknown user or wrong password')
+    const isValid = timingSafeEqual(createHash(hash).update(proof).digest(), storedKey)
+    if (!isValid || !offer.isKnown) return refused('unknown user or wrong password')
     const { user, token } = offer
     // A client can delay its final message until after its credential has been revoked.
     const isRevoked =
@@ -193,16 +199,16 @@ export class ScramExchange implements Exchange {
 
 interface FirstMessage {
   readonly flag: string | undefined
-  readonly actsAs: string | undefined
+  readonly authorizationId: string | undefined
   readonly bare: string
   readonly user: string
   readonly clientNonce: string
 }
 
-interface Offer {
+interface Challenge {
   readonly user: string
   /** The delegation token, or undefined if the client authenticates as a user. */
-  readonly token: TokenLogin | undefined
+  readonly token: TokenCredential | undefined
   readonly credential: ScramCredential
   readonly isKnown: boolean
   readonly clientNonce: string

@@ -12,13 +12,13 @@ const SUBJECTS = JSON.parse(
 ) as { subject: string; certificate: string }[]
 
 describe('security/subject', () => {
-  it('names owners of certificates as Java does', () => {
+  it('formats certificate subjects as Java does', () => {
     for (const { subject, certificate } of SUBJECTS) {
       assert.equal(subjectOf(Buffer.from(certificate, 'base64')), subject)
     }
   })
 
-  it('refuses what is cut off', () => {
+  it('rejects a truncated certificate', () => {
     const bytes = Buffer.from(SUBJECTS[0]!.certificate, 'base64')
     for (let at = 0; at < bytes.length; at++) {
       assert.throws(() => subjectOf(bytes.subarray(0, at)), DerError)
@@ -30,7 +30,7 @@ describe('security/principal-rules', () => {
   const subject = 'CN=Alice-1,OU=Payments,O=A\\, B,C=DE'
   const called = (rules: string, name = subject) => principalRules(rules)(name)
 
-  it('takes the first rule that fits the whole name', () => {
+  it('applies the first rule that matches the whole name', () => {
     assert.equal(called('DEFAULT'), subject)
     assert.equal(called(''), subject)
     assert.equal(called('RULE:^CN=(.*?),.*$/$1/'), 'Alice-1')
@@ -80,11 +80,11 @@ describe('security/principal-rules', () => {
     }
   })
 
-  it('knows nobody whom no rule fits', () => {
+  it('returns no principal if no rule matches', () => {
     assert.equal(called('RULE:^CN=(Bob),.*$/$1/'), undefined)
   })
 
-  it('refuses what is no rule', () => {
+  it('rejects an invalid rule', () => {
     for (const rules of ['RULE:x', 'RULE:a/b', 'default', 'DEFAULT;DEFAULT', 'RULE:(/x/']) {
       assert.throws(() => principalRules(rules), /invalid rule/, rules)
     }

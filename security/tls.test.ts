@@ -74,7 +74,7 @@ describe('security/tls', () => {
       socket.on('error', reject)
     })
 
-  it('shows a new certificate from then on, and keeps the old one when it is broken', async () => {
+  it('serves a reloaded certificate, and keeps the old one if the new one is invalid', async () => {
     const { network, listener, port } = await listening()
     const before = await shown(port)
     const renewed = authority.sign()
@@ -87,7 +87,7 @@ describe('security/tls', () => {
     await listener.close()
   })
 
-  it('says what is wrong with who does not speak TLS, and goes on', async () => {
+  it('reports a client that does not use TLS, and keeps serving', async () => {
     const { network, listener, port } = await listening()
     await new Promise<void>((resolve) => {
       const probe = net.connect(port, '127.0.0.1', () => probe.end())
@@ -110,7 +110,7 @@ describe('security/tls', () => {
     await listener.close()
   })
 
-  it('asks clients for certificates, and knows whose they are', async () => {
+  it('requests client certificates and identifies their subjects', async () => {
     const theirs = authorityOf('theirs')
     for (const asks of ['requested', 'required'] as const) {
       const refused: string[] = []
@@ -177,7 +177,7 @@ describe('security/tls', () => {
     await listener.close()
   })
 
-  it('connects to nobody whom it does not trust', async () => {
+  it('does not connect to an untrusted server', async () => {
     const { listener, port } = await listening()
     const to = (authorities: string | undefined, host: string) => {
       const network = new RealNetwork({ trust: { authorities, checksHost: true } })

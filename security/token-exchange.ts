@@ -3,7 +3,7 @@
  */
 import type { Exchange, Step } from './mechanisms.ts'
 import { unescapeName } from './scram.ts'
-import { TokenRefused, type TokenVerifier } from './tokens.ts'
+import { TokenRejected, type TokenVerifier } from './tokens.ts'
 
 const HEADER = /^n,(?:a=([^,]*))?,$/
 const BEARER = /^auth=Bearer +([\w-]+\.[\w-]+\.[\w-]*)$/i
@@ -16,14 +16,14 @@ const INVALID = Buffer.from('{"status":"invalid_token"}')
 
 export class TokenExchange implements Exchange {
   readonly #tokens: Pick<TokenVerifier, 'verify'>
-  #refusal: string | undefined
+  #failure: string | undefined
 
   constructor(tokens: Pick<TokenVerifier, 'verify'>) {
     this.#tokens = tokens
   }
 
   async step(message: Buffer): Promise<Step> {
-    if (this.#refusal !== undefined) return { kind: 'refused', reason: this.#refusal }
+    if (this.#failure !== undefined) return { kind: 'refused', reason: this.#failure }
     const [header = '', ...pairs] = message.toString('utf8').split(END)
     const names = HEADER.exec(header)
     const isWhole = pairs.length > 2 && pairs.splice(-2).join('') === ''
@@ -31,18 +31,22 @@ export class TokenExchange implements Exchange {
     if (names === null || !isWhole || token === undefined) {
       return { kind: 'refused', reason: 'malformed OAUTHBEARER message' }
     }
-    const actsAs = names[1] ?? ''
+    const authorizationId = names[1] ?? ''
     try {
       const { user, endsAtMs } = await this.#tokens.verify(token)
       // Some clients escape the name as in SCRAM, and others do not.
-      if (actsAs === '' || actsAs === user || unescapeName(actsAs) === user) {
+      if (
+        authorizationId === '' ||
+        authorizationId === user ||
+        unescapeName(authorizationId) === user
+      ) {
         return { kind: 'done', answer: Buffer.alloc(0), user, endsAtMs }
       }
-      this.#refusal = 'the authorization ID does not match the subject of the token'
+      this.#failure = 'the authorization ID does not match the subject of the token'
     } catch (error) {
-      if (!(error instanceof TokenRefused)) throw error
+      if (!(error instanceof TokenRejected)) throw error
       if (error.isRetriable) return { kind: 'refused', reason: error.message, isRetriable: true }
-      this.#refusal = error.message
+      this.#failure = error.message
     }
     return { kind: 'next', answer: INVALID }
   }

@@ -9,9 +9,9 @@ import {
 } from 'jose'
 import { SimClock } from '../base/sim/clock.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
-import { faultOfUrl } from './issuer-keys.ts'
+import { checkKeysUrl } from './issuer-keys.ts'
 import { TokenExchange } from './token-exchange.ts'
-import { type TokenOptions, TokenRefused, TokenVerifier } from './tokens.ts'
+import { type TokenOptions, TokenRejected, TokenVerifier } from './tokens.ts'
 
 const ISSUER = 'https://id.example.com'
 const KEYS = `${ISSUER}/keys`
@@ -70,10 +70,10 @@ describe('security/tokens', () => {
     new SignJWT(claims(given)).setProtectedHeader({ alg: 'ES256', kid }).sign(by)
   const refuses = (token: string, reason: RegExp, tokens = verifier()) =>
     assert.rejects(tokens.verify(token), (error) => {
-      return error instanceof TokenRefused && reason.test(error.message)
+      return error instanceof TokenRejected && reason.test(error.message)
     })
 
-  it('takes a token that is for this cluster, until its end', async () => {
+  it('accepts a token for this cluster until it expires', async () => {
     const tokens = verifier()
     const found = await tokens.verify(await sign())
     assert.deepEqual(found, { user: 'alice', endsAtMs: (nowSeconds() + HOUR) * 1000 })
@@ -105,7 +105,7 @@ describe('security/tokens', () => {
     await refuses(`${head}.${body}.${signature}`, /signature verification failed/)
   })
 
-  it('follows new keys, and goes on while the provider is down', async () => {
+  it('picks up rotated keys, and keeps working while the provider is down', async () => {
     const tokens = verifier()
     await tokens.verify(await sign())
     provider.isDown = true
@@ -120,7 +120,7 @@ describe('security/tokens', () => {
     await refuses(await sign({}, old), /no applicable key/, tokens)
   })
 
-  it('does not trust old keys for ever while the provider answers without keys', async () => {
+  it('expires cached keys while the provider responds without keys', async () => {
     const tokens = verifier()
     await tokens.verify(await sign())
     provider.answers.set(KEYS, { message: 'This service has moved.' })
@@ -130,7 +130,7 @@ describe('security/tokens', () => {
     await refuses(await sign(), /Key Set malformed/, tokens)
   })
 
-  it('lets nobody in by keys that are too old while they are fetched for another', async () => {
+  it('does not use expired keys while another request is refreshing them', async () => {
     const tokens = verifier()
     await tokens.verify(await sign())
     await provider.rotate('two')
@@ -180,14 +180,14 @@ describe('security/tokens', () => {
     assert.deepEqual(step, { ...step, kind: 'refused', isRetriable: true })
   })
 
-  it('lets a user with a comma or an equals sign name themselves beside the token', async () => {
+  it('accepts an authorization ID that contains a comma or an equals sign', async () => {
     const token = await sign({ sub: 'CN=alice,O=shop' })
     const message = `n,a=CN=3Dalice=2CO=3Dshop,\x01auth=Bearer ${token}\x01\x01`
     const step = await new TokenExchange(verifier()).step(Buffer.from(message))
     assert.equal(step.kind === 'done' && step.user, 'CN=alice,O=shop')
   })
 
-  it('asks the issuer where its keys are, and believes it alone', async () => {
+  it('discovers the JWKS URL, and checks the issuer of the discovery document', async () => {
     const page = `${ISSUER}/.well-known/openid-configuration`
     const discovering = verifier({ keysUrl: undefined })
     const find = (jwks_uri: string, issuer = ISSUER) =>
@@ -201,16 +201,16 @@ describe('security/tokens', () => {
     assert.equal((await discovering.verify(await sign())).user, 'alice')
   })
 
-  it('takes keys from nowhere that others can change on the way', () => {
-    assert.equal(faultOfUrl('https://a.example/keys'), undefined)
-    assert.equal(faultOfUrl('http://127.0.0.1:8080/keys'), undefined)
-    assert.match(faultOfUrl('http://a.example/keys')!, /https/)
-    assert.match(faultOfUrl('http://localhost.a.example/keys')!, /https/)
-    assert.match(faultOfUrl('file:///keys')!, /https/)
-    assert.match(faultOfUrl('keys')!, /not a valid URL/)
+  it('rejects a JWKS URL that could be tampered with in transit', () => {
+    assert.equal(checkKeysUrl('https://a.example/keys'), undefined)
+    assert.equal(checkKeysUrl('http://127.0.0.1:8080/keys'), undefined)
+    assert.match(checkKeysUrl('http://a.example/keys')!, /https/)
+    assert.match(checkKeysUrl('http://localhost.a.example/keys')!, /https/)
+    assert.match(checkKeysUrl('file:///keys')!, /https/)
+    assert.match(checkKeysUrl('keys')!, /not a valid URL/)
   })
 
-  it('takes no second token after it has refused one', async () => {
+  it('does not accept a second token after rejecting one', async () => {
     const exchange = new TokenExchange(verifier())
     const show = (token: string) =>
       exchange.step(Buffer.from(`n,,\x01auth=Bearer ${token}\x01\x01`))
@@ -218,12 +218,12 @@ describe('security/tokens', () => {
     assert.equal((await show(await sign())).kind, 'refused')
   })
 
-  it('reads the message of a client, and refuses in two steps', async () => {
+  it('parses the client message, and reports a failure in two steps', async () => {
     const tell = async (message: string) => {
       const exchange = new TokenExchange({
         verify: (token) => {
           if (token === 'a.b.c') return Promise.resolve({ user: 'alice', endsAtMs: 5 })
-          return Promise.reject(new TokenRefused('no'))
+          return Promise.reject(new TokenRejected('no'))
         },
       })
       const first = await exchange.step(Buffer.from(message))

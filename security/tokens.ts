@@ -27,8 +27,8 @@ export interface VerifiedToken {
 }
 
 /** A token was rejected. The message is for the log, not for the client. */
-export class TokenRefused extends Error {
-  override readonly name = 'TokenRefused'
+export class TokenRejected extends Error {
+  override readonly name = 'TokenRejected'
 
   /** True if the token may be valid, but the issuer's keys could not be fetched. */
   get isRetriable(): boolean {
@@ -59,7 +59,7 @@ export class TokenVerifier {
     this.#keys = new IssuerKeys(options, deps)
   }
 
-  /** Verifies a token and returns its user and expiry time. Throws `TokenRefused`. */
+  /** Verifies a token and returns its user and expiry time. Throws `TokenRejected`. */
   async verify(token: string): Promise<VerifiedToken> {
     const { issuer, audiences, userClaim, skewSeconds } = this.#options
     const nowMs = this.#deps.clock.nowMs()
@@ -76,13 +76,13 @@ export class TokenVerifier {
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error)
       const message = error instanceof KeysUnavailable ? reason : `invalid token: ${reason}`
-      throw new TokenRefused(message, { cause: error })
+      throw new TokenRejected(message, { cause: error })
     }
     const { exp = 0, iat = Number.POSITIVE_INFINITY, [userClaim]: user } = claims
     if (iat * 1000 > nowMs + skewSeconds * 1000)
-      throw new TokenRefused('the iat claim of the token is in the future')
+      throw new TokenRejected('the iat claim of the token is in the future')
     if (typeof user !== 'string' || user === '') {
-      throw new TokenRefused(`the ${userClaim} claim of the token contains no username`)
+      throw new TokenRejected(`the ${userClaim} claim of the token contains no username`)
     }
     // A NumericDate may have a fraction (RFC 7519, section 2).
     return { user, endsAtMs: Math.floor(exp * 1000) }

@@ -6,7 +6,7 @@ const [OLD, NEW] = [Buffer.alloc(32, 1).toString('base64'), Buffer.alloc(32, 2).
 const secret = Buffer.from('a secret')
 
 describe('security/vault', () => {
-  it('opens what it has sealed, for the same purpose', () => {
+  it('decrypts a secret only for the purpose for which it was encrypted', () => {
     const vault = new Vault(OLD)
     const sealed = vault.seal(secret, 'alice')
     assert.ok(isSealed(sealed) && !isSealed(secret))
@@ -17,7 +17,7 @@ describe('security/vault', () => {
     assert.notDeepEqual(vault.seal(secret, 'bob').subarray(12, 24), sealed.subarray(12, 24))
   })
 
-  it('opens nothing that was changed or cut', () => {
+  it('does not decrypt modified or truncated data', () => {
     const vault = new Vault(OLD)
     const sealed = vault.seal(secret, 'alice')
     for (let at = 0; at < sealed.length; at++) {
@@ -28,7 +28,7 @@ describe('security/vault', () => {
     }
   })
 
-  it('seals with the first key, and opens with all', () => {
+  it('encrypts with the first key, and decrypts with any key', () => {
     const sealed = new Vault(OLD).seal(secret, 'alice')
     const both = new Vault(`# keys\n${NEW}\r\n\n${OLD}\n`)
     assert.deepEqual(both.open(sealed, 'alice'), secret)
@@ -39,7 +39,7 @@ describe('security/vault', () => {
     assert.equal(new Vault(NEW).open(sealed, 'alice'), undefined)
   })
 
-  it('says what is wrong with a file, without what is in it', () => {
+  it('reports an invalid key file without revealing its contents', () => {
     for (const text of ['', '# none', 'short', `${OLD}\nsecret`]) {
       assert.throws(
         () => new Vault(text),

@@ -8,7 +8,7 @@ import type { TlsTrust } from '../base/real/tls.ts'
 import { Cluster } from '../kafka/client/cluster.ts'
 import type { Login as ClientLogin } from '../kafka/client/connection.ts'
 import { clientIdentity } from '../security/client-identity.ts'
-import { faultOfUrl } from '../security/issuer-keys.ts'
+import { checkKeysUrl } from '../security/issuer-keys.ts'
 import { KeyStoreError } from '../security/key-store.ts'
 import { tokenSupplier } from '../security/token-source.ts'
 import type { Login, OAuthLogin, StartOptions, TlsOptions } from './app.ts'
@@ -94,7 +94,7 @@ function oauthLoginOf(login: OAuthLogin): OAuthLogin {
   }
   if ('tokenEndpoint' in login && isText(login.clientId) && isText(login.clientSecret)) {
     const { tokenEndpoint, clientId, clientSecret, scope } = login
-    const fault = faultOfUrl(tokenEndpoint)
+    const fault = checkKeysUrl(tokenEndpoint)
     if (fault !== undefined) throw new UserError(`login.tokenEndpoint ${fault}`)
     return { mechanism, tokenEndpoint, clientId, clientSecret, ...(scope && { scope }) }
   }

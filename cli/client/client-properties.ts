@@ -14,7 +14,7 @@ import { parseJaas } from '../../config/jaas.ts'
 import { parseProperties } from '../../config/properties.ts'
 import type { Login } from '../../kafka/client/connection.ts'
 import { clientIdentity } from '../../security/client-identity.ts'
-import { faultOfUrl } from '../../security/issuer-keys.ts'
+import { checkKeysUrl } from '../../security/issuer-keys.ts'
 import { KeyStoreError, readKeyStore } from '../../security/key-store.ts'
 import { isMechanism, MECHANISMS } from '../../security/mechanisms.ts'
 import { type TokenSource, tokenSupplier } from '../../security/token-source.ts'
@@ -89,7 +89,7 @@ function tokenSourceIn(file: string, settings: Properties, jaas: Properties): To
   const url = settings.get(setting)?.trim() ?? ''
   if (url === '') throw new UserError(`${file}: OAUTHBEARER requires ${setting}`, USAGE)
   if (/^file:(?:\/\/\/|\/(?!\/))/.test(url)) return { tokenFile: fileURLToPath(url) }
-  const fault = faultOfUrl(url)
+  const fault = checkKeysUrl(url)
   if (fault !== undefined) throw new UserError(`${file}: ${setting} ${fault}`, USAGE)
   const prefix = 'sasl.oauthbearer.client.credentials.client'
   const clientId = settings.get(`${prefix}.id`)?.trim() ?? jaas.get('clientId')

@@ -29,11 +29,23 @@ import { FAMILIES, registerFamilies, sourceOf } from './all.ts'
 import { KAFKA_FAMILIES } from './kafka.ts'
 import type { Family, ScrapedNode, ScrapedPartition } from './source.ts'
 
-/** Base units, or what is counted: the last word of a name that is no counter. */
-const UNITS =
-  /_(seconds|bytes|records|entries|info|ratio|offset|watermark|epoch|term|id|index|size|active|state|lag)$/
-const COUNTED =
-  /^odradek_(health_findings|raft_voters|controller_(nodes|topics|partitions|offline_partitions)|connections|client_software_connections|requests_in_flight|replicas|replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|transaction_stalled_markers|producer_states|log_(segments|failed|open_files)|compaction_uncleanable_logs|disk_readonly|partition_(leader|replicas)|partitions_[a-z_]+)$/
+/** A metric other than a counter must end in a base unit or in the name of what it counts. */
+const UNITS = new RegExp(
+  [
+    '_(seconds|bytes|records|entries|info|ratio|offset|watermark|epoch|term|id|index|size|',
+    'active|state|lag)$',
+  ].join(''),
+)
+const COUNTED = new RegExp(
+  [
+    '^odradek_(health_findings|raft_voters|controller_(nodes|topics|partitions|',
+    'offline_partitions)|connections|client_software_connections|requests_in_flight|replicas|',
+    'replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|',
+    'transaction_stalled_markers|producer_states|log_(segments|failed|open_files)|',
+    'compaction_uncleanable_logs|disk_readonly|partition_(leader|replicas)|',
+    'partitions_[a-z_]+)$',
+  ].join(''),
+)
 
 const world = realWorld({
   logger: SILENT,
@@ -41,7 +53,7 @@ const world = realWorld({
   rpc: new GrpcRpc({ clock: realClock }),
 })
 
-/** A node with so many partitions, each with figures of its own. */
+/** Creates a node with the given number of partitions, each with distinct values. */
 function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
   const partitions = Array.from({ length: partitionCount }, (_, i) => partition(i))
   const rows = partitions.map(({ index }) => image(index))
@@ -151,7 +163,7 @@ async function scrape(metrics: PrometheusMetrics) {
 }
 
 describe('http/metrics/all', () => {
-  it('are one list of unique names with help, type and unit', () => {
+  it('has unique names, each with help text, a type and a unit', () => {
     const names = FAMILIES.map(({ name }) => name)
     assert.equal(new Set(names).size, names.length)
     for (const { name, type, help } of FAMILIES) {
@@ -167,7 +179,7 @@ describe('http/metrics/all', () => {
     for (const name of kafka) assert.match(name, /^kafka_[a-z0-9_]+$/)
   })
 
-  it('give each partition a series, or each topic, or none', async () => {
+  it('exports series per partition, per topic or not at all', async () => {
     const count = async (node: ScrapedNode, name: string) =>
       (await scrape(pageOf(node, FAMILIES))).get(name)?.samples.length ?? 0
     const partitions = 'odradek_partition_records_in_total'
@@ -182,7 +194,7 @@ describe('http/metrics/all', () => {
     assert.equal(await count(nodeWith(4, 'none'), 'odradek_partitions_under_min_isr'), 1)
   })
 
-  it('sum to the same for topics and partitions, counted by leaders alone', async () => {
+  it('counts traffic only on leaders, with equal sums for topics and partitions', async () => {
     const families = await scrape(pageOf(nodeWith(8), FAMILIES))
     const sum = (name: string) =>
       families.get(name)!.samples.reduce((total, { value }) => total + value, 0)
@@ -199,7 +211,7 @@ describe('http/metrics/all', () => {
     assert.ok(lags.find(({ labels }) => labels === '{follower="3"}')!.value > 0)
   })
 
-  it('show calls between nodes and the rounds of the quorum', async () => {
+  it('exports RPC and quorum metrics', async () => {
     const node = nodeWith(1)
     const { probe } = node.member.mesh.peers
     probe.finished('cluster/forward', 2, 0.003)
@@ -222,7 +234,7 @@ describe('http/metrics/all', () => {
     }
   })
 
-  it('of a real node are a page that any scraper takes', async () => {
+  it('renders a valid exposition for a real node', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'odradek-metrics-'))
     const onFatal = (error: unknown) => {
       throw error
@@ -241,7 +253,7 @@ describe('http/metrics/all', () => {
       assert.equal(value('odradek_topic_records_in_total', '{topic="t"}'), 3)
       assert.equal(value('odradek_group_lag_records', '{group="g",topic="t",partition="0"}'), 2)
       assert.equal(value('odradek_group_members', '{group="g"}'), 1)
-      // One replica, and min.insync.replicas=2: it takes writes, so it is no alert.
+      // With one replica and min.insync.replicas=2, writes are accepted, so this must not alert.
       assert.equal(value('odradek_partitions_under_min_isr', ''), 0)
       assert.ok(value('odradek_disk_free_bytes', `{dir="${directory}"}`) !== 0)
       assert.equal(admin.readiness().isReady, true)
@@ -260,7 +272,7 @@ describe('http/metrics/all', () => {
   })
 })
 
-/** Three records, one of which a group has read. Returns the way to leave. */
+/** Produces three records and commits one for a group. Returns a cleanup function. */
 async function use(node: Node): Promise<() => Promise<void>> {
   const cluster = new Cluster(world, {
     bootstrap: [`127.0.0.1:${node.endpoints[0]!.port}`],

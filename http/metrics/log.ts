@@ -94,7 +94,7 @@ const WORK: readonly Family[] = [
   },
 ]
 
-const TROUBLE: readonly Family[] = [
+const FAILURES: readonly Family[] = [
   {
     name: 'odradek_log_corruptions_total',
     type: 'counter',
@@ -190,7 +190,7 @@ const COMPACTION: readonly Family[] = [
   ),
 ]
 
-export const LOG_FAMILIES: readonly Family[] = [...SIZES, ...WORK, ...COMPACTION, ...TROUBLE]
+export const LOG_FAMILIES: readonly Family[] = [...SIZES, ...WORK, ...COMPACTION, ...FAILURES]
 
 type ScrapedLog = { sizeBytes(): number; segmentCount(): number }
 

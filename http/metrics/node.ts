@@ -189,11 +189,12 @@ const DISKS: readonly Family[] = [
     help: '1 if a log in this directory is offline after a storage failure, otherwise 0.',
     collect({ node }, emit) {
       for (const dir of node.settings.logDirectories) {
-        let isHurt = node.store.failedLogs().some(({ directory }) => isWithin(directory, dir))
+        let hasFailedLog = node.store.failedLogs().some(({ directory }) => isWithin(directory, dir))
         for (const partition of node.partitions.all()) {
-          if (partition.state === 'failed' && isWithin(partition.log.directory, dir)) isHurt = true
+          if (partition.state === 'failed' && isWithin(partition.log.directory, dir))
+            hasFailedLog = true
         }
-        emit({ dir }, isHurt ? 1 : 0)
+        emit({ dir }, hasFailedLog ? 1 : 0)
       }
     },
   },

@@ -171,14 +171,14 @@ export class Source {
   labelsOf(partition: ScrapedPartition): FixedLabels {
     let labels = this.#labels.get(partition)
     if (labels === undefined) {
-      if (this.#labels.size >= this.#labelsLimit) this.#forgetGone()
+      if (this.#labels.size >= this.#labelsLimit) this.#dropRemovedLabels()
       labels = new FixedLabels({ topic: partition.topic, partition: String(partition.index) })
       this.#labels.set(partition, labels)
     }
     return labels
   }
 
-  #forgetGone(): void {
+  #dropRemovedLabels(): void {
     const present = new Set(this.node.partitions.all())
     for (const partition of this.#labels.keys()) {
       if (!present.has(partition)) this.#labels.delete(partition)
@@ -217,13 +217,13 @@ export class Source {
     const nowMs = this.clock.monotonicMs()
     if (nowMs - this.#spacesAtMs > SPACE_KEPT_MS) {
       this.#spacesAtMs = nowMs
-      void this.lookAtDisks()
+      void this.refreshDiskSpace()
     }
     return this.#spaces.get(directory)
   }
 
   /** Refreshes the cached disk space for the next scrape. */
-  async lookAtDisks(): Promise<void> {
+  async refreshDiskSpace(): Promise<void> {
     for (const directory of this.node.settings.logDirectories) {
       try {
         this.#spaces.set(directory, await this.#disk.space(directory))

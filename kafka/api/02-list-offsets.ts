@@ -82,16 +82,16 @@ export const listOffsets = defineApi({
           if (!duplicates.has(key)) return offsetOf(context, request.isolationLevel, name, asked)
           if (refused.has(key)) return []
           refused.add(key)
-          return refusal(partitionIndex, INVALID_REQUEST)
+          return errorResult(partitionIndex, INVALID_REQUEST)
         }),
       ),
     }))
     return { topics: await Promise.all(topics) }
   },
-  refuse: (_context, { topics }, { errorCode }) => ({
+  errorResponse: (_context, { topics }, { errorCode }) => ({
     topics: topics.map(({ name, partitions }) => ({
       name,
-      partitions: partitions.map(({ partitionIndex }) => refusal(partitionIndex, errorCode)),
+      partitions: partitions.map(({ partitionIndex }) => errorResult(partitionIndex, errorCode)),
     })),
   }),
 })
@@ -106,26 +106,26 @@ const SPECIAL_SINCE: { readonly [timestamp: number]: number } = {
   [-6]: 11, // earliest pending upload
 }
 
-type Asked = ListOffsetsRequest['topics'][number]['partitions'][number]
-type Answer = ListOffsetsResponse['topics'][number]['partitions'][number]
+type RequestedPartition = ListOffsetsRequest['topics'][number]['partitions'][number]
+type PartitionResult = ListOffsetsResponse['topics'][number]['partitions'][number]
 
 async function offsetOf(
   context: HandlerContext,
   isolationLevel: number,
   topic: string,
-  { partitionIndex, currentLeaderEpoch, timestamp }: Asked,
-): Promise<Answer> {
+  { partitionIndex, currentLeaderEpoch, timestamp }: RequestedPartition,
+): Promise<PartitionResult> {
   if (timestamp < 0 && !(context.apiVersion >= (SPECIAL_SINCE[timestamp] ?? 1_000))) {
-    return refusal(partitionIndex, UNSUPPORTED_VERSION)
+    return errorResult(partitionIndex, UNSUPPORTED_VERSION)
   }
   const found = findPartition(context.broker.data, topic, partitionIndex, currentLeaderEpoch)
-  if (found.partition === undefined) return refusal(partitionIndex, found.error)
+  if (found.partition === undefined) return errorResult(partitionIndex, found.error)
   const isolation = isolationLevel === 0 ? 'uncommitted' : 'committed'
   const { error, offset, timestampMs, leaderEpoch } = await found.partition.listOffset(
     timestamp,
     isolation,
   )
-  if (error !== NONE) return refusal(partitionIndex, knownError(error, context.apiVersion))
+  if (error !== NONE) return errorResult(partitionIndex, knownError(error, context.apiVersion))
   return {
     partitionIndex,
     errorCode: NONE,
@@ -140,7 +140,7 @@ function knownError(error: number, version: number): number {
   return error === OFFSET_NOT_AVAILABLE && version < 5 ? LEADER_NOT_AVAILABLE : error
 }
 
-function refusal(partitionIndex: number, errorCode: number): Answer {
+function errorResult(partitionIndex: number, errorCode: number): PartitionResult {
   return { partitionIndex, errorCode, timestamp: -1, offset: -1 }
 }
 

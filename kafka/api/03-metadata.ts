@@ -35,11 +35,11 @@ import { Unavailable } from '../unavailable.ts'
 import { clusterOperations, NOT_REQUESTED, operationsOn } from './authorized-operations.ts'
 import { defineApi, type HandlerContext } from './define.ts'
 import {
-  controllerAnswer,
   type Liveness,
-  leaderAnswer,
   livenessOf,
-  offlineAnswer,
+  reportedController,
+  reportedLeader,
+  reportedOfflineReplicas,
 } from './leaders.ts'
 import { isInternalTopic, topicNameFault } from './topic-names.ts'
 
@@ -109,7 +109,7 @@ export const metadata = defineApi({
     // Creation takes time, so read brokers and leaders afterwards, from one consistent state.
     const created = await createMissing(context, request)
     const liveness = livenessOf(context.broker.cluster, context.listener)
-    const topics = answerTopics(context, request, created, liveness)
+    const topics = topicResults(context, request, created, liveness)
     const hasNoAnswer = asked?.some((topic) => isRefused(context, topic))
     return {
       brokers: context.broker.cluster
@@ -117,7 +117,7 @@ export const metadata = defineApi({
         .filter(({ isFenced }) => !isFenced)
         .map(({ nodeId, host, port, rack }) => ({ nodeId, host, port, rack })),
       clusterId: context.broker.cluster.clusterId,
-      controllerId: controllerAnswer(context.broker.cluster, liveness),
+      controllerId: reportedController(context.broker.cluster, liveness),
       topics,
       clusterAuthorizedOperations: clusterOperations(
         context.permissions,
@@ -128,11 +128,11 @@ export const metadata = defineApi({
   },
 })
 
-type AskedTopic = NonNullable<MetadataRequest['topics']>[number]
+type RequestedTopic = NonNullable<MetadataRequest['topics']>[number]
 type TopicResult = MetadataResponse['topics'][number]
 type PartitionResult = TopicResult['partitions'][number]
 
-function answerTopics(
+function topicResults(
   context: HandlerContext,
   request: MetadataRequest,
   created: ReadonlyMap<string, number>,
@@ -169,11 +169,11 @@ function answerTopics(
 }
 
 /** Identifies the topic that an entry selects. An ID takes precedence over a name. */
-const keyOf = ({ name, topicId }: AskedTopic): string =>
+const keyOf = ({ name, topicId }: RequestedTopic): string =>
   topicId === ZERO_UUID && name !== null ? `name ${name}` : `id ${topicId}`
 
 /** Before v12, topics can be requested only by name. */
-function isRefused(context: HandlerContext, { name, topicId }: AskedTopic): boolean {
+function isRefused(context: HandlerContext, { name, topicId }: RequestedTopic): boolean {
   return context.apiVersion < 12 && (name === null || topicId !== ZERO_UUID)
 }
 
@@ -257,7 +257,7 @@ async function create(
 function refused(
   { permissions }: HandlerContext,
   request: MetadataRequest,
-  { name, topicId }: AskedTopic,
+  { name, topicId }: RequestedTopic,
   errorCode: number,
 ): TopicResult {
   return {
@@ -288,7 +288,7 @@ function described(
     topicId: topic.id,
     isInternal: topic.isInternal,
     partitions: topic.partitions.map((partition) =>
-      partitionAnswer(context.apiVersion, partition, liveness),
+      partitionResult(context.apiVersion, partition, liveness),
     ),
     topicAuthorizedOperations: request.includeTopicAuthorizedOperations
       ? operationsOn(context.permissions, 'topic', topic.name)
@@ -296,12 +296,12 @@ function described(
   }
 }
 
-function partitionAnswer(
+function partitionResult(
   version: number,
   partition: PartitionDescription,
   liveness: Liveness,
 ): PartitionResult {
-  const leader = leaderAnswer(partition, liveness)
+  const leader = reportedLeader(partition, liveness)
   const answer = {
     errorCode: leader.errorCode,
     partitionIndex: partition.index,
@@ -309,7 +309,7 @@ function partitionAnswer(
     leaderEpoch: partition.leaderEpoch,
     replicaNodes: partition.replicas,
     isrNodes: partition.isr,
-    offlineReplicas: offlineAnswer(partition, liveness),
+    offlineReplicas: reportedOfflineReplicas(partition, liveness),
   }
   // Clients before v6 do not know LISTENER_NOT_FOUND.
   if (version < 6 && answer.errorCode === LISTENER_NOT_FOUND) {

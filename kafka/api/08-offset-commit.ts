@@ -52,7 +52,7 @@ export const offsetCommit = defineApi({
       topics: screened.map((topic) => answer(topic, committed.get(topic.accepted?.name))),
     }
   },
-  refuse: (_context, { topics }, { errorCode }) => ({
+  errorResponse: (_context, { topics }, { errorCode }) => ({
     topics: topics.map(({ name, topicId, partitions }) => ({
       name,
       topicId,
@@ -61,19 +61,19 @@ export const offsetCommit = defineApi({
   }),
 })
 
-type AskedTopic = OffsetCommitRequest['topics'][number]
-type AnswerTopic = OffsetCommitResponse['topics'][number]
+type RequestedTopic = OffsetCommitRequest['topics'][number]
+type ResponseTopic = OffsetCommitResponse['topics'][number]
 
 interface ScreenedTopic {
-  readonly asked: AskedTopic
+  readonly asked: RequestedTopic
   /** One error code per requested partition; NONE if it is passed to the coordinator. */
   readonly errors: readonly number[]
   /** The part that is passed to the coordinator, with the topic's name resolved. */
-  readonly accepted: AskedTopic | undefined
+  readonly accepted: RequestedTopic | undefined
 }
 
 /** Filters out partitions that do not exist and offsets beyond 2^53. */
-export function screen(data: DataPort, asked: AskedTopic): ScreenedTopic {
+export function screen(data: DataPort, asked: RequestedTopic): ScreenedTopic {
   const isById = asked.topicId !== ZERO_UUID
   const topic = isById ? data.topicById(asked.topicId) : data.topic(asked.name)
   const errors = asked.partitions.map(({ partitionIndex, committedOffset }) => {
@@ -95,8 +95,8 @@ export function screen(data: DataPort, asked: AskedTopic): ScreenedTopic {
 /** Builds the topic's response, with partitions in request order. */
 export function answer(
   { asked, errors }: ScreenedTopic,
-  committed: AnswerTopic['partitions'] = [],
-): AnswerTopic {
+  committed: ResponseTopic['partitions'] = [],
+): ResponseTopic {
   const byIndex = new Map(committed.map((entry) => [entry.partitionIndex, entry.errorCode]))
   return {
     name: asked.name,

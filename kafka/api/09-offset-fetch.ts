@@ -51,7 +51,7 @@ export const offsetFetch = defineApi({
         groups: [group],
         requireStable,
       })
-      return singleAnswer(context.apiVersion, request, response)
+      return singleGroupResponse(context.apiVersion, request, response)
     }
     if (context.apiVersion < 10) return offsetsOf(context, request)
     const asked = request.groups.map((group) => ({
@@ -73,9 +73,11 @@ export const offsetFetch = defineApi({
         topics === null ? [`/${groupId}`] : partitionKeys(topics, groupId),
       ),
     ]),
-  refuse: ({ apiVersion }, request, { errorCode }) => {
+  errorResponse: ({ apiVersion }, request, { errorCode }) => {
     if (apiVersion < 8)
-      return singleAnswer(apiVersion, request, { groups: [{ groupId: '', topics: [], errorCode }] })
+      return singleGroupResponse(apiVersion, request, {
+        groups: [{ groupId: '', topics: [], errorCode }],
+      })
     return { groups: request.groups.map(({ groupId }) => ({ groupId, topics: [], errorCode })) }
   },
 })
@@ -102,23 +104,23 @@ async function offsetsOf(
       const hidden = request.groups[index]?.topics?.filter(isHidden) ?? []
       const refused = hidden.map(({ name, partitionIndexes }) => ({
         name,
-        partitions: partitionIndexes.map((at) => refusal(at, TOPIC_AUTHORIZATION_FAILED)),
+        partitions: partitionIndexes.map((at) => errorResult(at, TOPIC_AUTHORIZATION_FAILED)),
       }))
       return { ...group, topics: [...group.topics.filter((one) => !isHidden(one)), ...refused] }
     }),
   }
 }
 
-type AskedTopic = NonNullable<OffsetFetchRequest['groups'][number]['topics']>[number]
-type GroupAnswer = NonNullable<OffsetFetchResponse['groups']>[number]
+type RequestedTopic = NonNullable<OffsetFetchRequest['groups'][number]['topics']>[number]
+type GroupResult = NonNullable<OffsetFetchResponse['groups']>[number]
 type OldTopics = NonNullable<OffsetFetchRequest['topics']>
 
-function byName(topics: OldTopics): AskedTopic[] {
+function byName(topics: OldTopics): RequestedTopic[] {
   return topics.map((topic) => ({ ...topic, topicId: ZERO_UUID }))
 }
 
 /** Up to v7 there is a single group. v1 can report the group's error only per partition. */
-function singleAnswer(
+function singleGroupResponse(
   version: number,
   request: OffsetFetchRequest,
   response: OffsetFetchResponse,
@@ -132,26 +134,26 @@ function singleAnswer(
   return {
     topics: (request.topics ?? []).map(({ name, partitionIndexes }) => ({
       name,
-      partitions: partitionIndexes.map((index) => refusal(index, errorCode)),
+      partitions: partitionIndexes.map((index) => errorResult(index, errorCode)),
     })),
   }
 }
 
-function refusal(partitionIndex: number, errorCode: number) {
+function errorResult(partitionIndex: number, errorCode: number) {
   return { partitionIndex, committedOffset: -1, metadata: '', errorCode }
 }
 
 /** Resolves a topic ID to the name that the coordinator uses. Unknown IDs are dropped. */
-function named(data: DataPort, asked: AskedTopic): AskedTopic[] {
+function named(data: DataPort, asked: RequestedTopic): RequestedTopic[] {
   const topic = data.topicById(asked.topicId)
   return topic === undefined ? [] : [{ ...asked, name: topic.name }]
 }
 
 function withTopicIds(
   data: DataPort,
-  group: GroupAnswer,
-  asked: readonly AskedTopic[],
-): GroupAnswer {
+  group: GroupResult,
+  asked: readonly RequestedTopic[],
+): GroupResult {
   // Offsets of deleted topics are omitted, since there is no topic ID to return them under.
   const known = group.topics.flatMap((topic) => {
     const topicId = data.topic(topic.name ?? '')?.id
@@ -162,7 +164,7 @@ function withTopicIds(
     .filter(({ topicId }) => data.topicById(topicId) === undefined)
     .map(({ topicId, partitionIndexes }) => ({
       topicId,
-      partitions: partitionIndexes.map((index) => refusal(index, UNKNOWN_TOPIC_ID)),
+      partitions: partitionIndexes.map((index) => errorResult(index, UNKNOWN_TOPIC_ID)),
     }))
   return { ...group, topics: [...known, ...unknown] }
 }

@@ -57,7 +57,7 @@ export const findCoordinator = defineApi({
   },
   // Returned if the coordinator's internal topic could not be created.
   unavailableCode: COORDINATOR_NOT_AVAILABLE,
-  refuse({ apiVersion }, { coordinatorKeys }, { errorCode, message }) {
+  errorResponse({ apiVersion }, { coordinatorKeys }, { errorCode, message }) {
     if (apiVersion < 4) return nowhere(errorCode, message)
     return {
       coordinators: coordinatorKeys.map((each) => ({
@@ -76,7 +76,7 @@ async function find(
   const { coordinatorKeys: keys, keyType } = request
   const { permissions, broker } = context
   const kind = KINDS[keyType]
-  if (kind === undefined) return { coordinators: keys.map((key) => refusal(key, keyType)) }
+  if (kind === undefined) return { coordinators: keys.map((key) => errorResult(key, keyType)) }
   const allowed: string[] = []
   const denied: string[] = []
   for (const key of keys) {
@@ -95,7 +95,7 @@ async function find(
   return { ...answer, coordinators: [...(answer.coordinators ?? []), ...coordinators] }
 }
 
-function refusal(key: string, keyType: number) {
+function errorResult(key: string, keyType: number) {
   return { key, ...nowhere(INVALID_REQUEST, `Unknown coordinator type ${keyType}.`) }
 }
 

@@ -25,7 +25,7 @@ export const joinGroup = defineApi({
     })
     return apiVersion >= 7 ? response : { ...response, protocolName: response.protocolName ?? '' }
   },
-  refuse: ({ apiVersion }, _request, { errorCode }) => ({
+  errorResponse: ({ apiVersion }, _request, { errorCode }) => ({
     errorCode,
     protocolName: apiVersion >= 7 ? null : '',
     leader: '',

@@ -14,5 +14,5 @@ export const heartbeat = defineApi({
   response,
   requiredAcls: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
   handle: (context, request) => context.broker.groups.heartbeat(context, request),
-  refuse: (_context, _request, { errorCode }) => ({ errorCode }),
+  errorResponse: (_context, _request, { errorCode }) => ({ errorCode }),
 })

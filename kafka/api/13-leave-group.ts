@@ -25,7 +25,7 @@ export const leaveGroup = defineApi({
       errorCode: errorCode === NONE ? (members?.[0]?.errorCode ?? NONE) : errorCode,
     }
   },
-  refuse: ({ apiVersion }, _request, { errorCode }) => ({
+  errorResponse: ({ apiVersion }, _request, { errorCode }) => ({
     errorCode,
     ...(apiVersion >= 3 && { members: [] }),
   }),

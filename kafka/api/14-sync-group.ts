@@ -23,5 +23,5 @@ export const syncGroup = defineApi({
     }
     return context.broker.groups.syncGroup(context, request)
   },
-  refuse: (_context, _request, { errorCode }) => ({ errorCode, assignment: EMPTY_BYTES }),
+  errorResponse: (_context, _request, { errorCode }) => ({ errorCode, assignment: EMPTY_BYTES }),
 })

@@ -46,7 +46,7 @@ export const describeGroups = defineApi({
     }
   },
   excess: ({ groups }) => excessRepeats('groups', groups),
-  refuse: (_context, { groups }, { errorCode }) => ({
+  errorResponse: (_context, { groups }, { errorCode }) => ({
     groups: groups.map((groupId) => ({
       errorCode,
       groupId,

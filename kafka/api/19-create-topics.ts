@@ -96,7 +96,7 @@ export const createTopics: Api<typeof request, typeof response> = defineApi({
       ),
     }
   },
-  refuse: (_context, { topics }, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, { topics }, { errorCode, message: errorMessage }) => ({
     topics: topics.map(({ name }) => ({
       name,
       errorCode,

@@ -77,7 +77,7 @@ export const deleteTopics: Api<typeof request, typeof response> = defineApi({
       ),
     }
   },
-  refuse: (context, request, { errorCode, message: errorMessage }) => ({
+  errorResponse: (context, request, { errorCode, message: errorMessage }) => ({
     responses: topicsOf(context, request).map(({ name, topicId }) => ({
       name: name ?? visibleName(context, topicId),
       topicId,

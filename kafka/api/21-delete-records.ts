@@ -30,7 +30,7 @@ export const deleteRecords = defineApi({
         partitions.map(({ partitionIndex }) => `${partitionIndex}/${name}`),
       ),
     ),
-  refuse: (_context, { topics }, { errorCode }) => ({
+  errorResponse: (_context, { topics }, { errorCode }) => ({
     topics: topics.map(({ name, partitions }) => ({
       name,
       partitions: partitions.map(({ partitionIndex }) => {

@@ -34,10 +34,10 @@ export const initProducerId = defineApi({
     ],
   },
   async handle(context, request) {
-    if (request.transactionalId === '') return refusal(INVALID_REQUEST)
+    if (request.transactionalId === '') return errorResult(INVALID_REQUEST)
     // The producer ID and epoch must be given together or not at all (KIP-360).
     if ((request.producerId === -1) !== (request.producerEpoch === -1)) {
-      return refusal(INVALID_REQUEST)
+      return errorResult(INVALID_REQUEST)
     }
     const { transactionalId } = request
     if (transactionalId !== null) {
@@ -46,14 +46,14 @@ export const initProducerId = defineApi({
     const answer = await context.broker.producers.initProducerId(context, request)
     // A producer without a transactional ID has no coordinator to find, so tell it to wait.
     return answer.errorCode === COORDINATOR_NOT_AVAILABLE
-      ? refusal(COORDINATOR_LOAD_IN_PROGRESS)
+      ? errorResult(COORDINATOR_LOAD_IN_PROGRESS)
       : answer
   },
   // All producers retry this error, even those that know no other one here.
   unavailableCode: COORDINATOR_LOAD_IN_PROGRESS,
-  refuse: (_context, _request, { errorCode }) => refusal(errorCode),
+  errorResponse: (_context, _request, { errorCode }) => errorResult(errorCode),
 })
 
-function refusal(errorCode: number): InitProducerIdResponse {
+function errorResult(errorCode: number): InitProducerIdResponse {
   return { errorCode, producerId: -1, producerEpoch: -1 }
 }

@@ -72,7 +72,7 @@ export const offsetForLeaderEpoch = defineApi({
       })),
     }
   },
-  refuse: (_context, { topics }, { errorCode }) => ({
+  errorResponse: (_context, { topics }, { errorCode }) => ({
     topics: topics.map(({ topic, partitions }) => ({
       topic,
       partitions: partitions.map(({ partition }) => ({ errorCode, partition })),

@@ -83,7 +83,7 @@ export const addPartitionsToTxn = defineApi({
       ? { resultsByTopicV3AndBelow: results[0]!.topicResults }
       : { errorCode: NONE, resultsByTransaction: results }
   },
-  refuse: ({ apiVersion }, { v3AndBelowTopics }, { errorCode }) => {
+  errorResponse: ({ apiVersion }, { v3AndBelowTopics }, { errorCode }) => {
     if (apiVersion >= 4) return { errorCode, resultsByTransaction: [] }
     return {
       resultsByTopicV3AndBelow: v3AndBelowTopics.map(({ name, partitions }) => ({

@@ -24,5 +24,5 @@ export const addOffsetsToTxn = defineApi({
   }),
   // Returned if the offsets topic could not be created.
   unavailableCode: COORDINATOR_NOT_AVAILABLE,
-  refuse: (_context, _request, { errorCode }) => ({ errorCode }),
+  errorResponse: (_context, _request, { errorCode }) => ({ errorCode }),
 })

@@ -17,5 +17,5 @@ export const endTxn = defineApi({
     whole: [{ to: 'write', on: 'transactionalId', name: ({ transactionalId }) => transactionalId }],
   },
   handle: (context, request) => context.broker.transactions.endTxn(context, request),
-  refuse: (_context, _request, { errorCode }) => ({ errorCode }),
+  errorResponse: (_context, _request, { errorCode }) => ({ errorCode }),
 })

@@ -42,7 +42,7 @@ export const writeTxnMarkers = defineApi({
       ),
     }
   },
-  refuse: (_context, { markers }, { errorCode }) => ({
+  errorResponse: (_context, { markers }, { errorCode }) => ({
     markers: markers.map((marker) => refused(marker, errorCode)),
   }),
 })

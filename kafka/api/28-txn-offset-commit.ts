@@ -31,7 +31,7 @@ export const txnOffsetCommit = defineApi({
   },
   async handle(context, request) {
     const { data, groups } = context.broker
-    if (request.groupId === '') return refuseAll(request, INVALID_GROUP_ID)
+    if (request.groupId === '') return failAll(request, INVALID_GROUP_ID)
     const screened = request.topics.map((asked) => screen(data, { ...asked, topicId: ZERO_UUID }))
     const topics = screened.flatMap(({ accepted }) => (accepted === undefined ? [] : [accepted]))
     const response =
@@ -46,10 +46,10 @@ export const txnOffsetCommit = defineApi({
       }),
     }
   },
-  refuse: (_context, request, { errorCode }) => refuseAll(request, errorCode),
+  errorResponse: (_context, request, { errorCode }) => failAll(request, errorCode),
 })
 
-function refuseAll({ topics }: TxnOffsetCommitRequest, errorCode: number) {
+function failAll({ topics }: TxnOffsetCommitRequest, errorCode: number) {
   return {
     topics: topics.map(({ name, partitions }) => ({
       name,

@@ -19,7 +19,7 @@ export const describeAcls = defineApi({
     if (authorizer !== undefined) return authorizer.describe(request)
     return { errorCode: SECURITY_DISABLED, errorMessage: WITHOUT_AUTHORIZER, resources: [] }
   },
-  refuse: (_context, _request, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({
     errorCode,
     errorMessage,
     resources: [],

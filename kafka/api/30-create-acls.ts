@@ -51,11 +51,14 @@ export const createAcls: Api<typeof request, typeof response> = defineApi({
   handle(context, request) {
     const { authorizer, controller } = context.broker
     if (authorizer !== undefined) return controller.ask(createAcls, request, context)
-    return refuse(request, { errorCode: SECURITY_DISABLED, message: WITHOUT_AUTHORIZER })
+    return errorResponse(request, { errorCode: SECURITY_DISABLED, message: WITHOUT_AUTHORIZER })
   },
-  refuse: (_context, request, failure) => refuse(request, failure),
+  errorResponse: (_context, request, failure) => errorResponse(request, failure),
 })
 
-function refuse({ creations }: CreateAclsRequest, { errorCode, message: errorMessage }: Failure) {
+function errorResponse(
+  { creations }: CreateAclsRequest,
+  { errorCode, message: errorMessage }: Failure,
+) {
   return { results: creations.map(() => ({ errorCode, errorMessage })) }
 }

@@ -63,12 +63,15 @@ export const deleteAcls: Api<typeof request, typeof response> = defineApi({
   handle(context, request) {
     const { authorizer, controller } = context.broker
     if (authorizer !== undefined) return controller.ask(deleteAcls, request, context)
-    return refuse(request, { errorCode: SECURITY_DISABLED, message: WITHOUT_AUTHORIZER })
+    return errorResponse(request, { errorCode: SECURITY_DISABLED, message: WITHOUT_AUTHORIZER })
   },
-  refuse: (_context, request, failure) => refuse(request, failure),
+  errorResponse: (_context, request, failure) => errorResponse(request, failure),
 })
 
-function refuse({ filters }: DeleteAclsRequest, { errorCode, message: errorMessage }: Failure) {
+function errorResponse(
+  { filters }: DeleteAclsRequest,
+  { errorCode, message: errorMessage }: Failure,
+) {
   return { filterResults: filters.map(() => ({ errorCode, errorMessage, matchingAcls: [] })) }
 }
 

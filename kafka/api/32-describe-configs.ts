@@ -36,7 +36,7 @@ export const describeConfigs = defineApi({
       'resources',
       resources.map(({ resourceType, resourceName }) => `${resourceType}/${resourceName}`),
     ),
-  refuse: (_context, { resources }, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, { resources }, { errorCode, message: errorMessage }) => ({
     results: resources.map(({ resourceType, resourceName }) => ({
       errorCode,
       errorMessage,

@@ -52,7 +52,7 @@ export const alterConfigs: Api<typeof request, typeof response> = defineApi({
   },
   names: settingNames,
   handle: (context, request) => context.broker.controller.ask(alterConfigs, request, context),
-  refuse: (_context, { resources }, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, { resources }, { errorCode, message: errorMessage }) => ({
     responses: resources.map(({ resourceType, resourceName }) => ({
       errorCode,
       errorMessage,

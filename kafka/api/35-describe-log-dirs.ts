@@ -14,7 +14,7 @@ export const describeLogDirs = defineApi({
   response,
   requiredAcls: { whole: [{ to: 'describe', on: 'cluster' }] },
   handle: (context, request) => context.broker.cluster.describeLogDirs(context, request),
-  refuse: ({ apiVersion }, _request, { errorCode }) => ({
+  errorResponse: ({ apiVersion }, _request, { errorCode }) => ({
     ...(apiVersion >= 3 && { errorCode }),
     results: [],
   }),

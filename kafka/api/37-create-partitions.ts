@@ -57,7 +57,7 @@ export const createPartitions: Api<typeof request, typeof response> = defineApi(
     ],
   },
   handle: (context, request) => context.broker.controller.ask(createPartitions, request, context),
-  refuse: (_context, { topics }, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, { topics }, { errorCode, message: errorMessage }) => ({
     results: topics.map(({ name }) => ({ name, errorCode, errorMessage })),
   }),
 })

@@ -64,7 +64,7 @@ export const createDelegationToken: Api<typeof request, typeof response> = defin
     }
     return broker.controller.ask(createDelegationToken, request, context)
   },
-  refuse: (_context, _request, { errorCode }) => noToken(errorCode),
+  errorResponse: (_context, _request, { errorCode }) => noToken(errorCode),
 })
 
 /** Returns a principal such as `User:alice`, or undefined if the requester is the owner. */

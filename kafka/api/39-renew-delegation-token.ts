@@ -31,5 +31,5 @@ export const renewDelegationToken: Api<typeof request, typeof response> = define
     }
     return context.broker.controller.ask(renewDelegationToken, request, context)
   },
-  refuse: (_context, _request, { errorCode }) => ({ errorCode, expiryTimestampMs: -1 }),
+  errorResponse: (_context, _request, { errorCode }) => ({ errorCode, expiryTimestampMs: -1 }),
 })

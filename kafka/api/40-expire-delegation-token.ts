@@ -30,5 +30,5 @@ export const expireDelegationToken: Api<typeof request, typeof response> = defin
     }
     return context.broker.controller.ask(expireDelegationToken, request, context)
   },
-  refuse: (_context, _request, { errorCode }) => ({ errorCode, expiryTimestampMs: -1 }),
+  errorResponse: (_context, _request, { errorCode }) => ({ errorCode, expiryTimestampMs: -1 }),
 })

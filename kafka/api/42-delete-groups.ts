@@ -22,7 +22,7 @@ export const deleteGroups = defineApi({
     ],
   },
   handle: (context, request) => context.broker.groups.deleteGroups(context, request),
-  refuse: (_context, { groupsNames }, { errorCode }) => ({
+  errorResponse: (_context, { groupsNames }, { errorCode }) => ({
     results: groupsNames.map((groupId) => ({ groupId, errorCode })),
   }),
 })

@@ -58,7 +58,7 @@ export const electLeaders: Api<typeof request, typeof response> = defineApi({
     const { errorCode = NONE } = answer
     return errorCode === NONE ? answer : refused(context.apiVersion, request, errorCode)
   },
-  refuse: ({ apiVersion }, request, { errorCode, message }) =>
+  errorResponse: ({ apiVersion }, request, { errorCode, message }) =>
     refused(apiVersion, request, errorCode, message),
 })
 

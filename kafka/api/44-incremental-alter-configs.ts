@@ -54,7 +54,7 @@ export const incrementalAlterConfigs: Api<typeof request, typeof response> = def
   names: settingNames,
   handle: (context, request) =>
     context.broker.controller.ask(incrementalAlterConfigs, request, context),
-  refuse: (_context, { resources }, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, { resources }, { errorCode, message: errorMessage }) => ({
     responses: resources.map(({ resourceType, resourceName }) => ({
       errorCode,
       errorMessage,

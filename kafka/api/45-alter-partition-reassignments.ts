@@ -62,7 +62,7 @@ export const alterPartitionReassignments: Api<typeof request, typeof response> =
     )
     return { ...answer, allowReplicationFactorChange }
   },
-  refuse: (_context, { topics }, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, { topics }, { errorCode, message: errorMessage }) => ({
     errorCode,
     errorMessage,
     responses: topics.map(({ name, partitions }) => ({

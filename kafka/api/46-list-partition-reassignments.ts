@@ -50,7 +50,7 @@ export const listPartitionReassignments: Api<typeof request, typeof response> = 
   handle: (context, request) =>
     context.broker.controller.ask(listPartitionReassignments, request, context),
   excess: ({ topics }) => excessRepeats('topics', topics?.map(({ name }) => name) ?? []),
-  refuse: (_context, _request, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({
     errorCode,
     errorMessage,
     topics: [],

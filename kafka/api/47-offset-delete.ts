@@ -54,7 +54,7 @@ export const offsetDelete = defineApi({
       })),
     }
   },
-  refuse(_context, { topics }, { errorCode }) {
+  errorResponse(_context, { topics }, { errorCode }) {
     if (errorCode !== TOPIC_AUTHORIZATION_FAILED) return { errorCode, topics: [] }
     return {
       errorCode: NONE,

@@ -14,7 +14,7 @@ export const describeClientQuotas: Api<typeof request, typeof response> = define
   response,
   requiredAcls: { whole: [{ to: 'describeConfigs', on: 'cluster' }] },
   handle: ({ broker }, request) => broker.quotas.describe(request),
-  refuse: (_context, _request, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({
     errorCode,
     errorMessage,
     entries: null,

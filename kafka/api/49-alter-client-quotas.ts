@@ -48,7 +48,7 @@ export const alterClientQuotas: Api<typeof request, typeof response> = defineApi
       return ops.map(({ key }) => `${entityName} ${key}`)
     }),
   handle: (context, request) => context.broker.controller.ask(alterClientQuotas, request, context),
-  refuse: (_context, { entries }, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, { entries }, { errorCode, message: errorMessage }) => ({
     entries: [...entries].map(({ entity }) => ({ errorCode, errorMessage, entity })),
   }),
 })

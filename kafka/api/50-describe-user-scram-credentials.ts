@@ -14,7 +14,7 @@ export const describeUserScramCredentials = defineApi({
   response,
   requiredAcls: { whole: [{ to: 'describe', on: 'cluster' }] },
   handle: ({ broker }, request) => broker.users.describe(request),
-  refuse: (_context, _request, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({
     errorCode,
     errorMessage,
     results: [],

@@ -50,7 +50,7 @@ export const alterUserScramCredentials: Api<typeof request, typeof response> = d
     deletions.length + upsertions.length > CREDENTIALS_MAX
       ? `Cannot change more than ${CREDENTIALS_MAX} credentials in one request.`
       : undefined,
-  refuse: (_context, request, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, request, { errorCode, message: errorMessage }) => ({
     results: usersOf(request).map((user) => ({ user, errorCode, errorMessage })),
   }),
 })

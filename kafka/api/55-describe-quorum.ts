@@ -76,7 +76,7 @@ export const describeQuorum: Api<typeof request, typeof response> = defineApi({
     const answer = await context.broker.controller.ask(describeQuorum, request, context)
     return context.apiVersion >= DIRECTORIES_SINCE ? answer : withoutDirectories(answer)
   },
-  refuse: (_context, _request, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({
     errorCode,
     errorMessage,
     topics: [],

@@ -82,7 +82,7 @@ export const updateFeatures: Api<typeof request, typeof response> = defineApi({
       : []
     return { throttleTimeMs, errorCode, errorMessage, results }
   },
-  refuse: (_context, _request, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({
     errorCode,
     errorMessage,
     results: [],

@@ -20,7 +20,7 @@ import {
 } from '../../wire/schema.ts'
 import { clusterOperations } from './authorized-operations.ts'
 import { defineApi, type HandlerContext } from './define.ts'
-import { controllerAnswer, livenessOf } from './leaders.ts'
+import { livenessOf, reportedController } from './leaders.ts'
 
 const HEALTH_TAG = 10_000
 const UNLISTED_TAG = 10_001
@@ -99,7 +99,7 @@ export const describeCluster = defineApi({
       errorCode: NONE,
       clusterId: cluster.clusterId,
       // Unlike Metadata, report -1 when the quorum has no leader, so that operators see it.
-      controllerId: cluster.controllerId === -1 ? -1 : controllerAnswer(cluster, liveness),
+      controllerId: cluster.controllerId === -1 ? -1 : reportedController(cluster, liveness),
       brokers: cluster
         .brokers(context.listener)
         .filter(({ isFenced }) => request.includeFencedBrokers || !isFenced)

@@ -50,7 +50,7 @@ export const describeProducers = defineApi({
     }
   },
   excess: ({ topics }) => excessRepeats('partitions', partitionKeys(topics)),
-  refuse: (_context, { topics }, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, { topics }, { errorCode, message: errorMessage }) => ({
     topics: topics.map(({ name, partitionIndexes }) => ({
       name,
       partitions: partitionIndexes.map((partitionIndex) => {

@@ -30,7 +30,7 @@ export const unregisterBroker: Api<typeof request, typeof response> = defineApi(
   requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ brokerId }) => [`node ${brokerId}`],
   handle: (context, request) => context.broker.controller.ask(unregisterBroker, request, context),
-  refuse: (_context, _request, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({
     errorCode,
     errorMessage,
   }),

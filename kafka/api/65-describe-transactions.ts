@@ -35,7 +35,7 @@ export const describeTransactions = defineApi({
     }
   },
   excess: ({ transactionalIds }) => excessRepeats('transactional IDs', transactionalIds),
-  refuse: (_context, { transactionalIds }, { errorCode }) => ({
+  errorResponse: (_context, { transactionalIds }, { errorCode }) => ({
     transactionStates: transactionalIds.map((transactionalId) => ({
       errorCode,
       transactionalId,

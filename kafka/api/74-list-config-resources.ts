@@ -25,5 +25,5 @@ export const listConfigResources = defineApi({
     }
     return context.broker.configs.listConfigResources(context, { resourceTypes })
   },
-  refuse: (_context, _request, { errorCode }) => ({ errorCode, configResources: [] }),
+  errorResponse: (_context, _request, { errorCode }) => ({ errorCode, configResources: [] }),
 })

@@ -23,7 +23,7 @@ import {
 import type { PartitionDescription, TopicDescription } from '../control.ts'
 import { NOT_REQUESTED, operationsOn } from './authorized-operations.ts'
 import { defineApi, type HandlerContext } from './define.ts'
-import { type Liveness, leaderAnswer, livenessOf, offlineAnswer } from './leaders.ts'
+import { type Liveness, livenessOf, reportedLeader, reportedOfflineReplicas } from './leaders.ts'
 import { isInternalTopic, topicNameFault } from './topic-names.ts'
 
 const request = struct({
@@ -173,14 +173,14 @@ function described(
     topicId: topic.id,
     isInternal: topic.isInternal,
     partitions: partitions.map((partition) => ({
-      ...leaderAnswer(partition, liveness),
+      ...reportedLeader(partition, liveness),
       partitionIndex: partition.index,
       leaderEpoch: partition.leaderEpoch,
       replicaNodes: partition.replicas,
       isrNodes: partition.isr,
       eligibleLeaderReplicas: partition.eligibleLeaderReplicas,
       lastKnownElr: partition.lastKnownEligibleLeaderReplicas,
-      offlineReplicas: offlineAnswer(partition, liveness),
+      offlineReplicas: reportedOfflineReplicas(partition, liveness),
     })),
     topicAuthorizedOperations: operations,
   }

@@ -43,7 +43,7 @@ export const addRaftVoter: Api<typeof request, typeof response> = defineApi({
   requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ voterId }) => [`node ${voterId}`],
   handle: (context, request) => context.broker.controller.ask(addRaftVoter, request, context),
-  refuse: (_context, _request, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({
     errorCode,
     errorMessage,
   }),

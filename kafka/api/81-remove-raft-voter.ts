@@ -35,7 +35,7 @@ export const removeRaftVoter: Api<typeof request, typeof response> = defineApi({
   requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ voterId }) => [`node ${voterId}`],
   handle: (context, request) => context.broker.controller.ask(removeRaftVoter, request, context),
-  refuse: (_context, _request, { errorCode, message: errorMessage }) => ({
+  errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({
     errorCode,
     errorMessage,
   }),

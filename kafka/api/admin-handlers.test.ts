@@ -1,4 +1,4 @@
-/** What administrators ask of the controller: how versions are told apart, and what is refused here. */
+/** Tests the handlers of controller APIs: version differences and local validation. */
 import assert from 'node:assert/strict'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { electLeaders } from './43-elect-leaders.ts'
@@ -22,7 +22,7 @@ describe('ElectLeaders', () => {
   }
   const partitions = { topicPartitions: [{ topic: 't', partitions: [0] }] }
 
-  it('asks the controller, for a preferred leader in v0', async () => {
+  it('forwards to the controller, as a preferred election in v0', async () => {
     const asked: unknown[] = []
     const broker = fakeBroker({
       controller: new FakeController().on(electLeaders, async (request) => {
@@ -42,13 +42,13 @@ describe('ElectLeaders', () => {
     ])
   })
 
-  it('refuses a kind of election that does not exist, of each partition too', async () => {
+  it('rejects an unknown election type, also for each partition', async () => {
     const answer = await ask(electLeaders, 2, fakeBroker({}), { ...partitions, electionType: 2 })
     assert.equal(answer.errorCode, 42)
     assert.equal(answer.replicaElectionResults[0]!.partitionResult[0]!.errorCode, 42)
   })
 
-  it('says an error of the whole in v0 as well', async () => {
+  it('reports a top-level error in v0 too', async () => {
     const broker = fakeBroker({
       controller: new FakeController().on(electLeaders, async () => ({
         errorCode: 41,
@@ -66,7 +66,7 @@ describe('ElectLeaders', () => {
 })
 
 describe('reassignments', () => {
-  it('are passed on whole; a change of the replication factor is allowed unless refused', async () => {
+  it('are forwarded, and may change the replication factor by default', async () => {
     const asked: unknown[] = []
     const broker = fakeBroker({
       controller: new FakeController()
@@ -137,7 +137,7 @@ describe('DescribeQuorum', () => {
     partitions: indexes.map((partitionIndex) => ({ partitionIndex })),
   })
 
-  it('has times since v1, directories and addresses since v2', async () => {
+  it('has timestamps since v1, and directories and endpoints since v2', async () => {
     for (const version of [0, 1, 2]) {
       const request = { topics: [of('__cluster_metadata', 0)] }
       const answer = await ask(describeQuorum, version, broker, request)
@@ -152,7 +152,7 @@ describe('DescribeQuorum', () => {
     }
   })
 
-  it('knows no other partition, and the one only alone', async () => {
+  it('rejects any request that does not name only the metadata partition', async () => {
     const strange = [
       [of('t', 0)],
       [of('__cluster_metadata', 1)],
@@ -175,7 +175,7 @@ describe('DescribeQuorum', () => {
 describe('UpdateFeatures', () => {
   const update = { feature: 'metadata.version', maxVersionLevel: 29 }
 
-  it('knows kinds of upgrade since v1, before it whether a downgrade is allowed', async () => {
+  it('uses the upgrade type since v1, and allowDowngrade before that', async () => {
     const asked: unknown[] = []
     const broker = fakeBroker({
       controller: new FakeController().on(
@@ -205,7 +205,7 @@ describe('UpdateFeatures', () => {
     ])
   })
 
-  it('refuses another kind', async () => {
+  it('rejects an unknown upgrade type', async () => {
     const request = { featureUpdates: [{ ...update, upgradeType: 0 }] }
     for (const version of [1, 2]) {
       const answer = await ask(updateFeatures, version, fakeBroker({}), request)
@@ -214,7 +214,7 @@ describe('UpdateFeatures', () => {
     }
   })
 
-  it('tells an error of the whole alike in all versions', async () => {
+  it('reports a top-level error the same way in all versions', async () => {
     const broker = fakeBroker({
       controller: new FakeController().on(updateFeatures, async () => ({
         errorCode: 95,
@@ -231,7 +231,7 @@ describe('UpdateFeatures', () => {
 })
 
 describe('UnregisterBroker, AddRaftVoter, RemoveRaftVoter', () => {
-  it('are passed on', async () => {
+  it('are forwarded to the controller', async () => {
     const asked: unknown[] = []
     const refused = async (request: object) => {
       asked.push(request)

@@ -73,17 +73,17 @@ export function defineApi<Q extends Struct, S extends Struct>(
 function limitedHandler<Q extends Struct, S extends Struct>({
   name,
   excess,
-  refuse,
+  errorResponse,
   handle,
 }: ApiDefinition<Q, S> & ApiHandler<Q, S>): NonNullable<ApiHandler<Q, S>['handle']> {
   assert(
-    excess !== undefined && refuse !== undefined && handle !== undefined,
+    excess !== undefined && errorResponse !== undefined && handle !== undefined,
     `${name} has a limit, so it needs a handler and an error response`,
   )
   return (context, request) => {
     const message = excess(request)
     if (message === undefined) return handle(context, request)
-    return refuse(context, request, { errorCode: INVALID_REQUEST, message })
+    return errorResponse(context, request, { errorCode: INVALID_REQUEST, message })
   }
 }
 

@@ -1,4 +1,4 @@
-/** Who may ask what of delegation tokens. What the controller decides is tested beside it. */
+/** Tests the authorization of delegation token APIs. The controller has its own tests. */
 import assert from 'node:assert/strict'
 import {
   DELEGATION_TOKEN_AUTHORIZATION_FAILED,
@@ -47,7 +47,7 @@ describe('kafka/api delegation tokens', () => {
     permissions: new FakeAuthorizer((to) => to === right),
   })
 
-  it('are closed to who has logged in by one', async () => {
+  it('reject a client that authenticated with a token', async () => {
     for (const [api, request] of requests) {
       for (const isByToken of [false, true]) {
         const given = { ...client('alice'), reauthentication: { isByToken } as Reauthentication }
@@ -59,7 +59,7 @@ describe('kafka/api delegation tokens', () => {
     }
   })
 
-  it('are made for another user only with the right, and never without a login', async () => {
+  it('require authentication, and CreateTokens to create a token for another user', async () => {
     const create = async (given: Partial<HandlerContext>) =>
       (await ask(createDelegationToken, 3, broker, creation, given)).errorCode
     assert.equal(await create(client('bob', 'createTokens')), NONE)
@@ -68,7 +68,7 @@ describe('kafka/api delegation tokens', () => {
     assert.equal(await create(anonymous), DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
   })
 
-  it('are shown to their owner, their renewers, and who has the right', async () => {
+  it('describe a token to its owner, its renewers and authorized users', async () => {
     for (const [given, count] of [
       [client('alice'), 1],
       [client('bob'), 1],
@@ -81,7 +81,7 @@ describe('kafka/api delegation tokens', () => {
     }
   })
 
-  it('are in the audit log when they change, without their password', () => {
+  it('write changes to the audit log, without the HMAC', () => {
     const asking = { ...client('bob'), apiVersion: 2 }
     const names = requests.map(([api, request]) => changeIn(api, asking, request)?.names)
     assert.deepEqual(names, [['a token of User:alice'], ['a token'], ['a token'], undefined])

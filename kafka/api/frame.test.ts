@@ -1,4 +1,4 @@
-/** Headers and frames against those that Kafka writes. */
+/** Compares headers and frames with those that Kafka writes. */
 import assert from 'node:assert/strict'
 import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../wire/frame.ts'
 import { requestHeaderCodecs, responseHeaderCodecs } from '../../wire/header.ts'
@@ -88,7 +88,7 @@ describe('frames', () => {
     }
   })
 
-  it('refuses headers that are cut or wrong', () => {
+  it('rejects truncated or invalid headers', () => {
     const header = new FrameHeader()
     const bytes = requestHeaderCodecs[2].encode({
       requestApiKey: 18,

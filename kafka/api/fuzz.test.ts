@@ -7,7 +7,7 @@ import { checkRequest, Fuzzer } from './testing/fuzz.ts'
 const COUNT = 6_000
 
 describe('fuzzed requests', () => {
-  it('are accepted or refused, alike by all decoders', () => {
+  it('are accepted or rejected consistently by all decoders', () => {
     const { SEED: seed = String(Math.floor(Math.random() * 2 ** 32)) } = process.env
     const fuzzer = new Fuzzer(new SimRandom(seed), definitions)
     let accepted = 0

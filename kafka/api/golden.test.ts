@@ -1,6 +1,6 @@
 /**
- * Every API and version against what Kafka 4.3.1 defines and writes: versions, headers, fields,
- * layouts, and encodings in both directions.
+ * Compares every API and version with Kafka 4.3.1: versions, headers, fields, layouts, and
+ * encodings in both directions.
  */
 import assert from 'node:assert/strict'
 import { compile } from '../../wire/compile.ts'
@@ -55,13 +55,13 @@ const layouts = new Map(
 const PRIVATE_TAGS = 10_000
 
 describe('golden messages', () => {
-  it('are served to no client when nodes alone speak the API', () => {
+  it('do not expose inter-broker APIs to clients', () => {
     assert.deepEqual(
       internalApis.filter((api) => registry.includes(api)),
       [],
     )
   })
-  it('are there for every API, also for those to come', () => {
+  it('exist for every API, including unimplemented ones', () => {
     const files = listFiles('apis')
     for (const api of definitions) assert.ok(files.includes(`${fileOf(api)}.json`), api.name)
   })
@@ -138,14 +138,14 @@ function checkMessages(
   }
 }
 
-/** Is there an int64 that a number can't hold? */
+/** Whether the value contains an int64 that a number cannot hold. */
 function hasUnsafeNumber(json: unknown): boolean {
   if (typeof json === 'string') return /^-?\d{16,19}$/.test(json)
   return typeof json === 'object' && json !== null && Object.values(json).some(hasUnsafeNumber)
 }
 
-/** A schema without what Kafka's definitions do not say. */
-/** Without what only nodes of ours say to each other: their tags are far from Kafka's. */
+/** Returns a schema without the properties that Kafka's definitions lack. */
+/** Removes Odradek's own tagged fields, whose tags are far above Kafka's. */
 function kafkasOwn<S extends Api['request']>(schema: S): S {
   const fields = Object.entries(schema.fields).filter(([, field]) => {
     return (field.options.tag ?? 0) < PRIVATE_TAGS

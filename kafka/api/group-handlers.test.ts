@@ -1,4 +1,4 @@
-/** Handlers of groups and their offsets: old versions, topic ids, what exists and what does not. */
+/** Tests the group and offset handlers: old versions, topic IDs and unknown resources. */
 import assert from 'node:assert/strict'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import type { GroupsPort } from '../control.ts'
@@ -18,7 +18,7 @@ const OTHER_ID = 'CHJLm_MOSfSN-ix-hyUAjw'
 describe('offsets of groups', () => {
   const data = fakeData([{ name: 't', id: ID, count: 2 }])
 
-  it('commits what exists, by name or id, in the order of the request', async () => {
+  it('commits offsets of existing partitions, by name or ID, in request order', async () => {
     const asked: string[] = []
     const groups: Partial<GroupsPort> = {
       async offsetCommit(_context, { topics }) {
@@ -62,7 +62,7 @@ describe('offsets of groups', () => {
     assert.deepEqual(asked, ['t:1'])
   })
 
-  it('refuses a commit beyond 2^53 by its partition', async () => {
+  it('rejects an offset beyond 2^53 with a partition error', async () => {
     const codec = offsetCommit.requestCodec(2)
     const frame = codec.encode({
       groupId: 'g',
@@ -142,7 +142,7 @@ describe('offsets of groups', () => {
     )
   })
 
-  it('deletes those of partitions that exist', async () => {
+  it('deletes the offsets of existing partitions', async () => {
     const broker = fakeBroker({
       data,
       groups: {
@@ -191,7 +191,7 @@ describe('groups', () => {
     assert.equal(strange.coordinators[0]!.errorCode, 42)
   })
 
-  it('joins: the session stands for the rebalance in v0, no null name before v7', async () => {
+  it('JoinGroup: v0 rebalances within the session timeout; no null name before v7', async () => {
     let timeoutMs = 0
     const broker = fakeBroker({
       groups: {
@@ -218,7 +218,7 @@ describe('groups', () => {
     assert.equal(timeoutMs, 5)
   })
 
-  it('leaves: one member in old versions', async () => {
+  it('LeaveGroup: old versions have a single member', async () => {
     const broker = fakeBroker({
       groups: {
         async leaveGroup(_context, { members }) {
@@ -232,7 +232,7 @@ describe('groups', () => {
     assert.deepEqual([answer.errorCode, answer.members[0]!.errorCode], [0, 25])
   })
 
-  it('syncs: silent members are refused from v5 on', async () => {
+  it('SyncGroup: v5 and later require the protocol type and name', async () => {
     const broker = fakeBroker({
       groups: { syncGroup: async () => ({ errorCode: 0, assignment: Buffer.alloc(1) }) },
     })
@@ -243,7 +243,7 @@ describe('groups', () => {
     assert.equal((await ask(syncGroup, 5, broker, told)).errorCode, 0)
   })
 
-  it('describes: a group that does not exist is an error from v6 on', async () => {
+  it('DescribeGroups: an unknown group is an error from v6 on', async () => {
     const broker = fakeBroker({
       groups: {
         async describeGroups(_context, { groups }) {

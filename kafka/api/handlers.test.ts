@@ -1,4 +1,4 @@
-/** Handlers: what they refuse by themselves, what they ask, and how answers look in old versions. */
+/** Tests handlers: their validation, their broker calls and their responses in old versions. */
 import assert from 'node:assert/strict'
 import { COORDINATOR_LOAD_IN_PROGRESS, NOT_LEADER_OR_FOLLOWER } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
@@ -48,7 +48,7 @@ describe('ApiVersions', () => {
   })
   const software = { clientSoftwareName: 'capture', clientSoftwareVersion: '1.0' }
 
-  it('answers as Kafka, for the APIs that there are', async () => {
+  it('responds as Kafka does for the supported APIs', async () => {
     for (const { version, response } of captured.slice(0, 5)) {
       const answer = await ask(apiVersions, version, broker, software)
       const theirs = new Map(response!.apiKeys.map((entry) => [entry.apiKey, entry]))
@@ -58,7 +58,7 @@ describe('ApiVersions', () => {
     }
   })
 
-  it('refuses odd software names (KIP-511)', async () => {
+  it('rejects invalid client software names (KIP-511)', async () => {
     for (const name of ['-', '', 'a b', '.x']) {
       const request = { ...software, clientSoftwareName: name }
       const answer = await ask(apiVersions, 3, broker, request)
@@ -88,7 +88,7 @@ describe('ListOffsets', () => {
     topics: [{ name: 't', partitions }],
   })
 
-  it('answers by partition, with errors where they belong', async () => {
+  it('returns a result or an error for each partition', async () => {
     const answer = await ask(
       listOffsets,
       11,
@@ -108,7 +108,7 @@ describe('ListOffsets', () => {
     assert.equal(fenced.topics[0]!.partitions[0]!.errorCode, 75)
   })
 
-  it('knows special timestamps by version, and no partition twice', async () => {
+  it('checks special timestamps by version, and rejects duplicate partitions', async () => {
     const errorOf = async (version: number, timestamp: number) => {
       const answer = await ask(listOffsets, version, broker, request(asked(0, timestamp)))
       return answer.topics[0]!.partitions[0]!.errorCode
@@ -128,7 +128,7 @@ describe('ListOffsets', () => {
 })
 
 describe('OffsetForLeaderEpoch', () => {
-  it('answers from the partition', async () => {
+  it('returns the end offset from the partition', async () => {
     const hosted = [
       fakePartition({
         checkReader: () => 0,
@@ -150,7 +150,7 @@ describe('OffsetForLeaderEpoch', () => {
     ])
   })
 
-  it('does not answer for one that may lead by now', async () => {
+  it('returns no offset if another replica may have become the leader', async () => {
     const hosted = [fakePartition({ checkReader: () => 0, isSureOfEnd: false })]
     const broker = fakeBroker({ data: fakeData([{ name: 't', id: ID, count: 1, hosted }]) })
     const partitions = [{ partition: 0, currentLeaderEpoch: -1, leaderEpoch: 4 }]
@@ -162,7 +162,7 @@ describe('OffsetForLeaderEpoch', () => {
 })
 
 describe('admin', () => {
-  it('deletes by name before v6; 73 is not known before v3', async () => {
+  it('deletes topics by name before v6, and does not return error 73 before v3', async () => {
     const broker = fakeBroker({
       controller: new FakeController().on(deleteTopics, async ({ topics }) => {
         return { responses: topics.map(({ name }) => ({ name: name!, errorCode: 73 })) }
@@ -175,7 +175,7 @@ describe('admin', () => {
     assert.equal((await ask(deleteTopics, 6, broker, byId)).responses[0]!.name, 'b')
   })
 
-  it('gives producer ids; those of transactions come from their coordinator', async () => {
+  it('allocates producer IDs, using the coordinator for transactional producers', async () => {
     const broker = fakeBroker({
       producers: {
         initProducerId: async () => ({ errorCode: 0, producerId: 4000, producerEpoch: 0 }),
@@ -244,7 +244,7 @@ describe('admin', () => {
     assert.equal(markers[0]!.topics[0]!.partitions[0]!.errorCode, NOT_LEADER_OR_FOLLOWER)
   })
 
-  it('lets producers wait for an id, and look for no coordinator', async () => {
+  it('returns a retriable error while no producer ID is available', async () => {
     const broker = fakeBroker({
       producers: {
         initProducerId: async () => ({ errorCode: 15, producerId: -1, producerEpoch: -1 }),
@@ -254,7 +254,7 @@ describe('admin', () => {
     assert.equal((await ask(initProducerId, 5, broker, request)).errorCode, 14)
   })
 
-  it('describes settings without what was not asked for', async () => {
+  it('omits config details that were not requested', async () => {
     const config = {
       name: 'n',
       value: 'v',
@@ -317,7 +317,7 @@ describe('admin', () => {
     )
   })
 
-  it('describes producers, and says which names are none', async () => {
+  it('describes producers, and reports invalid topic names', async () => {
     const broker = fakeBroker({
       producers: {
         async describeProducers(_context, { topics }) {
@@ -342,7 +342,7 @@ describe('admin', () => {
     )
   })
 
-  it('lists resources: client metrics in v0, no unknown kinds', async () => {
+  it('lists client metrics resources in v0, and rejects unknown resource types', async () => {
     let asked: readonly number[] = []
     const broker = fakeBroker({
       configs: {

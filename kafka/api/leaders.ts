@@ -14,28 +14,31 @@ export function livenessOf(cluster: ClusterPort, listener: string): Liveness {
  * any live one, or -1 if there is none. A broker is named even while there is no controller,
  * because it waits for the next one, whereas some clients (KafkaJS) give up on -1.
  */
-export function controllerAnswer({ controllerId }: ClusterPort, alive: Liveness): number {
+export function reportedController({ controllerId }: ClusterPort, alive: Liveness): number {
   if (alive.get(controllerId) === true) return controllerId
   for (const [nodeId, isAlive] of alive) if (isAlive) return nodeId
   return -1
 }
 
 /** Returns the replicas that are offline or on nodes that this client cannot reach. */
-export function offlineAnswer(
+export function reportedOfflineReplicas(
   { replicas, offlineReplicas }: PartitionDescription,
   alive: Liveness,
 ): readonly number[] {
   return replicas.filter((id) => alive.get(id) !== true || offlineReplicas.includes(id))
 }
 
-export interface LeaderAnswer {
+export interface ReportedLeader {
   readonly errorCode: number
   /** -1 if there is an error. */
   readonly leaderId: number
 }
 
 /** A leader that this client cannot reach is reported as no leader. */
-export function leaderAnswer({ leaderId }: PartitionDescription, alive: Liveness): LeaderAnswer {
+export function reportedLeader(
+  { leaderId }: PartitionDescription,
+  alive: Liveness,
+): ReportedLeader {
   if (alive.get(leaderId) === true) return { errorCode: NONE, leaderId }
   const isHidden = leaderId >= 0 && !alive.has(leaderId)
   return { errorCode: isHidden ? LISTENER_NOT_FOUND : LEADER_NOT_AVAILABLE, leaderId: -1 }

@@ -1,6 +1,6 @@
 /**
- * Bad input, for every API and version: messages that are cut anywhere, and counts and lengths
- * beyond the bytes that are there. What a frame may cost in memory: ../server/heap.test.ts.
+ * Tests every API and version with truncated messages, and with counts and lengths that exceed the
+ * message. Memory use per frame is tested in ../server/heap.test.ts.
  */
 import assert from 'node:assert/strict'
 import { WireError } from '../../wire/reader.ts'
@@ -23,7 +23,7 @@ const codecOf = (api: Api, { kind, version }: GoldenMessage) =>
   kind === 'request' ? api.requestCodec(version) : api.responseCodec(version)
 
 describe('malformed messages', () => {
-  // Hundreds of thousands of errors, of which nobody reads where they come from.
+  // These tests throw hundreds of thousands of errors, whose stack traces are not needed.
   const { stackTraceLimit } = Error
   before(() => {
     Error.stackTraceLimit = 0
@@ -32,12 +32,12 @@ describe('malformed messages', () => {
     Error.stackTraceLimit = stackTraceLimit
   })
 
-  it('are refused when cut at any byte', () => {
+  it('are rejected when truncated at any byte', () => {
     for (const api of definitions) {
       for (const message of golden(api)) {
         const codec = codecOf(api, message)
         const bytes = Buffer.from(message.hex, 'hex')
-        // Beyond a few dozen bytes each place resembles one before it.
+        // After a few dozen bytes, further positions add no new cases.
         const step = Math.max(1, Math.floor(bytes.length / 40))
         for (let end = 0; end < bytes.length; end += step) {
           assert.throws(() => codec.validate(bytes, 0, end), WireError)
@@ -47,7 +47,7 @@ describe('malformed messages', () => {
     }
   })
 
-  it('are refused with bytes after their end', () => {
+  it('are rejected if they have trailing bytes', () => {
     for (const api of definitions) {
       for (const message of golden(api)) {
         const bytes = Buffer.from(`${message.hex}00`, 'hex')

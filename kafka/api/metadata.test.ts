@@ -1,4 +1,4 @@
-/** Metadata and DescribeTopicPartitions: which topics, which partitions, which errors. */
+/** Tests the topics, partitions and errors in Metadata and DescribeTopicPartitions. */
 import assert from 'node:assert/strict'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { metadata } from './03-metadata.ts'
@@ -21,7 +21,7 @@ const brokerOf = (parts: FakeDeps = {}) =>
   fakeBroker({ cluster: CLUSTER, topics: fakeTopics([T]), ...parts })
 
 describe('Metadata', () => {
-  it('takes null for all topics, and an empty list in v0', async () => {
+  it('returns all topics for null, and for an empty list in v0', async () => {
     for (let version = 0; version <= 13; version++) {
       const all = await ask(metadata, version, brokerOf(), { topics: version === 0 ? [] : null })
       assert.equal(all.topics.length, 1)
@@ -34,7 +34,7 @@ describe('Metadata', () => {
     }
   })
 
-  it('answers names and ids, each once, with the errors of each', async () => {
+  it('deduplicates names and IDs, and returns an error for each unknown one', async () => {
     const names = ['t', 'nope', 'a/b', 't'].map((name) => ({ name }))
     const ids = [ID, OTHER_ID].map((topicId) => ({ topicId, name: null }))
     const answer = await ask(metadata, 13, brokerOf(), {
@@ -56,14 +56,14 @@ describe('Metadata', () => {
     assert.equal(answer.topics[4]!.topicAuthorizedOperations, -2147483648)
   })
 
-  it('takes no ids before v12', async () => {
+  it('rejects topic IDs before v12', async () => {
     for (const topic of [{ topicId: ID, name: 't' }, { name: null }]) {
       const answer = await ask(metadata, 11, brokerOf(), { topics: [topic] })
       assert.equal(answer.topics[0]!.errorCode, 42)
     }
   })
 
-  it('creates missing topics when the client lets it', async () => {
+  it('creates missing topics if the client allows it', async () => {
     const created: string[][] = []
     const broker = brokerOf({
       topics: {
@@ -90,7 +90,7 @@ describe('Metadata', () => {
     ])
   })
 
-  it('says that a leader is missing, hidden or fenced', async () => {
+  it('reports a leader that is missing, not on this listener, or fenced', async () => {
     const partitions = [
       partition(0, { leaderId: -1 }),
       partition(1, { leaderId: 7, replicas: [1, 7], isr: [7] }),
@@ -129,7 +129,7 @@ describe('DescribeTopicPartitions', () => {
     ask(describeTopicPartitions, 0, broker, { topics: [], responsePartitionLimit, cursor })
   type Piece = Awaited<ReturnType<typeof piece>>
 
-  it('gives all partitions in pieces', async () => {
+  it('returns all partitions in pages', async () => {
     const seen: string[] = []
     let cursor: Cursor = null
     let calls = 0
@@ -145,12 +145,12 @@ describe('DescribeTopicPartitions', () => {
     assert.equal(calls, 5)
   })
 
-  it('ends a piece between topics with a cursor at the next one', async () => {
+  it('ends a page between topics with a cursor at the next topic', async () => {
     const answer = await piece(3, null)
     assert.deepEqual(answer.nextCursor, { topicName: 'b', partitionIndex: 0 })
   })
 
-  it('answers names, sorted, with errors; a cursor must be among them', async () => {
+  it('returns named topics in sorted order, and requires the cursor to be among them', async () => {
     const named = ['z', 'a', '..'].map((name) => ({ name }))
     const answer = await ask(describeTopicPartitions, 0, broker, { topics: named })
     assert.deepEqual(

@@ -1,6 +1,6 @@
 /**
- * What each API takes, by Kafka's documentation; and that without it nothing is done and nothing
- * told.
+ * Checks the ACLs that each API requires against Kafka's documentation, and that an unauthorized
+ * request changes and reveals nothing.
  */
 import assert from 'node:assert/strict'
 import { CLUSTER_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
@@ -33,8 +33,9 @@ import { FakeController } from './testing/fake-controller.ts'
 import { errorCodesOf, requestsOf } from './testing/golden-requests.ts'
 
 /**
- * "Operations and Resources on Protocols" of Kafka's documentation, as its broker does it: Produce
- * no longer takes IdempotentWrite, and DescribeTransactions leaves out topics that are hidden.
+ * The table "Operations and Resources on Protocols" from Kafka's documentation, corrected to match
+ * its broker: Produce no longer requires IdempotentWrite, and DescribeTransactions omits
+ * unauthorized topics.
  */
 const KAFKA: Readonly<Record<string, string>> = {
   Produce: 'write topic, write transactionalId',
@@ -71,7 +72,7 @@ const KAFKA: Readonly<Record<string, string>> = {
   SaslAuthenticate: 'anybody',
   CreatePartitions: 'alter topic',
   CreateDelegationToken: 'createTokens user',
-  // Who may do it the token says.
+  // The token itself lists who is allowed.
   RenewDelegationToken: '',
   ExpireDelegationToken: '',
   DescribeDelegationToken: 'describe delegationToken, describeTokens user',
@@ -98,7 +99,7 @@ const KAFKA: Readonly<Record<string, string>> = {
   RemoveRaftVoter: 'alter cluster',
 }
 
-/** Kafka's have kinds of resources, and names, that there are not. */
+/** Kafka's golden requests contain resource types and names that do not exist. */
 const MEANT: Readonly<Record<string, object>> = {
   resources: [2, 4, 32].map((resourceType) => ({
     resourceType,
@@ -143,7 +144,7 @@ function namesOf(api: Api): string {
 
 const ERRORS = { topic: 29, group: 30, cluster: 31, transactionalId: 53 } as const
 
-describe('rights of each API', () => {
+describe('required ACLs of each API', () => {
   it("are those of Kafka's documentation", () => {
     const clients = definitions.filter((api) => !internalApis.includes(api))
     assert.deepEqual(Object.fromEntries(clients.map((api) => [api.name, namesOf(api)])), KAFKA)
@@ -153,7 +154,7 @@ describe('rights of each API', () => {
   for (const api of definitions) {
     const taken = takenBy(api)
     if (taken.length === 0) continue
-    it(`${api.name} does nothing for who has none`, () => {
+    it(`${api.name} does nothing for a client without permissions`, () => {
       let refused = 0
       for (let version = api.versions[0]; version <= api.versions[1]; version++) {
         for (const request of allRequestsOf(api, version)) {
@@ -164,7 +165,7 @@ describe('rights of each API', () => {
             return {}
           })
           if (isHandled) {
-            // It names nothing that takes a right.
+            // The request names no resource that requires a permission.
             assert.deepEqual(permissions.refused, [], `v${version}`)
             continue
           }
@@ -183,7 +184,7 @@ describe('rights of each API', () => {
     })
 
     for (const { need } of taken) {
-      it(`${api.name} takes ${need.to} on ${need.on}`, () => {
+      it(`${api.name} requires ${need.to} on ${need.on}`, () => {
         const ways = [need, ...(need.or ?? [])]
         const isMeant = ({ to, on }: Pick<Need<never>, 'to' | 'on'>) =>
           ways.some((way) => way.to === to && way.on === on)
@@ -208,20 +209,20 @@ const topic = (name: string, id: string): TopicDescription => ({
   isInternal: false,
   partitions: [partition(0), partition(1)],
 })
-/** Sees what is called `open...`, and nothing of the cluster. */
+/** Permissions for resources whose names start with `open`, and none on the cluster. */
 const seesOpen = () =>
   new FakeAuthorizer((_to, _on, name) => name.startsWith('open'), {
     [OPEN_ID]: 'open',
     [HIDDEN_ID]: 'hidden',
   })
 
-describe('hidden topics', () => {
+describe('unauthorized topics', () => {
   const topics = fakeTopics([topic('open', OPEN_ID), topic('hidden', HIDDEN_ID)])
   const broker = fakeBroker({ cluster: CLUSTER, topics })
   const codesOf = (answer: { topics: readonly { errorCode: number; name: string | null }[] }) =>
     answer.topics.map(({ errorCode, name }) => [name, errorCode])
 
-  it('look in Metadata like those that do not exist, by name; of all they are left out', async () => {
+  it('do not reveal in Metadata whether they exist, and are omitted from listings', async () => {
     const names = ['open', 'hidden', 'nothing', 'open-nothing']
     for (const version of [1, 4, 8, 12]) {
       const asked = {
@@ -260,7 +261,7 @@ describe('hidden topics', () => {
     ])
   })
 
-  it('are made by who may make them alone', async () => {
+  it('are created only for a client with the Create permission', async () => {
     const made: string[] = []
     const making = fakeBroker({
       cluster: CLUSTER,
@@ -301,7 +302,7 @@ describe('hidden topics', () => {
     assert.equal(made.length, 3)
   })
 
-  it('are in no page of DescribeTopicPartitions, nor the next cursor', async () => {
+  it('appear in no DescribeTopicPartitions page or cursor', async () => {
     const permissions = seesOpen()
     const all = await ask(describeTopicPartitions, 0, broker, { topics: [] }, { permissions })
     assert.deepEqual(codesOf(all), [['open', 0]])
@@ -317,7 +318,7 @@ describe('hidden topics', () => {
     ])
   })
 
-  it('are in no transaction that is described', async () => {
+  it('are omitted from described transactions', async () => {
     const state = {
       errorCode: 0,
       transactionalId: 'open',
@@ -361,7 +362,7 @@ describe('hidden topics', () => {
 })
 
 describe('DeleteTopics by id', () => {
-  it('names a topic to who may describe it alone', async () => {
+  it('returns the topic name only to a client with Describe', async () => {
     const permissions = new FakeAuthorizer(
       (to, _on, name) => to === 'describe' && name === 'open',
       {
@@ -382,7 +383,7 @@ describe('DeleteTopics by id', () => {
   })
 })
 
-describe('rights for groups', () => {
+describe('group permissions', () => {
   const asked = new Set<string | undefined>()
   const offsets = fakeBroker({
     data: fakeData([
@@ -409,7 +410,7 @@ describe('rights for groups', () => {
     },
   })
 
-  it('show offsets of topics that may be seen', async () => {
+  it('return offsets only for authorized topics', async () => {
     const topics = ['open', 'hidden'].map((name) => ({ name, partitionIndexes: [0] }))
     const permissions = seesOpen()
     const old = await ask(offsetFetch, 7, offsets, { groupId: 'open', topics }, { permissions })
@@ -440,7 +441,7 @@ describe('rights for groups', () => {
     assert.deepEqual([...asked], ['open'])
   })
 
-  it('say where the coordinator is, one by one', async () => {
+  it('are checked for each key in FindCoordinator', async () => {
     const asked: string[] = []
     const find = async (_context: unknown, request: { coordinatorKeys: readonly string[] }) => {
       asked.push(...request.coordinatorKeys)
@@ -468,7 +469,7 @@ describe('rights for groups', () => {
     assert.deepEqual(asked, ['open', 'open'])
   })
 
-  it('list those that may be seen, or all to who sees the cluster', async () => {
+  it('limit ListGroups, unless the client has Describe on the cluster', async () => {
     const group = { protocolType: 'consumer', groupState: 'Empty', groupType: 'classic' }
     const port = fakeBroker({
       groups: {
@@ -530,8 +531,8 @@ describe('authorized operations', () => {
   })
 })
 
-describe('rights for parts of a request', () => {
-  it('let the others go on', async () => {
+describe('permissions for parts of a request', () => {
+  it('let the authorized parts proceed', async () => {
     const made: string[] = []
     const controller = new FakeController()
       .on(createTopics, async ({ topics }) => {
@@ -594,7 +595,7 @@ describe('rights for parts of a request', () => {
     }
   })
 
-  it('keep a transaction from taking some of its partitions', async () => {
+  it('keep a transaction from adding only some of its partitions', async () => {
     const port = fakeBroker({ data: fakeData([]) })
     const answer = await ask(
       addPartitionsToTxn,
@@ -664,7 +665,7 @@ describe('changes for the audit log', () => {
     }
   })
 
-  it('say which errors there were, and nothing of what was only tried', () => {
+  it('include errors, and omit requests that only validate', () => {
     const api = createTopics as unknown as Api
     const answer = { topics: [{ errorCode: 36 }, { errorCode: 0 }, { errorCode: 36 }] }
     assert.deepEqual(outcomeOf(answer).errors, ['TOPIC_ALREADY_EXISTS'])

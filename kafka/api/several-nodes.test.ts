@@ -1,6 +1,6 @@
 /**
- * Handlers of one node among several: what is told of nodes that are fenced, hidden or gone, of
- * partitions that are led elsewhere, and of coordinators elsewhere.
+ * Tests handlers in a multi-node cluster: fenced, unreachable and unregistered nodes, and leaders
+ * and coordinators on other nodes.
  */
 import assert from 'node:assert/strict'
 import type { BrokerDescription, ClusterPort } from '../control.ts'
@@ -89,20 +89,20 @@ describe('Metadata of several nodes', () => {
       return answer.controllerId
     }
     assert.equal(await controllerOf(3), 3)
-    // Fenced, or without an endpoint here: a client could not go there.
+    // Clients cannot reach a node that is fenced or has no endpoint on this listener.
     assert.equal(await controllerOf(4), 1)
     assert.equal(await controllerOf(5), 1)
   })
 
-  it('names a broker to ask while nobody leads the quorum, as kafkajs fails for good without', async () => {
+  it('names a controller even without a quorum leader, because kafkajs needs one', async () => {
     const broker = brokerOf({ cluster: { ...CLUSTER, controllerId: -1 } })
     assert.equal((await ask(metadata, 12, broker, { topics: [] })).controllerId, 1)
-    // This one tells whether there is a controller.
+    // This API reveals whether there is a controller.
     const request = { includeClusterAuthorizedOperations: false }
     assert.equal((await ask(describeCluster, 1, broker, request)).controllerId, -1)
   })
 
-  it('says which partitions can not be led, and which replicas are gone', async () => {
+  it('reports leaderless partitions and offline replicas', async () => {
     const answer = await ask(metadata, 12, brokerOf(), { topics: [{ name: 't' }] })
     const { partitions } = answer.topics[0]!
     assert.deepEqual(
@@ -125,7 +125,7 @@ describe('Metadata of several nodes', () => {
     assert.deepEqual(partitions[2]!.isrNodes, [3, 5])
   })
 
-  it('tells clients of v0 of whole nodes only', async () => {
+  it('lists only available replicas in v0', async () => {
     const answer = await ask(metadata, 0, brokerOf(), { topics: [{ name: 't' }] })
     const { partitions } = answer.topics[0]!
     assert.deepEqual(
@@ -136,7 +136,7 @@ describe('Metadata of several nodes', () => {
     assert.deepEqual(partitions[2]!.isrNodes, [3])
   })
 
-  it('looks at nodes and leaders when topics were made, not before', async () => {
+  it('reads nodes and leaders after topics are auto-created', async () => {
     let nodes = [node(1)]
     let topics = fakeTopics([])
     const broker = brokerOf({
@@ -159,7 +159,7 @@ describe('Metadata of several nodes', () => {
 })
 
 describe('DescribeCluster and DescribeTopicPartitions of several nodes', () => {
-  it('shows endpoints and racks; fenced nodes to those who ask', async () => {
+  it('shows endpoints and racks, and fenced nodes on request', async () => {
     const request = { includeClusterAuthorizedOperations: false }
     const alive = await ask(describeCluster, 2, brokerOf(), request)
     assert.deepEqual(alive.brokers[0], {
@@ -177,7 +177,7 @@ describe('DescribeCluster and DescribeTopicPartitions of several nodes', () => {
     )
   })
 
-  it('shows eligible leaders and who is gone', async () => {
+  it('shows eligible leader replicas and offline replicas', async () => {
     const answer = await ask(describeTopicPartitions, 0, brokerOf(), { topics: [{ name: 't' }] })
     const { partitions } = answer.topics[0]!
     assert.deepEqual(
@@ -218,7 +218,7 @@ describe('partitions that are led elsewhere', () => {
   ]
   const broker = fakeBroker({ data: fakeData([{ name: 't', id: ID, count: 5, hosted }]) })
 
-  /** Partition and the epoch that the client knows. */
+  /** Pairs of a partition and the leader epoch that the client knows. */
   const ASKED = [
     [0, -1],
     [0, 4],
@@ -232,7 +232,7 @@ describe('partitions that are led elsewhere', () => {
     [5, -1],
   ] as const
 
-  it('have no offsets here; a new leader finds out its watermark first (KIP-207)', async () => {
+  it('fail ListOffsets, as does a new leader without a high watermark (KIP-207)', async () => {
     for (let version = 1; version <= 11; version++) {
       const errors: number[] = []
       for (const [partitionIndex, currentLeaderEpoch] of ASKED) {
@@ -253,7 +253,7 @@ describe('partitions that are led elsewhere', () => {
     }
   })
 
-  it('have no ends of epochs here', async () => {
+  it('fail OffsetForLeaderEpoch', async () => {
     for (const version of [2, 3, 4]) {
       const errors: number[] = []
       for (const [index, currentLeaderEpoch] of ASKED) {
@@ -344,7 +344,7 @@ describe('partitions that are led elsewhere', () => {
 })
 
 describe('coordinators elsewhere', () => {
-  it('are found, or not available yet, each by itself', async () => {
+  it('are found or reported as unavailable, for each key', async () => {
     const broker = fakeBroker({
       groups: {
         async findCoordinator(_context, { coordinatorKeys }) {
@@ -387,7 +387,7 @@ describe('coordinators elsewhere', () => {
   const versionsOf = ({ versions: [first, last] }: { versions: readonly [number, number] }) =>
     Array.from({ length: last - first + 1 }, (_, i) => first + i)
 
-  it('are asked in vain here: members hear it in every version', async () => {
+  it('cause group requests to this node to fail in every version', async () => {
     const member = { groupId: 'g', generationId: 1, memberId: 'm' }
     for (const errorCode of [14, 15, 16]) {
       const broker = withoutGroups(errorCode)
@@ -417,7 +417,7 @@ describe('coordinators elsewhere', () => {
     }
   })
 
-  it('are asked in vain here for commits and committed offsets', async () => {
+  it('cause offset commits and fetches on this node to fail', async () => {
     for (const errorCode of [14, 15, 16]) {
       const broker = withoutGroups(errorCode)
       for (const version of versionsOf(offsetCommit)) {

@@ -30,7 +30,7 @@ export interface ApiDefinition<Q extends Struct, S extends Struct> {
    * Builds the error response when authorization fails or the handler rejects with Unavailable. If
    * it is absent, either case is a bug.
    */
-  readonly refuse?: (
+  readonly errorResponse?: (
     context: { readonly apiVersion: number; readonly permissions: ClientPermissions },
     request: Infer<Q>,
     failure: Failure,
@@ -42,7 +42,7 @@ export interface ApiDefinition<Q extends Struct, S extends Struct> {
   readonly names?: (request: Infer<Q>) => readonly string[]
   /**
    * Returns an error message if the request exceeds a limit of this API (see `request-limits.ts`).
-   * Its authorized parts are then rejected with INVALID_REQUEST, using `refuse`.
+   * Its authorized parts are then rejected with INVALID_REQUEST, using `errorResponse`.
    */
   readonly excess?: (request: Infer<Q>) => string | undefined
   /** The error code that clients get instead of the one in Unavailable. */

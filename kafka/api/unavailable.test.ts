@@ -1,6 +1,6 @@
 /**
- * What clients are told while nobody answers for the controller: in every API and version that asks
- * it.
+ * Tests the errors that clients get while the controller is unavailable, in every API and version
+ * that uses it.
  */
 import assert from 'node:assert/strict'
 import { ALLOW_ALL } from '../client-permissions.ts'
@@ -11,26 +11,26 @@ import { definitions, internalApis } from './definitions.ts'
 import { ask, CLUSTER, fakeBroker, fakeTopics, partition } from './testing/fake-broker.ts'
 import { errorCodesOf, requestsOf } from './testing/golden-requests.ts'
 
-/** Those that have codes of their own for it. */
+/** The APIs that have their own error code for this case. */
 const OWN_CODES: Record<string, number> = {
   FindCoordinator: 15,
   InitProducerId: 14,
   AddOffsetsToTxn: 15,
 }
 
-describe('while nobody answers for the controller', () => {
+describe('while the controller is unavailable', () => {
   const decided = [
     10, 19, 20, 22, 25, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 46, 49, 51, 55, 57, 64, 80, 81,
   ]
   const refusing = definitions.filter(({ key }) => decided.includes(key))
 
-  it('all that is decided there can be refused', () => {
-    assert.ok(refusing.every((api) => api.refuse !== undefined))
-    assert.ok(internalApis.every((api) => api.refuse === undefined))
+  it('every controller API can build an error response', () => {
+    assert.ok(refusing.every((api) => api.errorResponse !== undefined))
+    assert.ok(internalApis.every((api) => api.errorResponse === undefined))
   })
 
   for (const api of refusing) {
-    it(`${api.name} says so in each of its parts`, () => {
+    it(`${api.name} returns the error for each part of the request`, () => {
       const failure = { errorCode: api.unavailableCode ?? 7, message: 'no controller answers' }
       const expected = OWN_CODES[api.name] ?? 7
       for (let version = api.versions[0]; version <= api.versions[1]; version++) {
@@ -40,9 +40,11 @@ describe('while nobody answers for the controller', () => {
         for (const request of requests) {
           const codec = api.responseCodec(version)
           const context = { apiVersion: version, permissions: ALLOW_ALL }
-          const answer = codec.decode(codec.encode(api.refuse!(context, request as never, failure)))
+          const answer = codec.decode(
+            codec.encode(api.errorResponse!(context, request as never, failure)),
+          )
           const codes = errorCodesOf(answer).filter(
-            // Absent before the version that has it: its default.
+            // In versions that lack the field, it has its default value.
             (code) => code !== 0 || !hasOldShape(api, version),
           )
           assert.ok(
@@ -56,7 +58,7 @@ describe('while nobody answers for the controller', () => {
     })
   }
 
-  it('Metadata still tells of topics that exist', async () => {
+  it('Metadata still returns existing topics', async () => {
     const topic = { name: 't', id: 'BHJLm_MOSfSN-ix-hyUAjw', isInternal: false }
     const broker = fakeBroker({
       cluster: CLUSTER,
@@ -76,7 +78,8 @@ describe('while nobody answers for the controller', () => {
 })
 
 /**
- * A decoded answer has all fields of the latest version, so error codes that are not on the wire.
+ * A decoded response has all fields of the latest version, including error codes that this version
+ * does not send.
  */
 function hasOldShape({ name }: Api, version: number): boolean {
   if (name === 'FindCoordinator') return version >= 4

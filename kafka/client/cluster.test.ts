@@ -5,7 +5,7 @@ import { persist } from './retry.ts'
 import { FakeCluster } from './testing/fake-cluster.ts'
 
 describe('kafka/client/cluster', () => {
-  it('takes the first bootstrap address that answers', async () => {
+  it('uses the first bootstrap address that responds', async () => {
     const fake = await FakeCluster.start({ orders: 3 })
     fake.kill(1)
     const client = fake.client({ bootstrap: ['nowhere:1', 'node-1:9092', 'node-2:9092'] })
@@ -17,7 +17,7 @@ describe('kafka/client/cluster', () => {
     await client.close()
   })
 
-  it('says at once that nobody answers, also to those who persist', async () => {
+  it('fails immediately if no broker is reachable, even for a retrying caller', async () => {
     const fake = await FakeCluster.start({ orders: 3 })
     for (const nodeId of fake.nodeIds) fake.kill(nodeId)
     const client = fake.client()
@@ -32,7 +32,7 @@ describe('kafka/client/cluster', () => {
     await client.close()
   })
 
-  it('asks another node when one dies, or says nothing', async () => {
+  it('tries another node when one dies or does not respond', async () => {
     const fake = await FakeCluster.start({ orders: 3 })
     const client = fake.client()
     await fake.world.complete(client.metadata(null), 1000)
@@ -46,7 +46,7 @@ describe('kafka/client/cluster', () => {
     await client.close()
   })
 
-  it('gives a node that is slow more time with each attempt', async () => {
+  it('increases the timeout for a slow node with each attempt', async () => {
     const fake = await FakeCluster.start({ orders: 3 }, { nodeCount: 1 })
     const client = fake.client({ timeoutMs: 20_000 })
     await fake.world.complete(client.metadata(null), 1000)
@@ -82,7 +82,7 @@ describe('kafka/client/cluster', () => {
     await client.close()
   })
 
-  it('asks once for all who need the same topic', async () => {
+  it('shares one metadata request between callers that need the same topic', async () => {
     const fake = await FakeCluster.start({ orders: 3 })
     const client = fake.client()
     const asked = Array.from({ length: 20 }, (_, i) => client.leader('orders', i % 3))
@@ -91,7 +91,7 @@ describe('kafka/client/cluster', () => {
     await client.close()
   })
 
-  it('ends pauses when it is closed', async () => {
+  it('cancels backoff delays when it is closed', async () => {
     const fake = await FakeCluster.start({})
     const client = fake.client()
     const paused = client.pause(60_000)

@@ -39,7 +39,7 @@ export function check(code: number, context: string): void {
 
 const RETRY_MS = 20
 /** If connecting takes longer than this, other nodes are asked whether the leader has changed. */
-const CONNECT_LOOK_MS = 250
+const CONNECT_CHECK_MS = 250
 /** How long to retry an unknown topic, since a new topic takes time to reach every node. */
 const UNKNOWN_TOPIC_MS = 500
 /** Maximum age of cached topic metadata. */
@@ -190,7 +190,7 @@ export class Cluster {
   ): Promise<BrokerConnection> {
     return new Promise((resolve, reject) => {
       const isElsewhere = () => this.isLedElsewhere(nodeId, places)
-      const options = { firstLookMs: CONNECT_LOOK_MS, looks: 1, isElsewhere }
+      const options = { firstLookMs: CONNECT_CHECK_MS, looks: 1, isElsewhere }
       const giveUp = (why: ClientError) => {
         this.#nodes.missed(nodeId)
         reject(why)

@@ -79,7 +79,7 @@ interface Pending {
   readonly settle: (answer: Buffer | undefined, error: Error | undefined) => void
 }
 
-interface Rest {
+interface Throttle {
   readonly untilMs: number
   readonly ended: Promise<void>
   end(): void
@@ -109,7 +109,7 @@ export class BrokerConnection implements ConnectionHandler {
   #used = 0
   #nextCorrelationId = 1
   #closed: Error | undefined
-  #rest: Rest | undefined
+  #throttle: Throttle | undefined
   /** The re-authentication timer, if the SASL session expires (KIP-368). */
   #renewal: Timer | undefined
 
@@ -132,7 +132,8 @@ export class BrokerConnection implements ConnectionHandler {
     }
     try {
       await self.#negotiate(timeoutMs)
-      if (options.login !== undefined) await self.#logIn(options.login, timeoutMs, options.keys)
+      if (options.login !== undefined)
+        await self.#authenticate(options.login, timeoutMs, options.keys)
     } catch (error) {
       self.close()
       throw error
@@ -175,31 +176,31 @@ export class BrokerConnection implements ConnectionHandler {
     timeoutMs: number,
     version: number = this.version(api as unknown as Api<Struct, Struct>),
   ): Promise<Infer<S>> {
-    while (this.#rest !== undefined) await this.#rest.ended
+    while (this.#throttle !== undefined) await this.#throttle.ended
     const answer = await this.#exchange(api, version, body, timeoutMs)
     const headerBytes = api.responseHeaderVersion(version) === 1 ? skipTags(answer, 4) : 4
     const decoded = api.responseCodec(version).decode(answer, headerBytes)
     const { throttleTimeMs = 0 } = decoded as { throttleTimeMs?: number }
-    if (throttleTimeMs > 0) this.#restFor(throttleTimeMs)
+    if (throttleTimeMs > 0) this.#muteFor(throttleTimeMs)
     return decoded
   }
 
   /** Holds back requests for the throttle time, while the broker mutes the connection (KIP-219). */
-  #restFor(throttleMs: number): void {
+  #muteFor(throttleMs: number): void {
     const untilMs = this.#clock.monotonicMs() + throttleMs
-    if (this.#closed !== undefined || untilMs <= (this.#rest?.untilMs ?? 0)) return
-    this.#rest?.end()
+    if (this.#closed !== undefined || untilMs <= (this.#throttle?.untilMs ?? 0)) return
+    this.#throttle?.end()
     let end = () => {}
     const ended = new Promise<void>((resolve) => {
       const timer = this.#clock.after(throttleMs, () => end())
       end = () => {
         timer.cancel()
-        if (this.#rest === rest) this.#rest = undefined
+        if (this.#throttle === rest) this.#throttle = undefined
         resolve()
       }
     })
-    const rest: Rest = { untilMs, ended, end: () => end() }
-    this.#rest = rest
+    const rest: Throttle = { untilMs, ended, end: () => end() }
+    this.#throttle = rest
   }
 
   /** Sends a request that has no response (Produce with acks=0). */
@@ -234,7 +235,7 @@ export class BrokerConnection implements ConnectionHandler {
     }
   }
 
-  async #logIn(login: Login, timeoutMs: number, keys = new ScramKeys()): Promise<void> {
+  async #authenticate(login: Login, timeoutMs: number, keys = new ScramKeys()): Promise<void> {
     const { mechanism } = login
     const token = login.mechanism === 'OAUTHBEARER' ? await tokenOf(login) : undefined
     const shake = await this.request(saslHandshake, { mechanism }, timeoutMs, 1)
@@ -265,7 +266,9 @@ export class BrokerConnection implements ConnectionHandler {
     if (lifetimeMs === 0 || this.#closed !== undefined) return
     const renewalMs = Math.min(Math.max(lifetimeMs * RENEWED_AFTER, RENEWAL_MS_MIN), RENEWAL_MS_MAX)
     this.#renewal = this.#clock.after(renewalMs, () => {
-      this.#logIn(login, timeoutMs, keys).catch((error: unknown) => this.#fail(error as Error))
+      this.#authenticate(login, timeoutMs, keys).catch((error: unknown) =>
+        this.#fail(error as Error),
+      )
     })
   }
 
@@ -351,7 +354,7 @@ export class BrokerConnection implements ConnectionHandler {
         return
       }
       if (this.#used - position - 4 < size) break
-      this.#answer(Buffer.from(this.#received.subarray(position + 4, position + 4 + size)))
+      this.#onResponse(Buffer.from(this.#received.subarray(position + 4, position + 4 + size)))
       position += 4 + size
     }
     this.#received.copyWithin(0, position, this.#used)
@@ -370,7 +373,7 @@ export class BrokerConnection implements ConnectionHandler {
     this.#used = needed
   }
 
-  #answer(frame: Buffer): void {
+  #onResponse(frame: Buffer): void {
     const pending = this.#pending.shift()
     if (pending === undefined || pending.correlationId !== frame.readInt32BE(0)) {
       if (pending !== undefined) this.#pending.unshift(pending)
@@ -392,7 +395,7 @@ export class BrokerConnection implements ConnectionHandler {
     if (this.#closed !== undefined) return
     this.#closed = error
     this.#renewal?.cancel()
-    this.#rest?.end()
+    this.#throttle?.end()
     this.#connection?.destroy()
     for (const pending of this.#pending.splice(0)) pending.settle(undefined, error)
   }

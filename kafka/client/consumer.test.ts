@@ -41,7 +41,7 @@ describe('kafka/client/consumer', () => {
   }
   const nowMs = () => cluster.clock.monotonicMs()
 
-  it('reads on at a leader that an answer names', async () => {
+  it('follows the leader hint in a response', async () => {
     write(0, 'a')
     await assign(0)
     assert.deepEqual(await polled(), ['0:a'])
@@ -89,7 +89,7 @@ describe('kafka/client/consumer', () => {
     assert.ok(nowMs() - startMs < 400, `${nowMs() - startMs}`)
   })
 
-  it('goes on with the next leader when one falls silent', async () => {
+  it('switches to the next leader when one stops responding', async () => {
     write(0, 'a')
     await assign(0)
     await polled()
@@ -103,7 +103,7 @@ describe('kafka/client/consumer', () => {
     assert.ok(nowMs() - startMs < 1000, `${nowMs() - startMs}`)
   })
 
-  it('gives what other leaders have while one is missing', async () => {
+  it('returns records from other leaders while one is unavailable', async () => {
     await assign(0, 1, 2)
     fake.kill(2)
     fake.partition('orders', 1).moveTo(-1)
@@ -129,7 +129,7 @@ describe('kafka/client/consumer', () => {
     assert.deepEqual(await polled(), ['0:b'])
   })
 
-  describe('records that were read and are lost (KIP-320)', () => {
+  describe('log truncation (KIP-320)', () => {
     let truncations: Truncation[]
     const truncatedAt1 = { topic: 'orders', partition: 0, fromOffset: 3, toOffset: 1 }
 
@@ -139,7 +139,7 @@ describe('kafka/client/consumer', () => {
       consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100, onTruncation })
     })
 
-    it('are noticed at a new leader, and what it has instead is read', async () => {
+    it('is detected at a new leader, whose records are then read', async () => {
       write(0, 'a', 'b', 'c')
       await assign(0)
       assert.deepEqual(await polled(), ['0:a', '0:b', '0:c'])
@@ -155,7 +155,7 @@ describe('kafka/client/consumer', () => {
       )
     })
 
-    it('are noticed when the new leader has no more than it kept', async () => {
+    it('is detected when the new leader has appended nothing since', async () => {
       write(0, 'a', 'b', 'c')
       await assign(0)
       await polled()
@@ -168,7 +168,7 @@ describe('kafka/client/consumer', () => {
       assert.deepEqual(truncations, [truncatedAt1])
     })
 
-    it('are noticed by a leader that stayed', async () => {
+    it('is detected when the leader stays the same', async () => {
       write(0, 'a', 'b', 'c')
       await assign(0)
       await polled()
@@ -179,7 +179,7 @@ describe('kafka/client/consumer', () => {
       assert.deepEqual(await polled(), ['0:B'])
     })
 
-    it('are noticed by who goes on from a commit', async () => {
+    it('is detected when resuming from a committed offset', async () => {
       write(0, 'a', 'b', 'c')
       const orders = fake.partition('orders', 0)
       orders.truncate(1)
@@ -191,7 +191,7 @@ describe('kafka/client/consumer', () => {
       assert.deepEqual(truncations, [truncatedAt1])
     })
 
-    it('are none when a leader moves and keeps all', async () => {
+    it('is not reported after a clean leader change', async () => {
       write(0, 'a')
       await assign(0)
       await polled()
@@ -208,7 +208,7 @@ describe('kafka/client/consumer', () => {
     })
   })
 
-  it('starts again where it was told to when its offset is gone', async () => {
+  it('applies the reset policy when its offset is out of range', async () => {
     write(0, 'a', 'b', 'c')
     fake.partition('orders', 0).log.logStartOffset = 2
     const place = { topic: 'orders', partition: 0, offset: 0 }
@@ -217,7 +217,7 @@ describe('kafka/client/consumer', () => {
     assert.deepEqual(await polled(), ['0:c'])
   })
 
-  it('finds ends while the leader moves', async () => {
+  it('looks up end offsets during a leader change', async () => {
     write(0, 'a', 'b')
     await assign(0)
     fake.kill(1)
@@ -228,7 +228,7 @@ describe('kafka/client/consumer', () => {
     assert.equal(await fake.world.complete(consumer.offset('orders', 0, 'latest'), 2000), 2)
   })
 
-  it('gives up when no leader answers for as long as it has patience, and has lost nothing', async () => {
+  it('times out when no leader responds, without skipping records', async () => {
     write(0, 'a')
     consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100, patienceMs: 1000 })
     await assign(0)

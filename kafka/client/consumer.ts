@@ -102,8 +102,8 @@ interface Fetched<T> {
 /** Converts fetched batches into poll results. Throws CorruptionError. */
 type Read<T> = (batches: FetchedBatches) => readonly T[]
 
-type FetchAnswer = Infer<typeof fetch.response>
-type PartitionResult = FetchAnswer['responses'][number]['partitions'][number]
+type FetchResult = Infer<typeof fetch.response>
+type PartitionResult = FetchResult['responses'][number]['partitions'][number]
 
 const FETCH_BYTES_MAX = 32 * 1024 * 1024
 const PARTITION_BYTES_MAX = 1024 * 1024
@@ -111,7 +111,7 @@ const PAUSE_MS = 100
 /** How long a preferred read replica is used. Matches the metadata lifetime of other clients. */
 const NEAR_MS = 300_000
 /** Delay before asking other nodes whether an unresponsive leader is still the leader. */
-const FIRST_LOOK_MS = 250
+const FIRST_CHECK_MS = 250
 /** The last Fetch version that uses topic names rather than IDs. */
 const BY_NAME = 12
 /** From this Fetch version, the leader checks for diverging epochs itself. */
@@ -199,7 +199,7 @@ export class Consumer {
     waitMs = 0,
   ): Promise<T> {
     return this.#cluster.waitFor(connection, asked, {
-      firstLookMs: waitMs + FIRST_LOOK_MS,
+      firstLookMs: waitMs + FIRST_CHECK_MS,
       looks: 1,
       isElsewhere: () => this.#cluster.isLedElsewhere(leaderId, places),
     })
@@ -363,7 +363,7 @@ export class Consumer {
     return this.#cluster.known(topic)?.id ?? ZERO_UUID
   }
 
-  async #ask(nodeId: number, positions: readonly Position[]): Promise<FetchAnswer> {
+  async #ask(nodeId: number, positions: readonly Position[]): Promise<FetchResult> {
     const led = positions.filter(({ nearId }) => nearId !== nodeId)
     const connection = await this.#cluster.leaderNode(nodeId, led, this.#options.lane)
     const newest = connection.version(fetch as never)
@@ -415,7 +415,7 @@ export class Consumer {
   async #take<T>(
     position: Position,
     answer: PartitionResult,
-    { nodeEndpoints }: FetchAnswer,
+    { nodeEndpoints }: FetchResult,
     { found, read }: { readonly found: Fetched<T>; readonly read: Read<T> },
   ): Promise<void> {
     const { topic, partition } = position

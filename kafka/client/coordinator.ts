@@ -34,12 +34,12 @@ export async function lookUpCoordinator(
     const isMany = connection.version(findCoordinator as never) >= MANY_KEYS_SINCE
     return { keyType, ...(isMany ? { coordinatorKeys: [key] } : { key }) }
   }
-  const answer = await cluster.askAny(findCoordinator, bodyFor, exceptId)
-  return answer.coordinators[0] ?? answer
+  const response = await cluster.askAny(findCoordinator, bodyFor, exceptId)
+  return response.coordinators[0] ?? response
 }
 
 /** Delay before asking other nodes whether an unresponsive coordinator has been replaced. */
-const FIRST_LOOK_MS = 500
+const FIRST_CHECK_MS = 500
 
 /**
  * Tracks the current coordinator of one group or transactional ID. It uses a separate connection,
@@ -103,7 +103,7 @@ export class CoordinatorLink {
     try {
       const asked = connection.request(api, bodyFor(connection), options.timeoutMs, version)
       return await this.#cluster.waitFor(connection, asked, {
-        firstLookMs: FIRST_LOOK_MS,
+        firstLookMs: FIRST_CHECK_MS,
         looks: 2,
         isElsewhere: async () => {
           const found = await lookUpCoordinator(this.#cluster, this.#key, nodeId, this.#keyType)
@@ -141,13 +141,13 @@ export async function fetchCommitted(
     version >= MANY_GROUPS_SINCE
       ? { groups: [{ groupId: group, topics }] }
       : { groupId: group, topics }
-  const answer = await connection.request(
+  const response = await connection.request(
     offsetFetch,
     version >= MANY_GROUPS_SINCE - 1 ? { ...asked, requireStable: options.requireStable } : asked,
     options.timeoutMs,
     version,
   )
-  const { errorCode, topics: found } = answer.groups[0] ?? answer
+  const { errorCode, topics: found } = response.groups[0] ?? response
   check(errorCode, `committed offsets of group ${group}`)
   return found
 }

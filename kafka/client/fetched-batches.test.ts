@@ -19,7 +19,7 @@ describe('kafka/client/fetched-batches', () => {
   ])
   const fetched = { topic: 't', partition: 0, source, start: 0, end: source.length }
 
-  it('leave out what was aborted, and say of each part from where on it is new', () => {
+  it('omits aborted records, and marks where the unread records of each part start', () => {
     const aborted = [{ producerId: 5, firstOffset: 2 }]
     const parts = committedBatches({ ...fetched, fromOffset: 1 }, aborted)
     assert.deepEqual(
@@ -32,7 +32,7 @@ describe('kafka/client/fetched-batches', () => {
     )
   })
 
-  it('are read one by one as they are read together', () => {
+  it('returns the same records individually and in bulk', () => {
     for (const fromOffset of [0, 1, 2, 4, 5]) {
       const batches = { ...fetched, fromOffset }
       const reader = new BatchReader(batches)

@@ -35,7 +35,7 @@ describe('kafka/client/group-member', () => {
   const callsOf = (api: string) => fake.group.calls.filter((call) => call.startsWith(api))
   const nowMs = () => cluster.clock.monotonicMs()
 
-  it('joins, and reads on where the group is', async () => {
+  it('joins and resumes from the committed offsets', async () => {
     fake.group.committed.set('orders/1', 7)
     assert.deepEqual(await join(), [
       { topic: 'orders', partition: 0, offset: undefined, epoch: -1 },
@@ -47,14 +47,14 @@ describe('kafka/client/group-member', () => {
     assert.equal(fake.group.committed.get('orders/0'), 4)
   })
 
-  it('keeps the leader epoch of what was read with the offset (KIP-320)', async () => {
+  it('commits the leader epoch with the offset (KIP-320)', async () => {
     await join()
     await fake.world.complete(member.commit([{ ...place(0, 4), epoch: 3 }]), 1000)
     assert.equal(fake.group.committedEpochs.get('orders/0'), 3)
     assert.deepEqual((await join())[0], { ...place(0, 4), epoch: 3 })
   })
 
-  it('says who it is and does not leave, when it is a static member (KIP-345)', async () => {
+  it('sends its instance ID and does not leave as a static member (KIP-345)', async () => {
     const options = { group: 'g', topics: ['orders'], heartbeatMs: 500, instanceId: 'one' }
     const one = new GroupMember(cluster, options)
     await fake.world.complete(one.join(), 5000)
@@ -106,7 +106,7 @@ describe('kafka/client/group-member', () => {
       return open
     }
 
-    it('keeps what it has over a change of the group', async () => {
+    it('keeps its partitions during a rebalance', async () => {
       assert.deepEqual(await kept(), [undefined, undefined, undefined])
       share = places.slice(1)
       assert.deepEqual(await kept(), [true, true])
@@ -115,7 +115,7 @@ describe('kafka/client/group-member', () => {
       assert.equal(one.mustRejoin, false)
     })
 
-    it('is heard while it finishes what others wait for', async () => {
+    it('keeps sending heartbeats while it revokes partitions', async () => {
       await kept()
       share = places.slice(1)
       await kept()
@@ -152,7 +152,7 @@ describe('kafka/client/group-member', () => {
       assert.equal(fake.group.members.size, 0)
     })
 
-    it('hears at once that the group has changed again', async () => {
+    it('notices a second rebalance immediately', async () => {
       await kept()
       fake.group.generation++
       await fake.world.runFor(50)
@@ -160,7 +160,7 @@ describe('kafka/client/group-member', () => {
       assert.equal(one.mustRejoin, true)
     })
 
-    it('shares as in an earlier release while there are members of it', async () => {
+    it('uses the older assignor while members of an earlier release are present', async () => {
       await kept()
       assert.equal(one.isCooperative, true)
       fake.group.protocolName = 'range'
@@ -186,7 +186,7 @@ describe('kafka/client/group-member', () => {
     assert.deepEqual(member.identity, { memberId, generation })
   })
 
-  it('finds by its heartbeats that the coordinator moved, soon again and not a beat later', async () => {
+  it('retries a heartbeat promptly after the coordinator moves', async () => {
     await join()
     fake.group.coordinatorId = 3
     await fake.world.runFor(700)
@@ -205,7 +205,7 @@ describe('kafka/client/group-member', () => {
     assert.equal(fake.group.committed.get('orders/0'), 5)
   })
 
-  it('never takes an error for a group that has committed nothing', async () => {
+  it('never mistakes an error for a group without committed offsets', async () => {
     fake.group.committed.set('orders/0', 9)
     fake.group.isLoading = true
     fake.after(300, () => {
@@ -236,7 +236,7 @@ describe('kafka/client/group-member', () => {
     assert.equal(member.mustRejoin, false)
   })
 
-  it('goes on after the coordinator falls silent', async () => {
+  it('continues after the coordinator stops responding', async () => {
     await join()
     fake.freeze(1)
     fake.after(300, () => {
@@ -249,7 +249,7 @@ describe('kafka/client/group-member', () => {
     assert.equal(member.mustRejoin, false)
   })
 
-  it('joins again when it is forgotten, or late', async () => {
+  it('rejoins when its member ID is unknown or its generation is stale', async () => {
     await join()
     fake.group.generation++
     await commit(5)
@@ -264,7 +264,7 @@ describe('kafka/client/group-member', () => {
     assert.equal(fake.group.committed.get('orders/0'), 6)
   })
 
-  it('joins again when it was put out before it knew where to read on', async () => {
+  it('rejoins if it was removed before fetching its offsets', async () => {
     fake.group.hasOpenTransaction = true
     const joined = member.join()
     fake.after(300, () => {
@@ -280,7 +280,7 @@ describe('kafka/client/group-member', () => {
     assert.equal(fake.group.committed.get('orders/0'), 5)
   })
 
-  it('does not commit after a new join what it had before it was put out', async () => {
+  it('does not commit offsets from before its removal after it rejoins', async () => {
     await join()
     fake.group.isLoading = true
     const commit = member.commit([place(0, 5)])
@@ -294,7 +294,7 @@ describe('kafka/client/group-member', () => {
     assert.equal(fake.group.committed.has('orders/0'), false)
   })
 
-  it('gives up when there is no coordinator for as long as it has patience', async () => {
+  it('times out when no coordinator is available', async () => {
     member = new GroupMember(cluster, { group: 'g', topics: ['orders'], patienceMs: 1000 })
     fake.group.coordinatorId = -1
     const isMissing = (error: unknown) => error instanceof KafkaError && error.code === 15
@@ -305,7 +305,7 @@ describe('kafka/client/group-member', () => {
     await assert.rejects(commit(5), isMissing)
   })
 
-  it('leaves, and does not mind when nobody is there to hear it', async () => {
+  it('leaves the group, even if the coordinator is unreachable', async () => {
     await join()
     await fake.world.complete(member.close(), 1000)
     assert.deepEqual(callsOf('leave'), ['leave 1'])

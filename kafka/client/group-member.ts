@@ -282,7 +282,7 @@ export class GroupMember {
       if (this.isCooperative && errors.every((error) => this.#isOfJoin(error))) {
         return errors.length === 0
       }
-      for (const error of errors) this.#mend(error, `commit of group ${this.#options.group}`)
+      for (const error of errors) this.#handleError(error, `commit of group ${this.#options.group}`)
       return errors.length === 0
     })
   }
@@ -295,7 +295,7 @@ export class GroupMember {
 
   /** Returns the error codes of the partitions that were not committed. */
   async #commitOnce(positions: readonly Commit[]): Promise<number[]> {
-    const answer = await this.#coordinator.ask(
+    const response = await this.#coordinator.ask(
       offsetCommit,
       () => ({
         groupId: this.#options.group,
@@ -314,7 +314,7 @@ export class GroupMember {
       }),
       { timeoutMs: this.#cluster.options.timeoutMs, newestVersion: BY_NAME },
     )
-    return answer.topics.flatMap(({ partitions }) =>
+    return response.topics.flatMap(({ partitions }) =>
       partitions.map(({ errorCode }) => errorCode).filter((errorCode) => errorCode !== 0),
     )
   }
@@ -327,7 +327,7 @@ export class GroupMember {
     const connection = this.#coordinator.openConnection
     if (this.#memberId === '' || connection === undefined || this.#instanceId !== null) return
     try {
-      await this.#takeOut(connection, this.#memberId)
+      await this.#sendLeave(connection, this.#memberId)
     } catch (error) {
       // If the request fails, the session expires on its own.
       if (!(error instanceof ClientError)) throw error
@@ -336,10 +336,10 @@ export class GroupMember {
 
   /** Removes another member that is known to be dead, without waiting for its session timeout. */
   async dismiss(memberId: string): Promise<void> {
-    await this.#takeOut(await this.#coordinator.connection(), memberId)
+    await this.#sendLeave(await this.#coordinator.connection(), memberId)
   }
 
-  async #takeOut(connection: BrokerConnection, memberId: string): Promise<void> {
+  async #sendLeave(connection: BrokerConnection, memberId: string): Promise<void> {
     const isMany = connection.version(leaveGroup as never) >= MANY_MEMBERS_SINCE
     const who = isMany ? { members: [{ memberId, groupInstanceId: null }] } : { memberId }
     const body = { groupId: this.#options.group, ...who }
@@ -351,7 +351,7 @@ export class GroupMember {
     if (this.#joins !== this.#coordinator) await this.#coordinator.connection()
     if (this.#isClosed)
       throw new KafkaError(UNKNOWN_MEMBER_ID, 'the member has left its group', true)
-    const answer = await this.#joins.ask(
+    const response = await this.#joins.ask(
       joinGroup,
       () => ({
         groupId: this.#options.group,
@@ -367,17 +367,17 @@ export class GroupMember {
       }),
       { timeoutMs: REBALANCE_TIMEOUT_MS + this.#cluster.options.timeoutMs },
     )
-    if (answer.errorCode === MEMBER_ID_REQUIRED) this.#memberId = answer.memberId
-    if (answer.errorCode !== 0) {
-      this.#mend(answer.errorCode, `group ${this.#options.group}`)
+    if (response.errorCode === MEMBER_ID_REQUIRED) this.#memberId = response.memberId
+    if (response.errorCode !== 0) {
+      this.#handleError(response.errorCode, `group ${this.#options.group}`)
       return undefined
     }
-    this.#memberId = answer.memberId
-    this.#generation = answer.generationId
-    this.#use(this.#assignors.find(({ name }) => name === answer.protocolName))
-    this.#isLeader = answer.leader === answer.memberId
-    const assigns = this.#isLeader && !answer.skipAssignment
-    return this.#sync(assigns ? await this.#assignments(answer.members) : [])
+    this.#memberId = response.memberId
+    this.#generation = response.generationId
+    this.#use(this.#assignors.find(({ name }) => name === response.protocolName))
+    this.#isLeader = response.leader === response.memberId
+    const assigns = this.#isLeader && !response.skipAssignment
+    return this.#sync(assigns ? await this.#assignments(response.members) : [])
   }
 
   /** Switches to the assignor that the coordinator selected. */
@@ -392,7 +392,7 @@ export class GroupMember {
   async #sync(
     assignments: { memberId: string; assignment: Buffer }[],
   ): Promise<Assigned[] | undefined> {
-    const answer = await this.#joins.ask(
+    const response = await this.#joins.ask(
       syncGroup,
       () => ({
         groupId: this.#options.group,
@@ -405,11 +405,11 @@ export class GroupMember {
       }),
       { timeoutMs: REBALANCE_TIMEOUT_MS + this.#cluster.options.timeoutMs },
     )
-    if (answer.errorCode === 0) {
-      this.#userData = assignedUserData(answer.assignment)
-      return decodeAssignment(answer.assignment)
+    if (response.errorCode === 0) {
+      this.#userData = assignedUserData(response.assignment)
+      return decodeAssignment(response.assignment)
     }
-    this.#mend(answer.errorCode, `group ${this.#options.group}`)
+    this.#handleError(response.errorCode, `group ${this.#options.group}`)
     return undefined
   }
 
@@ -452,7 +452,7 @@ export class GroupMember {
     } catch (error) {
       if (error instanceof KafkaError && isCoordinatorElsewhere(error.code)) this.#forget()
       if (error instanceof KafkaError && error.code === UNSTABLE_OFFSET_COMMIT) {
-        await this.#tellUnstable(connection, topics)
+        await this.#notifyUnstable(connection, topics)
       }
       throw error
     }
@@ -462,7 +462,7 @@ export class GroupMember {
     })
   }
 
-  async #tellUnstable(
+  async #notifyUnstable(
     connection: BrokerConnection,
     topics: readonly { name: string; partitionIndexes: readonly number[] }[],
   ): Promise<void> {
@@ -501,7 +501,7 @@ export class GroupMember {
     const timeoutMs = Math.max(sessionTimeoutMs / 3, HEARTBEAT_TIMEOUT_MS_MIN)
     let isMissed = false
     try {
-      const answer = await this.#coordinator.ask(
+      const response = await this.#coordinator.ask(
         heartbeat,
         () => ({
           groupId: this.#options.group,
@@ -515,7 +515,7 @@ export class GroupMember {
       if (generation !== this.#generation) return
       // The join response will supersede this one.
       if (this.#isJoining && this.isCooperative) return
-      this.#mend(answer.errorCode, 'heartbeat')
+      this.#handleError(response.errorCode, 'heartbeat')
     } catch (error) {
       // Retry soon if the coordinator failed or moved. The next commit reports permanent errors.
       isMissed = isTransient(error)
@@ -528,7 +528,7 @@ export class GroupMember {
    * Handles a group error code. Returns if rejoining will fix it, and otherwise throws KafkaError,
    * which is retriable if the coordinator has moved or is still loading.
    */
-  #mend(error: number, context: string): void {
+  #handleError(error: number, context: string): void {
     switch (error) {
       case 0:
         return
@@ -536,11 +536,11 @@ export class GroupMember {
       case REBALANCE_IN_PROGRESS:
         break
       case ILLEGAL_GENERATION:
-        this.#putOut()
+        this.#markEvicted()
         break
       case UNKNOWN_MEMBER_ID:
         this.#memberId = ''
-        this.#putOut()
+        this.#markEvicted()
         break
       default:
         if (isCoordinatorElsewhere(error)) this.#forget()
@@ -556,7 +556,7 @@ export class GroupMember {
   }
 
   /** Records that the group has moved on and other members may own this one's partitions. */
-  #putOut(): void {
+  #markEvicted(): void {
     this.#lossCount++
     this.#generation = -1
     this.#owned = []

@@ -22,7 +22,7 @@ export interface NodesOptions {
   readonly login?: Login | undefined
 }
 
-const FIRST_PATIENCE_MS = 1000
+const FIRST_TIMEOUT_MS = 1000
 
 interface Place {
   readonly made: Promise<BrokerConnection>
@@ -116,7 +116,7 @@ export class Nodes {
 
   /** Returns the timeout for a request to this node when other nodes could be tried instead. */
   patienceMs(connection: BrokerConnection): number {
-    return this.#patienceMs(connection.address)
+    return this.#timeoutMs(connection.address)
   }
 
   answered(connection: BrokerConnection): void {
@@ -159,8 +159,8 @@ export class Nodes {
     this.#failures.set(address, this.#failuresOf(address) + 1)
   }
 
-  #patienceMs(address: string): number {
-    const patienceMs = FIRST_PATIENCE_MS * 2 ** Math.min(this.#failuresOf(address), 20)
+  #timeoutMs(address: string): number {
+    const patienceMs = FIRST_TIMEOUT_MS * 2 ** Math.min(this.#failuresOf(address), 20)
     return Math.min(patienceMs, this.#options.timeoutMs)
   }
 
@@ -169,7 +169,7 @@ export class Nodes {
     const key = `${address} ${lane}`
     const known = this.#places.get(key)
     if (known !== undefined && known.connection?.isOpen !== false) return known.made
-    const timeoutMs = isLastTry ? this.#options.timeoutMs : this.#patienceMs(address)
+    const timeoutMs = isLastTry ? this.#options.timeoutMs : this.#timeoutMs(address)
     const place: Place = { made: this.#open(address, timeoutMs), connection: undefined }
     this.#places.set(key, place)
     place.made.then(

@@ -43,7 +43,7 @@ describe('kafka/client/producer', () => {
     return nowMs() - startMs
   }
 
-  it('follows a leader that an answer names, without asking for metadata', async () => {
+  it('follows the leader hint in a response, without requesting metadata', async () => {
     await sent('a', 0)
     const asked = fake.metadataAsked.get(1)
     fake.partition('orders', 0).moveTo(2)
@@ -52,7 +52,7 @@ describe('kafka/client/producer', () => {
     assert.equal(fake.metadataAsked.get(1), asked)
   })
 
-  it('sends nothing for as long as a broker asks it to wait, and keeps its connection', async () => {
+  it('sends nothing while it is throttled, and keeps its connection', async () => {
     const { quotas, probe } = fake.servers.get(1)!
     const limits = new Map([['producer_byte_rate', 10_000]])
     quotas.set(new QuotaTable([[quotaKey({ 'client-id': null }), limits]]))
@@ -75,7 +75,7 @@ describe('kafka/client/producer', () => {
     assert.deepEqual(valuesOf(0), ['a', 'b'])
   })
 
-  it('goes on with the next leader when one falls silent', async () => {
+  it('switches to the next leader when one stops responding', async () => {
     await sent('a', 0)
     fake.freeze(1)
     fake.after(500, () => fake.partition('orders', 0).moveTo(3))
@@ -84,7 +84,7 @@ describe('kafka/client/producer', () => {
     assert.deepEqual(valuesOf(0), ['a', 'b'])
   })
 
-  it('does not wait for a connection with who leads no more', async () => {
+  it('does not wait for a connection to a former leader', async () => {
     await sent('a', 0)
     fake.cutFromClients(2)
     fake.partition('orders', 1).moveTo(3)
@@ -93,7 +93,7 @@ describe('kafka/client/producer', () => {
     assert.deepEqual(valuesOf(1), ['b'])
   })
 
-  it('writes a batch once when its answer is lost', async () => {
+  it('writes a batch only once when its response is lost', async () => {
     await sent('a', 0)
     fake.partition('orders', 0).losesAnswer = true
     fake.after(100, () => fake.partition('orders', 0).moveTo(2))
@@ -103,7 +103,7 @@ describe('kafka/client/producer', () => {
     assert.deepEqual(valuesOf(0), ['a', 'b', 'c'])
   })
 
-  it('keeps the order of what is sent at once, through it all', async () => {
+  it('keeps concurrent sends in order across failures', async () => {
     const values = Array.from({ length: 30 }, (_, i) => `v${i}`)
     const all = Promise.all(values.map((value) => send(value, 0)))
     await fake.world.runFor(4)
@@ -134,7 +134,7 @@ describe('kafka/client/producer', () => {
     assert.equal((await fake.world.complete(waiting, 1000))[0]!.partition, 1)
   })
 
-  it('waits while no node can be reached, once one was', async () => {
+  it('keeps retrying while no node is reachable, if one was before', async () => {
     await sent('a', 0)
     for (const nodeId of fake.nodeIds) fake.kill(nodeId)
     const waiting = send('b', 0)
@@ -164,7 +164,7 @@ describe('kafka/client/producer', () => {
     assert.ok(after?.endsWith('/0') && after !== before, after)
   })
 
-  it('fails at once on what does not pass', async () => {
+  it('fails immediately on a non-retriable error', async () => {
     await assert.rejects(
       fake.world.complete(send('a', 3), 1000),
       (error: unknown) => error instanceof KafkaError && error.code === 3,

@@ -60,7 +60,7 @@ interface Batch {
 const NO_PRODUCER_ID = { producerId: -1, producerEpoch: -1 }
 const ANY_TOPIC = { allowAutoTopicCreation: true }
 /** Delay before asking other nodes whether an unresponsive leader is still the leader. */
-const FIRST_LOOK_MS = 250
+const FIRST_CHECK_MS = 250
 /** Limit on attempts that follow leader hints without a backoff, to avoid looping. */
 const HOPS_MAX = 3
 /** The last Produce version that uses topic names rather than IDs. */
@@ -247,7 +247,7 @@ export class Producer {
       connection,
       this.#produce(connection, batch, bytes),
       {
-        firstLookMs: FIRST_LOOK_MS,
+        firstLookMs: FIRST_CHECK_MS,
         looks: 1,
         isElsewhere: () => this.#cluster.isLedElsewhere(leaderId, [batch]),
       },
@@ -288,14 +288,14 @@ export class Producer {
   }
 
   async #askIdentity(): Promise<Identity> {
-    const answer = await this.#cluster.askAny(initProducerId, () => ({
+    const response = await this.#cluster.askAny(initProducerId, () => ({
       transactionalId: null,
       transactionTimeoutMs: 0x7fff_ffff,
       producerId: -1,
       producerEpoch: -1,
     }))
-    check(answer.errorCode, 'failed to get a producer ID')
-    const { producerId, producerEpoch } = answer
+    check(response.errorCode, 'failed to get a producer ID')
+    const { producerId, producerEpoch } = response
     return { producerId, producerEpoch, sequences: new Map() }
   }
 }

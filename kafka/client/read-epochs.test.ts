@@ -22,7 +22,7 @@ describe('kafka/client/read-epochs', () => {
     assert.equal(epochs.last, -1)
   })
 
-  it('goes back behind an epoch that the leader never had', () => {
+  it('rewinds past an epoch that the leader never had', () => {
     const epochs = new ReadEpochs(2, 5)
     epochs.onRead(3, 8)
     const end = { epoch: 2, endOffset: 15 }

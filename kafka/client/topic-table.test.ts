@@ -16,7 +16,7 @@ describe('kafka/client/topic-table', () => {
   const leadersOf = (table: TopicTable) =>
     table.peek('t')?.partitions.map(({ leaderId, leaderEpoch }) => [leaderId, leaderEpoch])
 
-  it('keeps leaders of newer epochs than those that it is told', () => {
+  it('keeps leaders whose epochs are newer than those in the metadata', () => {
     const table = new TopicTable()
     table.merge(told(ID, [1, 5], [2, 5], [3, 5]))
     table.merge(told(ID, [2, 4], [-1, 5], [1, 6]))
@@ -27,14 +27,14 @@ describe('kafka/client/topic-table', () => {
     ])
   })
 
-  it('believes what it is told of another topic with the same name', () => {
+  it('accepts the metadata of a recreated topic', () => {
     const table = new TopicTable()
     table.merge(told(ID, [1, 5]))
     table.merge(told(OTHER_ID, [2, 0]))
     assert.deepEqual(leadersOf(table), [[2, 0]])
   })
 
-  it('believes brokers that know no epochs or no ids', () => {
+  it('accepts metadata without leader epochs or topic IDs', () => {
     const table = new TopicTable()
     table.merge(told(ID, [1, 5]))
     table.merge(told(ZERO_UUID, [2, -1]))
@@ -50,7 +50,7 @@ describe('kafka/client/topic-table', () => {
     assert.equal(leadersOf(table)?.length, 2)
   })
 
-  it('learns leaders by the way, when they are news', () => {
+  it('applies leader hints that have a newer epoch', () => {
     const table = new TopicTable()
     assert.equal(table.learn('t', 0, { leaderId: 2, leaderEpoch: 6 }), false)
     table.merge(told(ID, [1, 5]))
@@ -61,7 +61,7 @@ describe('kafka/client/topic-table', () => {
     assert.deepEqual(leadersOf(table), [[2, 6]])
   })
 
-  it('has no answer for a suspected topic until it is told again', () => {
+  it('returns nothing for a stale topic until it is refreshed', () => {
     const table = new TopicTable()
     table.merge(told(ID, [1, 5]))
     assert.equal(table.get('t')?.id, ID)

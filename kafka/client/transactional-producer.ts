@@ -69,7 +69,7 @@ export class TransactionalProducer {
   readonly #sends = new Set<Promise<unknown>>()
   #hasOffsets = false
   /** True if the group rejected the offsets, without which the transaction must not commit. */
-  #areOffsetsRefused = false
+  #areOffsetsRejected = false
   /** True if sequence numbers may have been used, so the epoch must be bumped to reset them. */
   #needsEpoch = false
   /** True if abort() found that the transaction had already committed. */
@@ -95,13 +95,13 @@ export class TransactionalProducer {
   /** Fences earlier producers with this transactional ID and aborts their open transaction. */
   async open(): Promise<void> {
     const before = this.#identity
-    const answer = await this.#ask(initProducerId, {
+    const response = await this.#ask(initProducerId, {
       transactionalId: this.#options.transactionalId,
       transactionTimeoutMs: this.#options.transactionTimeoutMs ?? DEADLINE_MS,
       producerId: before?.producerId ?? -1,
       producerEpoch: before?.producerEpoch ?? -1,
     })
-    const { producerId, producerEpoch } = answer
+    const { producerId, producerEpoch } = response
     this.#identity = { producerId, producerEpoch, sequences: new Map() }
     this.#needsEpoch = false
     this.#state = 'ready'
@@ -140,10 +140,10 @@ export class TransactionalProducer {
     if (positions.length === 0) return
     try {
       await this.#sendOffsets(member, positions)
-      this.#areOffsetsRefused = false
+      this.#areOffsetsRejected = false
     } catch (error) {
       const isLate = error instanceof KafkaError && error.code === ILLEGAL_GENERATION
-      if (isLate) this.#areOffsetsRefused = true
+      if (isLate) this.#areOffsetsRejected = true
       else this.#onFailure(error)
       throw error
     }
@@ -178,8 +178,8 @@ export class TransactionalProducer {
     await persist(this.#cluster, this.#deadlineMs(), async () => {
       const { timeoutMs } = this.#cluster.options
       const options = { timeoutMs, newestVersion: OFFSETS_VERSION }
-      const answer = await link.ask(txnOffsetCommit, () => body, options)
-      for (const topic of answer.topics) {
+      const response = await link.ask(txnOffsetCommit, () => body, options)
+      for (const topic of response.topics) {
         for (const { partitionIndex, errorCode } of topic.partitions) {
           if (errorCode !== 0) link.forget()
           check(errorCode, `offsets of ${topic.name}-${partitionIndex} in a transaction`)
@@ -195,7 +195,7 @@ export class TransactionalProducer {
   async commit(): Promise<void> {
     await Promise.all(this.#sends)
     if (this.#state !== 'undecided') this.#expectOpen()
-    if (this.#areOffsetsRefused)
+    if (this.#areOffsetsRejected)
       throw new Error('the group rejected the offsets; abort the transaction')
     if (this.#isKnown) {
       this.#state = 'undecided'
@@ -251,7 +251,7 @@ export class TransactionalProducer {
   #settle(): void {
     this.#partitions.clear()
     this.#hasOffsets = false
-    this.#areOffsetsRefused = false
+    this.#areOffsetsRejected = false
   }
 
   /** Implements `Transaction.join` for the underlying producer. */
@@ -275,8 +275,8 @@ export class TransactionalProducer {
       v3AndBelowTopics: [{ name: topic, partitions: [partition] }],
     }
     await persist(this.#cluster, this.#deadlineMs(), async () => {
-      const answer = await this.#askOnce(addPartitionsToTxn, body, ADD_PARTITIONS_VERSION)
-      const error = answer.resultsByTopicV3AndBelow[0]?.resultsByPartition[0]?.partitionErrorCode
+      const response = await this.#askOnce(addPartitionsToTxn, body, ADD_PARTITIONS_VERSION)
+      const error = response.resultsByTopicV3AndBelow[0]?.resultsByPartition[0]?.partitionErrorCode
       this.#expect(error ?? -1, `${topic}-${partition} in a transaction`)
     })
   }
@@ -287,9 +287,9 @@ export class TransactionalProducer {
     version?: number,
   ) {
     return persist(this.#cluster, this.#deadlineMs(), async () => {
-      const answer = await this.#askOnce(api, body, version)
-      this.#expect((answer as { errorCode: number }).errorCode, this.#options.transactionalId)
-      return answer
+      const response = await this.#askOnce(api, body, version)
+      this.#expect((response as { errorCode: number }).errorCode, this.#options.transactionalId)
+      return response
     })
   }
 

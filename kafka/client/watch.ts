@@ -20,24 +20,24 @@ const POLL_AGAIN_MS = 100
 /** Waits for `answer`. Calls `giveUp` with ClientError 'moved' if the target has moved. */
 export async function watched<T>(
   clock: Clock,
-  answer: Promise<T>,
+  response: Promise<T>,
   options: WatchOptions,
   giveUp: (why: ClientError) => void,
 ): Promise<T> {
   let isOver = false
   let timer: Timer | undefined
-  let said = 0
-  const look = async (): Promise<void> => {
+  let confirmations = 0
+  const check = async (): Promise<void> => {
     const isElsewhere = await options.isElsewhere().catch(() => false)
-    said = isElsewhere ? said + 1 : 0
+    confirmations = isElsewhere ? confirmations + 1 : 0
     if (isOver) return
-    if (said >= options.looks)
+    if (confirmations >= options.looks)
       giveUp(new ClientError('moved', 'the leader or coordinator moved to another node'))
-    else timer = clock.after(POLL_AGAIN_MS, () => void look())
+    else timer = clock.after(POLL_AGAIN_MS, () => void check())
   }
-  timer = clock.after(options.firstLookMs, () => void look())
+  timer = clock.after(options.firstLookMs, () => void check())
   try {
-    return await answer
+    return await response
   } finally {
     isOver = true
     timer.cancel()

@@ -94,19 +94,19 @@ export class SlowRequests {
     }
     const give = (value: unknown) => encode(api, ticket, value)
     const handle = (allowed: unknown) => {
-      const answer = api.handle!(context, allowed)
-      if (!(answer instanceof Promise)) return answer
-      return answer.catch((error: unknown) => {
-        if (!(error instanceof Unavailable) || api.refuse === undefined) throw error
+      const response = api.handle!(context, allowed)
+      if (!(response instanceof Promise)) return response
+      return response.catch((error: unknown) => {
+        if (!(error instanceof Unavailable) || api.errorResponse === undefined) throw error
         const { errorCode, message } = error
         const failure = { errorCode: api.unavailableCode ?? errorCode, message }
-        return api.refuse(context, allowed, failure)
+        return api.errorResponse(context, allowed, failure)
       })
     }
     return () => {
-      const answer = passAndAudit(api, context, request, handle)
-      if (answer instanceof Promise) return answer.then(give)
-      give(answer)
+      const response = passAndAudit(api, context, request, handle)
+      if (response instanceof Promise) return response.then(give)
+      give(response)
       return undefined
     }
   }
@@ -151,11 +151,11 @@ export function encode(api: Api, ticket: Ticket, value: unknown): void {
     // Responses echo client input, so even a failed assertion must only close the connection.
     throw new Error(`failed to encode the ${api.name} response: ${error}`, { cause: error })
   }
-  const answer = writer.finish()
-  writeResponseHeader(answer, 0, answer.length - headerBytes, correlationId, headerVersion)
-  ticket.chunk = new Chunk(answer, undefined)
+  const response = writer.finish()
+  writeResponseHeader(response, 0, response.length - headerBytes, correlationId, headerVersion)
+  ticket.chunk = new Chunk(response, undefined)
   ticket.start = 0
-  ticket.end = answer.length
+  ticket.end = response.length
   const { errorCode } = value as { errorCode?: unknown }
   if (typeof errorCode === 'number') ticket.error = errorCode
 }

@@ -101,13 +101,15 @@ export class ConnectionCounts {
     const nowMs = this.#clock.monotonicMs()
     this.#ofAddresses.purge(nowMs)
     const waitMs = this.#ofAddresses.get(address, match.perSecond).tryToUse(1, nowMs)
-    return this.#said(Math.min(waitMs, this.#quotas.options.waitMsMax))
+    return this.#report(Math.min(waitMs, this.#quotas.options.waitMsMax))
   }
 
   /** Applies the broker's and the listener's creation rate. Returns the delay for the client. */
   delayMs(listener: string): number {
     const nowMs = this.#clock.monotonicMs()
-    return this.#said(Math.max(this.#broker.delayMs(nowMs), this.#scopeOf(listener).delayMs(nowMs)))
+    return this.#report(
+      Math.max(this.#broker.delayMs(nowMs), this.#scopeOf(listener).delayMs(nowMs)),
+    )
   }
 
   add(listener: string, address: string): void {
@@ -126,13 +128,13 @@ export class ConnectionCounts {
     return scope
   }
 
-  #said(waitMs: number): number {
+  #report(waitMs: number): number {
     return this.#quotas.said('connection', waitMs)
   }
 }
 
 /** A rejected connection that is closed after a delay, so that fast retries gain nothing. */
-export class RefusedConnection implements ConnectionHandler, ManagedConnection {
+export class RejectedConnection implements ConnectionHandler, ManagedConnection {
   readonly #connection: Connection
   readonly #timer: Timer
   readonly #onGone: (connection: ManagedConnection) => void

@@ -31,7 +31,7 @@ function askApi() {
         calls.push({ name, resolve: () => resolve({ errorCode: 0, name }), reject })
       })
     },
-    refuse: (_context, _request, { errorCode, message }) => ({ errorCode, name: message }),
+    errorResponse: (_context, _request, { errorCode, message }) => ({ errorCode, name: message }),
   }) as unknown as Api
   return { api, calls }
 }
@@ -80,7 +80,7 @@ describe('kafka/server/connection', () => {
   const whole = (name = 'now', correlationId = 9) => frame(ask.api, 0, correlationId, { name })
 
   describe('frames', () => {
-    it('finds requests however the stream is cut', () => {
+    it('parses requests however the stream is fragmented', () => {
       const stream = Buffer.concat([
         whole('now', 1),
         frame(produce, 9, 2, produceRequest(0)),
@@ -98,7 +98,7 @@ describe('kafka/server/connection', () => {
       }
     })
 
-    it('grows with what has arrived, not with what is declared', () => {
+    it('grows its buffer with the received bytes, not the declared size', () => {
       const { memory } = fixture.server
       const before = memory.usedBytes
       const head = Buffer.alloc(8)
@@ -166,7 +166,7 @@ describe('kafka/server/connection', () => {
       assert.equal(client.connection.isDestroyed, true)
     })
 
-    it('takes large requests with records only', async () => {
+    it('accepts large requests only for Produce', async () => {
       await prepare({ otherRequestBytesMax: 1000 })
       const head = Buffer.from('000003e900000009', 'hex')
       client.connection.send(head)
@@ -182,7 +182,7 @@ describe('kafka/server/connection', () => {
   })
 
   describe('versions', () => {
-    it('answers an unknown version of ApiVersions in version 0, with error 35', () => {
+    it('responds to an unknown ApiVersions version with error 35 in version 0', () => {
       for (const version of [5, 99, -1]) {
         const bytes = frame(apiVersions, 4, 7, { clientSoftwareName: 'x' })
         bytes.writeInt16BE(version, 6)
@@ -222,7 +222,7 @@ describe('kafka/server/connection', () => {
   })
 
   describe('order', () => {
-    it('answers hot requests in order, whichever is done first', () => {
+    it('responds to fast-path requests in order, whichever completes first', () => {
       client.send(produce, 9, produceRequest(-1))
       client.send(fetch, 4, fetchRequest(5000, 1))
       client.send(produce, 9, produceRequest(1))
@@ -240,7 +240,7 @@ describe('kafka/server/connection', () => {
       assert.equal(client.connection.writes, 2)
     })
 
-    it('begins nothing behind a slow request until that is done', async () => {
+    it('starts no later request until a slow-path request completes', async () => {
       client.send(ask.api, 1, { name: 'first' })
       client.send(produce, 9, produceRequest(0))
       client.send(ask.api, 0, { name: 'second' })
@@ -259,7 +259,7 @@ describe('kafka/server/connection', () => {
       assert.deepEqual(client.correlationIds(), [0, 2])
     })
 
-    it('begins a slow request while hot ones wait', () => {
+    it('starts a slow-path request while fast-path requests are waiting', () => {
       client.send(fetch, 4, fetchRequest(5000))
       client.send(ask.api, 0, { name: 'now' })
       client.send(ask.api, 0, { name: 'later' })
@@ -269,7 +269,7 @@ describe('kafka/server/connection', () => {
       assert.deepEqual(client.correlationIds(), [0, 1])
     })
 
-    it('keeps the order of answers under any order of completion', async () => {
+    it('keeps responses in order for any order of completion', async () => {
       const kind = fc.constantFrom('slow', 'now', 'replicated', 'written', 'fetch')
       await fc.assert(
         fc.asyncProperty(
@@ -327,7 +327,7 @@ describe('kafka/server/connection', () => {
   })
 
   describe('limits', () => {
-    it('stops reading while too many requests are unanswered', async () => {
+    it('stops reading while too many requests are in flight', async () => {
       await prepare({ unansweredMax: 3 })
       for (let i = 0; i < 5; i++) client.send(produce, 9, produceRequest(-1))
       assert.equal(partition().batches.length, 3)
@@ -376,7 +376,7 @@ describe('kafka/server/connection', () => {
       assert.equal(fixture.server.probe.closedBy('stalled'), 1)
     })
 
-    it('keeps answers until they have left', () => {
+    it('keeps response buffers until they have been sent', () => {
       client.connection.isReading = false
       const { memory } = fixture.server
       for (let i = 0; i < 8; i++) partition().store(batchOf(1, 2000))
@@ -402,7 +402,7 @@ describe('kafka/server/connection', () => {
       assert.equal(client.connection.isDestroyed, true)
     })
 
-    it('closes idle connections, but not one that waits for an answer', async () => {
+    it('closes idle connections, but not one that awaits a response', async () => {
       await prepare({ idleMs: 1000 })
       const waiting = fixture.client()
       waiting.send(ask.api, 0, { name: 'long' })
@@ -416,7 +416,7 @@ describe('kafka/server/connection', () => {
       assert.equal(fixture.server.probe.closedBy('idle'), 1)
     })
 
-    it('refuses connections beyond the limits', async () => {
+    it('rejects connections beyond the limits', async () => {
       await prepare({ connectionsMax: 4, connectionsPerAddressMax: 2 })
       const [b, c, d, e, f] = ['127.0.0.1', '127.0.0.1', '10.0.0.1', '10.0.0.2', '10.0.0.3'].map(
         (address) => fixture.client(address).connection,
@@ -439,7 +439,7 @@ describe('kafka/server/connection', () => {
       assert.equal(fixture.client().connection.isDestroyed, false)
     })
 
-    it('lets one at a time gather a request when memory is short', async () => {
+    it('lets only one connection buffer a request when memory is short', async () => {
       await prepare({ memoryBytes: 100_000 })
       const big = frame(produce, 9, 1, {
         ...produceRequest(0),
@@ -475,7 +475,7 @@ describe('kafka/server/connection', () => {
   })
 
   describe('faults', () => {
-    it('closes when a handler throws, and says so', async () => {
+    it('closes the connection and logs an error when a handler throws', async () => {
       client.send(ask.api, 0, { name: 'throw' })
       assert.equal(client.connection.isDestroyed, true)
       assert.equal(lastLine()!.fields?.['event'], 'request.failed')
@@ -486,7 +486,7 @@ describe('kafka/server/connection', () => {
       assert.equal(client.connection.isDestroyed, true)
     })
 
-    it('answers when a handler can have no answer from elsewhere', async () => {
+    it('returns an error response when a handler fails with Unavailable', async () => {
       client.send(ask.api, 1, { name: 'forwarded' })
       ask.calls[0]!.reject(new Unavailable(7, 'nobody leads'))
       await settle()
@@ -537,7 +537,7 @@ describe('kafka/server/connection', () => {
   })
 
   describe('clients at the wrong node', () => {
-    it('are told so at once, and a line in ten seconds says who', () => {
+    it('get an error immediately, and are logged once in ten seconds', () => {
       fixture.data.topic('orders')!.partitions[0] = undefined
       client.send(fetch, 12, fetchRequest(0))
       client.send(fetch, 12, fetchRequest(0))
@@ -574,7 +574,7 @@ describe('kafka/server/connection', () => {
   })
 
   describe('stop', () => {
-    it('lets answers leave, waits for no data, and ends every connection', async () => {
+    it('completes delayed fetches, sends responses and closes all connections', async () => {
       const idle = fixture.client()
       client.send(fetch, 4, fetchRequest(60_000))
       const slow = fixture.client()
@@ -597,7 +597,7 @@ describe('kafka/server/connection', () => {
       assert.equal(fixture.clock.timerCount, 0)
     })
 
-    it('ends what does not end by itself', async () => {
+    it('forcibly closes connections that do not drain', async () => {
       client.send(ask.api, 0, { name: 'never' })
       const closed = fixture.server.close()
       await settle()

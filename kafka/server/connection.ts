@@ -71,7 +71,7 @@ export class KafkaConnection
   readonly #connection: Connection
   readonly #deps: ServerDeps
   readonly #frames: FrameCutter
-  readonly #answers: ResponseQueue
+  readonly #responses: ResponseQueue
   readonly #onGone: (connection: KafkaConnection) => void
   readonly #out: Uint8Array[] = []
   #closeReason: CloseReason | undefined
@@ -113,7 +113,7 @@ export class KafkaConnection
       produceBytesMax: deps.options.requestBytesMax,
       otherBytesMax: deps.options.otherRequestBytesMax,
     })
-    this.#answers = new ResponseQueue(deps.probe)
+    this.#responses = new ResponseQueue(deps.probe)
     this.activeMs = deps.clock.monotonicMs()
     this.requestConnection = new ConnectionHandle(this, this.activeMs)
     deps.probe.onOpened(this.listener)
@@ -147,7 +147,7 @@ export class KafkaConnection
     this.#closeReason ??= error === undefined ? 'client' : 'broken'
     this.#frames.close()
     this.#deps.memory.forget(this)
-    this.#answers.abandon()
+    this.#responses.abandon()
     if (this.#softwareRow !== undefined) this.#deps.probe.onSoftwareGone(this.#softwareRow)
     this.#deps.probe.onClosed(this.listener, this.#closeReason)
     this.#onGone(this)
@@ -157,7 +157,7 @@ export class KafkaConnection
 
   isAccepting(): boolean {
     const { options } = this.#deps
-    const { unanswered, plannedBytes, readyBytes, heapBytes } = this.#answers
+    const { unanswered, plannedBytes, readyBytes, heapBytes } = this.#responses
     const owedBytes = plannedBytes + readyBytes + heapBytes + this.#unsentBytes
     return (
       !this.#isBusy &&
@@ -171,7 +171,7 @@ export class KafkaConnection
 
   onBadSize(sizeBytes: number, maxBytes: number, buffer: Buffer, at: number): void {
     const guess = guessProtocol(buffer, at)
-    this.#refuse('malformed', guess === undefined ? 'invalid request size' : `received ${guess}`, {
+    this.#reject('malformed', guess === undefined ? 'invalid request size' : `received ${guess}`, {
       sizeBytes,
       maxBytes,
     })
@@ -185,21 +185,21 @@ export class KafkaConnection
     try {
       header.parse(buffer, start, end)
       if (this.reauthentication?.allows(header.apiKey, this.activeMs) === false) {
-        this.#refuse('denied', 'the SASL session expired without re-authentication', {})
+        this.#reject('denied', 'the SASL session expired without re-authentication', {})
         return
       }
       const isServed = quotas.isOn
         ? this.#handleCounted(header, buffer, start, end)
         : this.#handle(header, buffer, start, end)
       if (!isServed) {
-        this.#refuse('unsupported', 'unsupported API key or version', {
+        this.#reject('unsupported', 'unsupported API key or version', {
           apiKey: header.apiKey,
           apiVersion: header.apiVersion,
         })
       }
     } catch (error) {
       if (!(error instanceof WireError)) throw error
-      this.#refuse('malformed', 'malformed request', {
+      this.#reject('malformed', 'malformed request', {
         apiKey: header.apiKey,
         apiVersion: header.apiVersion,
         sizeBytes: end - start,
@@ -281,7 +281,7 @@ export class KafkaConnection
     ticket.receivedMs = this.activeMs
     ticket.requestBytes = SIZE_BYTES + frameBytes
     ticket.throttleMs = this.#deps.hot.account?.request() ?? 0
-    this.#answers.push(ticket)
+    this.#responses.push(ticket)
     return ticket
   }
 
@@ -348,11 +348,11 @@ export class KafkaConnection
   // Responses
 
   accept(ticket: Ticket): void {
-    this.#answers.push(ticket)
+    this.#responses.push(ticket)
   }
 
   onPlanned(ticket: Ticket): void {
-    this.#answers.onPlanned(ticket)
+    this.#responses.onPlanned(ticket)
   }
 
   get isCongested(): boolean {
@@ -367,19 +367,19 @@ export class KafkaConnection
   }
 
   onTorn(): void {
-    this.#refuse('failed', 'failed to read records for a partly sent response', {})
+    this.#reject('failed', 'failed to read records for a partly sent response', {})
   }
 
   onDone(ticket: Ticket): void {
     const { error, apiKey } = ticket
     if (error !== 0) this.#deps.misdirected.look(error, apiKey, this.#connection.remote)
-    this.#answers.onDone(ticket)
+    this.#responses.onDone(ticket)
     if (ticket.throttleMs > 0) this.throttle(ticket.throttleMs)
     if (!this.queued) this.#deps.turn.connections(this)
   }
 
   closeAfterProduceError(): void {
-    this.#refuse('produce_error', 'a Produce request with acks=0 failed', {})
+    this.#reject('produce_error', 'a Produce request with acks=0 failed', {})
   }
 
   closeAfterLateRequest(): void {
@@ -390,7 +390,7 @@ export class KafkaConnection
   /** Sends all ready responses in one write at the end of the event loop iteration. */
   flush(): void {
     if (this.isClosed) return
-    if (this.#answers.hasReady) this.#send()
+    if (this.#responses.hasReady) this.#send()
     this.#settle()
     this.#proceed()
     if (this.#isDraining) this.#endWhenDrained()
@@ -399,7 +399,7 @@ export class KafkaConnection
   #send(): void {
     const out = this.#out
     const nowMs = this.#deps.clock.monotonicMs()
-    const bytes = this.#answers.collect(out, nowMs)
+    const bytes = this.#responses.collect(out, nowMs)
     if (bytes === 0) return
     if (this.#unsentBytes === 0) this.activeMs = nowMs
     this.#deps.probe.bytesOut += bytes
@@ -411,9 +411,9 @@ export class KafkaConnection
   #settle(): void {
     const before = this.#unsentBytes
     this.#unsentBytes = this.#connection.queuedBytes()
-    this.#answers.settle(this.#unsentBytes)
+    this.#responses.settle(this.#unsentBytes)
     if (this.#unsentBytes < before) this.activeMs = this.#deps.clock.monotonicMs()
-    if (!this.isCongested) this.#answers.onRoom()
+    if (!this.isCongested) this.#responses.onWritable()
   }
 
   #proceed(): void {
@@ -453,10 +453,10 @@ export class KafkaConnection
   /** Called periodically to close the connection if it is stalled or idle. */
   sweep(nowMs: number): void {
     if (this.isClosed) return
-    if (this.#answers.holdsChunks || this.#unsentBytes > 0) this.#settle()
+    if (this.#responses.holdsChunks || this.#unsentBytes > 0) this.#settle()
     const restMs = nowMs - this.activeMs
     const { options } = this.#deps
-    const isInsideRequest = this.#frames.gatheredBytes > 0 && this.#answers.unanswered === 0
+    const isInsideRequest = this.#frames.gatheredBytes > 0 && this.#responses.unanswered === 0
     const isWaitedFor = this.#deps.memory.waiterCount > 0
     // A paused connection cannot make progress, so it is not stalled. The exception is a throttled
     // one, which must not hold on to memory that others are waiting for.
@@ -464,7 +464,7 @@ export class KafkaConnection
     const isStuck = this.#unsentBytes > 0 || (isInsideRequest && !isExcused)
     const stallMs = isWaitedFor ? Math.min(STALL_MS_SHORT, options.stallMs) : options.stallMs
     if (isStuck && restMs > stallMs) {
-      this.#refuse(
+      this.#reject(
         'stalled',
         'the client stopped reading responses or stalled in the middle of a request',
         {
@@ -472,7 +472,7 @@ export class KafkaConnection
           gatheredBytes: this.#frames.gatheredBytes,
         },
       )
-    } else if (restMs > options.idleMs && this.#answers.unanswered === 0) this.close('idle')
+    } else if (restMs > options.idleMs && this.#responses.unanswered === 0) this.close('idle')
   }
 
   /** Graceful close: stops accepting requests, sends pending responses, then ends the stream. */
@@ -482,17 +482,17 @@ export class KafkaConnection
     // Stop throttling, because the end of the stream must be read.
     this.#throttle?.cancel()
     this.#throttle = undefined
-    this.#answers.hurry()
+    this.#responses.hurry()
     if (!this.queued) this.#deps.turn.connections(this)
   }
 
   #endWhenDrained(): void {
-    if (this.#answers.unanswered > 0 || this.isClosed) return
+    if (this.#responses.unanswered > 0 || this.isClosed) return
     this.#closeReason = this.#drainReason
     this.#connection.end()
   }
 
-  #refuse(reason: CloseReason, message: string, fields: Record<string, unknown>): void {
+  #reject(reason: CloseReason, message: string, fields: Record<string, unknown>): void {
     if (this.isClosed) return
     this.#deps.logger.warn(`Connection closed: ${message}`, {
       event: 'connection.closed',

@@ -78,7 +78,7 @@ describe('kafka/server and golden requests', () => {
     assert.ok(compared > 30)
   })
 
-  it('produce takes each, and answers when it is asked to', async () => {
+  it('produce accepts each request, and responds unless acks=0', async () => {
     const fixture = new Fixture()
     await fixture.start()
     let answered = 0

@@ -115,7 +115,7 @@ describe('kafka/server/listener', () => {
     return client
   }
 
-  it('takes records of many sizes in a row, and gives them back byte for byte', async () => {
+  it('returns pipelined records of many sizes byte for byte', async () => {
     const client = await connect()
     const batches = [1, 1000, 40_000, 70_000, 900_000, 3, 500_000].map((size) => batchOf(1, size))
     const sent = batches.map((records, i) =>
@@ -145,7 +145,7 @@ describe('kafka/server/listener', () => {
     assert.ok(server.memory.usedBytes <= 16 * 1024)
   })
 
-  it('gives large answers byte for byte, while other readers leave in the middle of theirs', async () => {
+  it('returns large responses intact while other consumers disconnect', async () => {
     for (let i = 0; i < 6; i++) partition().store(batchOf(1, 1_000_000 + i))
     partition().commit()
     const reader = await connect()
@@ -184,7 +184,7 @@ describe('kafka/server/listener', () => {
     client.connection.destroy()
   })
 
-  it('stops: answers what waits, then ends', async () => {
+  it('responds to delayed requests on shutdown, then closes', async () => {
     const client = await connect()
     const request = {
       replicaId: -1,

@@ -33,7 +33,7 @@ import { SlowRequests } from './api-dispatch.ts'
 import { SaslConnection } from './auth/sasl-handshake.ts'
 import { SaslListener } from './auth/sasl-session.ts'
 import { KafkaConnection } from './connection.ts'
-import { ConnectionCounts, RefusedConnection } from './connection-limits.ts'
+import { ConnectionCounts, RejectedConnection } from './connection-limits.ts'
 import { DeadlineWheel } from './deadlines.ts'
 import type { ServerDeps } from './deps.ts'
 import { ColdReads } from './fetch/cold-reads.ts'
@@ -53,7 +53,7 @@ const SESSION_PARTITIONS_MAX = 500_000
 const SWEEP_MS_MIN = 50
 const SWEEP_MS_MAX = 2000
 /** Allowance for the per-partition fields of a Fetch response, on top of its records. */
-const ANSWER_BYTES_MARGIN = 64 * 1024 * 1024
+const RESPONSE_BYTES_MARGIN = 64 * 1024 * 1024
 
 export interface KafkaServerDeps {
   readonly network: Network
@@ -95,7 +95,7 @@ type Open = (options: {
   onGone(connection: ManagedConnection): void
 }) => ManagedConnection & ConnectionHandler
 
-const REFUSALS = {
+const REJECTION_REASONS = {
   limit: 'a connection limit or quota was reached',
   denied: 'the client certificate matches no rule in ssl.principal.mapping.rules',
 } as const
@@ -123,7 +123,7 @@ export class KafkaServer {
   /**
    * Dependencies for authenticated connections. Created with the first listener that needs them.
    */
-  #loginDeps: ServerDeps | undefined
+  #saslDeps: ServerDeps | undefined
   readonly #broker: Broker
   readonly #checks = new PasswordChecks()
   #nextConnectionId = 1
@@ -212,7 +212,7 @@ export class KafkaServer {
     assert(!this.#isClosing, 'a closed server does not listen')
     const open =
       mechanisms.length > 0
-        ? this.#openLogin(security)
+        ? this.#openSasl(security)
         : this.#openWith(certificates?.demand === 'required')
     const tls = {
       name: listenerName,
@@ -229,7 +229,7 @@ export class KafkaServer {
           return this.#accept(listenerName, connection, open)
         }
         const name = certificates.nameOf(certificate)
-        if (name === undefined) return this.#turnAway(listenerName, connection, 'denied')
+        if (name === undefined) return this.#rejectConnection(listenerName, connection, 'denied')
         const principal = `User:${name}`
         return this.#accept(listenerName, connection, (options) => open({ ...options, principal }))
       },
@@ -240,13 +240,13 @@ export class KafkaServer {
 
   /** `areKnown` is true if every client on the listener is authenticated. */
   #openWith(areKnown: boolean): Open {
-    const deps = areKnown ? this.#partsOfKnown() : this.#deps
+    const deps = areKnown ? this.#authenticatedDeps() : this.#deps
     return (options) => new KafkaConnection({ ...options, deps })
   }
 
-  #openLogin(security: ListenerSecurity): Open {
+  #openSasl(security: ListenerSecurity): Open {
     const { mechanisms, plainUsers, sessionMsMaxOf, tokens = this.#world.tokens } = security
-    const deps = this.#partsOfKnown()
+    const deps = this.#authenticatedDeps()
     const { users } = this.#broker
     const { random, clock, logger } = this.#world
     const { failedLoginDelayMs, sessionMsMax } = this.options
@@ -260,12 +260,12 @@ export class KafkaServer {
   }
 
   /** Returns the shared dependencies, extended with the APIs for authenticated clients. */
-  #partsOfKnown(): ServerDeps {
-    this.#loginDeps ??= this.#makeLoginDeps()
-    return this.#loginDeps
+  #authenticatedDeps(): ServerDeps {
+    this.#saslDeps ??= this.#createSaslDeps()
+    return this.#saslDeps
   }
 
-  #makeLoginDeps(): ServerDeps {
+  #createSaslDeps(): ServerDeps {
     const apis = [...this.#deps.slow.apis, ...loginApis].sort((a, b) => a.key - b.key)
     for (const api of loginApis) this.probe.register(api.key, api.name)
     return { ...this.#deps, slow: new SlowRequests(this.#broker, this.#world.clock, apis) }
@@ -288,7 +288,7 @@ export class KafkaServer {
     const address = connection.remoteAddress
     const rejection = this.#rejectionOf(listener, address)
     if (rejection !== undefined) {
-      this.#turnAway(listener, connection, rejection)
+      this.#rejectConnection(listener, connection, rejection)
       return () => {}
     }
     const { clock } = this.#world
@@ -297,7 +297,7 @@ export class KafkaServer {
     this.counts.add(listener, address)
     let timer: Timer | undefined
     if (refusedAfterMs > 0) {
-      this.probe.onRefused(listener, 'limit')
+      this.probe.onRejected(listener, 'limit')
       timer = clock.after(refusedAfterMs, () => connection.destroy())
     } else if (waitMs > 0) timer = clock.after(waitMs, () => connection.startHandshake())
     else connection.startHandshake()
@@ -312,7 +312,7 @@ export class KafkaServer {
   #accept(listener: string, connection: Connection, open: Open): ConnectionHandler {
     const { remoteAddress: address, wasPending = false } = connection
     const rejection = this.#rejectionOf(listener, address)
-    if (rejection !== undefined) return this.#turnAway(listener, connection, rejection)
+    if (rejection !== undefined) return this.#rejectConnection(listener, connection, rejection)
     const onGone = (gone: ManagedConnection) => this.#onGone(gone, listener, address)
     // The creation rates apply once to each connection.
     const refusedAfterMs = wasPending ? 0 : this.counts.refusedAfterMs(address)
@@ -320,9 +320,9 @@ export class KafkaServer {
     this.counts.add(listener, address)
     let accepted: ManagedConnection & ConnectionHandler
     if (refusedAfterMs > 0) {
-      this.probe.onRefused(listener, 'limit')
+      this.probe.onRejected(listener, 'limit')
       const { clock } = this.#world
-      accepted = new RefusedConnection({ connection, clock, waitMs: refusedAfterMs, onGone })
+      accepted = new RejectedConnection({ connection, clock, waitMs: refusedAfterMs, onGone })
     } else {
       const connectionId = this.#nextConnectionId++
       accepted = open({ connectionId, listener, connection, onGone })
@@ -334,7 +334,7 @@ export class KafkaServer {
   }
 
   get #responseBytesMax(): number {
-    return this.options.fetchBytesMax + ANSWER_BYTES_MARGIN
+    return this.options.fetchBytesMax + RESPONSE_BYTES_MARGIN
   }
 
   #fetchHandler(): FetchHandler {
@@ -355,12 +355,12 @@ export class KafkaServer {
     })
   }
 
-  #turnAway(
+  #rejectConnection(
     listener: string,
     connection: Pick<Connection, 'remote' | 'destroy'>,
     reason: 'stopping' | 'limit' | 'denied' | 'descriptors',
   ): ConnectionHandler {
-    this.probe.onRefused(listener, reason === 'descriptors' ? 'limit' : reason)
+    this.probe.onRejected(listener, reason === 'descriptors' ? 'limit' : reason)
     if (reason === 'descriptors') {
       const { clock, logger } = this.#world
       this.#descriptorsLine.write(clock, (leftOut) => {
@@ -378,7 +378,7 @@ export class KafkaServer {
     } else if (reason !== 'stopping') {
       const { clock, logger } = this.#world
       const log = (leftOut?: number) => {
-        logger.warn(`Rejected a connection: ${REFUSALS[reason]}`, {
+        logger.warn(`Rejected a connection: ${REJECTION_REASONS[reason]}`, {
           event: 'connection.rejected',
           remote: connection.remote,
           listener,

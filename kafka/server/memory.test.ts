@@ -40,7 +40,7 @@ describe('kafka/server/memory', () => {
     assert.equal(pool.freeBytes, 0)
   })
 
-  it('lends the memory of large answers again: fresh memory makes V8 mark its whole heap', () => {
+  it('reuses large buffers, because new ones trigger V8 garbage collection', () => {
     const { pool } = harness(256 * MB)
     for (const sizeBytes of [6 * MB + 1000, 50 * MB + 1000]) {
       const buffer = pool.lend(sizeBytes)
@@ -63,7 +63,7 @@ describe('kafka/server/memory', () => {
     memory.release(MB)
   })
 
-  it('lets go of buffers that nobody needed between two looks', () => {
+  it('frees buffers that were unused between two sweeps', () => {
     const { pool } = harness(256 * MB)
     const lent = [pool.lend(8 * MB), pool.lend(8 * MB), pool.lend(8 * MB)]
     for (const buffer of lent) pool.giveBack(buffer)
@@ -81,7 +81,7 @@ describe('kafka/server/memory', () => {
     assert.equal(pool.freeBytes, 0)
   })
 
-  it('lets one at a time go over the budget, and tells the others when memory comes back', () => {
+  it('lets one user at a time exceed the budget, and wakes the others later', () => {
     const { memory, pool, endTurn } = harness(8192)
     let told = 0
     const first = { onMemory() {} }

@@ -16,9 +16,9 @@ export interface MemoryWaiter {
 }
 
 /** The fraction of the budget that responses may use, so that requests can always be received. */
-const ANSWER_SHARE = 0.75
+const RESPONSE_SHARE = 0.75
 /** Above this fraction, responses are minimal, so a few slow readers cannot take all the memory. */
-const WHOLE_ANSWER_SHARE = 0.5
+const WHOLE_RESPONSE_SHARE = 0.5
 /** Above this fraction, a response must leave space for `READERS` of its size, for fairness. */
 const SHARED_FROM_SHARE = 0.125
 const READERS = 32
@@ -48,12 +48,12 @@ export class MemoryAccountant implements Flushable {
 
   /** Returns true if a response of this size fits. Any size fits when nothing is in use. */
   hasRoomForAnswer(sizeBytes: number): boolean {
-    return this.usedBytes === 0 || this.usedBytes + sizeBytes <= this.budgetBytes * ANSWER_SHARE
+    return this.usedBytes === 0 || this.usedBytes + sizeBytes <= this.budgetBytes * RESPONSE_SHARE
   }
 
   /** A stricter check for a response that could be made smaller. */
   hasRoomForWholeAnswer(sizeBytes: number): boolean {
-    const limitBytes = this.budgetBytes * WHOLE_ANSWER_SHARE
+    const limitBytes = this.budgetBytes * WHOLE_RESPONSE_SHARE
     const count = this.usedBytes > this.budgetBytes * SHARED_FROM_SHARE ? READERS : 1
     return this.usedBytes === 0 || this.usedBytes + count * sizeBytes <= limitBytes
   }

@@ -102,11 +102,11 @@ export class ServerProbe {
 
   onClosed(listener: string, reason: CloseReason): void {
     this.openConnections.set(listener, (this.openConnections.get(listener) ?? 0) - 1)
-    this.onRefused(listener, reason)
+    this.onRejected(listener, reason)
   }
 
   /** Counts a closed connection without changing the number of open ones. */
-  onRefused(listener: string, reason: CloseReason): void {
+  onRejected(listener: string, reason: CloseReason): void {
     let reasons = this.closedConnections.get(listener)
     if (reasons === undefined) {
       reasons = new Map()

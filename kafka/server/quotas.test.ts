@@ -61,7 +61,7 @@ describe('kafka/server/quotas', () => {
     return (from.answer(produce, 9).body as { throttleTimeMs: number }).throttleTimeMs
   }
 
-  it('answers at once, says how long to wait, and does not read for so long', () => {
+  it('responds immediately with a throttle time, and mutes the connection for it', () => {
     limit(EVERY_CLIENT, { producer_byte_rate: 10_000 })
     assert.equal(send(client, 90), 0)
     const waitMs = send(client, 20)
@@ -76,7 +76,7 @@ describe('kafka/server/quotas', () => {
     assert.equal(partition().logEndOffset, 111)
   })
 
-  it('lets a client that waits write what its quota says', () => {
+  it('lets a well-behaved client produce at its quota', () => {
     limit(EVERY_CLIENT, { producer_byte_rate: 100_000 })
     const startMs = fixture.clock.monotonicMs()
     let kilobytes = 0
@@ -89,7 +89,7 @@ describe('kafka/server/quotas', () => {
     assert.ok(Math.abs(fixture.server.quotas.throttledSeconds.produce - 60) < 2)
   })
 
-  it('also holds back who asks for no answer', () => {
+  it('also throttles producers with acks=0', () => {
     limit(EVERY_CLIENT, { producer_byte_rate: 1000 })
     client.send(produce, 9, records(20, 0))
     assert.equal(client.connection.isPaused, true)
@@ -133,7 +133,7 @@ describe('kafka/server/quotas', () => {
     assert.equal(others[1]!.connection.isPaused, false)
   })
 
-  it('forgets nothing that is owed when there are many clients', () => {
+  it('keeps the debt of throttled clients when there are many clients', () => {
     limit({ user: null, 'client-id': null }, { producer_byte_rate: 1000 })
     assert.ok(send(client, 50) > 0)
     const { quotas } = fixture.server
@@ -146,7 +146,7 @@ describe('kafka/server/quotas', () => {
     assert.ok(send(fixture.client(), 1) > 30_000)
   })
 
-  it('sends nothing in place of too much, and the session goes on', () => {
+  it('returns an empty response to a throttled fetch, and keeps the session', () => {
     partition().store(batchOf(50, 1000))
     partition().commit()
     limit(EVERY_CLIENT, { consumer_byte_rate: 6000 })
@@ -170,7 +170,7 @@ describe('kafka/server/quotas', () => {
     assert.equal([...third.responses!].length, 1)
   })
 
-  it('holds back who takes too much of the time, for a second at most', async () => {
+  it('throttles by request time, for at most one second', async () => {
     const features = () => {
       fixture.clock.spend(400)
       return { supported: [], finalizedEpoch: 1, finalized: [] }
@@ -192,7 +192,7 @@ describe('kafka/server/quotas', () => {
     assert.ok(ask() <= 1000)
   })
 
-  it('lets an address open so many connections, and refuses others after a second', async () => {
+  it('limits the connection rate of an address, and rejects the excess after 1 s', async () => {
     limit({ ip: null }, { connection_creation_rate: 2 })
     const dial = (address: string) => fixture.network.dial(address)
     const first = Array.from({ length: 20 }, () => dial('10.0.0.1'))
@@ -211,7 +211,7 @@ describe('kafka/server/quotas', () => {
     assert.equal(late.isDestroyed, true)
   })
 
-  it('keeps new connections waiting when all clients together open too many', async () => {
+  it('delays new connections when the broker-wide connection rate is exceeded', async () => {
     const { counts, options } = fixture.server
     counts.set({ ...options, connectionsPerSecondMax: 10 })
     for (let i = 0; i < 100; i++) client = fixture.client(`10.0.0.${i}`)
@@ -226,7 +226,7 @@ describe('kafka/server/quotas', () => {
     assert.equal(received(), 2)
   })
 
-  it('counts connections by limits that change', () => {
+  it('applies changed connection limits', () => {
     const { counts, options } = fixture.server
     const connectionsOfAddressMax = new Map([['10.0.0.1', 1]])
     counts.set({ ...options, connectionsPerAddressMax: 2, connectionsOfAddressMax })

@@ -66,20 +66,20 @@ export class ClientAccount {
 
   /** Returns the throttle time for the request quota used so far. */
   request(): number {
-    return this.#said('request', this.#requestWaitMs())
+    return this.#report('request', this.#requestWaitMs())
   }
 
   /** Charges produced bytes and returns the throttle time. */
   produce(bytes: number): number {
     const waitMs = this.#produce?.use(bytes, this.#clock.monotonicMs()) ?? 0
-    return this.#said('produce', waitMs)
+    return this.#report('produce', waitMs)
   }
 
   /** Charges fetched bytes and returns 0 if they fit. Otherwise returns the throttle time. */
   fetch(bytes: number): number {
     // A throttled fetch returns no records, so do not charge its bytes.
     if (this.#requestWaitMs() > 0) return this.request()
-    return this.#said('fetch', this.#fetch?.tryToUse(bytes, this.#clock.monotonicMs()) ?? 0)
+    return this.#report('fetch', this.#fetch?.tryToUse(bytes, this.#clock.monotonicMs()) ?? 0)
   }
 
   #requestWaitMs(): number {
@@ -87,7 +87,7 @@ export class ClientAccount {
   }
 
   /** Reports the longer of the byte-rate and request throttle times, as Kafka does. */
-  #said(kind: 'produce' | 'fetch' | 'request', ownMs: number): number {
+  #report(kind: 'produce' | 'fetch' | 'request', ownMs: number): number {
     const requestMs = Math.min(this.#requestWaitMs(), this.#quotas.options.waitMsMax)
     return kind === 'request' || requestMs > ownMs
       ? this.#quotas.said('request', requestMs)

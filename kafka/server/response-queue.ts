@@ -136,8 +136,8 @@ export class ResponseQueue {
   }
 
   /** Called when the socket is no longer congested. */
-  onRoom(): void {
-    this.#first?.onRoom()
+  onWritable(): void {
+    this.#first?.onWritable()
   }
 
   /** Asks all delayed requests to respond immediately. */

@@ -90,7 +90,7 @@ export class Ticket extends Deadline {
   hurry(): void {}
 
   /** Called when this ticket is first in the queue and the socket is not congested. */
-  onRoom(): void {}
+  onWritable(): void {}
 
   dropChunk(): void {
     this.chunk?.release()

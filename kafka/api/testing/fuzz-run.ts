@@ -62,7 +62,8 @@ function run(): void {
     else if (rss - startBytes > GROWTH_BYTES_MAX) fail(`memory grew to ${rss}`, last!)
   }
   process.stdout.write(
-    `${requests} requests, ${accepted} accepted; ${Math.round(process.memoryUsage().rss / 2 ** 20)} MB\n`,
+    `${requests} requests, ${accepted} accepted; ` +
+      `${Math.round(process.memoryUsage().rss / 2 ** 20)} MB\n`,
   )
 }
 

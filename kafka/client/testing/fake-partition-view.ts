@@ -118,7 +118,8 @@ export class PartitionView implements PartitionPort {
   ): void {
     const { log, written, leaderId } = this.#shared
     log.refusal = leaderId === this.#nodeId ? undefined : { error: 6 }
-    const key = `${source.readBigInt64BE(start + PRODUCER_ID_AT)}/${source.readInt32BE(start + BASE_SEQUENCE_AT)}`
+    const producerId = source.readBigInt64BE(start + PRODUCER_ID_AT)
+    const key = `${producerId}/${source.readInt32BE(start + BASE_SEQUENCE_AT)}`
     const known = key.startsWith('-1/') ? undefined : written.get(key)
     log.append(source, start, end, options, outcome)
     if (outcome.error !== 0) return

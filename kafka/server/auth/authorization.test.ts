@@ -52,7 +52,7 @@ class FakePort implements AuthorizerPort {
   }
 }
 
-describe('kafka/server rights', () => {
+describe('kafka/server/auth/authorization', () => {
   let fixture: Fixture
   let authorizer: FakePort
   let client: Client
@@ -103,7 +103,7 @@ describe('kafka/server rights', () => {
     return responses.map(({ partitions }) => partitions[0]!.errorCode)
   }
 
-  it('let a client write to the topics that it may, and tell of no other', () => {
+  it('allows Produce only to authorized topics, and reveals no others', () => {
     assert.deepEqual(produced(9), [29, 29, 29])
     authorizer.grant('write', 'topic', 'open')
     authorizer.grant('read', 'topic', 'hidden')
@@ -114,7 +114,7 @@ describe('kafka/server rights', () => {
     assert.equal(fixture.data.topic('open')!.partitions[0]!.batches.length, 2)
   })
 
-  it('let a client read the topics that it may, and tell of no other', () => {
+  it('allows Fetch only from authorized topics, and reveals no others', () => {
     assert.deepEqual(fetched(11), [29, 29, 29])
     authorizer.grant('read', 'topic', 'open')
     authorizer.grant('write', 'topic', 'hidden')
@@ -122,7 +122,7 @@ describe('kafka/server rights', () => {
     assert.deepEqual(fetched(13), [0, 29, 100])
   })
 
-  it('for a transactional id are asked where there are records of a transaction', () => {
+  it('checks the transactional ID if there are transactional records', () => {
     authorizer.grant('write', 'topic', 'open')
     const record = { timestampMs: 1_700_000_000_000, key: null, value: Buffer.from('v') }
     const producer = { producerId: 7, producerEpoch: 1, baseSequence: 0, isTransactional: true }
@@ -143,7 +143,7 @@ describe('kafka/server rights', () => {
     assert.ok(authorizer.looks > looks)
   })
 
-  it('end a wait for records when they are taken away', () => {
+  it('ends a delayed fetch when its permission is revoked', () => {
     authorizer.grant('read', 'topic', 'open')
     const waiting = {
       maxWaitMs: 1000,
@@ -165,7 +165,7 @@ describe('kafka/server rights', () => {
     assert.equal(client.fetched(11).responses[0]!.partitions[0]!.errorCode, 29)
   })
 
-  it('write a line for a refusal, and not for each that follows', () => {
+  it('logs the first denial, but not its repeats', () => {
     produced(9)
     produced(9)
     fetched(11)
@@ -180,7 +180,7 @@ describe('kafka/server rights', () => {
     assert.equal(lines[0]!.fields['host'], '127.0.0.1')
   })
 
-  it('write a line for what an administrator changes', async () => {
+  it('logs an administrative change', async () => {
     const results = [{ groupId: 'g', errorCode: 69 }]
     const groups = { deleteGroups: async () => ({ results }) }
     const guarded = new Fixture({}, undefined, { authorizer, groups })
@@ -200,7 +200,7 @@ describe('kafka/server rights', () => {
     })
   })
 
-  it('write a line for a change that timed out, and may have been made', async () => {
+  it('logs a change that timed out and may have been applied', async () => {
     const groups = { deleteGroups: () => Promise.reject(new Unavailable(7, 'no answer')) }
     const guarded = new Fixture({}, undefined, { authorizer, groups })
     authorizer.grant('delete', 'group', 'g')
@@ -211,7 +211,7 @@ describe('kafka/server rights', () => {
     assert.deepEqual(line?.fields['errors'], ['REQUEST_TIMED_OUT'])
   })
 
-  it('are asked for all other APIs at the same gate', async () => {
+  it('checks all other APIs at the same gate', async () => {
     const api = listOffsets as unknown as Api
     const partitions = [{ partitionIndex: 0, timestamp: -1 }]
     client.send(api, 1, { replicaId: -1, topics: [{ name: 'open', partitions }] })

@@ -76,7 +76,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     return scram
   }
 
-  it('serves who has logged in, under their name', async () => {
+  it('serves an authenticated client under its principal', async () => {
     const versions = ask<{ apiKeys: { apiKey: number }[] }>(apiVersions, 3, SOFTWARE)
     const keys = versions.apiKeys.map(({ apiKey }) => apiKey)
     assert.deepEqual(
@@ -121,7 +121,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     return client.answer(saslAuthenticate, 2).body as Ended
   }
 
-  it('cuts off who does not renew a login before its end, and nobody else', async () => {
+  it('disconnects only clients that do not re-authenticate in time', async () => {
     await start({ sessionMsMax: 1000 })
     await logIn('alice', 'pw')
     const end = client.answer(saslAuthenticate, 2).body as Ended
@@ -138,7 +138,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     assert.match(fixture.logger.lines.at(-1)!.message, /session expired/)
   })
 
-  it('ends the login of who renews it with a wrong password, or as another', async () => {
+  it('ends a session that re-authenticates with a wrong password or as another user', async () => {
     for (const [user, password] of [
       ['alice', 'wrong'],
       ['bob', 'pw'],
@@ -153,7 +153,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     }
   })
 
-  it('renews a login only by its own mechanism, and after a handshake', async () => {
+  it('re-authenticates only with the same mechanism, and after a handshake', async () => {
     const security = { isEncrypted: false, mechanisms: [MECHANISM, 'PLAIN'] as const }
     await fixture.server.listen('BOTH', '127.0.0.1', 9093, security)
     client = fixture.client()
@@ -171,7 +171,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     ])
   })
 
-  it('tells a wrong password and an unknown user the same, later, and ends', async () => {
+  it('sends the same delayed error for a wrong password and an unknown user', async () => {
     const answers: unknown[] = []
     for (const user of ['alice', 'nobody']) {
       client = fixture.client()
@@ -253,7 +253,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     }
   })
 
-  it('answers nothing else before a login', () => {
+  it('serves no other request before authentication', () => {
     for (const [api, version, request] of [
       [metadata as unknown as Api, 0, { topics: [] }],
       [describeUsers, 0, { users: null }],
@@ -278,7 +278,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     assert.deepEqual(client.correlationIds(), [7])
   })
 
-  it('serves what came together with the right one', async () => {
+  it('serves requests pipelined behind the correct password', async () => {
     const scram = begin('alice', 'pw')
     ask(saslHandshake, 1, { mechanism: MECHANISM })
     const first = ask<{ authBytes: Buffer }>(saslAuthenticate, 2, { authBytes: scram.first() })
@@ -289,7 +289,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     assert.deepEqual(client.correlationIds(), [7, 8])
   })
 
-  it('takes messages without headers after the oldest handshake', async () => {
+  it('accepts SASL messages without headers after a v0 handshake', async () => {
     const scram = begin('alice', 'pw')
     ask(saslHandshake, 0, { mechanism: MECHANISM })
     const send = (message: Buffer) => {
@@ -303,7 +303,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     assert.equal(ask<{ errorCode: number }>(describeUsers, 0, { users: null }).errorCode, 0)
   })
 
-  it('ends a failed login without an answer after the oldest handshake', () => {
+  it('closes without a response if authentication fails after a v0 handshake', () => {
     ask(saslHandshake, 0, { mechanism: MECHANISM })
     client.connection.send(Buffer.from('\0\0\0\x05wrong'))
     fixture.clock.advance(100)
@@ -312,7 +312,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     assert.ok(client.connection.isEnded)
   })
 
-  it('checks a password that is sent, and serves nobody meanwhile', async () => {
+  it('serves no request while a PLAIN password is being checked', async () => {
     const security = { isEncrypted: false, mechanisms: ['PLAIN'] as const }
     await fixture.server.listen('PLAIN', '127.0.0.1', 9093, security)
     for (const [password, errorCode] of [
@@ -339,14 +339,14 @@ describe('kafka/server/auth/sasl-handshake', () => {
     }
   })
 
-  it('names the mechanisms to who asks for another', () => {
+  it('lists the enabled mechanisms when another is requested', () => {
     const answer = ask(saslHandshake, 1, { mechanism: 'PLAIN' })
     assert.deepEqual(answer, { errorCode: UNSUPPORTED_SASL_MECHANISM, mechanisms: [MECHANISM] })
     fixture.clock.advance(1000)
     assert.ok(client.connection.isEnded)
   })
 
-  it('cuts off who does not log in in time, asks on and on, or sends much', () => {
+  it('disconnects an unauthenticated client that is slow or sends too much', () => {
     fixture.clock.advance(30_000)
     assert.ok(client.connection.isDestroyed, 'in time')
     client = fixture.client()
@@ -378,7 +378,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     assert.ok(takenBytes <= 64 * 1024 + Buffer.poolSize, `${takenBytes} bytes`)
   })
 
-  it('leaves listeners without a login as they are', async () => {
+  it('does not affect listeners without SASL', async () => {
     await fixture.start()
     client = fixture.client()
     const versions = ask<{ apiKeys: { apiKey: number }[] }>(apiVersions, 3, SOFTWARE)
@@ -391,7 +391,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     assert.ok(client.connection.isDestroyed)
   })
 
-  it('serves nobody whose login is cut, repeated, reordered or changed', async () => {
+  it('rejects an exchange that is truncated, replayed, reordered or modified', async () => {
     const scram = begin('alice', 'pw')
     const shake = frame(saslHandshake, 1, 1, { mechanism: MECHANISM })
     const first = frame(saslAuthenticate, 2, 2, { authBytes: scram.first() })
@@ -423,7 +423,7 @@ describe('kafka/server/auth/sasl-handshake', () => {
     )
   })
 
-  it('knows clients by their certificates, where they have to show one', async () => {
+  it('identifies clients by their certificates if these are required', async () => {
     const seen: string[] = []
     const allows = ({ principal }: { principal: string }) => {
       seen.push(principal)

@@ -34,7 +34,7 @@ import type { CloseReason } from '../probe.ts'
 import { Ticket } from '../ticket.ts'
 import { logUnavailable, type SaslListener, SaslSession } from './sasl-session.ts'
 
-export interface LoginOptions {
+export interface SaslConnectionOptions {
   readonly connectionId: number
   readonly listener: string
   readonly connection: Connection
@@ -48,7 +48,7 @@ const HELD_BYTES_MAX = 64 * 1024
 const HELD_BYTES_FIRST = 1024
 /** Authentication normally takes four requests. */
 const REQUESTS_MAX = 16
-const LOGIN_MS = 30_000
+const AUTHENTICATION_TIMEOUT_MS = 30_000
 /** Delays the close: kafka-python drops an error response that arrives together with it. */
 const LINGER_MS = 1000
 
@@ -58,7 +58,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   readonly clientHost: string
   readonly principal = ANONYMOUS
   readonly permissions = DENY_ALL
-  readonly #options: LoginOptions
+  readonly #options: SaslConnectionOptions
   readonly #deadline: Timer
   #throttle: Timer | undefined
   #linger: Timer | undefined
@@ -77,13 +77,13 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   #isBare = false
   #software: readonly [name: string, version: string] | undefined
 
-  constructor(options: LoginOptions) {
+  constructor(options: SaslConnectionOptions) {
     this.#options = options
     this.connectionId = options.connectionId
     this.listener = options.listener
     this.clientHost = options.connection.remoteAddress
-    this.#deadline = options.deps.clock.after(LOGIN_MS, () => {
-      this.#refuse('denied', 'authentication timed out')
+    this.#deadline = options.deps.clock.after(AUTHENTICATION_TIMEOUT_MS, () => {
+      this.#reject('denied', 'authentication timed out')
     })
   }
 
@@ -97,7 +97,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     if (this.#closeReason !== undefined) return
     this.#options.deps.probe.bytesIn += end - start
     if (this.#heldBytes + end - start > HELD_BYTES_MAX) {
-      this.#refuse('malformed', this.#guess(slab, start) ?? 'too much data before authentication')
+      this.#reject('malformed', this.#guess(slab, start) ?? 'too much data before authentication')
       return
     }
     this.#hold(slab, start, end)
@@ -117,7 +117,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       return
     }
     this.#closeReason ??= error === undefined ? 'client' : 'broken'
-    this.#options.deps.probe.onRefused(this.listener, this.#closeReason)
+    this.#options.deps.probe.onRejected(this.listener, this.#closeReason)
     this.#options.onGone(this)
   }
 
@@ -145,7 +145,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       const sizeBytes = this.#held.readInt32BE(0)
       if (sizeBytes < 0 || sizeBytes > HELD_BYTES_MAX - SIZE_BYTES) {
         const message = 'invalid request size before authentication'
-        this.#refuse('malformed', this.#guess(this.#held, 0) ?? message)
+        this.#reject('malformed', this.#guess(this.#held, 0) ?? message)
         return
       }
       const frameEnd = SIZE_BYTES + sizeBytes
@@ -165,11 +165,11 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   #onFrame(frame: Buffer): void {
     this.#requests++
     if (this.#requests > REQUESTS_MAX) {
-      this.#refuse('denied', 'too many requests before authentication')
+      this.#reject('denied', 'too many requests before authentication')
       return
     }
     try {
-      if (this.#isBare) this.#step(frame, (step) => this.#answerBare(step))
+      if (this.#isBare) this.#step(frame, (step) => this.#respondBare(step))
       else this.#onRequest(frame)
     } catch (error) {
       this.#onError(error)
@@ -180,7 +180,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   #onError(error: unknown): void {
     if (error instanceof AssertionFailed) throw error
     if (error instanceof WireError) {
-      this.#refuse('malformed', `malformed request before authentication (${error.message})`)
+      this.#reject('malformed', `malformed request before authentication (${error.message})`)
       return
     }
     this.#options.deps.logger.error('Unexpected error during authentication', {
@@ -211,11 +211,11 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
       this.#begin(ticket, messageOf(saslHandshake, header, frame).mechanism)
     } else if (api === saslAuthenticate && api.serves(apiVersion) && this.#exchange !== undefined) {
       const { authBytes } = messageOf(saslAuthenticate, header, frame)
-      this.#step(authBytes, (step) => this.#answer(ticket, step))
+      this.#step(authBytes, (step) => this.#respond(ticket, step))
     } else {
       const message =
         'the client did not authenticate; configure its SASL mechanism and credentials'
-      this.#refuse('denied', message, { apiKey, apiVersion })
+      this.#reject('denied', message, { apiKey, apiVersion })
     }
   }
 
@@ -227,7 +227,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     if (!isMechanism(name) || !mechanisms.includes(name)) {
       encode(saslHandshake, ticket, { errorCode: UNSUPPORTED_SASL_MECHANISM, mechanisms })
       this.#send(ticket)
-      this.#sayRefused('the requested mechanism is not in sasl.enabled.mechanisms')
+      this.#logFailure('the requested mechanism is not in sasl.enabled.mechanisms')
       this.#end()
       return
     }
@@ -260,7 +260,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     if (step.kind === 'refused') {
       const { logins, deps, connection } = this.#options
       const retriable = logins.retriableReason(this.#mechanism!, step)
-      if (retriable === undefined) this.#sayRefused(step.reason)
+      if (retriable === undefined) this.#logFailure(step.reason)
       else logUnavailable(deps.logger, connection.remote, retriable)
       this.#isBusy = true
       // Delay each failure to slow down password guessing.
@@ -282,10 +282,10 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     const session = new SaslSession(this.#options.logins, this.#mechanism!, step)
     this.#lifetimeMs = session.lifetimeMs
     answer(step)
-    this.#goOn(session)
+    this.#handOver(session)
   }
 
-  #answer(ticket: Ticket, step: Step): void {
+  #respond(ticket: Ticket, step: Step): void {
     const isRefused = step.kind === 'refused'
     encode(saslAuthenticate, ticket, {
       errorCode: isRefused ? SASL_AUTHENTICATION_FAILED : NONE,
@@ -299,14 +299,14 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
   }
 
   /** Sends a headerless SASL reply. That format has no errors, so a failure just closes. */
-  #answerBare(step: Step): void {
+  #respondBare(step: Step): void {
     if (step.kind === 'refused') return
     const size = Buffer.alloc(SIZE_BYTES)
     size.writeInt32BE(step.answer.length)
     this.#options.connection.write([size, step.answer])
   }
 
-  #goOn(session: SaslSession): void {
+  #handOver(session: SaslSession): void {
     this.#deadline.cancel()
     const { connectionId, listener, connection, deps } = this.#options
     const client = new KafkaConnection({
@@ -337,7 +337,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
 
   // Closing
 
-  #sayRefused(reason: string): void {
+  #logFailure(reason: string): void {
     this.#options.deps.logger.warn('SASL authentication failed', {
       event: 'sasl.authentication_failed',
       audit: 'login',
@@ -355,7 +355,7 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     this.#linger = deps.clock.after(LINGER_MS, () => connection.end())
   }
 
-  #refuse(reason: CloseReason, message: string, fields: Record<string, unknown> = {}): void {
+  #reject(reason: CloseReason, message: string, fields: Record<string, unknown> = {}): void {
     if (this.#closeReason === undefined) {
       const { remote } = this.#options.connection
       const { listener } = this

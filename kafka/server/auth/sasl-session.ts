@@ -19,7 +19,7 @@ import {
   SALT_BYTES,
   ScramExchange,
   saltPassword,
-  type TokenLogin,
+  type TokenCredential,
 } from '../../../security/scram.ts'
 import { StaticPlainExchange } from '../../../security/static-plain.ts'
 import { TokenExchange } from '../../../security/token-exchange.ts'
@@ -52,7 +52,7 @@ export interface SaslListenerDeps {
   readonly failedLoginDelayMs: number
 }
 
-export type LoggedIn = Extract<Step, { kind: 'done' }>
+export type Authenticated = Extract<Step, { kind: 'done' }>
 
 const SASL_HANDSHAKE = 17
 const SASL_AUTHENTICATE = 36
@@ -92,12 +92,15 @@ export class SaslListener {
       return new PlainExchange({ checks, find, secret, randomBytes })
     }
     const find = (user: string) => users.credential(mechanism, user)
-    const findToken = (id: string) => this.#tokenLogin(mechanism, id)
+    const findToken = (id: string) => this.#tokenCredential(mechanism, id)
     return new ScramExchange({ mechanism, find, findToken, secret, randomBytes })
   }
 
   /** Derives a SCRAM credential for a delegation token, whose password is its HMAC. */
-  async #tokenLogin(mechanism: ScramMechanism, id: string): Promise<TokenLogin | undefined> {
+  async #tokenCredential(
+    mechanism: ScramMechanism,
+    id: string,
+  ): Promise<TokenCredential | undefined> {
     const { users, clock, random } = this.deps
     const token = users.token(id, clock.nowMs())
     if (token === undefined) return undefined
@@ -117,7 +120,7 @@ export class SaslListener {
   }
 
   /** Returns the session lifetime from now, or 0 if it does not expire. */
-  lifetimeMs({ endsAtMs }: LoggedIn, mechanism: Mechanism): number {
+  lifetimeMs({ endsAtMs }: Authenticated, mechanism: Mechanism): number {
     const { clock, sessionMsMaxOf } = this.deps
     const sessionMsMax = sessionMsMaxOf?.get(mechanism) ?? this.deps.sessionMsMax
     const mostMs = sessionMsMax > 0 ? sessionMsMax : Number.POSITIVE_INFINITY
@@ -143,7 +146,7 @@ export class SaslSession implements Reauthentication {
   #endsAtMs = Number.POSITIVE_INFINITY
   #exchange: Exchange | undefined
 
-  constructor(logins: SaslListener, mechanism: Mechanism, login: LoggedIn) {
+  constructor(logins: SaslListener, mechanism: Mechanism, login: Authenticated) {
     this.#logins = logins
     this.#mechanism = mechanism
     this.user = login.user
@@ -188,11 +191,11 @@ export class SaslSession implements Reauthentication {
     }
     const reason =
       step.kind === 'done' ? 'the principal changed during re-authentication' : step.reason
-    return this.#refuse(reason)
+    return this.#reject(reason)
   }
 
   /** Fails a re-authentication, which also ends the current session. */
-  async #refuse(reason: string): Promise<ReauthenticationResult> {
+  async #reject(reason: string): Promise<ReauthenticationResult> {
     const { clock, logger, failedLoginDelayMs } = this.#logins.deps
     this.#endsAtMs = Number.NEGATIVE_INFINITY
     const { user } = this
@@ -209,7 +212,7 @@ export class SaslSession implements Reauthentication {
     }
   }
 
-  #last(login: LoggedIn): number {
+  #last(login: Authenticated): number {
     const lifetimeMs = this.#logins.lifetimeMs(login, this.#mechanism)
     this.lifetimeMs = lifetimeMs
     const nowMs = this.#logins.deps.clock.monotonicMs()
@@ -219,7 +222,7 @@ export class SaslSession implements Reauthentication {
 }
 
 /** A delegation token grants less than its owner has, so the kind of credential must match too. */
-const isSame = (login: LoggedIn, { user, isByToken }: SaslSession) =>
+const isSame = (login: Authenticated, { user, isByToken }: SaslSession) =>
   login.user === user && (login.isByToken === true) === isByToken
 
 const GOOD = { errorCode: NONE, errorMessage: null, sessionLifetimeMs: 0 } as const

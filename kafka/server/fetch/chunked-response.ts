@@ -41,7 +41,7 @@ export interface PartedRecords extends RecordRange {
 }
 
 export interface PartedOwner {
-  /** True while the socket is congested. `ticket.onRoom` is called when it drains. */
+  /** True while the socket is congested. `ticket.onWritable` is called when it drains. */
   readonly isCongested: boolean
   /** Called when a part has been added to `ticket.parts`. */
   onPart(): void
@@ -90,10 +90,10 @@ export class ChunkedResponse {
   #leftBytes: number
   /** Disk reads that have been sent, and whose continuation the client is likely to fetch. */
   readonly #continued: NonNullable<Part['cold']>[] = []
-  #patience: Timer | undefined
+  #waitTimer: Timer | undefined
   #waitsForClient = true
   #isScheduled = false
-  #isTorn = false
+  #hasFailed = false
   #isOver = false
 
   constructor(options: PartedOptions) {
@@ -112,8 +112,8 @@ export class ChunkedResponse {
   prepare(): boolean {
     this.#parts.push(this.#nextPart())
     this.#readOn()
-    if (this.#isTorn) this.#release()
-    return !this.#isTorn
+    if (this.#hasFailed) this.#release()
+    return !this.#hasFailed
   }
 
   /** Sends the parts that are ready. Called after each read and when the client disconnects. */
@@ -121,11 +121,11 @@ export class ChunkedResponse {
     if (this.#isOver) return
     const { ticket, clock } = this.#options
     if (!ticket.isAbandoned) this.#handOn()
-    if (this.#isTorn || ticket.isAbandoned) this.#end(false)
+    if (this.#hasFailed || ticket.isAbandoned) this.#end(false)
     else if (this.#leftBytes === 0 && this.#parts.length === 0) this.#end(true)
     else if (this.#mayRead) this.#schedule()
     else if (this.#parts.length === 0) {
-      this.#patience ??= clock.after(WAIT_LIMIT_MS, () => {
+      this.#waitTimer ??= clock.after(WAIT_LIMIT_MS, () => {
         this.#waitsForClient = false
         this.proceed()
       })
@@ -135,9 +135,9 @@ export class ChunkedResponse {
   #handOn(): void {
     const { ticket, owner, sharedReads } = this.#options
     const before = ticket.parts.length
-    while (this.#parts.length > 0 && !this.#isTorn) {
+    while (this.#parts.length > 0 && !this.#hasFailed) {
       const { cold } = this.#parts[0]!
-      if (cold?.read.state === 'failed') this.#tear(cold.records.partition)
+      if (cold?.read.state === 'failed') this.#fail(cold.records.partition)
       if (cold !== undefined && cold.read.state !== 'read') break
       ticket.parts.push(...this.#parts.shift()!.pieces)
       if (cold === undefined) continue
@@ -153,13 +153,13 @@ export class ChunkedResponse {
   }
 
   /** Called when the socket is no longer congested. */
-  onRoom(): void {
+  onWritable(): void {
     if (this.#mayRead) this.#schedule()
   }
 
   get #mayRead(): boolean {
     const { ticket, owner } = this.#options
-    if (this.#isOver || this.#isTorn || this.#leftBytes === 0 || ticket.isAbandoned) return false
+    if (this.#isOver || this.#hasFailed || this.#leftBytes === 0 || ticket.isAbandoned) return false
     // Cached records are read only when they can be sent immediately.
     const isCold = this.#isAtCold || this.#index === this.#options.records.length
     if (this.#parts.length >= (isCold ? COLD_PARTS_AHEAD : 1)) return false
@@ -269,7 +269,7 @@ export class ChunkedResponse {
       from = records.at
     }
     fields.copy(chunk.buffer, sizeBytes - lastBytes, from, from + lastBytes)
-    for (const slice of slices) if (!this.#isTorn) this.#read(slice, chunk)
+    for (const slice of slices) if (!this.#hasFailed) this.#read(slice, chunk)
     return { pieces: [{ chunk, start: 0, end: sizeBytes }], cold: undefined }
   }
 
@@ -312,7 +312,7 @@ export class ChunkedResponse {
       reportUnreadable(partition, error)
     }
     if (done < sizeBytes) {
-      this.#tear(partition)
+      this.#fail(partition)
       return
     }
     const piece = { chunk, start: at, end: at + sizeBytes }
@@ -320,8 +320,8 @@ export class ChunkedResponse {
     this.#options.sharedReads.note(partition, place, piece, this.#options.owner)
   }
 
-  #tear(partition: PartitionPort): void {
-    this.#isTorn = true
+  #fail(partition: PartitionPort): void {
+    this.#hasFailed = true
     this.#options.onUnreadable(partition)
   }
 
@@ -339,7 +339,7 @@ export class ChunkedResponse {
   #release(): void {
     const { pool, records } = this.#options
     this.#isOver = true
-    this.#patience?.cancel()
+    this.#waitTimer?.cancel()
     pool.memory.release(this.#leftBytes)
     for (const { pieces, cold } of this.#parts.splice(0)) {
       for (const { chunk } of pieces) chunk.release()

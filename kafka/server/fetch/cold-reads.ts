@@ -16,7 +16,7 @@ import { reportUnreadable } from './fetch-response.ts'
 import { type Place, placeOf } from './shared-reads.ts'
 
 /** The thread pool has 16 threads. */
-const READS_AT_ONCE = 4
+const CONCURRENT_READS_MAX = 4
 /** Sweep interval. Unclaimed read-ahead data is dropped after one to two intervals. */
 const KEPT_MS = 1000
 
@@ -82,7 +82,7 @@ export class ColdRead {
 export class ColdReads {
   readonly #clock: Clock
   readonly #pool: ConnectionBufferPool
-  readonly #slots = new Slots(READS_AT_ONCE)
+  readonly #slots = new Slots(CONCURRENT_READS_MAX)
   readonly #ahead = new Map<PartitionPort, ColdRead[]>()
   #sweep: Timer | undefined
 

@@ -73,7 +73,7 @@ export class FetchEntries {
   #numbers = new Int32Array(COLUMNS)
   #keys: string[] = ['']
   /** Pairs of the high watermark and log start offset last sent in a session. */
-  #told: Float64Array | undefined
+  #lastSent: Float64Array | undefined
   /** Topic names by row, for sessions that use topic IDs. */
   #names: string[] | undefined
 
@@ -91,7 +91,7 @@ export class FetchEntries {
     const row = this.#used++
     this.#keys[row] = topicKey
     this.#numbers[row * COLUMNS + INDEX] = index
-    this.#told?.fill(-1, 2 * row, 2 * row + 2)
+    this.#lastSent?.fill(-1, 2 * row, 2 * row + 2)
     if (this.#names !== undefined) this.#names[row] = ''
     this.#append(row)
     return row
@@ -140,22 +140,22 @@ export class FetchEntries {
     const low = numbers[at + OFFSET + 1]!
     // Keep small offsets as small integers, which V8 never allocates on the heap.
     entry.fetchOffset = high === 0 && low >= 0 ? low : high * TWO_32 + (low >>> 0)
-    entry.toldHighWatermark = this.#told?.[2 * row] ?? -1
-    entry.toldLogStartOffset = this.#told?.[2 * row + 1] ?? -1
+    entry.toldHighWatermark = this.#lastSent?.[2 * row] ?? -1
+    entry.toldLogStartOffset = this.#lastSent?.[2 * row + 1] ?? -1
     entry.topicName = this.#names?.[row] ?? ''
   }
 
   /** Starts tracking what was sent for each partition, as a fetch session requires. */
   beginSession(usesTopicIds: boolean): void {
-    this.#told = new Float64Array(2 * this.capacity).fill(-1)
+    this.#lastSent = new Float64Array(2 * this.capacity).fill(-1)
     if (usesTopicIds) this.#names = new Array<string>(this.capacity).fill('')
   }
 
   /** Records the values sent for a partition. Does nothing outside a session. */
   remember(row: number, entry: FetchEntry): void {
-    if (this.#told === undefined) return
-    this.#told[2 * row] = entry.toldHighWatermark
-    this.#told[2 * row + 1] = entry.toldLogStartOffset
+    if (this.#lastSent === undefined) return
+    this.#lastSent[2 * row] = entry.toldHighWatermark
+    this.#lastSent[2 * row + 1] = entry.toldLogStartOffset
     if (this.#names !== undefined) this.#names[row] = entry.topicName
   }
 
@@ -191,10 +191,10 @@ export class FetchEntries {
   /** Resizes to `capacity` partitions and renumbers the rows in list order. */
   makeRoom(capacity: number): void {
     assert(capacity >= this.size)
-    const [before, keys, told, names] = [this.#numbers, this.#keys, this.#told, this.#names]
+    const [before, keys, lastSent, names] = [this.#numbers, this.#keys, this.#lastSent, this.#names]
     this.#numbers = new Int32Array(capacity * COLUMNS)
     this.#keys = new Array<string>(capacity).fill('')
-    if (told !== undefined) this.#told = new Float64Array(2 * capacity)
+    if (lastSent !== undefined) this.#lastSent = new Float64Array(2 * capacity)
     if (names !== undefined) this.#names = new Array<string>(capacity).fill('')
     let row = this.first
     this.#empty()
@@ -204,9 +204,9 @@ export class FetchEntries {
         this.#numbers[to * COLUMNS + i] = before[row * COLUMNS + i]!
       }
       this.#keys[to] = keys[row]!
-      if (told !== undefined) {
-        this.#told![2 * to] = told[2 * row]!
-        this.#told![2 * to + 1] = told[2 * row + 1]!
+      if (lastSent !== undefined) {
+        this.#lastSent![2 * to] = lastSent[2 * row]!
+        this.#lastSent![2 * to + 1] = lastSent[2 * row + 1]!
       }
       if (names !== undefined) this.#names![to] = names[row]!
       this.#append(to)

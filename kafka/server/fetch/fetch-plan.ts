@@ -29,7 +29,7 @@ import { type FetchEntries, FetchEntry, IncludedEntries, NO_ROW } from './fetch-
 /** Maximum size of a partition's response fields, excluding records and aborted transactions. */
 const PARTITION_BYTES = 112
 /** Allowance for the header, the fixed fields and a few node endpoints. */
-const ANSWER_BYTES = 256
+const RESPONSE_BYTES = 256
 
 export interface PlanLimits {
   readonly usesTopicIds: boolean
@@ -76,17 +76,17 @@ export class FetchPlanner {
     const { included } = this
     included.begin(entries)
     this.recordBytes = 0
-    this.responseBytes = ANSWER_BYTES
+    this.responseBytes = RESPONSE_BYTES
     this.isUrgent = false
     this.isCold = false
     this.#lastKey = ''
     for (let row = entries.first; row !== NO_ROW; row = entries.after(row)) {
       const entry = this.#entry(included.count)
       entries.load(row, entry)
-      this.#look(entry, limits)
+      this.#evaluate(entry, limits)
       this.#want(entry, limits.maxBytes)
-      if (isUrgent(entry.error) || isSentAway(entry)) this.isUrgent = true
-      if (limits.isIncremental && !hasNews(entry)) continue
+      if (isUrgent(entry.error) || isRedirected(entry)) this.isUrgent = true
+      if (limits.isIncremental && !hasChanges(entry)) continue
       included.add(row, entry.topicKey, entry.wantedBytes)
       this.responseBytes += PARTITION_BYTES + entry.wantedBytes + 3 * entry.topicKey.length
     }
@@ -119,7 +119,7 @@ export class FetchPlanner {
     const wantedBytes = included.wantedBytesAt(i)
     included.entries.load(included.rowAt(i), entry)
     this.#lastKey = ''
-    this.#look(entry, limits)
+    this.#evaluate(entry, limits)
     this.#lastTopic = undefined
     if (wantedBytes > 0 && entry.readableBytes > 0 && entry.plan!.firstBatchBytes <= wantedBytes) {
       entry.wantedBytes = wantedBytes
@@ -149,7 +149,7 @@ export class FetchPlanner {
     this.#spare.forget()
   }
 
-  #look(entry: FetchEntry, limits: PlanLimits): void {
+  #evaluate(entry: FetchEntry, limits: PlanLimits): void {
     entry.readableBytes = 0
     entry.wantedBytes = 0
     entry.divergingEpoch = -1
@@ -198,7 +198,8 @@ export class FetchPlanner {
       return TOPIC_AUTHORIZATION_FAILED
     }
     entry.topic = topic
-    if (topic === undefined) return usesTopicIds ? this.#whyNoId(entry) : UNKNOWN_TOPIC_OR_PARTITION
+    if (topic === undefined)
+      return usesTopicIds ? this.#unknownIdError(entry) : UNKNOWN_TOPIC_OR_PARTITION
     entry.topicName = topic.name
     if (entry.index < 0 || entry.index >= topic.partitionCount) return UNKNOWN_TOPIC_OR_PARTITION
     entry.partition = topic.partitions[entry.index]
@@ -206,7 +207,7 @@ export class FetchPlanner {
   }
 
   /** Picks the error for an unknown topic ID: never seen, deleted, or recreated with its name. */
-  #whyNoId(entry: FetchEntry): number {
+  #unknownIdError(entry: FetchEntry): number {
     if (entry.topicName === '') return UNKNOWN_TOPIC_ID
     return this.#data.topic(entry.topicName) === undefined
       ? UNKNOWN_TOPIC_OR_PARTITION
@@ -277,7 +278,7 @@ function isUrgent(error: number): boolean {
 }
 
 /** Returns true if the consumer must switch to another replica or truncate its position. */
-function isSentAway(entry: FetchEntry): boolean {
+function isRedirected(entry: FetchEntry): boolean {
   return entry.divergingEpoch !== -1 || entry.preferredReplica !== -1
 }
 
@@ -287,8 +288,8 @@ function hosted(entry: FetchEntry): PartitionPort {
 }
 
 /** Returns true if the partition has anything that the session has not been sent yet. */
-function hasNews(entry: FetchEntry): boolean {
-  if (entry.error !== 0 || entry.wantedBytes > 0 || isSentAway(entry)) return true
+function hasChanges(entry: FetchEntry): boolean {
+  if (entry.error !== 0 || entry.wantedBytes > 0 || isRedirected(entry)) return true
   const partition = hosted(entry)
   return (
     partition.highWatermark !== entry.toldHighWatermark ||

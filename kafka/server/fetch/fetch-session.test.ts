@@ -6,7 +6,7 @@ import { batchOf, type Client, countingRandom, Fixture, topicId } from '../testi
 import { FetchEntries } from './fetch-entries.ts'
 import { FetchSessionCache, nextEpoch } from './fetch-session.ts'
 
-// biome-ignore lint/suspicious/noExplicitAny: decoded answers are looked at field by field
+// biome-ignore lint/suspicious/noExplicitAny: decoded responses are checked field by field
 type Json = any
 
 const fetch = api as unknown as Api
@@ -92,7 +92,7 @@ describe('kafka/server/fetch/fetch-session', () => {
     client.fetch(version, request(version, { id: 0, epoch: 0 }, three))
 
   for (const version of [12, 13, 18]) {
-    it(`v${version}: tells all at first, and only what is new afterwards`, () => {
+    it(`v${version}: returns all partitions at first, and only changes afterwards`, () => {
       const first = open(version)
       assert.equal(first.errorCode, 0)
       assert.notEqual(first.sessionId, 0)
@@ -116,7 +116,7 @@ describe('kafka/server/fetch/fetch-session', () => {
       assert.deepEqual(namesOf(fifth), [])
     })
 
-    it(`v${version}: forgets, adds, and ends with the last partition`, () => {
+    it(`v${version}: removes and adds partitions, and ends when none remain`, () => {
       const id = open(version).sessionId
       const forgotten = [{ topic: 1, index: 0 }]
       const wants = [{ topic: 3, index: 2, offset: 0 }]
@@ -145,7 +145,7 @@ describe('kafka/server/fetch/fetch-session', () => {
     })
   }
 
-  it('answers 70 for unknown sessions, 71 out of step, 106 when ids and names mix', () => {
+  it('returns 70 for an unknown session, 71 for a wrong epoch, 106 for mixed IDs', () => {
     const id = open(12).sessionId
     const errorOf = (version: number, session: { id: number; epoch: number }) => {
       const body: Json = client.fetch(version, request(version, session, []))
@@ -170,7 +170,7 @@ describe('kafka/server/fetch/fetch-session', () => {
     assert.equal(sessions.size, 0)
   })
 
-  it('tells of an error until it is gone, and then of the partition again', () => {
+  it('repeats a partition error until it clears, then resends the partition', () => {
     const id = open(12).sessionId
     const partition = fixture.data.topic('topic-1')!.partitions[0]!
     partition.readerError = 6
@@ -184,7 +184,7 @@ describe('kafka/server/fetch/fetch-session', () => {
     assert.deepEqual(namesOf(client.fetch(12, request(12, { id, epoch: 4 }, []))), [])
   })
 
-  it('a topic made again has another id: 103 in a session that knew it, 3 when it is gone', () => {
+  it('returns 103 for a recreated topic with a new ID, and 3 for a deleted one', () => {
     const id = open(13).sessionId
     fixture.data.topics.delete('topic-1')
     const gone: Json = client.fetch(13, request(13, { id, epoch: 1 }, []))
@@ -200,7 +200,7 @@ describe('kafka/server/fetch/fetch-session', () => {
     )
   })
 
-  it('gives each partition its turn when an answer holds one only', () => {
+  it('rotates through the partitions when a response holds only one', () => {
     for (const { topic, index } of three) for (let i = 0; i < 3; i++) fill(topic, index)
     const id = client.fetch(12, request(12, { id: 0, epoch: 0 }, three, { maxBytes: 1 })).sessionId!
     const served: string[] = []
@@ -218,7 +218,7 @@ describe('kafka/server/fetch/fetch-session', () => {
     assert.deepEqual(served.slice(3), served.slice(0, 3))
   })
 
-  it('has a partition once that a request names twice, as it was named last', () => {
+  it('uses the last entry for a partition that a request lists twice', () => {
     for (let i = 0; i < 3; i++) fill(1, 0)
     const twice = [0, 1, 2].map((offset) => ({ topic: 1, index: 0, offset }))
     const wants = [...twice, { topic: 1, index: 1, offset: 0 }]
@@ -231,7 +231,7 @@ describe('kafka/server/fetch/fetch-session', () => {
     assert.equal(second.responses[0].partitions[0].records.readBigInt64BE(0), 2n)
   })
 
-  it('takes no more room than it needs when most of it was forgotten', () => {
+  it('shrinks when most of its partitions have been removed', () => {
     const many = Array.from({ length: 1000 }, (_, index) => ({ topic: 1, index, offset: 0 }))
     const first: Json = client.fetch(12, request(12, { id: 0, epoch: 0 }, many))
     const id = first.sessionId
@@ -246,7 +246,7 @@ describe('kafka/server/fetch/fetch-session', () => {
     assert.equal(session.entries.size, 5)
   })
 
-  it('lets a waiting fetch go when its session is used by another request', () => {
+  it('completes a delayed fetch when another request uses its session', () => {
     const id = open(12).sessionId
     client.send(fetch, 12, request(12, { id, epoch: 1 }, [], { maxWaitMs: 1000 }))
     const other = fixture.client()
@@ -267,7 +267,7 @@ describe('kafka/server/fetch/fetch-session', () => {
     assert.equal(body.errorCode, 0)
   })
 
-  it('answers without a session when there is no room for one', async () => {
+  it('responds without a session when the cache is full', async () => {
     await prepare({ fetchSessionsMax: 1 })
     assert.notEqual(open(12).sessionId, 0)
     assert.equal(open(12).sessionId, 0)
@@ -277,7 +277,7 @@ describe('kafka/server/fetch/fetch-session', () => {
     assert.equal(fixture.server.sessions.evictions, 1)
   })
 
-  it('makes room by age, then by size', () => {
+  it('evicts sessions by age, then by size', () => {
     const cache = new FetchSessionCache({
       sessionsMax: 2,
       partitionsMax: 100,
@@ -304,7 +304,7 @@ describe('kafka/server/fetch/fetch-session', () => {
     assert.equal(make(97, 9000), undefined, 'too many partitions in all')
   })
 
-  it('counts epochs on from 1 after the last', () => {
+  it('wraps the session epoch around to 1', () => {
     assert.equal(nextEpoch(1), 2)
     assert.equal(nextEpoch(0x7fffffff), 1)
   })

@@ -148,7 +148,7 @@ export class FetchSessionCache {
     const { size } = entries
     if (size === 0 || this.#sessionsMax === 0) return undefined
     if (this.partitionCount + size > this.#partitionsMax) return undefined
-    if (this.#sessions.size >= this.#sessionsMax && !this.#makeRoom(size, nowMs)) return undefined
+    if (this.#sessions.size >= this.#sessionsMax && !this.#evict(size, nowMs)) return undefined
     const id = this.#freeId()
     const session = new FetchSession({ id, entries, usesTopicIds, nowMs, seed: this.#seed })
     this.#sessions.set(session.id, session)
@@ -160,7 +160,7 @@ export class FetchSessionCache {
    * Evicts the least recently used session if it is idle, or else the smallest old session if it is
    * smaller than the new one. This keeps short-lived sessions from evicting long-lived ones.
    */
-  #makeRoom(size: number, nowMs: number): boolean {
+  #evict(size: number, nowMs: number): boolean {
     let stalest: FetchSession | undefined
     let smallest: FetchSession | undefined
     for (const session of this.#sessions.values()) {
@@ -206,17 +206,17 @@ export class RowIndex {
   constructor(entries: FetchEntries, seed: number) {
     this.#entries = entries
     this.#seed = seed | 1
-    this.#makeRoom()
+    this.#evict()
   }
 
   /** Rebuilds the index after the rows have been renumbered. */
   rebuild(): void {
-    this.#makeRoom()
+    this.#evict()
     const entries = this.#entries
     for (let row = entries.first; row !== NO_ROW; row = entries.after(row)) this.add(row)
   }
 
-  #makeRoom(): void {
+  #evict(): void {
     const { capacity } = this.#entries
     const bits = Math.max(1, 32 - Math.clz32(capacity - 1))
     this.#shift = 32 - bits

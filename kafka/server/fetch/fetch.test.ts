@@ -5,7 +5,7 @@ import type { Api } from '../../api/define.ts'
 import { batchOf, type Client, decodeResponse, Fixture, topicId } from '../testing/fixture.ts'
 import { countRecords } from './fetch-response.ts'
 
-// biome-ignore lint/suspicious/noExplicitAny: decoded answers are looked at field by field
+// biome-ignore lint/suspicious/noExplicitAny: decoded responses are checked field by field
 type Json = any
 
 const fetch = api as unknown as Api
@@ -126,7 +126,7 @@ describe('kafka/server/fetch/fetch', () => {
       )
     })
 
-    it(`v${version}: aborted transactions of the records in the answer`, () => {
+    it(`v${version}: lists the aborted transactions of the returned records`, () => {
       fill(0, batchOf(3), batchOf(2), batchOf(4))
       const { batches, aborted } = partition()
       aborted.push({ producerId: 7, firstOffset: 1, lastOffset: 2 })
@@ -145,7 +145,7 @@ describe('kafka/server/fetch/fetch', () => {
       assert.deepEqual(none.abortedTransactions, [])
     })
 
-    it(`v${version}: strangers that say they are replicas get nothing`, () => {
+    it(`v${version}: returns nothing to a client that claims to be a replica`, () => {
       fill(0, batchOf(3))
       assert.deepEqual(errorsOf(fetched(version, [{}, {}], { replicaId: 1 })), [29, 29])
       assert.deepEqual(errorsOf(fetched(version, [{}], { replicaId: -2 })), [0])
@@ -167,7 +167,7 @@ describe('kafka/server/fetch/fetch', () => {
     assert.equal(second.records.length, 0)
   })
 
-  it('fills an answer up to its limit, partition by partition', () => {
+  it('fills a response up to its limit, partition by partition', () => {
     const batches = Array.from({ length: 10 }, () => batchOf(1, 900))
     const { length } = batches[0]!
     fill(0, ...batches.map((batch) => Buffer.from(batch)))
@@ -179,7 +179,7 @@ describe('kafka/server/fetch/fetch', () => {
     )
   })
 
-  it('waits for data, and answers at the end of the turn in which it comes', () => {
+  it('waits for data, and responds at the end of the turn in which it arrives', () => {
     client.send(fetch, 12, requestOf(12, [{}, { index: 1 }], { maxWaitMs: 500 }))
     assert.equal(fixture.server.probe.waitingFetches, 1)
     assert.equal(partition().readers.size, 1)
@@ -194,7 +194,7 @@ describe('kafka/server/fetch/fetch', () => {
     assert.equal(client.connection.writes, 1)
   })
 
-  it('waits until there are the bytes that it wants, or the time is up', () => {
+  it('waits until minBytes are available or maxWaitMs has passed', () => {
     const batch = batchOf(1, 100)
     const rest = { maxWaitMs: 500, minBytes: batch.length + 1 }
     client.send(fetch, 12, requestOf(12, [{}], rest))
@@ -220,7 +220,7 @@ describe('kafka/server/fetch/fetch', () => {
     assert.deepEqual(partsOf(body)[0].currentLeader, { leaderId: 2, leaderEpoch: 9 })
   })
 
-  it('says who leads since v16 (KIP-951)', () => {
+  it('returns leader hints since v16 (KIP-951)', () => {
     fixture.data.endpoints.set(2, { nodeId: 2, host: 'node-two', port: 9093, rack: null })
     fixture.data.topic('orders')!.partitions[1] = undefined
     for (const version of [12, 15, 16, 18]) {
@@ -236,7 +236,7 @@ describe('kafka/server/fetch/fetch', () => {
     }
   })
 
-  it('tells where the log parted from what the client has read (KIP-320)', () => {
+  it('returns the diverging epoch (KIP-320)', () => {
     fill(0, batchOf(10))
     partition().epochEnds.set(5, { epoch: 5, endOffset: 10 })
     partition().epochEnds.set(3, { epoch: 2, endOffset: 6 })
@@ -250,7 +250,7 @@ describe('kafka/server/fetch/fetch', () => {
     assert.equal(part(1, 4).errorCode, 1)
   })
 
-  it('says nothing of ends and epochs when another may lead by now', () => {
+  it('reports no log end or epochs if another replica may be the leader', () => {
     fill(0, batchOf(10))
     partition().epochEnds.set(5, { epoch: 5, endOffset: 10 })
     partition().epochEnds.set(3, { epoch: 2, endOffset: 6 })
@@ -261,7 +261,7 @@ describe('kafka/server/fetch/fetch', () => {
     assert.deepEqual([sure.errorCode, sure.records.length > 0], [0, true])
   })
 
-  it('gives zstd in every version, as Kafka does since 4.0: many who ask with v4 know it', () => {
+  it('returns zstd batches in every version, as Kafka does since 4.0', () => {
     const batch = batchOf(1)
     batch[22] = 4
     fill(0, batch)
@@ -272,7 +272,7 @@ describe('kafka/server/fetch/fetch', () => {
     }
   })
 
-  it('keeps damage to its own partition', () => {
+  it('confines corruption to the affected partition', () => {
     fill(0, batchOf(1))
     fill(1, batchOf(1))
     partition().isDamaged = true
@@ -282,7 +282,7 @@ describe('kafka/server/fetch/fetch', () => {
     assert.equal(partition().corruptions.length, 1)
   })
 
-  it('reads what is cold without holding up others', async () => {
+  it('reads from disk without blocking other fetches', async () => {
     fill(0, batchOf(1, 2000))
     fill(1, batchOf(2))
     partition().isCold = true
@@ -296,7 +296,7 @@ describe('kafka/server/fetch/fetch', () => {
     assert.deepEqual(parts[1].records, partition(1).batches[0])
   })
 
-  it('looks again after a cold read: the leader may have gone', async () => {
+  it('checks leadership again after a cold read', async () => {
     fill(0, batchOf(1, 2000))
     partition().isCold = true
     client.send(fetch, 12, requestOf(12, [{}]))
@@ -307,7 +307,7 @@ describe('kafka/server/fetch/fetch', () => {
     assert.deepEqual(errorsOf(client.fetched(12)), [6])
   })
 
-  it('gives its memory back when the connection goes in a cold read', async () => {
+  it('releases its memory when the connection closes during a cold read', async () => {
     fill(0, batchOf(1, 2000))
     partition().isCold = true
     const before = fixture.server.memory.usedBytes
@@ -320,7 +320,7 @@ describe('kafka/server/fetch/fetch', () => {
     assert.equal(fixture.server.probe.inFlight, 0)
   })
 
-  it('makes smaller answers when memory is short, and waits when there is none', async () => {
+  it('shrinks responses when memory is short, and waits when there is none', async () => {
     fixture = new Fixture({ memoryBytes: 512 * 1024 })
     fixture.data.add('orders', 3)
     await fixture.start()
@@ -337,7 +337,7 @@ describe('kafka/server/fetch/fetch', () => {
     assert.ok(partsOf(client.fetched(12))[0].records.length > 60000)
   })
 
-  it('holds few requests of a client that asks for many partitions again and again', async () => {
+  it('limits the in-flight fetches of a client that requests many partitions', async () => {
     fixture = new Fixture({ waitingResponseBytesMax: 1900 })
     fixture.data.add('orders', 3)
     await fixture.start()
@@ -355,7 +355,7 @@ describe('kafka/server/fetch/fetch', () => {
     assert.equal(client.connection.isPaused, false)
   })
 
-  describe('a large answer', () => {
+  describe('a large response', () => {
     const MB = 1e6
     const asks = [{}, { index: 1 }, { index: 2 }].map((ask) => ({ ...ask, maxBytes: MB }))
 
@@ -380,7 +380,7 @@ describe('kafka/server/fetch/fetch', () => {
     }
 
     for (const version of [4, 11, 12, 16]) {
-      it(`v${version}: is read as the client takes it`, async () => {
+      it(`v${version}: is read from the log as the client consumes it`, async () => {
         client.connection.isReading = false
         client.send(fetch, version, requestOf(version, asks))
         assert.deepEqual([client.connection.writes, client.correlationIds()], [1, []])
@@ -403,7 +403,7 @@ describe('kafka/server/fetch/fetch', () => {
       })
     }
 
-    it('ends the connection where records can not be read, and does without parts then', async () => {
+    it('closes the connection if a read fails, and is then no longer streamed', async () => {
       partition(1).isDamaged = true
       client.send(fetch, 12, requestOf(12, asks))
       await settle()
@@ -415,7 +415,7 @@ describe('kafka/server/fetch/fetch', () => {
       assert.deepEqual(errorsOf(fetched(12, asks)), [0, 56, 0])
     })
 
-    it('is read to its end when the client takes long, since its records may go', async () => {
+    it('is read in full for a slow client, since its records may be deleted', async () => {
       client.connection.isReading = false
       client.send(fetch, 12, requestOf(12, asks))
       fixture.clock.advance(1001)
@@ -424,7 +424,7 @@ describe('kafka/server/fetch/fetch', () => {
       assert.deepEqual(errorsOf(client.fetched(12)), [0, 0, 0])
     })
 
-    it('is given up when its reader goes', async () => {
+    it('is abandoned when the client disconnects', async () => {
       client.connection.isReading = false
       client.send(fetch, 12, requestOf(12, asks))
       client.connection.finish()
@@ -437,7 +437,7 @@ describe('kafka/server/fetch/fetch', () => {
       assert.deepEqual(errorsOf(client.fetched(12)), [0, 0, 0])
     })
 
-    describe('from the device', () => {
+    describe('from disk', () => {
       const finish = async (...indexes: number[]) => {
         for (const index of indexes) partition(index).finishReads()
         await settle()
@@ -450,7 +450,7 @@ describe('kafka/server/fetch/fetch', () => {
         client.send(fetch, 12, requestOf(12, asks))
       })
 
-      it('is read side by side, and leaves in order', async () => {
+      it('is read concurrently and sent in order', async () => {
         await finish(2)
         assert.equal(client.connection.writes, 0)
         await finish(0)
@@ -461,14 +461,14 @@ describe('kafka/server/fetch/fetch', () => {
         assert.ok(Buffer.concat(records).equals(Buffer.concat(stored)))
       })
 
-      it('ends the connection before damaged records', async () => {
+      it('closes the connection before sending corrupt records', async () => {
         partition(1).isDamaged = true
         await finish(0, 1, 2)
         assert.deepEqual([client.connection.isDestroyed, client.correlationIds()], [true, []])
         assert.equal(partition(1).corruptions.length, 1)
       })
 
-      it('keeps its memory until the last read has ended, when its reader goes', async () => {
+      it('keeps its memory until the last read ends, if the client disconnects', async () => {
         client.connection.finish()
         await finish(0, 1)
         assert.ok(fixture.server.memory.usedBytes > usedBytes + 0.9 * MB)
@@ -476,7 +476,7 @@ describe('kafka/server/fetch/fetch', () => {
         assert.equal(fixture.server.memory.usedBytes, usedBytes)
       })
 
-      describe('and what follows it', () => {
+      describe('read-ahead', () => {
         const following = asks.map((ask) => ({ ...ask, offset: 95 }))
         const rest = [0, 1, 2]
 
@@ -485,7 +485,7 @@ describe('kafka/server/fetch/fetch', () => {
           client.fetched(12)
         })
 
-        it('is read before the client asks for it, and counted when it leaves', async () => {
+        it('is read before the client requests it, and counted when it is sent', async () => {
           await finish(0, 1, 2)
           assert.equal(partition(0).recordsOut, 95)
           const records = partsOf(fetched(12, following)).map((part) => part.records)
@@ -504,7 +504,7 @@ describe('kafka/server/fetch/fetch', () => {
           assert.ok(part.records.equals(Buffer.concat(partition(0).batches.slice(19, 22))))
         })
 
-        it('is not served when it is damaged', async () => {
+        it('is not served if it is corrupt', async () => {
           partition(1).isDamaged = true
           await finish(0, 1, 2)
           client.send(fetch, 12, requestOf(12, following))
@@ -512,7 +512,7 @@ describe('kafka/server/fetch/fetch', () => {
           assert.deepEqual([client.connection.isDestroyed, client.correlationIds()], [true, []])
         })
 
-        it('is given up when nobody asks for it', async () => {
+        it('is discarded if it is never requested', async () => {
           await finish(0, 1, 2)
           assert.ok(fixture.server.memory.usedBytes > usedBytes)
           fixture.clock.advance(2000)
@@ -521,7 +521,7 @@ describe('kafka/server/fetch/fetch', () => {
       })
     })
 
-    describe('that others ask for too', () => {
+    describe('shared by several consumers', () => {
       const ask = (wanted = asks) => {
         client = fixture.client()
         return partsOf(fetched(12, wanted)).map((part) => part.records)
@@ -534,14 +534,14 @@ describe('kafka/server/fetch/fetch', () => {
         ask()
       })
 
-      it('is not read for the third, who may begin and end elsewhere', () => {
+      it('is not read again for a third consumer with a different range', () => {
         for (const index of [0, 1, 2]) partition(index).isDamaged = true
         const records = ask(asks.map((one) => ({ ...one, offset: 12, maxBytes: 760_000 })))
         for (const index of [0, 1, 2]) assert.ok(records[index].equals(stored(index, 2, 17)))
         assert.equal(partition(0).recordsOut, 2 * 95 + 75)
       })
 
-      it('goes on in the log behind what was read for them', () => {
+      it('continues in the log after the shared range', () => {
         const records = ask(asks.map((one) => ({ ...one, offset: 50 })))
         for (const index of [0, 1, 2]) assert.ok(records[index].equals(stored(index, 10, 25)))
       })
@@ -557,7 +557,7 @@ describe('kafka/server/fetch/fetch', () => {
       })
     })
 
-    it('is whole with batches of any size, warm and cold, for clients of any pace', async () => {
+    it('is complete for any batch size, cache state and client speed', async () => {
       const random = new SimRandom('parts')
       const usedBytes = fixture.server.memory.usedBytes
       for (const index of [0, 1, 2]) {
@@ -598,14 +598,14 @@ describe('kafka/server/fetch/fetch', () => {
       assert.equal(fixture.server.memory.usedBytes, usedBytes)
     })
 
-    it('is made at once when transactions were aborted in it', () => {
+    it('is not streamed if it contains aborted transactions', () => {
       partition(1).aborted.push({ producerId: 7, firstOffset: 3, lastOffset: 9 })
       const [, part] = partsOf(fetched(12, asks, { isolationLevel: 1 }))
       assert.deepEqual(part.abortedTransactions, [{ producerId: 7, firstOffset: 3 }])
     })
   })
 
-  it('closes on an isolation level that does not exist, and on cuts anywhere', () => {
+  it('closes the connection on an invalid isolation level or a truncated request', () => {
     client.send(fetch, 12, requestOf(12, [{}], { isolationLevel: 2 }))
     assert.equal(client.connection.isDestroyed, true)
     assert.equal(fixture.server.probe.inFlight, 0)

@@ -148,8 +148,8 @@ export class FetchTicket
     this.#handler.scheduleRecheck(this)
   }
 
-  override onRoom(): void {
-    this.parted?.onRoom()
+  override onWritable(): void {
+    this.parted?.onWritable()
   }
 
   onSuperseded(): void {
@@ -174,7 +174,7 @@ const SMALL_BYTES = 4096
 /** Under memory pressure, a response shrinks to this size before it waits for memory. */
 const SHORT_BYTES = 64 * 1024
 /** After a read fails mid-response, the partition's records are not streamed for this long. */
-const TORN_MS = 60_000
+const STREAM_BACKOFF_MS = 60_000
 const FREE_TICKETS_MAX = 1024
 /** Estimated heap use per partition of an in-flight request. */
 const ENTRY_BYTES = 96
@@ -210,7 +210,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   readonly #request = new FetchRequest()
   readonly #planner: FetchPlanner
   readonly #encoder: FetchEncoder
-  readonly #tornAtMs = new WeakMap<PartitionPort, number>()
+  readonly #streamFailedAtMs = new WeakMap<PartitionPort, number>()
   readonly #free: FetchTicket[] = []
   #listed: FetchTicket[] = []
   /** Number of fetches waiting for memory. */
@@ -250,8 +250,8 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     owner.accept(ticket)
     const error =
       ticket.refusal === 0 ? this.#openSession(ticket, reader) : this.#noSession(ticket, reader)
-    if (error !== 0) this.#answerError(ticket, error)
-    else this.#look(ticket)
+    if (error !== 0) this.#respondWithError(ticket, error)
+    else this.#evaluate(ticket)
     if (this.#deps.probe.timesPhases()) ticket.localMs = this.#deps.clock.monotonicMs()
   }
 
@@ -321,13 +321,14 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     for (const ticket of listed) {
       ticket.isListed = false
       if (ticket.isDone || ticket.isAbandoned || ticket.isReading) continue
-      if (ticket.account === undefined) this.#look(ticket)
-      else ticket.account.timed(() => this.#look(ticket))
+      if (ticket.account === undefined) this.#evaluate(ticket)
+      else ticket.account.timed(() => this.#evaluate(ticket))
     }
   }
 
   onSuperseded(ticket: FetchTicket): void {
-    if (!ticket.isDone && !ticket.isReading) this.#answerError(ticket, INVALID_FETCH_SESSION_EPOCH)
+    if (!ticket.isDone && !ticket.isReading)
+      this.#respondWithError(ticket, INVALID_FETCH_SESSION_EPOCH)
   }
 
   /** Called when the connection has closed. */
@@ -346,7 +347,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     if (this.#free.length < FREE_TICKETS_MAX) this.#free.push(ticket)
   }
 
-  #look(ticket: FetchTicket): void {
+  #evaluate(ticket: FetchTicket): void {
     this.#decide(ticket)
     this.#planner.forget()
   }
@@ -388,16 +389,16 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     if (ticket.account !== undefined && this.#isThrottled(ticket, ticket.account)) return
     // Plan again if creating the session removed duplicate partitions.
     if (this.#beginSession(ticket)) planner.plan(ticket.entries, limits)
-    if (this.#answerInParts(ticket, limits)) return
-    if (planner.isCold) this.#answerCold(ticket, limits)
-    else this.#answer(ticket, limits)
+    if (this.#respondInParts(ticket, limits)) return
+    if (planner.isCold) this.#respondFromDisk(ticket, limits)
+    else this.#respond(ticket, limits)
   }
 
   /** Sends an empty response with a throttle time if the fetch exceeds the quota (KIP-219). */
   #isThrottled(ticket: FetchTicket, account: ClientAccount): boolean {
     const waitMs = account.fetch(this.#planner.responseBytes)
     if (waitMs === 0) return false
-    this.#answerEmpty(ticket, { ...this.#frame(ticket), throttleMs: waitMs })
+    this.#respondEmpty(ticket, { ...this.#frame(ticket), throttleMs: waitMs })
     ;(ticket.owner as FetchOwner).throttle(waitMs)
     return true
   }
@@ -452,7 +453,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     }
   }
 
-  #answer(ticket: FetchTicket, limits: PlanLimits): void {
+  #respond(ticket: FetchTicket, limits: PlanLimits): void {
     const planner = this.#planner
     const { included, responseBytes } = planner
     const isSmall = responseBytes <= SMALL_BYTES
@@ -476,11 +477,11 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   }
 
   /** Starts a streamed response. Returns false if the response must be built in one piece. */
-  #answerInParts(ticket: FetchTicket, limits: PlanLimits): boolean {
+  #respondInParts(ticket: FetchTicket, limits: PlanLimits): boolean {
     const planner = this.#planner
     const { included } = planner
     if (planner.recordBytes < PARTED_FROM_BYTES || included.count > KEPT_ENTRIES) return false
-    const promised = this.#promises(ticket, limits)
+    const promised = this.#recordSizes(ticket, limits)
     if (promised === undefined) return false
     const records = this.#encodeWithoutRecords(ticket, limits, promised)
     const { clock, pool, coldReads, sharedReads } = this.#deps
@@ -492,7 +493,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
       owner: ticket.owner as FetchOwner,
       ticket,
       records,
-      onUnreadable: (partition) => this.#tornAtMs.set(partition, clock.monotonicMs()),
+      onUnreadable: (partition) => this.#streamFailedAtMs.set(partition, clock.monotonicMs()),
       onEnd: (isWhole) => this.#endParts(ticket, isWhole),
     })
     if (!parted.prepare()) {
@@ -550,7 +551,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   }
 
   /** Returns each partition's exact record size, or undefined if a size requires reading first. */
-  #promises(ticket: FetchTicket, limits: PlanLimits): number[] | undefined {
+  #recordSizes(ticket: FetchTicket, limits: PlanLimits): number[] | undefined {
     const promised: number[] = []
     for (let i = 0; i < this.#planner.included.count; i++) {
       const entry = this.#planner.entryAt(i, limits)
@@ -564,8 +565,9 @@ export class FetchHandler implements Flushable, FetchTicketListener {
 
   /** Returns the size of the whole batches to send, or 0 if it is unknown before reading. */
   #wholeBytes({ partition, plan, limitOffset, wantedBytes }: FetchEntry): number {
-    const tornAtMs = this.#tornAtMs.get(partition!)
-    if (tornAtMs !== undefined && this.#deps.clock.monotonicMs() - tornAtMs < TORN_MS) return 0
+    const tornAtMs = this.#streamFailedAtMs.get(partition!)
+    if (tornAtMs !== undefined && this.#deps.clock.monotonicMs() - tornAtMs < STREAM_BACKOFF_MS)
+      return 0
     return Math.max(0, partition!.wholeBytes(plan!, limitOffset, wantedBytes))
   }
 
@@ -587,7 +589,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   }
 
   /** Builds a response asynchronously, because some records are not in the page cache. */
-  #answerCold(ticket: FetchTicket, limits: PlanLimits): void {
+  #respondFromDisk(ticket: FetchTicket, limits: PlanLimits): void {
     ticket.isReading = true
     ticket.plannedBytes = this.#planner.responseBytes
     ticket.owner!.onPlanned(ticket)
@@ -628,15 +630,15 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     encoder.writer.abandon()
     encoder.writer.close()
     if (ticket.isAbandoned) this.#finish(ticket)
-    else this.#answerError(ticket, INVALID_FETCH_SESSION_EPOCH)
+    else this.#respondWithError(ticket, INVALID_FETCH_SESSION_EPOCH)
   }
 
   /** Responds with a top-level error and no topics. */
-  #answerError(ticket: FetchTicket, error: number): void {
-    this.#answerEmpty(ticket, this.#frame(ticket, error))
+  #respondWithError(ticket: FetchTicket, error: number): void {
+    this.#respondEmpty(ticket, this.#frame(ticket, error))
   }
 
-  #answerEmpty(ticket: FetchTicket, frame: ResponseFrame): void {
+  #respondEmpty(ticket: FetchTicket, frame: ResponseFrame): void {
     this.#stopWaiting(ticket)
     this.#encoder.begin(frame, 0)
     this.#encoder.end(frame)

@@ -73,7 +73,7 @@ describe('kafka/server: reads from followers', () => {
     return { ...body, ...body.responses[0]!.partitions[0]! }
   }
 
-  it('a follower serves readers that say where they are, and no others', () => {
+  it('a follower serves only consumers that send their rack', () => {
     fill(3)
     partition().isFollower = true
     for (const version of [11, 12, 15, 18]) {
@@ -109,7 +109,7 @@ describe('kafka/server: reads from followers', () => {
     assert.equal(fetched(12, { rack: 'b', leaderEpoch: 5 }).errorCode, 0)
   })
 
-  it('a follower never says that an offset is out of range: it sends to the leader', () => {
+  it('a follower redirects to the leader instead of returning OFFSET_OUT_OF_RANGE', () => {
     fill(2)
     partition().logStartOffset = 1
     assert.equal(fetched(12, { rack: 'b', offset: 0 }).errorCode, 1)
@@ -138,7 +138,7 @@ describe('kafka/server: reads from followers', () => {
     assert.deepEqual(fetched(10, {}).records, partition().batches[0])
   })
 
-  it('a leader sends nobody to a node without an endpoint on the listener', () => {
+  it('a leader never redirects to a node without an endpoint on the listener', () => {
     fill(3)
     partition().nearer.set('b', () => 4)
     const kept = fetched(12, { rack: 'b' })
@@ -146,7 +146,7 @@ describe('kafka/server: reads from followers', () => {
     assert.deepEqual(kept.records, partition().batches[0])
   })
 
-  it('a reader with a session is sent away too, although nothing is new', () => {
+  it('a consumer with a session is redirected even if nothing has changed', () => {
     fill(3)
     const full = { sessionId: 0, sessionEpoch: 0 }
     const { sessionId = 0 } = fetched(12, { rack: 'b', offset: 3, session: full })
@@ -156,7 +156,7 @@ describe('kafka/server: reads from followers', () => {
     assert.equal(sent.preferredReadReplica, 2)
   })
 
-  it('a leader that became a follower in a cold read does not answer those without a rack', async () => {
+  it('a leader demoted during a cold read does not serve consumers without a rack', async () => {
     fill(1)
     for (const [rack, error] of [
       ['', 6],

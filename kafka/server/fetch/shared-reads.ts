@@ -94,7 +94,7 @@ export class SharedReads {
     const { chunk } = read.kept
     const start = read.kept.start + plan.position - read.place.position
     const end = Math.min(read.kept.end, start + mostBytes)
-    const nextOffset = offsetBehind(read.kept, start, end)
+    const nextOffset = offsetAfter(read.kept, start, end)
     if (nextOffset === undefined) return undefined
     plan.position += end - start
     plan.nextOffset = nextOffset
@@ -124,7 +124,7 @@ function holds({ place, sizeBytes }: Read, { segment, cuts, position }: Place): 
 }
 
 /** Returns the next offset, or undefined if a bad index put `start` or `end` inside a batch. */
-function offsetBehind(records: ResponseChunk, start: number, end: number): number | undefined {
+function offsetAfter(records: ResponseChunk, start: number, end: number): number | undefined {
   const { buffer } = records.chunk
   let at = records.start
   while (at < start) at += batchSizeAt(buffer, at)

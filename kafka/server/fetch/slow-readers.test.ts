@@ -29,7 +29,7 @@ describe('kafka/server and slow readers', () => {
   }
   const partition = () => fixture.data.topic('orders')!.partitions[0]!
 
-  it('lets nobody wait long for memory that others hold who do not read', async () => {
+  it('does not let clients that stop reading starve others of memory', async () => {
     await prepare({ memoryBytes: 1024 * 1024 })
     for (let i = 0; i < 300; i++) partition().store(batchOf(1, 2000))
     partition().commit()
@@ -49,7 +49,7 @@ describe('kafka/server and slow readers', () => {
     assert.deepEqual(client.correlationIds(), [0])
   })
 
-  it('keeps answers large for a reader that comes behind many others', async () => {
+  it('keeps responses large for a consumer that arrives after many others', async () => {
     await prepare({ memoryBytes: 48 * 1024 * 1024 })
     for (let i = 0; i < 350; i++) partition().store(batchOf(1, 2000))
     partition().commit()
@@ -62,7 +62,7 @@ describe('kafka/server and slow readers', () => {
     assert.ok(fixture.server.probe.bytesOut - before > 2 * 65_536, 'twice the least')
   })
 
-  it('reads no further while a large answer comes from the device', async () => {
+  it('stops reading requests while a large response is read from disk', async () => {
     await prepare({ waitingResponseBytesMax: 5000 })
     for (let i = 0; i < 8; i++) partition().store(batchOf(1, 2000))
     partition().commit()

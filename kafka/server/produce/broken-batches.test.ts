@@ -1,7 +1,8 @@
 /**
  * Sends corrupt and unusual batches through the server to a real log. The client must get the same
- * error as from Kafka, and stored batches must come back byte for byte. Where log/format/batch-validation.ts is
- * stricter than Kafka (see log/format/batch-validation.test.ts), the client gets its error instead.
+ * error as from Kafka, and stored batches must come back byte for byte. Where
+ * log/format/batch-validation.ts is stricter than Kafka (see its tests), the client gets its error
+ * instead.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -132,7 +133,7 @@ function ownError(batch: Buffer): number {
 
 describe('kafka/server: broken batches', () => {
   for (const { name, hex, verdict } of broken) {
-    it(`tells a client of ${name} what Kafka tells it`, async () => {
+    it(`returns the same result as Kafka for ${name}`, async () => {
       const fixture = new Fixture()
       const isCompacted = name === 'compacted-topic-needs-key'
       const partition = await LoggedPartition.create({ isCompacted })

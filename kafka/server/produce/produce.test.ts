@@ -5,7 +5,7 @@ import type { Api } from '../../api/define.ts'
 import type { Admission } from '../../control.ts'
 import { batchOf, decodeResponse, Fixture, frame } from '../testing/fixture.ts'
 
-// biome-ignore lint/suspicious/noExplicitAny: decoded answers are looked at field by field
+// biome-ignore lint/suspicious/noExplicitAny: decoded responses are checked field by field
 type Json = any
 
 const produce = api as unknown as Api
@@ -68,7 +68,7 @@ describe('kafka/server/produce/produce', () => {
   const partition = (index = 0) => fixture.data.topic('orders')!.partitions[index]!
 
   for (const version of VERSIONS) {
-    it(`v${version}: acks=1 is answered when the records are written, with their offsets`, () => {
+    it(`v${version}: acks=1 responds with offsets once the records are written`, () => {
       const client = fixture.client()
       const batch = batchOf(3)
       partition().logEndOffset = 40
@@ -95,7 +95,7 @@ describe('kafka/server/produce/produce', () => {
       })
     })
 
-    it(`v${version}: unknown topics and partitions, and refused batches`, () => {
+    it(`v${version}: unknown topics and partitions, and rejected batches`, () => {
       const client = fixture.client()
       partition(1).refusal = {
         error: 87,
@@ -150,7 +150,7 @@ describe('kafka/server/produce/produce', () => {
     assert.equal(fixture.server.probe.apis[0]!.errors.get(7), 1)
   })
 
-  it('answers a duplicate that is replicated already at once', () => {
+  it('responds immediately to a duplicate that is already replicated', () => {
     const client = fixture.client()
     partition().highWatermark = 1000
     assert.equal(
@@ -160,7 +160,7 @@ describe('kafka/server/produce/produce', () => {
     )
   })
 
-  it('acks=0 gets no answer; an error ends the connection', () => {
+  it('acks=0 gets no response, and an error closes the connection', () => {
     const client = fixture.client()
     client.send(produce, 9, forVersion(9, [{ acks: 0 }], id))
     assert.equal(partition().batches.length, 1)
@@ -172,7 +172,7 @@ describe('kafka/server/produce/produce', () => {
     assert.equal(client.connection.writes, 0)
   })
 
-  it('refuses acks that do not exist, transactions without an id, and internal topics', () => {
+  it('rejects invalid acks, transactions without an ID, and internal topics', () => {
     const client = fixture.client()
     const internal = fixture.data.add('__consumer_offsets', 1)
     internal.isInternal = true
@@ -186,7 +186,7 @@ describe('kafka/server/produce/produce', () => {
     assert.equal(partition().batches.length, 0)
   })
 
-  it('holds the first records of a transaction until its coordinator knows the partition', async () => {
+  it('holds transactional records until the coordinator has verified the partition', async () => {
     const asked: Admission[] = []
     let admit: (error: number) => void = () => {}
     const admission = (claim: Admission) => {
@@ -241,7 +241,7 @@ describe('kafka/server/produce/produce', () => {
     assert.equal(partition().batches.length, 2)
   })
 
-  it('appends nothing of a transaction ahead of its first records, when they were refused', async () => {
+  it('appends no later records of a transaction if its first were rejected', async () => {
     const errors = [51, 0, 48]
     const admit = async () => errors.shift()
     fixture = new Fixture({}, undefined, { transactions: { admit } })
@@ -275,7 +275,7 @@ describe('kafka/server/produce/produce', () => {
     assert.deepEqual(await send(6), [0], 'a log that knows the producer checks sequences itself')
   })
 
-  it('answers what comes in the moment in which the last held records are appended', async () => {
+  it('responds to a request that arrives while the last held records are appended', async () => {
     let admit: (error: number) => void = () => {}
     const admission = () => new Promise<number>((resolve) => (admit = resolve))
     fixture = new Fixture({}, undefined, { transactions: { admit: admission } })
@@ -300,7 +300,7 @@ describe('kafka/server/produce/produce', () => {
     }
   })
 
-  it('says who leads since v10 (KIP-951)', () => {
+  it('returns leader hints since v10 (KIP-951)', () => {
     fixture.data.endpoints.set(2, { nodeId: 2, host: 'node-two', port: 9093, rack: 'süd' })
     fixture.data.topic('orders')!.partitions[1] = undefined
     partition().refusal = { error: 6 }
@@ -321,7 +321,7 @@ describe('kafka/server/produce/produce', () => {
     }
   })
 
-  it('appends nothing of a request that is cut or has a wrong length anywhere', () => {
+  it('appends nothing from a request that is truncated or has an invalid length', () => {
     for (const version of [3, 8, 9, 13]) {
       const whole = frame(produce, version, 1, forVersion(version, [{}, { index: 1 }], id))
       for (let length = 8; length < whole.length - 4; length++) {
@@ -342,7 +342,7 @@ describe('kafka/server/produce/produce', () => {
     assert.equal(partition(1).batches.length, 0)
   })
 
-  it('writes answers that need more than a chunk', () => {
+  it('writes responses that are larger than a chunk', () => {
     const client = fixture.client()
     const asks = Array.from({ length: 3000 }, (_, i) => ({ topic: `nowhere-${i}` }))
     const answer = client.produce(11, forVersion(11, asks, id))
@@ -350,7 +350,7 @@ describe('kafka/server/produce/produce', () => {
     assert.equal(answer.responses[2999]!.name, 'nowhere-2999')
   })
 
-  it('lets go of everything when the connection goes before the replicas answer', () => {
+  it('releases everything if the connection closes before replication completes', () => {
     const client = fixture.client()
     const before = fixture.server.memory.usedBytes
     client.send(produce, 9, forVersion(9, [{ acks: -1 }], id))

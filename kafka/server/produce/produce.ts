@@ -128,7 +128,7 @@ export class ProduceHandler {
   #isFlexible = false
   #deadlineMs = 0
   /** An error code to return for every partition, or 0. */
-  #refusal = 0
+  #requestError = 0
   /** The authorization error for the whole request or the current topic, or 0. */
   #denial = 0
   #hasTransactional = false
@@ -172,7 +172,7 @@ export class ProduceHandler {
     writer.begin(request.correlationId, this.#isFlexible)
     this.#hints.clear()
     try {
-      this.#answer(owner, reader, request)
+      this.#respond(owner, reader, request)
     } catch (error) {
       if (!(error instanceof ResponseTooLarge)) throw error
       writer.abandon()
@@ -222,7 +222,7 @@ export class ProduceHandler {
     }
   }
 
-  #answer(
+  #respond(
     owner: ProduceOwner,
     reader: Reader,
     { receivedMs, throttleMs }: Readonly<HotRequest>,
@@ -239,8 +239,8 @@ export class ProduceHandler {
     options.allowsZstd = this.#version >= ZSTD_SINCE
     options.nowMs = this.#clock.nowMs()
     this.#deadlineMs = receivedMs + Math.max(0, timeoutMs)
-    this.#refusal = 0
-    if (acks < -1 || acks > 1) this.#refusal = INVALID_REQUIRED_ACKS
+    this.#requestError = 0
+    if (acks < -1 || acks > 1) this.#requestError = INVALID_REQUIRED_ACKS
     const denial = this.#hasTransactional ? this.#denialOfId(owner.permissions, reader.buffer) : 0
 
     const topics = isFlexible ? reader.compactLength() : reader.int32()
@@ -304,7 +304,7 @@ export class ProduceHandler {
     start: number,
     end: number,
   ): void {
-    const refusal = this.#refusalOf(topic, index)
+    const refusal = this.#errorOf(topic, index)
     if (refusal !== 0) {
       this.#writeError(topic, index, refusal, null)
       return
@@ -385,13 +385,13 @@ export class ProduceHandler {
   }
 
   /** Returns the error that rejects the partition before its records are examined, or 0. */
-  #refusalOf(topic: TopicPort | undefined, index: number): number {
+  #errorOf(topic: TopicPort | undefined, index: number): number {
     if (this.#denial !== 0) return this.#denial
     if (topic === undefined) {
       return this.#version >= TOPIC_IDS_SINCE ? UNKNOWN_TOPIC_ID : UNKNOWN_TOPIC_OR_PARTITION
     }
     if (index < 0 || index >= topic.partitionCount) return UNKNOWN_TOPIC_OR_PARTITION
-    if (this.#refusal !== 0) return this.#refusal
+    if (this.#requestError !== 0) return this.#requestError
     // Only coordinators may write to internal topics.
     if (topic.isInternal) return INVALID_TOPIC_EXCEPTION
     return topic.partitions[index] === undefined ? NOT_LEADER_OR_FOLLOWER : 0

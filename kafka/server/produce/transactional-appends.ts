@@ -29,7 +29,7 @@ export interface HeldAppend {
  * it does not know, so until it does, this entry keeps later batches from overtaking the first. It
  * is void after a leader change, because the producer may have continued on another node.
  */
-interface Refused {
+interface Rejected {
   readonly leaderEpoch: number
   readonly producerEpoch: number
   readonly baseSequence: number
@@ -37,19 +37,19 @@ interface Refused {
 }
 
 /** Errors that the producer retries. Later batches get OUT_OF_ORDER_SEQUENCE_NUMBER. */
-const PASSING: ReadonlySet<number> = new Set([CONCURRENT_TRANSACTIONS, NOT_ENOUGH_REPLICAS])
+const RETRIABLE: ReadonlySet<number> = new Set([CONCURRENT_TRANSACTIONS, NOT_ENOUGH_REPLICAS])
 
 /** Verification is retried if the transaction ends while the coordinator is being asked. */
 const TRIES_MAX = 5
 /** Limit on remembered rejections. The oldest are evicted first. */
-const REFUSED_MAX = 10_000
+const REJECTED_MAX = 10_000
 
 export class TransactionalAppends {
   readonly #transactions: Pick<TransactionsPort, 'admit'>
   /** Keyed by partition and producer ID. */
   readonly #held = new Map<PartitionPort, Map<number, HeldAppend[]>>()
   /** Keyed by topic ID, partition and producer ID. */
-  readonly #refused = new Map<string, Refused>()
+  readonly #rejected = new Map<string, Rejected>()
 
   constructor(transactions: Pick<TransactionsPort, 'admit'>) {
     this.#transactions = transactions
@@ -78,7 +78,7 @@ export class TransactionalAppends {
   async #serve(partition: PartitionPort, producerId: number, queue: HeldAppend[]): Promise<void> {
     for (let next = queue[0]; next !== undefined; next = queue[0]) {
       const isOpen = partition.isInTransaction(producerId, next.claim.producerEpoch)
-      const before = isOpen ? undefined : this.#refusedBefore(partition, next)
+      const before = isOpen ? undefined : this.#earlierRejection(partition, next)
       // A new batch must not proceed synchronously, because its response is still being written.
       const error = isOpen ? NONE : await (before ?? this.#ask(partition, next.claim))
       queue.shift()
@@ -92,27 +92,27 @@ export class TransactionalAppends {
   }
 
   /** Returns the error for a batch that follows a rejected one, if it does. */
-  #refusedBefore(
+  #earlierRejection(
     partition: PartitionPort,
     { claim, baseSequence }: HeldAppend,
   ): number | undefined {
-    const refused = this.#refused.get(keyOf(partition, claim.producerId))
+    const refused = this.#rejected.get(keyOf(partition, claim.producerId))
     if (refused?.producerEpoch !== claim.producerEpoch) return undefined
     if (refused.leaderEpoch !== partition.leaderEpoch) return undefined
     if (partition.hasProducer(claim.producerId)) return undefined
     if (baseSequence <= refused.baseSequence) return undefined
-    return PASSING.has(refused.error) ? OUT_OF_ORDER_SEQUENCE_NUMBER : refused.error
+    return RETRIABLE.has(refused.error) ? OUT_OF_ORDER_SEQUENCE_NUMBER : refused.error
   }
 
   #note(partition: PartitionPort, { claim, baseSequence }: HeldAppend, error: number): void {
     const { producerId, producerEpoch } = claim
     const key = keyOf(partition, producerId)
-    this.#refused.delete(key)
+    this.#rejected.delete(key)
     if (error === NONE || partition.hasProducer(producerId)) return
     const { leaderEpoch } = partition
-    this.#refused.set(key, { leaderEpoch, producerEpoch, baseSequence, error })
-    if (this.#refused.size <= REFUSED_MAX) return
-    this.#refused.delete(this.#refused.keys().next().value!)
+    this.#rejected.set(key, { leaderEpoch, producerEpoch, baseSequence, error })
+    if (this.#rejected.size <= REJECTED_MAX) return
+    this.#rejected.delete(this.#rejected.keys().next().value!)
   }
 
   async #ask(partition: PartitionPort, claim: Admission): Promise<number> {
