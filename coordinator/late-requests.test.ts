@@ -3,7 +3,7 @@ import { SimClock } from '../base/sim/clock.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
 import { LateRequestGuard } from './late-requests.ts'
 
-/** The guard starts as the active coordinator of partition 0. */
+/** Creates a guard whose node is the active coordinator of partition 0. */
 function setUp(producersMax?: number) {
   const scheduler = new Scheduler()
   const clock = new SimClock(scheduler)

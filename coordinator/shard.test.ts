@@ -27,7 +27,7 @@ class Counters implements StateMachine<[string, number]> {
   deactivate(error: number): void {
     this.deactivatedWith = error
   }
-  /** Decides without changing anything. */
+  /** Returns the decision to increment a counter. The counter changes only on replay. */
   add(name: string): Decision<number, [string, number]> {
     const value = (this.values.get(name) ?? 0) + 1
     return { records: [[name, value]], response: value }

@@ -241,7 +241,7 @@ function listsOf(field: Field, version: number, path = ''): string[] {
   return fieldsOf(field, version).flatMap(([name, one]) => listsOf(one, version, `${path}.${name}`))
 }
 
-/** Values that take a request past validation, by field name. */
+/** Field values with which a request passes validation, by field name. */
 const FIXED: Readonly<Record<string, unknown>> = {
   acks: 1,
   replicaId: -1,
@@ -293,7 +293,7 @@ function requestOf(api: Api, version: number, list: string, count: number, isRep
 
 describe('the work for a request is proportional to its lists', () => {
   const COUNT = 600
-  /** A scan of the list for each of its elements would add COUNT to this. */
+  /** The limit per list element. Quadratic work would cost at least COUNT per element. */
   const WORK_PER_ELEMENT_MAX = 250
   /** The last versions that name topics, which lets the requests refer to an existing one. */
   const VERSIONS: Readonly<Record<string, number>> = {

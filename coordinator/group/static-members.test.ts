@@ -7,7 +7,7 @@ async function world() {
   return made
 }
 
-/** Static members get their member IDs in their first JoinGroup response. */
+/** Creates a stable group of static members, which need only one JoinGroup request each. */
 async function stableStatic(w: GroupWorld, names: readonly string[], options: JoinOptions = {}) {
   const joining = names.map((groupInstanceId) => w.join({ ...options, groupInstanceId }))
   const joined = await w.complete(Promise.all(joining))

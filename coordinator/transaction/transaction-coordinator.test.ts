@@ -20,7 +20,7 @@ async function begun(world: TransactionWorld) {
   return producer
 }
 
-/** The next epoch is the highest that a producer can be given. */
+/** Loads a transactional ID whose next epoch is the highest that a producer can be given. */
 async function leadNearLastEpoch(w: TransactionWorld): Promise<void> {
   const value = {
     producerId: 5,

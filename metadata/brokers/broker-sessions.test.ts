@@ -75,7 +75,7 @@ describe('metadata/brokers/broker-sessions', () => {
     assert.equal(fixture.image.brokers.get(2)!.isFenced, true)
     assert.deepEqual(leadership(fixture, 'a', 0), { leader: 3, leaderEpoch: 1, isr: [1, 3] })
     assert.deepEqual(leadership(fixture, 'a', 1), { leader: 1, leaderEpoch: 0, isr: [1, 3] })
-    // No other replica could lead, so nothing is written and it resumes leading when it returns.
+    // The partition has no other replica, so broker 2 stays its leader while it is fenced.
     assert.deepEqual(leadership(fixture, 'sole'), { leader: 2, leaderEpoch: 0, isr: [2] })
   })
 

@@ -24,7 +24,7 @@ const topic = (name: string, id: number): MetadataRecord => ({
   topicId: idOf(id),
 })
 
-/** A decision that creates the topic unless it exists, and responds with which it did. */
+/** Returns a decision that creates the topic unless it exists, and reports which was the case. */
 const make = (name: string, id: number) => (view: View) => {
   if (view.image.topics.has(name)) return { records: [], result: 'is there' }
   return { records: [topic(name, id)], result: `made at ${view.nextOffset}` }

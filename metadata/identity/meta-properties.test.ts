@@ -156,7 +156,7 @@ describe('metadata/identity/meta-properties', () => {
     const bytes = deps.disk.readFile('/a/meta.properties')
     for (let round = 0; round < 3000; round++) {
       const damaged = Buffer.from(bytes)
-      // Always corrupt the first line, which announces the checksum.
+      // Always corrupt the first line, which holds the checksum.
       damaged[deps.random.below(17)] = deps.random.below(256)
       for (let more = deps.random.below(4); more > 0; more--) {
         damaged[deps.random.below(damaged.length)] = deps.random.below(256)

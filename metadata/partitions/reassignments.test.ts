@@ -104,7 +104,10 @@ describe('metadata/partitions/reassignments', () => {
     assert.equal(fixture.partition('a').leader, 4)
   })
 
-  /** Reassigns from 1 to 2 and 5. With 5 offline and 1 dead, 2 has the only complete copy. */
+  /**
+   * Starts a reassignment from broker 1 to brokers 2 and 5. Broker 5 is offline and broker 1 is
+   * then killed, so broker 2 has the only complete copy.
+   */
   const withOneCopy = async () => {
     const fixture = await ControllerFixture.start({ brokers: 5 })
     await fixture.create('a', [1])

@@ -160,7 +160,7 @@ describe('metadata/partitions/replica-reports', () => {
     const { offset } = fixture.image
     await say(fixture, 1, 'whole', SECOND, [1, 2, 7])
     assert.equal(fixture.image.offset, offset, 'said once is enough')
-    // The second disk is not mounted. Only its replicas are lost or wait for it.
+    // The second disk is not mounted. Only the replicas on that disk are lost or go offline.
     await fixture.kill(1)
     await fixture.register(1, { directoryIds: [FIRST] })
     assert.equal(fixture.partition('a', 0).directories[0], FIRST)

@@ -46,7 +46,7 @@ const votersWithEndpoints = {
   kRaftVersionFeature: struct({ minSupportedVersion: int16(), maxSupportedVersion: int16() }),
 }
 
-/** Chosen to avoid collisions with Kafka's own tags. */
+/** The tag of Odradek's own field. It is high to avoid collisions with Kafka's tags. */
 const OUTGOING_TAG = 10_000
 
 const votersRecord = struct({

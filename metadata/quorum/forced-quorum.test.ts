@@ -76,7 +76,10 @@ class Survivor {
     return this.world.complete(forceQuorum({ ...deps, ...where })).finally(() => this.#host.kill())
   }
 
-  /** Fails the disk from operation `failsAt`, then cuts the power. True if recovery completed. */
+  /**
+   * Runs a recovery in which the disk fails from operation `failsAt` on, then cuts the power.
+   * Returns true if the recovery completed.
+   */
   async recover(failsAt = Number.POSITIVE_INFINITY): Promise<boolean> {
     const host = this.#host
     const { disk, clock, random } = host.boot()

@@ -30,10 +30,11 @@ import { checkpointName } from './snapshot-files.ts'
 import { snapshotBatches, takeSnapshot } from './snapshot-writer.ts'
 
 /**
- * Derives new counter values from the time of the recovery. A later recovery is then ahead of an
- * earlier one even if its metadata does not include it, so an epoch never has two leaders and no
- * offset is committed twice. Offsets and producer IDs have 53 bits, enough for a million per second
- * until 2255. Epochs have 31 bits, enough for one election per second until 2088.
+ * Derives new counter values from the time of the recovery. The values of a later recovery are then
+ * higher than those of an earlier one, even if it starts from metadata that predates the earlier
+ * one, so an epoch never has two leaders and no offset is committed twice. Offsets and producer IDs
+ * have 53 bits, enough for a million per second until 2255. Epochs have 31 bits, enough for one
+ * election per second until 2088.
  */
 export class Counters {
   readonly #nowMs: number
@@ -56,7 +57,10 @@ export class Counters {
 /** 2020-01-01T00:00:00Z. */
 const EPOCHS_SINCE_MS = 1_577_836_800_000
 
-/** Adds `skipped` instead if the clock is wrong and gives a value that is not ahead. */
+/**
+ * Returns the value derived from the clock. If the clock is wrong and that value is not above
+ * `before`, returns `before` plus `skipped` instead.
+ */
 function ahead(before: number, byTime: number, skipped: number): number {
   return byTime > before ? Math.floor(byTime) : before + skipped
 }
@@ -162,7 +166,8 @@ function planRecovery(
   }
   const votersBefore = membership?.voters.map((voter) => voter.nodeId) ?? []
   if (options.lostIds !== undefined) rejectSecondQuorum(votersBefore, nodeId, options.lostIds)
-  // After corruption, the other voters may have all their partitions and still be unable to start.
+  // Assume no voter is lost when recovering from corruption. The other voters may be unable to
+  // start for the same reason while still having all their partition logs.
   const lostIds = options.lostIds ?? (isSalvaged ? [] : surelyLost(votersBefore, nodeId))
   const counters = new Counters(clock.nowMs())
   const recovery = { recoveryId: newUuid(random), lostIds: new Set(lostIds) }
@@ -180,7 +185,10 @@ function planRecovery(
   }
 }
 
-/** A surviving majority would continue on its own, as a second cluster with the same ID. */
+/**
+ * Throws UserError if the other surviving voters are a majority. They would continue on their own,
+ * as a second cluster with the same ID.
+ */
 function rejectSecondQuorum(
   voters: readonly number[],
   nodeId: number,
@@ -195,15 +203,19 @@ function rejectSecondQuorum(
 }
 
 /**
- * Returns the voters that must be lost. Losing a quorum takes at least half of the voters, so if
- * this node is one of at most three, it is the only survivor. Otherwise nothing can be inferred.
+ * Returns the voters that can be assumed lost. Losing the quorum takes at least half of the voters,
+ * so if this node is one of at most three, it is the only survivor. With more voters, nothing can
+ * be inferred.
  */
 function surelyLost(voters: readonly number[], nodeId: number): readonly number[] {
   const isOnlyOne = voters.length <= 3 && voters.includes(nodeId)
   return isOnlyOne ? voters.filter((id) => id !== nodeId) : []
 }
 
-/** Yields the image with leaders and ISRs cleared, and each counter past any value issued. */
+/**
+ * Yields the snapshot records of the image, with leaders and ISRs cleared and every counter
+ * advanced past any value that may have been issued.
+ */
 function* recoveredRecords(
   image: MetadataImage,
   counters: Counters,

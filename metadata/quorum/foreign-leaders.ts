@@ -2,8 +2,8 @@
  * Filters out Raft messages from the leader of another cluster. Voters that lost their disks and
  * were configured as a new cluster have no cluster ID until their first record commits, so the
  * connection handshake cannot reject them. A node that belongs to a cluster therefore ignores
- * leaders with a different cluster ID, and also leaders with none, unless its log lists that leader
- * and its directory ID.
+ * leaders with a different cluster ID, and also leaders with none, unless its voter set includes
+ * that leader with the same directory ID.
  */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'

@@ -7,7 +7,10 @@ import type { MetadataDelta } from '../image/apply.ts'
 import type { MetadataImage } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 
-/** Another node is the leader, or this one stopped. The proposal may still have been committed. */
+/**
+ * Another node is the leader, or this one has stopped. A proposal that fails with this error may
+ * still have been committed.
+ */
 export class NotLeaderError extends Error {
   override readonly name = 'NotLeaderError'
 }

@@ -78,7 +78,10 @@ export class RaftLog implements RaftStorage {
   readonly log: PartitionLog
   /** The contents of the newest snapshot at startup. */
   readonly loaded: LoadedCheckpoint | undefined
-  /** Repeats writes of votes and snapshots during a shortage. The log has its own. */
+  /**
+   * Retries writes of votes and snapshots while disk space or file descriptors are lacking. The log
+   * retries its own writes.
+   */
   readonly retries: ShortageRetries
   /** Increases before and after each truncation. */
   generation = 0
@@ -119,7 +122,7 @@ export class RaftLog implements RaftStorage {
     const reserve = new Reserve({ disk, clock, logger, directory: `${directory}/reserve` })
     const freeSpace = () => reserve.giveUp()
     const retries = new ShortageRetries({ clock, logger, freeSpace })
-    // Raft cannot wait for a read, so the few segments of this log stay open.
+    // Raft reads entries synchronously, so keep all of this log's few segment files open.
     const shared = new LogShared(disk, probe, { openFilesMax: Number.POSITIVE_INFINITY })
     let quorumState: QuorumState | undefined
     let log: PartitionLog | undefined
@@ -175,7 +178,8 @@ export class RaftLog implements RaftStorage {
       await this.log.close()
       await this.#quorumState.raiseLogEnd(this.log.syncedOffset)
     } catch (error) {
-      // Every start recovers this log from its records, so nothing here is essential.
+      // A lack of disk space or file descriptors is harmless here, because every start recovers
+      // this log from its records.
       if (!isShortage(error)) throw error
     } finally {
       await this.#quorumState.close()
@@ -306,7 +310,8 @@ export class RaftLog implements RaftStorage {
     const { log } = this
     const plan = this.#plan
     log.locate(from, upTo, plan)
-    // An I/O error may be transient, so do not report corruption, which would cost the vote.
+    // An I/O error may be transient, so do not report it as corruption, which could make this node
+    // give up its voter identity.
     if (plan.error === KAFKA_STORAGE_ERROR) {
       throw new StorageError('EIO', log.directory, `read offset ${from} of`)
     }
@@ -357,7 +362,7 @@ export class RaftLog implements RaftStorage {
 
   /**
    * Empties the log and restarts it at the end of the newest snapshot. Resolves once that is
-   * durable. After a crash, the next start completes it.
+   * durable. If a crash interrupts this, the next start finishes the job.
    */
   async restartAfterSnapshot(): Promise<void> {
     const { snapshot } = this
@@ -381,7 +386,10 @@ export class RaftLog implements RaftStorage {
   }
 }
 
-/** Rejects a log that has lost records. A log that ends before the snapshot restarts after it. */
+/**
+ * Throws CorruptionError if the log has lost records. A log that ends before the snapshot does is
+ * emptied and restarted at the snapshot's end offset.
+ */
 async function checkLog(
   log: PartitionLog,
   quorumState: QuorumState,

@@ -93,7 +93,10 @@ const RETAINED_OFFSETS = 10_000
 const STOP_MS = 500
 
 export class RaftQuorum implements MetadataQuorum {
-  /** The brokers in the log at startup, if they are the only way to locate some voters. */
+  /**
+   * The brokers in the stored log at startup. Set only if the log has voters that are not in the
+   * configuration, whose addresses are available nowhere else.
+   */
   storedBrokers: MetadataImage['brokers'] | undefined
   readonly #options: RaftQuorumOptions
   readonly #replayed = new ReplayedImage()
@@ -194,9 +197,11 @@ export class RaftQuorum implements MetadataQuorum {
 
   /**
    * Loads the stored state and joins the quorum. A sole voter has applied everything when this
-   * resolves; with several voters, use `readIndex` and `whenApplied` to wait for that. A corrupt
-   * log is repaired first, which waits for an intact copy. If that fails while other voters have a
-   * leader, the node starts over without a vote. Rejects with CorruptionError if there are none.
+   * resolves; with several voters, use `readIndex` and `whenApplied` to wait for that.
+   *
+   * A corrupt log is repaired first, which waits for an intact copy. If the repair fails while the
+   * other voters have a leader, the node starts over as an observer with an empty log. If there are
+   * no other voters, this rejects with CorruptionError.
    */
   async start(): Promise<void> {
     assert(this.#storage === undefined, 'the quorum is started only once')
@@ -231,8 +236,8 @@ export class RaftQuorum implements MetadataQuorum {
     const hasOthers = voterIds.some((id) => id !== nodeId)
     try {
       const replaced = replacedVoterId(disk, directory)
-      // The file also exists, with the directory's own ID, for a log that is only about to be
-      // moved.
+      // A stored voter ID that equals the directory ID is not a replacement. It was written only to
+      // preserve the ID in case the log is moved (see metadata-location.ts).
       this.#isReplaced = replaced !== undefined && replaced !== directoryId
       this.#directoryId = replaced ?? directoryId
       const log = await this.#openOrRepair(options)
@@ -264,7 +269,10 @@ export class RaftQuorum implements MetadataQuorum {
     return RaftLog.open(options)
   }
 
-  /** Replaces entries that were applied before they became corrupt with a snapshot of the image. */
+  /**
+   * Handles an entry that became corrupt after it was applied. Writes a snapshot of the image, so
+   * that the entry is no longer needed.
+   */
   #onCorruptEntry(offset: number): void {
     if (this.#driver === undefined || offset > this.image.offset) return
     if (offset > this.#corruptOffset) {
@@ -278,7 +286,8 @@ export class RaftQuorum implements MetadataQuorum {
   }
 
   /**
-   * Takes a new voter identity, because the node may have voted under the one whose log is lost.
+   * Switches to a new voter identity after the log was lost, because the node may have voted and
+   * acknowledged entries under the old one.
    */
   async #continueWithNewId(log: RaftLog): Promise<RaftLog> {
     const { disk, directory, random, logger } = this.#options
@@ -488,7 +497,6 @@ export class RaftQuorum implements MetadataQuorum {
     return { leaderId, leaderEpoch, highWatermark, ...describeGroup(clock, known) }
   }
 
-  // Callbacks from the Raft driver
 
   #onLeadership(leads: boolean, term: number): void {
     if (leads) {
@@ -526,7 +534,10 @@ export class RaftQuorum implements MetadataQuorum {
     if (bytesSinceSnapshot >= limit || isEarly) this.#startSnapshot(isEarly)
   }
 
-  /** Simulation hook that triggers leader changes, and early snapshots that retain no entries. */
+  /**
+   * Fault injection hook for simulations, which use it to force leader changes, single-entry
+   * messages and early snapshots.
+   */
   #maybe(name: string): boolean {
     return this.#options.maybe?.(name) === true
   }

@@ -151,7 +151,10 @@ export class Checkpoints {
     return readCheckpoint(path, this.#disk.readFile(path))
   }
 
-  /** Returns no bytes if the file is missing or too short. It is then rewritten. */
+  /**
+   * Reads part of a snapshot. If the file is missing or too short, returns an empty buffer and has
+   * a new snapshot written.
+   */
   readPart(id: SnapshotId, position: number, lengthBytes: number): Buffer {
     const name = checkpointName(id.endOffset, id.term)
     if (this.#reading?.name !== name) {
@@ -173,7 +176,10 @@ export class Checkpoints {
     return Buffer.alloc(0)
   }
 
-  /** Verifies a snapshot before sending. The receiver rejects a corrupt one, so rewrite it. */
+  /**
+   * Verifies a snapshot before it is sent. The receiver would reject a corrupt one every time, so a
+   * new one is written in that case.
+   */
   #check(name: string, id: SnapshotId): void {
     const bytes = Buffer.alloc(id.sizeBytes)
     const length = this.#reading!.file.read(bytes, 0, bytes.length, 0)
@@ -231,7 +237,9 @@ export class Checkpoints {
     })
   }
 
-  /** Serializes adoption, since a local and a received snapshot may complete concurrently. */
+  /**
+   * Installs snapshots one at a time, since a local and a received one may complete concurrently.
+   */
   #inTurn<T>(adopt: () => Promise<T>): Promise<T> {
     const adoption = this.#adoption.then(adopt)
     this.#adoption = adoption.then(

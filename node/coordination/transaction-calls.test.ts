@@ -19,7 +19,10 @@ const END = {
   partitions: new Map([['orders', new Set([0, 1, 2])]]),
 }
 
-/** Two nodes: partition k of `orders` is led by node `leaders[k]`; transactions by node 2. */
+/**
+ * Sets up two nodes. Node `leaders[k]` leads partition k of `orders`, and node 2 is the transaction
+ * coordinator.
+ */
 function setUp() {
   const scheduler = new Scheduler()
   const clock = new SimClock(scheduler)

@@ -18,7 +18,7 @@ class Bench {
   readonly time: ClusterTime
   fenced = 0
 
-  /** The first offset is the controller's own. */
+  /** `aheadMs` holds each node's clock offset, starting with the controller's. */
   constructor(aheadMs: number[], lastTimeMs?: number) {
     this.aheadMs = aheadMs
     this.time = new ClusterTime({

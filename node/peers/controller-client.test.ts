@@ -71,7 +71,7 @@ class Scene {
     return found
   }
 
-  /** All nodes know that this one leads. */
+  /** Makes node `id` the quorum leader on all nodes. */
   leads(id: number): void {
     for (const { quorum } of this.seats) quorum.leaderId = id
   }
@@ -206,7 +206,7 @@ function moveTests(scene: () => Scene): void {
     const [one, two] = scene().seats
     const answer = one!.client.ask(allocateProducerIds, request)
     await scene().stage.elapse(50)
-    // Node 1 first takes node 2 for the leader, then leads briefly itself. Finally node 2 leads.
+    // Node 1 first believes that node 2 leads, then leads briefly itself. Finally node 2 leads.
     one!.quorum.leaderId = 2
     await scene().stage.elapse(50)
     one!.quorum.leaderId = 1
@@ -389,7 +389,7 @@ function refusalTests(scene: () => Scene): void {
   })
 }
 
-/** A request that clients send to brokers. */
+/** Builds a forwarded ListGroups request, which is not a controller API. */
 function groupsFrom({ node }: Seat) {
   const request = encodeRequest(listGroups, { statesFilter: [], typesFilter: [] })
   return { hello: helloOf(node.self, 2), request }

@@ -342,7 +342,7 @@ function refusalTests(scene: () => Scene): void {
   })
 }
 
-/** Slow scenarios. */
+/** Tests that wait for notifications to repeat or for timeouts to expire. */
 function patienceTests(scene: () => Scene): void {
   it('repeats the death notification while connections are refused', async () => {
     const { stage } = scene()
@@ -454,7 +454,10 @@ function silenceTests(): void {
   })
 }
 
-/** A simulated machine is named after its node and runs one process. */
+/**
+ * Tests with two processes that have the same node ID. They need real sockets, because the
+ * simulation runs only one process per node ID.
+ */
 function twinTests(scene: () => Scene): void {
   it('rejects a second node with the same ID', async () => {
     const { stage } = scene()
@@ -489,7 +492,7 @@ function twinTests(scene: () => Scene): void {
   })
 }
 
-/** Each connection authenticates both ends. */
+/** Tests of mutual TLS, in which each connection authenticates both ends. */
 function certificateTests(): void {
   const CLUSTER = 'the-cluster'
   let authority: TestAuthority

@@ -15,7 +15,7 @@ const identityOf = (nodeId: number): SelfIdentity => ({
   clusterId: () => undefined,
 })
 
-/** The other end, as the server sees it. */
+/** A fake stream from a calling node, which records what the server sends to it. */
 class Caller implements RpcStream {
   readonly remote = 'elsewhere:1'
   readonly sent: Buffer[] = []

@@ -157,7 +157,7 @@ class Bench {
 
 const ALL = [1, 2, 3]
 const RECORDS = 30
-/** Returns the path of the first segment. */
+/** The file name of a log's first segment. */
 const FILE = `${'0'.repeat(20)}.log`
 
 describe('disks that change between runs', () => {
@@ -165,7 +165,7 @@ describe('disks that change between runs', () => {
 
   afterEach(() => bench.end())
 
-  /** Each partition gets RECORDS records. Node 1 has replicas in both of its directories. */
+  /** Starts a cluster and produces RECORDS records to each partition of topic `t`. */
   async function filled(
     seed: number,
     assignments: number[][],
@@ -174,7 +174,7 @@ describe('disks that change between runs', () => {
     bench = await Bench.start(seed, directories)
     await bench.create('t', ...assignments)
     await bench.produce('t', RECORDS, assignments.length)
-    await bench.world.runFor(6000) // checkpoints
+    await bench.world.runFor(6000) // wait for the checkpoint files to be written
   }
 
   const placeOf = (partition: number, id = 1) => {
@@ -203,7 +203,7 @@ describe('disks that change between runs', () => {
     }
   }
 
-  /** Two thirds are gone. */
+  /** Truncates a file to the first third of its length. */
   const shorten = (id: number, path: string) => {
     const disk = bench.disk(id)
     const bytes = disk.readFile(path)
@@ -284,7 +284,7 @@ describe('disks that change between runs', () => {
       await bench.start(1)
       const leads = (index: number) => bench.partition('t', index).leader === 1
       await bench.world.runUntil(() => places.every((path, i) => leads(i) === (path === A)), 5000)
-      // Another start changes nothing.
+      // Node 1 leads the same partitions after another restart.
       bench.kill(1)
       await bench.start(1)
       await bench.world.runFor(1000)

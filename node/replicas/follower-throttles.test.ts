@@ -18,7 +18,7 @@ const ofBroker = (id: string, value: string | null) =>
   config(RESOURCE.broker, id, 'follower.replication.throttled.rate', value)
 
 describe('node/replicas/follower-throttles', () => {
-  /** Node 3 is behind in both partitions of t, which two nodes lead, and in u. */
+  /** Node 3 is out of sync in topic u and in both partitions of t, which have different leaders. */
   let image = EMPTY_IMAGE
   const apply = (...records: MetadataRecord[]) => {
     image = replay(image, records, image.offset + records.length, 1).image

@@ -11,7 +11,7 @@ import { type LogEnd, type LogQuestion, NO_LOG } from './log-ends.ts'
 
 const FOLLOWER = 3
 
-/** The follower's end offsets for the requested epoch, by partition. */
+/** Sets up a leader whose follower responds to log end queries with `ends`, one per partition. */
 function start(ends: readonly Partial<LogEnd>[] | undefined) {
   const world = new SimWorld(1)
   const { clock } = world.host('n1').world

@@ -65,7 +65,7 @@ class Fixture {
     return this.#partitions
   }
 
-  /** A new process, which knows the image and is not registered yet. */
+  /** Starts a new process that has the current image but is not registered yet. */
   async start(): Promise<void> {
     const { clock, disk, random } = this.world.host('n1').world
     const logger = SILENT
@@ -129,7 +129,7 @@ class Fixture {
     await this.#complete(this.partitions.start())
   }
 
-  /** The broker epoch of the running process, if any. */
+  /** Applies the records to the image and waits for the resulting log changes. */
   async apply(...records: MetadataRecord[]): Promise<void> {
     const { image, delta } = replay(this.image, records, this.image.offset + records.length, 1)
     this.image = image
@@ -152,7 +152,7 @@ class Fixture {
     return this.world.complete(work)
   }
 
-  /** Log directories. */
+  /** The names of the partition directories, excluding deleted and quarantined ones. */
   get logs(): string[] {
     const { disk } = this.world.host('n1').world
     return disk
@@ -169,7 +169,7 @@ class Fixture {
   }
 }
 
-/** Records of leader epoch 0. */
+/** Appends `count` records in leader epoch 0. */
 function fill(log: PartitionLog, count: number): void {
   for (let baseOffset = 0; baseOffset < count; baseOffset++) {
     const record = { timestampMs: 1_700_000_000_000, key: null, value: Buffer.from('kept') }
@@ -430,7 +430,7 @@ describe('node/replicas/partitions', () => {
       partitionRecord(idOf(2), 0, three),
     )
     await fixture.stop()
-    // The metadata of this node lost its unsynced end: it does not have the topics yet.
+    // The node's metadata log lost its unsynced tail, so the image does not have the topics yet.
     fixture.image = EMPTY_IMAGE
     await fixture.apply(brokerRecord(NODE, 5))
     await fixture.start()
@@ -453,7 +453,7 @@ describe('node/replicas/partitions', () => {
     )
     for (const name of ['t', 'u']) fill(fixture.partitions.find(name, 0)!.log, 1)
     await fixture.stop()
-    // Metadata of another history, which records the deletion of t and has never had u.
+    // The node restarts with diverged metadata, in which t was deleted and u never existed.
     fixture.image = EMPTY_IMAGE
     await fixture.apply(
       ...[brokerRecord(NODE, 5), topicRecord('t', T), partitionRecord(T, 0, three)],

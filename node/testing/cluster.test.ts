@@ -149,7 +149,7 @@ describe('node/testing: what startCluster refuses', () => {
     const odd = { node: 3 } as object
     await assert.rejects(startCluster(odd), /no option node; it takes nodes, settings, seed/)
     await assert.rejects(startCluster({ nodes: 0 }), /one to 9 nodes, not 0/)
-    // The harness fails a test that leaves a socket or a timer.
+    // The test harness also checks that this failed start leaves no socket or timer open.
     const settings = { 'num.partition': 5 }
     await assert.rejects(startCluster({ settings }), /did you mean num.partitions/)
   })

@@ -36,13 +36,16 @@ export interface Position {
 }
 
 export interface SnapshotCopy extends Position {
-  /** Undefined if the file is corrupt. Its name still shows that the position was committed. */
+  /**
+   * Undefined if the file is corrupt. The file's name still proves that the log was committed up to
+   * this position.
+   */
   readonly bytes: Buffer | undefined
 }
 
 /** Bytes of a segment that hold no intact entry. */
 export interface BadBytes {
-  /** The end of the last intact entry before them. */
+  /** The end offset of the last intact entry before these bytes. */
   readonly fromOffset: number
   readonly bytes: Buffer
 }
@@ -56,7 +59,10 @@ export interface LogCopy {
   readonly startOffset: number
   /** The log is known to have been durable up to this offset. */
   readonly recordedEnd: number
-  /** The term of the stored vote. No later entry was acknowledged. Undefined if it is corrupt. */
+  /**
+   * The term of the stored vote, or undefined if the vote is corrupt. The node has acknowledged no
+   * entry of a later term.
+   */
   readonly voteTerm: number | undefined
 }
 
@@ -78,7 +84,10 @@ export function scanLogFiles(files: LogFiles): NodeCopies {
   }
 }
 
-/** Without `state`, the durable end is unknown, and no corruption is taken for a torn write. */
+/**
+ * Scans the segments and snapshots of one log. Without `state`, the log's durable end offset is
+ * unknown, so all bad bytes are treated as corruption and none as a torn write.
+ */
 export function scanLog(
   files: LogFiles,
   folder: string,
@@ -130,7 +139,7 @@ interface Batch {
   readonly position: number
 }
 
-/** Returns the batches whose CRC is right and whose offset is confirmed by a neighbour. */
+/** Returns the batches with a valid CRC whose offset is consistent with a neighbouring batch. */
 function findBatches(segments: readonly SegmentFile[]): Batch[] {
   const batches: Batch[] = []
   for (const segment of segments) {
@@ -165,12 +174,14 @@ function entryAt(bytes: Buffer, position: number, isAdjacent: boolean): Entry | 
   if (bytes[position + MAGIC_AT] !== MAGIC) return undefined
   const end = position + batchSizeAt(bytes, position)
   if (end < position + RECORDS_AT || end > bytes.length) return undefined
-  // Checked before the CRC, which is too expensive to compute at every candidate position.
+  // Metadata batches have no producer ID. Check that first, because the CRC is too expensive to
+  // compute at every candidate position.
   if (bytes.readInt32BE(position + PRODUCER_ID_AT) !== -1) return undefined
   try {
     verifyBatch(bytes, position, end)
     const entry = entryOf(bytes.subarray(position, end))
-    // A misdirected write can leave valid batches of a topic here.
+    // Check that the batch holds metadata records, because a misdirected disk write can leave valid
+    // batches of another topic in this file.
     if (!isAdjacent && entry.kind === 'normal') {
       for (const { value } of decodeBatches(entry.data)) decodeRecord(value ?? Buffer.alloc(0))
     }
@@ -181,7 +192,10 @@ function entryAt(bytes: Buffer, position: number, isAdjacent: boolean): Entry | 
   }
 }
 
-/** Drops batches whose epoch contradicts a neighbour, unless only that neighbour is in doubt. */
+/**
+ * Drops batches whose leader epoch may be corrupt. If the epochs of two adjacent batches conflict
+ * and other evidence confirms just one of them, the other is dropped. Otherwise both are.
+ */
 function withTrustedTerms(
   batches: readonly Batch[],
   state: { readonly term: number; readonly logEnd: number } | undefined,
@@ -202,7 +216,8 @@ function withTrustedTerms(
     for (const one of doubtful.length > 0 ? doubtful : pair) dropped.add(one)
   }
   return batches.filter(({ entry }, index) => {
-    // The vote is saved before the log end is recorded.
+    // The vote is saved before the log end is recorded, so an entry below the recorded end cannot
+    // have a higher term than the vote.
     const isAhead = state !== undefined && entry.term > state.term && endOf(entry) <= state.logEnd
     return !dropped.has(index) && entry.term >= 0 && !(isAhead && !isConfirmed(index))
   })
@@ -243,8 +258,9 @@ function collect(segments: readonly SegmentFile[], batches: readonly Batch[], to
 }
 
 /**
- * An interrupted write ends early or leaves a sector of zeros. Other bad bytes were once written
- * completely, so they may have been acknowledged although the log end was not recorded yet.
+ * Returns true if the bad bytes look like an interrupted write, which ends early or leaves a sector
+ * of zeros. Any other bad bytes were once written completely, so they may have been acknowledged
+ * even if they lie past the recorded log end.
  */
 function isTornWrite(bytes: Buffer, position: number, isFollowed: boolean): boolean {
   if (bytes.length < RECORDS_AT) return true

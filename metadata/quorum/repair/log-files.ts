@@ -2,7 +2,8 @@
  * The files of a metadata directory that a repair reads and replaces.
  *
  * Invariant: a replacement log is complete, durable and read back before it gets the name
- * `__cluster_metadata-0.repaired`. From then on it takes effect, if necessary at the next start.
+ * `__cluster_metadata-0.repaired`. Once it has that name it always replaces the old log, at the
+ * next start if a crash intervenes.
  */
 import type { Disk } from '../../../base/disk.ts'
 import { StorageError } from '../../../base/errors.ts'

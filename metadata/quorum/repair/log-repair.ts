@@ -1,6 +1,6 @@
 /**
- * Repairs a corrupt metadata log at startup, from the files of the other nodes. They need neither a
- * leader nor an intact log themselves.
+ * Repairs a corrupt metadata log at startup, from the files of the other nodes. The repair works
+ * even if the quorum has no leader and those nodes' logs are partly corrupt too.
  *
  * Invariants: the node takes no part in Raft until its log is complete, so it cannot help elect a
  * leader that lacks entries which it acknowledged. Its files stay unchanged until then, and other
@@ -30,7 +30,10 @@ import { brokersIn } from './salvage.ts'
 const RETRY_MS = 200
 /** Time for the other nodes to connect, before the repair relies on those that have responded. */
 const CONNECT_MS = 2000
-/** Longer than a leader without a majority stays in office. */
+/**
+ * How long the other nodes must have a leader before the repair gives up. A leader without a
+ * majority steps down sooner than this.
+ */
 const LEADER_STABLE_MS = 3000
 const REPORT_FIRST_MS = 5000
 const REPORT_AGAIN_MS = 60_000
@@ -68,7 +71,9 @@ export class LogRepair {
   generation = 0
   readonly #deps: LogRepairDeps
   readonly #fetched = new Map<number, { readonly files: LogFiles; readonly copies: NodeCopies }>()
-  /** Why the replacement could not be written, if that was tried. */
+  /**
+   * The error message if the repaired log could not be written for lack of space or descriptors.
+   */
   #shortage: string | undefined
 
   constructor(deps: LogRepairDeps) {
@@ -84,8 +89,9 @@ export class LogRepair {
   }
 
   /**
-   * Resolves once the log is repaired. Rejects with CorruptionError if it cannot be, and either no
-   * other node exists or the others have a leader, from which an empty log can replicate.
+   * Resolves once the log is repaired. Keeps waiting for an intact copy, except in two cases in
+   * which it rejects with CorruptionError: there is no other node, or the other nodes have a leader
+   * from which this node can replicate the log again.
    */
   async run(): Promise<void> {
     const { disk, directory, clock, logger, peers, hasOtherVoters, isStopped } = this.#deps
@@ -202,7 +208,7 @@ function describe(merged: MergedCopies, own: LogCopy): string {
   return `no intact copy of metadata offsets ${formatRanges(lost)} was found; ${remedy}`
 }
 
-/** Puts a replacement log in place if a crash interrupted that. */
+/** Finishes a repair that a crash interrupted, by moving the staged replacement log into place. */
 export async function finishRepair(disk: Disk, directory: string): Promise<void> {
   const path = `${directory}/${REPAIRED_LOG}`
   if (!disk.exists(path)) return
@@ -213,6 +219,6 @@ export async function finishRepair(disk: Disk, directory: string): Promise<void>
   const { entries, bad, startOffset } = scanLog(files, REPAIRED_LOG, undefined)
   const last = entries.at(-1)
   const endOffset = last === undefined ? startOffset : endOf(last)
-  // If the replacement is corrupt too, its end is unknown and the recorded one must stay.
+  // If the replacement is corrupt too, its end offset is unknown, so keep the recorded log end.
   await swapLog(disk, directory, bad.length > 0 ? Number.POSITIVE_INFINITY : endOffset)
 }

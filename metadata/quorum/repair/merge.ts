@@ -39,7 +39,10 @@ interface Candidate extends AssembledLog {
 }
 
 export class MergedCopies {
-  /** The intact entries of each copy, and those that were recognized in its bad bytes. */
+  /**
+   * The intact entries of each copy, plus its corrupt entries that match another copy's intact
+   * ones.
+   */
   readonly #entries = new Map<LogCopy, Entry[]>()
   readonly #histories = new Map<LogCopy, History>()
   /** All intact entries, by term and then by base offset. */
@@ -66,9 +69,9 @@ export class MergedCopies {
   }
 
   /**
-   * Returns a complete log with which the owner of `own` keeps every promise that it has made, or
-   * undefined if there is none yet. `voters` holds the current logs of other nodes by node ID, and
-   * is left out while more copies may still arrive.
+   * Returns a complete log that can replace `own` without losing any entry that may be committed,
+   * or undefined if there is none yet. `voters` holds the current logs of the other nodes by node
+   * ID. The caller omits it while more copies may still arrive.
    */
   replacementFor(
     own: LogCopy,
@@ -78,7 +81,8 @@ export class MergedCopies {
     const proven = candidates.find((candidate) => this.#supersedes(candidate, own))
     const [best] = candidates
     if (proven !== undefined || best === undefined || voters === undefined) return proven
-    // The end of the log is unknown. Whatever was committed there is also on another voter.
+    // It is unknown where this node's log ended. Every committed entry is also on another voter, so
+    // the best candidate is safe if it is at least as up to date as all voters' logs.
     const membership = lastMembership(best)
     if (membership === undefined) return undefined
     const others = voterIds(membership).filter((id) => id !== voters.ownId)
@@ -117,7 +121,10 @@ export class MergedCopies {
     return last
   }
 
-  /** Finds the entry that corrupt bytes ended with, by its CRC or by everything the CRC covers. */
+  /**
+   * Identifies the last entry in a run of corrupt bytes. Returns the intact entry from another copy
+   * that has the same CRC or the same CRC-covered bytes, if there is exactly one.
+   */
   #lastEntryIn({ fromOffset, bytes }: BadBytes): Entry | undefined {
     const found: Entry[] = []
     for (const ofTerm of this.#terms.values()) {
@@ -156,7 +163,10 @@ export class MergedCopies {
     return candidates.sort((one, other) => compare(other, one))
   }
 
-  /** Adds what other copies know about the terms before one that they share with `known`. */
+  /**
+   * Extends a history with earlier terms from other copies. A copy that shares a term with `known`
+   * agrees with it on all terms before that one.
+   */
   #extend(known: History): History {
     const history = new Map(known)
     for (let isGrowing = true; isGrowing; ) {
@@ -222,7 +232,10 @@ function includes(history: History, { term, endOffset }: Position): boolean {
   return (history.get(term) ?? -1) >= endOffset
 }
 
-/** After a crash during a snapshot installation, the entries may be of another history. */
+/**
+ * Returns the history of a copy. Entries that do not continue the newest snapshot are ignored:
+ * after a crash during a snapshot installation, they may belong to a diverged log.
+ */
 function historyOf(entries: readonly Entry[], snapshots: readonly SnapshotCopy[]): History {
   const history: History = new Map(entries.map((entry) => [entry.term, endOf(entry)]))
   const snapshot = snapshots.at(-1)

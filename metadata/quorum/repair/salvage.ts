@@ -39,7 +39,8 @@ export function salvageMetadata(disk: Disk, directory: string): SalvagedMetadata
     try {
       builder.replay(record)
     } catch (error) {
-      // The builder checks a record before it changes anything.
+      // Skip a record that depends on a lost one. This is safe because the builder validates a
+      // record before it changes anything.
       if (!(error instanceof AssertionFailed) || log.lost.length === 0) throw error
     }
   }
@@ -61,7 +62,7 @@ export function brokersIn(copies: readonly LogCopy[]): MetadataImage['brokers'] 
         if (record.brokerEpoch > epoch) latest.set(record.brokerId, record)
       }
     } catch (error) {
-      // A record of a later release ends the search in this copy.
+      // A record that this release cannot decode ends the search in this copy.
       if (!(error instanceof CorruptionError)) throw error
     }
   }
