@@ -173,7 +173,10 @@ export class RunMarks {
 
   #logStaleDirectories(): void {
     for (const path of this.#old) {
-      this.#deps.logger.warn('A log directory is stale; other replicas lead where possible', {
+      const message =
+        'A log directory was restored from an older copy or was missing during the last run; ' +
+        'no action is needed if other nodes have replicas of its partitions'
+      this.#deps.logger.warn(message, {
         event: 'storage.directory_stale',
         path,
       })
