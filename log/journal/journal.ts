@@ -317,8 +317,8 @@ export class Journal implements JournalPort {
   }
 
   /**
-   * Replays what a crash has left for the named logs. A log that cannot be written is left to
-   * `prepare`. Throws StorageError if the journal cannot be read.
+   * Replays the journal that a crash has left into the named logs. If a log cannot be written,
+   * `prepare` retries its replay later. Throws StorageError if the journal cannot be read.
    */
   async recover(logs: readonly string[], wasClean: boolean): Promise<void> {
     const { logger, probe } = this.#deps
@@ -356,7 +356,10 @@ export class Journal implements JournalPort {
     await this.#finishRecovery().catch(ignoreStorageError)
   }
 
-  /** A read error may be temporary, so only the operator can decide to give the journal up. */
+  /**
+   * Reads the journal, and rethrows any StorageError. The error may be temporary, so only the
+   * operator can decide to discard the journal and accept the loss.
+   */
   #read(logs: readonly string[], lastRun: LastRun): FoundJournal {
     const { disk, logger } = this.#deps
     try {

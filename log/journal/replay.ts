@@ -23,7 +23,10 @@ export interface Replay {
 /** The last run of a node that used the log directory. */
 export interface LastRun {
   readonly id: string | undefined
-  /** It shut down cleanly, which a run with the journal does only after removing it. */
+  /**
+   * Whether that run shut down cleanly. A release with journal support removes the journal before a
+   * clean shutdown.
+   */
   readonly wasClean: boolean
 }
 
@@ -41,7 +44,7 @@ export interface FoundJournal {
   readonly problem: string | undefined
 }
 
-/** `logs` names the logs in the directory. Throws StorageError. */
+/** Reads the journal of a log directory that contains the named logs. Throws StorageError. */
 export function readJournal(
   disk: Disk,
   directory: string,
@@ -84,7 +87,10 @@ export function readJournal(
   return { manifest, replays, orphans, problem }
 }
 
-/** A run that did not update the manifest may have changed the logs, so the entries do not fit. */
+/**
+ * Whether a later run of the node used the directory without updating the manifest. That run may
+ * have changed the logs, so the journal's entries must not be replayed.
+ */
 function isOutdated({ generations, runs }: Manifest, { id, wasClean }: LastRun): boolean {
   return generations.length > 0 && (wasClean || (id !== undefined && !runs.includes(id)))
 }

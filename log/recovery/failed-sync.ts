@@ -33,7 +33,10 @@ export function hasFailedSync(state: LogState): boolean {
   return state.deps.disk.exists(pathOf(state))
 }
 
-/** Rewrites the log from `position` in segment `first` to dirty its pages. The caller fsyncs. */
+/**
+ * Rewrites the log from `position` in segment `first` on, so that the kernel marks those pages
+ * dirty again. The caller fsyncs.
+ */
 export function rewriteFrom(state: LogState, first: number, position: number): void {
   const { disk, logger } = state.deps
   let from = position

@@ -89,7 +89,10 @@ function partsFrom(state: LogState, offset: number): Part[] {
   return parts.filter(({ position: from, endPosition }) => from < endPosition)
 }
 
-/** Returns unused temporary and final directory names. Only the final one names the log. */
+/**
+ * Returns unused temporary and final directory names. Only the final name contains the topic and
+ * partition.
+ */
 function unusedNames({ directory, deps }: LogState, offset: number): [string, string] {
   const parent = parentOf(directory)
   const stem = removedStem(directory.slice(parent.length + 1))

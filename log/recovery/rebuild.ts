@@ -22,8 +22,9 @@ import { markTruncation } from './truncated-end.ts'
 
 /**
  * Rebuilds the leader epochs after their checkpoint was lost. The epochs of corrupt records cannot
- * be recovered, and a leader without them would make its followers truncate those records. Any
- * corrupt bytes are therefore reported as a truncation.
+ * be recovered, and if this replica led without them, its followers would truncate those records.
+ * Any corrupt bytes are therefore reported like a truncation, so that the controller prefers
+ * another leader.
  */
 export async function rebuildEpochs(state: LogState): Promise<void> {
   const { deps, epochs } = state
@@ -35,7 +36,7 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
   epochs.clear()
   const first = state.segmentIndexOf(state.logStartOffset)
   let corruptBytes = 0
-  // No CRC covers a batch's epoch, so the epoch counts only if the next batch's is not lower.
+  // The CRC does not cover a batch's epoch, so trust it only if the next batch's is not lower.
   let last = { epoch: -1, baseOffset: -1 }
   for (const segment of state.segments.slice(first)) {
     corruptBytes += await scanIntact(segment, 0, (buffer, at, _end, _position, baseOffset) => {
@@ -67,7 +68,8 @@ export async function rebuildSegment(state: LogState, segment: Segment): Promise
 
 async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> {
   const { deps } = state
-  // New indexes would make a hole look like a compaction gap. The repair writes them instead.
+  // Do not rebuild the indexes of a corrupt segment, because they would make the lost records look
+  // like a compaction gap. The repair writes new indexes instead.
   const verification = await state.corruption.verify(segment)
   if (verification === undefined) return
   if (verification.holes.length > 0) {
@@ -120,7 +122,8 @@ export async function producersAt(
   for (const snapshot of snapshots.toReversed()) {
     if (snapshot > offset || snapshot < from) continue
     if (!loadSnapshot(state, snapshot, producers)) continue
-    // Compaction may have removed the marker of a transaction that this snapshot has as open.
+    // Skip a snapshot with an open transaction if compaction may have removed the marker that ends
+    // it. The transaction would otherwise stay open forever.
     if (snapshot < state.tombstones.from && producers.firstOpenOffset !== undefined) {
       producers.clear()
       continue

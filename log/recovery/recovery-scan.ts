@@ -108,8 +108,9 @@ async function findStart(state: LogState, recoveryPoint: number): Promise<TailSt
 }
 
 /**
- * Restores the producer state and returns the offset at which it is valid: the start of the scan,
- * or a snapshot shortly after it. An older snapshot would mean replaying all records since.
+ * Restores the producer state and returns the offset at which it is valid: either the start of the
+ * scan, or a snapshot shortly after it. The later snapshot is preferred, because starting from an
+ * older one would mean replaying all records since then.
  */
 async function restoreProducers(
   state: LogState,
@@ -260,7 +261,7 @@ class Tail {
 
   #isTorn(segment: Segment, end: ScanEnd, isLast: boolean): boolean {
     if (!this.#isKnown || end.offset < this.#recoveryPoint) return false
-    // A log without checkpoints is no replica, so nothing could repair a hole in it.
+    // A log without checkpoints is not a replica and cannot be repaired, so always truncate it.
     return this.#state.shared.checkpoints === undefined || isTornWrite(segment, end, isLast)
   }
 
@@ -349,7 +350,8 @@ function continueAtRecoveryPoint(state: LogState, recoveryPoint: number, end: nu
   const { deps } = state
   const old = state.active
   assert(old.baseOffset < recoveryPoint, 'the last segment starts below the recovery point')
-  // In a segment with gaps, missing offsets at the end would be mistaken for compaction.
+  // In a compacted segment, missing offsets at the end would be mistaken for a compaction gap, so a
+  // separate placeholder segment represents them.
   const isSeparate = old.hasGaps && end > old.baseOffset
   old.nextOffset = isSeparate ? end : recoveryPoint
   if (!isSeparate) {

@@ -35,7 +35,10 @@ import { markedBytes, TRUNCATION_MARKER } from './truncated-end.ts'
 
 const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums)$/
 
-/** Throws StorageError, also if opening would lose durable data. No file is left open then. */
+/**
+ * Opens a log. Throws StorageError on an I/O error, or if opening would lose durable data. In that
+ * case no file is left open.
+ */
 export async function openState(options: LogOptions): Promise<LogState> {
   const { disk, probe } = options.deps
   const shared = options.deps.shared ?? new LogShared(disk, probe)
@@ -168,14 +171,15 @@ function createSegments(state: LogState, listing: Listing, options: LogOptions):
   }
   const { baseOffset } = state.segments[0]!
   state.logStartOffset = Math.max(options.logStartOffset, baseOffset)
-  // Compaction never removes the first segment, even if it empties it, so it cannot explain this.
+  // Compaction keeps the first segment even if it becomes empty, so a missing one was lost.
   state.isFrontLost = options.areStartsKept === true && baseOffset > options.logStartOffset
 }
 
 /**
- * Retention never passes the recovery point. If the first segment starts after both the recovery
- * point and the log start offset, a power loss therefore removed its unsynced predecessors, and the
- * remaining segments are dropped. Does nothing for a log without checkpoints.
+ * Drops all segments if the first one starts after the log start offset and the recovery point
+ * shows that nothing in the log was durable. Retention never deletes past the recovery point, so
+ * the earlier segments must have been unsynced and lost in a power loss. Does nothing for a log
+ * without checkpoints.
  */
 async function dropNeverSynced(state: LogState, options: LogOptions): Promise<void> {
   const first = state.segments[0]!

@@ -1,5 +1,5 @@
 /**
- * The intact batches that recovery found after a torn write, kept in a file of their own.
+ * Salvage: the intact batches that recovery found after a torn write, kept in a separate file.
  *
  * A zeroed sector or a lost file after the recovery point looks exactly like a torn write, so
  * recovery truncates the log there. The later batches may nevertheless be the last copies of
@@ -7,7 +7,7 @@
  * (see replication/tail-repair.ts), and other replicas can read them meanwhile.
  *
  * Invariants: the file is durable before the log is truncated, and it is durably removed before the
- * log takes any other records. The log and its salvage are therefore parts of the same history.
+ * log accepts any other records. The log and its salvage therefore never diverge.
  */
 import { isShortage } from '../../base/errors.ts'
 import { batchSizeAt, leaderEpochAt } from '../format/batch-layout.ts'
@@ -28,15 +28,15 @@ export interface SalvageSource {
 }
 
 /**
- * Saves the intact batches from `offset` on, followed by any that an earlier start saved. Does
- * nothing on a full disk, where the log must still open. Rejects with StorageError.
+ * Saves the intact batches of `sources` from `offset` on, followed by any that an earlier startup
+ * saved. Does nothing on a full disk, because the log must still open. Rejects with StorageError.
  */
 export async function saveSalvage(
   state: LogState,
   sources: readonly SalvageSource[],
   offset: number,
 ): Promise<void> {
-  // A log without checkpoints is not a replica, so nothing could fill the hole.
+  // A log without checkpoints is not a replica, so no peer could supply the missing range.
   if (state.shared.checkpoints === undefined) return
   const { disk, logger } = state.deps
   const temporary = `${pathOf(state)}.tmp`
@@ -88,8 +88,8 @@ async function copyIntact(
 }
 
 /**
- * Like `scanIntact`, but skips a batch that does not continue the offsets of the one directly
- * before it. No CRC covers the base offset, so such a batch would be saved under a wrong one.
+ * Like `scanIntact`, but skips a batch whose base offset does not follow the batch directly before
+ * it. The CRC does not cover the base offset, so that offset may be corrupt.
  */
 async function scanConsecutive(
   segment: Segment,
@@ -130,7 +130,7 @@ export async function loadSalvage(state: LogState): Promise<void> {
   if (!pieces.some(({ toOffset }) => toOffset > state.logEndOffset)) await discardSalvage(state)
 }
 
-/** Returns false if there is no file. */
+/** Visits the intact batches of the salvage file. Returns false if there is no such file. */
 async function scanSalvage(state: LogState, visit: VisitBatch): Promise<boolean> {
   const { disk } = state.deps
   const path = pathOf(state)
@@ -158,7 +158,7 @@ export function readSalvage(state: LogState, { position, sizeBytes }: SalvagedPi
   }
 }
 
-/** Rejects with StorageError. */
+/** Durably deletes the salvage file. Rejects with StorageError. */
 export async function discardSalvage(state: LogState): Promise<void> {
   state.salvage = []
   await removeIfThere(state, pathOf(state))

@@ -1,7 +1,8 @@
 /**
- * When recovery truncates a log, the node reports it to the controller, because records may be lost
- * and the remaining tail may be misdirected writes. The process could crash before that is handled,
- * so a marker file is made durable before the truncation and kept until then.
+ * The truncation marker. When recovery truncates a log, the node reports that to the controller,
+ * because records may be lost and the remaining tail may consist of misdirected writes. The process
+ * could crash before the report, so a marker file is made durable before the truncation and is kept
+ * until the truncation has been handled.
  */
 import { StorageError } from '../../base/errors.ts'
 import type { LogState } from '../log-state.ts'

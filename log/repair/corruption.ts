@@ -1,7 +1,8 @@
 /**
- * What a log knows about its own corruption. Every reader (fetches, replication, coordinators,
- * compaction, recovery and the scrubber) reports a bad segment with `suspect`. A verification then
- * finds the exact offset ranges, and the segment stays listed until it is repaired or removed.
+ * Tracks the corruption in one log. Every reader (fetches, replication, coordinators, compaction,
+ * recovery and the scrubber) reports a bad segment with `suspect`. A verification then finds the
+ * exact offset ranges that are corrupt or missing, which are called holes. The segment stays listed
+ * until it is repaired or removed.
  */
 import type { LogState } from '../log-state.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -56,7 +57,10 @@ export class Corruption {
       })
   }
 
-  /** Where a read that begins at `offset` has to stop: at or before `offset` inside a hole. */
+  /**
+   * Returns the offset at which a read from `offset` has to stop, which is the start of the next
+   * hole. If `offset` is inside a hole, the result is at most `offset`.
+   */
   readLimit(offset: number): number {
     if (this.#suspects === undefined) return Number.MAX_SAFE_INTEGER
     const next = this.ranges.find(({ toOffset }) => toOffset > offset)

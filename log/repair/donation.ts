@@ -1,4 +1,7 @@
-/** What one replica asks of another, and receives, to repair a range of its log. */
+/**
+ * The request and response with which a replica copies a range of offsets from another replica (the
+ * donor) to repair its log.
+ */
 
 /**
  * - INTACT: `records` holds every batch from the requested offset up to `nextOffset`.
@@ -21,9 +24,12 @@ export interface RangeCopy {
   readonly state: RangeState
   readonly records: Buffer
   readonly nextOffset: number
-  /** Leader epoch of the offset before `nextOffset`. Logs that agree on it agree up to there. */
+  /**
+   * The leader epoch at `nextOffset - 1`. If two logs have the same epoch at that offset, they have
+   * the same history up to it.
+   */
   readonly epoch: number
-  /** As `PartitionLog.tombstonesFrom`. */
+  /** The donor's `PartitionLog.tombstonesFrom`. */
   readonly tombstonesFrom: number
 }
 
@@ -38,6 +44,6 @@ export interface RangeRequest {
   readonly partition: number
   readonly fromOffset: number
   readonly toOffset: number
-  /** The range is read and checked, but the response has no records. */
+  /** If set, the donor reads and validates the range, but does not send the records. */
   readonly isVerifyOnly: boolean
 }

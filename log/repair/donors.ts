@@ -24,21 +24,24 @@ import { completePrefix, exactCopy } from './exact-copy.ts'
 /** Another node that may have a copy of the partition. */
 export interface Donor {
   readonly nodeId: number
-  /** False for a broker that could only have a leftover from a reassignment. */
+  /** False for a broker that is not a replica, but may have kept a copy after a reassignment. */
   readonly isReplica: boolean
-  /** Never rejects: a failure is a state of the copy. */
+  /** Reads a range from the donor. Never rejects; failures are reported in `RangeCopy.state`. */
   read(fromOffset: number, toOffset: number): Promise<RangeCopy>
 }
 
-/** No donor has the requested offset. Asking again before `retryOffset` is pointless. */
+/**
+ * The result if no donor has the requested offset. `retryOffset` is the next offset that a donor
+ * may have.
+ */
 export interface Miss {
   readonly records: undefined
   readonly retryOffset: number
   /** Every other replica has deleted the offset through retention or DeleteRecords. */
   readonly isDeleted: boolean
-  /** Every other replica has said that it lacks the offset. */
+  /** True if every other replica has responded that it lacks the offset. */
   readonly isCertain: boolean
-  /** A donor knows that it had records there. */
+  /** True if a donor reports corruption at the offset, which proves that records existed there. */
   readonly isKnownLoss: boolean
 }
 
@@ -49,11 +52,14 @@ export interface WantedRange {
   readonly leastOffset: number
 }
 
-/** The hole in which a wanted range begins. */
+/** The corrupt range that contains the start of the requested range, and its segment. */
 export interface WantedHole {
   readonly segment: Segment
   readonly hole: Stretch
-  /** The operator has given the records up, so even a differently compacted copy is a gain. */
+  /**
+   * True if the operator has allowed these records to be dropped with `skip-corrupt`. A copy is
+   * then accepted even if the donor was compacted differently, because it is better than nothing.
+   */
   readonly isGivenUp?: boolean
 }
 
@@ -64,7 +70,10 @@ export class Donors {
   readonly usedIds = new Set<number>()
   readonly #state: LogState
   readonly #all: readonly Donor[]
-  /** Not asked again in this attempt, because each request could wait for a timeout. */
+  /**
+   * Donors that did not respond. They are not asked again in this attempt, because each request
+   * could wait for a timeout.
+   */
   readonly #silent = new Set<Donor>()
 
   constructor(state: LogState, donors: readonly Donor[]) {
@@ -77,8 +86,9 @@ export class Donors {
   }
 
   /**
-   * The first batches of the range. In a log that was never compacted, a donor's gap is accepted
-   * only for a hole, and only if no other donor has records there.
+   * Fetches the first batches of the range from the first donor that has a usable copy. If this log
+   * was never compacted, a donor's claim that the offsets hold no records is accepted only for a
+   * hole, and only if no other donor has records there.
    */
   async fetch(range: WantedRange, wanted: WantedHole | undefined): Promise<Donation | Miss> {
     const { fromOffset, toOffset } = range
@@ -127,8 +137,10 @@ export class Donors {
     }
     if (wanted === undefined) return undefined
     const state = this.#state
-    // A copy with a record for every offset has lost no tombstone. It can bring back a deleted
-    // record only if this log has dropped tombstones that the donor has not.
+    // The logs were compacted differently, but two kinds of copy are still safe: the exact batches
+    // that the hole held, and a copy with a record for every offset, which cannot lack a tombstone.
+    // The latter could bring back a deleted record if this log has dropped more tombstones than the
+    // donor, so it requires `isDonorAhead`.
     const isDonorAhead = copy.tombstonesFrom >= state.tombstones.from
     const safe =
       exactCopy(wanted.segment, wanted.hole, copy, fromOffset, state.deps.disk) ??
@@ -138,8 +150,9 @@ export class Donors {
   }
 
   /**
-   * Replicas compact independently. If one side has dropped a tombstone or a transaction marker
-   * and the other still has what it deleted, combining the two would bring that data back.
+   * Whether the copy can be combined with this log. Replicas compact independently, so one may have
+   * dropped a tombstone or a transaction marker while the other still has the records that it
+   * deleted. Combining the two would bring those records back.
    */
   #isCompactedAlike({ tombstonesFrom, nextOffset }: RangeCopy, fromOffset: number): boolean {
     const own = this.#state.tombstones.from
@@ -183,7 +196,10 @@ function isIntact(records: Buffer, at: number): boolean {
   return crc32c(records, at + ATTRIBUTES_AT, end) === crcAt(records, at)
 }
 
-/** The consecutive batches at the start of the copy, or the gap if it starts with one. */
+/**
+ * Returns the copy's batches up to its first offset gap. If the copy starts with a gap, returns no
+ * records and the offset at which the gap ends.
+ */
 function untilFirstGap({ records, nextOffset }: RangeCopy, fromOffset: number): Donation {
   let expected = fromOffset
   for (let at = 0; at < records.length; at += batchSizeAt(records, at)) {

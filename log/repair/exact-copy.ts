@@ -19,7 +19,10 @@ import type { Donation } from './donation.ts'
 /** Larger holes are not compared with a copy, since a response could not cover them anyway. */
 const COMPARED_BYTES_MAX = 16 * 1024 * 1024
 
-/** Undefined unless it is certain what the hole held from `fromOffset` on, and the copy has it. */
+/**
+ * Returns the batches that the hole held from `fromOffset` on. Returns undefined if they cannot be
+ * identified with certainty, or if the copy lacks any of them.
+ */
 export function exactCopy(
   segment: Segment,
   hole: Stretch,
@@ -60,7 +63,7 @@ interface Span {
   readonly nextOffset: number
 }
 
-/** A segment that was never compacted held a record for every offset. */
+/** Selects the batches for an uncompacted segment, which had a record for every offset. */
 function uncompactedBatches(batches: Buffer[], span: Span): Buffer[] | undefined {
   let expected = span.fromOffset
   for (const batch of batches) {
@@ -71,7 +74,10 @@ function uncompactedBatches(batches: Buffer[], span: Span): Buffer[] | undefined
   return expected === span.nextOffset ? batches : undefined
 }
 
-/** The index of a compacted segment has the last offset and the position of every batch. */
+/**
+ * Selects the batches by using the index of a compacted segment, which has the last offset and the
+ * position of every batch.
+ */
 function indexedBatches(
   segment: Segment,
   hole: Stretch,
@@ -93,13 +99,14 @@ function indexedBatches(
     if (batch?.length !== end - index.positionAt(i)) return undefined
     kept.push(batch)
   }
-  // With an index that lacks some batches, the sizes above do not match.
+  // A sparse index cannot give a wrong result, because the size check above would have failed.
   return kept.length > 0 ? kept : undefined
 }
 
 /**
- * Without an index, the corrupt bytes themselves identify the batches: a flipped bit leaves either
- * the CRC or the rest of a batch as it was. The batches must account for every byte of the hole.
+ * Selects the batches by comparing them with the corrupt bytes, for a segment without a usable
+ * index. A flipped bit leaves either the CRC field or the rest of a batch unchanged, which is
+ * enough to recognize it. The batches must account for every byte of the hole.
  */
 function recognizedBatches(
   segment: Segment,
@@ -114,7 +121,7 @@ function recognizedBatches(
   // The hole may also have held batches that were truncated from the end of the file.
   const isAtEnd = hole.toPosition === segment.writtenBytes
   if (isAtEnd && storedSums(segment, disk)?.logBytes !== segment.writtenBytes) return undefined
-  // If the copy was never compacted and is no larger than the hole, the hole held all of it.
+  // An uncompacted copy with exactly the size of the hole must be what the hole held.
   const copyBytes = batches.reduce((sum, { length }) => sum + length, 0)
   const isWholeHole = span.fromOffset <= hole.fromOffset
   if (isWholeHole && copyBytes === sizeBytes && uncompactedBatches(batches, span)) return batches

@@ -1,6 +1,6 @@
 /**
- * One attempt to repair all corrupt segments of a log from its other replicas, while the log goes
- * on serving and appending (decision 17).
+ * One attempt to repair all corrupt segments of a log from its other replicas, while the log
+ * continues to serve reads and appends (docs/decisions/0017).
  */
 
 import { discard, Replacement } from '../compaction/replacement.ts'
@@ -20,7 +20,7 @@ import {
 
 export interface RepairOptions {
   readonly donors: readonly Donor[]
-  /** Ranges that the operator has given up, for the case that no donor has them. */
+  /** Ranges that may be dropped if no donor has them, as requested with `skip-corrupt`. */
   readonly skippable: readonly CorruptRange[]
 }
 
@@ -40,11 +40,12 @@ export class LogRepair {
     this.#work = work
   }
 
-  /** Rejects with StorageError. Whatever is not repaired stays listed as corrupt. */
+  /** Runs the attempt. Ranges that are not repaired stay listed. Rejects with StorageError. */
   async run(options: RepairOptions): Promise<RepairResult> {
     const state = this.#state
     const result: RepairResult = { replacedSegments: 0, incompatibleFrom: undefined }
-    // All holes are mapped first, because other replicas wait for that to repair their own.
+    // Verify all segments first. Other replicas cannot repair their logs from this one until it
+    // knows its own corrupt ranges.
     for (const segment of state.corruption.suspects) await this.#verified(segment)
     for (const segment of state.corruption.suspects) {
       const verification = await this.#sealed(segment)
@@ -67,8 +68,9 @@ export class LogRepair {
   }
 
   /**
-   * Replaces the last entry of the epoch cache. The batch at `offset` then contradicts the cache,
-   * and is repaired like any other corrupt batch. Rejects with StorageError.
+   * Replaces the last entry of the leader epoch cache with `epoch`. The batch at `offset` then no
+   * longer matches the cache, and is repaired like any other corrupt batch. Rejects with
+   * StorageError.
    */
   async correctLastEpoch(offset: number, epoch: number): Promise<void> {
     const state = this.#state
@@ -100,8 +102,9 @@ export class LogRepair {
   }
 
   /**
-   * Retention on a full disk deletes segments without saving the new log start offset. A missing
-   * first segment is taken for that case unless another replica's log still covers it.
+   * Advances the log start offset past a missing first segment if every other replica has deleted
+   * those offsets too, and returns true. On a full disk, retention deletes segments without saving
+   * the new log start offset, so a missing segment was not necessarily lost.
    */
   async #dropDeletedFront(segment: Segment, donors: Donors): Promise<boolean> {
     const state = this.#state
@@ -134,7 +137,8 @@ export class LogRepair {
     let isStale: boolean
     try {
       await rewrite.writeTo(target)
-      // Recovery would take a hole after the recovery point for a torn write, and truncate there.
+      // A segment that still has a hole must be below the recovery point. Otherwise recovery would
+      // mistake the hole for a torn write and truncate the log there.
       const isPartial = rewrite.unavailable.length > 0
       if (isPartial && state.savedRecoveryPoint < segment.nextOffset) throw new RewriteAbandoned()
       isStale = await this.#indexTransactions(segment, target, rewrite)
@@ -157,7 +161,10 @@ export class LogRepair {
     return true
   }
 
-  /** Fills the replacement's transaction index. True if the state after it has to be rebuilt. */
+  /**
+   * Fills the replacement's transaction index. Returns true if the producer state and the
+   * transaction indexes of later segments have to be rebuilt.
+   */
   async #indexTransactions(
     segment: Segment,
     target: Replacement,

@@ -1,6 +1,6 @@
 /**
- * Replaces the transaction markers in a range that is given up. Without its marker, a transaction
- * would merge with the producer's next one and take on that one's outcome.
+ * Recreates the transaction markers that were in a range dropped with `skip-corrupt`. Without its
+ * marker, a transaction would merge with the producer's next transaction and share its outcome.
  */
 import {
   BASE_OFFSET_AT,
@@ -40,7 +40,8 @@ export async function lostMarkers(
   for (const producer of open.sort((a, b) => a.producerId - b.producerId)) {
     const { producerId, transactionStart } = producer
     const aborted = abortOf(later, producer)
-    // Compaction may have removed the first records, so the snapshot's start can be lower.
+    // The snapshot's transaction start can be lower than the replayed one, because compaction may
+    // have removed the transaction's first records.
     const startAtEnd = atEnd.get(producerId)?.transactionStart ?? -1
     if (aborted !== undefined) {
       if (aborted.lastOffset < range.toOffset) markers.push({ producer, isAbort: true })
@@ -81,7 +82,7 @@ async function heldOnlyData(
   return isData
 }
 
-/** The transaction index entry of the producer's open transaction. */
+/** Returns the aborted transaction index entry for the producer's open transaction, if any. */
 function abortOf(segments: readonly Segment[], producer: Producer): AbortedEntry | undefined {
   const { producerId, transactionStart } = producer
   for (const segment of segments) {
@@ -118,7 +119,10 @@ async function committedNext(
   return committing
 }
 
-/** The transaction index also knows of abort markers that are in a later hole. */
+/**
+ * Whether the transaction indexes list an abort marker of the producer in the range. This also
+ * finds markers that a scan misses because they are in a later hole.
+ */
 function abortsWithin(
   segments: readonly Segment[],
   producerId: number,

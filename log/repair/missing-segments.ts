@@ -12,7 +12,8 @@ export function findMissingSegments(state: LogState, options: LogOptions): void 
   const segments: Segment[] = []
   const first = state.segments[0]!
   const { logStartOffset, recoveryPoint } = options
-  // Retention on a full disk may delete segments without saving the new log start offset.
+  // Check that the first records were really lost, because retention on a full disk may delete
+  // segments without saving the new log start offset.
   const hadFront = state.isFrontLost && state.epochs.at(logStartOffset) >= 0
   if (hadFront && first.baseOffset > logStartOffset && first.baseOffset <= recoveryPoint) {
     segments.push(placeholder(state, logStartOffset, first.baseOffset))

@@ -38,7 +38,7 @@ export async function copyRange(
   try {
     const length = await log.copyAsync(plan, upTo, target, 0, target.length)
     if (log.cuts !== cuts || log.isClosed) return noCopy('UNAVAILABLE')
-    // Without a length, the first batch extends past `toOffset`.
+    // Nothing was copied, because the first batch extends past `toOffset`.
     if (length === 0) return noCopy('ABSENT')
     return intactCopy(log, target.subarray(0, length), plan.nextOffset)
   } catch (error) {
@@ -71,7 +71,10 @@ function intactCopy(log: PartitionLog, records: Buffer, nextOffset: number): Ran
   return { state: 'INTACT', records, nextOffset, epoch, tombstonesFrom: log.tombstonesFrom }
 }
 
-/** The extent of a fault that was only just found is unknown until the segment is verified. */
+/**
+ * Returns the response for a corrupt offset. It is UNAVAILABLE until the segment has been verified,
+ * because the extent of the corruption is unknown before then.
+ */
 function corruptCopy(log: PartitionLog, offset: number): RangeCopy {
   const hole = log.corruptRanges.find(({ toOffset }) => toOffset > offset)
   if (hole === undefined) return noCopy('UNAVAILABLE')

@@ -21,8 +21,8 @@ export interface ScrubPace {
 
 /**
  * Verifies the segments of one log that are due, and reports corrupt ones to the log. Yields the
- * first corrupt offset of each. The active segment is read as far as it was written when its turn
- * came. Rejects with StorageError.
+ * first corrupt offset of each. The active segment is read up to the size that it had when its scan
+ * began. Rejects with StorageError.
  */
 export async function* scrubSegments(state: LogState, pace: ScrubPace): AsyncGenerator<number> {
   for (const segment of [...state.segments]) {

@@ -19,10 +19,13 @@ import { isPossibleGap } from './verification.ts'
 
 /** Positions in the offset index have 31 bits. */
 const SEGMENT_BYTES_MAX = 2 ** 31 - 2 ** 27
-/** Syncing in steps keeps the fsyncs of producers from waiting behind a whole segment. */
+/** Bytes between fsyncs, so that producers' fsyncs do not wait behind a whole segment. */
 const SYNC_BYTES = 4 * 1024 * 1024
 const WRITE_BYTES = 262_144
-/** Stands in for lost records that have left no bytes, so that a verification finds the hole. */
+/**
+ * Invalid bytes that are written in place of lost records, so that a verification still detects the
+ * hole.
+ */
 const FILLER = Buffer.alloc(64)
 
 /** The segment, or the log around it, changed during the rewrite. */
@@ -35,7 +38,7 @@ export interface RewriteDeps {
   readonly segment: Segment
   readonly verification: Verification
   readonly donors: Donors
-  /** Ranges that the operator has given up, for the case that no donor has them. */
+  /** Ranges that may be dropped if no donor has them, as requested with `skip-corrupt`. */
   readonly skippable: readonly CorruptRange[]
 }
 
@@ -59,13 +62,17 @@ export class SegmentRewrite {
     this.#offset = this.#endOffset = deps.segment.baseOffset
   }
 
-  /** Asks the donors without writing anything, so that a hopeless retry costs no rewrite. */
+  /**
+   * Returns true if a rewrite would repair or skip anything. This only queries the donors, so that
+   * a retry that cannot succeed does not rewrite the segment.
+   */
   async isUseful(): Promise<boolean> {
     const { state, verification, donors } = this.#deps
     for (const hole of verification.holes) {
       let offset = Math.max(hole.fromOffset, state.logStartOffset)
       if (offset >= hole.toOffset) {
-        // No record is missing, but the neighbours of the bad bytes have to be compared.
+        // No record is missing, but the batches next to the invalid bytes may be misdirected
+        // writes, so a donor is needed to replace them.
         const isObsolete = hole.toOffset <= state.logStartOffset || donors.replicaCount === 0
         if (isObsolete || (await this.#hasDonorFor(hole))) return true
       }
@@ -85,7 +92,7 @@ export class SegmentRewrite {
     return (await this.#fetch(fromOffset, toOffset, 0, undefined)).records !== undefined
   }
 
-  /** Rejects with StorageError or RewriteAbandoned. */
+  /** Writes the new segment to `target`. Rejects with StorageError or RewriteAbandoned. */
   async writeTo(target: Replacement): Promise<void> {
     this.#target = target
     const { stretches } = this.#deps.verification
@@ -111,7 +118,10 @@ export class SegmentRewrite {
     return left > 0 && left === toOffset - fromOffset
   }
 
-  /** A misdirected write can leave valid batches of another log next to the bytes it broke. */
+  /**
+   * Whether the stretch is a hole or is close to one. A misdirected write can leave valid batches
+   * of another log next to the bytes that it corrupted.
+   */
   #isDoubtful(stretch: Stretch): boolean {
     if (stretch.isHole) return true
     return this.#deps.verification.holes.some(({ fromPosition, toPosition }) => {
@@ -123,7 +133,7 @@ export class SegmentRewrite {
     })
   }
 
-  /** Prefers the donors' copy, and falls back on the local one where that is intact. */
+  /** Writes the stretches from a donor's copy, or else from the local one where it is intact. */
   async #replace(run: readonly Stretch[]): Promise<void> {
     const { state } = this.#deps
     const endOffset = run.at(-1)!.toOffset
@@ -169,7 +179,10 @@ export class SegmentRewrite {
     return this.#deps.skippable.find((one) => one.fromOffset <= offset && offset < one.toOffset)
   }
 
-  /** A possible gap is accepted if no donor has records there, or knows that there were some. */
+  /**
+   * Whether the missing offset can be treated as a compaction gap. That requires that it may be one
+   * locally, and that no donor knows of lost records there.
+   */
   #isGap(offset: number, { isKnownLoss }: Miss): boolean {
     return !isKnownLoss && isPossibleGap(this.#deps.state, this.#deps.segment, offset)
   }
@@ -209,7 +222,10 @@ export class SegmentRewrite {
     return true
   }
 
-  /** The corrupt bytes are kept, in case someone wants to salvage records from them. */
+  /**
+   * Keeps a range that cannot be repaired as a hole. Its corrupt bytes are copied too, in case
+   * someone wants to recover records from them.
+   */
   async #leaveHole(hole: Stretch, miss: Miss, hasMarked: boolean): Promise<void> {
     const fromOffset = this.#offset
     const toOffset = Math.min(this.#nextChance(fromOffset, miss), hole.toOffset)

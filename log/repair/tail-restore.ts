@@ -2,9 +2,10 @@
  * Restores the end of a log that recovery truncated. Each missing range is fetched from the other
  * replicas, and the salvaged batches that follow it are appended again (see recovery/salvage.ts).
  *
- * Invariant: the log only regains records that it held before the crash. Two logs that have a batch
- * with the same offset and leader epoch agree on all earlier batches, so the first salvaged batch
- * after a hole, the anchor, decides which copies belong into that hole.
+ * Invariant: the log only regains records that it held before the crash. The first salvaged batch
+ * after a missing range is called the anchor. Two logs that have a batch with the same offset and
+ * leader epoch agree on all earlier batches, so the anchor shows whether a donor's records belong
+ * in that range.
  */
 import { StorageError } from '../../base/errors.ts'
 import { baseOffsetAt, crcAt, lastOffsetAt, leaderEpochAt } from '../format/batch-layout.ts'
@@ -14,7 +15,7 @@ import type { RangeCopy } from './donation.ts'
 import { type Donor, intactBatches } from './donors.ts'
 import { copyRange, noCopy } from './range-copy.ts'
 
-/** Syncing in steps also keeps a long restore from blocking the event loop. */
+/** Bytes between fsyncs. Waiting for them also keeps a long restore from blocking the loop. */
 const SYNC_BYTES = 4 * 1024 * 1024
 
 /** `retry`: a replica that may have the missing records did not respond. */
@@ -34,19 +35,22 @@ interface Comparison {
   /** The donor has the local batch before the hole. */
   hasLast: boolean
   hasAnchor: boolean
-  /** The donor has another history. */
+  /** The donor's log has a batch from a different leader epoch at one of the compared offsets. */
   hasDiverged: boolean
   /** Two different batches claim the same offset and epoch, so one is a misdirected write. */
   hasConflict: boolean
 }
 
-/** One attempt. The log must not lead or follow meanwhile. */
+/** One attempt to restore the end of the log. The replica must not lead or follow meanwhile. */
 export class TailRestore {
   readonly #log: PartitionLog
   readonly #donors: readonly Donor[]
   readonly #leaderEpoch: number
   readonly #isCancelled: () => boolean
-  /** Not asked again in this attempt, because each request could wait for a timeout. */
+  /**
+   * Donors that did not respond. They are not asked again in this attempt, because each request
+   * could wait for a timeout.
+   */
   readonly #silent = new Set<Donor>()
 
   constructor(log: PartitionLog, { donors, leaderEpoch, isCancelled }: TailOptions) {
@@ -56,7 +60,10 @@ export class TailRestore {
     this.#leaderEpoch = leaderEpoch
   }
 
-  /** With `isLastAttempt`, silent replicas are not waited for. Rejects with StorageError. */
+  /**
+   * Runs the attempt. With `isLastAttempt`, it proceeds without the replicas that do not respond.
+   * Rejects with StorageError.
+   */
   async run(isLastAttempt: boolean): Promise<TailOutcome> {
     const log = this.#log
     for (;;) {
@@ -69,9 +76,10 @@ export class TailRestore {
   }
 
   /**
-   * No CRC covers a batch's epoch, so recovery had to trust that of the last batch. If it is above
-   * `highestEpoch`, the batch is marked as corrupt, and the epoch cache takes the epoch of another
-   * replica's copy, or else that of the previous batch. Returns false to wait for a copy.
+   * Corrects the leader epoch of the last batch if it is above `highestEpoch`. The CRC does not
+   * cover the epoch, so recovery could not verify it. The batch is marked as corrupt, and the epoch
+   * cache takes the epoch from another replica's copy of the batch, or else from the previous
+   * batch. Returns false if the caller should wait for a replica that did not respond.
    */
   async #correctLastEpoch(highestEpoch: number, isLastAttempt: boolean): Promise<boolean> {
     const log = this.#log
@@ -79,7 +87,7 @@ export class TailRestore {
     const fromOffset = log.endOffsetForEpoch(log.latestEpoch - 1).endOffset
     if (fromOffset < 0 || fromOffset >= log.logEndOffset) return true
     const [batch] = intactBatches((await this.#readLocal(fromOffset, log.logEndOffset)).records)
-    // Several batches that agree on an epoch prove it, and the metadata must be out of date.
+    // If several batches have this epoch, it is not corrupt, and the metadata must be out of date.
     if (batch === undefined || lastOffsetAt(batch, 0) + 1 < log.logEndOffset) return true
     const previousEpoch = Math.max(0, log.epochForOffset(fromOffset - 1))
     if (previousEpoch > highestEpoch) return true
@@ -161,7 +169,7 @@ export class TailRestore {
       const fromOffset = log.logEndOffset
       for (const { donor, hasLast, hasAnchor } of sources) {
         const copy = await this.#read(donor, log.logEndOffset, anchor.fromOffset)
-        // Compaction may have removed records from the copy.
+        // Skip a donor whose compaction may have removed tombstones from this range.
         if (copy.tombstonesFrom > Math.max(log.logEndOffset, log.tombstonesFrom)) continue
         this.#append(copy.records, (epoch) => {
           if (hasAnchor) return epoch <= Math.min(anchor.epoch, this.#leaderEpoch)

@@ -1,10 +1,11 @@
 /**
- * Tells bit rot from a torn write after the recovery point. A torn write was never acknowledged, so
- * the log is truncated there. Corrupt records may have been acknowledged, and so may the intact
- * ones after them, which truncating would destroy.
+ * Distinguishes corruption from a torn write after the recovery point. A torn write was never
+ * acknowledged, so the log is truncated there. Corrupt records may have been acknowledged, and so
+ * may the intact records after them, which a truncation would destroy.
  *
- * A device writes whole sectors, and a sector that was never written reads as zeros. Bad bytes
- * without such a sector, and with valid data after them, were therefore once written completely.
+ * A device writes whole sectors, and a sector that was never written reads as zeros. If the invalid
+ * bytes contain no such sector and valid data follows them, they were once written completely and
+ * have been corrupted since.
  */
 import { batchSizeAt, leaderEpochAt, RECORDS_AT, writeInt64 } from '../format/batch-layout.ts'
 import { resync } from '../segment/resync.ts'
@@ -16,7 +17,9 @@ const ZEROS = Buffer.alloc(SECTOR_BYTES)
 /** A longer run of bad bytes is treated as torn. */
 const BAD_BYTES_MAX = 64 * 1024 * 1024
 
-/** `end` is where a scan of the segment met bad bytes. Throws StorageError. */
+/**
+ * Whether the invalid bytes at which a scan stopped (`end`) are a torn write. Throws StorageError.
+ */
 export function isTornWrite(segment: Segment, end: ScanEnd, isLastSegment: boolean): boolean {
   const file = segment.file.use()
   const next = resync(segment, file, end.position + 1, end.offset)
@@ -33,7 +36,7 @@ export function isTornWrite(segment: Segment, end: ScanEnd, isLastSegment: boole
 
 function hasUnwrittenSector(bytes: Buffer, { position, offset }: ScanEnd): boolean {
   if (bytes.subarray(0, RECORDS_AT).equals(ZEROS.subarray(0, RECORDS_AT))) return true
-  // The batch begins with its offset, whose first bytes are zero anyway.
+  // A batch starts with its base offset, whose leading zero bytes do not indicate a torn write.
   const header = Buffer.alloc(12)
   writeInt64(header, 0, offset)
   const naturalZeros = header.findIndex((byte) => byte !== 0)

@@ -28,7 +28,10 @@ export interface Replayed {
   /** The producers that have a batch in the segment. */
   readonly producerIds: ReadonlySet<number>
   readonly aborted: AbortedEntry[]
-  /** For each hole with a transaction open at its start: from that transaction to the hole. */
+  /**
+   * For each hole that starts while a transaction is open: the offsets from the start of the oldest
+   * open transaction to the hole.
+   */
   readonly undecided: CorruptRange[]
   readonly hasBadBytes: boolean
 }
@@ -70,7 +73,7 @@ export function withLostMarkers(
   known: readonly AbortedEntry[],
   ranges: readonly CorruptRange[],
 ): AbortedEntry[] {
-  // The index that was written with the records also knows where each transaction began.
+  // Prefer the existing index entry, which has the transaction's true first offset.
   const byMarker = new Map(known.map((entry) => [entry.lastOffset, entry]))
   const lost = known.filter(({ lastOffset }) => {
     return ranges.some(({ fromOffset, toOffset }) => {
@@ -81,10 +84,14 @@ export function withLostMarkers(
   return [...found, ...lost].sort((a, b) => a.lastOffset - b.lastOffset)
 }
 
-/** True if what follows a repaired segment may have been derived without its records. */
+/**
+ * Whether the producer state and transaction indexes after a repaired segment may be wrong, because
+ * they were derived without the segment's lost records.
+ */
 export function isLaterStateStale(state: LogState, segment: Segment, replayed: Replayed): boolean {
   if (replayed.producerIds.size === 0) return false
-  // A donor's copy may hold aborted records that compaction here had removed from the indexes.
+  // A compacted log is always rebuilt. The donor's copy may contain aborted records that local
+  // compaction has already removed, along with their transaction index entries.
   if (state.mayHaveGaps) return true
   const stored = new Producers()
   if (!loadSnapshot(state, segment.nextOffset, stored)) return true
@@ -99,9 +106,9 @@ export function isLaterStateStale(state: LogState, segment: Segment, replayed: R
 }
 
 /**
- * Derives the snapshots, transaction indexes and live producer state after a repaired segment
- * again. Stops at the next corrupt segment, whose repair continues from there. The log must not
- * take appends meanwhile. Rejects with StorageError.
+ * Rebuilds the producer snapshots, transaction indexes and in-memory producer state from a repaired
+ * segment on. Stops at the next corrupt segment, whose repair continues from there. The log must
+ * not accept appends meanwhile. Rejects with StorageError.
  */
 export async function rederiveAfter(state: LogState, repaired: Segment): Promise<void> {
   if (repaired.isGone) return

@@ -1,6 +1,6 @@
 /**
- * Verifies a whole segment and maps it into intact stretches and holes. The result is what the
- * log knows about its corruption: readers stop at a hole, and a repair fills it.
+ * Verifies a whole segment and divides it into intact stretches and holes (corrupt or missing
+ * ranges). Readers stop at a hole, and a repair fills it.
  */
 
 import { leaderEpochAt } from '../format/batch-layout.ts'
@@ -11,7 +11,7 @@ import type { Segment } from '../segment/segment.ts'
 import { storedSums } from '../segment/segment-indexes.ts'
 import type { Stretch, Verification } from '../segment/stretches.ts'
 
-/** Intact data is split into stretches of about this size, which a repair can replace singly. */
+/** Intact data is split into stretches of about this size, which a repair replaces one by one. */
 const STRETCH_BYTES = 16_384
 /** Bytes that are read between two calls of `rest`. */
 const READ_BYTES = 262_144
@@ -65,20 +65,26 @@ export async function verifySegment(
   return { stretches, holes: stretches.filter(({ isHole }) => isHole), cuts, isSealed }
 }
 
-/** The leader epoch is outside the batch's CRC, so the epoch cache is its only witness. */
+/** Checks a batch's leader epoch against the epoch cache, because the CRC does not cover it. */
 function hasExpectedEpoch(state: LogState, epoch: number, baseOffset: number): boolean {
   const expected = state.epochs.at(baseOffset)
   return expected === epoch || expected === -1
 }
 
-/** Compaction can remove the last records of a segment, but the file keeps its recorded size. */
+/**
+ * Whether compaction can explain missing offsets at the end of the segment. It cannot if the file
+ * is shorter than its `.sums` file records.
+ */
 function mayEndEarly(state: LogState, segment: Segment): boolean {
   if (!segment.hasGaps || segment.isMissing) return false
   if (isEndUnproven(state, segment)) return false
   return (storedSums(segment, state.deps.disk)?.logBytes ?? 0) <= segment.writtenBytes
 }
 
-/** Without its `.sums` file, only other replicas can tell a gap at the end from a loss. */
+/**
+ * Whether offsets missing at the end of the segment could be either a compaction gap or a loss.
+ * Without the `.sums` file, only other replicas can tell.
+ */
 function isEndUnproven(state: LogState, segment: Segment): boolean {
   const isReplica = state.shared.checkpoints !== undefined
   if (!isReplica || !state.mayHaveGaps || !segment.isSealed || segment.isMissing) return false
@@ -93,7 +99,7 @@ export function isPossibleGap(state: LogState, segment: Segment, offset: number)
 }
 
 class StretchMap {
-  /** End of what has been mapped. */
+  /** The file position up to which the segment has been mapped. */
   position = 0
   offset: number
   #fromPosition = 0
@@ -112,7 +118,7 @@ class StretchMap {
 
   addHole(toPosition: number, toOffset: number): void {
     if (this.position > this.#fromPosition) this.#close(false)
-    // Adjacent holes are one.
+    // Merge adjacent holes.
     const before = this.#stretches.at(-1)
     if (before?.isHole === true) {
       this.#stretches.pop()
