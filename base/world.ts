@@ -35,5 +35,5 @@ export interface World {
    * A hint to the garbage collector that this many bytes of new buffers are no longer referenced.
    * It does not affect behavior, and is absent in simulation.
    */
-  spendYoung?(bytes: number): void
+  trackAllocation?(bytes: number): void
 }

@@ -21,7 +21,7 @@ import { deletionsBenchmark } from './broker/deletions.ts'
 import { scrapeBenchmark } from './broker/scrape.ts'
 import type { LoadJob } from './clients/load-job.ts'
 import { backlogBenchmark, catchUpBenchmark } from './cluster/backlog.ts'
-import { controllerBenchmark } from './cluster/bystanders.ts'
+import { controllerBenchmark } from './cluster/controller-failover.ts'
 import { copyBenchmark } from './cluster/copy.ts'
 import {
   type Fault,

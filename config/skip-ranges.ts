@@ -2,7 +2,7 @@
  * The topic setting that lists corrupt offset ranges to skip when no replica has an intact copy.
  */
 
-import type { CorruptRange } from '../log/segment/stretches.ts'
+import type { CorruptRange } from '../log/segment/corrupt-ranges.ts'
 import type { Validator } from './definition.ts'
 
 export const SKIP_RANGES = 'corrupt.skip.ranges'

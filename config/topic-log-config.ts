@@ -1,7 +1,7 @@
 /** Resolves a topic's effective settings: its overrides, then broker synonyms, then defaults. */
 import { assert } from '../base/assert.ts'
 import type { LogConfig } from '../log/config.ts'
-import type { CorruptRange } from '../log/segment/stretches.ts'
+import type { CorruptRange } from '../log/segment/corrupt-ranges.ts'
 import type { Setting } from './definition.ts'
 import type { Settings } from './settings.ts'
 import { rangesByPartition, SKIP_RANGES } from './skip-ranges.ts'

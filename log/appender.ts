@@ -124,7 +124,7 @@ export class Appender {
     this.#rules.isClient = isClient
     this.#rules.allowsZstd = context.allowsZstd
     checkBatch(source, start, end, this.#rules, context.nowMs, verdict)
-    if (verdict.inflatedBytes > 0) state.deps.spendYoung?.(verdict.inflatedBytes)
+    if (verdict.inflatedBytes > 0) state.deps.trackAllocation?.(verdict.inflatedBytes)
     outcome.error = verdict.error
     outcome.message = verdict.message
     outcome.recordErrors = verdict.recordErrors

@@ -11,7 +11,7 @@ import { assert } from '../base/assert.ts'
 import type { Timer } from '../base/clock.ts'
 import { StorageError } from '../base/errors.ts'
 import type { Appender } from './appender.ts'
-import { setAside } from './compaction/replacement.ts'
+import { markSegmentDeleted } from './compaction/replacement.ts'
 import { allOf } from './concurrency.ts'
 import type { LogState } from './log-state.ts'
 import { encodeSnapshot } from './producers/producer-snapshot.ts'
@@ -144,7 +144,7 @@ export class Housekeeping {
       state.epochs.truncateFromStart(baseOffset)
     }
     state.syncedOffset = Math.max(state.syncedOffset, baseOffset)
-    await setAside(state, segment, this.removeLater)
+    await markSegmentDeleted(state, segment, this.removeLater)
     state.deps.probe.deletedSegments[reason]++
   }
 

@@ -17,8 +17,8 @@ import type { JournalPort } from './journal/port.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 import type { LogProbe } from './probe.ts'
 import { Producers } from './producers/producer-state.ts'
+import type { CorruptRange, SalvagedPiece, Verification } from './segment/corrupt-ranges.ts'
 import { Segment } from './segment/segment.ts'
-import type { CorruptRange, SalvagedPiece, Verification } from './segment/stretches.ts'
 import { type FullDiskGate, ShortageRetries } from './shortage.ts'
 import type { LogFile, LogShared } from './store/shared-resources.ts'
 
@@ -29,8 +29,8 @@ export interface LogDeps {
   readonly logger: Logger
   readonly probe: LogProbe
   maybe(name: string): boolean
-  /** See `World.spendYoung`. */
-  spendYoung?(bytes: number): void
+  /** See `World.trackAllocation`. */
+  trackAllocation?(bytes: number): void
   /** Called when the disk is full. Returns true if the write can be retried immediately. */
   freeSpace?(): boolean
   /** Shared by the logs of one log directory. The metadata log has none. */

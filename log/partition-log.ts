@@ -33,7 +33,7 @@ import { removeTruncationMarker } from './recovery/truncated-end.ts'
 import { LogRepair, type RepairOptions, type RepairResult } from './repair/log-repair.ts'
 import { type ScrubPace, scrubSegments } from './repair/scrubber.ts'
 import { isPossibleGap } from './repair/verification.ts'
-import type { CorruptRange, SalvagedPiece } from './segment/stretches.ts'
+import type { CorruptRange, SalvagedPiece } from './segment/corrupt-ranges.ts'
 import { type FoundOffset, searchMaxTimestamp, searchTime } from './segment/time-search.ts'
 import type { ShortageRetries } from './shortage.ts'
 import {
@@ -50,7 +50,7 @@ export type { EpochEnd } from './leader-epochs.ts'
 export type { LogDeps, LogOptions } from './log-state.ts'
 export { ReadPlan } from './reader.ts'
 export type { QuarantineCopy } from './recovery/quarantine.ts'
-export type { CorruptRange } from './segment/stretches.ts'
+export type { CorruptRange } from './segment/corrupt-ranges.ts'
 export type { FoundOffset } from './segment/time-search.ts'
 
 export class PartitionLog implements CleanableLog {

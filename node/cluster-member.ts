@@ -116,7 +116,7 @@ export class ClusterMember {
     this.logEnds = new LogEnds({
       self,
       peer: (id) => this.mesh.peer(id),
-      answer: (question) =>
+      localLogEnd: (question) =>
         this.#partitions?.endOfLog(question) ?? { ...NO_LOG, state: 'UNREADABLE' },
     })
     this.rangeReads = this.#serveRangeReads()

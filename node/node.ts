@@ -253,7 +253,7 @@ export class Node {
         random,
         logger,
         maybe: world.maybe,
-        ...(world.spendYoung && { spendYoung: world.spendYoung }),
+        ...(world.trackAllocation && { trackAllocation: world.trackAllocation }),
       },
       journal: {
         isEnabled: settings.boolean('log.journal.enable'),

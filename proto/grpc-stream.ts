@@ -6,7 +6,7 @@
  * that message is treated as a lost connection.
  */
 import type { Clock } from '../base/clock.ts'
-import { spendYoung } from '../base/real/young.ts'
+import { trackAllocation } from '../base/real/young.ts'
 import { RpcError, type RpcIdentity, type RpcStream, type RpcStreamHandler } from '../base/rpc.ts'
 
 /** `send` signals backpressure at this many unsent bytes, until half of them have been sent. */
@@ -76,7 +76,7 @@ export class GrpcStream implements RpcStream {
     if (this.#isClosed || this.#isEnded) return false
     const { length } = message
     this.#queuedBytes += length
-    spendYoung(length) // grpc-js copies the message to prepend its length
+    trackAllocation(length) // grpc-js copies the message to prepend its length
     this.#call.write(asBuffer(message), () => this.#left(length))
     if (this.#queuedBytes < WINDOW_BYTES) return true
     this.#needsDrain = true
@@ -109,7 +109,7 @@ export class GrpcStream implements RpcStream {
 
   received(message: Buffer): void {
     if (this.#isClosed) return
-    spendYoung(2 * message.length) // allocated once by the socket and once for reassembly
+    trackAllocation(2 * message.length) // allocated once by the socket and once for reassembly
     if (this.#side === 'server' && message.equals(END_MARKER)) this.#hasEndMarker = true
     else this.#handler.onMessage(message)
   }

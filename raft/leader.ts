@@ -91,7 +91,7 @@ export class Leader {
   }
 
   /** The last time that this leader heard from a quorum. */
-  get quorumHeardMs(): number {
+  get lastQuorumContactMs(): number {
     return this.#heardMs(this.#state.log.membership)
   }
 
@@ -108,7 +108,7 @@ export class Leader {
 
   get hasQuorum(): boolean {
     const { nowMs, timing } = this.#state
-    return nowMs - this.quorumHeardMs < timing.electionTimeoutMinMs
+    return nowMs - this.lastQuorumContactMs < timing.electionTimeoutMinMs
   }
 
   /** Sends heartbeats and runs CheckQuorum. Returns false if the leader must step down. */

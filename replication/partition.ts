@@ -12,8 +12,8 @@
 import { assert } from '../base/assert.ts'
 import { CorruptionError, StorageError } from '../base/errors.ts'
 import type { CorruptRange, PartitionLog } from '../log/partition-log.ts'
-import type { RangeCopy, RangeRequest } from '../log/repair/donation.ts'
 import { copyRange, noCopy } from '../log/repair/range-copy.ts'
+import type { RangeCopy, RangeRequest } from '../log/repair/range-messages.ts'
 import {
   FENCED_LEADER_EPOCH,
   KAFKA_STORAGE_ERROR,
@@ -24,9 +24,9 @@ import {
   UNKNOWN_LEADER_EPOCH,
 } from '../wire/errors.ts'
 import { Deletions } from './deletions.ts'
-import type { EndOwner } from './follower/end-owner.ts'
 import { FollowerRole } from './follower/follower-role.ts'
 import { LogEnd } from './follower/truncation.ts'
+import type { TruncationPort } from './follower/truncation-port.ts'
 import { Impairment } from './impairment.ts'
 import {
   type Admission,
@@ -88,7 +88,7 @@ export interface PartitionDeps extends ReplicaDeps {
 
 export class Partition
   extends WritableReplica
-  implements SyncOwner, EndOwner, Led, Yielder, RepairOwner
+  implements SyncOwner, TruncationPort, Led, Yielder, RepairOwner
 {
   minInsyncReplicas: number
   override readonly tail: LogTail
@@ -342,7 +342,7 @@ export class Partition
     const isFollower = hasParted && canServe && this.#leader?.remote(followerId) !== undefined
     if (!isFollower || subscribe.leaderEpoch !== this.leaderEpoch) return admission
     // Mutation test: never-hand-over
-    return this.#yielding.mustWait(followerId, subscribe) ? { kind: 'later' } : admission
+    return this.#yielding.mustWait(followerId, subscribe) ? { kind: 'deferred' } : admission
   }
 
   yieldTo(nodeId: number): Promise<boolean> {
@@ -628,8 +628,8 @@ export class Partition
     const isHealthy = this.state === 'following' && isWhole && shown <= this.log.writtenOffset
     // A follower also needs a current subscription and lease. Otherwise it could serve records that
     // the leader deleted while this node was disconnected.
-    const isHeard = this.#following.link?.isHeard === true && this.holdsLease
-    return mayFollow && isHealthy && isHeard ? 0 : NOT_LEADER_OR_FOLLOWER
+    const hasLeaderContact = this.#following.link?.hasLeaderContact === true && this.holdsLease
+    return mayFollow && isHealthy && hasLeaderContact ? 0 : NOT_LEADER_OR_FOLLOWER
   }
 
   readLimit(isolation: Isolation): number {

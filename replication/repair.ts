@@ -2,7 +2,7 @@ import { Backoff } from '../base/backoff.ts'
 import type { Timer } from '../base/clock.ts'
 import { StorageError } from '../base/errors.ts'
 import type { CorruptRange, PartitionLog } from '../log/partition-log.ts'
-import type { RangeCopy } from '../log/repair/donation.ts'
+import type { RangeCopy } from '../log/repair/range-messages.ts'
 import type { ReplicaDeps, ReplicaState } from './role.ts'
 
 const RETRY_MS = 100

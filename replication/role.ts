@@ -2,7 +2,7 @@
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Turn } from '../base/turn.ts'
-import type { RangeCopy, RangeRequest } from '../log/repair/donation.ts'
+import type { RangeCopy, RangeRequest } from '../log/repair/range-messages.ts'
 import type { IsrPort } from './leader/isr.ts'
 import type { TailMemory } from './leader/tail.ts'
 import type { ReplicationProbe } from './probe.ts'
@@ -33,7 +33,7 @@ export interface Leadership {
 /** What a replica reports to its fetcher, at the end of a turn. */
 export interface FollowLink {
   /** True once the leader has sent its high watermark on the current subscription. */
-  readonly isHeard: boolean
+  readonly hasLeaderContact: boolean
   /** The position or the log start offset has changed. */
   onProgress(): void
   /** A truncation has finished. */

@@ -6,7 +6,7 @@ import { RealNetwork } from '../base/real/network.ts'
 import { realRandom } from '../base/real/random.ts'
 import type { TlsTrust } from '../base/real/tls.ts'
 import { Cluster } from '../kafka/client/cluster.ts'
-import type { Login as ClientLogin } from '../kafka/client/connection.ts'
+import type { SaslCredentials } from '../kafka/client/connection.ts'
 import { clientIdentity } from '../security/client-identity.ts'
 import { checkKeysUrl } from '../security/issuer-keys.ts'
 import { KeyStoreError } from '../security/key-store.ts'
@@ -49,7 +49,7 @@ export function clusterOf({ clientId, bootstrap, trust, login }: Access): Cluste
   )
 }
 
-function clientLoginOf(login: Required<Login> | OAuthLogin): ClientLogin {
+function clientLoginOf(login: Required<Login> | OAuthLogin): SaslCredentials {
   if (login.mechanism !== 'OAUTHBEARER') return { ...login, random: realRandom }
   const readText = (path: string) => readFileSync(path, 'utf8')
   const token = tokenSupplier(login, { clock: realClock, fetch, readText })

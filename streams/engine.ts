@@ -9,7 +9,7 @@ import type { ConsumedRecord } from '../kafka/client/consumer.ts'
 import { Attempt } from './attempt.ts'
 import { Lanes } from './lanes.ts'
 import { type Entry, type Output, Partition, type StateChange } from './partition.ts'
-import { PlaceMap } from './place-map.ts'
+import { PartitionMap } from './partition-map.ts'
 import { deadLetter, RecordError, Unreadable, UnreadableState, whatToDo } from './record-error.ts'
 import type { CommittedStore, Kept } from './state/committed-store.ts'
 import { changelogOf, type Definition, type Step } from './step.ts'
@@ -77,7 +77,7 @@ export class Engine {
   readonly #app: Definition
   readonly #deps: EngineDeps
   readonly #partitions = new Set<Partition>()
-  readonly #places = new PlaceMap<Partition>()
+  readonly #places = new PartitionMap<Partition>()
   readonly #lanes: readonly Lanes<Job>[]
   readonly #stepsOf = new Map<string, number[]>()
   /** The changelog topic of each step, by step name. */

@@ -17,7 +17,7 @@ import { isPassing, processIdOf, TaskAssignor } from './task-assignor.ts'
 export interface MembershipOptions {
   readonly identity: Identity
   readonly sessionTimeoutMs: number
-  readonly patienceMs: number
+  readonly retryTimeoutMs: number
   readonly log: (line: string) => void
   readonly onJoined: () => void
 }
@@ -65,7 +65,7 @@ export class Membership {
       topics: inputsOf(app),
       sessionTimeoutMs: options.sessionTimeoutMs,
       heartbeatMs: Math.min(options.sessionTimeoutMs / HEARTBEATS_A_SESSION, HEARTBEAT_MS_MAX),
-      patienceMs: options.patienceMs,
+      retryTimeoutMs: options.retryTimeoutMs,
       assignor: new TaskAssignor({
         processId: options.identity.id,
         had: options.identity.had,

@@ -31,7 +31,7 @@ import type { Output } from './partition.ts'
 import { committersOf } from './predecessors.ts'
 import { Purge } from './purge.ts'
 import { TopicChangelog } from './state/changelog.ts'
-import { Places } from './state/places.ts'
+import { StateDirectories } from './state/state-directories.ts'
 import { StoreOpener } from './state/store-opener.ts'
 import type { Definition } from './step.ts'
 import { loadStores } from './topic-setup.ts'
@@ -50,7 +50,7 @@ export interface RunOptions {
   readonly watchdog?: Watchdog
 }
 
-/** The location of local state. See `Places` for the directory layout. */
+/** The location of local state. See `StateDirectories` for the directory layout. */
 export interface StateDisk {
   readonly disk: Disk
   readonly kv: KvStores
@@ -177,7 +177,7 @@ export class Run implements Holder {
       startAt: 'earliest',
       isolation: 'committed',
       maxWaitMs: POLL_MS,
-      patienceMs: QUIET_MS,
+      retryTimeoutMs: QUIET_MS,
       partitionBytes: PARTITION_BYTES,
       lane: 'records',
     })
@@ -189,7 +189,7 @@ export class Run implements Holder {
       {
         ...options,
         identity: this.#identity,
-        patienceMs: OUTAGE_MS_MAX,
+        retryTimeoutMs: OUTAGE_MS_MAX,
         onJoined: () => {
           this.#stats.rebalances++
           options.watchdog?.onJoined(this.#membership.member.identity)
@@ -214,7 +214,7 @@ export class Run implements Holder {
     return new StoreOpener({
       clock,
       kv,
-      places: new Places({ ...disk, clock, app: this.#app.name }),
+      places: new StateDirectories({ ...disk, clock, app: this.#app.name }),
       changelog: (source, partition) => {
         const place = { store: source.name, partition }
         return TopicChangelog.open(this.#cluster, source, partition, async () => {

@@ -143,7 +143,7 @@ export class TaskAssignor implements Assignor {
       return owner === undefined
     })
     for (const task of free) leastBusy(task).add(task)
-    while (levelOnce(members)) {
+    while (balanceOnce(members)) {
       // Repeat until no member has two more tasks than another.
     }
     const shares = members.map((member) => {
@@ -242,7 +242,7 @@ function leastBusy({ takers, former, kind }: Task): Member {
 }
 
 /** Moves a task from the most to the least loaded member. Returns false if already balanced. */
-function levelOnce(members: readonly Member[]): boolean {
+function balanceOnce(members: readonly Member[]): boolean {
   const inOrder = members.toSorted((a, b) => b.tasks.size - a.tasks.size)
   let best: { readonly giver: Member; readonly taker: Member; readonly move: Move } | undefined
   for (const giver of inOrder) {

@@ -93,7 +93,7 @@ export class PrometheusMetrics implements Metrics {
     if (this.#hasProcess) {
       const openFiles = await countOpenFiles()
       pieces.push(Buffer.from(await this.#processText(exposition, openFiles)))
-      await this.#others()
+      await this.#yieldToEventLoop()
     }
     let text = ''
     let sinceMs = this.#clock.monotonicMs()
@@ -106,7 +106,7 @@ export class PrometheusMetrics implements Metrics {
         if (at % SERIES_AT_ONCE !== 0 || this.#clock.monotonicMs() - sinceMs < SLICE_MS) continue
         pieces.push(Buffer.from(text))
         text = ''
-        await this.#others()
+        await this.#yieldToEventLoop()
         sinceMs = this.#clock.monotonicMs()
       }
     }
@@ -116,7 +116,7 @@ export class PrometheusMetrics implements Metrics {
   }
 
   /** Yields to the event loop, so that pending events are handled. */
-  #others(): Promise<void> {
+  #yieldToEventLoop(): Promise<void> {
     return new Promise((resolve) => this.#clock.soon(resolve))
   }
 

@@ -7,12 +7,12 @@ const PAGES = 65_536
 /** Runs in a separate process, because other tests have changed this one's malloc thresholds. */
 const PROGRAM = `
   import { keepFreedMemory } from '${new URL('freed-memory.js', import.meta.url).href}'
-  import { spendYoung } from '${new URL('young.js', import.meta.url).href}'
+  import { trackAllocation } from '${new URL('young.js', import.meta.url).href}'
   const SIZE_BYTES = 64 * 4096
   const use = (pages) => {
     for (let used = 0; used < pages; used += 64) {
       Buffer.allocUnsafeSlow(SIZE_BYTES).fill(1)
-      spendYoung(SIZE_BYTES)
+      trackAllocation(SIZE_BYTES)
     }
   }
   keepFreedMemory()

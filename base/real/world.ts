@@ -11,7 +11,7 @@ import { keepFreedMemory } from './freed-memory.ts'
 import { realKvStores } from './kv.ts'
 import { realNetwork } from './network.ts'
 import { realRandom } from './random.ts'
-import { spendYoung } from './young.ts'
+import { trackAllocation } from './young.ts'
 
 /** The composition root creates the options from the node's configuration. */
 export function realWorld(options: {
@@ -32,7 +32,7 @@ export function realWorld(options: {
     logger: options.logger,
     metrics: options.metrics,
     maybe: () => false,
-    spendYoung,
+    trackAllocation,
     descriptorLimit,
     fetch: globalThis.fetch,
   }

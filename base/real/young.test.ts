@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { constants, PerformanceObserver } from 'node:perf_hooks'
-import { spendYoung } from './young.ts'
+import { trackAllocation } from './young.ts'
 
 describe('young buffers', () => {
   it('are freed periodically without a full garbage collection', async () => {
@@ -15,7 +15,7 @@ describe('young buffers', () => {
       })
       observer.observe({ entryTypes: ['gc'] })
     })
-    for (let spent = 0; spent < 64; spent++) spendYoung(1024 * 1024)
+    for (let spent = 0; spent < 64; spent++) trackAllocation(1024 * 1024)
     await seen
     assert.ok(kinds.has(constants.NODE_PERFORMANCE_GC_MINOR))
     assert.ok(!kinds.has(constants.NODE_PERFORMANCE_GC_MAJOR))

@@ -16,7 +16,7 @@ let spentBytes = 0
 const SPENT_BYTES = 4 * 1024 * 1024
 
 /** Reports the allocation of short-lived buffers, and runs a minor collection when one is due. */
-export function spendYoung(bytes: number): void {
+export function trackAllocation(bytes: number): void {
   spentBytes += bytes
   if (spentBytes < SPENT_BYTES) return
   spentBytes = 0

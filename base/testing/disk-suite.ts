@@ -26,7 +26,7 @@ export function diskSuite(name: string, start: () => Promise<DiskUnderTest>): vo
   })
 }
 
-type Parts = () => DiskUnderTest
+type Setup = () => DiskUnderTest
 type At = (file: string) => string
 
 function code(expected: string) {
@@ -37,7 +37,7 @@ function code(expected: string) {
   }
 }
 
-function filesTests(parts: Parts, at: At): void {
+function filesTests(parts: Setup, at: At): void {
   it('reads what was written, across gaps and beyond the end', async () => {
     const { disk, complete } = parts()
     const file = disk.open(at('a'), 'new')
@@ -117,7 +117,7 @@ function filesTests(parts: Parts, at: At): void {
   })
 }
 
-function namesTests(parts: Parts, at: At): void {
+function namesTests(parts: Setup, at: At): void {
   it('lists sorted by name', () => {
     const { disk } = parts()
     for (const name of ['b', 'a', 'Z']) disk.open(at(name), 'new').close()
@@ -195,7 +195,7 @@ function namesTests(parts: Parts, at: At): void {
   })
 }
 
-function wholeFilesTests(parts: Parts, at: At): void {
+function wholeFilesTests(parts: Setup, at: At): void {
   it('replaces a small file', async () => {
     const { disk, complete } = parts()
     assert.throws(() => disk.readFile(at('a')), code('ENOENT'))

@@ -58,9 +58,9 @@ export function metricsSuite(name: string, start: () => MetricsUnderTest): void 
 
     it('rejects a duplicate name until it is unregistered', async () => {
       const { metrics, scrape } = start()
-      const takeOut = metrics.register(gauge('test_depth', () => 1))
+      const unregister = metrics.register(gauge('test_depth', () => 1))
       assert.throws(() => metrics.register(gauge('test_depth', () => 2)))
-      takeOut()
+      unregister()
       assert.ok(!(await scrape()).includes('test_depth'))
       metrics.register(gauge('test_depth', () => 2))
       assert.match(await scrape(), /^test_depth 2$/m)

@@ -99,7 +99,7 @@ export function rpcSuite(name: string, start: () => RpcUnderTest): void {
   })
 }
 
-type Parts = () => RpcUnderTest
+type SuiteFixture = () => RpcUnderTest
 type GetSetup = () => Setup
 
 /** Both ends of a new stream. */
@@ -111,7 +111,7 @@ async function openStream(parts: RpcUnderTest, { service, peer }: Setup) {
   return { client, server: service.ends[before]! }
 }
 
-function streamTests(parts: Parts, setup: GetSetup): void {
+function streamTests(parts: SuiteFixture, setup: GetSetup): void {
   it('carries messages both ways, whole and in order', async () => {
     const { client, server } = await openStream(parts(), setup())
     server.onText = (text) => {
@@ -163,7 +163,7 @@ function streamTests(parts: Parts, setup: GetSetup): void {
   })
 }
 
-function endTests(parts: Parts, setup: GetSetup): void {
+function endTests(parts: SuiteFixture, setup: GetSetup): void {
   for (const side of ['client', 'server'] as const) {
     it(`ends cleanly after all messages, when the ${side} ends`, async () => {
       const { client, server } = await openStream(parts(), setup())
@@ -234,7 +234,7 @@ function endTests(parts: Parts, setup: GetSetup): void {
   })
 }
 
-function callTests(parts: Parts, setup: GetSetup): void {
+function callTests(parts: SuiteFixture, setup: GetSetup): void {
   const call = (method: string, text: string, timeoutMs = 5000) =>
     parts().complete(setup().peer.call(method, Buffer.from(text), timeoutMs))
 

@@ -18,7 +18,7 @@ import { PacedSender, quantile } from '../clients/paced-sender.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSecondsOf, peakResidentBytes, runLoadProcess } from '../harness/measure.ts'
 import { dropPageCache } from '../harness/page-cache.ts'
-import { withGroup } from './bystanders.ts'
+import { withGroup } from './controller-failover.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
 const TOPIC = 'backlog'

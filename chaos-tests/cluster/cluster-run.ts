@@ -15,13 +15,13 @@ import { ClientContext } from '../sim/workloads/client-context.ts'
 import { type MemberSpec, runMember } from '../sim/workloads/groups.ts'
 import { type ProducerSpec, runProducer } from '../sim/workloads/producers.ts'
 import { type ReaderSpec, runReader } from '../sim/workloads/readers.ts'
+import { runKafkajsWorkload } from './kafkajs-workload.ts'
 import type { ClientKind } from './link-mesh.ts'
 import type { LoopDisk } from './machine.ts'
 import { Deck } from './presets.ts'
 import { type ServerProcess, sleep } from './processes.ts'
 import { type ServerGroup, waitUntilInSync } from './server-group.ts'
 import type { ClusterFault, Stage } from './stage.ts'
-import { runStranger } from './stranger.ts'
 
 export const TARGETS = ['leader', 'follower', 'controller', 'coordinator', 'any'] as const
 export type Target = (typeof TARGETS)[number]
@@ -258,7 +258,7 @@ export class ClusterRun {
     if (!this.#options.hasStranger) return
     const { mesh } = this.#group
     this.#start('stranger', 'readers', (one) => {
-      return runStranger(one, {
+      return runKafkajsWorkload(one, {
         topic: STRANGER_TOPIC,
         partitions: STRANGER_PARTITIONS,
         pauseMs: 20,

@@ -92,10 +92,10 @@ class StallWatcher {
   }
 
   async #watch(client: Cluster, partition: number): Promise<void> {
-    const all = new Consumer(client, { startAt: 'earliest', patienceMs: SYNC_TIMEOUT_MS })
+    const all = new Consumer(client, { startAt: 'earliest', retryTimeoutMs: SYNC_TIMEOUT_MS })
     const committed = new Consumer(client, {
       startAt: 'earliest',
-      patienceMs: SYNC_TIMEOUT_MS,
+      retryTimeoutMs: SYNC_TIMEOUT_MS,
       isolation: 'committed',
     })
     let stable = -1

@@ -3,7 +3,7 @@
  * a guarantee. Run by `npm run chaos:test`.
  */
 import assert from 'node:assert/strict'
-import { missedIn, reachedIn } from './observers/sometimes.ts'
+import { missedIn, reachedIn } from './observers/coverage-goals.ts'
 import { describeFailure, planOfSeed } from './runner/run-seed.ts'
 import { runPlan } from './runner/sim-run.ts'
 

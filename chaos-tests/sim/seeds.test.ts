@@ -1,7 +1,7 @@
 /** Quick smoke tests. `npm run chaos:test` and `npm run chaos` run many more seeds. */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
-import { missedIn, reachedIn } from './observers/sometimes.ts'
+import { missedIn, reachedIn } from './observers/coverage-goals.ts'
 import { loadBuild } from './runner/builds.ts'
 import { describeFailure, describePlan, planOfSeed } from './runner/run-seed.ts'
 import { runPlan } from './runner/sim-run.ts'

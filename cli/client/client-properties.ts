@@ -12,7 +12,7 @@ import { RealNetwork, realNetwork } from '../../base/real/network.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { parseJaas } from '../../config/jaas.ts'
 import { parseProperties } from '../../config/properties.ts'
-import type { Login } from '../../kafka/client/connection.ts'
+import type { SaslCredentials } from '../../kafka/client/connection.ts'
 import { clientIdentity } from '../../security/client-identity.ts'
 import { checkKeysUrl } from '../../security/issuer-keys.ts'
 import { KeyStoreError, readKeyStore } from '../../security/key-store.ts'
@@ -21,7 +21,7 @@ import { type TokenSource, tokenSupplier } from '../../security/token-source.ts'
 
 export interface Access {
   readonly network: Network
-  readonly login: Login | undefined
+  readonly login: SaslCredentials | undefined
 }
 
 const PROTOCOLS: readonly string[] = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL']
@@ -102,7 +102,7 @@ function tokenSourceIn(file: string, settings: Properties, jaas: Properties): To
   return { tokenEndpoint: url, clientId, clientSecret, scope }
 }
 
-function loginIn(file: string, settings: Properties): Login {
+function loginIn(file: string, settings: Properties): SaslCredentials {
   const mechanism = settings.get('sasl.mechanism')?.trim() ?? ''
   if (!isMechanism(mechanism)) {
     throw new UserError(`${file}: sasl.mechanism must be one of ${MECHANISMS.join(', ')}`, USAGE)

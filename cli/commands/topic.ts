@@ -133,7 +133,7 @@ function addDescribe(topic: Command): void {
           epoch: one.leaderEpoch,
           replicas: [...one.replicaNodes],
           isr: [...one.isrNodes],
-          ...movingOf(moves, one.partitionIndex),
+          ...reassignmentFields(moves, one.partitionIndex),
         }))
         .sort((a, b) => a.partition - b.partition)
       const configs = await topicSettings(cluster, name)
@@ -176,7 +176,7 @@ async function knownMovesOf(cluster: Cluster, name: string): Promise<Move[]> {
 }
 
 /** Returns the extra fields shown for a partition that is being reassigned. */
-function movingOf(moves: readonly Move[], index: number): Partial<Move> {
+function reassignmentFields(moves: readonly Move[], index: number): Partial<Move> {
   const move = moves.find(({ partition }) => partition === index)
   if (move === undefined) return {}
   const { adding, removing, waitsFor, away } = move

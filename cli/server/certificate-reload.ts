@@ -57,7 +57,7 @@ export class CertificateReloader<T extends { readonly expiresAtMs: number }> {
       this.#lastError = ''
     } catch (error) {
       this.#files.clear()
-      if (!(error instanceof UserError) && !isOfTls(error)) throw error
+      if (!(error instanceof UserError) && !isTlsError(error)) throw error
       const reason = error instanceof Error ? error.message : String(error)
       if (reason === this.#lastError) return
       this.#lastError = reason
@@ -104,5 +104,5 @@ export class CertificateReloader<T extends { readonly expiresAtMs: number }> {
   }
 }
 
-const isOfTls = (error: unknown) =>
+const isTlsError = (error: unknown) =>
   error instanceof Error && 'code' in error && String(error.code).startsWith('ERR_')

@@ -50,7 +50,7 @@ export class Join {
     const { memberId } = request
     if (!this.#hasCapacity(group, memberId)) {
       const member = group.members.get(memberId)
-      if (member !== undefined) this.#rebalance.takeOut(group, member)
+      if (member !== undefined) this.#rebalance.removeMember(group, member)
       else this.#rebalance.remove(group, memberId)
       return reject(reply, '', GROUP_MAX_SIZE_REACHED)
     }

@@ -96,7 +96,7 @@ export class Membership {
     if (memberId === '') {
       const holder = groupInstanceId === null ? undefined : group.instanceMember(groupInstanceId)
       if (holder === undefined) return UNKNOWN_MEMBER_ID
-      this.#rebalance.takeOut(group, group.members.get(holder)!)
+      this.#rebalance.removeMember(group, group.members.get(holder)!)
       return NONE
     }
     if (group.pendingJoin.has(memberId)) {
@@ -104,7 +104,7 @@ export class Membership {
       return NONE
     }
     const error = group.checkMember(memberId, groupInstanceId)
-    if (error === NONE) this.#rebalance.takeOut(group, group.members.get(memberId)!)
+    if (error === NONE) this.#rebalance.removeMember(group, group.members.get(memberId)!)
     return error
   }
 

@@ -6,7 +6,7 @@
 import type { OffsetFetchRequest, OffsetFetchResponse } from '../../kafka/api/09-offset-fetch.ts'
 import { NONE, UNSTABLE_OFFSET_COMMIT } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
-import { type CommittedOffset, type GroupOffsets, isOfOtherTopic } from './offsets.ts'
+import { type CommittedOffset, type GroupOffsets, hasStaleTopicId } from './offsets.ts'
 
 export type FetchedGroup = NonNullable<OffsetFetchResponse['groups']>[number]
 type FetchedTopic = FetchedGroup['topics'][number]
@@ -35,7 +35,7 @@ export function fetchOffsets(
       const partitions = partitionIndexes.map((index) => {
         if (isUnstable(name, index)) return absent(index, UNSTABLE_OFFSET_COMMIT)
         const found = committed?.get(index)
-        if (found === undefined || isOfOtherTopic(found, currentId)) return absent(index)
+        if (found === undefined || hasStaleTopicId(found, currentId)) return absent(index)
         return present(index, found)
       })
       return { name, topicId, partitions }
@@ -54,7 +54,7 @@ function all(
     const topicId = lookup.topic(name)?.id ?? ZERO_UUID
     const partitions: FetchedPartition[] = []
     for (const [index, offset] of committed) {
-      if (isOfOtherTopic(offset, topicId)) continue
+      if (hasStaleTopicId(offset, topicId)) continue
       const isStable = !isUnstable(name, index)
       partitions.push(isStable ? present(index, offset) : absent(index, UNSTABLE_OFFSET_COMMIT))
     }

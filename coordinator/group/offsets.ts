@@ -79,7 +79,7 @@ export class Offsets {
 }
 
 /** Returns true if the offset was committed for a deleted topic with the same name. */
-export function isOfOtherTopic(committed: CommittedOffset, topicId: string): boolean {
+export function hasStaleTopicId(committed: CommittedOffset, topicId: string): boolean {
   return committed.topicId !== ZERO_UUID && topicId !== ZERO_UUID && committed.topicId !== topicId
 }
 

@@ -307,12 +307,12 @@ export class Rebalance {
       group: group.groupId,
       member: memberId,
     })
-    this.takeOut(group, member)
+    this.removeMember(group, member)
     return this.afterRemoval(group, 'member-expired')
   }
 
   /** Removes a member, first failing any pending JoinGroup request. */
-  takeOut(group: ClassicGroup, member: ClassicMember): void {
+  removeMember(group: ClassicGroup, member: ClassicMember): void {
     group.respondToJoin(member, joinError('', UNKNOWN_MEMBER_ID))
     this.remove(group, member.memberId)
   }

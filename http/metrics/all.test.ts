@@ -69,7 +69,7 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
       image: { ...EMPTY_IMAGE, topics, partitionCount },
       all: () => partitions,
       find: (_topic, index) => partitions[index],
-      movedAway: 0,
+      reassignedLogCount: 0,
     },
     server: { probe: new ServerProbe() },
     groups: { probe: new CoordinatorProbe(), lateRequests: { rejected: 0 }, stats: () => [] },

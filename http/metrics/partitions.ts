@@ -195,7 +195,7 @@ const COUNTS: readonly Family[] = [
     'gauge',
     'Number of logs that are no longer assigned to this node, but are kept until all ' +
       'assigned replicas have their records.',
-    ({ node }) => node.partitions.movedAway,
+    ({ node }) => node.partitions.reassignedLogCount,
   ),
   single(
     'odradek_produces_expired_total',

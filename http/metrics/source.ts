@@ -89,7 +89,7 @@ export interface ScrapedNode {
     all(): Iterable<ScrapedPartition>
     find(topic: string, index: number): ScrapedPartition | undefined
     /** Number of reassigned logs that are kept until the new replicas catch up. */
-    readonly movedAway: number
+    readonly reassignedLogCount: number
   }
   readonly server: { readonly probe: ServerProbe }
   readonly groups: {

@@ -131,8 +131,8 @@ export class Cluster {
       if (failures > 1) await this.pause(RETRY_MS)
       const connection = await this.any(exceptId)
       try {
-        const patienceMs = this.#nodes.patienceMs(connection)
-        const answer = await connection.request(api, bodyFor(connection), patienceMs)
+        const attemptTimeoutMs = this.#nodes.attemptTimeoutMs(connection)
+        const answer = await connection.request(api, bodyFor(connection), attemptTimeoutMs)
         this.#nodes.answered(connection)
         return answer
       } catch (error) {

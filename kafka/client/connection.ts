@@ -41,7 +41,7 @@ export interface ClientDeps {
   readonly clock: Clock
 }
 
-export type Login = PasswordLogin | BearerLogin
+export type SaslCredentials = PasswordLogin | BearerLogin
 
 export interface BearerLogin {
   readonly mechanism: 'OAUTHBEARER'
@@ -63,7 +63,7 @@ export interface ConnectOptions {
   readonly timeoutMs: number
   readonly newestVersions?: NewestVersions | undefined
   /** SASL credentials. Omit them if the broker does not require authentication. */
-  readonly login?: Login | undefined
+  readonly login?: SaslCredentials | undefined
   /** A cache of SCRAM keys, shared by connections with the same credentials. */
   readonly keys?: ScramKeys | undefined
 }
@@ -235,7 +235,11 @@ export class BrokerConnection implements ConnectionHandler {
     }
   }
 
-  async #authenticate(login: Login, timeoutMs: number, keys = new ScramKeys()): Promise<void> {
+  async #authenticate(
+    login: SaslCredentials,
+    timeoutMs: number,
+    keys = new ScramKeys(),
+  ): Promise<void> {
     const { mechanism } = login
     const token = login.mechanism === 'OAUTHBEARER' ? await tokenOf(login) : undefined
     const shake = await this.request(saslHandshake, { mechanism }, timeoutMs, 1)

@@ -230,7 +230,7 @@ describe('kafka/client/consumer', () => {
 
   it('times out when no leader responds, without skipping records', async () => {
     write(0, 'a')
-    consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100, patienceMs: 1000 })
+    consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100, retryTimeoutMs: 1000 })
     await assign(0)
     fake.partition('orders', 0).moveTo(-1)
     await assert.rejects(

@@ -41,7 +41,7 @@ export interface ConsumerOptions {
   readonly isolation?: 'uncommitted' | 'committed'
   readonly maxWaitMs?: number
   /** How long to retry while no leader responds. Defaults to the client's timeout. */
-  readonly patienceMs?: number
+  readonly retryTimeoutMs?: number
   /** Fetch size per partition. A larger batch is still returned whole. Defaults to 1 MB. */
   readonly partitionBytes?: number
   /**
@@ -206,8 +206,8 @@ export class Consumer {
   }
 
   #deadlineMs(): number {
-    const { patienceMs = this.#cluster.options.timeoutMs } = this.#options
-    return this.#cluster.clock.monotonicMs() + patienceMs
+    const { retryTimeoutMs = this.#cluster.options.timeoutMs } = this.#options
+    return this.#cluster.clock.monotonicMs() + retryTimeoutMs
   }
 
   get #isolationLevel(): number {

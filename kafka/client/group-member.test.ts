@@ -295,7 +295,7 @@ describe('kafka/client/group-member', () => {
   })
 
   it('times out when no coordinator is available', async () => {
-    member = new GroupMember(cluster, { group: 'g', topics: ['orders'], patienceMs: 1000 })
+    member = new GroupMember(cluster, { group: 'g', topics: ['orders'], retryTimeoutMs: 1000 })
     fake.group.coordinatorId = -1
     const isMissing = (error: unknown) => error instanceof KafkaError && error.code === 15
     await assert.rejects(join(), isMissing)

@@ -61,7 +61,7 @@ export interface GroupOptions {
   readonly sessionTimeoutMs?: number
   readonly heartbeatMs?: number
   /** How long to retry while there is no coordinator. Defaults to the client's timeout. */
-  readonly patienceMs?: number
+  readonly retryTimeoutMs?: number
   /** Makes this a static member (KIP-345), which keeps its assignment across a restart. */
   readonly instanceId?: string
   /** Default: `range`. */
@@ -95,7 +95,7 @@ const MANY_MEMBERS_SINCE = 3
 export class GroupMember {
   readonly #cluster: Cluster
   readonly #options: Required<
-    Pick<GroupOptions, 'group' | 'topics' | 'sessionTimeoutMs' | 'heartbeatMs' | 'patienceMs'>
+    Pick<GroupOptions, 'group' | 'topics' | 'sessionTimeoutMs' | 'heartbeatMs' | 'retryTimeoutMs'>
   >
   /** In order of preference. */
   readonly #assignors: readonly Assignor[]
@@ -134,7 +134,7 @@ export class GroupMember {
       topics: options.topics,
       sessionTimeoutMs: options.sessionTimeoutMs ?? 45_000,
       heartbeatMs: options.heartbeatMs ?? 3000,
-      patienceMs: options.patienceMs ?? cluster.options.timeoutMs,
+      retryTimeoutMs: options.retryTimeoutMs ?? cluster.options.timeoutMs,
     }
     this.#coordinator = new CoordinatorLink(cluster, options.group)
     this.#joins = assignor.isCooperative
@@ -257,7 +257,7 @@ export class GroupMember {
   }
 
   #deadlineMs(): number {
-    return this.#cluster.clock.monotonicMs() + this.#options.patienceMs
+    return this.#cluster.clock.monotonicMs() + this.#options.retryTimeoutMs
   }
 
   /**

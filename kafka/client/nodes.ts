@@ -8,8 +8,8 @@ import {
   BrokerConnection,
   type ClientDeps,
   ClientError,
-  type Login,
   type NewestVersions,
+  type SaslCredentials,
 } from './connection.ts'
 
 export interface NodesOptions {
@@ -19,7 +19,7 @@ export interface NodesOptions {
   /** The maximum timeout of a single attempt. */
   readonly timeoutMs: number
   readonly newestVersions?: NewestVersions
-  readonly login?: Login | undefined
+  readonly login?: SaslCredentials | undefined
 }
 
 const FIRST_TIMEOUT_MS = 1000
@@ -115,7 +115,7 @@ export class Nodes {
   }
 
   /** Returns the timeout for a request to this node when other nodes could be tried instead. */
-  patienceMs(connection: BrokerConnection): number {
+  attemptTimeoutMs(connection: BrokerConnection): number {
     return this.#timeoutMs(connection.address)
   }
 
@@ -160,8 +160,8 @@ export class Nodes {
   }
 
   #timeoutMs(address: string): number {
-    const patienceMs = FIRST_TIMEOUT_MS * 2 ** Math.min(this.#failuresOf(address), 20)
-    return Math.min(patienceMs, this.#options.timeoutMs)
+    const attemptTimeoutMs = FIRST_TIMEOUT_MS * 2 ** Math.min(this.#failuresOf(address), 20)
+    return Math.min(attemptTimeoutMs, this.#options.timeoutMs)
   }
 
   #connect(address: string, lane: string, isLastTry = false): Promise<BrokerConnection> {

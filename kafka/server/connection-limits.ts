@@ -129,7 +129,7 @@ export class ConnectionCounts {
   }
 
   #report(waitMs: number): number {
-    return this.#quotas.said('connection', waitMs)
+    return this.#quotas.recordThrottle('connection', waitMs)
   }
 }
 

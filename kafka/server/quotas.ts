@@ -90,8 +90,8 @@ export class ClientAccount {
   #report(kind: 'produce' | 'fetch' | 'request', ownMs: number): number {
     const requestMs = Math.min(this.#requestWaitMs(), this.#quotas.options.waitMsMax)
     return kind === 'request' || requestMs > ownMs
-      ? this.#quotas.said('request', requestMs)
-      : this.#quotas.said(kind, ownMs)
+      ? this.#quotas.recordThrottle('request', requestMs)
+      : this.#quotas.recordThrottle(kind, ownMs)
   }
 
   /** The largest Fetch response that can be sent without throttling. */
@@ -159,7 +159,7 @@ export class ClientQuotas {
   }
 
   /** Records a throttle time in the metrics and returns it, capped to fit a response. */
-  said(kind: ThrottleKind, waitMs: number): number {
+  recordThrottle(kind: ThrottleKind, waitMs: number): number {
     if (waitMs === 0) return 0
     this.throttledSeconds[kind] += waitMs / 1000
     return Math.min(waitMs, WAIT_MS_MAX)

@@ -222,7 +222,7 @@ function placed(state: LogState, cleaned: Segment): Segment {
  * log file is renamed first: after a crash, startup can simply delete indexes without a log file,
  * but would have to scan a log file without indexes.
  */
-export async function setAside(
+export async function markSegmentDeleted(
   state: LogState,
   segment: Segment,
   remove: (path: string) => void,

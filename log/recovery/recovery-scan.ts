@@ -241,7 +241,7 @@ class Tail {
     for (;;) {
       const end = await scanSegment(segment, from, this.#visit)
       this.#state.deps.probe.recoveredBytes += end.position - from.position
-      if (!end.isDamaged) return end
+      if (!end.isCorrupt) return end
       const isTorn = this.#isTorn(segment, end, isLast)
       const next = isTorn ? undefined : this.#resync(segment, end)
       if (next === undefined && (isTorn || (isLast && !this.#isKnown))) {

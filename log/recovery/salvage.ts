@@ -12,11 +12,11 @@
 import { isShortage } from '../../base/errors.ts'
 import { batchSizeAt, leaderEpochAt } from '../format/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
+import type { SalvagedPiece } from '../segment/corrupt-ranges.ts'
 import { resync } from '../segment/resync.ts'
 import { scanIntact, scanSegment, type VisitBatch } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import { removeIfThere } from '../segment/segment-files.ts'
-import type { SalvagedPiece } from '../segment/stretches.ts'
 
 export const SALVAGE_FILE = 'salvage'
 const PIECE_BYTES = 65_536

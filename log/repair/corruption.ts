@@ -5,8 +5,8 @@
  * until it is repaired or removed.
  */
 import type { LogState } from '../log-state.ts'
+import type { CorruptRange, Verification } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
-import type { CorruptRange, Verification } from '../segment/stretches.ts'
 import { replayTransactions } from './transaction-state.ts'
 import { verifySegment } from './verification.ts'
 

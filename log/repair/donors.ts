@@ -16,10 +16,10 @@ import {
   RECORDS_AT,
 } from '../format/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
+import type { Stretch } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
-import type { Stretch } from '../segment/stretches.ts'
-import type { Donation, RangeCopy } from './donation.ts'
 import { completePrefix, exactCopy } from './exact-copy.ts'
+import type { Donation, RangeCopy } from './range-messages.ts'
 
 /** Another node that may have a copy of the partition. */
 export interface Donor {
@@ -60,7 +60,7 @@ export interface WantedHole {
    * True if the operator has allowed these records to be dropped with `skip-corrupt`. A copy is
    * then accepted even if the donor was compacted differently, because it is better than nothing.
    */
-  readonly isGivenUp?: boolean
+  readonly isLossAccepted?: boolean
 }
 
 /** The donors during one repair attempt. */
@@ -145,7 +145,7 @@ export class Donors {
     const safe =
       exactCopy(wanted.segment, wanted.hole, copy, fromOffset, state.deps.disk) ??
       (isDonorAhead ? completePrefix(copy, fromOffset) : undefined)
-    if (safe !== undefined || wanted.isGivenUp !== true) return safe
+    if (safe !== undefined || wanted.isLossAccepted !== true) return safe
     return this.#state.mayHaveGaps ? copy : untilFirstGap(copy, fromOffset)
   }
 

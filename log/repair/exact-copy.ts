@@ -11,10 +11,10 @@ import {
   lastOffsetAt,
   recordCountAt,
 } from '../format/batch-layout.ts'
+import type { Stretch } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import { storedSums } from '../segment/segment-indexes.ts'
-import type { Stretch } from '../segment/stretches.ts'
-import type { Donation } from './donation.ts'
+import type { Donation } from './range-messages.ts'
 
 /** Larger holes are not compared with a copy, since a response could not cover them anyway. */
 const COMPARED_BYTES_MAX = 16 * 1024 * 1024

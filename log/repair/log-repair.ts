@@ -6,9 +6,9 @@
 import { discard, Replacement } from '../compaction/replacement.ts'
 import type { LogState } from '../log-state.ts'
 import type { LogWork } from '../log-work.ts'
+import type { CorruptRange, Verification } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import { saveEpochs } from '../segment/segment-files.ts'
-import type { CorruptRange, Verification } from '../segment/stretches.ts'
 import { type Donor, Donors } from './donors.ts'
 import { RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 import {

@@ -5,8 +5,8 @@ import { CORRUPT_MESSAGE } from '../../wire/errors.ts'
 import { lastOffsetAt } from '../format/batch-layout.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import { ReadPlan } from '../reader.ts'
-import type { RangeCopy, RangeState } from './donation.ts'
 import { intactBatches } from './donors.ts'
+import type { RangeCopy, RangeState } from './range-messages.ts'
 
 /** Size of one response, unless a single batch is larger. */
 const COPY_BYTES = 1_048_576

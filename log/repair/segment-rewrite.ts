@@ -7,13 +7,13 @@
 import type { Replacement } from '../compaction/replacement.ts'
 import { baseOffsetAt } from '../format/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
+import type { CorruptRange, Stretch, Verification } from '../segment/corrupt-ranges.ts'
 import { scanSegment } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
-import type { CorruptRange, Stretch, Verification } from '../segment/stretches.ts'
 import { MISPLACED_BYTES } from '../truncation.ts'
-import type { Donation } from './donation.ts'
 import type { Donors, Miss } from './donors.ts'
 import { lostMarkers } from './lost-markers.ts'
+import type { Donation } from './range-messages.ts'
 import { replayTransactions } from './transaction-state.ts'
 import { isPossibleGap } from './verification.ts'
 
@@ -169,8 +169,11 @@ export class SegmentRewrite {
     // Only the log start offset can lie inside a batch.
     const least = fromOffset === state.logStartOffset ? leastOffset : fromOffset
     const range = { fromOffset, toOffset, leastOffset: Math.max(least, segment.baseOffset) }
-    const isGivenUp = this.#skippableAt(fromOffset) !== undefined
-    const result: Donation | Miss = await donors.fetch(range, hole && { segment, hole, isGivenUp })
+    const isLossAccepted = this.#skippableAt(fromOffset) !== undefined
+    const result: Donation | Miss = await donors.fetch(
+      range,
+      hole && { segment, hole, isLossAccepted },
+    )
     this.#checkCurrent()
     return result
   }
@@ -260,7 +263,7 @@ export class SegmentRewrite {
         },
       )
       this.#checkCurrent()
-      if (end.isDamaged) {
+      if (end.isCorrupt) {
         state.corruption.suspect(segment)
         throw new RewriteAbandoned()
       }

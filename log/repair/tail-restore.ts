@@ -10,10 +10,10 @@
 import { StorageError } from '../../base/errors.ts'
 import { baseOffsetAt, crcAt, lastOffsetAt, leaderEpochAt } from '../format/batch-layout.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import type { SalvagedPiece } from '../segment/stretches.ts'
-import type { RangeCopy } from './donation.ts'
+import type { SalvagedPiece } from '../segment/corrupt-ranges.ts'
 import { type Donor, intactBatches } from './donors.ts'
 import { copyRange, noCopy } from './range-copy.ts'
+import type { RangeCopy } from './range-messages.ts'
 
 /** Bytes between fsyncs. Waiting for them also keeps a long restore from blocking the loop. */
 const SYNC_BYTES = 4 * 1024 * 1024

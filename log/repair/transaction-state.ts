@@ -9,6 +9,7 @@ import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.t
 import { Producers, replayBatch } from '../producers/producer-state.ts'
 import { type AbortedEntry, encodeAborted } from '../producers/transaction-index.ts'
 import { producersAt } from '../recovery/rebuild.ts'
+import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import { scanIntact } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import {
@@ -20,7 +21,6 @@ import {
   syncFile,
 } from '../segment/segment-files.ts'
 import { forgetSaved, INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
-import type { CorruptRange } from '../segment/stretches.ts'
 
 export interface Replayed {
   /** The state at the end of the segment. */

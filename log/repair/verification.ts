@@ -5,11 +5,11 @@
 
 import { leaderEpochAt } from '../format/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
+import type { Stretch, Verification } from '../segment/corrupt-ranges.ts'
 import { resync } from '../segment/resync.ts'
 import { scanSegment } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import { storedSums } from '../segment/segment-indexes.ts'
-import type { Stretch, Verification } from '../segment/stretches.ts'
 
 /** Intact data is split into stretches of about this size, which a repair replaces one by one. */
 const STRETCH_BYTES = 16_384
@@ -53,7 +53,7 @@ export async function verifySegment(
       },
     )
     if (!isCurrent()) return undefined
-    if ((isMisplaced || end.isDamaged) && map.position < writtenBytes) {
+    if ((isMisplaced || end.isCorrupt) && map.position < writtenBytes) {
       const bounds = { writtenBytes, nextOffset: endOffset }
       const next = resync(bounds, segment.file.use(), map.position + 1, map.offset)
       map.addHole(next?.position ?? writtenBytes, next?.baseOffset ?? endOffset)

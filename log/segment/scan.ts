@@ -37,7 +37,7 @@ export interface ScanEnd {
   readonly offset: number
   readonly epoch: number
   /** The scan stopped at bytes that are not a valid next batch. */
-  readonly isDamaged: boolean
+  readonly isCorrupt: boolean
 }
 
 /** Receives the batch in buffer[at, end), valid only during the call. Return true to stop. */
@@ -61,7 +61,7 @@ export async function scanSegment(
   let { position, offset, epoch } = start
   const chunkBytes = start.pieceBytes ?? CHUNK_BYTES
   let chunk = Buffer.allocUnsafe(Math.min(chunkBytes, Math.max(RECORDS_AT, total - position)))
-  const end = (isDamaged: boolean): ScanEnd => ({ position, offset, epoch, isDamaged })
+  const end = (isCorrupt: boolean): ScanEnd => ({ position, offset, epoch, isCorrupt })
   while (position < total) {
     const length = await segment.readAsync(chunk, 0, chunk.length, position)
     if (length < RECORDS_AT) return end(true)
@@ -119,7 +119,7 @@ export async function scanIntact(
   let damagedBytes = 0
   for (;;) {
     const end = await scanSegment(segment, from, visit)
-    if (!end.isDamaged) return damagedBytes
+    if (!end.isCorrupt) return damagedBytes
     if (end.position > from.position) {
       // The batch may only look wrong because the leader epoch of the one before it is corrupt.
       from = { position: end.position, offset: end.offset, epoch: -1, allowsGaps: true }

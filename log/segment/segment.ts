@@ -19,11 +19,11 @@ import {
 } from '../format/batch-layout.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import type { LogFile } from '../store/shared-resources.ts'
+import type { CorruptRange, Stretch, Verification } from './corrupt-ranges.ts'
 import type { IndexedSegment, SegmentDeps } from './indexed-segment.ts'
 import { OffsetIndex } from './offset-index.ts'
 import { resync } from './resync.ts'
 import { loadIndexes, readSums, saveIndexes } from './segment-indexes.ts'
-import type { CorruptRange, Stretch, Verification } from './stretches.ts'
 import { TimeIndex } from './time-index.ts'
 
 export const LOG_SUFFIX = '.log'

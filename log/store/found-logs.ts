@@ -11,7 +11,7 @@ import type { Disk } from '../../base/disk.ts'
 import { LeaderEpochs } from '../leader-epochs.ts'
 import { LEADER_EPOCHS, PARTITION_METADATA, readChecked, readIfThere } from './checkpoints.ts'
 import type { LogDirectory } from './log-directory.ts'
-import type { ListedLog, LogPlace } from './openings.ts'
+import type { ListedLog, LogPlace } from './log-opener.ts'
 import { removedStem } from './removed-name.ts'
 
 /** Ranks a copy of a log. The numbers are compared in order, and the larger one wins. */
@@ -82,11 +82,11 @@ export class MissingLogs {
    */
   #found: ReadonlySet<string> | undefined
 
-  /** Finds the missing logs. `takenOut` has the name stems of logs that were deleted on purpose. */
-  look(
+  /** Finds the missing logs. `deletedStems` has the name stems of logs that were deleted on purpose. */
+  scan(
     directories: readonly LogDirectory[],
     listed: readonly LogPlace[],
-    takenOut: ReadonlySet<string>,
+    deletedStems: ReadonlySet<string>,
   ): void {
     const found = new Set<string>()
     const paths = new Set<string>()
@@ -97,7 +97,7 @@ export class MissingLogs {
     for (const directory of directories) {
       const remembered = directory.rememberedLogs
       if (remembered === undefined) this.#found = found
-      const isMissing = (name: string) => !found.has(name) && !takenOut.has(removedStem(name))
+      const isMissing = (name: string) => !found.has(name) && !deletedStems.has(removedStem(name))
       const missing = new Set(remembered?.filter(isMissing))
       for (const name of missing) this.#names.add(name)
       for (const name of directory.names()) {

@@ -8,8 +8,8 @@ import { PARTITION_METADATA, parseTopicId, readIfThere } from './checkpoints.ts'
 import { ForeignDirectories } from './foreign-files.ts'
 import { isNeverSynced } from './found-logs.ts'
 import type { LogDirectory } from './log-directory.ts'
+import type { ListedLog, LogPlace } from './log-opener.ts'
 import { pathOf } from './log-paths.ts'
-import type { ListedLog, LogPlace } from './openings.ts'
 import { REMOVED } from './removals.ts'
 
 const NAME = /^([a-zA-Z0-9._-]{1,249})-(\d{1,10})$/

@@ -3,7 +3,7 @@ import { parentOf } from '../../base/directories.ts'
 import type { Disk } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import type { LogPlace } from './openings.ts'
+import type { LogPlace } from './log-opener.ts'
 
 export function nameOf(log: Pick<PartitionLog, 'topic' | 'partition'>): string {
   return `${log.topic}-${log.partition}`

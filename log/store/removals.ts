@@ -60,7 +60,7 @@ export class Removals {
    * open. The log is looked for in `how.parent` if that is given, and otherwise in all log
    * directories. Rejects with StorageError.
    */
-  takeOut(
+  removeLog(
     name: string,
     log: PartitionLog | undefined,
     how: { readonly keeps: boolean; readonly parent?: LogDirectory },

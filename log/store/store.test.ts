@@ -364,9 +364,9 @@ describe('log/store/store', () => {
     const bench = new Bench(5, DEFAULT_LOG_CONFIG)
     await bench.open()
     const topic = 'n'.repeat(249)
-    for (const takeOut of ['delete', 'quarantine'] as const) {
+    for (const removeLog of ['delete', 'quarantine'] as const) {
       bench.append('k', 'v', await bench.create(topic))
-      await bench.complete(bench.store[takeOut](topic, 0))
+      await bench.complete(bench.store[removeLog](topic, 0))
     }
     await bench.create(topic)
     await bench.restart('stop')

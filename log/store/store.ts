@@ -32,8 +32,8 @@ import {
 } from './found-logs.ts'
 import { LogDirectory } from './log-directory.ts'
 import { LogListing } from './log-listing.ts'
+import { type FailedLog, type ListedLog, LogOpener } from './log-opener.ts'
 import { nameOf, occupied } from './log-paths.ts'
-import { type FailedLog, type ListedLog, Openings } from './openings.ts'
 import { REMOVED, Removals } from './removals.ts'
 import { type CheckpointKeeper, LogShared, OPEN_FILES_MAX } from './shared-resources.ts'
 
@@ -43,8 +43,8 @@ export interface StoreDeps {
   readonly random: Random
   readonly logger: Logger
   maybe(name: string): boolean
-  /** See `World.spendYoung`. */
-  spendYoung?(bytes: number): void
+  /** See `World.trackAllocation`. */
+  trackAllocation?(bytes: number): void
 }
 
 export interface StoreOptions {
@@ -64,7 +64,7 @@ export interface StoreOptions {
 }
 
 export type { CopyRank } from './found-logs.ts'
-export type { FailedLog, ListedLog } from './openings.ts'
+export type { FailedLog, ListedLog } from './log-opener.ts'
 
 /**
  * Returns a log's high watermark, for checkpoints and retention. Undefined means that it is
@@ -110,7 +110,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly #logs = new Map<string, PartitionLog>()
   /** Logs that no longer belong to a partition on this node and are kept unchanged. */
   readonly #retired = new Map<string, PartitionLog>()
-  readonly #openings: Openings
+  readonly #openings: LogOpener
   readonly #listing: LogListing
   /** Sizes of the never-synced logs that were removed at startup, keyed by name. */
   readonly #neverSynced = new Map<string, number>()
@@ -155,7 +155,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#expiryTimeMs = () => clock.nowMs()
     const { disk, random } = options.deps
     const leave = (name: string, log: PartitionLog | undefined) => this.#leave(name, log)
-    this.#openings = new Openings({
+    this.#openings = new LogOpener({
       clock,
       logger,
       open: (listed, config, isRetry) => this.#openListed(listed, config, isRetry),
@@ -249,8 +249,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       await journal.recover(listed.filter(({ parent }) => parent === path).map(nameOf), isClean)
     }
     const { newest, older } = newestCopies(disk, await this.#dropNeverSynced(listed), rank)
-    const away = this.#takenOut()
-    this.#missing.look(this.#directories, newest, new Set(away.map(({ name }) => name)))
+    const away = this.#deletedStems()
+    this.#missing.scan(this.#directories, newest, new Set(away.map(({ name }) => name)))
     for (const { directory, path } of away) this.#out.removeLater(directory, path)
     await this.#quarantineCopies(older)
     await this.#openings.openAll(newest, configOf)
@@ -258,7 +258,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   }
 
   /** Lists the directories of deleted logs, with their original names. */
-  #takenOut(): { directory: LogDirectory; name: string; path: string }[] {
+  #deletedStems(): { directory: LogDirectory; name: string; path: string }[] {
     return this.#directories.flatMap((directory) =>
       this.#deps.disk
         .list(directory.path)
@@ -277,7 +277,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       const name = `${topic}-${partition}`
       counts.set(path, (counts.get(path) ?? 0) + 1)
       try {
-        await this.#out.takeOut(name, undefined, { keeps: true, parent: this.#directoryAt(path) })
+        await this.#out.removeLog(name, undefined, { keeps: true, parent: this.#directoryAt(path) })
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
         logger.error('Failed to quarantine an older copy of a log', {
@@ -303,7 +303,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       try {
         const bytes = bytesOfRecords(disk, `${one.parent}/${name}`)
         const parent = this.#directoryAt(one.parent)
-        await this.#out.takeOut(name, undefined, { keeps: false, parent })
+        await this.#out.removeLog(name, undefined, { keeps: false, parent })
         this.#neverSynced.set(name, bytes)
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
@@ -561,7 +561,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
    * background. A log with the same name can be created immediately. Rejects with StorageError.
    */
   delete(topic: string, partition: number): Promise<void> {
-    return this.#takeOut(topic, partition, false)
+    return this.#removeLog(topic, partition, false)
   }
 
   /**
@@ -569,10 +569,10 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
    * no records are lost if the metadata turns out to be wrong. Rejects with StorageError.
    */
   quarantine(topic: string, partition: number): Promise<void> {
-    return this.#takeOut(topic, partition, true)
+    return this.#removeLog(topic, partition, true)
   }
 
-  #takeOut(topic: string, partition: number, keeps: boolean): Promise<void> {
+  #removeLog(topic: string, partition: number, keeps: boolean): Promise<void> {
     const name = `${topic}-${partition}`
     const log = this.#logs.get(name) ?? this.#retired.get(name)
     this.#logs.delete(name)
@@ -580,7 +580,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#short.delete(name)
     if (this.#missing.delete(name)) this.#forget(name)
     log?.abandon()
-    return this.#out.takeOut(name, log, { keeps })
+    return this.#out.removeLog(name, log, { keeps })
   }
 
   async #leave(name: string, log: PartitionLog | undefined): Promise<void> {

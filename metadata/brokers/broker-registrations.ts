@@ -27,7 +27,7 @@ import { SUPPORTED_FEATURES } from '../image/features.ts'
 import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts'
 import type { MetadataRecord, RecordOf } from '../image/records.ts'
 import { ClusterRules, directoryOn, LOST_DIRECTORY } from '../partitions/cluster-rules.ts'
-import { CHANGES_PER_BATCH, someRepairs } from '../partitions/leadership.ts'
+import { CHANGES_PER_BATCH, nextRepairs } from '../partitions/leadership.ts'
 import {
   changePartition,
   isLastWithAll,
@@ -146,7 +146,7 @@ export function decideRegistration(
   records.push(registrationRecord(request, brokerEpoch))
   const after = replay(image, records, brokerEpoch, Math.max(image.epoch, 0)).image
   const rules = new ClusterRules(after, view.settings)
-  for (const record of someRepairs(rules, CHANGES_PER_BATCH - records.length)) records.push(record)
+  for (const record of nextRepairs(rules, CHANGES_PER_BATCH - records.length)) records.push(record)
   return { records, result: done(NONE, brokerEpoch) }
 }
 
@@ -253,6 +253,6 @@ export function unregistrationRecords(view: View, broker: BrokerImage): Metadata
     { type: 'UnregisterBrokerRecord', brokerId: broker.id, brokerEpoch: broker.epoch },
   ]
   const after = replay(image, records, view.nextOffset, Math.max(image.epoch, 0)).image
-  for (const record of someRepairs(new ClusterRules(after, view.settings))) records.push(record)
+  for (const record of nextRepairs(new ClusterRules(after, view.settings))) records.push(record)
   return records
 }

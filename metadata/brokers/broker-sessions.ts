@@ -23,7 +23,7 @@ import type { Decisions } from '../controller/decision.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
 import { offlineRecords } from '../partitions/failed-replicas.ts'
-import { isNeeded, someRepairs } from '../partitions/leadership.ts'
+import { isNeeded, nextRepairs } from '../partitions/leadership.ts'
 import { NotLeaderError } from '../quorum/quorum.ts'
 import { decideRegistration, unregistrationRecords } from './broker-registrations.ts'
 import {
@@ -256,7 +256,7 @@ export class BrokerSessions {
       this.#isUnsettled = false
       const count = await this.#deps.decisions.add((view) => {
         const limit = this.#deps.maybe?.('controller.repairs') === true ? 1 : undefined
-        const records = someRepairs(new ClusterRules(view.image, view.settings), limit)
+        const records = nextRepairs(new ClusterRules(view.image, view.settings), limit)
         return { records, result: records.length }
       }, true)
       if (count > 0) this.#isUnsettled = true

@@ -13,7 +13,7 @@ import { replay } from '../image/apply.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
 import type { MetadataRecord, RecordOf } from '../image/records.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
-import { someRepairs } from '../partitions/leadership.ts'
+import { nextRepairs } from '../partitions/leadership.ts'
 import type { DiskGeneration } from '../partitions/replica-apis.ts'
 
 /** The state transition for a broker that sent a heartbeat. */
@@ -105,7 +105,7 @@ function withRepairs(view: View, records: MetadataRecord[]): MetadataRecord[] {
   if (records.length === 0) return records
   const { image, nextOffset } = view
   const after = replay(image, records, nextOffset, Math.max(image.epoch, 0)).image
-  for (const record of someRepairs(new ClusterRules(after, view.settings))) records.push(record)
+  for (const record of nextRepairs(new ClusterRules(after, view.settings))) records.push(record)
   return records
 }
 

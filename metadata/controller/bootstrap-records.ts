@@ -37,7 +37,7 @@ export const LOST_METADATA =
  * Returns a message that names the voters that keep a node without metadata from bootstrapping a
  * cluster, and tells the operator what to do.
  */
-export function foundingSentence({ silentIds, informedIds }: Founding): string {
+export function bootstrapBlockedMessage({ silentIds, informedIds }: Founding): string {
   const list = (ids: readonly number[]) => `node${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`
   if (informedIds.length > 0) {
     return (

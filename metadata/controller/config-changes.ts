@@ -20,7 +20,7 @@ import { ELR_FEATURE } from '../image/features.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
-import { someRepairs } from '../partitions/leadership.ts'
+import { nextRepairs } from '../partitions/leadership.ts'
 import { MIN_ISR_SETTING } from './bootstrap-records.ts'
 import type { View } from './decision.ts'
 
@@ -153,7 +153,7 @@ function consequences(view: View, records: readonly MetadataRecord[]): MetadataR
   const { image, nextOffset, settings } = view
   const offset = nextOffset + records.length - 1
   const after = replay(image, records, offset, Math.max(image.epoch, 0)).image
-  return someRepairs(new ClusterRules(after, settings), CONSEQUENCES_MAX)
+  return nextRepairs(new ClusterRules(after, settings), CONSEQUENCES_MAX)
 }
 
 /** The limit on those partition changes. A batch with more would be too large to write anyway. */

@@ -14,7 +14,7 @@ import { ELR_FEATURE, RECORDS_FEATURE, rangeOf, SUPPORTED_FEATURES } from '../im
 import type { MetadataImage } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
-import { someRepairs } from '../partitions/leadership.ts'
+import { nextRepairs } from '../partitions/leadership.ts'
 import { minIsrRecords } from './bootstrap-records.ts'
 import type { Decision, View } from './decision.ts'
 
@@ -56,7 +56,7 @@ export function decideUpdateFeatures(
   // Enabling or disabling the ELR feature changes the ELRs of existing partitions.
   const offset = view.nextOffset + records.length
   const after = replay(image, records, offset, Math.max(image.epoch, 0)).image
-  for (const record of someRepairs(new ClusterRules(after, view.settings))) records.push(record)
+  for (const record of nextRepairs(new ClusterRules(after, view.settings))) records.push(record)
   return { records, result }
 }
 

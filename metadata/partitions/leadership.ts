@@ -28,7 +28,7 @@ export function* repairs(rules: ClusterRules): Generator<MetadataRecord> {
 }
 
 /** Returns at most `limit` repair records. */
-export function someRepairs(rules: ClusterRules, limit = CHANGES_PER_BATCH): MetadataRecord[] {
+export function nextRepairs(rules: ClusterRules, limit = CHANGES_PER_BATCH): MetadataRecord[] {
   const records: MetadataRecord[] = []
   if (limit <= 0) return records
   for (const record of repairs(rules)) {

@@ -25,7 +25,7 @@ import { type Entry, type Membership, type Message, NO_MEMBER_ID } from '../../r
 import { DEFAULT_TIMING, type RaftTiming } from '../../raft/options.ts'
 import { RaftProbe } from '../../raft/probe.ts'
 import type { RaftTransport } from '../../raft/transport.ts'
-import { foundingSentence, LOST_METADATA } from '../controller/bootstrap-records.ts'
+import { bootstrapBlockedMessage, LOST_METADATA } from '../controller/bootstrap-records.ts'
 import { newUuid } from '../identity/meta-properties.ts'
 import { quarantineLog, replacedVoterId, writeVoterId } from '../identity/voter-identity.ts'
 import type { MetadataImage } from '../image/image.ts'
@@ -48,7 +48,7 @@ import {
 } from './quorum.ts'
 import { describeGroup } from './quorum-description.ts'
 import { RaftLog, type RaftLogOptions } from './raft-log.ts'
-import { LogRepair, type RepairPeers } from './repair/log-repair.ts'
+import { LogRepair, type RepairPeers } from './repair/metadata-log-repair.ts'
 import { takeSnapshot } from './snapshot-writer.ts'
 
 export interface RaftQuorumOptions {
@@ -164,7 +164,7 @@ export class RaftQuorum implements MetadataQuorum {
   get waitsToFound(): string | undefined {
     const status = this.#driver?.status
     if (this.#options.wasMember === true && status?.endOffset === 0) return LOST_METADATA
-    return status?.founding === undefined ? undefined : foundingSentence(status.founding)
+    return status?.founding === undefined ? undefined : bootstrapBlockedMessage(status.founding)
   }
 
   get leaderEpoch(): number {
@@ -496,7 +496,6 @@ export class RaftQuorum implements MetadataQuorum {
     const known = { self, endOffset, voters: membership.voters, replicas: driver.replicas() }
     return { leaderId, leaderEpoch, highWatermark, ...describeGroup(clock, known) }
   }
-
 
   #onLeadership(leads: boolean, term: number): void {
     if (leads) {

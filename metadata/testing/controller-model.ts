@@ -31,7 +31,7 @@ import { balanceRecords, decideElectLeaders } from '../partitions/elections.ts'
 import { decideFailedReplica } from '../partitions/failed-replicas.ts'
 import { decideAlterPartition } from '../partitions/isr-changes.ts'
 import { decideObjection, decideYield } from '../partitions/leader-objections.ts'
-import { isNeeded, someRepairs } from '../partitions/leadership.ts'
+import { isNeeded, nextRepairs } from '../partitions/leadership.ts'
 import {
   changedPartition,
   changePartition,
@@ -217,7 +217,7 @@ export class ControllerModel {
 
   /** Checks that no repair is outstanding after any operation. */
   #check(): void {
-    const left = someRepairs(new ClusterRules(this.image, this.#settings))
+    const left = nextRepairs(new ClusterRules(this.image, this.#settings))
     assert(left.length === 0, `nothing is to be repaired: ${JSON.stringify(left)}`)
     checkLeaders(new ClusterRules(this.image, this.#settings))
   }

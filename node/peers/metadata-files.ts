@@ -4,7 +4,7 @@ import { StorageError } from '../../base/errors.ts'
 import { RpcError, type RpcIdentity } from '../../base/rpc.ts'
 import type { MetadataImage } from '../../metadata/image/image.ts'
 import { type LogFiles, listLogFiles } from '../../metadata/quorum/repair/log-files.ts'
-import type { RepairPeers } from '../../metadata/quorum/repair/log-repair.ts'
+import type { RepairPeers } from '../../metadata/quorum/repair/metadata-log-repair.ts'
 import {
   metadataFilesRequest,
   metadataFilesResponse,

@@ -43,7 +43,7 @@ export class SessionService {
 
   /** Accepts a session stream that a broker has opened. */
   accept(remote: RemoteNode, stream: RpcStream): RpcStreamHandler {
-    const session = { remote, stream, knowsItIsUnfenced: false }
+    const session = { remote, stream, hasSeenUnfencing: false }
     return {
       onMessage: (bytes) => {
         const heartbeat = heartbeatIn(bytes)
@@ -68,9 +68,9 @@ export class SessionService {
       // Read the offset before confirming leadership, so that every change by a later controller is
       // sure to come after this offset.
       const metadataOffset = this.#deps.metadataOffset()
-      const hasChanged = !session.knowsItIsUnfenced || response.isFenced !== false
+      const hasChanged = !session.hasSeenUnfencing || response.isFenced !== false
       const canWait = !hasChanged && !heartbeat.wantsShutdown
-      session.knowsItIsUnfenced = response.isFenced === false
+      session.hasSeenUnfencing = response.isFenced === false
       if (!(await this.#deps.isConfirmed(canWait))) {
         throw new NotLeaderError('could not confirm that this node is still the controller')
       }
@@ -103,7 +103,7 @@ interface Session {
   readonly remote: RemoteNode
   readonly stream: RpcStream
   /** Whether the last response told the broker that it is unfenced. */
-  knowsItIsUnfenced: boolean
+  hasSeenUnfencing: boolean
 }
 
 /** Returns undefined if the bytes are not a heartbeat. */

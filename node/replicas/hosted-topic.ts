@@ -1,7 +1,7 @@
 /** A topic known to this node, with the replicas that the node hosts. */
 import type { TopicPort } from '../../kafka/broker.ts'
 import type { LogConfig } from '../../log/config.ts'
-import type { CorruptRange } from '../../log/segment/stretches.ts'
+import type { CorruptRange } from '../../log/segment/corrupt-ranges.ts'
 import { INTERNAL_TOPICS } from '../../metadata/topics/topic-names.ts'
 import type { Partition } from '../../replication/partition.ts'
 

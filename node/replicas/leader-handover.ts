@@ -90,7 +90,7 @@ export class Yields {
       const { log } = one.partition
       const end = ends?.[i]
       one.isLacking = end !== undefined && end.highWatermark > log.logEndOffset
-      const holdsAll = end !== undefined && holdsAllOf(log, end)
+      const holdsAll = end !== undefined && containsAllRecords(log, end)
       if (!holdsAll) one.resolve(false)
       return holdsAll
     })
@@ -159,7 +159,7 @@ export class Yields {
  * Returns true if the other replica has all records of the local log. Two logs that both contain
  * the epoch of the last local record are identical up to the end of that epoch in the shorter one.
  */
-function holdsAllOf({ latestEpoch, logEndOffset }: PartitionLog, other: LogEnd): boolean {
+function containsAllRecords({ latestEpoch, logEndOffset }: PartitionLog, other: LogEnd): boolean {
   if (other.state === 'NONE' || other.state === 'UNREADABLE') return false
   // Mutation test: hand-over-to-diverged
   const isSameEpoch = latestEpoch < 0 || other.epoch === latestEpoch

@@ -22,7 +22,7 @@ export interface LogEndsDeps {
   readonly self: SelfIdentity
   peer(nodeId: number): RpcPeer
   /** Looks up a log on this node. */
-  answer(question: LogQuestion): LogEnd
+  localLogEnd(question: LogQuestion): LogEnd
 }
 
 export class LogEnds {
@@ -38,7 +38,7 @@ export class LogEnds {
     questions: readonly LogQuestion[],
   ): Promise<readonly LogEnd[] | undefined> {
     const { self, peer } = this.#deps
-    if (nodeId === self.nodeId) return questions.map((question) => this.#deps.answer(question))
+    if (nodeId === self.nodeId) return questions.map((question) => this.#deps.localLogEnd(question))
     const ends: LogEnd[] = []
     for (let at = 0; at < questions.length; at += QUESTIONS_MAX) {
       const logs = questions.slice(at, at + QUESTIONS_MAX)
@@ -66,7 +66,7 @@ export class LogEnds {
       throw new RpcError('denied', `the request names more than ${QUESTIONS_MAX} logs`)
     return logEndsResponse.encode({
       hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
-      logs: logs.map((question) => this.#deps.answer(question)),
+      logs: logs.map((question) => this.#deps.localLogEnd(question)),
     })
   }
 }

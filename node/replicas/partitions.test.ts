@@ -314,11 +314,14 @@ describe('node/replicas/partitions', () => {
       const fixture = await moved(20)
       fixture.ends.set(2, leading(5, 4))
       await fixture.world.runFor(1000)
-      assert.deepEqual([fixture.logs, fixture.partitions.movedAway], [['t-0'], 1])
+      assert.deepEqual([fixture.logs, fixture.partitions.reassignedLogCount], [['t-0'], 1])
       assert.equal(fixture.asked[0], '2 where 0 ends')
       fixture.ends.set(2, leading(5, 5))
       await fixture.world.runFor(2000)
-      assert.deepEqual([fixture.logs, fixture.strays, fixture.partitions.movedAway], [[], [], 0])
+      assert.deepEqual(
+        [fixture.logs, fixture.strays, fixture.partitions.reassignedLogCount],
+        [[], [], 0],
+      )
       await fixture.stop()
     })
 
@@ -359,14 +362,17 @@ describe('node/replicas/partitions', () => {
       await fixture.world.runFor(1000)
       await fixture.apply(partitionChangeRecord(T, 0, { replicas: [1, 2, 3], directories }))
       assert.equal(fixture.partitions.find('t', 0)!.logEndOffset, 5)
-      assert.equal(fixture.partitions.movedAway, 0)
+      assert.equal(fixture.partitions.reassignedLogCount, 0)
       await fixture.stop()
     })
 
     it('is deleted immediately with its topic', async () => {
       const fixture = await moved(24)
       await fixture.apply({ type: 'RemoveTopicRecord', topicId: T })
-      assert.deepEqual([fixture.logs, fixture.strays, fixture.partitions.movedAway], [[], [], 0])
+      assert.deepEqual(
+        [fixture.logs, fixture.strays, fixture.partitions.reassignedLogCount],
+        [[], [], 0],
+      )
       await fixture.stop()
     })
   })

@@ -14,8 +14,8 @@ import type { DataPort, LeaderHint, NodeEndpoint, TopicPort } from '../../kafka/
 import type { ControllerPort } from '../../kafka/control.ts'
 import { Slices, Starts } from '../../log/concurrency.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
-import type { RangeCopy, RangeRequest } from '../../log/repair/donation.ts'
 import { copyRange, noCopy } from '../../log/repair/range-copy.ts'
+import type { RangeCopy, RangeRequest } from '../../log/repair/range-messages.ts'
 import type { LogStore } from '../../log/store/store.ts'
 import type { MetadataDelta } from '../../metadata/image/apply.ts'
 import {
@@ -432,7 +432,7 @@ export class Partitions implements DataPort {
   }
 
   /** Number of reassigned logs that are kept until the new replicas catch up. */
-  get movedAway(): number {
+  get reassignedLogCount(): number {
     return this.#disowned.keptCount
   }
 

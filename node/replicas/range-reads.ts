@@ -1,7 +1,7 @@
 /** The call with which a replica obtains a range of offsets from another one, to repair its log. */
 import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
-import type { RangeCopy, RangeRequest } from '../../log/repair/donation.ts'
 import { noCopy } from '../../log/repair/range-copy.ts'
+import type { RangeCopy, RangeRequest } from '../../log/repair/range-messages.ts'
 import { ProtocolError, readRangeRequest, readRangeResponse } from '../../proto/codecs.ts'
 import { CLUSTER_RANGE } from '../../proto/methods.ts'
 import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'

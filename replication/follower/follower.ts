@@ -59,7 +59,7 @@ export class Followed implements FollowLink {
     }
   }
 
-  get isHeard(): boolean {
+  get hasLeaderContact(): boolean {
     return this.handle !== 0 && this.heardHandle === this.handle
   }
 

@@ -32,13 +32,13 @@ import {
 } from '../../wire/errors.ts'
 import { ControllerQueue, type FinishedRound } from '../controller-queue.ts'
 import type { ReplicaDeps } from '../role.ts'
-import type { EndOwner } from './end-owner.ts'
+import type { TruncationPort } from './truncation-port.ts'
 
 /** Delay between attempts to copy the records. */
 const COPY_RETRY_MS = 5000
 
 export class Objection {
-  readonly #owner: EndOwner
+  readonly #owner: TruncationPort
   readonly #deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>
   /** The epoch for which an objection is in flight. */
   #objectedEpoch = -1
@@ -50,7 +50,7 @@ export class Objection {
   /** The epoch in which there was no disk space for a copy. */
   #fullEpoch = -1
 
-  constructor(owner: EndOwner, deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>) {
+  constructor(owner: TruncationPort, deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>) {
     this.#owner = owner
     this.#deps = deps
   }

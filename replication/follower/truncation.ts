@@ -11,14 +11,14 @@ import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Impairment } from '../impairment.ts'
 import type { ReplicaDeps } from '../role.ts'
-import type { EndOwner } from './end-owner.ts'
 import { Objection } from './objection.ts'
+import type { TruncationPort } from './truncation-port.ts'
 
 /** Returned by `#keptTo` if no part of the log can be kept. */
 const NOTHING = -1
 
 export class LogEnd {
-  readonly #owner: EndOwner
+  readonly #owner: TruncationPort
   readonly #impairment: Impairment
   readonly #deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>
   readonly #objection: Objection
@@ -27,7 +27,7 @@ export class LogEnd {
   #isUncertaintyReported = false
 
   constructor(
-    owner: EndOwner,
+    owner: TruncationPort,
     impairment: Impairment,
     deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>,
   ) {

@@ -19,7 +19,7 @@ import type { RemoteReplica } from './remote-replica.ts'
 export type Admission =
   | { readonly kind: 'admitted'; readonly remote: RemoteReplica }
   /** The subscription has to wait, for example because this node's metadata is behind. */
-  | { readonly kind: 'later' }
+  | { readonly kind: 'deferred' }
   | { readonly kind: 'refused'; readonly error: number }
   | { readonly kind: 'diverged'; readonly epoch: number; readonly endOffset: number }
 
@@ -35,15 +35,15 @@ export interface Admitting {
 
 export function admit(asked: Admitting, followerId: number, subscribe: Subscribe): Admission {
   const { log, leader, leaderEpoch } = asked
-  if (subscribe.leaderEpoch > leaderEpoch) return { kind: 'later' }
+  if (subscribe.leaderEpoch > leaderEpoch) return { kind: 'deferred' }
   // Mutation test: admit-stale-epoch
   if (subscribe.leaderEpoch < leaderEpoch) return refused(FENCED_LEADER_EPOCH)
   if (leader === undefined) {
-    return asked.isLeading ? { kind: 'later' } : refused(NOT_LEADER_OR_FOLLOWER)
+    return asked.isLeading ? { kind: 'deferred' } : refused(NOT_LEADER_OR_FOLLOWER)
   }
   if (!asked.canServe) return refused(KAFKA_STORAGE_ERROR)
   const remote = leader.remote(followerId)
-  if (remote === undefined) return { kind: 'later' }
+  if (remote === undefined) return { kind: 'deferred' }
   assert(leader.epoch === leaderEpoch, 'the leader is in the current epoch')
   const { fetchOffset, lastEpoch } = subscribe
   if (isBeforeAll(log, fetchOffset)) return refused(OFFSET_OUT_OF_RANGE)

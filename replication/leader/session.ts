@@ -220,9 +220,9 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   subscribe(subscribe: Subscribe): void {
     this.#parked.delete(subscribe.handle)
     const partition = this.#deps.find(subscribe.topicId, subscribe.index)
-    const admission = partition?.admit(this.#followerId, subscribe) ?? { kind: 'later' as const }
+    const admission = partition?.admit(this.#followerId, subscribe) ?? { kind: 'deferred' as const }
     switch (admission.kind) {
-      case 'later':
+      case 'deferred':
         this.#parked.set(subscribe.handle, this.#service.park(this, subscribe))
         return
       case 'refused': {

@@ -60,7 +60,7 @@ type RowsOf<T> =
         : never
 
 /** Locates the partitions of a store. */
-export interface Places {
+export interface StoreLocator {
   /** Returns the committed state of the partitions assigned to this instance. */
   committed(store: Store): readonly { readonly partition: number; readonly rows: CommittedStore }[]
   partitionCount(store: Store): number
@@ -75,11 +75,11 @@ interface Watcher {
 }
 
 export class Queries {
-  readonly #places: Places
+  readonly #places: StoreLocator
   readonly #watchers = new Set<Watcher>()
   #isClosed = false
 
-  constructor(places: Places) {
+  constructor(places: StoreLocator) {
     this.#places = places
   }
 

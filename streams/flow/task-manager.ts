@@ -7,7 +7,7 @@ import { UserError } from '../../base/errors.ts'
 import type { FetchedBatches } from '../../kafka/client/fetched-batches.ts'
 import type { Batch, Place } from '../engine.ts'
 import type { Output } from '../partition.ts'
-import { PlaceMap } from '../place-map.ts'
+import { PartitionMap } from '../partition-map.ts'
 import { deadLetter, RecordError, whatToDo } from '../record-error.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import type { Activity } from '../watchdog/activity.ts'
@@ -57,7 +57,7 @@ export class Tasks {
   readonly #graph: readonly Part[]
   readonly #deps: TasksDeps
   readonly #slots = new Map<string, Slot>()
-  readonly #inputs = new PlaceMap<Input>()
+  readonly #inputs = new PartitionMap<Input>()
   #watch: Timer | undefined
   /** The number of records processed. */
   #stepCount = 0

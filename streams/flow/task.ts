@@ -11,11 +11,11 @@ import { bytesOf, type Output } from '../partition.ts'
 import { BadTime } from '../record-error.ts'
 import type { Activity } from '../watchdog/activity.ts'
 import type { Change } from './cells.ts'
-import { formHeaders } from './form.ts'
 import type { DropReason, Forward, Keeper, LoadedStore, Node, Part, TaskContext } from './graph.ts'
 import type { Input } from './input.ts'
 import { changelogKey } from './layout.ts'
 import type { Store } from './store.ts'
+import { formHeaders } from './store-form.ts'
 import { UndoLog } from './undo.ts'
 
 const HOUR_MS = 3_600_000

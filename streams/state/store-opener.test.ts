@@ -14,7 +14,7 @@ import { VirtualClock } from '../testing/virtual-clock.ts'
 import type { Changelog, Changes } from './changelog.ts'
 import type { CommittedStore, Kept } from './committed-store.ts'
 import { MemoryStore } from './memory-store.ts'
-import { Places } from './places.ts'
+import { StateDirectories } from './state-directories.ts'
 import { StoreOpener } from './store-opener.ts'
 
 const SOURCE = { name: 'sums', changelog: 'shop-sums-changelog' }
@@ -64,7 +64,7 @@ class Process {
     this.stores = new StoreOpener({
       clock,
       kv,
-      places: new Places({ disk, clock, random, root, app: 'shop' }),
+      places: new StateDirectories({ disk, clock, random, root, app: 'shop' }),
       changelog: async () => log,
       log: (line) => this.lines.push(line),
       onLost: () => {

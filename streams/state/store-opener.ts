@@ -11,12 +11,12 @@ import type { Changelog } from './changelog.ts'
 import type { CommittedStore, StoreSource } from './committed-store.ts'
 import { type DiskPosition, DiskStore, MemoryLimit, readPosition } from './disk-store.ts'
 import { MemoryStore } from './memory-store.ts'
-import type { Place, Places } from './places.ts'
+import type { Place, StateDirectories } from './state-directories.ts'
 
 export interface StoreOpenerDeps {
   readonly clock: Clock
   readonly kv: KvStores
-  readonly places: Places
+  readonly places: StateDirectories
   readonly changelog: (source: StoreSource, partition: number) => Promise<Changelog>
   /** Logs a message for the user. */
   readonly log: (line: string) => void

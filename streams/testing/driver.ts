@@ -15,12 +15,12 @@ import type { ProducerRecord } from '../../kafka/client/producer.ts'
 import { encodeBatch } from '../../log/format/records.ts'
 import type { App } from '../app.ts'
 import { type Duration, durationMs } from '../duration.ts'
-import { type StoreForm, sourceOf, TABLE } from '../flow/form.ts'
 import type { Part } from '../flow/graph.ts'
 import { loadStore } from '../flow/load.ts'
 import type { StoresOf } from '../flow/queries.ts'
+import { type StoreForm, sourceOf, TABLE } from '../flow/store-form.ts'
 import { bytesOf, textOf } from '../partition.ts'
-import { PlaceMap } from '../place-map.ts'
+import { PartitionMap } from '../partition-map.ts'
 import { MemoryStore } from '../state/memory-store.ts'
 import { changelogOf, type Step } from '../step.ts'
 import type { Topic } from '../topic.ts'
@@ -66,9 +66,9 @@ export class Driver<R = unknown> {
   /** The records of each topic, in the order in which they were written. */
   readonly #topics = new Map<string, ConsumedRecord[]>()
   /** The end offset of each partition. */
-  readonly #ends = new PlaceMap<number>()
+  readonly #ends = new PartitionMap<number>()
   readonly #read = new Map<string, number>()
-  readonly #committed = new PlaceMap<number>()
+  readonly #committed = new PartitionMap<number>()
   #work: Work
   /** Resolves when all partitions are open. */
   #ready: Promise<void>

@@ -10,7 +10,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { VERSION } from '../../node/version.ts'
 import { must, ROOT, run } from '../deploy/tools.ts'
-import { billOfMaterials } from './bill.ts'
+import { billOfMaterials } from './bill-of-materials.ts'
 import { problemsWith } from './changelog.ts'
 
 const TARGET = join(ROOT, 'dist/release')

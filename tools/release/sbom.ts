@@ -1,4 +1,4 @@
 /** `npm run sbom`: prints the bill of materials. */
-import { billOfMaterials } from './bill.ts'
+import { billOfMaterials } from './bill-of-materials.ts'
 
 process.stdout.write(await billOfMaterials())

@@ -153,7 +153,7 @@ export class Shop {
 
   async #read(): Promise<void> {
     const options = { startAt: 'earliest', isolation: 'committed', maxWaitMs: 10 } as const
-    const consumer = new Consumer(this.#client, { ...options, patienceMs: WAIT_LIMIT_MS })
+    const consumer = new Consumer(this.#client, { ...options, retryTimeoutMs: WAIT_LIMIT_MS })
     await consumer.assign(KEYS.map((_, partition) => ({ topic: 'totals', partition })))
     while (!this.#isAllSent || this.seen.length < this.#sent * KEYS.length) {
       for (const { key, value } of await consumer.poll()) {

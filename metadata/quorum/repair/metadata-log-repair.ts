@@ -25,7 +25,7 @@ import {
   swapLog,
 } from './log-files.ts'
 import { type AssembledLog, formatRanges, MergedCopies } from './merge.ts'
-import { brokersIn } from './salvage.ts'
+import { brokersIn } from './metadata-salvage.ts'
 
 const RETRY_MS = 200
 /** Time for the other nodes to connect, before the repair relies on those that have responded. */

@@ -15,7 +15,7 @@ import type { Send } from '../checkers/history.ts'
 import type { ClientContext } from '../sim/workloads/client-context.ts'
 import { decodePayload, encodePayload } from '../sim/workloads/payload.ts'
 
-export interface StrangerSpec {
+export interface KafkajsWorkloadSpec {
   readonly topic: string
   readonly partitions: number
   readonly pauseMs: number
@@ -31,7 +31,10 @@ const RECORDS_MAX = 10
 const PADDING_MAX = 200
 
 /** Runs until the context is stopped. */
-export async function runStranger(context: ClientContext, spec: StrangerSpec): Promise<void> {
+export async function runKafkajsWorkload(
+  context: ClientContext,
+  spec: KafkajsWorkloadSpec,
+): Promise<void> {
   const kafka = new Kafka({
     clientId: context.name,
     brokers: [...context.bootstrap],
@@ -46,7 +49,11 @@ export async function runStranger(context: ClientContext, spec: StrangerSpec): P
   await Promise.all([write(kafka, context, spec), read(kafka, context, spec)])
 }
 
-async function write(kafka: Kafka, context: ClientContext, spec: StrangerSpec): Promise<void> {
+async function write(
+  kafka: Kafka,
+  context: ClientContext,
+  spec: KafkajsWorkloadSpec,
+): Promise<void> {
   const { recorder, random } = context
   const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
   await connected(context, producer)
@@ -95,7 +102,11 @@ async function connected(context: ClientContext, producer: Producer): Promise<vo
   }
 }
 
-async function read(kafka: Kafka, context: ClientContext, spec: StrangerSpec): Promise<void> {
+async function read(
+  kafka: Kafka,
+  context: ClientContext,
+  spec: KafkajsWorkloadSpec,
+): Promise<void> {
   const { recorder } = context
   let sessions = 0
   const consumer = await consumerOf(kafka, context, spec, (topic, partition, messages) => {
@@ -127,7 +138,7 @@ type OnMessages = (topic: string, partition: number, messages: readonly KafkaMes
 async function consumerOf(
   kafka: Kafka,
   context: ClientContext,
-  spec: StrangerSpec,
+  spec: KafkajsWorkloadSpec,
   onMessages: OnMessages,
 ): Promise<Consumer | undefined> {
   while (!context.isOver) {

@@ -10,7 +10,7 @@ import type { Disk, DiskLock } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 
-export interface PlacesDeps {
+export interface StateDirectoriesDeps {
   readonly disk: Disk
   readonly clock: Clock
   readonly random: Random
@@ -31,11 +31,11 @@ const HANDOVER_MS = 1000
 const POLL_AGAIN_MS = 20
 const ID_BYTES = 6
 
-export class Places {
+export class StateDirectories {
   readonly root: string
-  readonly #deps: PlacesDeps
+  readonly #deps: StateDirectoriesDeps
 
-  constructor(deps: PlacesDeps) {
+  constructor(deps: StateDirectoriesDeps) {
     this.root = deps.root
     this.#deps = deps
   }

@@ -100,7 +100,7 @@ class Bench {
 
 const ALL = Array.from({ length: RECORDS }, (_, i) => `v${i}`)
 
-describe('log/store/openings', () => {
+describe('log/store/log-opener', () => {
   it('opens a log on a full disk, and saves its indexes when there is space', async () => {
     for (let seed = 0; seed < 10; seed++) {
       const bench = new Bench(seed)

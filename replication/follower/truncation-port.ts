@@ -4,7 +4,7 @@ import type { ReplicaState } from '../role.ts'
 import type { Watermark } from '../watermark.ts'
 
 /** The replica whose log is truncated. */
-export interface EndOwner {
+export interface TruncationPort {
   readonly topic: string
   readonly index: number
   readonly log: PartitionLog

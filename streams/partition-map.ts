@@ -1,5 +1,5 @@
 /** A map keyed by topic and partition that avoids building a string key for every record. */
-export class PlaceMap<T> {
+export class PartitionMap<T> {
   readonly #topics = new Map<string, (T | undefined)[]>()
 
   get(topic: string, partition: number): T | undefined {

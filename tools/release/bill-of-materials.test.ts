@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { keepWhatRuns, problemWith } from './bill.ts'
+import { keepWhatRuns, problemWith } from './bill-of-materials.ts'
 
 const component = (name: string, version: string) => ({ name, version, type: 'library' })
 const manifest = {
@@ -13,7 +13,7 @@ const bill = (...components: ReturnType<typeof component>[]) => ({
   components,
 })
 
-describe('tools/release/bill', () => {
+describe('tools/release/bill-of-materials', () => {
   it('keeps runtime dependencies that development also uses', () => {
     const at = (name: string) => ({
       ...component(name, '1.0.0'),

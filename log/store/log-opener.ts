@@ -35,7 +35,7 @@ export interface FailedLog {
   readonly error: unknown
 }
 
-export interface OpeningDeps {
+export interface LogOpenerDeps {
   readonly clock: Clock
   readonly logger: Logger
   /** Opens one log, and rejects with its error if that fails. */
@@ -55,8 +55,8 @@ interface Failure extends FailedLog {
   readonly dueMs: number | undefined
 }
 
-export class Openings {
-  readonly #deps: OpeningDeps
+export class LogOpener {
+  readonly #deps: LogOpenerDeps
   readonly #failures = new Map<string, Failure>()
   /** Attempts in flight, keyed by log name. */
   readonly #tries = new Map<string, Promise<void>>()
@@ -64,7 +64,7 @@ export class Openings {
     throw new Error('logs must be opened before an open is retried')
   }
 
-  constructor(deps: OpeningDeps) {
+  constructor(deps: LogOpenerDeps) {
     this.#deps = deps
   }
 
