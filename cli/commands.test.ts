@@ -112,6 +112,12 @@ describe('cli/commands', () => {
     assert.match(alone.err, /^odradek: UNKNOWN_TOPIC_OR_PARTITION/)
   })
 
+  it('topic alter without a change is a usage error', async () => {
+    const { code, err } = await run('topic alter orders')
+    assert.equal(code, 2, err)
+    assert.match(err, /--partitions.*--config.*--delete-config/)
+  })
+
   it('consume --offset requires --partition', async () => {
     assert.match((await run('consume orders --offset 5')).err, /requires --partition/)
   })

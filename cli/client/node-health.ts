@@ -22,7 +22,8 @@ export interface NodeFinding {
 export interface NodeHealth {
   readonly node: number
   /**
-   * `unsupported`: the node runs a release without findings. `denied`: an ACL is missing.
+   * `unsupported`: the node runs a release that lacks the health API.
+   * `denied`: an ACL is missing.
    * `no-listener`: the node is alive, but does not have the listener that the client uses.
    */
   readonly status: 'checked' | 'unreachable' | 'unsupported' | 'denied' | 'no-listener'

@@ -254,11 +254,11 @@ function printAcls(acls: readonly Acl[], format: Format): void {
     sorted,
     [
       { title: 'PRINCIPAL', value: (row) => row.principal },
-      { title: 'MAY', value: (row) => (row.permission === 'deny' ? 'NOT' : '') },
+      { title: 'PERMISSION', value: (row) => row.permission },
       { title: 'OPERATION', value: (row) => row.operation },
-      { title: 'ON', value: (row) => row.resource },
+      { title: 'RESOURCE TYPE', value: (row) => row.resource },
       { title: 'NAME', value: (row) => row.name + (row.pattern === 'prefixed' ? '...' : '') },
-      { title: 'FROM', value: (row) => row.host },
+      { title: 'HOST', value: (row) => row.host },
     ],
     format,
   )

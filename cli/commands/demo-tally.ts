@@ -53,7 +53,7 @@ export class Tally {
     this.#missing.delete(order)
   }
 
-  /** Records that a consumer that started at the group's position has reached `offset`. */
+  /** Tracks the progress of a consumer that resumed from the group's committed offset. */
   passed(partition: number, offset: number): void {
     this.#readTo.set(partition, Math.max(this.#readTo.get(partition) ?? 0, offset))
   }

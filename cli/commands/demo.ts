@@ -31,6 +31,17 @@ const TOPIC = 'orders'
 const DEFAULT_BOOTSTRAP = '127.0.0.1:9092,127.0.0.1:9192,127.0.0.1:9292'
 const PARTITIONS = 6
 const CONSUMERS = 3
+const HEADINGS = [
+  'SECONDS',
+  'ACKED',
+  'CONSUMED',
+  'LAG',
+  'LOST',
+  'DUPLICATED',
+  'REDELIVERED',
+  'FAILED',
+  'NODES',
+]
 const TICK_MS = 100
 /** The maximum number of sends in flight. Further sends wait, as they would in an application. */
 const SENDS_MAX = 50
@@ -139,9 +150,7 @@ export class Demo {
     printStatus(
       `producing ${this.#run.rate} orders per second to ${this.topic}; try killing a node`,
     )
-    print(
-      row('SECONDS', 'ACKED', 'CONSUMED', 'LAG', 'LOST', 'DUPLICATED', 'AGAIN', 'FAILED', 'NODES'),
-    )
+    print(row(...HEADINGS))
     const readers = Array.from({ length: CONSUMERS }, () =>
       withCluster(shared, (cluster) => this.#consume(cluster)),
     )
@@ -300,5 +309,5 @@ function isExpected(error: unknown): boolean {
 }
 
 function row(...cells: readonly (string | number)[]): string {
-  return cells.map((cell) => String(cell).padStart(11)).join('')
+  return cells.map((cell) => String(cell).padStart(12)).join('')
 }

@@ -74,7 +74,7 @@ async function doctor(file: string | undefined, options: DoctorOptions): Promise
     [
       { title: 'CHECK', value: (row) => row.check },
       { title: 'STATE', value: (row) => row.verdict },
-      { title: 'WHAT', value: (row) => row.says },
+      { title: 'DETAILS', value: (row) => row.says },
     ],
     formatOf(options.output),
   )

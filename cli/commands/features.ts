@@ -113,7 +113,7 @@ async function printFeatures(cluster: Cluster, format: Format): Promise<void> {
     [
       { title: 'FEATURE', value: (row) => row.feature },
       { title: 'FINALIZED', value: (row) => row.finalized },
-      { title: 'CAN BE', value: (row) => `${row.lowest} to ${row.highest}` },
+      { title: 'SUPPORTED', value: (row) => `${row.lowest} to ${row.highest}` },
     ],
     format,
   )

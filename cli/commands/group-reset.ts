@@ -40,7 +40,7 @@ export function addResetCommand(group: Command): void {
       .description('Reset the committed offsets of an inactive group, after showing the changes'),
   )
     .requiredOption(
-      '--to <place>',
+      '--to <position>',
       'New position: beginning, end, an offset, or a timestamp such as 2026-03-01T12:00Z',
     )
     .option(

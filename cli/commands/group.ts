@@ -93,7 +93,7 @@ function addDescribe(group: Command): void {
           { title: 'COMMITTED', value: (row) => (row.committed < 0 ? '-' : row.committed) },
           { title: 'END', value: (row) => row.end },
           { title: 'LAG', value: (row) => row.lag },
-          { title: 'READ BY', value: (row) => row.reader ?? '-' },
+          { title: 'CONSUMER', value: (row) => row.reader ?? '-' },
         ],
         format,
       )

@@ -61,7 +61,7 @@ async function status(cluster: Cluster, format: Format): Promise<void> {
       { title: 'NODE', value: (row) => row.node },
       { title: 'KAFKA', value: (row) => row.address },
       { title: 'STATE', value: (row) => row.state },
-      { title: 'LEADS', value: (row) => row.leads },
+      { title: 'LEADERS', value: (row) => row.leads },
       { title: 'REPLICAS', value: (row) => row.replicas },
       { title: 'OUT OF SYNC', value: (row) => row.outOfSync },
     ],

@@ -175,7 +175,7 @@ async function printMoves(cluster: Cluster, format: Format): Promise<void> {
       { title: 'REPLICAS', value: (row) => row.replicas.join(',') },
       { title: 'ADDING', value: (row) => row.adding.join(',') || '-' },
       { title: 'REMOVING', value: (row) => row.removing.join(',') || '-' },
-      { title: 'WAITS FOR', value: (row) => awaited(row) || '-' },
+      { title: 'WAITING FOR', value: (row) => awaited(row) || '-' },
     ],
     format,
   )

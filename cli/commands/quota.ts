@@ -139,8 +139,8 @@ async function list(cluster: Cluster, format: Format): Promise<void> {
       { title: 'USER', value: (row) => row.user ?? '' },
       { title: 'CLIENT ID', value: (row) => row.clientId ?? '' },
       { title: 'ADDRESS', value: (row) => row.address ?? '' },
-      { title: 'LIMIT', value: (row) => row.limit },
-      { title: 'A SECOND', value: (row) => row.value },
+      { title: 'QUOTA', value: (row) => row.limit },
+      { title: 'VALUE', value: (row) => row.value },
     ],
     format,
   )

@@ -36,8 +36,8 @@ export function addRecoverCommand(group: Command): void {
   group
     .command('recover <file>')
     .description(
-      'Recover from the permanent loss of a majority of voters by making the stopped node ' +
-        'that this properties file configures the only voter',
+      'Recover from the permanent loss of a majority of voters. The node that <file> ' +
+        'configures must be stopped, and becomes the only voter',
     )
     .option(
       '--accept-loss',

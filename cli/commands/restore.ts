@@ -56,7 +56,7 @@ const SEND_BYTES = 512 * 1024
 export function addRestoreCommand(topic: Command): void {
   withSharedOptions(
     topic
-      .command('restore <folder>')
+      .command('restore <directory>')
       .description(
         'Produce the records of a quarantined log directory (*-stray) to their topic again',
       ),

@@ -119,7 +119,7 @@ function addList(group: Command): void {
           rows,
           [
             { title: 'ROLE', value: (row) => row.role },
-            { title: 'RIGHTS', value: (row) => row.rights },
+            { title: 'ACLS', value: (row) => row.rights },
             { title: 'MEMBERS', value: (row) => row.members.sort().join(', ') },
           ],
           format,

@@ -42,7 +42,7 @@ export function addSkipCorruptCommand(
   withSharedOptions(
     group
       .command('skip-corrupt <partition>')
-      .description('Give up corrupt records of TOPIC:INDEX that no replica has intact'),
+      .description('Skip corrupt records of TOPIC:INDEX that no replica can repair; they are lost'),
   )
     .requiredOption('--offsets <first-last>', 'The range that `cluster health` reports')
     .option('--yes', 'Do not ask for confirmation')

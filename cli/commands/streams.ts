@@ -76,7 +76,7 @@ async function list(cluster: Cluster, format: Format): Promise<void> {
       { title: 'APP', value: (row) => row.app },
       { title: 'STATE', value: (row) => row.state },
       { title: 'PROCESSES', value: (row) => row.processes },
-      { title: 'OWN TOPICS', value: (row) => row.topics },
+      { title: 'INTERNAL TOPICS', value: (row) => row.topics },
     ],
     format,
   )
@@ -104,7 +104,7 @@ async function describe(cluster: Cluster, app: string, format: Format): Promise<
     rows,
     [
       { title: 'TOPIC', value: (row) => row.topic },
-      { title: 'USE', value: (row) => row.use },
+      { title: 'TYPE', value: (row) => row.use },
       { title: 'PARTITIONS', value: (row) => row.partitions },
       { title: 'LAG', value: (row) => row.waiting },
     ],

@@ -211,8 +211,11 @@ function addAlter(topic: Command): void {
           config?: string[]
           deleteConfig?: string[]
         },
-      ) =>
-        withCluster(options, async (cluster) => {
+      ) => {
+        if ((options.partitions ?? options.config ?? options.deleteConfig) === undefined) {
+          throw new UserError('Specify --partitions, --config or --delete-config', EXIT.usage)
+        }
+        return withCluster(options, async (cluster) => {
           const changes = [
             ...(options.config ?? []).map((text) => ({
               ...splitSetting(text),
@@ -229,7 +232,8 @@ function addAlter(topic: Command): void {
             await grow(cluster, name, wholeNumber(options.partitions, '--partitions'))
           }
           printStatus(`altered topic ${name}`)
-        }),
+        })
+      },
     )
 }
 

@@ -42,11 +42,11 @@ export function addTransactionCommands(program: Command): void {
   const group = program.command('transaction').description('List, describe or abort transactions')
   withFilterOptions(
     withSharedOptions(group.command('list').description('List transactions'))
-      .option('--open <seconds>', 'List only transactions that have been open for longer', '')
+      .option('--open <seconds>', 'List only transactions that have been open for longer than this')
       .option('--hanging', 'List open transactions that no coordinator will complete'),
-  ).action((options: HangingOptions & { open: string }) => {
+  ).action((options: HangingOptions & { open?: string }) => {
     const filter = filterOf(options)
-    if (filter !== undefined && options.open !== '') {
+    if (filter !== undefined && options.open !== undefined) {
       throw new UserError('--open and --hanging cannot be used together', EXIT.usage)
     }
     return withCluster(options, (cluster, format) =>
@@ -158,8 +158,8 @@ async function abortAllHanging(
   return hanging.length
 }
 
-async function list(cluster: Cluster, open: string, format: Format): Promise<void> {
-  const durationFilter = open === '' ? -1 : wholeNumber(open, '--open') * SECOND_MS
+async function list(cluster: Cluster, open: string | undefined, format: Format): Promise<void> {
+  const durationFilter = open === undefined ? -1 : wholeNumber(open, '--open') * SECOND_MS
   const found = await fromEachNode(cluster, 'transactions', async (node) => {
     const filters = { stateFilters: [], producerIdFilters: [], durationFilter }
     const response = await cluster.request(node, listTransactions, filters)

@@ -97,7 +97,7 @@ async function list(cluster: Cluster, format: Format): Promise<void> {
     rows,
     [
       { title: 'NAME', value: (row) => row.name },
-      { title: 'LOGIN', value: (row) => row.mechanisms },
+      { title: 'MECHANISMS', value: (row) => row.mechanisms },
     ],
     format,
   )
