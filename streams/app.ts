@@ -6,12 +6,14 @@
  *     })
  *     await shop.start({ brokers: 'localhost:9092' })
  */
+
 import { UserError } from '../base/errors.ts'
 import type { Duration } from './duration.ts'
 import { describe } from './flow/describe.ts'
 import { type Part, partsOf } from './flow/graph.ts'
 import type { StoresOf } from './flow/queries.ts'
 import { Flow, type Stream, type StreamOptions, type Table } from './flow/stream.ts'
+import type { Log } from './log.ts'
 import type { Definition, EachFunction, EachOptions, Step } from './step.ts'
 import { checkTopicName, type Topic } from './topic.ts'
 
@@ -32,6 +34,7 @@ export type {
 } from './flow/stream.ts'
 export type { Grace, Late, SessionWindows, TimeWindows, Windowed } from './flow/windows.ts'
 export { hopping, session, tumbling } from './flow/windows.ts'
+export type { LogFields } from './log.ts'
 export type { EachFunction, EachOptions, RecordContext, State } from './step.ts'
 export type { Topic } from './topic.ts'
 export { topic } from './topic.ts'
@@ -115,8 +118,8 @@ export interface StartOptions {
    * `~/.cache/odradek/streams`.
    */
   readonly state?: string
-  /** Receives each log message. By default, messages go to standard error. */
-  readonly log?: (line: string) => void
+  /** Receives each log message and its fields. By default, messages go to standard error. */
+  readonly log?: Log
 }
 
 /** A running instance of an application. */

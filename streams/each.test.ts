@@ -108,7 +108,8 @@ describe('streams/each', () => {
     await d.advance('400ms')
     assert.equal(triedMs.length, 4)
     assert.deepEqual(d.read(dead), [{ key: 'k', value: 'bad' }])
-    assert.match(d.log[0]!, /^count failed 4 times at names-\d offset 1: no luck; .* orders-d/)
+    assert.equal(d.logFields[0]!.event, 'streams.dead_lettered')
+    assert.match(d.log[0]!, /count .*4 times .*names-\d offset 1.*no luck.* orders-d/)
     await d.send(names, 'k', 'good')
     assert.deepEqual([...d.store('count')], [['k', { n: 2 }]])
     assert.deepEqual(
@@ -148,7 +149,8 @@ describe('streams/each', () => {
     const d = driver(strict({ dead: 'orders-dead' }), { partitions: 1 })
     await d.send(text, 'k', 'no json')
     assert.deepEqual(d.read(dead), [{ key: 'k', value: 'no json' }])
-    assert.match(d.log[0]!, /^read cannot read orders-0 offset 0: .* json \(.*JSON/)
+    assert.equal(d.logFields[0]!.event, 'streams.dead_lettered')
+    assert.match(d.log[0]!, /orders-0 offset 0.* json .*JSON/)
     const message = /not valid json .* { dead: 'orders-dead' }/
     await assert.rejects(driver(strict({})).send(text, 'k', 'no json'), message)
   })

@@ -20,7 +20,7 @@ class Bench {
       {
         clock: this.clock,
         activity: this.activity,
-        log: (line) => this.lines.push(line),
+        log: (line, { event }) => this.lines.push(`${event} ${line}`),
         onFinished: () => {},
         onFailure: (error) => assert.fail(error),
       },
@@ -63,7 +63,7 @@ describe('streams/engine', () => {
     bench.pass(60_000)
     await turn()
     assert.equal(bench.lines.length, 1)
-    assert.match(bench.lines[0]!, /^work .* names-0 offset 1 for 3\d s/)
+    assert.match(bench.lines[0]!, /^streams\.handler_slow work .* names-0 offset 1 .*3\d s/)
     assert.deepEqual(done, [0, 2])
     assert.deepEqual(bench.engine.take()?.positions, [{ topic: 'names', partition: 0, offset: 1 }])
     bench.engine.close()

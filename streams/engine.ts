@@ -4,13 +4,22 @@
  *
  * Invariant: a failed attempt leaves no state changes and no output.
  */
+
 import type { Clock, Timer } from '../base/clock.ts'
 import type { ConsumedRecord } from '../kafka/client/consumer.ts'
 import { Attempt } from './attempt.ts'
 import { Lanes } from './lanes.ts'
+import type { Log } from './log.ts'
 import { type Entry, type Output, Partition, type StateChange } from './partition.ts'
 import { PartitionMap } from './partition-map.ts'
-import { deadLetter, RecordError, Unreadable, UnreadableState, whatToDo } from './record-error.ts'
+import {
+  deadLetter,
+  logDeadLetter,
+  RecordError,
+  Unreadable,
+  UnreadableState,
+  whatToDo,
+} from './record-error.ts'
 import type { CommittedStore, Kept } from './state/committed-store.ts'
 import { changelogOf, type Definition, type Step } from './step.ts'
 import type { Activity } from './watchdog/activity.ts'
@@ -19,7 +28,7 @@ export interface EngineDeps {
   readonly clock: Clock
   readonly activity: Activity
   /** Logs a message for the user. */
-  readonly log: (line: string) => void
+  readonly log: Log
   /** Called when results may be ready to commit. */
   readonly onFinished: () => void
   /** Called when a record can be neither processed nor dead-lettered. The application must stop. */
@@ -382,7 +391,7 @@ export class Engine {
       )
       return
     }
-    this.#deps.log(`${error.message}; sending it to the dead-letter topic ${step.dead}`)
+    logDeadLetter(this.#deps.log, step.dead, entry.record, error)
     entry.outputs.push(deadLetter(step.dead, entry.record, error))
     this.#finish(entry)
   }
@@ -423,6 +432,7 @@ export class Engine {
         `${job.step.name} has been processing ${topic}-${partition} offset ${offset} for ` +
           `${Math.round((nowMs - job.sinceMs) / 1000)} s; later records are processed, but their ` +
           'results are not committed until it returns',
+        { event: 'streams.handler_slow', handler: job.step.name, topic, partition, offset },
       )
     }
     this.#watch =

@@ -5,12 +5,14 @@
  * Invariant: a partition is released before another instance can receive it, and a partition that
  * another instance may have owned in the meantime is reopened from its committed offset.
  */
+
 import type { Cluster } from '../kafka/client/cluster.ts'
 import { GroupMember } from '../kafka/client/group-member.ts'
 import { RANGE } from '../kafka/client/range-assignor.ts'
 import type { Place } from './engine.ts'
 import { Fence } from './fence.ts'
 import type { Identity } from './identity.ts'
+import type { Log } from './log.ts'
 import { type Definition, inputsOf, sourcesOf } from './step.ts'
 import { isPassing, processIdOf, TaskAssignor } from './task-assignor.ts'
 
@@ -18,7 +20,7 @@ export interface MembershipOptions {
   readonly identity: Identity
   readonly sessionTimeoutMs: number
   readonly retryTimeoutMs: number
-  readonly log: (line: string) => void
+  readonly log: Log
   readonly onJoined: () => void
 }
 
@@ -95,6 +97,7 @@ export class Membership {
       this.#options.log(
         `${this.#app.name} is waiting for its assignment: other instances must finish their ` +
           `work first, and a crashed instance times out after ${seconds} s`,
+        { event: 'streams.waiting_for_assignment' },
       )
     })
     try {
@@ -177,7 +180,9 @@ export class Membership {
   #logAssignment(): void {
     const names = this.#assignment.map(({ topic, partition }) => `${topic}-${partition}`)
     const line = `${this.#app.name} reads ${names.join(', ') || 'no partitions (standing by)'}`
-    if (line !== this.#logged) this.#options.log(line)
+    if (line !== this.#logged) {
+      this.#options.log(line, { event: 'streams.assigned', partitions: names })
+    }
     this.#logged = line
   }
 }

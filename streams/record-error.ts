@@ -1,6 +1,8 @@
 /** Errors for records that cannot be processed, and the dead-letter records made from them. */
+
 import { UserError } from '../base/errors.ts'
 import type { ConsumedRecord } from '../kafka/client/consumer.ts'
+import type { Log } from './log.ts'
 import type { Output } from './partition.ts'
 
 /** A deserialization error. It is not retried, because a retry would read the same bytes. */
@@ -65,4 +67,22 @@ export function deadLetter(topic: string, record: ConsumedRecord, error: RecordE
   })
   const { key, value, timestampMs } = record
   return { topic, record: { key, value, timestampMs, headers: [...record.headers, ...headers] } }
+}
+
+/** Logs that a record is being sent to the dead-letter topic. */
+export function logDeadLetter(
+  log: Log,
+  deadLetterTopic: string,
+  record: ConsumedRecord,
+  error: RecordError,
+): void {
+  const { topic, partition, offset } = record
+  log(`${error.message}; sending it to the dead-letter topic ${deadLetterTopic}`, {
+    event: 'streams.dead_lettered',
+    handler: error.step.name,
+    topic,
+    partition,
+    offset,
+    deadLetterTopic,
+  })
 }

@@ -5,6 +5,7 @@
  *
  * Invariant: a partition is opened at the group's committed offset, with the state at that offset.
  */
+
 import type { Timer } from '../base/clock.ts'
 import type { Disk } from '../base/disk.ts'
 import type { KvStores } from '../base/kv.ts'
@@ -25,6 +26,7 @@ import type { Place } from './engine.ts'
 import { outageMessage, withExplanation } from './error-messages.ts'
 import type { Queries } from './flow/queries.ts'
 import { Identity } from './identity.ts'
+import type { Log } from './log.ts'
 import { type Holder, Membership } from './membership.ts'
 import { AppMetrics, familiesOf } from './metrics.ts'
 import type { Output } from './partition.ts'
@@ -44,7 +46,7 @@ export interface RunOptions {
   readonly guarantee: 'exactly-once' | 'at-least-once'
   readonly commitEveryMs: number
   readonly sessionTimeoutMs: number
-  readonly log: (line: string) => void
+  readonly log: Log
   readonly disk: StateDisk
   /** Absent in simulations, where the event loop never blocks. */
   readonly watchdog?: Watchdog
@@ -270,7 +272,10 @@ export class Run implements Holder {
     if (this.#isClosed) return
     this.#options.watchdog?.start(this.#work.activity, (block) => {
       this.#stats.lastBlock = block
-      this.#options.log(blockMessage(this.#app.name, block))
+      this.#options.log(blockMessage(this.#app.name, block), {
+        event: 'streams.event_loop_blocked',
+        durationMs: block.forMs,
+      })
     })
   }
 
@@ -364,7 +369,9 @@ export class Run implements Holder {
         const isOver = this.#isClosed || nowMs - failingSinceMs > OUTAGE_MS_MAX
         if (isOver || !isTransient(error)) throw error
         this.#outageLine.write(this.#cluster.clock, () => {
-          this.#options.log(outageMessage(this.#cluster, error))
+          this.#options.log(outageMessage(this.#cluster, error), {
+            event: 'streams.brokers_unavailable',
+          })
         })
         await this.#cluster.pause(FULL_PAUSE_MS)
       }
@@ -444,6 +451,7 @@ export class Run implements Holder {
     this.#options.log(
       `${topic}-${partition} was truncated or recreated; ` +
         `processing its new records from offset ${offset}`,
+      { event: 'streams.partition_rewound', topic, partition, offset },
     )
     this.#work.rewind(place, offset)
     this.#reading.set(keyOf(place), this.#work.partition(place)!)

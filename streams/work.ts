@@ -2,12 +2,14 @@
  * A common interface to the two kinds of record processing: `each` handlers and operators. Each
  * input topic is read by only one kind.
  */
+
 import type { Clock } from '../base/clock.ts'
 import type { ConsumedRecord, FetchedBatches } from '../kafka/client/fetched-batches.ts'
 import { type Batch, Engine, type Place, type SlowFunction } from './engine.ts'
 import type { DropReason, LoadedStore, Node } from './flow/graph.ts'
 import { Queries } from './flow/queries.ts'
 import { Tasks } from './flow/task-manager.ts'
+import type { Log } from './log.ts'
 import type { CommittedStore } from './state/committed-store.ts'
 import { MemoryStore } from './state/memory-store.ts'
 import { allReadersOf, type Definition } from './step.ts'
@@ -18,7 +20,7 @@ export interface WorkDeps {
   /** Emit every update of a row, instead of only the last one before each commit. */
   readonly isEager: boolean
   /** Logs a message for the user. */
-  readonly log: (line: string) => void
+  readonly log: Log
   /** Called when results may be ready to commit. */
   readonly onFinished: () => void
   /** Called when a record can be neither processed nor dead-lettered. The application must stop. */

@@ -19,5 +19,9 @@ const program = app('visitors', (t) => {
     if (value === 'tell') send(answers, key, count)
   })
 })
-const running = await program.start({ brokers, state })
+const running = await program.start({
+  brokers,
+  state,
+  log: (line, { event }) => process.stderr.write(`${event} ${line}\n`),
+})
 await running.finished

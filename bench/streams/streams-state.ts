@@ -72,7 +72,9 @@ function start(brokers: string, state: string): ChildProcess {
 
 /** Resolves when the application logs its partition assignment. */
 async function waitForAssignment(program: ChildProcess): Promise<void> {
-  for await (const line of createInterface(program.stderr!)) if (/ reads /.test(line)) return
+  for await (const line of createInterface(program.stderr!)) {
+    if (line.startsWith('streams.assigned ')) return
+  }
   throw new Error('the application exited before it received an assignment')
 }
 

@@ -48,9 +48,9 @@ describe('chaos-tests/streams: a blocked process', function () {
       assert.match(stderr, /rebalances_total\S+ 1\n/)
       const place = `${name} at ${kind}-0 offset ${BRIEF.length}`
       assert.match(stderr, new RegExp(`has been blocked for .*${place}`))
-      assert.match(stderr, new RegExp(`was blocked for .*${place}`))
+      assert.match(stderr, new RegExp(`streams\\.event_loop_blocked .*${place}`))
       assert.match(stderr, new RegExp(`blocked_seconds.*"${name}".*offset="${BRIEF.length}"`))
-      assert.doesNotMatch(stderr, /not responding/)
+      assert.doesNotMatch(stderr, /streams\.brokers_unavailable/)
     })
   }
 

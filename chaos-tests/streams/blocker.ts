@@ -25,6 +25,11 @@ const blocker = app(`${kind}-app`, (t) => {
   })
 })
 // Commit very often, so that a transaction is open most of the time.
-const running = await blocker.start({ brokers, sessionTimeout: '6s', commitEvery: '1ms' })
+const running = await blocker.start({
+  brokers,
+  sessionTimeout: '6s',
+  commitEvery: '1ms',
+  log: (line, { event }) => process.stderr.write(`${event} ${line}\n`),
+})
 process.on('SIGTERM', async () => process.stderr.write(await running.metrics()))
 await running.finished

@@ -46,11 +46,11 @@ describe('chaos-tests/streams: each', () => {
     ])
     await using running = await shop.start({
       brokers: nodes.bootstrap,
-      log: (line) => lines.push(line),
+      log: (line, { event }) => lines.push(`${event} ${line}`),
     })
     assert.deepEqual(await client.read('vips', 1), [['ann', { spent: 1100 }]])
     await running.close()
-    assert.match(lines.join(), /shop reads orders-0, orders-1, orders-2/)
+    assert.match(lines.join(), /streams\.assigned .*orders-0, orders-1, orders-2/)
   })
 
   it('stays in its group while a function hangs, and can still close and hand over', async () => {
@@ -143,11 +143,11 @@ describe('chaos-tests/streams: each', () => {
     const lines: string[] = []
     await using _ = await echo.start({
       brokers: nodes.bootstrap,
-      log: (line) => lines.push(line),
+      log: (line, { event }) => lines.push(`${event} ${line}`),
     })
     await client.read('answered', 1)
     for (const node of nodes.nodes) await node.kill()
-    while (!lines.some((line) => /not responding .*; retrying/.test(line))) {
+    while (!lines.some((line) => line.startsWith('streams.brokers_unavailable'))) {
       await delay(realClock, 100)
     }
     await Promise.all(nodes.nodes.map((node) => node.start()))

@@ -1,4 +1,5 @@
 /** Tests the on-disk state of `odradek/streams` and its recovery, on real nodes. */
+
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
@@ -9,6 +10,7 @@ import { GroupMember } from '../../kafka/client/group-member.ts'
 import { TransactionalProducer } from '../../kafka/client/transactional-producer.ts'
 import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
 import { app, json, string, topic } from '../../streams/app.ts'
+import type { LogFields } from '../../streams/log.ts'
 import { Client } from './client.ts'
 
 describe('chaos-tests/streams: state', () => {
@@ -39,7 +41,7 @@ describe('chaos-tests/streams: state', () => {
       })
     })
   const options = (lines: string[] = []) => {
-    const log = (line: string) => lines.push(line)
+    const log = (line: string, { event }: LogFields) => lines.push(`${event} ${line}`)
     return { brokers: nodes.bootstrap, state: directory, log }
   }
 
@@ -52,7 +54,8 @@ describe('chaos-tests/streams: state', () => {
       assert.deepEqual(readdirSync(join(directory, 'kept')), ['processes', 'sum-0'])
       if (start === 2) rmSync(join(directory, 'kept'), { recursive: true })
     }
-    assert.deepEqual(lines, Array(4).fill('kept reads kept-numbers-0'))
+    assert.equal(lines.length, 4)
+    for (const line of lines) assert.match(line, /^streams\.assigned .* kept-numbers-0$/)
   })
 
   it('keeps running on a full disk and logs what to do', async function () {
@@ -82,9 +85,9 @@ describe('chaos-tests/streams: state', () => {
       const found = await client.read('lengths', 2 * pairs.length)
       const sums = found.slice(pairs.length).map(([, length]) => length)
       assert.deepEqual(new Set(sums), new Set([20_000]))
-      const sentence = /is full; free disk space, or choose another directory/
+      const fallback = /^streams\.state_(lost|in_memory) .*is full.*state: 'DIRECTORY'/
       assert.ok(
-        lines.some((line) => sentence.test(line)),
+        lines.some((line) => fallback.test(line)),
         lines.join('\n'),
       )
     } finally {

@@ -102,7 +102,8 @@ describe('operators', () => {
     assert.deepEqual(d.read(topic('numbers-dead', { value: json<number>() })), [
       { key: null, value: 13 },
     ])
-    assert.match(d.log[0]!, /careful failed at numbers-\d offset 1: unlucky; .* numbers-dead/)
+    assert.equal(d.logFields[0]!.event, 'streams.dead_lettered')
+    assert.match(d.log[0]!, /careful .*numbers-\d offset 1.*unlucky.* numbers-dead/)
   })
 
   it('stop the application at an undecodable record, and report its offset', async () => {

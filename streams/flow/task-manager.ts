@@ -2,13 +2,15 @@
  * Runs the tasks for the partitions assigned to this instance. This module does not contact
  * brokers, so both the runtime (`run.ts`) and the test driver use it.
  */
+
 import type { Clock, Timer } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
 import type { FetchedBatches } from '../../kafka/client/fetched-batches.ts'
 import type { Batch, Place } from '../engine.ts'
+import type { Log } from '../log.ts'
 import type { Output } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
-import { deadLetter, RecordError, whatToDo } from '../record-error.ts'
+import { deadLetter, logDeadLetter, RecordError, whatToDo } from '../record-error.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import type { Activity } from '../watchdog/activity.ts'
 import type { Change } from './cells.ts'
@@ -23,7 +25,7 @@ export interface TasksDeps {
   /** Emit every update of a row, instead of only the last one before each commit. */
   readonly isEager: boolean
   /** Logs a message for the user. */
-  readonly log: (line: string) => void
+  readonly log: Log
   /** Called when results may be ready to commit. */
   readonly onFinished: () => void
   /** Called when a record can be neither processed nor dead-lettered. The application must stop. */
@@ -289,7 +291,7 @@ export class Tasks {
       this.#deps.onFailure(new Error(text, { cause }))
       return
     }
-    this.#deps.log(`${error.message}; sending it to the dead-letter topic ${dead}`)
+    logDeadLetter(this.#deps.log, dead, record, error)
     const { topic, record: letter } = deadLetter(dead, record, error)
     slot.task!.send(topic, letter)
     input.shift()

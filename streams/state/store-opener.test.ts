@@ -66,7 +66,7 @@ class Process {
       kv,
       places: new StateDirectories({ disk, clock, random, root, app: 'shop' }),
       changelog: async () => log,
-      log: (line) => this.lines.push(line),
+      log: (line, { event }) => this.lines.push(`${event} ${line}`),
       onLost: () => {
         this.lost++
       },
@@ -196,7 +196,7 @@ describe('streams/state/store-opener', () => {
       const after = real()
       assert.deepEqual(await contentOf(await after.open()), expected())
       await after.stores.close()
-      assert.match(after.lines.join(), /^the local state of sums is corrupt \(.*; restoring/)
+      assert.match(after.lines.join(), /^streams\.state_discarded .*sums is corrupt/)
     }
   })
 
@@ -232,7 +232,7 @@ describe('streams/state/store-opener', () => {
       await new Promise((resolve) => setImmediate(resolve))
     }
     await store.close()
-    assert.match(running.lines.join(), /^the local state of sums was lost: .* were deleted/)
+    assert.match(running.lines.join(), /^streams\.state_lost .*sums.*deleted/)
     const again = await running.open()
     assert.deepEqual(await contentOf(again), expected())
     assert.ok(levelFiles().length > 0)
@@ -244,7 +244,7 @@ describe('streams/state/store-opener', () => {
     fs.writeFileSync(file, '')
     const misled = new Process(log, { disk: new RealDisk(), kv: realKvStores, root: file, clock })
     assert.ok((await misled.open()) instanceof MemoryStore)
-    assert.match(misled.lines.join(), /file is not a directory.*kept in memory until/)
+    assert.match(misled.lines.join(), /^streams\.state_in_memory .*file is not a directory/)
     for (const [code, message] of [
       ['EROFS', /is not writable.* another directory \(\{ state: 'DIR.*memory/],
       ['ENOSPC', /\/state is full.*memory until the next start/],
@@ -276,8 +276,8 @@ describe('streams/state/store-opener', () => {
     assert.ok(again instanceof MemoryStore)
     assert.deepEqual(await contentOf(again), expected())
     assert.equal(unlucky.lost, 1)
-    assert.match(unlucky.lines[0]!, /was lost: .*\/state is full.*Restoring/)
-    assert.match(unlucky.lines[1]!, /was lost: .*\/state is full.*kept in memory/)
+    assert.match(unlucky.lines[0]!, /^streams\.state_lost .*\/state is full.*Restoring/)
+    assert.match(unlucky.lines[1]!, /^streams\.state_lost .*\/state is full.*in memory/)
   })
 
   it('keeps state in memory if the level package is unavailable', async () => {
@@ -286,6 +286,6 @@ describe('streams/state/store-opener', () => {
     const disk = new SimDisk({ random: new SimRandom('none') })
     const poor = new Process(log, { disk, kv, root: '/state', clock })
     assert.deepEqual(await contentOf(await poor.open()), expected())
-    assert.match(poor.lines.join(), /^level has no program for this machine\. .* kept in memory/)
+    assert.match(poor.lines.join(), /^streams\.state_in_memory level has no program/)
   })
 })

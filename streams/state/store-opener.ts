@@ -4,9 +4,11 @@
  * Invariant: local state is used only while it passes every check. Otherwise, and whenever the disk
  * fails, the store is rebuilt from the changelog.
  */
+
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
 import type { Kv, KvStores } from '../../base/kv.ts'
+import type { Log, LogFields } from '../log.ts'
 import type { Changelog } from './changelog.ts'
 import type { CommittedStore, StoreSource } from './committed-store.ts'
 import { type DiskPosition, DiskStore, MemoryLimit, readPosition } from './disk-store.ts'
@@ -19,7 +21,7 @@ export interface StoreOpenerDeps {
   readonly places: StateDirectories
   readonly changelog: (source: StoreSource, partition: number) => Promise<Changelog>
   /** Logs a message for the user. */
-  readonly log: (line: string) => void
+  readonly log: Log
   /** Called when the disk fails. Uncommitted results based on its contents must be discarded. */
   readonly onLost: () => void
 }
@@ -93,7 +95,7 @@ export class StoreOpener {
   async #onDisk(opening: Opening): Promise<DiskStore | undefined> {
     const lack = this.#deps.kv.missing()
     if (lack !== undefined) {
-      this.#log('lack', `${lack}. ${IN_MEMORY}`)
+      this.#log('lack', `${lack}. ${IN_MEMORY}`, { event: 'streams.state_in_memory' })
       return undefined
     }
     while (this.#lossesOf(opening) < LOSSES_MAX) {
@@ -110,7 +112,10 @@ export class StoreOpener {
       return await this.#deps.places.take(name)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
-      this.#log(error.code, `${this.#reasonOf(error)}. ${IN_MEMORY}`)
+      this.#log(error.code, `${this.#reasonOf(error)}. ${IN_MEMORY}`, {
+        event: 'streams.state_in_memory',
+        code: error.code,
+      })
       return undefined
     }
   }
@@ -185,6 +190,7 @@ export class StoreOpener {
       this.#log(
         `${source.name} ${why}`,
         `the local state of ${source.name} ${why}; restoring it from ${changelog.name}`,
+        { event: 'streams.state_discarded', store: source.name, reason: why },
       )
     }
     return undefined
@@ -219,6 +225,7 @@ export class StoreOpener {
     this.#log(
       `${name} ${losses}`,
       `the local state of ${name} was lost: ${this.#reasonOf(error)}. ${rest}`,
+      { event: 'streams.state_lost', store: name, isInMemory: losses >= LOSSES_MAX },
     )
   }
 
@@ -237,9 +244,9 @@ export class StoreOpener {
   }
 
   /** Logs a message once per process rather than once per partition. */
-  #log(about: string, line: string): void {
+  #log(about: string, line: string, fields: LogFields): void {
     if (this.#logged.has(about)) return
     this.#logged.add(about)
-    this.#deps.log(line)
+    this.#deps.log(line, fields)
   }
 }

@@ -8,6 +8,7 @@
  *
  * The driver runs the production engine on in-memory topics and commits results immediately.
  */
+
 import { UserError } from '../../base/errors.ts'
 import type { ConsumedRecord, FetchedBatches } from '../../kafka/client/fetched-batches.ts'
 import { partitionForKey } from '../../kafka/client/partitioner.ts'
@@ -19,6 +20,7 @@ import type { Part } from '../flow/graph.ts'
 import { loadStore } from '../flow/load.ts'
 import type { StoresOf } from '../flow/queries.ts'
 import { type StoreForm, sourceOf, TABLE } from '../flow/store-form.ts'
+import type { LogFields } from '../log.ts'
 import { bytesOf, textOf } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
 import { MemoryStore } from '../state/memory-store.ts'
@@ -59,6 +61,8 @@ export function driver<R>(app: App<R>, options: DriverOptions = {}): Driver<R> {
 export class Driver<R = unknown> {
   /** The messages that the application has logged. */
   readonly log: string[] = []
+  /** The fields of each message in `log`, including its `event`. */
+  readonly logFields: LogFields[] = []
   #app: App<R>
   readonly #isEager: boolean
   readonly #partitions: number
@@ -187,7 +191,10 @@ export class Driver<R = unknown> {
     return new Work(this.#app, {
       clock: this.#clock,
       isEager: this.#isEager,
-      log: (line) => this.log.push(line),
+      log: (line, fields) => {
+        this.log.push(line)
+        this.logFields.push(fields)
+      },
       onFinished: () => {},
       onFailure: (error) => {
         this.#failure ??= error

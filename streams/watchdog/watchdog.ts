@@ -2,8 +2,10 @@
  * The main-thread side of the watchdog: a worker thread that keeps the instance in its consumer
  * group while a handler blocks the event loop, and reports which handler is responsible.
  */
+
 import { Worker } from 'node:worker_threads'
 import type { Access } from '../access.ts'
+import type { Log } from '../log.ts'
 import type { Reader } from '../step.ts'
 import type { Activity } from './activity.ts'
 import { type Block, PULSE_MS } from './monitor.ts'
@@ -26,12 +28,12 @@ export interface ThreadOptions extends WatchdogOptions {
 
 export class Watchdog {
   readonly #options: WatchdogOptions
-  readonly #log: (line: string) => void
+  readonly #log: Log
   #thread: Worker | undefined
   #ended: Promise<unknown> | undefined
   #pulse: NodeJS.Timeout | undefined
 
-  constructor(options: WatchdogOptions, log: (line: string) => void) {
+  constructor(options: WatchdogOptions, log: Log) {
     this.#options = options
     this.#log = log
   }
@@ -69,6 +71,7 @@ export class Watchdog {
     this.#log(
       `${this.#options.app} could not start its heartbeat thread (${String(error)}); it will ` +
         'lose its partitions if a handler blocks for longer than sessionTimeout',
+      { event: 'streams.heartbeat_thread_failed', error: String(error) },
     )
   }
 }

@@ -90,7 +90,7 @@ describe('chaos-tests/sim: streams', () => {
       await all.cluster.sim.runFor(500)
       all.kill(1)
       await all.cluster.sim.runFor(OUTAGE_MS)
-      assert.match(shop.lines.at(-1)!, /the brokers at .* are not responding .*; retrying/)
+      assert.match(shop.lines.at(-1)!, /streams\.brokers_unavailable/)
       await all.start(1)
       await all.cluster.sim.runFor(5000)
       assert.equal(shop.running.size, 2)
@@ -162,7 +162,7 @@ describe('chaos-tests/sim: streams', () => {
       await shop.stop(last)
       await all.cluster.sim.runFor(1000)
       const logged = shop.lines.slice(before).join()
-      assert.equal(logged.match(/reads/g)?.length, 2, 'the others keep what they have')
+      assert.equal(logged.match(/streams\.assigned/g)?.length, 2, 'the others keep what they have')
     })
   })
 

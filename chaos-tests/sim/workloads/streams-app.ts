@@ -105,7 +105,8 @@ export class Shop {
       guarantee: 'exactly-once',
       commitEveryMs: COMMIT_EVERY_MS,
       sessionTimeoutMs: SESSION_MS,
-      log: (line) => this.lines.push(`${Math.round(this.nowMs)} ${name}: ${line}`),
+      log: (line, { event }) =>
+        this.lines.push(`${Math.round(this.nowMs)} ${name}: ${event} ${line}`),
       disk: { disk, kv, random, root: '/state', host: name },
     })
     this.running.set(name, run)
