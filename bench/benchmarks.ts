@@ -489,7 +489,14 @@ export const BENCHMARKS: readonly Benchmark[] = [
     inShort: false,
     run: connectionsBenchmark,
   },
-  { name: 'rights', startsOwnServers: true, runs: 1, inShort: false, run: authorizationBenchmark },
+  {
+    name: 'rights',
+    alias: 'authorization',
+    startsOwnServers: true,
+    runs: 1,
+    inShort: false,
+    run: authorizationBenchmark,
+  },
   { name: 'tls-64k-6', startsOwnServers: true, runs: 3, inShort: false, run: tlsBenchmark },
   {
     name: 'tls-connections',
@@ -500,6 +507,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   },
   {
     name: 'logins',
+    alias: 'authentication',
     startsOwnServers: true,
     runs: 2,
     inShort: false,
@@ -507,6 +515,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   },
   {
     name: 'logins-200',
+    alias: 'authentication-200',
     startsOwnServers: true,
     runs: 2,
     inShort: false,
@@ -544,6 +553,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   failover('restart', 10),
   {
     name: 'counting',
+    alias: 'metrics-overhead',
     startsOwnServers: true,
     runs: 2,
     inShort: false,

@@ -66,14 +66,16 @@ function parseFlags() {
     },
   })
   if (values.help === true) {
-    print(HELP.replace('BENCHMARKS', BENCHMARKS.map((benchmark) => benchmark.name).join(' ')))
+    print(HELP.replace('BENCHMARKS', BENCHMARKS.map(({ name, alias }) => alias ?? name).join(' ')))
     process.exit(0)
   }
   const isShort = values.short === true
   const isWanted = (benchmark: Benchmark) =>
     positionals.length === 0
       ? !isShort || benchmark.inShort
-      : positionals.some((name) => benchmark.name.startsWith(name))
+      : positionals.some(
+          (name) => benchmark.name.startsWith(name) || benchmark.alias?.startsWith(name),
+        )
   return {
     peers: peersOf(values.peer, values['only-peer'] === true),
     benchmarks: BENCHMARKS.filter(isWanted),

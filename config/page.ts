@@ -72,10 +72,13 @@ const code = (text: string) => (text === '' ? '' : `\`${text}\``)
 
 const defaultOf = (setting: Setting) => (setting.default === null ? '' : code(setting.default))
 
-const values = (setting: Setting) =>
-  setting.validator === null
-    ? setting.type.toLowerCase()
-    : `${setting.type.toLowerCase()} ${cell(setting.validator.describe())}`
+function values(setting: Setting): string {
+  const type = setting.type.toLowerCase()
+  if (setting.validator === null) return type
+  const rule = cell(setting.validator.describe())
+  // A rule such as "non-null string" already names the type.
+  return rule.endsWith(` ${type}`) ? rule : `${type} ${rule}`
+}
 
 function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const line = (cells: readonly string[]) => `| ${cells.join(' | ')} |`

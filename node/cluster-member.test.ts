@@ -51,16 +51,19 @@ describe('node/cluster-member', () => {
     void start(3, [2, 3])
     await world.runFor(50_000)
     for (const id of IDS) {
-      const lines = world.host(`node-${id}`).logLines.map(({ message, fields }) => {
-        return `${message} ${String(fields['reason'])}`
+      const lines = world.host(`node-${id}`).logLines.map(({ fields }) => {
+        return `${String(fields['event'])} ${String(fields['reason'])}`
       })
-      const reason = /^Waiting for a majority .* lists the voters .*controller.quorum.voters/
+      const reason = /^node\.waiting_for_quorum .*lists the voters .*controller.quorum.voters/
       assert.ok(
         lines.some((line) => reason.test(line)),
         `node ${id}: ${lines.join('\n')}`,
       )
-      assert.ok(!lines.some((line) => /leader of the metadata quorum changed/.test(line)))
-      assert.ok(lines.filter((line) => line.startsWith('Waiting')).length <= 3, 'not every time')
+      assert.ok(!lines.some((line) => line.startsWith('raft.leader_changed')))
+      assert.ok(
+        lines.filter((line) => line.startsWith('node.waiting_for_quorum')).length <= 3,
+        'not every time',
+      )
     }
     for (const id of IDS) world.host(`node-${id}`).kill()
   })

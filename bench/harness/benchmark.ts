@@ -20,6 +20,8 @@ export type Results = Record<string, number>
 
 export interface Benchmark {
   name: string
+  /** Another name that selects this benchmark. Results are always stored under `name`. */
+  alias?: string
   startsOwnServers: boolean
   /** Maximum repetitions of a benchmark that starts its own servers. Others follow `--runs`. */
   runs?: number

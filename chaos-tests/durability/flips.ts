@@ -21,12 +21,39 @@ const BATCHES = 240
 const PER_BATCH = 10
 const VALUE_BYTES = 1000
 const READY_LIMIT_MS = 15_000
+const CORRUPTION_EVENTS = [
+  'coordinator.snapshot_discarded',
+  'coordinator.snapshot_store_corrupt',
+  'coordinator.snapshot_store_failed',
+  'journal.incomplete',
+  'journal.unreadable',
+  'log.checkpoint_corrupt',
+  'log.corrupt_range',
+  'log.corrupt_read',
+  'log.epochs_rebuilt',
+  'log.indexes_rebuilt',
+  'log.offline',
+  'log.open_failed',
+  'log.range_repaired',
+  'log.snapshot_corrupt',
+  'log.topic_id_corrupt',
+  'log.torn_write',
+  'log.truncated',
+  'log.truncated_fully',
+  'metadata.entry_corrupt',
+  'metadata.log_corrupt',
+  'metadata.log_quarantined',
+  'metadata.snapshot_corrupt',
+  'metadata.snapshot_deleted',
+  'raft.log_truncated',
+  'raft.snapshot_corrupt',
+  'replica.offline',
+  'replica.open_failed',
+  'replica.read_failed',
+  'replica.repair_failed',
+]
 /** Matches an error message or log line that reports corruption. */
-const EVIDENCE = new RegExp(
-  '^odradek: |damage|corrupt|checksum|crc|rebuilt|made again|' +
-    "not be read|can't be|open_failed|distrust|cut off|truncat|unreadable|not served|broken",
-  'im',
-)
+const EVIDENCE = new RegExp(`^odradek: |"event":"(${CORRUPTION_EVENTS.join('|')})"`, 'm')
 
 interface Flip {
   readonly path: string

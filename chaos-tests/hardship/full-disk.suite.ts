@@ -114,7 +114,7 @@ describe('hardship/full-disk', () => {
       const free = await metric(server!.ports.http, 'odradek_disk_free_bytes', dir)
       return free < 1024 * 1024
     })
-    assert.match(server!.logTail(1000), /disk/)
+    assert.match(server!.logTail(1000), /replica\.append_rejected/)
   })
 
   it('survives an attempt to create a topic', async () => {
@@ -167,7 +167,7 @@ describe('hardship/full-disk', () => {
     await server!.kill()
     await server!.launch()
     await until('the node is ready or has exited with an error', async () => {
-      if (/is full; free disk space/.test(server!.logTail())) return true
+      if (/^odradek: .* is full/m.test(server!.logTail())) return true
       return await fetch(`http://127.0.0.1:${server!.ports.http}/readyz`).then(
         (response) => response.status === 200,
         () => false,

@@ -156,7 +156,7 @@ describe('hardship/starts', () => {
     assert.match(stderr, /too many open files \(.*ulimit -n/)
     const nowhere = { ...properties, 'log.dirs': '/proc/odradek' }
     const warned = await failedStart(nowhere, { logLevel: 'warn', openFiles: 1000 })
-    assert.match(warned.stderr, /open_file_limit_too_low.*the limit is 1000/)
+    assert.match(warned.stderr, /open_file_limit_too_low.*"limit":"[^"]*\b1000\b/)
   })
 
   it('listeners: warns when remote clients would be advertised localhost', async function () {

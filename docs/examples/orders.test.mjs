@@ -16,11 +16,11 @@ describe('orders', () => {
   })
   after(() => cluster.stop())
 
-  it('are taken while one node stands still, and while another is cut off', async () => {
+  it('are accepted while one node is paused, and while another is isolated', async () => {
     const producer = kafka.producer()
     await producer.connect()
     const send = (value) => producer.send({ topic: 'orders', messages: [{ value }] })
-    await send('at first')
+    await send('all nodes up')
 
     const admin = kafka.admin()
     await admin.connect()
@@ -28,11 +28,11 @@ describe('orders', () => {
     await admin.disconnect()
     const [leader, one, two] = topic.partitions[0].replicas.map((id) => cluster.nodes[id - 1])
     one.pause()
-    await send('one stands still')
+    await send('follower paused')
     one.resume()
     cluster.cut(leader, two)
     cluster.cut(one, two)
-    await send('two is cut off')
+    await send('follower isolated')
     cluster.heal()
     await producer.disconnect()
 
@@ -49,6 +49,6 @@ describe('orders', () => {
       })
     })
     await consumer.disconnect()
-    assert.deepEqual(values, ['at first', 'one stands still', 'two is cut off'])
+    assert.deepEqual(values, ['all nodes up', 'follower paused', 'follower isolated'])
   })
 })

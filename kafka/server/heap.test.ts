@@ -114,7 +114,9 @@ describe('the heap for a frame', () => {
     }
     assert.ok(allocated <= limit, `${what}: ${allocated} bytes for ${bytes.length}`)
     assert.deepEqual(
-      fixture.logger.lines.filter(({ message }) => message.includes('malformed')),
+      fixture.logger.lines.filter(
+        ({ fields }) => fields['closeReason'] === 'malformed' && fields['apiKey'] !== undefined,
+      ),
       [],
     )
   }

@@ -82,7 +82,9 @@ export class MissingLogs {
    */
   #found: ReadonlySet<string> | undefined
 
-  /** Finds the missing logs. `deletedStems` has the name stems of logs that were deleted on purpose. */
+  /**
+   * Finds the missing logs. `deletedStems` has the name stems of logs that were deleted on purpose.
+   */
   scan(
     directories: readonly LogDirectory[],
     listed: readonly LogPlace[],

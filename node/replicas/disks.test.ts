@@ -327,8 +327,8 @@ describe('disks that change between runs', () => {
     await bench.start(1)
     const leaders = () => [0, 1].map((index) => bench.partition('t', index).leader)
     await bench.world.runUntil(() => leaders().every((id) => id === -1), 5000)
-    const lines = bench.world.host('n1').logLines.map(({ message }) => message)
-    assert.ok(lines.some((line) => line.includes('odradek partition elect --unclean')))
+    const { logLines } = bench.world.host('n1')
+    assert.ok(logLines.some(({ fields }) => fields['event'] === 'replica.log_missing'))
     const { client } = bench.nodes.get(1)!.member
     const order = { electionType: 1, topicPartitions: [{ topic: 't', partitions: [0] }] }
     await bench.complete(client.ask(electLeaders, { ...order, timeoutMs: 5000 }))

@@ -104,7 +104,10 @@ async function installFromGit(folder: string): Promise<string> {
   return `version ${stdout.trim()}`
 }
 
-/** Type-only modules compile to empty files. The client and the logger interface ship whole. */
+/**
+ * Whether `path` is a JavaScript file with executable code; type-only modules compile to empty
+ * files. The Kafka client and the logger interface are exempt, because they are always packaged.
+ */
 function isCode(path: string): boolean {
   if (!path.endsWith('.js') || /^dist\/(kafka\/client\/|base\/logger\.js)/.test(path)) return false
   const text = readFileSync(join(ROOT, path), 'utf8')

@@ -98,7 +98,7 @@ class Pod {
   readonly #environment: NodeJS.ProcessEnv
   #child: ChildProcess | undefined
 
-  /** A Job uses index 0, so the Service routes it to the first node. */
+  /** `number` is the pod's ordinal. A Job uses 0, so its requests go to the first node. */
   constructor(release: Release, owner: KubernetesObject, number = 0) {
     const { containers, volumes = [] } = (owner.spec!['template'] as Template).spec
     const name = `${owner.metadata.name}-${number}`

@@ -6,15 +6,21 @@ import { entriesOf, type History } from '../../checkers/history.ts'
 import { SPARED } from '../faults/faults.ts'
 import { FAULT_NAMES } from '../runner/plan.ts'
 
-export interface Sometimes {
+export interface CoverageGoal {
   readonly name: string
-  /** The event name to look for in the logs, or part of the message. */
-  readonly message: string
+  /** The event to look for in the logs. */
+  readonly event: string
+  /** Lines with this error code do not count. */
+  readonly exceptCode: string | undefined
 }
 
-const of = (name: string, message: string): Sometimes => ({ name, message })
+const of = (name: string, event: string, exceptCode?: string): CoverageGoal => ({
+  name,
+  event,
+  exceptCode,
+})
 
-const SOMETIMES: readonly Sometimes[] = [
+const LOGGED_GOALS: readonly CoverageGoal[] = [
   of('a controller fails over', 'controller.elected'),
   of('a broker is fenced', 'controller.broker_fenced'),
   of('a peer process exits', 'peer.process_exited'),
@@ -26,7 +32,7 @@ const SOMETIMES: readonly Sometimes[] = [
   of('a snapshot is sent', 'raft.snapshot_installed'),
   of('a log fails', 'log.offline'),
   of('a failed sync is made up for', 'log.tail_rewritten'),
-  of('a disk is full', 'Rejected records because the node is out of disk space'),
+  of('a disk is full', 'replica.append_rejected', 'EMFILE'),
   of('corruption is found', 'log.corrupt_range'),
   of('corruption is repaired', 'log.range_repaired'),
   of('a log is compacted', 'log.compacted'),
@@ -82,8 +88,9 @@ export function reachedIn(run: {
 }): Set<string> {
   const reached = new Set<string>([...run.maybes, ...happenedIn(run.history)])
   for (const log of run.logs.values()) {
-    for (const { name, message } of SOMETIMES) {
-      if (!reached.has(name) && log.includes(message)) reached.add(name)
+    for (const { name, event, exceptCode } of LOGGED_GOALS) {
+      const except = exceptCode === undefined ? '' : `(?!.*"code":"${exceptCode}")`
+      if (!reached.has(name) && new RegExp(`${event}\\b${except}`).test(log)) reached.add(name)
     }
   }
   return reached
@@ -114,7 +121,7 @@ function happenedIn(history: History): string[] {
 
 /** Returns the coverage goals that have not been reached. */
 export function missedIn(reached: ReadonlySet<string>): string[] {
-  return [...SOMETIMES.map(({ name }) => name), ...HAPPENED, ...MAYBES].filter(
+  return [...LOGGED_GOALS.map(({ name }) => name), ...HAPPENED, ...MAYBES].filter(
     (name) => !reached.has(name),
   )
 }

@@ -319,8 +319,8 @@ class SimRun {
     this.#isHealed = true
     for (const { context } of this.#clients) if (context !== undefined) context.isHealed = true
     if (this.#plan.isCoreOnly) {
-      // Wait until all replicas are in sync, or the node that is broken could be the last in an
-      // ISR.
+      // Wait until all replicas are in sync. Otherwise, the node that is broken next could be the
+      // last member of an ISR.
       await sim.runFor(REPLACE_AFTER_MS)
       this.#replaceCorruptDisks()
       await sim.runFor(CALM_MS)

@@ -56,7 +56,10 @@ describe('chaos-tests/sim: directories', () => {
       await all.start(...IDS)
       assert.deepEqual(await all.read('orders'), values)
       const later = all.lines(1).slice(lineCount)
-      assert.ok(!later.some((line) => /in another directory/.test(line)), 'the warning has stopped')
+      assert.ok(
+        !later.some((line) => line.includes('metadata.log_misplaced')),
+        'the warning has stopped',
+      )
     })
   }
 

@@ -59,7 +59,7 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
       all.wipe(2, 3)
       await all.recover(1)
       await all.start(1)
-      await all.says(1, /^warn Partitions have no leader until all brokers.*"nodes":"4, 5"/)
+      await all.says(1, /^warn .*controller\.election_waiting.*"nodes":"4, 5"/)
       assert.equal(all.partition('orders')?.leader, -1)
       await all.start(4, 5)
       assert.deepEqual(await all.read('orders'), values)
@@ -102,7 +102,7 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     all.wipe(2, 3)
     await all.recover(1)
     await all.start(1, 5)
-    await all.says(1, /^warn Partitions have no leader until all brokers.*"nodes":"4"/)
+    await all.says(1, /^warn .*controller\.election_waiting.*"nodes":"4"/)
     await all.withClient((client) => {
       const topicPartitions = [{ topic: 'orders', partitions: [0] }]
       const request = { electionType: UNCLEAN_ELECTION, topicPartitions, timeoutMs: 5000 }

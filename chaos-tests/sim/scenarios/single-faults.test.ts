@@ -136,9 +136,9 @@ describe('chaos-tests/sim: node and cluster identity', () => {
     async (day) => {
       const [, second, third, twin] = day.cluster.nodes
       day.cluster.start(twin!)
-      const sentence = /^warn .*peer\.duplicate_id.* as node 1,/
-      await day.says(second!, sentence)
-      await day.says(third!, sentence)
+      const pattern = /^warn .*peer\.duplicate_id.* as node 1,/
+      await day.says(second!, pattern)
+      await day.says(third!, pattern)
       await day.says(twin!, /^warn .*node\.waiting_for_quorum.*node 1 is already running/)
       await day.expectProgress()
       day.cluster.kill(twin!)
@@ -160,9 +160,9 @@ describe('chaos-tests/sim: node and cluster identity', () => {
       await day.until('the other cluster is founded', () => other!.running !== undefined)
       isMoved = true
       day.restart(other!)
-      const sentence = /^warn .*peer\.rejected.*cluster .*controller.quorum.voters/
-      await day.says(other!, sentence)
-      await day.says(first!, sentence)
+      const pattern = /^warn .*peer\.rejected.*cluster .*controller.quorum.voters/
+      await day.says(other!, pattern)
+      await day.says(first!, pattern)
       await day.expectProgress()
       day.cluster.kill(other!)
     },
@@ -184,9 +184,9 @@ describe('chaos-tests/sim: node and cluster identity', () => {
       const [first, , third] = day.cluster.nodes
       isOther = true
       day.restart(third!)
-      const sentence = /^info .*peer\.voters_differ.*controller.quorum.voters/
-      await day.says(first!, sentence)
-      await day.says(third!, sentence)
+      const pattern = /^info .*peer\.voters_differ.*controller.quorum.voters/
+      await day.says(first!, pattern)
+      await day.says(third!, pattern)
       await day.expectProgress()
       const { voters: listed } = third!.running!.quorum
       assert.deepEqual(listed.map(({ nodeId }) => nodeId).sort(), [1, 2, 3])
@@ -361,13 +361,13 @@ describe('chaos-tests/sim: disk and log faults', () => {
       node.host.disk.fault = (operation, path) => {
         return operation.startsWith('sync') && path.includes(`/${TOPIC}-0/`) ? 'EIO' : undefined
       }
-      const sentence = /^error .*"replica\.offline".*EIO/
-      await day.says(node, sentence)
+      const pattern = /^error .*"replica\.offline".*EIO/
+      await day.says(node, pattern)
       day.cluster.restoreDisk(node)
       await day.runFor(5000)
       assert.equal(day.partition.isr.includes(node.id), false, 'the failed fsync is not retried')
       await leavesAndReturns(day, node, () => day.restart(node))
-      assert.equal(day.lines(node).filter((line) => sentence.test(line)).length, 1)
+      assert.equal(day.lines(node).filter((line) => pattern.test(line)).length, 1)
     })
 
     day(`a corrupt segment of a ${who} is repaired from the others`, async (day) => {
@@ -391,7 +391,7 @@ describe('chaos-tests/sim: disk and log faults', () => {
     const path = filesBelow(disk, '/data').find((one) => /__cluster_metadata-0.*\.log$/.test(one))!
     for (let at = 100; at < disk.sizeOf(path); at += 100) disk.flip(path, at)
     day.cluster.start(node)
-    await day.says(node, /^error .*metadata/)
+    await day.says(node, /^error .*metadata\.log_(corrupt|quarantined)/)
     await day.says(node, /^warn .*raft\.voter_directory_changed/)
   })
 })

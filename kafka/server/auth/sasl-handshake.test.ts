@@ -135,7 +135,8 @@ describe('kafka/server/auth/sasl-handshake', () => {
     assert.equal(pick(await renew('alice', 'pw'))[0], 0, 'late is not too late')
     fixture.clock.advance(1000)
     assert.ok(!isServed())
-    assert.match(fixture.logger.lines.at(-1)!.message, /session expired/)
+    const { event, closeReason } = fixture.logger.lines.at(-1)!.fields
+    assert.deepEqual([event, closeReason], ['connection.closed', 'denied'])
   })
 
   it('ends a session that re-authenticates with a wrong password or as another user', async () => {

@@ -2,6 +2,9 @@
  * Handles Fetch, v4 to v18, with or without a session. A fetch is served immediately or delayed
  * until there is enough data, as in Kafka's fetch purgatory.
  *
+ * There is no zero-copy transfer as in Kafka, because Node has no sendfile for sockets. Batches are
+ * read into buffers and written to the socket without being decoded.
+ *
  * Invariants: a delayed fetch has a deadline and a waiter on each of its partitions, and both are
  * removed however it ends. It is re-evaluated at most once per event loop iteration.
  */
