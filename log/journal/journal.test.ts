@@ -304,6 +304,15 @@ describe('log/journal', () => {
     assert.deepEqual([fixture.values(0)[1], fixture.values(1)[1]], ['old', 'new'])
   })
 
+  it('recreates a lost segment from its entries', async () => {
+    const fixture = await Fixture.start(1)
+    await fixture.create(1)
+    for (const value of ['a', 'b']) await fixture.write([1], value)
+    await fixture.losePower(() => fixture.done(fixture.disk.remove(segmentOf(1))))
+    assert.deepEqual(fixture.values(1), ['a', 'b'])
+    assert.equal(fixture.log(1).logEndOffset, 2)
+  })
+
   it('uses the second manifest if the first is unreadable', async () => {
     const fixture = await Fixture.start(1)
     await fixture.write([0], 'a')

@@ -104,8 +104,8 @@ export async function replayLog(disk: Disk, directory: string, replay: Replay): 
   }
   for (const baseOffset of new Set(replay.entries.map((entry) => entry.baseOffset))) {
     const path = `${directory}/${segmentName(baseOffset)}${LOG_SUFFIX}`
-    // The segment was either deleted by retention or lost. Log recovery detects a lost one.
-    if (!disk.exists(path)) continue
+    const isMissing = !disk.exists(path)
+    if (isMissing && wasExpired(disk, directory, baseOffset)) continue
     const file = disk.open(path, 'write')
     try {
       writeEntries(file, baseOffset, replay.entries)
@@ -118,7 +118,17 @@ export async function replayLog(disk: Disk, directory: string, replay: Replay): 
     } finally {
       file.close()
     }
+    if (isMissing) await disk.syncDirectory(directory)
   }
+}
+
+/**
+ * Retention deletes only the oldest segments. Any other missing segment was lost, and is recreated
+ * from the entries; log recovery then finds whatever they do not cover.
+ */
+function wasExpired(disk: Disk, directory: string, baseOffset: number): boolean {
+  const oldest = disk.list(directory).find(({ name }) => name.endsWith(LOG_SUFFIX))
+  return oldest !== undefined && oldest.name > segmentName(baseOffset) + LOG_SUFFIX
 }
 
 /**
