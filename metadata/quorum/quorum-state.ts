@@ -1,6 +1,6 @@
 /**
- * Persists a voter's term and vote, and a lower bound on its log end offset. A log shorter than
- * that bound has lost acknowledged records.
+ * Persists a voter's term and vote, and the log end offset that it may have acknowledged. A log
+ * shorter than that has lost records.
  *
  * The file has two checksummed slots with the same content, written in turn with an fsync after
  * each, so one torn write or corrupt slot loses nothing. A vote takes effect after the first fsync,
@@ -145,11 +145,16 @@ export class QuorumState {
     })
   }
 
-  /** Records that the log is durable up to `logEnd`. Resolves once that is persisted. */
-  raiseLogEnd(logEnd: number): Promise<void> {
+  /**
+   * Records that the log is durable up to `logEnd`, and has no entry after `term`. Resolves once
+   * that is persisted. A follower can append entries of a term before it has saved that term.
+   */
+  raiseLogEnd(logEnd: number, term = 0): Promise<void> {
     return this.#next(async () => {
-      if (logEnd <= this.#slot.logEnd) return
-      await this.#write({ ...this.#slot, sequence: this.#slot.sequence + 1, logEnd })
+      const before = this.#slot
+      if (logEnd <= before.logEnd) return
+      const vote = term > before.term ? { ...NO_VOTE, term } : before
+      await this.#write({ ...vote, sequence: before.sequence + 1, logEnd })
     })
   }
 

@@ -7,7 +7,7 @@
  */
 
 import { assert } from '../../base/assert.ts'
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
 import { CorruptionError, isShortage, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -47,8 +47,6 @@ export const METADATA_TOPIC = '__cluster_metadata'
 export const METADATA_LOG = `${METADATA_TOPIC}-0`
 
 const READ_BYTES = 1024 * 1024
-/** Maximum delay before the durable log end offset is recorded in the quorum state file. */
-const NOTE_AFTER_MS = 1000
 
 /** The metadata log has no retention or compaction, and is fsynced before entries take effect. */
 const METADATA_LOG_CONFIG: LogConfig = {
@@ -93,7 +91,8 @@ export class RaftLog implements RaftStorage {
   /** Reserved disk space, so that a topic deletion can be recorded on a full disk. */
   readonly #reserve: Reserve
   readonly #plan = new ReadPlan()
-  #noting: Timer | undefined
+  /** The highest term of any entry that this log has held. */
+  #lastTerm: number
 
   private constructor(
     options: RaftLogOptions,
@@ -114,6 +113,7 @@ export class RaftLog implements RaftStorage {
     this.#quorumState = deps.quorumState
     this.#checkpoints = deps.checkpoints
     this.state = this.#read()
+    this.#lastTerm = this.state.terms.at(-1)?.term ?? this.state.startTerm
   }
 
   /** Throws CorruptionError, after which this member must not vote under its previous identity. */
@@ -146,7 +146,11 @@ export class RaftLog implements RaftStorage {
       const checkpoints = new Checkpoints(disk, log.directory, logger, retries)
       const loaded = await checkpoints.open()
       await checkLog(log, quorumState, checkpoints.newest)
-      return new RaftLog(options, { log, quorumState, checkpoints, loaded, reserve, retries })
+      const deps = { log, quorumState, checkpoints, loaded, reserve, retries }
+      const raftLog = new RaftLog(options, deps)
+      // Raft acknowledges the entries that it finds at startup without another `sync`.
+      await raftLog.#recordEnd(log.syncedOffset)
+      return raftLog
     } catch (error) {
       log?.abandon()
       void reserve.close()
@@ -171,12 +175,11 @@ export class RaftLog implements RaftStorage {
 
   async close(): Promise<void> {
     this.stopRetries()
-    this.#noting?.cancel()
     this.#checkpoints.close()
     try {
       await this.#reserve.close()
       await this.log.close()
-      await this.#quorumState.raiseLogEnd(this.log.syncedOffset)
+      await this.#recordEnd(this.log.syncedOffset)
     } catch (error) {
       // A lack of disk space or file descriptors is harmless here, because every start recovers
       // this log from its records.
@@ -231,7 +234,7 @@ export class RaftLog implements RaftStorage {
   saveVote({ term, voted }: Vote): Promise<void> {
     const votedId = voted?.nodeId ?? NO_VOTE.votedId
     const votedDirectoryId = voted?.directoryId ?? NO_VOTE.votedDirectoryId
-    return this.#quorumState.save({ term, votedId, votedDirectoryId }, this.log.syncedOffset)
+    return this.#quorumState.save({ term, votedId, votedDirectoryId })
   }
 
   /** True while some reserved disk space remains. */
@@ -242,6 +245,7 @@ export class RaftLog implements RaftStorage {
   append(entries: readonly Entry[]): void {
     const { log } = this
     assert(entries[0]?.baseOffset === log.logEndOffset, 'entries start at the log end offset')
+    this.#lastTerm = Math.max(this.#lastTerm, entries.at(-1)!.term)
     try {
       for (const { data } of entries) log.appendAsFollower(data, 0, data.length)
       log.write()
@@ -267,29 +271,21 @@ export class RaftLog implements RaftStorage {
     assert(this.log.writtenOffset === this.log.logEndOffset, 'no entry remains buffered')
   }
 
+  /**
+   * Records the log end before Raft can acknowledge it. Otherwise, an acknowledged entry that is
+   * lost later would look like a torn write, and the member would vote as if it never had it.
+   */
   async sync(): Promise<number> {
     const endOffset = await this.log.sync()
-    if (this.#noting === undefined && endOffset > this.#quorumState.logEnd) {
-      this.#noting = this.#clock.after(NOTE_AFTER_MS, () => {
-        this.#noting = undefined
-        this.#noteEnd()
-      })
-    }
+    await this.#recordEnd(endOffset)
     return endOffset
   }
 
-  /** Records the durable end offset, so that a later start can detect lost records. */
-  #noteEnd(): void {
-    const work = this.#quorumState.raiseLogEnd(this.log.syncedOffset)
-    work.catch((error: unknown) => {
-      // A failed device is reported by the next vote or fsync.
-      if (!(error instanceof StorageError)) throw error
-    })
+  #recordEnd(endOffset: number): Promise<void> {
+    return this.#quorumState.raiseLogEnd(endOffset, this.#lastTerm)
   }
 
   async truncateTo(endOffset: number): Promise<void> {
-    this.#noting?.cancel()
-    this.#noting = undefined
     await this.#quorumState.lowerLogEnd(endOffset)
     this.generation++
     await this.log.truncateTo(endOffset)
@@ -367,12 +363,11 @@ export class RaftLog implements RaftStorage {
   async restartAfterSnapshot(): Promise<void> {
     const { snapshot } = this
     assert(snapshot !== undefined, 'a snapshot covers the dropped entries')
-    this.#noting?.cancel()
-    this.#noting = undefined
     await this.#quorumState.lowerLogEnd(0)
     this.generation++
     await this.log.truncateFullyAndStartAt(snapshot.endOffset)
     this.generation++
+    await this.#recordEnd(snapshot.endOffset)
   }
 
   dropBefore(startOffset: number): void {

@@ -9,6 +9,7 @@ import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import { Operated, type OperatedOptions } from './operated-cluster.ts'
 
 const LOG = `${DATA_DIRECTORY}/${METADATA_LOG}`
+const STATE = `${DATA_DIRECTORY}/${QUORUM_STATE}`
 const TOPICS = ['alpha', 'bravo', 'charlie', 'delta']
 const VOTERS = [1, 2, 3]
 const SEEDS = Number(process.env['METADATA_CORRUPTION_SEEDS'] ?? 4)
@@ -75,6 +76,31 @@ class Scenario {
     }
   }
 
+  corruptVote(id: number): void {
+    for (const at of [20, 4116]) this.disk(id).flip(STATE, at)
+  }
+
+  /** Truncates the log before the batch with this index. */
+  truncate(id: number, index: number): void {
+    this.disk(id).shorten(this.file(id, '.log'), this.batches(id).at(index)!.at)
+  }
+
+  /** Creates the topic `echo` while voter 3 is down, then kills the other voters. */
+  async commitWithoutThirdVoter(idleMs: number): Promise<void> {
+    const { operated } = this
+    operated.kill(3)
+    await operated.until('a controller', () => operated.image !== undefined)
+    await operated.cluster.sim.runFor(1500)
+    await operated.make('echo', [1, 2])
+    await operated.cluster.sim.runFor(idleMs)
+    operated.kill(1, 2)
+  }
+
+  /** The fields of the node's first `metadata.repair_blocked` line. */
+  blocked(id: number) {
+    return this.events(id, 'metadata.repair_blocked')[0]!.fields
+  }
+
   /** The index of the batch that created the topic. */
   creationOf(topic: string): number {
     return this.batches(1).findIndex(({ data }) => data.includes(topic))
@@ -107,14 +133,13 @@ class Scenario {
   async expectWait(...ids: number[]): Promise<void> {
     this.operated.boot(...ids)
     await this.operated.cluster.sim.runFor(10_000)
-    assert.equal(this.operated.cluster.controller(), undefined)
+    assert.equal(this.operated.cluster.controller()?.id, undefined)
   }
 }
 
 describe('simulation: corrupt metadata logs', () => {
   it('repairs flipped bits in different batches of every node', async () => {
     for (let seed = 0; seed < SEEDS; seed++) {
-      // Without idle time, the last entries are past the recorded log end.
       const options = { nodes: seed % 4 < 2 ? 3 : 5, idleMs: seed % 2 === 0 ? 1500 : 50 }
       await Scenario.play(`flips-${seed}`, options, async (scenario) => {
         const { ids, random, operated } = scenario
@@ -194,6 +219,89 @@ describe('simulation: corrupt metadata logs', () => {
     }
   })
 
+  it('keeps an entry that one voter loses just after it was committed', async () => {
+    for (const kind of ['zeroed', 'truncated']) {
+      await Scenario.play(`recent-${kind}`, {}, async (scenario) => {
+        await scenario.commitWithoutThirdVoter(0)
+        const index = scenario.creationOf('echo')
+        const { at } = scenario.batches(1)[index]!
+        const path = scenario.file(1, '.log')
+        if (kind === 'truncated') scenario.truncate(1, index)
+        else {
+          const bytes = Buffer.from(scenario.disk(1).readFile(path)).fill(0, at)
+          await scenario.operated.onDisk(1, (disk) => disk.replaceFile(path, bytes))
+        }
+        await scenario.expectWait(1, 3)
+        await scenario.operated.start(...VOTERS)
+        await scenario.expectTopics([...TOPICS, 'echo'])
+      })
+    }
+  })
+
+  it('does not take an empty or missing vote for that of a new node', async () => {
+    for (const kind of ['empty', 'missing']) {
+      await Scenario.play(`vote-${kind}`, {}, async (scenario) => {
+        await scenario.commitWithoutThirdVoter(1500)
+        scenario.truncate(1, scenario.creationOf('echo'))
+        if (kind === 'empty') scenario.disk(1).shorten(STATE, 0)
+        else scenario.disk(1).replace(STATE, undefined)
+        await scenario.expectWait(1, 3)
+        assert.equal(scenario.blocked(1)['cause'], 'vote_lost')
+        await scenario.operated.start(...VOTERS)
+        await scenario.expectTopics([...TOPICS, 'echo'])
+      })
+    }
+  })
+
+  it('repairs the end of one log while another voter has lost its vote', async () => {
+    await Scenario.play('vote-and-end', {}, async (scenario) => {
+      await scenario.commitWithoutThirdVoter(1500)
+      scenario.truncate(1, scenario.creationOf('echo'))
+      scenario.corruptVote(2)
+      await scenario.operated.start(...VOTERS)
+      await scenario.expectTopics([...TOPICS, 'echo'])
+    })
+  })
+
+  it('waits if the voters with an entry have both lost it, and one its vote too', async () => {
+    await Scenario.play('vote-and-both-ends', {}, async (scenario) => {
+      await scenario.commitWithoutThirdVoter(0)
+      const index = scenario.creationOf('echo')
+      for (const id of [1, 2]) scenario.truncate(id, index)
+      scenario.corruptVote(2)
+      await scenario.expectWait(...VOTERS)
+      assert.equal(scenario.blocked(1)['cause'], 'entries_lost')
+    })
+  })
+
+  it('names the node to recover from if most voters have lost their vote', async () => {
+    await Scenario.play('votes', {}, async (scenario) => {
+      const { operated } = scenario
+      await scenario.commitWithoutThirdVoter(1500)
+      scenario.truncate(1, scenario.creationOf('echo'))
+      for (const id of [1, 2]) scenario.corruptVote(id)
+      await scenario.expectWait(...VOTERS)
+      for (const id of [1, 2]) {
+        const { cause, recoverOn } = scenario.blocked(id)
+        assert.deepEqual({ cause, recoverOn }, { cause: 'quorum_lost', recoverOn: 2 })
+      }
+      operated.kill(...VOTERS)
+      assert.deepEqual((await operated.recover(2)).lost, [])
+      await operated.start(...VOTERS)
+      await scenario.expectTopics([...TOPICS, 'echo'])
+    })
+  })
+
+  it('does not report offsets as lost while it only waits for a voter', async () => {
+    await Scenario.play('end-unknown', {}, async (scenario) => {
+      scenario.operated.kill(...VOTERS)
+      scenario.truncate(1, -1)
+      await scenario.expectWait(1, 2)
+      const { cause, offsets, waitingFor } = scenario.blocked(1)
+      assert.deepEqual([cause, offsets, waitingFor], ['end_unknown', '', [3]])
+    })
+  })
+
   it('survives a power loss at any step of the repair', async () => {
     await Scenario.play('power', {}, async (scenario) => {
       const { operated } = scenario
@@ -204,8 +312,8 @@ describe('simulation: corrupt metadata logs', () => {
       for (let step = 0; scenario.disk(1).exists(`${LOG}.damaged`) === false; step++) {
         assert.ok(step < 200, 'the repair completes')
         let operations = 0
-        host.disk.fault = (operation) => {
-          if (operation !== 'read' && host.disk.exists(`${LOG}.repairing`)) operations++
+        host.disk.fault = (operation, path) => {
+          if (operation === 'write' && path.startsWith(`${LOG}.repairing`)) operations++
           return undefined
         }
         operated.boot(1)
@@ -222,7 +330,7 @@ describe('simulation: corrupt metadata logs', () => {
   it('gives up a corrupt vote only once the other voters have a leader', async () => {
     await Scenario.play('vote', {}, async (scenario) => {
       scenario.operated.kill(...VOTERS)
-      for (const at of [20, 4116]) scenario.disk(1).flip(`${DATA_DIRECTORY}/${QUORUM_STATE}`, at)
+      scenario.corruptVote(1)
       scenario.flip(2, 6)
       scenario.flip(3, 6)
       await scenario.operated.start(...VOTERS)

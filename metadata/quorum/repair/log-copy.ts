@@ -60,7 +60,7 @@ export interface LogCopy {
   /** The log is known to have been durable up to this offset. */
   readonly recordedEnd: number
   /**
-   * The term of the stored vote, or undefined if the vote is corrupt. The node has acknowledged no
+   * The term of the stored vote, or undefined if the vote is lost. The node has acknowledged no
    * entry of a later term.
    */
   readonly voteTerm: number | undefined
@@ -74,7 +74,12 @@ export interface NodeCopies {
 
 export function scanLogFiles(files: LogFiles): NodeCopies {
   const stateBytes = files.get(QUORUM_STATE)
-  const state = stateBytes?.length ? parseQuorumState(stateBytes) : { term: 0, logEnd: 0 }
+  // The vote is durable before the log is created, so only a node without a log has none.
+  const hasLog = [...files].some(([name, { length }]) => {
+    return name.startsWith(`${METADATA_LOG}/`) && length > 0
+  })
+  const isNew = !stateBytes?.length && !hasLog
+  const state = isNew ? { term: 0, logEnd: 0 } : stateBytes && parseQuorumState(stateBytes)
   const folders = new Set([...files.keys()].map((name) => name.split('/')[0]!))
   folders.delete(QUORUM_STATE)
   folders.delete(METADATA_LOG)
@@ -216,8 +221,8 @@ function withTrustedTerms(
     for (const one of doubtful.length > 0 ? doubtful : pair) dropped.add(one)
   }
   return batches.filter(({ entry }, index) => {
-    // The vote is saved before the log end is recorded, so an entry below the recorded end cannot
-    // have a higher term than the vote.
+    // The log end is recorded together with the term of its last entry, so an entry below the
+    // recorded end cannot have a higher term than the vote.
     const isAhead = state !== undefined && entry.term > state.term && endOf(entry) <= state.logEnd
     return !dropped.has(index) && entry.term >= 0 && !(isAhead && !isConfirmed(index))
   })

@@ -7,7 +7,7 @@
  */
 import { ATTRIBUTES_AT, baseOffsetAt, crcAt } from '../../../log/format/batch-layout.ts'
 import { type Entry, endOf, type Membership } from '../../../raft/messages.ts'
-import { voterIds } from '../../../raft/quorum.ts'
+import { countVotes, voterIds } from '../../../raft/quorum.ts'
 import { membershipOf } from '../raft-log.ts'
 import { readCheckpoint } from '../snapshot-files.ts'
 import type { BadBytes, LogCopy, Position, SnapshotCopy } from './log-copy.ts'
@@ -85,9 +85,27 @@ export class MergedCopies {
     // the best candidate is safe if it is at least as up to date as all voters' logs.
     const membership = lastMembership(best)
     if (membership === undefined) return undefined
-    const others = voterIds(membership).filter((id) => id !== voters.ownId)
-    const logs = [own, ...others.map((id) => voters.logs.get(id))]
-    return logs.every((log) => log !== undefined && this.#covers(best, log)) ? best : undefined
+    const logs = new Map([...voters.logs, [voters.ownId, own]])
+    const ids = [...new Set([voters.ownId, ...voterIds(membership)])]
+    if (own.voteTerm === undefined || !ids.every((id) => logs.has(id))) return undefined
+    const known = ids.map((id) => logs.get(id)!).filter(({ voteTerm }) => voteTerm !== undefined)
+    if (!known.every((log) => this.#covers(best, log))) return undefined
+    if (known.length === ids.length) return best
+    // A voter that lost its vote cannot tell where its log ended. Each committed entry was also on
+    // one of the others, however, if they are a majority.
+    const isUnknown = (id: number) => {
+      const log = logs.get(id)!
+      if (log.voteTerm === undefined || log.recordedEnd === 0) return true
+      // The recorded end has no term, so a longer log of an earlier term proves nothing.
+      return best.term < log.voteTerm && !this.#supersedes(best, log)
+    }
+    return hasKnownMajority(membership, isUnknown) ? best : undefined
+  }
+
+  /** The end and the voters of the most up-to-date complete log. */
+  best(): { readonly endOffset: number; readonly membership: Membership | undefined } {
+    const [best] = this.#candidates()
+    return { endOffset: best?.endOffset ?? 0, membership: best && lastMembership(best) }
   }
 
   /** Returns everything that is left of the log of `copy`, including entries after a gap. */
@@ -206,7 +224,6 @@ export class MergedCopies {
 
   /** Returns true if `log` is at least as up to date as the part of `copy` known to be durable. */
   #covers(log: Candidate, copy: LogCopy): boolean {
-    if (copy.voteTerm === undefined) return false
     if (this.#supersedes(log, copy)) return true
     // Bad bytes past the recorded end that no voter has intact are treated as a torn write.
     const torn = copy.bad.find(({ fromOffset }) => fromOffset >= copy.recordedEnd)?.fromOffset
@@ -221,6 +238,14 @@ export class MergedCopies {
     const endOffset = entry === undefined ? copy.startOffset : endOf(entry)
     return (copy.bad.at(-1)?.fromOffset ?? -1) >= endOffset
   }
+}
+
+/** Returns true if the voters form a quorum without those whose state is unknown. */
+export function hasKnownMajority(
+  membership: Membership,
+  isUnknown: (nodeId: number) => boolean,
+): boolean {
+  return countVotes(membership, ({ nodeId }) => !isUnknown(nodeId)) === 'won'
 }
 
 /** Orders logs by how up to date they are (Raft 5.4.1). */

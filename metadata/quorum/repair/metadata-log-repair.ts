@@ -12,7 +12,6 @@ import { CorruptionError, isShortage } from '../../../base/errors.ts'
 import type { Logger } from '../../../base/logger.ts'
 import { endOf } from '../../../raft/messages.ts'
 import type { MetadataImage } from '../../image/image.ts'
-import { QUORUM_STATE } from '../quorum-state.ts'
 import { checkpointName } from '../snapshot-files.ts'
 import { isIntact, type LogCopy, type NodeCopies, scanLog, scanLogFiles } from './log-copy.ts'
 import {
@@ -26,6 +25,7 @@ import {
 } from './log-files.ts'
 import { type AssembledLog, formatRanges, MergedCopies } from './merge.ts'
 import { brokersIn } from './metadata-salvage.ts'
+import { findObstacle } from './obstacle.ts'
 
 const RETRY_MS = 200
 /** Time for the other nodes to connect, before the repair relies on those that have responded. */
@@ -118,8 +118,7 @@ export class LogRepair {
         }
         const isAlone = peers === undefined || (!hasOtherVoters && peers.nodeIds().length === 0)
         if (isAlone || clock.monotonicMs() - startedMs >= CONNECT_MS) {
-          const logs = new Map([...this.#fetched].map(([id, { copies }]) => [id, copies.current]))
-          const voters = { ownId: this.#deps.nodeId, logs }
+          const voters = { ownId: this.#deps.nodeId, logs: this.#currentLogs(own.current) }
           if (await this.#install(merged.replacementFor(own.current, voters))) return
         }
         if (!(await this.#hasLeader())) leaderlessMs = clock.monotonicMs()
@@ -130,16 +129,23 @@ export class LogRepair {
         }
         await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve))
       }
+      const { problem, remedy } = this.#obstacle(merged, own.current)
+      // With other voters, the caller goes on to replicate the log, and there is nothing to do.
+      throw new CorruptionError(directory, hasOtherVoters ? problem : `${problem}; ${remedy}`)
     } finally {
       this.#fetched.clear()
       peers?.forget()
     }
-    throw new CorruptionError(directory, describe(merged, own.current))
   }
 
   #copies(own: NodeCopies): LogCopy[] {
     const nodes = [own, ...[...this.#fetched.values()].map(({ copies }) => copies)]
     return nodes.flatMap(({ current, quarantined }) => [current, ...quarantined])
+  }
+
+  #currentLogs(own: LogCopy): Map<number, LogCopy> {
+    const logs = new Map([...this.#fetched].map(([id, { copies }]) => [id, copies.current]))
+    return logs.set(this.#deps.nodeId, own)
   }
 
   #merge(own: NodeCopies): MergedCopies {
@@ -189,23 +195,24 @@ export class LogRepair {
     return true
   }
 
+  #silentIds(): number[] {
+    return this.#deps.peers?.nodeIds().filter((id) => !this.#fetched.has(id)) ?? []
+  }
+
+  #obstacle(merged: MergedCopies, own: LogCopy) {
+    return findObstacle({ own, merged, logs: this.#currentLogs(own), silentIds: this.#silentIds() })
+  }
+
   #reportBlocked(merged: MergedCopies, own: LogCopy): void {
-    const { logger, peers } = this.#deps
-    logger.error('Cannot repair the metadata log yet', {
+    const { problem, remedy, ...fields } = this.#obstacle(merged, own)
+    const shortage = this.#shortage
+    this.#deps.logger.error('Cannot repair the metadata log yet', {
       event: 'metadata.repair_blocked',
-      offsets: formatRanges(merged.salvage(own).lost),
-      waitingFor: peers?.nodeIds().filter((id) => !this.#fetched.has(id)),
-      reason: this.#shortage ?? describe(merged, own),
+      ...(shortage === undefined ? fields : { cause: 'shortage', offsets: '' }),
+      waitingFor: this.#silentIds(),
+      reason: shortage ?? `${problem}; ${remedy}`,
     })
   }
-}
-
-function describe(merged: MergedCopies, own: LogCopy): string {
-  const { lost } = merged.salvage(own)
-  const remedy = 'start all other nodes, or use "odradek cluster recover" to accept the loss'
-  if (own.voteTerm === undefined) return `${QUORUM_STATE} is corrupt; ${remedy}`
-  if (lost.length === 0) return `the end of the metadata log is lost; ${remedy}`
-  return `no intact copy of metadata offsets ${formatRanges(lost)} was found; ${remedy}`
 }
 
 /** Finishes a repair that a crash interrupted, by moving the staged replacement log into place. */
