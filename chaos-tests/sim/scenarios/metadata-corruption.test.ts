@@ -56,8 +56,8 @@ class Scenario {
     return `${LOG}/${name}`
   }
 
-  batches(id: number) {
-    const bytes = this.disk(id).readFile(this.file(id, '.log'))
+  batches(id: number, suffix = '.log') {
+    const bytes = this.disk(id).readFile(this.file(id, suffix))
     const batches = []
     for (let at = 0; at < bytes.length; at += batchSizeAt(bytes, at)) {
       const data = bytes.subarray(at, at + batchSizeAt(bytes, at))
@@ -74,6 +74,27 @@ class Scenario {
       const within = this.random.below(this.random.chance(0.5) ? RECORDS_AT : data.length)
       this.disk(id).flip(this.file(id, '.log'), at + within)
     }
+  }
+
+  /** Stops the voters, and leaves each with the same snapshot and only the entries after it. */
+  async keepOnlySnapshot(): Promise<void> {
+    this.operated.kill(...VOTERS)
+    const path = this.file(1, '.checkpoint')
+    const snapshot = this.disk(1).readFile(path)
+    const base = path.slice(LOG.length + 1, LOG.length + 21)
+    for (const id of VOTERS) {
+      const later = this.batches(id).filter(({ offset }) => offset >= Number(base))
+      await this.operated.onDisk(id, async (disk) => {
+        for (const { name } of disk.list(LOG)) await disk.remove(`${LOG}/${name}`)
+        await disk.replaceFile(path, snapshot)
+        await disk.replaceFile(`${LOG}/${base}.log`, Buffer.concat(later.map(({ data }) => data)))
+      })
+    }
+  }
+
+  flipSnapshot(id: number, index: number): void {
+    const { at } = this.batches(id, '.checkpoint').at(index)!
+    this.disk(id).flip(this.file(id, '.checkpoint'), at + RECORDS_AT + 4)
   }
 
   corruptVote(id: number): void {
@@ -193,6 +214,27 @@ describe('simulation: corrupt metadata logs', () => {
       scenario.disk(1).flip(scenario.file(1, '.checkpoint'), 300)
       scenario.disk(2).replace(scenario.file(2, '.checkpoint'), undefined)
       await scenario.expectRepair()
+    })
+  })
+
+  it('repairs a snapshot that is corrupt in a different batch on every node', async () => {
+    await Scenario.play('snapshot-batches', WITH_SNAPSHOTS, async (scenario) => {
+      await scenario.keepOnlySnapshot()
+      for (const id of VOTERS) scenario.flipSnapshot(id, id - 1)
+      await scenario.expectRepair()
+    })
+  })
+
+  it('recovers from the intact batches of a snapshot that no node has whole', async () => {
+    await Scenario.play('snapshot-part', WITH_SNAPSHOTS, async (scenario) => {
+      const { operated } = scenario
+      await scenario.keepOnlySnapshot()
+      for (const id of VOTERS) scenario.flipSnapshot(id, 0)
+      await scenario.expectWait(...VOTERS)
+      operated.kill(...VOTERS)
+      assert.equal((await operated.recover(1)).lost[0]?.isPartial, true)
+      await operated.start(...VOTERS)
+      await scenario.expectTopics()
     })
   })
 

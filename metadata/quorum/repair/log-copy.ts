@@ -41,6 +41,8 @@ export interface SnapshotCopy extends Position {
    * this position.
    */
   readonly bytes: Buffer | undefined
+  /** The file, if it is corrupt. */
+  readonly corruptBytes?: Buffer
 }
 
 /** Bytes of a segment that hold no intact entry. */
@@ -105,8 +107,8 @@ export function scanLog(
     const [offset = 0, term] = path.slice(folder.length).match(/\d+/g)!.map(Number)
     if (term === undefined) segments.push({ baseOffset: offset, bytes })
     else {
-      const isIntact = isIntactCheckpoint(bytes)
-      snapshots.push({ endOffset: offset, term, bytes: isIntact ? bytes : undefined })
+      const file = isIntactCheckpoint(bytes) ? { bytes } : { bytes: undefined, corruptBytes: bytes }
+      snapshots.push({ endOffset: offset, term, ...file })
     }
   }
   const startOffset = segments[0]?.baseOffset ?? 0

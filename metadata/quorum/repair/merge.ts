@@ -8,9 +8,11 @@
 import { ATTRIBUTES_AT, baseOffsetAt, crcAt } from '../../../log/format/batch-layout.ts'
 import { type Entry, endOf, type Membership } from '../../../raft/messages.ts'
 import { countVotes, voterIds } from '../../../raft/quorum.ts'
+import type { MetadataRecord } from '../../image/records.ts'
 import { membershipOf } from '../raft-log.ts'
 import { readCheckpoint } from '../snapshot-files.ts'
 import type { BadBytes, LogCopy, Position, SnapshotCopy } from './log-copy.ts'
+import { type MergedSnapshot, mergeSnapshots } from './snapshot-merge.ts'
 
 const START: Position = { term: 0, endOffset: 0 }
 
@@ -21,6 +23,8 @@ export interface OffsetRange {
   readonly fromOffset: number
   /** Exclusive. */
   readonly toOffset: number
+  /** A snapshot covers the range, and only some of its batches are lost. */
+  readonly isPartial?: boolean
 }
 
 /** A snapshot and the entries after it. Its position is that of the last of them. */
@@ -32,7 +36,11 @@ export interface AssembledLog extends Position {
 export interface SalvagedLog extends AssembledLog {
   /** The offsets that no copy has intact. The entries skip them. */
   readonly lost: readonly OffsetRange[]
+  /** What is left of a corrupt snapshot, if the entries continue from that one. */
+  readonly partial: PartialSnapshot | undefined
 }
+
+type PartialSnapshot = Position & MergedSnapshot
 
 interface Candidate extends AssembledLog {
   readonly history: History
@@ -48,6 +56,7 @@ export class MergedCopies {
   /** All intact entries, by term and then by base offset. */
   readonly #terms = new Map<number, Map<number, Entry>>()
   readonly #snapshots: NonNullable<AssembledLog['snapshot']>[] = []
+  readonly #partialSnapshots: PartialSnapshot[] = []
 
   constructor(copies: readonly LogCopy[]) {
     for (const { entries, snapshots } of copies) {
@@ -55,16 +64,28 @@ export class MergedCopies {
         const ofTerm = this.#terms.get(entry.term) ?? new Map<number, Entry>()
         this.#terms.set(entry.term, ofTerm.set(entry.baseOffset, entry))
       }
-      for (const { bytes, ...position } of snapshots) {
-        if (bytes !== undefined) this.#snapshots.push({ ...position, bytes })
+      for (const { bytes, term, endOffset } of snapshots) {
+        if (bytes !== undefined) this.#snapshots.push({ term, endOffset, bytes })
       }
     }
+    this.#mergeCorruptSnapshots(copies.flatMap(({ snapshots }) => snapshots))
     this.#snapshots.sort((one, other) => one.endOffset - other.endOffset)
     for (const copy of copies) {
       const recognized = copy.bad.flatMap((bad) => this.#lastEntryIn(bad) ?? [])
       const entries = [...copy.entries, ...recognized].sort((a, b) => a.baseOffset - b.baseOffset)
       this.#entries.set(copy, entries)
       this.#histories.set(copy, historyOf(entries, copy.snapshots))
+    }
+  }
+
+  #mergeCorruptSnapshots(all: readonly SnapshotCopy[]): void {
+    for (const { term, endOffset } of all.toSorted(compare)) {
+      const isHere = (other: Position) => compare(other, { term, endOffset }) === 0
+      if (this.#snapshots.some(isHere) || this.#partialSnapshots.some(isHere)) continue
+      const merged = mergeSnapshots(all.filter(isHere).flatMap((one) => one.corruptBytes ?? []))
+      const { bytes } = merged
+      if (bytes === undefined) this.#partialSnapshots.push({ term, endOffset, ...merged })
+      else this.#snapshots.push({ term, endOffset, bytes })
     }
   }
 
@@ -112,9 +133,17 @@ export class MergedCopies {
   salvage(copy: LogCopy): SalvagedLog {
     const history = this.#extend(this.#histories.get(copy)!)
     const snapshot = this.#snapshots.findLast((one) => includes(history, one))
+    const base = snapshot ?? START
+    const partial = this.#partialSnapshots.findLast((one) => {
+      if (!includes(history, one) || one.endOffset <= base.endOffset) return false
+      // A log that still reaches back to the base loses single entries, not batches of records.
+      const isReplaceable = this.#entriesOf(history).some((e) => e.baseOffset === base.endOffset)
+      return !isReplaceable && one.records.some(hasClusterId)
+    })
     const entries: Entry[] = []
     const lost: OffsetRange[] = []
-    let { term, endOffset } = snapshot ?? START
+    if (partial) lost.push({ fromOffset: 0, toOffset: partial.endOffset, isPartial: true })
+    let { term, endOffset } = partial ?? base
     for (const entry of this.#entriesOf(history)) {
       if (entry.baseOffset < endOffset) continue
       if (entry.baseOffset > endOffset) {
@@ -127,7 +156,7 @@ export class MergedCopies {
     const unknown = this.#hasBadEnd(copy) ? this.last(copy).endOffset + 1 : 0
     const toOffset = Math.max(copy.recordedEnd, this.last(copy).endOffset, unknown)
     if (toOffset > endOffset) lost.push({ fromOffset: endOffset, toOffset })
-    return { snapshot, entries, term, endOffset, lost }
+    return { snapshot: partial ? undefined : snapshot, partial, entries, term, endOffset, lost }
   }
 
   /** The last position that `copy` is known to have had. */
@@ -253,6 +282,9 @@ export function compare(one: Position, other: Position): number {
   return one.term - other.term || one.endOffset - other.endOffset
 }
 
+const hasClusterId = (record: MetadataRecord) =>
+  record.type === 'NoOpRecord' && Boolean(record.clusterId)
+
 function includes(history: History, { term, endOffset }: Position): boolean {
   return (history.get(term) ?? -1) >= endOffset
 }
@@ -280,7 +312,9 @@ export function lastMembership({ entries, snapshot }: AssembledLog): Membership 
 
 /** Formats ranges with inclusive ends, as in "40-42, 57". */
 export function formatRanges(ranges: readonly OffsetRange[]): string {
-  const format = ({ fromOffset, toOffset }: OffsetRange) =>
-    toOffset - fromOffset > 1 ? `${fromOffset}-${toOffset - 1}` : `${fromOffset}`
+  const format = ({ fromOffset, toOffset, isPartial }: OffsetRange) => {
+    const range = toOffset - fromOffset > 1 ? `${fromOffset}-${toOffset - 1}` : `${fromOffset}`
+    return isPartial ? `${range} (part of their snapshot)` : range
+  }
   return ranges.map(format).join(', ')
 }

@@ -11,6 +11,7 @@ import { readCheckpoint } from '../snapshot-files.ts'
 import { isIntact, type LogCopy, type Position, scanLogFiles } from './log-copy.ts'
 import { readLogFiles } from './log-files.ts'
 import { compare, lastMembership, MergedCopies, type OffsetRange } from './merge.ts'
+import { mergeSnapshots } from './snapshot-merge.ts'
 
 export interface SalvagedMetadata extends Position {
   readonly image: MetadataImage
@@ -35,7 +36,8 @@ export function salvageMetadata(disk: Disk, directory: string): SalvagedMetadata
   if (newest === current && isIntact(current)) return undefined
   const log = merged.salvage(newest)
   const builder = new ImageBuilder(EMPTY_IMAGE)
-  for (const record of recordsOf(log.snapshot?.bytes, log.entries)) {
+  const partial = withoutEmptyTopics(log.partial?.records ?? [])
+  for (const record of recordsOf(log.snapshot?.bytes, log.entries, partial)) {
     try {
       builder.replay(record)
     } catch (error) {
@@ -46,8 +48,17 @@ export function salvageMetadata(disk: Disk, directory: string): SalvagedMetadata
   }
   const { term, endOffset, lost } = log
   const { image } = builder.finish(endOffset - 1, 0)
-  const membership = lastMembership(log)
+  const membership = lastMembership(log) ?? log.partial?.membership
   return { image, term, endOffset, lost, membership, voteTerm: current.voteTerm }
+}
+
+/** A batch of a snapshot can end between a topic and its first partition. */
+function withoutEmptyTopics(records: readonly MetadataRecord[]): MetadataRecord[] {
+  return records.filter((record, index) => {
+    const next = records[index + 1]
+    if (record.type !== 'TopicRecord') return true
+    return next?.type === 'PartitionRecord' && next.topicId === record.topicId && !next.partitionId
+  })
 }
 
 /** Returns the latest intact registration of each broker. They hold the addresses of the nodes. */
@@ -55,8 +66,10 @@ export function brokersIn(copies: readonly LogCopy[]): MetadataImage['brokers'] 
   const latest = new Map<number, RecordOf<'RegisterBrokerRecord'>>()
   for (const { snapshots, entries } of copies) {
     const snapshot = snapshots.findLast(({ bytes }) => bytes !== undefined)
+    const corrupt = snapshots.flatMap(({ corruptBytes }) => corruptBytes ?? [])
+    const partial = corrupt.flatMap((bytes) => mergeSnapshots([bytes]).records)
     try {
-      for (const record of recordsOf(snapshot?.bytes, entries)) {
+      for (const record of recordsOf(snapshot?.bytes, entries, partial)) {
         if (record.type !== 'RegisterBrokerRecord') continue
         const epoch = latest.get(record.brokerId)?.brokerEpoch ?? -1
         if (record.brokerEpoch > epoch) latest.set(record.brokerId, record)
@@ -74,7 +87,9 @@ export function brokersIn(copies: readonly LogCopy[]): MetadataImage['brokers'] 
 function* recordsOf(
   snapshot: Buffer | undefined,
   entries: readonly Entry[],
+  ofCorruptSnapshot: readonly MetadataRecord[],
 ): Generator<MetadataRecord> {
+  yield* ofCorruptSnapshot
   if (snapshot !== undefined) yield* readCheckpoint('snapshot', snapshot).records
   for (const { kind, data } of entries) {
     if (kind !== 'normal') continue
