@@ -90,7 +90,9 @@ export interface CorruptionTracker {
   onSuspect: (() => void) | undefined
   readonly suspects: Segment[]
   readonly ranges: readonly CorruptRange[]
+  readonly unverifiedRanges: readonly CorruptRange[]
   suspect(segment: Segment): void
+  suspectRange(range: CorruptRange): void
   readLimit(offset: number): number
   hasUndecided(fromOffset: number, toOffset: number): boolean
   verify(segment: Segment): Promise<Verification | undefined>

@@ -244,6 +244,16 @@ export class PartitionLog implements CleanableLog {
     return this.#state.corruption.suspects.length > 0
   }
 
+  /** Has the next repair verify the segments that overlap the range. */
+  suspectRange(range: CorruptRange): void {
+    this.#state.corruption.suspectRange(range)
+  }
+
+  /** The offsets of the suspect segments that have not been verified yet. */
+  get unverifiedRanges(): readonly CorruptRange[] {
+    return this.#state.corruption.unverifiedRanges
+  }
+
   /** Sets the function that is called when a reader of any kind finds corruption. */
   onCorruption(listener: (() => void) | undefined): void {
     this.#state.corruption.onSuspect = listener

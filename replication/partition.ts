@@ -711,7 +711,14 @@ export class Partition
 
   /** Sets the ranges that may be dropped if no replica has an intact copy. */
   allowSkipping(ranges: readonly CorruptRange[]): void {
+    const added = ranges.filter(({ fromOffset, toOffset }) => {
+      return !this.skippable.some(
+        (one) => one.fromOffset === fromOffset && one.toOffset === toOffset,
+      )
+    })
     this.skippable = ranges
+    // No reader may have come across the corruption since this node started.
+    for (const range of added) this.log.suspectRange(range)
     if (ranges.length > 0) this.#repair.start()
   }
 

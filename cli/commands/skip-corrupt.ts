@@ -3,8 +3,10 @@ import type { Command } from 'commander'
 import { delay } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
 import { parseSkipRange, SKIP_RANGES } from '../../config/skip-ranges.ts'
+import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { type Cluster, check } from '../../kafka/client/cluster.ts'
+import { ClientError } from '../../kafka/client/connection.ts'
 import { healthOfNode, type NodeHealth } from '../client/node-health.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
@@ -32,6 +34,9 @@ interface Target {
   /** The partition as health findings name it. */
   readonly resource: string
   readonly replicas: readonly number[]
+  readonly topic: string
+  /** The range as it appears in the topic setting. */
+  readonly value: string
   readonly range: { readonly fromOffset: number; readonly toOffset: number }
 }
 
@@ -76,7 +81,8 @@ async function skip(
   const what = `corrupt records at ${noun} ${offsets} of ${topic}:${index}`
   await ask(`permanently drop the ${what}?`, yes === true)
   await alterSkipRanges(cluster, topic, APPEND, value)
-  const target = { resource: `${topic}-${index}`, replicas: partition.replicaNodes, range }
+  const resource = `${topic}-${index}`
+  const target = { resource, replicas: partition.replicaNodes, range, topic, value }
   if (partition.offlineReplicas.length === 0 && (await waitUntilIntact(cluster, target))) {
     // A range that stayed in the setting would also drop records that become corrupt later.
     await alterSkipRanges(cluster, topic, SUBTRACT, value)
@@ -112,12 +118,31 @@ async function waitUntilIntact(cluster: Cluster, target: Target): Promise<boolea
     await delay(clock, POLL_MS)
     const { brokers } = await brokersOf(cluster)
     const replicas = brokers.filter(({ brokerId }) => target.replicas.includes(brokerId))
+    // A replica verifies the range once it has the setting. Until then, its silence means nothing.
+    const live = replicas.filter(({ isFenced }) => !isFenced)
+    const informed = await Promise.all(live.map((one) => hasSetting(cluster, one.brokerId, target)))
     const nodes = await Promise.all(replicas.map((broker) => healthOfNode(cluster, broker)))
     const checked = nodes.filter(({ status }) => status === 'checked')
     if (checked.length < target.replicas.length) return false
+    if (informed.includes(false)) continue
     if (!nodes.some((node) => mayBeCorrupt(node, target))) return true
   }
   return false
+}
+
+async function hasSetting(cluster: Cluster, nodeId: number, target: Target): Promise<boolean> {
+  const resource = { resourceType: TOPIC_RESOURCE, resourceName: target.topic }
+  try {
+    const { results } = await cluster.request(nodeId, describeConfigs, {
+      resources: [{ ...resource, configurationKeys: [SKIP_RANGES] }],
+      includeSynonyms: false,
+    })
+    const ranges = results[0]?.configs[0]?.value?.split(',') ?? []
+    return ranges.some((range) => range.trim() === target.value)
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error
+    return false
+  }
 }
 
 /** A node lists only its first findings, and only the first ranges of each. */

@@ -33,6 +33,26 @@ export class Corruption {
     if (isNew) this.onSuspect?.()
   }
 
+  /** Has the segments that overlap the range verified, without any sign of a fault. */
+  suspectRange({ fromOffset, toOffset }: CorruptRange): void {
+    for (const segment of this.#state.segments) {
+      if (segment.baseOffset < toOffset && this.#endOf(segment) > fromOffset) this.suspect(segment)
+    }
+  }
+
+  /** The offsets of the segments that await verification, in order. */
+  get unverifiedRanges(): CorruptRange[] {
+    return this.suspects
+      .filter(({ needsVerification }) => needsVerification)
+      .map((segment) => ({ fromOffset: segment.baseOffset, toOffset: this.#endOf(segment) }))
+  }
+
+  #endOf(segment: Segment): number {
+    const state = this.#state
+    const next = state.segments[state.segmentIndexOf(segment.baseOffset) + 1]
+    return next?.baseOffset ?? state.writtenOffset
+  }
+
   /** The segments that are corrupt or await verification, in offset order. */
   get suspects(): Segment[] {
     if (this.#suspects === undefined) return []

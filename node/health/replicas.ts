@@ -28,7 +28,7 @@ export function* replicaSymptoms(sources: ReplicaSources): Generator<Symptom> {
         yield notOpen(sources, name, index)
         continue
       }
-      if (replica.log.corruptRanges.length > 0) yield* corruption(replica)
+      if (replica.log.needsRepair) yield* corruption(replica)
       if (replica.state === 'failed' || replica.isWaitingForSpace) yield offline(replica)
       if (leader !== nodeId) continue
       const blocked = blockedWrites(replica)
@@ -85,10 +85,28 @@ function offline(replica: Partition): Symptom {
   return { kind: 'replica-offline', resource: nameOf(replica), graceMs: 0, explain }
 }
 
+/** Keeps `skip-corrupt` waiting until the replica knows whether the skipped range is corrupt. */
+function pendingVerification(replica: Partition): Symptom | undefined {
+  const { log, skippable } = replica
+  const unverified = log.unverifiedRanges
+  const isPending = skippable.some(({ fromOffset, toOffset }) => {
+    return unverified.some((one) => one.fromOffset < toOffset && one.toOffset > fromOffset)
+  })
+  if (!isPending) return undefined
+  const explain = (): Explanation => ({
+    offsets: '...',
+    evidence: `The offsets in corrupt.skip.ranges are being verified in ${log.directory}.`,
+    action: 'Wait for the verification to finish.',
+  })
+  return { kind: 'corrupt-records', resource: nameOf(replica), graceMs: 0, explain }
+}
+
 function* corruption(replica: Partition): Generator<Symptom> {
   const { topic, index, log } = replica
   const ranges = log.corruptRanges.filter(({ toOffset }) => toOffset > log.logStartOffset)
-  if (ranges.length === 0) return
+  const verifying = pendingVerification(replica)
+  if (verifying !== undefined) yield verifying
+  if (verifying !== undefined || ranges.length === 0) return
   const explain = (): Explanation => {
     const listed = ranges.slice(0, LISTED_RANGES_MAX).map(({ fromOffset, toOffset }) => {
       return toOffset - fromOffset > 1 ? `${fromOffset}-${toOffset - 1}` : `${fromOffset}`

@@ -119,6 +119,18 @@ describe('chaos-tests/sim: corruption', () => {
     },
   )
 
+  story('a skipped range is verified, although no reader has found it', async (topic, all) => {
+    await topic.write(60)
+    await topic.stop(ALL, 'clean')
+    await all.start(...ALL)
+    await all.cluster.sim.runFor(20_000)
+    for (const id of ALL) topic.flip(id, 30)
+    await topic.configure({ 'corrupt.skip.ranges': '0:30-30' })
+    await all.cluster.sim.runFor(2000)
+    await topic.configure({ 'corrupt.skip.ranges': '' })
+    assert.deepEqual(await topic.read(), topic.values.toSpliced(30, 1))
+  })
+
   story('a deleted segment of a compacted log is not taken for a gap', async (topic, all) => {
     await topic.configure(COMPACTED)
     await topic.write(40)

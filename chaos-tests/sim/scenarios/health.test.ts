@@ -15,6 +15,7 @@ import { AppendOutcome } from '../../../log/append-outcome.ts'
 import { encodeBatch } from '../../../log/format/records.ts'
 import { noOpRecord } from '../../../metadata/image/records.ts'
 import { type FindingKind, LISTED_PER_KIND_MAX, Symptoms } from '../../../node/health/findings.ts'
+import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import { Operated } from './operated-cluster.ts'
 
 /** Node 1, which the client asks first, holds no replica of `orders`. */
@@ -218,6 +219,22 @@ describe('chaos-tests/sim: health findings', () => {
       const finding = await expectFinding(all, 'corrupt-records', 'single-0', 4)
       assert.equal(finding.offsets, '0-4')
       assert.ok(finding.action.includes('odradek partition skip-corrupt single:0 --offsets 0-4'))
+    })
+
+    scenario('is reported while a skipped range awaits verification', async (all) => {
+      await all.make('single', [4])
+      await all.write('single', 5)
+      const { partitions } = all.node(4).running!
+      partitions.find('single', 0)!.allowSkipping([{ fromOffset: 2, toOffset: 3 }])
+      const coordinators = { phase: () => undefined }
+      const store = { failedLogs: () => [], isMissing: () => false }
+      const symptoms = () => [...replicaSymptoms({ nodeId: 4, partitions, coordinators, store })]
+      assert.deepEqual(
+        symptoms().map(({ kind, resource }) => [kind, resource]),
+        [['corrupt-records', 'single-0']],
+      )
+      await wait(all, 1000)
+      assert.deepEqual(symptoms(), [])
     })
 
     scenario('is quiet once another replica has repaired the range', async (all) => {
