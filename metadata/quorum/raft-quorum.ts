@@ -47,7 +47,7 @@ import {
   type VoterState,
 } from './quorum.ts'
 import { describeGroup } from './quorum-description.ts'
-import { RaftLog, type RaftLogOptions } from './raft-log.ts'
+import { METADATA_LOG, RaftLog, type RaftLogOptions } from './raft-log.ts'
 import { LogRepair, type RepairPeers } from './repair/metadata-log-repair.ts'
 import { takeSnapshot } from './snapshot-writer.ts'
 
@@ -246,7 +246,11 @@ export class RaftQuorum implements MetadataQuorum {
       await log.close()
       throw new UserError(`${directory}: ${LOST_METADATA}`)
     } catch (error) {
-      if (!(error instanceof CorruptionError) || !hasOthers || this.#isStopped) throw error
+      if (!(error instanceof CorruptionError) || this.#isStopped) throw error
+      if (!hasOthers) {
+        const isMissing = !disk.exists(`${directory}/${METADATA_LOG}`)
+        throw isMissing ? new UserError(`${directory}: ${LOST_METADATA}`) : error
+      }
       this.#directoryId = newUuid(random)
       this.#isReplaced = true
       logger.error('Quarantining the metadata log; replicating it again without a vote', {
