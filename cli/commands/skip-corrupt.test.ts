@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mayBeCorrupt } from './skip-corrupt.ts'
+import { mayBeCorrupt, partlyCoveredLoss } from './skip-corrupt.ts'
 
 const TARGET = { resource: 'orders-0', range: { fromOffset: 20, toOffset: 30 } }
 
@@ -15,6 +15,20 @@ describe('cli/commands/skip-corrupt', () => {
     assert.deepEqual(['20', '29', '5,15-20', '0-99'].map(waitsFor), [true, true, true, true])
     assert.deepEqual(['19', '30', '0-19,30-39', '30,...'].filter(waitsFor), [])
     assert.equal(mayBeCorrupt(reporting('orders-1', '20'), TARGET), false)
+  })
+
+  it('names a loss on all replicas that the range covers only in part', () => {
+    const loss = (...offsets: string[]) => {
+      return partlyCoveredLoss(
+        offsets.map((one) => reporting('orders-0', one)),
+        TARGET,
+      )
+    }
+    assert.equal(loss('5,15-20', '15-20'), '15-20')
+    assert.equal(loss('0-99', '0-99'), '0-99')
+    assert.equal(loss('20-29', '20-29'), undefined)
+    assert.equal(loss('0-99', '25'), undefined)
+    assert.equal(loss('...', '...'), undefined)
   })
 
   it('waits if the range may be among those that a node does not list', () => {

@@ -83,7 +83,16 @@ async function skip(
   await alterSkipRanges(cluster, topic, APPEND, value)
   const resource = `${topic}-${index}`
   const target = { resource, replicas: partition.replicaNodes, range, topic, value }
-  if (partition.offlineReplicas.length === 0 && (await waitUntilIntact(cluster, target))) {
+  const outcome =
+    partition.offlineReplicas.length > 0 ? false : await waitForReplicas(cluster, target)
+  if (typeof outcome === 'string') {
+    await alterSkipRanges(cluster, topic, SUBTRACT, value)
+    throw new UserError(
+      `Offsets ${outcome} of ${topic}:${index} are corrupt on every replica, and can only be ` +
+        `dropped together: use --offsets ${outcome}`,
+    )
+  }
+  if (outcome) {
     // A range that stayed in the setting would also drop records that become corrupt later.
     await alterSkipRanges(cluster, topic, SUBTRACT, value)
     printStatus(`No replica has ${what} any more.`)
@@ -110,8 +119,11 @@ async function alterSkipRanges(
   for (const { errorCode, errorMessage } of responses) check(errorCode, errorMessage ?? topic)
 }
 
-/** Returns false if a replica cannot be asked, or still reports the range after `WAIT_MS`. */
-async function waitUntilIntact(cluster: Cluster, target: Target): Promise<boolean> {
+/**
+ * Returns true once no replica reports the range, and false if a replica cannot be asked or still
+ * reports it after `WAIT_MS`. Returns the offsets of a loss that the range covers only in part.
+ */
+async function waitForReplicas(cluster: Cluster, target: Target): Promise<boolean | string> {
   const { clock } = cluster
   const deadlineMs = clock.monotonicMs() + WAIT_MS
   while (clock.monotonicMs() < deadlineMs) {
@@ -126,6 +138,8 @@ async function waitUntilIntact(cluster: Cluster, target: Target): Promise<boolea
     if (checked.length < target.replicas.length) return false
     if (informed.includes(false)) continue
     if (!nodes.some((node) => mayBeCorrupt(node, target))) return true
+    const loss = partlyCoveredLoss(nodes, target)
+    if (loss !== undefined) return loss
   }
   return false
 }
@@ -143,6 +157,25 @@ async function hasSetting(cluster: Cluster, nodeId: number, target: Target): Pro
     if (!(error instanceof ClientError)) throw error
     return false
   }
+}
+
+/** Returns a corrupt range that all replicas report and that `range` covers only in part. */
+export function partlyCoveredLoss(
+  nodes: readonly NodeHealth[],
+  { resource, range }: Pick<Target, 'resource' | 'range'>,
+): string | undefined {
+  const reported = nodes.map(({ findings }) => {
+    const finding = findings.find((one) => {
+      return one.kind === 'corrupt-records' && one.resource === resource
+    })
+    return finding?.offsets.split(',') ?? []
+  })
+  return reported[0]?.find((listed) => {
+    const [first = 0, last = first] = listed.split('-').map(Number)
+    const overlaps = first < range.toOffset && last >= range.fromOffset
+    const isCovered = first >= range.fromOffset && last < range.toOffset
+    return overlaps && !isCovered && reported.every((others) => others.includes(listed))
+  })
 }
 
 /** A node lists only its first findings, and only the first ranges of each. */

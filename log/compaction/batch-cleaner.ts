@@ -223,7 +223,9 @@ export class BatchCleaner {
   /** Drops a batch, leaving an empty one if it carries a producer's last sequence number. */
   #drop(source: Buffer, position: number, count: number, sink: BatchSink): void {
     this.#options.tally.droppedRecords += count
-    if (!this.#isLastOfProducer(source, position)) return
+    // The placeholder of a skipped range may be the last batch of the log (placeholders.ts).
+    const isPlaceholder = count === 0 && producerIdAt(source, position) < 0
+    if (!isPlaceholder && !this.#isLastOfProducer(source, position)) return
     const batch = emptyBatch(source, position)
     assert(
       lastOffsetAt(batch, 0) === lastOffsetAt(source, position),

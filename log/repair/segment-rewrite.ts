@@ -13,6 +13,7 @@ import type { Segment } from '../segment/segment.ts'
 import { MISPLACED_BYTES } from '../truncation.ts'
 import type { Donors, Miss } from './donors.ts'
 import { lostMarkers } from './lost-markers.ts'
+import { placeholders } from './placeholders.ts'
 import type { Donation } from './range-messages.ts'
 import { replayTransactions } from './transaction-state.ts'
 import { isPossibleGap } from './verification.ts'
@@ -78,8 +79,8 @@ export class SegmentRewrite {
       }
       while (offset < hole.toOffset) {
         const result = await this.#fetch(offset, hole.toOffset, 0, hole)
-        if (result.records !== undefined || this.#skipEnd(offset, result) > offset) return true
-        offset = this.#nextChance(offset, result)
+        if (result.records !== undefined || this.#maySkip(offset, result, hole)) return true
+        offset = result.retryOffset
       }
     }
     return false
@@ -190,25 +191,26 @@ export class SegmentRewrite {
     return !isKnownLoss && isPossibleGap(this.#deps.state, this.#deps.segment, offset)
   }
 
-  #skipEnd(offset: number, miss: Miss): number {
-    const { retryOffset, isCertain } = miss
-    if (!isCertain) return offset
-    if (this.#isGap(offset, miss)) return retryOffset
-    const range = this.#skippableAt(offset)
-    return range === undefined ? offset : Math.min(range.toOffset, retryOffset)
-  }
-
-  /** The next offset after `offset` that a donor may have, or that may be skipped. */
-  #nextChance(offset: number, { retryOffset }: Miss): number {
-    const starts = this.#deps.skippable.map(({ fromOffset }) => fromOffset)
-    return Math.min(retryOffset, ...starts.filter((start) => start > offset))
+  /**
+   * Only all of a miss is skipped. A gap next to a remaining hole would become part of that hole
+   * again, and the segment would be rewritten forever.
+   */
+  #maySkip(fromOffset: number, miss: Miss, hole: Stretch): boolean {
+    if (!miss.isCertain) return false
+    if (this.#isGap(fromOffset, miss)) return true
+    for (let offset = fromOffset; offset < Math.min(miss.retryOffset, hole.toOffset); ) {
+      const range = this.#skippableAt(offset)
+      if (range === undefined) return false
+      offset = range.toOffset
+    }
+    return true
   }
 
   async #skip(miss: Miss, hole: Stretch): Promise<boolean> {
     const { state, segment } = this.#deps
     const fromOffset = this.#offset
-    const toOffset = Math.min(this.#skipEnd(fromOffset, miss), hole.toOffset)
-    if (toOffset === fromOffset) return false
+    if (!this.#maySkip(fromOffset, miss, hole)) return false
+    const toOffset = Math.min(miss.retryOffset, hole.toOffset)
     this.#offset = toOffset
     const range = { fromOffset, toOffset }
     if (this.#isGap(fromOffset, miss)) {
@@ -221,6 +223,8 @@ export class SegmentRewrite {
     const markers = await lostMarkers(state, segment, range, producers)
     this.#checkCurrent()
     await this.#write(markers)
+    const rest = { fromOffset: Math.max(fromOffset, this.#endOffset), toOffset }
+    await this.#write(placeholders(state, segment, rest))
     this.skipped.push(range)
     return true
   }
@@ -231,7 +235,7 @@ export class SegmentRewrite {
    */
   async #leaveHole(hole: Stretch, miss: Miss, hasMarked: boolean): Promise<void> {
     const fromOffset = this.#offset
-    const toOffset = Math.min(this.#nextChance(fromOffset, miss), hole.toOffset)
+    const toOffset = Math.min(miss.retryOffset, hole.toOffset)
     this.unavailable.push({ fromOffset, toOffset })
     this.#offset = this.#endOffset = toOffset
     this.#target.appendInvalid(FILLER)

@@ -119,7 +119,8 @@ function* corruption(replica: Partition): Generator<Symptom> {
       action:
         'The repair is automatic; bring all replicas online so ' +
         'that it can use their copies. Only ' +
-        'if every replica reports the same offsets, restore a backup or give them up with ' +
+        'if every replica reports the same offsets or has not reached them, ' +
+        'restore a backup or give them up with ' +
         `\`odradek partition skip-corrupt ${topic}:${index} --offsets ${listed[0]}\`.`,
     }
   }
@@ -138,7 +139,11 @@ function blockedWrites(replica: Partition): Symptom | undefined {
         `min.insync.replicas is ${minIsr}.`,
       action:
         'Bring back the replicas on nodes ' +
-        `[${replica.replicas.filter((id) => !isr.includes(id))}].`,
+        `[${replica.replicas.filter((id) => !isr.includes(id))}].` +
+        (replica.log.corruptRanges.length > 0
+          ? " If they are running, they cannot fetch past the leader's corrupt records: see the " +
+            'corrupt-records finding of this partition.'
+          : ''),
     })
     return { kind, resource: nameOf(replica), graceMs: 0, explain }
   }

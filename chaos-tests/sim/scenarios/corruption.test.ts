@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { partitionOf } from '../../../coordinator/runtime.ts'
+import { Producer } from '../../../kafka/client/producer.ts'
 import { CorruptedTopic } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'
 
@@ -129,6 +130,56 @@ describe('chaos-tests/sim: corruption', () => {
     await all.cluster.sim.runFor(2000)
     await topic.configure({ 'corrupt.skip.ranges': '' })
     assert.deepEqual(await topic.read(), topic.values.toSpliced(30, 1))
+  })
+
+  story('a lagging follower rejoins once the end of the log is skipped', async (topic, all) => {
+    await topic.write(10)
+    all.kill(3)
+    await topic.write(10)
+    await topic.stop([1, 2], 'clean')
+    for (const id of [1, 2]) topic.flip(id, 19)
+    await all.start(...ALL)
+    await topic.configure({ 'corrupt.skip.ranges': '0:19-19' })
+    await all.until('the follower is in sync', () => topic.replica(3)?.logEndOffset === 20)
+    assert.deepEqual(await topic.read(), topic.values.slice(0, 19))
+  })
+
+  story('a producer continues after its last batch is skipped', async (topic, all) => {
+    await topic.configure({ 'segment.ms': '600000' })
+    const client = all.connect()
+    const producer = new Producer(client, { deliveryTimeoutMs: 30_000 })
+    const send = (value: string) => {
+      return all.ask(producer.send('t', [{ value: Buffer.from(value.repeat(50)), partition: 0 }]))
+    }
+    for (const value of ['a', 'b']) await send(value)
+    await topic.write(1)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) topic.flip(id, 1)
+    await all.start(...ALL)
+    await topic.configure({ 'corrupt.skip.ranges': '0:1-1' })
+    await all.cluster.sim.runFor(3000)
+    const sequences = ALL.map((id) => {
+      return topic
+        .replica(id)!
+        .log.activeProducers()
+        .map(({ lastSequence }) => lastSequence)
+    })
+    assert.deepEqual(sequences.flat().sort(), [0, 0, 0, 1, 1, 1])
+    await send('c')
+    await all.ask(client.close())
+  })
+
+  story('a range that covers part of a loss is not applied over and over', async (topic, all) => {
+    await topic.write(20)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) for (const offset of [10, 11, 12]) topic.flip(id, offset)
+    await all.start(...ALL)
+    await topic.configure({ 'corrupt.skip.ranges': '0:11-11' })
+    await all.cluster.sim.runFor(3000)
+    assert.deepEqual(topic.events(1, 'log.range_skipped'), [])
+    await topic.configure({ 'corrupt.skip.ranges': '0:11-11,0:10-10,0:12-12' })
+    await all.cluster.sim.runFor(3000)
+    assert.deepEqual(await topic.read(), topic.values.toSpliced(10, 3))
   })
 
   story('a deleted segment of a compacted log is not taken for a gap', async (topic, all) => {
