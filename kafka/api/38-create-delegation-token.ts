@@ -52,7 +52,7 @@ export const createDelegationToken: Api<typeof request, typeof response> = defin
   response,
   requiredAcls: { within: [{ to: 'createTokens', on: 'user' }] },
   names: (request) => [`a token of ${ownerOf(request) ?? 'the sender'}`],
-  handle(context, request) {
+  async handle(context, request) {
     const { principal, reauthentication, permissions, broker } = context
     // A token must not create another token, or its expiry would be meaningless.
     if (reauthentication?.isByToken === true || principal === ANONYMOUS) {
@@ -62,10 +62,17 @@ export const createDelegationToken: Api<typeof request, typeof response> = defin
     if (owner !== principal && !permissions.check('createTokens', 'user', owner)) {
       return noToken(DELEGATION_TOKEN_AUTHORIZATION_FAILED)
     }
-    return broker.controller.ask(createDelegationToken, request, context)
+    const token = await broker.controller.ask(createDelegationToken, request, context)
+    return tokenForVersion(token, context.apiVersion)
   },
   errorResponse: (_context, _request, { errorCode }) => noToken(errorCode),
 })
+
+/** Clears the token's requester for versions before v3, which cannot encode it. */
+export function tokenForVersion<T extends object>(token: T, version: number): T {
+  if (version >= 3) return token
+  return { ...token, tokenRequesterPrincipalType: '', tokenRequesterPrincipalName: '' }
+}
 
 /** Returns a principal such as `User:alice`, or undefined if the requester is the owner. */
 export function ownerOf({

@@ -1,6 +1,7 @@
 // DescribeDelegationToken, v1-3
 // v2 flexible; v3 token requester (KIP-373)
 import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, NONE } from '../../wire/errors.ts'
+import { tokenForVersion } from './38-create-delegation-token.ts'
 import { defineApi } from './define.ts'
 import { request, response } from './messages/41-describe-delegation-token.ts'
 
@@ -19,7 +20,7 @@ export const describeDelegationToken = defineApi({
       { to: 'describeTokens', on: 'user' },
     ],
   },
-  handle({ broker, principal, reauthentication, permissions, nowMs }, { owners }) {
+  handle({ broker, principal, reauthentication, permissions, nowMs, apiVersion }, { owners }) {
     if (reauthentication?.isByToken === true) {
       return { errorCode: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, tokens: [] }
     }
@@ -38,6 +39,6 @@ export const describeDelegationToken = defineApi({
         permissions.allows('describeTokens', 'user', owner)
       )
     })
-    return { errorCode: NONE, tokens }
+    return { errorCode: NONE, tokens: tokens.map((token) => tokenForVersion(token, apiVersion)) }
   },
 })
