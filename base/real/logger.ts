@@ -17,13 +17,15 @@ interface PinoLike {
   info(fields: LogFields, message: string): void
   warn(fields: LogFields, message: string): void
   error(fields: LogFields, message: string): void
-  child(fields: LogFields): PinoLike
+  child(fields: LogFields, options?: { readonly level: LogLevel }): PinoLike
+  readonly level: string
 }
 
 const NO_FIELDS: LogFields = {}
 
 class RealLogger implements Logger {
   readonly #pino: PinoLike
+  #audit: PinoLike | undefined
 
   constructor(inner: PinoLike) {
     this.#pino = inner
@@ -34,11 +36,11 @@ class RealLogger implements Logger {
   }
 
   info(message: string, fields: LogFields = NO_FIELDS): void {
-    this.#pino.info(fields, message)
+    this.#pinoFor(fields).info(fields, message)
   }
 
   warn(message: string, fields: LogFields = NO_FIELDS): void {
-    this.#pino.warn(fields, message)
+    this.#pinoFor(fields).warn(fields, message)
   }
 
   error(message: string, fields: LogFields = NO_FIELDS): void {
@@ -47,6 +49,13 @@ class RealLogger implements Logger {
 
   child(fields: LogFields): Logger {
     return new RealLogger(this.#pino.child(fields))
+  }
+
+  /** Audit lines bypass the level, so that a quieter log does not lose the audit trail. */
+  #pinoFor(fields: LogFields): PinoLike {
+    if (fields['audit'] === undefined || this.#pino.level === 'silent') return this.#pino
+    this.#audit ??= this.#pino.child(NO_FIELDS, { level: 'info' })
+    return this.#audit
   }
 }
 

@@ -13,7 +13,7 @@ import { SimRandom } from '../sim/random.ts'
 import { SimWorld } from '../sim/world.ts'
 import { skipWithoutIpv6 } from '../testing/ipv6.ts'
 import { skip } from '../testing/skip.ts'
-import { asStorageError, withRetries, RealDisk } from './disk.ts'
+import { asStorageError, RealDisk, withRetries } from './disk.ts'
 import { realKvStores } from './kv.ts'
 import { isSameStart, startBySystem } from './lock.ts'
 import { realLogger } from './logger.ts'
@@ -295,6 +295,18 @@ describe('base/real', () => {
       const line = JSON.parse(lines[0] ?? '') as { time: string }
       assert.deepEqual(Object.keys(line), ['level', 'time', 'msg'])
       assert.ok(!Number.isNaN(Date.parse(line.time)))
+    })
+
+    it('writes audit lines at every level except silent', () => {
+      for (const level of ['debug', 'info', 'warn', 'error', 'silent'] as const) {
+        const lines: string[] = []
+        const destination = { write: (line: string) => lines.push(line) }
+        const logger = realLogger({ level, destination }).child({ node: 1 })
+        logger.info('changed', { audit: 'change' })
+        logger.warn('denied', { audit: 'refusal' })
+        const logged = lines.map((line) => JSON.parse(line)).map((one) => [one.level, one.node])
+        assert.equal(logged.join(' '), level === 'silent' ? '' : 'info,1 warn,1', level)
+      }
     })
   })
 
