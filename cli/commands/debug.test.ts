@@ -114,6 +114,9 @@ describe('cli/commands/debug', () => {
       'Authorization: Basic hunter2',
       'tool --password hunter2',
       'GET https://me:hunter2@example.com/',
+      'GET https://example.com/keys?a=1&sig=hunter2 failed',
+      'GET https://example.com/keys#hunter2',
+      'GET https://me:hun?ter2@example.com/',
       'rejected eyJhbGc.eyJzdWI.hunter2',
       'hunter2\n-----END PRIVATE KEY-----',
       '-----BEGIN PRIVATE KEY-----\r\nhunter2',
@@ -121,6 +124,13 @@ describe('cli/commands/debug', () => {
     ]
     for (const line of lines) assert.doesNotMatch(withoutSecrets(line), /ter2/, line)
     assert.equal(JSON.parse(withoutSecrets(lines[0]!)).n, 1)
+    const url = 'https://example.com/keys?'
+    for (const wrap of [(text: string) => text, JSON.stringify]) {
+      const json = (query: string) => wrap(JSON.stringify({ url: url + query, n: 1 }))
+      assert.equal(withoutSecrets(json('api_key=hunter2')), json('(hidden)'))
+    }
+    const setting = `sasl.oauthbearer.jwks.endpoint.url=${url}`
+    assert.equal(withoutSecretSettings(`${setting}api_key=hunter2`), `${setting}(hidden)`)
     assert.equal(withoutSecrets('12 records, node 3'), '12 records, node 3')
   })
 

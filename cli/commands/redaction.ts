@@ -30,6 +30,8 @@ const SECRETS: readonly RegExp[] = [
   new RegExp(`(--[\\w-]{0,40}(?:password|secret|token)[ \\t]+)(?:${VALUE})`, 'gi'),
   /(\b(?:Basic|Bearer) )[\w+/.~=-]{8,}/g,
   /(:\/\/)[^\s/"]+(?=@)/g,
+  // Any parameter in a URL's query or fragment can be a key or a signature.
+  /(:\/\/[^\s"?#]{0,2000}[?#])(?:[^\s"\\]|\\+[^\s"\\])+/g,
   /()(?<![\w-])eyJ[\w-]+\.[\w-]+\.[\w-]*/g,
 ]
 
