@@ -23,6 +23,15 @@ describe('config/alter', () => {
     assert.deepEqual(alter({}, change('retention.ms', null, OPERATION.delete)), new Map())
   })
 
+  it('notes a connection limit in the file that matches no client, and still starts', () => {
+    const name = 'max.connections.per.ip.overrides'
+    const notesFor = (value: string) =>
+      loadSettings({ flags: { 'node.id': '1', [name]: value } }).notes.filter((note) =>
+        note.includes(name),
+      )
+    assert.deepEqual([notesFor('10.0.0.1:5').length, notesFor('localhost:5').length], [0, 1])
+  })
+
   it('appends to and subtracts from lists', () => {
     const append = change('cleanup.policy', 'compact', OPERATION.append)
     assert.deepEqual(alter({}, append), new Map([['cleanup.policy', 'delete,compact']]))

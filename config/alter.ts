@@ -10,6 +10,7 @@ import { isReadAtStartup, whyNotDynamic } from './security.ts'
 import { brokerSetting, complaintOf, type Settings } from './settings.ts'
 import { effectiveValue } from './topic-log-config.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
+import { addressCounts, unmatchableAddress } from './validators.ts'
 
 export const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 
@@ -227,7 +228,9 @@ function checkOne(kind: ResourceKind, name: string, value: string | null): Refus
     }
   }
   if (value === null) return undefined
-  const message = complaintOf(setting, value)
+  const message =
+    complaintOf(setting, value) ??
+    (setting.validator === addressCounts ? unmatchableAddress(value) : undefined)
   return message === undefined ? undefined : { error: errorFor(kind), message }
 }
 

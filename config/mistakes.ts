@@ -3,6 +3,7 @@
  * protect something is rejected if Odradek would not enforce it.
  */
 import type { Setting } from './definition.ts'
+import { addressCounts, unmatchableAddress } from './validators.ts'
 
 const ZOOKEEPER_ONLY = 'it was removed along with ZooKeeper in Kafka 4; remove this setting'
 
@@ -96,7 +97,8 @@ export function mistakeIn(name: string, value: string): string | undefined {
 }
 
 /** Returns a warning for a value that is valid but probably not what the user intended. */
-export function warningFor({ name, type }: Setting, value: string): string | undefined {
+export function warningFor({ name, type, validator }: Setting, value: string): string | undefined {
+  if (validator === addressCounts) return unmatchableAddress(value)
   if (type === 'PASSWORD' || PATHS.has(name)) return undefined
   const text = value.trim()
   if (/^\$\{[^}]+\}$/.test(text)) return 'variables are not expanded; use a literal value'

@@ -152,6 +152,16 @@ export function countsByAddress(text: string): ReadonlyMap<string, number> {
   return counts
 }
 
+/** Returns a complaint if a value for `addressCounts` has an entry that can match no client. */
+export function unmatchableAddress(text: string): string | undefined {
+  const host = text
+    .split(',')
+    .map((part) => HOST_AND_COUNT.exec(part)?.[1])
+    .find((one) => one !== undefined && normalAddress(one) === undefined)
+  if (host === undefined) return undefined
+  return `${host} matches no client; use an IP address instead of a host name or a range`
+}
+
 export const addressCounts: Validator = {
   describe: () => 'address:count,address:count,...',
   check(name, value) {

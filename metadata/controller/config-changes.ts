@@ -7,6 +7,7 @@ import {
   type Refused,
   type ResourceKind,
 } from '../../config/alter.ts'
+import { parseOverride } from '../../config/listener-overrides.ts'
 import type { AlterConfigsRequest } from '../../kafka/api/33-alter-configs.ts'
 import type { IncrementalAlterConfigsRequest } from '../../kafka/api/44-incremental-alter-configs.ts'
 import {
@@ -92,7 +93,9 @@ function decideAll<R extends { readonly resourceType: number; readonly resourceN
             message: `Duplicate resource '${resourceName}' in the request.`,
           }
         : kindOf(image, resourceType, resourceName)
-    const outcome = 'error' in kind ? kind : checkMinIsr(image, kind, decide(kind.kind, resource))
+    const changes = 'error' in kind ? kind : checkMinIsr(image, kind, decide(kind.kind, resource))
+    const outcome =
+      resourceType === RESOURCE.broker ? checkListeners(image, resourceName, changes) : changes
     const rejected = isRefused(outcome) ? outcome : undefined
     responses.push({
       errorCode: rejected?.error ?? 0,
@@ -108,6 +111,31 @@ function decideAll<R extends { readonly resourceType: number; readonly resourceN
   const result = { responses }
   if (validateOnly) return { records: [], result }
   return { records: [...records, ...consequences(view, records)], result }
+}
+
+/**
+ * Rejects a setting for a listener that the broker does not have, or for a cluster default, that no
+ * broker has. The registrations are used because the controller's own listeners may differ.
+ */
+function checkListeners(
+  image: MetadataImage,
+  brokerName: string,
+  changes: Changes | Refused,
+): Changes | Refused {
+  if (isRefused(changes)) return changes
+  const listeners = new Set(
+    [...image.brokers.values()]
+      .filter(({ id }) => brokerName === '' || id === Number(brokerName))
+      .flatMap(({ endpoints }) => endpoints.map(({ name }) => name.toUpperCase())),
+  )
+  for (const [name, value] of changes) {
+    const listener = parseOverride(name)?.listener
+    if (value === null || listener === undefined || listeners.has(listener)) continue
+    const subject = brokerName === '' ? 'no broker has a' : `broker ${brokerName} has no`
+    const message = `Cannot set ${name}, because ${subject} listener named ${listener}.`
+    return { error: INVALID_REQUEST, message }
+  }
+  return changes
 }
 
 /** With ELR enabled, `min.insync.replicas` must be set cluster-wide and not per broker. */
