@@ -10,18 +10,21 @@ import { createTopics } from '../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../kafka/api/20-delete-topics.ts'
 import { createAcls } from '../kafka/api/30-create-acls.ts'
 import { describeConfigs } from '../kafka/api/32-describe-configs.ts'
+import { incrementalAlterConfigs } from '../kafka/api/44-incremental-alter-configs.ts'
 import { alterClientQuotas } from '../kafka/api/49-alter-client-quotas.ts'
 import { alterUserScramCredentials } from '../kafka/api/51-alter-user-scram-credentials.ts'
 import type { Api } from '../kafka/api/define.ts'
 import { registry } from '../kafka/api/registry.ts'
 import { ask, fakeBroker } from '../kafka/api/testing/fake-broker.ts'
 import { BrokerConnection, ClientError } from '../kafka/client/connection.ts'
+import { RESOURCE } from '../metadata/image/image.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../security/acls.ts'
 import {
   INVALID_REQUEST,
   LEADER_NOT_AVAILABLE,
   NONE,
   TOPIC_AUTHORIZATION_FAILED,
+  UNKNOWN_TOPIC_OR_PARTITION,
 } from '../wire/errors.ts'
 import { type Field, isPresent, type Struct, type Written, ZERO_UUID } from '../wire/schema.ts'
 import { startCluster, type TestCluster } from './testing/cluster.ts'
@@ -147,6 +150,41 @@ describe('a node with authorization', () => {
       return (await send(describeConfigs, request)).results[0]!.errorCode === INVALID_REQUEST
     }
     assert.deepEqual([await isRejected(101), await isRejected(102)], [false, true])
+  })
+
+  it('rejects a request for the settings of too many resources that need not exist', async () => {
+    const firstError = async (resourceType: number, count: number) => {
+      const resources = times(count, (index) => ({
+        resourceType,
+        resourceName: `name-${index}`,
+        configurationKeys: ['none'],
+      }))
+      const { results } = await send(describeConfigs, { resources, includeSynonyms: false })
+      return results[0]!.errorCode
+    }
+    for (const type of [RESOURCE.group, RESOURCE.clientMetrics]) {
+      assert.equal(await firstError(type, 1000), NONE)
+      assert.equal(await firstError(type, 1001), INVALID_REQUEST)
+    }
+    assert.equal(await firstError(RESOURCE.topic, 1001), UNKNOWN_TOPIC_OR_PARTITION)
+  })
+
+  it('rejects a connection limit that can never apply', async () => {
+    for (const resourceName of ['', '1']) {
+      for (const [name, value, expected] of [
+        ['max.connections.per.ip.overrides', '10.0.0.1:5, [::1]:7', NONE],
+        ['max.connections.per.ip.overrides', '10.0.0.1:5,10.0.0.0/8:0', INVALID_REQUEST],
+        ['listener.name.plaintext.max.connections.per.ip.overrides', 'host:0', INVALID_REQUEST],
+        ['listener.name.plaintext.max.connections', '100', NONE],
+        ['listener.name.missing.max.connections', '100', INVALID_REQUEST],
+        ['listener.name.missing.max.connections', null, NONE],
+      ] as const) {
+        const configs = [{ name, value, configOperation: value === null ? 1 : 0 }]
+        const resources = [{ resourceType: RESOURCE.broker, resourceName, configs }]
+        const { responses } = await send(incrementalAlterConfigs, { resources, validateOnly: true })
+        assert.equal(responses[0]!.errorCode, expected, `${name}=${value}`)
+      }
+    }
   })
 
   it('rejects a request with too many users', async () => {
@@ -295,6 +333,11 @@ describe('the work for a request is proportional to its lists', () => {
   const COUNT = 600
   /** The limit per list element. Quadratic work would cost at least COUNT per element. */
   const WORK_PER_ELEMENT_MAX = 250
+  /**
+   * The limit on the response per list element. CreateTopics is exempt: it returns the settings of
+   * each new topic, and is limited by the number of partitions that one request may create.
+   */
+  const BYTES_PER_ELEMENT_MAX = 300
   /** The last versions that name topics, which lets the requests refer to an existing one. */
   const VERSIONS: Readonly<Record<string, number>> = {
     Produce: 12,
@@ -323,9 +366,15 @@ describe('the work for a request is proportional to its lists', () => {
       it(`${api.name}${list}`, async () => {
         for (const isRepeated of [true, false]) {
           const request = requestOf(api, version, list, COUNT, isRepeated) as never
-          const work = await workOf(() => client.request(api, request, 10_000, version))
+          let response: unknown
+          const work = await workOf(async () => {
+            response = await client.request(api, request, 10_000, version)
+          })
           const perElement = Math.round(work / COUNT)
           assert.ok(perElement < WORK_PER_ELEMENT_MAX, `${perElement}, repeated: ${isRepeated}`)
+          if (`${api.name}${list}` === 'CreateTopics.topics') continue
+          const bytes = api.responseCodec(version).encode(response as never).length / COUNT
+          assert.ok(bytes < BYTES_PER_ELEMENT_MAX, `${bytes} bytes, repeated: ${isRepeated}`)
         }
       })
     }

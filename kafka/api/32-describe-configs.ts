@@ -7,6 +7,19 @@ import { configNeeds } from './required-acls.ts'
 
 export type * from './messages/32-describe-configs.ts'
 
+const TOPIC = 2
+/**
+ * Every group and client metrics name has settings, whether or not it exists, so the size of the
+ * cluster does not limit the response as it does for topics.
+ */
+const NON_TOPICS_MAX = 1000
+
+function excessNonTopics(resources: readonly { readonly resourceType: number }[]) {
+  const count = resources.filter(({ resourceType }) => resourceType !== TOPIC).length
+  if (count <= NON_TOPICS_MAX) return undefined
+  return `The request has more than ${NON_TOPICS_MAX} resources other than topics; split it.`
+}
+
 export const describeConfigs = defineApi({
   key: 32,
   name: 'DescribeConfigs',
@@ -19,19 +32,25 @@ export const describeConfigs = defineApi({
   },
   async handle(context, request) {
     const response = await context.broker.configs.describeConfigs(context, request)
-    return {
-      ...response,
-      results: response.results.map((result) => ({
-        ...result,
-        configs: result.configs.map((config) => ({
+    // Resources without overrides share one list, so each list is converted only once.
+    const lists = new Set(response.results.map(({ configs }) => configs))
+    const converted = new Map(
+      [...lists].map((configs) => [
+        configs,
+        configs.map((config) => ({
           ...config,
           synonyms: request.includeSynonyms ? config.synonyms : [],
           documentation: request.includeDocumentation ? config.documentation : null,
         })),
-      })),
+      ]),
+    )
+    return {
+      ...response,
+      results: response.results.map((one) => ({ ...one, configs: converted.get(one.configs)! })),
     }
   },
   excess: ({ resources }) =>
+    excessNonTopics(resources) ??
     excessRepeats(
       'resources',
       resources.map(({ resourceType, resourceName }) => `${resourceType}/${resourceName}`),

@@ -1,5 +1,6 @@
 /** Serves DescribeConfigs and ListConfigResources from the settings and the metadata image. */
 import {
+  type DescribedSetting,
   describeBroker,
   describeClientMetrics,
   describeGroup,
@@ -49,10 +50,21 @@ export class NodeConfigs implements ConfigsPort {
     _context: RequestContext,
     request: DescribeConfigsRequest,
   ): Promise<DescribeConfigsResponse> {
+    const defaults = new Map<number, DescribedSetting[]>()
+    /** Describes the default settings of each resource type only once. */
+    const describe = (type: number, name: string, keys: readonly string[] | null) => {
+      const isDefault =
+        type !== RESOURCE.broker &&
+        (keys === null || keys.length === 0) &&
+        overridesOf(this.#partitions.image, type, name).size === 0
+      if (!isDefault) return this.#describe(type, name, keys)
+      if (!defaults.has(type)) defaults.set(type, this.#describe(type, name, null))
+      return defaults.get(type)!
+    }
     const results = request.resources.map(({ resourceType, resourceName, configurationKeys }) => {
       const error = this.#validate(resourceType, resourceName)
       const configs =
-        error === undefined ? this.#describe(resourceType, resourceName, configurationKeys) : []
+        error === undefined ? describe(resourceType, resourceName, configurationKeys) : []
       return {
         errorCode: error?.errorCode ?? 0,
         // On success, Kafka sends an empty error message here rather than null.
