@@ -121,7 +121,7 @@ describe('every version of every API', () => {
       const response = await send(name, values, version)
       if (errorsOf(response).length === 0) return response
       assert.ok(attempt < 50, `${name}: ${errorsOf(response)}`)
-      await new Promise((resolve) => setTimeout(resolve, 20))
+      await new Promise<void>((resolve) => realClock.after(20, resolve))
     }
   }
 
