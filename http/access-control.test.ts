@@ -17,7 +17,8 @@ describe('http/access-control', () => {
   const kept = new Map<string, ScramCredential>()
   const users = {
     secret: undefined,
-    credential: (_mechanism: string, user: string) => kept.get(user),
+    credential: (mechanism: string, user: string) =>
+      mechanism === 'SCRAM-SHA-512' ? kept.get(user) : undefined,
   } as unknown as UsersPort
   const tokens = {
     verify: async (token: string) => {

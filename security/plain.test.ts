@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { SimLogger } from '../base/sim/logger.ts'
 import type { ScramMechanism } from './mechanisms.ts'
 import { PasswordChecks, PlainExchange } from './plain.ts'
 import { credentialOf, type ScramCredential, saltPassword } from './scram.ts'
@@ -64,6 +65,26 @@ describe('security/plain', () => {
     await keep('second')
     assert.equal((await logIn('first')).kind, 'refused')
     assert.equal((await logIn('second')).kind, 'done')
+  })
+
+  it('warns about a user who has two passwords of unknown order', async () => {
+    const logger = new SimLogger()
+    const deps = { checks, find, secret: undefined, randomBytes, logger }
+    const salted = { salt: randomBytes(24), iterations: 4096 }
+    const key = await saltPassword('SCRAM-SHA-256', 'of alice', salted)
+    const strong = kept.get('SCRAM-SHA-512 alice')!
+    const different = kept.get('SCRAM-SHA-256 bob')!
+    for (const [user, weak] of Object.entries({
+      same: credentialOf('SCRAM-SHA-256', key, salted),
+      ordered: { ...different, successor: strong },
+      unordered: different,
+    })) {
+      kept.set(`SCRAM-SHA-512 ${user}`, { ...strong }).set(`SCRAM-SHA-256 ${user}`, weak)
+      const step = await new PlainExchange(deps).step(Buffer.from(`\0${user}\0of alice`))
+      assert.equal(step.kind, 'done')
+    }
+    const logged = logger.lines.map(({ fields }) => [fields['event'], fields['user']])
+    assert.deepEqual(logged, [['sasl.password_order_unknown', 'unordered']])
   })
 
   it('fails retriably when the queue is full', async () => {

@@ -7,6 +7,7 @@
  */
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
 import { assert } from '../base/assert.ts'
+import type { Logger } from '../base/logger.ts'
 import type { Exchange, ScramMechanism, Step } from './mechanisms.ts'
 import {
   credentialOf,
@@ -87,6 +88,7 @@ export class PasswordChecks {
 export interface PlainDeps extends Pick<ScramDeps, 'secret' | 'randomBytes'> {
   readonly checks: PasswordChecks
   find(mechanism: ScramMechanism, user: string): ScramCredential | undefined
+  readonly logger?: Logger
 }
 
 export class PlainExchange implements Exchange {
@@ -116,7 +118,7 @@ export class PlainExchange implements Exchange {
     return isValid ? { kind: 'done', answer: Buffer.alloc(0), user } : WRONG
   }
 
-  /** Returns the credential that was set last, or the strongest if they were set together. */
+  /** Returns the credential that was set last, or the strongest if the order is unknown. */
   #newest(user: string): { mechanism: ScramMechanism; credential: ScramCredential } | undefined {
     const stored = STORED_MECHANISMS.flatMap((mechanism) => {
       const credential = this.#deps.find(mechanism, user)
@@ -135,11 +137,26 @@ export class PlainExchange implements Exchange {
     const { successor } = credential
     const other = STORED_MECHANISMS.find((one) => one !== mechanism)!
     if (successor !== undefined && !(await verifies(other, successor, password))) return false
+    if (successor === undefined) await this.#warnIfUnordered(other, user, password)
     // The credential may have been replaced or deleted while the key was derived.
     const current = this.#newest(user)?.credential
     if (current?.storedKey.equals(credential.storedKey) !== true) return this.#check(user, password)
     checks.remember(credential, password, randomBytes)
     return true
+  }
+
+  /**
+   * Earlier releases did not record which credential was set last. If the two differ, the accepted
+   * password may be one that the administrator meant to replace.
+   */
+  async #warnIfUnordered(mechanism: ScramMechanism, user: string, password: string): Promise<void> {
+    const other = this.#deps.find(mechanism, user)
+    if (other === undefined || other.successor !== undefined) return
+    if (await verifies(mechanism, other, password)) return
+    this.#deps.logger?.warn(
+      'A user has two passwords and it is unknown which is newer; set the password again',
+      { event: 'sasl.password_order_unknown', user },
+    )
   }
 }
 

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict'
 import { alterClientQuotas } from '../../kafka/api/49-alter-client-quotas.ts'
-import { alterUserScramCredentials } from '../../kafka/api/51-alter-user-scram-credentials.ts'
+import {
+  type AlterUsersRequest,
+  alterUserScramCredentials,
+} from '../../kafka/api/51-alter-user-scram-credentials.ts'
 import { updateFeatures } from '../../kafka/api/57-update-features.ts'
 import { brokerRegistration } from '../../kafka/api/62-broker-registration.ts'
 import { registrationRequest } from '../brokers/broker-registrations.ts'
@@ -99,6 +102,37 @@ describe('metadata/controller/feature-changes', () => {
     const back = { ...older, features, incarnationId: idOf(78) }
     assert.equal((await register(back)).errorCode, 35, 'the old release can not come back')
     assert.equal(await update(fixture, [RECORDS, 0, 3]), 95)
+  })
+
+  it('records which password is newer only when no node would drop that fact', async () => {
+    const fixture = await ControllerFixture.start({ brokers: 1 })
+    const current = registrationRequest(fixture.registration(2))
+    const features = current.features.map((one) =>
+      one.name === RECORDS ? { ...one, maxSupportedVersion: 2 } : one,
+    )
+    const register = async (request: typeof current) =>
+      (await fixture.complete(fixture.controller.ask(brokerRegistration, request))).errorCode
+    const alter = (changes: Partial<AlterUsersRequest>) => {
+      const request = { deletions: [], upsertions: [], ...changes }
+      return fixture.complete(fixture.controller.ask(alterUserScramCredentials, request))
+    }
+    const successors = () => [...fixture.image.users.entries()].filter(([, one]) => one.successor)
+    const base = { name: 'alice', iterations: 4096, salt: Buffer.alloc(16) }
+    const sha256 = { ...base, mechanism: 1, saltedPassword: Buffer.alloc(32) }
+    const sha512 = { ...base, mechanism: 2, saltedPassword: Buffer.alloc(64) }
+    assert.equal(await register({ ...current, features }), 0)
+
+    await alter({ upsertions: [sha256, sha512] })
+    await alter({ upsertions: [sha512] })
+    for (const changes of [{ upsertions: [sha256] }, { deletions: [sha512] }]) {
+      await assert.rejects(alter(changes), { errorCode: 35, message: /^Node 2 runs a release/ })
+    }
+    assert.equal(successors().length, 0)
+
+    assert.equal(await register({ ...current, incarnationId: idOf(77) }), 0)
+    await alter({ upsertions: [sha256] })
+    assert.equal(successors().length, 1)
+    assert.equal(await register({ ...current, features, incarnationId: idOf(78) }), 35)
   })
 
   it('keeps working with users that were created before the feature existed', async () => {

@@ -40,7 +40,12 @@ const RECORD_LEVELS: Partial<Record<RecordName, number>> = {
 }
 /** The level required for encrypted secrets. */
 const SEALED_LEVEL = 2
-const RECORDS_VERSION = Math.max(...Object.values(RECORD_LEVELS))
+/**
+ * The level required for the successor of a SCRAM credential. Earlier releases would omit it from
+ * their snapshots, and then accept a replaced password even after they have been upgraded.
+ */
+const SUCCESSOR_LEVEL = 3
+const RECORDS_VERSION = Math.max(SEALED_LEVEL, SUCCESSOR_LEVEL, ...Object.values(RECORD_LEVELS))
 
 export const SUPPORTED_FEATURES: readonly FeatureRange[] = [
   { name: 'metadata.version', minVersion: METADATA_VERSION_MIN, maxVersion: METADATA_VERSION },
@@ -89,10 +94,7 @@ export function levelFor(
   records: readonly MetadataRecord[],
 ): MetadataRecord | undefined {
   let needed = 0
-  for (const record of records) {
-    const level = RECORD_LEVELS[record.type] ?? 0
-    needed = Math.max(needed, hasSealed(record) ? SEALED_LEVEL : level)
-  }
+  for (const record of records) needed = Math.max(needed, levelOfRecord(record))
   if (needed === 0 || levelOfRecords(image) >= needed) return undefined
   const old = [...image.brokers.values()].filter(
     (broker) => rangeOf(broker, RECORDS_FEATURE)[1] < needed,
@@ -107,6 +109,18 @@ export function levelFor(
     `${nodes} ${ids.join(', ')} ${run} a release that does not support this change. Upgrade ` +
       'all nodes first, and unregister any that are permanently gone.',
   )
+}
+
+/** Returns true if every registered node keeps the successors of SCRAM credentials. */
+export function supportsSuccessors({ brokers }: MetadataImage): boolean {
+  return [...brokers.values()].every((one) => rangeOf(one, RECORDS_FEATURE)[1] >= SUCCESSOR_LEVEL)
+}
+
+function levelOfRecord(record: MetadataRecord): number {
+  if (record.type === 'UserScramCredentialRecord' && record.successorStoredKey !== null) {
+    return SUCCESSOR_LEVEL
+  }
+  return hasSealed(record) ? SEALED_LEVEL : (RECORD_LEVELS[record.type] ?? 0)
 }
 
 /**

@@ -173,7 +173,7 @@ export const DEFINITIONS = {
       storedKey: bytes(),
       serverKey: bytes(),
       iterations: int32(),
-      /** An extension that earlier releases ignore; see `Successor` in security/scram.ts. */
+      /** An extension that needs a feature level; see `Successor` in security/scram.ts. */
       successorSalt: nullableBytes({ tag: SUCCESSOR_TAG, default: null }),
       successorStoredKey: nullableBytes({ tag: SUCCESSOR_TAG + 1, default: null }),
       successorIterations: int32({ tag: SUCCESSOR_TAG + 2 }),

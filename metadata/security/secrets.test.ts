@@ -76,7 +76,7 @@ describe('metadata/security/secrets', () => {
     assert.ok(!disk.includes(secretsIn(fixture.image, vault).login!))
     const { users, setting } = secretsIn(fixture.image, vault)
     assert.deepEqual({ users, setting }, { users: expected.users, setting: PASSWORD })
-    assert.equal(fixture.image.features.get('odradek.version'), 2)
+    assert.equal(fixture.image.features.get('odradek.version'), 3)
     // Nothing can be decrypted without the key.
     const none = { users: [undefined, undefined, undefined], login: undefined, setting: undefined }
     assert.deepEqual(secretsIn(fixture.image), none)

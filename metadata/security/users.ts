@@ -31,6 +31,7 @@ import {
   UNSUPPORTED_SASL_MECHANISM,
 } from '../../wire/errors.ts'
 import type { Decision, View } from '../controller/decision.ts'
+import { supportsSuccessors } from '../image/features.ts'
 import { type MetadataImage, parseUserKey, userKey } from '../image/image.ts'
 import {
   credentialRecord,
@@ -111,11 +112,12 @@ export function decideAlterUsers(
  * credential (see `Successor`). `altered` has the keys of all credentials in the request.
  */
 function successorRecords(
-  { users }: MetadataImage,
+  image: MetadataImage,
   deleted: readonly { readonly name: string; readonly mechanism: number }[],
   upserted: readonly NewUser[],
   altered: ReadonlySet<string>,
 ): MetadataRecord[] {
+  const { users } = image
   const records: MetadataRecord[] = []
   const untouched = (name: string, mechanism: number) => {
     const key = userKey(otherScramCode(mechanism), name)
@@ -127,7 +129,10 @@ function successorRecords(
     const user = { name, mechanism: otherScramCode(mechanism) }
     records.push(credentialRecord(user, { ...other, successor }))
   }
+  const isSupported = supportsSuccessors(image)
   for (const { name, mechanism, credential } of upserted) {
+    // PLAIN prefers SCRAM-SHA-512 anyway, so this change need not wait for older nodes.
+    if (mechanism === 'SCRAM-SHA-512' && !isSupported) continue
     succeed(name, SCRAM[mechanism].code, credential)
   }
   for (const { name, mechanism } of deleted) {

@@ -81,7 +81,7 @@ export class SaslListener {
   }
 
   exchangeOf(mechanism: Mechanism): Exchange {
-    const { users, random, checks, tokens } = this.deps
+    const { users, random, checks, tokens, logger } = this.deps
     const { secret } = users
     const randomBytes = (count: number) => random.bytes(count)
     if (mechanism === 'OAUTHBEARER') return new TokenExchange(tokens ?? NO_TOKENS)
@@ -89,7 +89,7 @@ export class SaslListener {
       const { plainUsers } = this.deps
       if (plainUsers !== undefined) return new StaticPlainExchange(plainUsers)
       const find: UsersPort['credential'] = (kept, user) => users.credential(kept, user)
-      return new PlainExchange({ checks, find, secret, randomBytes })
+      return new PlainExchange({ checks, find, secret, randomBytes, logger })
     }
     const find = (user: string) => users.credential(mechanism, user)
     const findToken = (id: string) => this.#tokenCredential(mechanism, id)
