@@ -22,6 +22,8 @@ export interface World {
   readonly metrics: Metrics
   /** The HTTP client for reaching the token issuer. Absent in simulation. */
   readonly fetch?: typeof fetch
+  /** Reads the issuer's keys from a `file:` URL. Absent in simulation. */
+  readonly readText?: (url: URL) => Promise<string>
   /** Returns the expiry time of this node's certificate, or undefined if it has none. */
   certificateEndsMs?(): number | undefined
   /** Maximum number of open files and sockets; undefined if unknown or unlimited. */

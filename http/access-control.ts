@@ -20,7 +20,7 @@ export interface HttpAccessControlDeps {
   readonly users: UsersPort
   /** Undefined if authorization is disabled, so that every authenticated user has access. */
   readonly authorizer: AuthorizerPort | undefined
-  readonly tokens: TokenVerifier | undefined
+  readonly tokens: Pick<TokenVerifier, 'verify'> | undefined
   /** Delay before responding to a failed authentication. */
   readonly failedLoginDelayMs: number
   randomBytes(count: number): Buffer
@@ -115,8 +115,9 @@ export class HttpAccessControl {
   }
 
   async #identify(scheme: string, given: string): Promise<string | Failure> {
-    const { users, tokens, randomBytes } = this.#deps
-    if (scheme === 'bearer' && tokens !== undefined) {
+    const { users, tokens, randomBytes, logger } = this.#deps
+    if (scheme === 'bearer') {
+      if (tokens === undefined) return { reason: 'OAUTHBEARER is not enabled on this node' }
       try {
         return (await tokens.verify(given)).user
       } catch (error) {
@@ -130,7 +131,7 @@ export class HttpAccessControl {
     const colon = text.indexOf(':')
     const { secret } = users
     const find: UsersPort['credential'] = (mechanism, user) => users.credential(mechanism, user)
-    const login = new PlainExchange({ checks: this.#checks, find, secret, randomBytes })
+    const login = new PlainExchange({ checks: this.#checks, find, secret, randomBytes, logger })
     const message = `\0${text.slice(0, Math.max(0, colon))}\0${text.slice(colon + 1)}`
     const step = await login.step(Buffer.from(message))
     if (step.kind === 'done') return step.user

@@ -6,7 +6,7 @@ import { brokerSetting } from '../config/settings.ts'
 import type { GroupSnapshot } from '../coordinator/group/group-reads.ts'
 import { INTERNAL_TOPICS } from '../metadata/topics/topic-names.ts'
 import type { Node } from '../node/node.ts'
-import { tokensOf } from '../node/security/oauth-verifier.ts'
+import { httpTokensOf } from '../node/security/oauth-verifier.ts'
 import { VERSION } from '../node/version.ts'
 import {
   HttpAccessControl,
@@ -224,7 +224,7 @@ function accessControlOf({ settings, member }: Node, world: World): HttpAccessCo
     logger,
     users: member.users,
     authorizer: member.authorizer,
-    tokens: tokensOf(settings, world),
+    tokens: httpTokensOf(settings, world),
     failedLoginDelayMs: settings.number('connection.failed.authentication.delay.ms'),
     randomBytes: (count) => random.bytes(count),
   })

@@ -18,6 +18,8 @@ export interface IssuerDeps {
   readonly clock: Clock
   /** The HTTP client, which tests replace. */
   readonly fetch: typeof fetch
+  /** Reads a `file:` URL. */
+  readonly readText?: ((url: URL) => Promise<string>) | undefined
 }
 
 /** The issuer's keys could not be fetched. */
@@ -26,7 +28,7 @@ export class KeysUnavailable extends Error {
 }
 
 const FETCH_MS = 5000
-/** The minimum interval between fetches while there are usable keys. */
+/** The minimum interval between fetches while there are usable keys, unless `refreshMs` is less. */
 const COOLDOWN_MS = 30_000
 /** How long stale keys remain usable while the issuer is unreachable. */
 const STALE_KEYS_MS = 86_400_000
@@ -44,6 +46,8 @@ export function checkKeysUrl(text: string): string | undefined {
   if (protocol === 'https:' || (protocol === 'http:' && LOOPBACK.test(hostname))) return undefined
   return 'must begin with https://'
 }
+
+export const isFileUrl = (text: string): boolean => /^file:\//i.test(text) && URL.canParse(text)
 
 export class IssuerKeys {
   readonly #options: IssuerKeysOptions
@@ -65,7 +69,7 @@ export class IssuerKeys {
   async current(): Promise<JSONWebKeySet> {
     const cached = this.#usable()
     const isDue = this.#since(this.#fetchedAtMs) > this.#options.refreshMs
-    const hasJustFailed = this.#since(this.#failedAtMs) < COOLDOWN_MS
+    const hasJustFailed = this.#isCoolingDown(this.#failedAtMs)
     if (cached !== undefined && (!isDue || hasJustFailed)) return cached
     try {
       return await this.#refresh()
@@ -82,8 +86,22 @@ export class IssuerKeys {
    */
   async latest(): Promise<JSONWebKeySet> {
     const cached = this.#usable()
-    const isRecent = this.#since(this.#fetchedAtMs) < COOLDOWN_MS
+    const isRecent = this.#isCoolingDown(this.#fetchedAtMs)
     return cached !== undefined && isRecent ? cached : this.#refresh()
+  }
+
+  /** The time since the keys were fetched. */
+  get ageMs(): number {
+    return this.#since(this.#fetchedAtMs)
+  }
+
+  /** The keys of the last successful fetch. */
+  get cached(): JSONWebKeySet | undefined {
+    return this.#keys
+  }
+
+  #isCoolingDown(atMs: number): boolean {
+    return this.#since(atMs) < Math.min(COOLDOWN_MS, this.#options.refreshMs)
   }
 
   #since(atMs: number): number {
@@ -142,6 +160,10 @@ export class IssuerKeys {
   }
 
   async #get(url: string): Promise<Record<string, unknown>> {
+    const { readText } = this.#deps
+    if (isFileUrl(url) && readText !== undefined) {
+      return JSON.parse(await readText(new URL(url))) ?? {}
+    }
     const response = await this.#deps.fetch(url, {
       headers: { accept: 'application/json, application/jwk-set+json' },
       redirect: 'error',

@@ -15,7 +15,7 @@ export type TokenSource =
   | { readonly tokenFile: string }
   | ClientCredentials
 
-export interface TokenSourceDeps extends IssuerDeps {
+export interface TokenSourceDeps extends Pick<IssuerDeps, 'clock' | 'fetch'> {
   readText(path: string): string
 }
 

@@ -180,6 +180,37 @@ describe('security/tokens', () => {
     assert.deepEqual(step, { ...step, kind: 'refused', isRetriable: true })
   })
 
+  it('fails retriably for a new key until it may fetch the keys again', async () => {
+    const tokens = verifier()
+    await tokens.verify(await sign())
+    const next = await provider.rotate('two')
+    for (const kid of ['one', 'two']) {
+      await assert.rejects(tokens.verify(await sign({}, next, kid)), { isRetriable: true })
+    }
+    for (const given of [{ iat: nowSeconds() - HOUR }, { iss: 'https://other.example.com' }]) {
+      await assert.rejects(tokens.verify(await sign(given, next, 'two')), { isRetriable: false })
+    }
+    await scheduler.runFor(30_000)
+    await assert.rejects(tokens.verify(await sign({}, next, 'three')), { isRetriable: false })
+    assert.ok(await tokens.verify(await sign({}, next, 'two')))
+  })
+
+  it('retries a failed refresh within a short refresh interval', async () => {
+    const tokens = verifier({ refreshMs: 2000 })
+    await tokens.verify(await sign())
+    provider.keys = []
+    await scheduler.runFor(2001)
+    await tokens.verify(await sign())
+    await provider.rotate('two')
+    await scheduler.runFor(2001)
+    await refuses(await sign(), /no applicable key/, tokens)
+  })
+
+  it('gives a session to a token that is valid only because of the clock skew', async () => {
+    const { endsAtMs } = await verifier().verify(await sign({ exp: nowSeconds() - 5 }))
+    assert.equal(endsAtMs, (nowSeconds() + 25) * 1000)
+  })
+
   it('accepts an authorization ID that contains a comma or an equals sign', async () => {
     const token = await sign({ sub: 'CN=alice,O=shop' })
     const message = `n,a=CN=3Dalice=2CO=3Dshop,\x01auth=Bearer ${token}\x01\x01`

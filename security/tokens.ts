@@ -46,6 +46,25 @@ const WRONG_SIGNATURE = 'ERR_JWS_SIGNATURE_VERIFICATION_FAILED'
 
 const codeOf = (error: unknown) => (error as { code?: unknown } | undefined)?.code
 
+/** Accepts a token that any of the verifiers accepts, and fails retriably if any of them does. */
+export function anyVerifier(verifiers: readonly TokenVerifier[]): Pick<TokenVerifier, 'verify'> {
+  return {
+    async verify(token) {
+      const failures: TokenRejected[] = []
+      for (const verifier of verifiers) {
+        try {
+          return await verifier.verify(token)
+        } catch (error) {
+          if (!(error instanceof TokenRejected)) throw error
+          failures.push(error)
+        }
+      }
+      const reasons = new Set(failures.map(({ message }) => message))
+      throw failures.find((one) => one.isRetriable) ?? new TokenRejected([...reasons].join('; '))
+    },
+  }
+}
+
 export class TokenVerifier {
   readonly #options: TokenOptions
   readonly #deps: IssuerDeps
@@ -85,10 +104,17 @@ export class TokenVerifier {
       throw new TokenRejected(`the ${userClaim} claim of the token contains no username`)
     }
     // A NumericDate may have a fraction (RFC 7519, section 2).
-    return { user, endsAtMs: Math.floor(exp * 1000) }
+    const expiresAtMs = Math.floor(exp * 1000)
+    // A token that is valid only because of the clock skew still needs a usable session.
+    return { user, endsAtMs: expiresAtMs > nowMs ? expiresAtMs : expiresAtMs + skewSeconds * 1000 }
   }
 
   async #claimsOf(token: string, options: JWTVerifyOptions): Promise<JWTPayload> {
+    const { decodeJwt } = await import('jose')
+    // The unverified claims only decide how a token fails, never whether it is accepted.
+    const { iss, iat = 0 } = decodeJwt(token)
+    if (iss !== this.#options.issuer) throw new Error('unexpected "iss" claim value')
+    const cached = this.#keys.cached
     const keys = await this.#keys.current()
     try {
       return await this.#verifyWith(keys, token, options)
@@ -97,8 +123,13 @@ export class TokenVerifier {
       const code = codeOf(error)
       if (code !== UNKNOWN_KEY && code !== WRONG_SIGNATURE) throw error
       const latest = await this.#keys.latest()
-      if (latest === keys) throw error
-      return this.#verifyWith(latest, token, options)
+      if (latest !== keys) return this.#verifyWith(latest, token, options)
+      // The cooldown prevented a fetch. A token that is newer than the keys may yet be valid.
+      const fetchedAtMs = this.#deps.clock.nowMs() - this.#keys.ageMs
+      const mayBeNewer = (iat + 1 + this.#options.skewSeconds) * 1000 > fetchedAtMs
+      if (keys !== cached || !mayBeNewer) throw error
+      const reason = (error as Error).message
+      throw new KeysUnavailable(`${reason}, and it is too early to fetch the issuer's keys again`)
     }
   }
 

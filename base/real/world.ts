@@ -1,4 +1,5 @@
 /** The production implementation of `World`. */
+import { readFile } from 'node:fs/promises'
 import type { Logger } from '../logger.ts'
 import type { Metrics } from '../metrics.ts'
 import type { Network } from '../network.ts'
@@ -35,5 +36,6 @@ export function realWorld(options: {
     trackAllocation,
     descriptorLimit,
     fetch: globalThis.fetch,
+    readText: (url) => readFile(url, 'utf8'),
   }
 }
