@@ -6,6 +6,7 @@ import { UserError } from '../base/errors.ts'
 import { BROKER_SETTINGS } from './broker-settings.ts'
 import { parseOverride } from './listener-overrides.ts'
 import {
+  hasPlaceholder,
   hintFor,
   isKubernetesServiceVariable,
   isUnsafeToIgnore,
@@ -89,13 +90,30 @@ function mergeSources(sources: SettingsSources): { values: Map<string, string>; 
   const values = new Map<string, string>(
     Object.entries(profileSettings(sources.profile ?? 'prod', nodes)),
   )
+  const places = new Map<string, string>()
   for (const { name, value, place } of given) {
     const note = check(name, value, place)
     if (note !== undefined && !notes.includes(note)) notes.push(note)
     // Listener names are not case-sensitive, and the rest of a valid name is in lower case.
-    values.set(parseOverride(name) === undefined ? name : name.toLowerCase(), value.trim())
+    const key = parseOverride(name) === undefined ? name : name.toLowerCase()
+    values.set(key, value.trim())
+    places.set(key, place)
   }
+  // Only final values are checked, so that the environment can replace a placeholder in the file.
+  for (const [name, place] of places) checkLiteral(name, values.get(name)!, place)
   return { values, notes }
+}
+
+/** The message omits the value, which may also contain real secrets. */
+function checkLiteral(name: string, value: string, place: string): void {
+  const setting = brokerSetting(name)
+  // Without a listener prefix, `sasl.jaas.config` is ignored.
+  if (setting === undefined || name === 'sasl.jaas.config') return
+  if (!hasPlaceholder(setting, value)) return
+  throw new UserError(
+    `${place}: ${name} contains a \${...} placeholder, but config providers are not supported ` +
+      'and variables are not expanded; use the literal value, in the file or in the environment',
+  )
 }
 
 function fromFile(file: SettingsSources['file']): Given[] {
@@ -138,6 +156,13 @@ function fromEnvironment(
       if (!variable.startsWith(prefix) || CLI_VARIABLES.has(variable)) continue
       if (isKubernetesServiceVariable(variable, value)) continue
       if (prefix === 'KAFKA_' && variable.startsWith('KAFKA_CFG_')) continue
+      if (value.includes('-Djava.security.auth.login.config=')) {
+        notes.push(
+          `The JAAS file in ${variable} is not read, so its users cannot authenticate; define ` +
+            'them in listener.name.NAME.plain.sasl.jaas.config.',
+        )
+        continue
+      }
       const name = settingName(variable.slice(prefix.length))
       // Unknown KAFKA_ variables are not errors: other programs use them (KAFKA_HEAP_OPTS).
       const isOurs = prefix === 'ODRADEK_' || isUnsafeToIgnore(name, value)

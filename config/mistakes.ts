@@ -3,6 +3,7 @@
  * protect something is rejected if Odradek would not enforce it.
  */
 import type { Setting } from './definition.ts'
+import { withoutPrefix } from './listener-overrides.ts'
 import { addressCounts, unmatchableAddress } from './validators.ts'
 
 const ZOOKEEPER_ONLY = 'it was removed along with ZooKeeper in Kafka 4; remove this setting'
@@ -94,6 +95,22 @@ export function mistakeIn(name: string, value: string): string | undefined {
     if (mistake !== undefined) return mistake
   }
   return undefined
+}
+
+/** A config provider reference (KIP-297), such as `${file:/PATH:KEY}`. */
+const PROVIDER_REFERENCE = /\$\{[^}]*:[^}]*\}/
+const SHELL_VARIABLE = /\$\{[A-Za-z_][\w.]*\}/
+const SECURITY_SETTING = /^(ssl|sasl|secrets)\.|^super\.users$/
+
+/**
+ * Whether a security setting contains a placeholder. Taken literally, it would be a secret or a
+ * principal that anyone can guess.
+ */
+export function hasPlaceholder({ name, type, noEffect }: Setting, value: string): boolean {
+  if (noEffect !== undefined) return false
+  if (type === 'PASSWORD' && SHELL_VARIABLE.test(value)) return true
+  const isSecurity = type === 'PASSWORD' || SECURITY_SETTING.test(withoutPrefix(name))
+  return isSecurity && PROVIDER_REFERENCE.test(value)
 }
 
 /** Returns a warning for a value that is valid but probably not what the user intended. */

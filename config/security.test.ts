@@ -122,6 +122,33 @@ listener.name.elsewhere.ssl.client.auth=none`,
     }
   })
 
+  it('never takes a placeholder as a secret', () => {
+    const passwords = BROKER_SETTINGS.filter(({ name, type, noEffect }) => {
+      return type === 'PASSWORD' && noEffect === undefined && name !== 'sasl.jaas.config'
+    }).map(({ name }) => name)
+    assert.ok(passwords.includes('sasl.first.users'))
+    const isRejection = ({ message }: Error) =>
+      message.includes('placeholder') && !message.includes('hunter2')
+    for (const name of [...passwords, 'listener.name.A.plain.sasl.jaas.config']) {
+      for (const inner of ['env:PW', 'file:/etc/secrets:key', 'PW']) {
+        assert.throws(() => load(`${name}=hunter2 \${${inner}}`), isRejection, name)
+      }
+    }
+    assert.throws(() => load(`super.users=User:\${env:ADMIN}`), isRejection)
+    load(`ssl.key.password=\${env:PW}`, { KAFKA_SSL_KEY_PASSWORD: 'a$b{c}' })
+    load(`ssl.principal.mapping.rules=RULE:^CN=(?<name>.*)$/\${name}/`)
+  })
+
+  it('starts with obsolete TLS versions or a JAAS file, and notes that they are not used', () => {
+    const { notes } = load('ssl.enabled.protocols=TLSv1.2,TLSv1.1,TLSv1', {
+      KAFKA_OPTS: '-Xmx1g -Djava.security.auth.login.config=/etc/kafka/jaas.conf',
+    })
+    assert.ok(notes.some((note) => note.includes('TLSv1.1, TLSv1')))
+    assert.ok(notes.some((note) => note.includes('JAAS file')))
+    assert.throws(() => load('ssl.enabled.protocols=TLSv1.2,TLSv13'), UserError)
+    assert.throws(() => load('listener.name.controller.ssl.enabled.protocols=TLSv1'), UserError)
+  })
+
   it('reads the PLAIN users of a listener from JAAS', () => {
     const settings = load(String.raw`sasl.jaas.config=${PLAIN} required user_global="x";
 listener.name.a.plain.sasl.jaas.config=${PLAIN} required \

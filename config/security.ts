@@ -4,7 +4,7 @@
  */
 import { UserError } from '../base/errors.ts'
 import type { AuthorizerOptions } from '../security/authorizer.ts'
-import { checkKeysUrl } from '../security/issuer-keys.ts'
+import { checkKeysUrl, isFileUrl } from '../security/issuer-keys.ts'
 import { isMechanism, MECHANISMS } from '../security/mechanisms.ts'
 import { principalRules } from '../security/principal-rules.ts'
 import { parseJaas } from './jaas.ts'
@@ -36,6 +36,9 @@ export interface SecuredListener {
 }
 
 const REAUTH = 'connections.max.reauth.ms'
+const PROTOCOLS = 'ssl.enabled.protocols'
+const TLS_VERSIONS: readonly string[] = ['TLSv1.2', 'TLSv1.3']
+const OBSOLETE_VERSIONS: readonly string[] = ['TLSv1.1', 'TLSv1', 'SSLv3', 'SSLv2', 'SSLv2Hello']
 const JAAS = 'sasl.jaas.config'
 const CLIENT_AUTH = 'ssl.client.auth'
 const PLAIN_MODULE = 'org.apache.kafka.common.security.plain.PlainLoginModule'
@@ -177,10 +180,6 @@ export function plainUsersOf(
   for (const [option, password] of options) {
     if (option.startsWith('user_')) users.set(option.slice('user_'.length), password)
   }
-  // Taken literally, a placeholder would be a password that anyone can guess.
-  if ([...users.values()].some((password) => /\$\{[^}]*:[^}]*\}/.test(password))) {
-    throw new UserError(`${name}: config providers are not supported; use literal passwords`)
-  }
   return users.size === 0 ? undefined : users
 }
 
@@ -235,7 +234,7 @@ function whyIgnored(
   if (!isListenerSecurity(setting)) return 'it cannot be set for a single listener'
   const isTls = setting.startsWith('ssl.')
   if (!protocol.includes(isTls ? 'SSL' : 'SASL')) return `the listener uses ${protocol}`
-  if (isController && !/^ssl\.(key|truststore)/.test(setting)) {
+  if (isController && !/^ssl\.(key|truststore|enabled\.protocols)/.test(setting)) {
     return 'it applies only to client listeners, and nodes always use mutual TLS'
   }
   return undefined
@@ -279,6 +278,7 @@ function checkListener(all: SettingValues, listener: SecuredListener): string[] 
       .filter((one) => settings.isSet(location!) && settings.isSet(one))
       .map((one) => `${one} has no effect on listener ${name}, because ${location} is set.`),
   )
+  notes.push(...checkVersions(settings, name))
   const ownAuth = overrideName(name, CLIENT_AUTH)
   if (protocol === 'SASL_SSL' && all.text(CLIENT_AUTH) !== 'none' && !all.isSet(ownAuth)) {
     notes.push(`${CLIENT_AUTH} has no effect on SASL_SSL listener ${name}; use ${ownAuth}.`)
@@ -294,12 +294,18 @@ function checkTls(settings: Pick<SettingValues, 'text' | 'list'>): void {
         'set ssl.enabled.protocols=TLSv1.3',
     )
   }
-  const versions = settings.list('ssl.enabled.protocols')
-  const odd = versions.find((version) => version !== 'TLSv1.2' && version !== 'TLSv1.3')
-  if (odd === undefined && versions.length > 0) return
-  throw new UserError(
-    'ssl.enabled.protocols must be TLSv1.3, TLSv1.2, or both separated by a comma',
-  )
+}
+
+/** Obsolete versions stay disabled, as they do in a current JVM. Returns a note about them. */
+function checkVersions(settings: Pick<SettingValues, 'list'>, listener: string): string[] {
+  const versions = settings.list(PROTOCOLS)
+  const obsolete = versions.filter((version) => OBSOLETE_VERSIONS.includes(version))
+  const enabled = versions.filter((version) => TLS_VERSIONS.includes(version))
+  if (enabled.length === 0 || enabled.length + obsolete.length < versions.length) {
+    throw new UserError(`${PROTOCOLS} must be TLSv1.3, TLSv1.2, or both separated by a comma`)
+  }
+  if (obsolete.length === 0) return []
+  return [`${PROTOCOLS}: listener ${listener} does not enable the obsolete ${obsolete.join(', ')}.`]
 }
 
 function checkSasl(settings: Pick<SettingValues, 'list' | 'optionalText'>): void {
@@ -326,6 +332,7 @@ function checkTokens(settings: Pick<SettingValues, 'list' | 'optionalText'>): vo
   }
   const setting = 'sasl.oauthbearer.jwks.endpoint.url'
   const url = settings.optionalText(setting)
+  if (url !== null && isFileUrl(url)) return
   const fault = checkKeysUrl(url ?? issuer)
   if (fault === undefined) return
   const which = url === null ? 'sasl.oauthbearer.expected.issuer' : setting

@@ -20,6 +20,8 @@ import { GrpcRpc } from './rpc.ts'
 import { TestAuthority, whyNoCertificates } from './testing/certificates.ts'
 import { SUITE_METHODS } from './testing/suite-methods.ts'
 
+type Version = 'TLSv1.2' | 'TLSv1.3'
+
 const host = '127.0.0.1'
 const CLUSTER = 'abc_DEF-123'
 
@@ -200,18 +202,24 @@ class Service implements RpcService {
 const quiet: RpcStreamHandler = { onMessage() {}, onDrain() {}, onClose() {} }
 
 function connectionTests(identities: () => Identities): void {
-  const rpcOf = (certificates?: NodeCertificates, takesPlain = false) =>
-    new GrpcRpc({ clock: realClock, takesPlain, ...(certificates && { certificates }) })
+  const rpcOf = (certificates?: NodeCertificates, takesPlain = false, only?: Version) =>
+    new GrpcRpc({
+      clock: realClock,
+      takesPlain,
+      ...(certificates && { certificates }),
+      ...(only && { versions: { oldest: only, newest: only } }),
+    })
 
   /** Makes a call with the given client and server certificates, and returns its outcome. */
   async function call(
     client?: NodeCertificates,
     server?: NodeCertificates,
     mixed = [false, false],
+    versions: readonly (Version | undefined)[] = [],
   ) {
     const service = new Service()
-    const serving = await rpcOf(server, mixed[1]).serve({ host, port: 0 }, service)
-    const peer = rpcOf(client, mixed[0]).peer({ host, port: serving.port })
+    const serving = await rpcOf(server, mixed[1], versions[1]).serve({ host, port: 0 }, service)
+    const peer = rpcOf(client, mixed[0], versions[0]).peer({ host, port: serving.port })
     try {
       const answer = await peer
         .call(CLUSTER_STATUS, Buffer.from('x'), 3000)
@@ -252,6 +260,19 @@ function connectionTests(identities: () => Identities): void {
       assert.deepEqual(service.identities, [one.identity, one.identity])
       peer.close()
       await server.close()
+    })
+
+    it('use only the enabled TLS versions, in both directions', async () => {
+      const { one, two } = identities()
+      for (const [client, server, connects] of [
+        ['TLSv1.3', undefined, true],
+        [undefined, 'TLSv1.2', true],
+        ['TLSv1.3', 'TLSv1.2', false],
+        ['TLSv1.2', 'TLSv1.3', false],
+      ] as const) {
+        const { answer } = await call(one, two, undefined, [client, server])
+        assert.equal(typeof answer === 'string', connects, `${client} to ${server}`)
+      }
     })
 
     it('are used if both ends have them, in mixed mode', async () => {

@@ -3,20 +3,46 @@
  * certificates. Listeners are first notified asynchronously, because they are not ready during the
  * call that adds them.
  */
-import type { experimental } from '@grpc/grpc-js'
+import { createSecureContext, type SecureContextOptions } from 'node:tls'
+import type { ChannelCredentials, experimental, ServerCredentials } from '@grpc/grpc-js'
 import { asTrustAnchors } from '../base/pem.ts'
 import type { NodeCertificates } from './certificates.ts'
 
 type OnAuthorities = experimental.CaCertificateUpdateListener
 type OnIdentity = experimental.IdentityCertificateUpdateListener
 
+export interface TlsVersions {
+  readonly oldest: 'TLSv1.2' | 'TLSv1.3'
+  readonly newest: 'TLSv1.2' | 'TLSv1.3'
+}
+
+const ALL_VERSIONS: TlsVersions = { oldest: 'TLSv1.2', newest: 'TLSv1.3' }
+
 export class LinkCertificates implements experimental.CertificateProvider {
   current: NodeCertificates
+  readonly #versions: Pick<SecureContextOptions, 'minVersion' | 'maxVersion'>
   readonly #onAuthorities = new Set<OnAuthorities>()
   readonly #onIdentity = new Set<OnIdentity>()
 
-  constructor(certificates: NodeCertificates) {
+  constructor(certificates: NodeCertificates, { oldest, newest } = ALL_VERSIONS) {
     this.current = certificates
+    this.#versions = { minVersion: oldest, maxVersion: newest }
+  }
+
+  /** Limits the TLS versions of incoming connections. grpc-js has no option for this. */
+  restrictServer(credentials: ServerCredentials): ServerCredentials {
+    return Object.assign(credentials, { calculateSecureContextOptions: () => this.#context() })
+  }
+
+  /** Limits the TLS versions of outgoing connections. */
+  restrictChannel(credentials: ChannelCredentials): ChannelCredentials {
+    const getLatestSecureContext = () => createSecureContext(this.#context())
+    return Object.assign(credentials, { getLatestSecureContext })
+  }
+
+  #context(): SecureContextOptions {
+    const { chain: cert, key, authorities } = this.current
+    return { cert, key, ca: asTrustAnchors(authorities), ...this.#versions }
   }
 
   renew(certificates: NodeCertificates): void {

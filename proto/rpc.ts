@@ -25,7 +25,7 @@ import { RPC_REQUEST_BYTES_MAX, RPC_RESPONSE_BYTES_MAX } from '../base/size-limi
 import { authenticator } from './authentication.ts'
 import { identityIn, type NodeCertificates, rejectionReason } from './certificates.ts'
 import { asBuffer, GrpcStream } from './grpc-stream.ts'
-import { LinkCertificates } from './link-certificates.ts'
+import { LinkCertificates, type TlsVersions } from './link-certificates.ts'
 import {
   ClusterListener,
   type ClusterListenerDeps,
@@ -78,6 +78,8 @@ export interface GrpcRpcOptions {
   readonly methods?: readonly RpcMethod[]
   /** Enables mutual TLS. Without certificates, connections are plaintext and unauthenticated. */
   readonly certificates?: NodeCertificates
+  /** The TLS versions for both directions. Defaults to TLS 1.2 and 1.3. */
+  readonly versions?: TlsVersions
   /** Also allows plaintext connections to and from nodes that have no certificates. */
   readonly takesPlain?: boolean
   /** Receives warnings about rejected peers. */
@@ -103,7 +105,8 @@ export class GrpcRpc implements Rpc {
     this.#logger = options.logger ?? SILENT
     this.#limits = options.limits ?? CONNECTION_LIMITS
     this.#methods = options.methods ?? METHODS
-    this.#certificates = options.certificates && new LinkCertificates(options.certificates)
+    this.#certificates =
+      options.certificates && new LinkCertificates(options.certificates, options.versions)
     this.#isMixed = options.certificates !== undefined && options.takesPlain === true
     this.#options = {
       'grpc.keepalive_time_ms': KEEP_ALIVE_AFTER_MS,
@@ -416,7 +419,7 @@ function answer(service: RpcService, method: string) {
 function serverCredentials(certificates: LinkCertificates | undefined): grpc.ServerCredentials {
   if (certificates === undefined) return grpc.ServerCredentials.createInsecure()
   const make = grpc.experimental.createCertificateProviderServerCredentials
-  return make(certificates, certificates, true)
+  return certificates.restrictServer(make(certificates, certificates, true))
 }
 
 /**
@@ -438,7 +441,7 @@ function channelCredentials(certificates: LinkCertificates | undefined): {
       return refusal === undefined ? undefined : new Error(refusal)
     },
   })
-  return { credentials, refusal: () => refusal }
+  return { credentials: certificates.restrictChannel(credentials), refusal: () => refusal }
 }
 
 /** Returns the peer's identity, or undefined on a plaintext connection. */

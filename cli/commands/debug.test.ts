@@ -92,6 +92,7 @@ describe('cli/commands/debug', () => {
       'broker.rack=a\\',
       'ssl.key.password=one hunter2',
       'sasl.oauthbearer.jwks.endpoint.url=https://me:hunter2@example.com/keys',
+      'sasl.oauthbearer.jwks.endpoint.url=https://example.com/keys?v=1&api_key=hunter2',
     ]
     for (const ending of ['\n', '\r\n', '\r']) {
       const shown = withoutSecretSettings(lines.join(ending))

@@ -13,6 +13,7 @@ import {
   type SslDeps,
 } from '../../node/peers/ssl.ts'
 import type { NodeCertificates } from '../../proto/certificates.ts'
+import type { TlsVersions } from '../../proto/link-certificates.ts'
 import { GrpcRpc } from '../../proto/rpc.ts'
 import { CertificateReloader } from './certificate-reload.ts'
 
@@ -73,6 +74,7 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
     logger,
     takesPlain,
     ...(nodes && { certificates: nodes }),
+    ...(controller !== undefined && { versions: versionsOf(settings.forListener(controller)) }),
   })
   if (nodes === undefined || takesPlain) checkPlainLinks(settings, logger)
   for (const reloader of reloaders) reloader.start()
@@ -121,16 +123,22 @@ function loadFor<T>(
   }
 }
 
+function versionsOf(settings: Settings): TlsVersions {
+  const versions = settings.list('ssl.enabled.protocols')
+  return {
+    oldest: versions.includes('TLSv1.2') ? 'TLSv1.2' : 'TLSv1.3',
+    newest: versions.includes('TLSv1.3') ? 'TLSv1.3' : 'TLSv1.2',
+  }
+}
+
 function listenersWith(
   certificate: ClientCertificates,
   settings: Settings,
   logger: Logger,
 ): TlsListeners {
-  const versions = settings.list('ssl.enabled.protocols')
   return new TlsListeners({
     certificate,
-    oldest: versions.includes('TLSv1.2') ? 'TLSv1.2' : 'TLSv1.3',
-    newest: versions.includes('TLSv1.3') ? 'TLSv1.3' : 'TLSv1.2',
+    ...versionsOf(settings),
     onRefused: (remote, reason) => {
       logger.warn('TLS handshake with a client failed', {
         event: 'tls.handshake_failed',

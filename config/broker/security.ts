@@ -72,8 +72,8 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
     "How often the issuer's keys are refreshed. The cached keys remain in use if a refresh fails.",
   ),
   text('sasl.oauthbearer.jwks.endpoint.url', null, null, MEDIUM, FIXED).is(
-    "The URL of the issuer's key set (JWKS). If not set, it is found through OpenID Connect " +
-      'Discovery.',
+    "The URL of the issuer's key set (JWKS), which can be a `file:` URL. If not set, it is " +
+      'found through OpenID Connect Discovery.',
   ),
   text('sasl.oauthbearer.sub.claim.name', 'sub', null, LOW, FIXED).is(
     'The token claim that contains the user name.',
@@ -96,7 +96,10 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
     anyList('null', 'duplicates'),
     MEDIUM,
     PER_BROKER,
-  ).is('The TLS versions that clients can use. A change takes effect after a restart.'),
+  ).is(
+    'The TLS versions that clients and other nodes can use. Versions before TLSv1.2 are never ' +
+      'enabled. A change takes effect after a restart.',
+  ),
   password('ssl.key.password', null, null, MEDIUM, PER_BROKER).is(
     "The password of this node's private key, if it differs from `ssl.keystore.password`.",
   ),

@@ -306,7 +306,7 @@ TLS is provided by Node.js, not by Java security providers.
   ssl.secure.random.implementation string - low broker
   ssl.trustmanager.algorithm string PKIX medium broker
 
-config providers are not supported, so values are used literally.
+config providers are not supported, and a placeholder in a security setting is an error.
   config.providers list "" low cluster each-once
 
 delayed requests are not kept in a purgatory that needs purging.
