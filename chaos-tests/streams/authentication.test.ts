@@ -1,0 +1,126 @@
+/** Runs applications that authenticate with a client certificate or with OAUTHBEARER. */
+import assert from 'node:assert/strict'
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { exportJWK, generateKeyPair, SignJWT } from 'jose'
+import { UNSCRAPED } from '../../base/metrics.ts'
+import { realClock } from '../../base/real/clock.ts'
+import { realWorld } from '../../base/real/world.ts'
+import { SimLogger } from '../../base/sim/logger.ts'
+import { transportsOf } from '../../cli/server/transports.ts'
+import { loadSettings } from '../../config/load.ts'
+import { Producer } from '../../kafka/client/producer.ts'
+import { Node } from '../../node/node.ts'
+import { makeAuthority, makeCertificate } from '../../security/certificate-maker.ts'
+import { accessOf, clusterOf } from '../../streams/access.ts'
+import { app, type StartOptions, string, topic } from '../../streams/app.ts'
+import { temporaryDirectory } from '../cluster/processes.ts'
+
+const HOST = '127.0.0.1'
+
+let serial = 0
+function common(name: string) {
+  return { name, nowMs: realClock.nowMs(), days: 90, serial: Buffer.of(++serial) }
+}
+
+function issue(name: string, issuer: { name: string; key: string }) {
+  const names = { hosts: [], addresses: [Buffer.of(127, 0, 0, 1)], uris: [] }
+  const { certificate: cert, key } = makeCertificate({ ...common(name), names }, issuer)
+  return { cert, key }
+}
+
+const counterOf = (name: string) =>
+  app(name, (t) => ({
+    counts: t.stream(topic(name, { key: string, value: string })).count('counts'),
+  }))
+
+describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
+  const authority = { name: 'ours', ...makeAuthority(common('ours')) }
+  const ca = authority.certificate
+  let directory: string
+  let node: Node
+  let mutualTls: string
+  let oauth: string
+  let tokenFor: (audience: string) => Promise<string>
+
+  function write(name: string, text: string): string {
+    writeFileSync(join(directory, name), text)
+    return join(directory, name)
+  }
+
+  before(async () => {
+    directory = temporaryDirectory('authentication')
+    const { publicKey, privateKey } = await generateKeyPair('ES256')
+    tokenFor = (aud) =>
+      new SignJWT({ iss: 'issuer', aud, sub: 'alice' })
+        .setProtectedHeader({ alg: 'ES256' })
+        .setIssuedAt()
+        .setExpirationTime('1h')
+        .sign(privateKey)
+    const keys = write('keys.json', JSON.stringify({ keys: [await exportJWK(publicKey)] }))
+    const { cert, key } = issue('node', authority)
+    const flags = {
+      'node.id': '1',
+      'log.dirs': join(directory, 'data'),
+      listeners: `SSL://${HOST}:0,SASL_SSL://${HOST}:0,CONTROLLER://${HOST}:0`,
+      'listener.security.protocol.map': 'SSL:SSL,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT',
+      'ssl.keystore.location': write('node.pem', key + cert),
+      'ssl.truststore.location': write('ca.pem', ca),
+      'listener.name.ssl.ssl.client.auth': 'required',
+      'sasl.enabled.mechanisms': 'OAUTHBEARER',
+      'sasl.oauthbearer.expected.issuer': 'issuer',
+      'sasl.oauthbearer.expected.audience': 'kafka',
+      'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(keys).href,
+      'offsets.topic.num.partitions': '1',
+      'transaction.state.log.num.partitions': '1',
+    }
+    const settings = loadSettings({ flags, profile: 'test' })
+    const logger = new SimLogger()
+    const { rpc, network } = transportsOf(settings, logger)
+    const world = realWorld({ logger, metrics: UNSCRAPED, rpc, network: network! })
+    node = await Node.start(world, settings, (error) => assert.ifError(error))
+    const [first, second] = node.endpoints
+    mutualTls = `${HOST}:${first!.port}`
+    oauth = `${HOST}:${second!.port}`
+  })
+
+  after(async () => {
+    await node.stop()
+    rmSync(directory, { recursive: true, force: true })
+  })
+
+  async function countsRecords(name: string, options: StartOptions): Promise<void> {
+    const cluster = clusterOf(accessOf('test', options))
+    const click = { key: Buffer.from('ann'), value: Buffer.from('/home') }
+    await new Producer(cluster).send(name, [click, click]).finally(() => cluster.close())
+    const state = join(directory, 'state')
+    await using running = await counterOf(name).start({ ...options, state, log: () => {} })
+    for await (const { value } of running.stores.counts.watch()) if (value === 2) break
+    assert.equal(await running.stores.counts.get('ann'), 2)
+  }
+
+  const refuses = (options: StartOptions, message: RegExp) =>
+    assert.rejects(counterOf('refused').start(options), { name: 'UserError', message })
+
+  it('processes records with a client certificate', async () => {
+    await countsRecords('tls', { brokers: mutualTls, tls: { ca, ...issue('alice', authority) } })
+  })
+
+  it('processes records with a token from a file', async () => {
+    const tokenFile = write('token', await tokenFor('kafka'))
+    const login = { mechanism: 'OAUTHBEARER', tokenFile } as const
+    await countsRecords('oauth', { brokers: oauth, tls: { ca }, login })
+  })
+
+  it('reports a missing or untrusted certificate', async () => {
+    const stranger = issue('alice', { name: 'other', ...makeAuthority(common('other')) })
+    await refuses({ brokers: mutualTls, tls: { ca } }, /client certificate/)
+    await refuses({ brokers: mutualTls, tls: { ca, ...stranger } }, /client certificate/)
+  })
+
+  it('reports a token for another audience', async () => {
+    const login = { mechanism: 'OAUTHBEARER', token: await tokenFor('shop') } as const
+    await refuses({ brokers: oauth, tls: { ca }, login }, /token/)
+  })
+})
