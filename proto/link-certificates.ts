@@ -3,9 +3,10 @@
  * certificates. Listeners are first notified asynchronously, because they are not ready during the
  * call that adds them.
  */
-import { createSecureContext, type SecureContextOptions } from 'node:tls'
+
 import type { ChannelCredentials, experimental, ServerCredentials } from '@grpc/grpc-js'
 import { asTrustAnchors } from '../base/pem.ts'
+import { secureContextOf } from '../base/real/tls.ts'
 import type { NodeCertificates } from './certificates.ts'
 
 type OnAuthorities = experimental.CaCertificateUpdateListener
@@ -20,13 +21,13 @@ const ALL_VERSIONS: TlsVersions = { oldest: 'TLSv1.2', newest: 'TLSv1.3' }
 
 export class LinkCertificates implements experimental.CertificateProvider {
   current: NodeCertificates
-  readonly #versions: Pick<SecureContextOptions, 'minVersion' | 'maxVersion'>
+  readonly #versions: TlsVersions
   readonly #onAuthorities = new Set<OnAuthorities>()
   readonly #onIdentity = new Set<OnIdentity>()
 
-  constructor(certificates: NodeCertificates, { oldest, newest } = ALL_VERSIONS) {
+  constructor(certificates: NodeCertificates, versions = ALL_VERSIONS) {
     this.current = certificates
-    this.#versions = { minVersion: oldest, maxVersion: newest }
+    this.#versions = versions
   }
 
   /** Limits the TLS versions of incoming connections. grpc-js has no option for this. */
@@ -36,13 +37,14 @@ export class LinkCertificates implements experimental.CertificateProvider {
 
   /** Limits the TLS versions of outgoing connections. */
   restrictChannel(credentials: ChannelCredentials): ChannelCredentials {
-    const getLatestSecureContext = () => createSecureContext(this.#context())
+    const getLatestSecureContext = () => secureContextOf(this.#context())
     return Object.assign(credentials, { getLatestSecureContext })
   }
 
-  #context(): SecureContextOptions {
+  #context() {
+    const { oldest: minVersion, newest: maxVersion } = this.#versions
     const { chain: cert, key, authorities } = this.current
-    return { cert, key, ca: asTrustAnchors(authorities), ...this.#versions }
+    return { cert, key, ca: asTrustAnchors(authorities), minVersion, maxVersion }
   }
 
   renew(certificates: NodeCertificates): void {

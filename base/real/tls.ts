@@ -207,6 +207,10 @@ export class TlsListeners {
   }
 }
 
+/** Creates a context for connections that a library opens itself. */
+export const secureContextOf = (options: tls.SecureContextOptions): tls.SecureContext =>
+  tls.createSecureContext(options)
+
 /** Opens TLS connections and verifies the server's certificate. */
 export class TlsClient {
   readonly #trust: TlsTrust

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { exportJWK, generateKeyPair, SignJWT } from 'jose'
 import { UNSCRAPED } from '../../base/metrics.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { realWorld } from '../../base/real/world.ts'
@@ -13,6 +12,7 @@ import { loadSettings } from '../../config/load.ts'
 import { Producer } from '../../kafka/client/producer.ts'
 import { Node } from '../../node/node.ts'
 import { makeAuthority, makeCertificate } from '../../security/certificate-maker.ts'
+import { TestIssuer } from '../../security/testing/token-issuer.ts'
 import { accessOf, clusterOf } from '../../streams/access.ts'
 import { app, type StartOptions, string, topic } from '../../streams/app.ts'
 import { temporaryDirectory } from '../cluster/processes.ts'
@@ -38,11 +38,12 @@ const counterOf = (name: string) =>
 describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
   const authority = { name: 'ours', ...makeAuthority(common('ours')) }
   const ca = authority.certificate
+  const provider = new TestIssuer()
+  const tokenFor = (aud: string) => provider.token({ iss: 'issuer', aud }, realClock.nowMs())
   let directory: string
   let node: Node
   let mutualTls: string
   let oauth: string
-  let tokenFor: (audience: string) => Promise<string>
 
   function write(name: string, text: string): string {
     writeFileSync(join(directory, name), text)
@@ -51,14 +52,7 @@ describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
 
   before(async () => {
     directory = temporaryDirectory('authentication')
-    const { publicKey, privateKey } = await generateKeyPair('ES256')
-    tokenFor = (aud) =>
-      new SignJWT({ iss: 'issuer', aud, sub: 'alice' })
-        .setProtectedHeader({ alg: 'ES256' })
-        .setIssuedAt()
-        .setExpirationTime('1h')
-        .sign(privateKey)
-    const keys = write('keys.json', JSON.stringify({ keys: [await exportJWK(publicKey)] }))
+    const keys = write('keys.json', provider.keySet)
     const { cert, key } = issue('node', authority)
     const flags = {
       'node.id': '1',
@@ -108,7 +102,7 @@ describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
   })
 
   it('processes records with a token from a file', async () => {
-    const tokenFile = write('token', await tokenFor('kafka'))
+    const tokenFile = write('token', tokenFor('kafka'))
     const login = { mechanism: 'OAUTHBEARER', tokenFile } as const
     await countsRecords('oauth', { brokers: oauth, tls: { ca }, login })
   })
@@ -120,7 +114,7 @@ describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
   })
 
   it('reports a token for another audience', async () => {
-    const login = { mechanism: 'OAUTHBEARER', token: await tokenFor('shop') } as const
+    const login = { mechanism: 'OAUTHBEARER', token: tokenFor('shop') } as const
     await refuses({ brokers: oauth, tls: { ca }, login }, /token/)
   })
 })

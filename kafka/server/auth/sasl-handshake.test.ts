@@ -48,8 +48,8 @@ describe('kafka/server/auth/sasl-handshake', () => {
   async function start(options: Partial<ServerOptions> = {}): Promise<void> {
     const users = {
       secret: Buffer.alloc(32, 5),
-      credential: (_mechanism: string, user: string) =>
-        KNOWN.includes(user) ? credential : undefined,
+      credential: (mechanism: string, user: string) =>
+        mechanism === MECHANISM && KNOWN.includes(user) ? credential : undefined,
       describe: () => ({ errorCode: 0, errorMessage: null, results: [] }),
     }
     const features = () => ({ supported: [], finalizedEpoch: 1, finalized: [] })
