@@ -51,6 +51,19 @@ describe('replication', () => {
     assert.equal(await acked(cluster, sent, 50), 0)
   })
 
+  it('lets an idle follower rejoin the ISR after it has registered again', async () => {
+    const cluster = await TestCluster.start({ seed: 5 })
+    await cluster.settled()
+    const follower = cluster.node(2)
+    const brokerEpoch = cluster.controller.register(2)
+    await cluster.run(2000)
+    assert.ok(!cluster.controller.partitions[0]!.isr.includes(2), 'the old epoch is rejected')
+    follower.brokerEpoch = brokerEpoch
+    follower.fetchers.onRegistered()
+    await cluster.run(2000)
+    assert.ok(cluster.controller.partitions[0]!.isr.includes(2))
+  })
+
   it('needs few messages for a small record', async () => {
     const cluster = await TestCluster.start({ seed: 4 })
     const before = cluster.nodes.map(({ probe }) => ({ ...probe }))

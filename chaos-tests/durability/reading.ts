@@ -36,7 +36,9 @@ export async function readAround(port: number, options: ReadingOptions): Promise
   let rejected = 0
   for (let offset = start; offset < end; ) {
     frame.writeBigInt64BE(BigInt(offset), offsetPosition)
-    const response = await ask(port, frame)
+    // A broker that finds corruption partway through a large response closes the connection
+    // (decision 15). It then knows the range, so a client's retry gets a proper response.
+    const response = (await ask(port, frame)) ?? (await ask(port, frame))
     if (response === undefined) {
       return { rejected, stopped: { offset, reason: 'no response', highWatermark: -1 } }
     }

@@ -107,7 +107,7 @@ describe('cli/dev --secure', () => {
     assert.match(run(carols).stderr, /AUTHORIZATION_FAILED/)
     assert.equal(run(`acl allow write describe --user carol --topic greetings ${access}`).status, 0)
     assert.equal(run(carols).status, 0)
-    assert.match(run(`acl list --user carol ${access}`).stdout, /^User:carol +write +topic/m)
+    assert.match(run(`acl list --user carol ${access}`).stdout, /^User:carol +allow +write +topic/m)
     assert.equal(run(`acl delete --user carol --yes ${access}`).status, 0)
     assert.equal(run(carols).status, 6)
     assert.equal(run(`acl delete --user carol --yes ${access}`).status, 4)

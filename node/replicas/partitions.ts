@@ -304,8 +304,9 @@ export class Partitions implements DataPort {
     const before = this.#brokerEpoch
     this.#brokerEpoch = this.#deps.brokerEpoch(this.#image)
     if (this.#brokerEpoch < 0) this.#before = this.#image
-    if (before >= 0 || this.#brokerEpoch < 0) return
-    this.#fetchers.reconnectAll()
+    if (this.#brokerEpoch === before || this.#brokerEpoch < 0) return
+    this.#fetchers.onRegistered()
+    if (before >= 0) return
     this.#failures.flush()
     if (this.#hasStarted) this.#track(this.#removeStrays())
     if (this.#isReported) void this.#reportAgain()

@@ -48,9 +48,9 @@ export class Fetchers {
     this.#fetchers.get(leaderId)?.reconnectNow()
   }
 
-  /** Reconnects to all leaders once this node is registered. */
-  reconnectAll(): void {
-    for (const fetcher of this.#fetchers.values()) fetcher.reconnectNow()
+  /** Tells all leaders this node's new broker epoch, connecting to them if necessary. */
+  onRegistered(): void {
+    for (const fetcher of this.#fetchers.values()) fetcher.onRegistered()
   }
 
   fetcherOf(partition: Partition): Fetcher | undefined {

@@ -170,6 +170,12 @@ export class Fetcher implements LeaderSink, Flushable {
     this.#connect()
   }
 
+  /** Sends the new broker epoch, without which the controller keeps this node out of the ISR. */
+  onRegistered(): void {
+    if (this.#stream === undefined) this.reconnectNow()
+    else this.#wake()
+  }
+
   #wake(): void {
     if (!this.queued && !this.#isClosed) this.#deps.turn.connections(this)
   }
