@@ -99,6 +99,7 @@ export class Repair {
       .map((nodeId) => ({
         nodeId,
         isReplica: replicas.includes(nodeId),
+        isLeader: nodeId === owner.leaderId,
         read: (from: number, to: number) => this.#read(nodeId, from, to, false),
       }))
     const { replacedSegments, incompatibleFrom } = await log.repair({ donors, skippable })

@@ -52,14 +52,14 @@ export function addSkipCorruptCommand(
     .requiredOption('--offsets <first-last>', 'The range that `cluster health` reports')
     .option('--yes', 'Do not ask for confirmation')
     .action((text: string, options: SkipOptions) =>
-      withCluster(options, (cluster) => skip(cluster, parse(text), options)),
+      withCluster(options, (cluster) => skipCorrupt(cluster, parse(text), options)),
     )
 }
 
-async function skip(
+export async function skipCorrupt(
   cluster: Cluster,
   { topic, index }: TopicPartition,
-  { offsets, yes }: SkipOptions,
+  { offsets, yes }: Pick<SkipOptions, 'offsets' | 'yes'>,
 ): Promise<void> {
   const value = `${index}:${/^\d+$/.test(offsets) ? `${offsets}-${offsets}` : offsets}`
   const range = parseSkipRange(value)

@@ -82,6 +82,8 @@ export interface BatchSink {
 export class BatchCleaner {
   /** Keyed by producer ID. */
   lastOfProducers: ReadonlyMap<number, LastOfProducer> = new Map()
+  /** The batch that ends here is never removed, because readers need it to reach the log end. */
+  logEndOffset = -1
   /** The offset after the last expired tombstone or marker that was removed, or 0 if none was. */
   deletionsGoneTo = 0
   readonly #options: BatchCleanerOptions
@@ -220,12 +222,11 @@ export class BatchCleaner {
     this.deletionsGoneTo = Math.max(this.deletionsGoneTo, offset + 1)
   }
 
-  /** Drops a batch, leaving an empty one if it carries a producer's last sequence number. */
+  /** Drops a batch. An empty one remains if it ends the log or has a producer's last sequence. */
   #drop(source: Buffer, position: number, count: number, sink: BatchSink): void {
     this.#options.tally.droppedRecords += count
-    // The placeholder of a skipped range may be the last batch of the log (placeholders.ts).
-    const isPlaceholder = count === 0 && producerIdAt(source, position) < 0
-    if (!isPlaceholder && !this.#isLastOfProducer(source, position)) return
+    const isLastOfLog = lastOffsetAt(source, position) + 1 === this.logEndOffset
+    if (!isLastOfLog && !this.#isLastOfProducer(source, position)) return
     const batch = emptyBatch(source, position)
     assert(
       lastOffsetAt(batch, 0) === lastOffsetAt(source, position),

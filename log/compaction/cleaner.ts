@@ -336,6 +336,7 @@ class Pass {
     const writing = this.#batchCleaner(map, written, nowMs)
     for (const group of groupSegments(segments, log.config.segmentBytes)) {
       writing.lastOfProducers = log.lastOfProducers()
+      writing.logEndOffset = log.logEndOffset
       await this.#cleanGroup(writing, group)
     }
     return mapEnd

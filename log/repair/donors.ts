@@ -26,6 +26,7 @@ export interface Donor {
   readonly nodeId: number
   /** False for a broker that is not a replica, but may have kept a copy after a reassignment. */
   readonly isReplica: boolean
+  readonly isLeader?: boolean
   /** Reads a range from the donor. Never rejects; failures are reported in `RangeCopy.state`. */
   read(fromOffset: number, toOffset: number): Promise<RangeCopy>
 }
@@ -97,6 +98,7 @@ export class Donors {
     let gap: Donation | undefined
     let hasUnusableCopy = false
     let isKnownLoss = false
+    let awaitsLeader = false
     for (const donor of this.#all) {
       if (this.#silent.has(donor)) continue
       const copy = await donor.read(fromOffset, toOffset)
@@ -104,6 +106,10 @@ export class Donors {
       if (copy.state === 'UNSUPPORTED' || copy.state === 'UNAVAILABLE') this.#silent.add(donor)
       if (copy.state === 'DELETED' && donor.isReplica) deletions++
       isKnownLoss ||= copy.state === 'CORRUPT'
+      // A replica without the segment knows nothing about its transactions and producers, so it
+      // lets the leader skip the range first and then copies the result.
+      awaitsLeader ||=
+        copy.state === 'CORRUPT' && donor.isLeader === true && wanted?.segment.isMissing === true
       if (copy.state !== 'INTACT') {
         if (copy.nextOffset > fromOffset) retryOffset = Math.min(retryOffset, copy.nextOffset)
         continue
@@ -119,7 +125,8 @@ export class Donors {
         return donation
       }
     }
-    const isCertain = !hasUnusableCopy && ![...this.#silent].some(({ isReplica }) => isReplica)
+    const isAnySilent = [...this.#silent].some(({ isReplica }) => isReplica)
+    const isCertain = !hasUnusableCopy && !isAnySilent && !awaitsLeader
     if (gap !== undefined && wanted !== undefined && isCertain) return gap
     const isDeleted = deletions === this.replicaCount
     return { records: undefined, retryOffset, isDeleted, isCertain, isKnownLoss }

@@ -11,32 +11,51 @@ import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import { loadSnapshot } from '../segment/segment-files.ts'
 
-/** Returns the batches to write for a skipped range of `segment`. Throws StorageError. */
-export function placeholders(state: LogState, segment: Segment, range: CorruptRange): Buffer {
-  const { fromOffset, toOffset } = range
-  const byOffset = new Map<number, BatchOptions & { readonly timestampMs: number }>()
-  // A fetch advances only by receiving a batch, so it could never cross a gap at the log's end.
-  if (toOffset === segment.nextOffset && toOffset > fromOffset) {
-    byOffset.set(toOffset - 1, { timestampMs: NO_TIMESTAMP })
-  }
+type Header = BatchOptions & { readonly timestampMs: number }
+
+/** Returns an empty batch that occupies `baseOffset`. By default it has no producer. */
+export function placeholderAt(
+  state: LogState,
+  baseOffset: number,
+  { timestampMs, ...producer }: Header = { timestampMs: NO_TIMESTAMP },
+): Buffer {
+  const options = { ...producer, baseOffset, leaderEpoch: state.epochs.at(baseOffset) }
+  return emptyBatch(encodeBatch([{ timestampMs, key: null, value: null }], options), 0)
+}
+
+/**
+ * Returns the batches to write for a skipped range of `segment`. Recreated transaction markers
+ * occupy the range's offsets below `freeOffset`. Throws StorageError.
+ */
+export function placeholders(
+  state: LogState,
+  segment: Segment,
+  { fromOffset, toOffset }: CorruptRange,
+  freeOffset: number,
+): Buffer {
   // Without its last sequence number, a producer's next batch would be out of order.
   const atEnd = new Producers()
-  loadSnapshot(state, segment.nextOffset, atEnd)
-  for (const { producerId, epoch, last, transactionStart } of atEnd.values()) {
-    if (last === undefined || last.lastOffset < fromOffset || last.lastOffset >= toOffset) continue
-    byOffset.set(last.lastOffset, {
+  const producers = loadSnapshot(state, segment.nextOffset, atEnd) ? atEnd : state.producers
+  const affected = [...producers.values()]
+    .filter(({ last }) => last && last.lastOffset >= fromOffset && last.lastOffset < toOffset)
+    .sort((one, other) => one.last!.lastOffset - other.last!.lastOffset)
+  const batches: Buffer[] = []
+  let nextOffset = freeOffset
+  for (const { producerId, epoch, last, transactionStart } of affected) {
+    const offset = Math.max(nextOffset, last!.lastOffset)
+    if (offset >= toOffset) break
+    const header = {
       producerId,
       producerEpoch: epoch,
-      baseSequence: last.lastSequence,
-      isTransactional: transactionStart >= 0,
-      timestampMs: last.timestampMs,
-    })
+      baseSequence: last!.lastSequence,
+      isTransactional: transactionStart >= 0 && transactionStart < toOffset,
+      timestampMs: last!.timestampMs,
+    }
+    batches.push(placeholderAt(state, offset, header))
+    nextOffset = offset + 1
   }
-  const batches = [...byOffset]
-    .sort(([one], [other]) => one - other)
-    .map(([baseOffset, { timestampMs, ...producer }]) => {
-      const options = { ...producer, baseOffset, leaderEpoch: state.epochs.at(baseOffset) }
-      return emptyBatch(encodeBatch([{ timestampMs, key: null, value: null }], options), 0)
-    })
+  // A fetch advances only by receiving a batch, so it could not cross a gap that ends at the log
+  // end offset or at the last stable offset.
+  if (nextOffset < toOffset) batches.push(placeholderAt(state, toOffset - 1))
   return Buffer.concat(batches)
 }

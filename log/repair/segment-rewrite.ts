@@ -13,7 +13,7 @@ import type { Segment } from '../segment/segment.ts'
 import { MISPLACED_BYTES } from '../truncation.ts'
 import type { Donors, Miss } from './donors.ts'
 import { lostMarkers } from './lost-markers.ts'
-import { placeholders } from './placeholders.ts'
+import { placeholderAt, placeholders } from './placeholders.ts'
 import type { Donation } from './range-messages.ts'
 import { replayTransactions } from './transaction-state.ts'
 import { isPossibleGap } from './verification.ts'
@@ -107,7 +107,12 @@ export class SegmentRewrite {
     // The donors that responded to `isUseful` may have failed since.
     const { holes } = this.#deps.verification
     if (holes.every((hole) => this.#isUnchanged(hole))) throw new RewriteAbandoned()
-    if (this.#endOffset < this.#deps.segment.nextOffset) target.segment.hasGaps = true
+    const { state, segment } = this.#deps
+    if (this.#endOffset >= segment.nextOffset) return
+    target.segment.hasGaps = true
+    // Readers could not reach the end of a log that ends in a gap.
+    const isLast = segment.nextOffset === state.logEndOffset
+    if (isLast) await this.#write(placeholderAt(state, segment.nextOffset - 1))
   }
 
   #isUnchanged({ fromOffset, toOffset }: Stretch): boolean {
@@ -223,8 +228,7 @@ export class SegmentRewrite {
     const markers = await lostMarkers(state, segment, range, producers)
     this.#checkCurrent()
     await this.#write(markers)
-    const rest = { fromOffset: Math.max(fromOffset, this.#endOffset), toOffset }
-    await this.#write(placeholders(state, segment, rest))
+    await this.#write(placeholders(state, segment, range, Math.max(fromOffset, this.#endOffset)))
     this.skipped.push(range)
     return true
   }

@@ -1,8 +1,10 @@
 /** Every record that is intact on one replica is served, and the other copies are repaired. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { skipCorrupt } from '../../../cli/commands/skip-corrupt.ts'
 import { partitionOf } from '../../../coordinator/runtime.ts'
 import { Producer } from '../../../kafka/client/producer.ts'
+import { TransactionalProducer } from '../../../kafka/client/transactional-producer.ts'
 import { CorruptedTopic } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'
 
@@ -595,6 +597,181 @@ describe('chaos-tests/sim: corruption', () => {
       assert.deepEqual(topic.replica(id)!.log.corruptRanges, [{ fromOffset: 30, toOffset: 40 }])
     }
   })
+
+  const skip = (all: Operated, offsets: string) =>
+    all.withClient((client) =>
+      skipCorrupt(client, { topic: 't', index: 0 }, { offsets, yes: true }),
+    )
+
+  for (const [what, kept] of [
+    ['last batch', 29],
+    ['active segment of a compacted log', 20],
+  ] as const) {
+    story(
+      `skip-corrupt: readers reach the log end after the ${what} is dropped`,
+      async (topic, all) => {
+        await topic.write(30)
+        await topic.stop(ALL, 'clean')
+        for (const id of ALL) kept === 29 ? topic.flip(id, 29) : topic.deleteSegment(id, 29)
+        await all.start(...ALL)
+        await topic.configure({ 'corrupt.skip.ranges': `0:${kept}-29` })
+        await topic.repaired()
+        if (what.includes('compacted')) {
+          await topic.configure(COMPACTED)
+          await all.until('it is compacted', () => topic.replica(1)!.log.compactions > 1)
+          await all.cluster.sim.runFor(5000)
+        }
+        assert.deepEqual(await topic.read(), topic.values.slice(0, kept))
+        await topic.keepOnly(4)
+        assert.deepEqual(await topic.read(), topic.values.slice(0, kept))
+      },
+      4,
+    )
+  }
+
+  /** The log of node 3 ends with the lost offsets 8-15. The logs of nodes 4 and 5 end at 12. */
+  async function loseUnevenEnd(topic: CorruptedTopic, all: Operated): Promise<void> {
+    await all.moved('t', [3, 4, 5])
+    await topic.configure({ 'min.insync.replicas': '1' })
+    await topic.write(12, 8)
+    await topic.configure({ 'segment.ms': '600000' })
+    await topic.stop([4, 5], 'clean')
+    await topic.write(4)
+    await topic.configure({ 'min.insync.replicas': '2' })
+    await topic.stop([3], 'clean')
+    for (const id of [3, 4, 5]) topic.deleteSegment(id, 8)
+  }
+
+  story(
+    "followers pass the leader's lost range, so writes continue without skip-corrupt",
+    async (topic, all) => {
+      await loseUnevenEnd(topic, all)
+      await all.start(3, 4, 5)
+      await topic.write(2)
+      await all.until('all are in sync', () => all.partition('t')!.isr.length === 3)
+      all.kill(3, 4, 5)
+      await all.start(3, 4, 5)
+      await all.cluster.sim.runFor(15_000)
+      for (const id of [3, 4, 5]) {
+        const { corruptRanges, logEndOffset } = topic.replica(id)!.log
+        const known = [corruptRanges[0]?.fromOffset, corruptRanges.at(-1)?.toOffset, logEndOffset]
+        assert.deepEqual(known, [8, 16, 18], `node ${id} still reports the loss`)
+      }
+      await skip(all, '8-15')
+      await topic.keepOnly(5)
+      assert.deepEqual(await topic.read(), topic.values.toSpliced(8, 8))
+    },
+    5,
+  )
+
+  story(
+    "a follower that crashes while passing the leader's lost range passes it again",
+    async (topic, all) => {
+      await loseUnevenEnd(topic, all)
+      all.boot(3, 4, 5)
+      await all.until('it has the hole', () => topic.replica(4)?.logEndOffset === 16)
+      all.kill(4)
+      await all.start(4)
+      await topic.write(1)
+      await all.until('all are in sync', () => all.partition('t')!.isr.length === 3)
+      assert.equal(topic.replica(4)!.log.corruptRanges.at(-1)?.toOffset, 16)
+      await skip(all, '8-15')
+      await topic.keepOnly(4)
+      assert.deepEqual(await topic.read(), topic.values.toSpliced(8, 8))
+    },
+    5,
+  )
+
+  story(
+    "a follower that passed the leader's lost range repairs it when a copy returns",
+    async (topic, all) => {
+      await all.moved('t', [3, 4, 5])
+      await topic.write(8)
+      await topic.stop([5], 'clean')
+      await topic.write(8)
+      await topic.stop([4], 'clean')
+      await topic.stop([3], 'clean')
+      topic.flip(3, 8)
+      await all.start(3, 5)
+      await topic.write(1)
+      await all.start(4)
+      await topic.repaired()
+      await topic.keepOnly(5)
+      assert.deepEqual(await topic.read(), topic.values)
+    },
+    5,
+  )
+
+  story('skip-corrupt drops corruption that no replica has found yet', async (topic, all) => {
+    await topic.write(60)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) topic.flip(id, 30)
+    await all.start(...ALL)
+    await skip(all, '30')
+    for (const id of ALL) assert.equal(topic.events(id, 'log.corrupt_range').length, 1)
+    assert.deepEqual(await topic.read(), topic.values.toSpliced(30, 1))
+  })
+
+  for (const kind of ['idempotent', 'transactional'] as const) {
+    story(
+      `skip-corrupt keeps the sequence of a running ${kind} producer`,
+      async (topic, all) => {
+        await topic.configure({ 'segment.ms': '600000' })
+        const client = all.connect()
+        const transactional = new TransactionalProducer(client, { transactionalId: 'running' })
+        const isTransactional = kind === 'transactional'
+        const producer = isTransactional ? transactional : new Producer(client)
+        if (isTransactional) {
+          await all.ask(transactional.open())
+          transactional.begin()
+        }
+        const send = (value: string) =>
+          all.ask(producer.send('t', [{ key: null, value: Buffer.from(value), partition: 0 }]))
+        for (const value of ['first', 'second', 'lost record']) await send(value)
+        await topic.stop(ALL, 'clean')
+        for (const id of ALL) topic.flip(id, 2)
+        await all.start(...ALL)
+        await topic.configure({ 'corrupt.skip.ranges': '0:2-2' })
+        await topic.repaired()
+        await topic.keepOnly(4)
+        const [known] = topic.replica(4)!.log.activeProducers()
+        assert.equal(known?.lastSequence, 2, 'a new replica derives the sequence from the log')
+        await send('last')
+        if (isTransactional) await all.ask(transactional.commit())
+        await all.ask(client.close())
+        await all.cluster.sim.runFor(100)
+        assert.deepEqual(await topic.read(), ['first', 'second', 'last'])
+      },
+      4,
+    )
+  }
+
+  story("skip-corrupt keeps the sequence if a transaction's end is lost", async (topic, all) => {
+    await topic.transactInTurn(['commit'], 3)
+    await topic.stop(ALL, 'clean')
+    for (const id of ALL) for (const offset of [2, 3]) topic.flip(id, offset)
+    await all.start(...ALL)
+    await skip(all, '2-3')
+    assert.equal(topic.replica(1)!.log.activeProducers()[0]?.lastSequence, 2)
+    assert.deepEqual(await topic.read(), topic.values.slice(0, 2))
+  })
+
+  story(
+    'skip-corrupt rejects a part of a corrupt range, and names all of it',
+    async (topic, all) => {
+      await topic.write(20)
+      await all.write('t', 10)
+      await topic.write(1)
+      await topic.stop(ALL, 'clean')
+      for (const id of ALL) topic.flip(id, 25)
+      await all.start(...ALL)
+      for (const offsets of ['25', '0-25', '25-30']) {
+        await assert.rejects(skip(all, offsets), /use --offsets 20-29/)
+      }
+      await skip(all, '20-29')
+      assert.deepEqual(await topic.read(), topic.values)
+    },
+  )
 
   for (const seed of SEEDS) {
     story(`random faults in all replicas and files, seed ${seed}`, async (topic, all) => {
