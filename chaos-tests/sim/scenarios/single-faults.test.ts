@@ -382,16 +382,21 @@ describe('chaos-tests/sim: disk and log faults', () => {
     })
   }
 
-  day('a node with a corrupt metadata log rebuilds it, and has no vote at first', async (day) => {
-    const node = day.followers[0]!
-    const { disk } = node.host
-    // Wait, because corruption in the last second of writes may look like a torn write.
-    await day.runFor(1500)
-    day.cluster.kill(node)
-    const path = filesBelow(disk, '/data').find((one) => /__cluster_metadata-0.*\.log$/.test(one))!
-    for (let at = 100; at < disk.sizeOf(path); at += 100) disk.flip(path, at)
-    day.cluster.start(node)
-    await day.says(node, /^error .*metadata\.log_(corrupt|quarantined)/)
-    await day.says(node, /^warn .*raft\.voter_directory_changed/)
-  })
+  day(
+    'a node with a corrupt log and vote replicates again, without a vote at first',
+    async (day) => {
+      const node = day.followers[0]!
+      const { disk } = node.host
+      day.cluster.kill(node)
+      const path = filesBelow(disk, '/data').find((one) =>
+        /__cluster_metadata-0.*\.log$/.test(one),
+      )!
+      for (let at = 100; at < disk.sizeOf(path); at += 100) disk.flip(path, at)
+      // With an intact vote, the node would repair its log and remain a voter.
+      for (const at of [20, 4116]) disk.flip('/data/quorum-state', at)
+      day.cluster.start(node)
+      await day.says(node, /^error .*metadata\.log_quarantined/)
+      await day.says(node, /^warn .*raft\.voter_directory_changed/)
+    },
+  )
 })
