@@ -69,9 +69,9 @@ const LARGE = { recordCount: 64, valueBytes: 1000 }
 /** Segments roll and are deleted during a run, so that page cache memory is reused. */
 const SHORT_LIVED = { 'segment.bytes': '268435456', 'retention.bytes': '536870912' }
 const FILL_SECONDS_MAX = 120
-/** 9 MB per partition, which is more than the largest fetch returns. */
+/** This many batches give 9 MB per partition, which is more than the largest fetch returns. */
 const CONSUMED_BATCHES = 140
-/** 98 MB per partition, so that the first third is read as cold data. */
+/** This many batches give 98 MB per partition, so that the first third is read as cold data. */
 const BACKLOG_BATCHES = 1500
 let topicNumber = 0
 
@@ -138,7 +138,10 @@ function produceBenchmark(
 
 interface Filling {
   readonly partitions: number
-  /** The number of large batches. A smaller `recordCount` spreads the same records over more. */
+  /**
+   * The amount of data per partition, as a number of large batches. With a smaller `recordCount`,
+   * the same records are written in more, smaller batches.
+   */
   readonly batches: number
   readonly recordCount?: number
 }

@@ -4,11 +4,17 @@
  * byte.
  */
 
-/** Length, correlation id, tags, throttle time, error, session, count of topics, length of name. */
+/**
+ * The size of the fields before the topic name: frame length, correlation ID, tagged fields,
+ * throttle time, error code, session ID, topic count and the length of the name.
+ */
 const RESPONSE_HEAD_BYTES = 21
 const RESPONSE_ERROR_AT = 13
 const NAME_LENGTH_AT = 20
-/** Index, error, three offsets, no aborted transactions, preferred replica. */
+/**
+ * The size of a partition's fields before its records: index, error code, three offsets, an empty
+ * list of aborted transactions and the preferred read replica.
+ */
 const PARTITION_HEAD_BYTES = 35
 const HEAD_BYTES_MAX = 256
 

@@ -17,7 +17,10 @@ const TOPIC = 'keyed'
 const NODES = 3
 const PERIOD_MS = 5
 const RECORDS_PER_SECOND = 3000
-/** The default of Kafka's producers. An unpaced load keeps this many requests in flight. */
+/**
+ * The default `max.in.flight.requests.per.connection` of Kafka's producers. A load without a rate
+ * limit keeps this many requests in flight.
+ */
 const IN_FLIGHT_MAX = 5
 
 interface Workload {

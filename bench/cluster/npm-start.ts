@@ -8,7 +8,7 @@ import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import type { Results } from '../harness/benchmark.ts'
 
-/** The compiled file is in dist/bench/cluster. */
+/** The repository root, relative to this file's compiled location in dist/bench/cluster. */
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const WAIT_LIMIT_MS = 120_000
 /** A range in which the ports of all three nodes are likely to be free. */

@@ -23,8 +23,9 @@ import { makeReplicatedTopic } from './failover.ts'
 const WARM_COUNT = 1000
 const COUNT = 400
 /**
- * Longer than the delay before the leader sends a high watermark update without records, so that
- * this update does not interfere with the next request.
+ * The pause between requests. After a write, the leader waits briefly and then sends followers the
+ * new high watermark. The pause is longer than that wait, so that the update does not interfere
+ * with the next request.
  */
 const PAUSE_MS = 12
 

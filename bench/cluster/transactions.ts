@@ -34,7 +34,10 @@ const VALUE = Buffer.alloc(100, 'v')
 const TRIALS = 1000
 const TOPICS = ['a', 'b']
 
-/** API versions before KIP-890 (explicit AddPartitionsToTxn, constant epoch) and after it. */
+/**
+ * The API versions before and after KIP-890. Before it, a producer sends AddPartitionsToTxn itself
+ * and keeps the same epoch across transactions.
+ */
 const OLD = { produce: 11, addPartitions: 3, end: 4 }
 const NEW = { produce: 12, end: 5 }
 

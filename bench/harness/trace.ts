@@ -35,7 +35,7 @@ export const nowUs = (): number => Number(process.hrtime.bigint()) / 1000
 const file = process.env['TIMELINE_FILE']
 const DATA = 16
 const POSITION = 4
-/** Shorter data messages carry only a high watermark. */
+/** A replication data message shorter than this carries only a high watermark and no records. */
 const RECORDS_BYTES = 100
 
 if (file !== undefined) {

@@ -32,7 +32,10 @@ export interface StreamsWork {
 const PARTITIONS = 6
 const KEYS = 10_000
 const BATCH_RECORDS = 1000
-/** Input records per second of `--seconds`: the best rate observed on one core. */
+/**
+ * The input topic gets this many records for each second of `--seconds`. The value is the highest
+ * rate observed on one core.
+ */
 const RECORDS_A_SECOND = 500_000
 /** Records per millisecond of event time. */
 const RECORDS_A_MS = 300

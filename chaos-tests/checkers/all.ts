@@ -27,7 +27,10 @@ import { leadersWithoutVotes, votesThatGoBack } from './votes.ts'
 
 export type Checker = (history: History) => Violation[]
 
-/** Ordered by how useful a violation is for diagnosis: only the first is printed for a seed. */
+/**
+ * The order matters: only the first violation of a seed is printed, so the checkers whose
+ * violations help most with a diagnosis come first.
+ */
 export const CHECKERS: readonly Checker[] = [
   lostWrites,
   unseenWrites,

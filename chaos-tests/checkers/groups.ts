@@ -8,7 +8,7 @@ import {
   type Violation,
 } from './history.ts'
 
-/** `offsets.retention.check.interval.ms`: the earliest time at which a group can expire. */
+/** The value of `offsets.retention.check.interval.ms`. No group can expire before this time. */
 const GROUP_EXPIRY_MS = 600_000
 
 /** An assignment, tagged with the incarnation of its group. */
@@ -44,7 +44,10 @@ function assignmentsOf(history: History): Assignment[] {
   })
 }
 
-/** Detects a new incarnation: the generation fell, or a later join also got generation 1. */
+/**
+ * Returns whether the group has expired and been recreated between two assignments. That is the
+ * case if the generation decreased, or if a later join got generation 1 again.
+ */
 function isFirstAgain({ generation, startMs }: Assign, before: Assign | undefined): boolean {
   if (before === undefined) return false
   const isFirst = generation === 1 && before.generation === 1
@@ -73,8 +76,9 @@ export function doubleOwners(history: History): Violation[] {
 }
 
 /**
- * A committed offset that is fetched, by a new owner or by a monitor, must be at least as high as
- * every earlier commit. Members only move forward, and members of old generations are fenced.
+ * A fetched committed offset must be at least as high as every earlier commit, whether the
+ * partition's new owner or a lag monitor fetches it. This holds because members only move forward,
+ * and members of old generations are fenced.
  */
 export function commitsThatRegress(history: History): Violation[] {
   const violations: Violation[] = []

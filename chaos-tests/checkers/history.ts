@@ -164,7 +164,10 @@ export interface Admin extends Timed {
   partitions?: number
   /** The value of one topic config, as written or read. 0 means the default. */
   config?: number
-  /** How far before `startMs` the metadata image behind a read or a rejection may date from. */
+  /**
+   * The maximum age, at `startMs`, of the metadata image from which the broker served this read or
+   * rejected this request.
+   */
   readonly staleMs?: number
   outcome: Outcome
   error?: string
@@ -239,7 +242,10 @@ export interface DurableVote {
   readonly atMs: number
 }
 
-/** A node won a Raft election. There is one entry for each voter set that it needed. */
+/**
+ * A node won a Raft election. If the node needed a majority in several voter sets, the history has
+ * one entry for each set.
+ */
 export interface Elected {
   readonly op: 'elected'
   readonly term: number
@@ -256,7 +262,10 @@ export interface Watermark {
   readonly op: 'watermark'
   readonly scope: string
   readonly node: number
-  /** Identifies the replica instance, which changes on a restart or a reassignment back. */
+  /**
+   * Identifies the replica instance. The value changes when the node restarts, and when the
+   * partition is reassigned away from the node and back to it.
+   */
   readonly boot: number
   readonly offset: number
   readonly atMs: number

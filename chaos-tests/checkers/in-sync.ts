@@ -24,7 +24,10 @@ export function membersWithoutDisk(history: History): Violation[] {
     })
 }
 
-/** Replicas may be removed only when all remaining ones are in sync, or data could be lost. */
+/**
+ * A reassignment may remove replicas only when all remaining replicas are in sync. Otherwise data
+ * could be lost.
+ */
 export function prematureReplicaRemovals(history: History): Violation[] {
   return entriesOf(history, 'fewer')
     .filter(({ replicas, isr }) => !replicas.every((node) => isr.includes(node)))

@@ -55,7 +55,10 @@ class Search {
     return `the operations are not linearizable, starting at ${JSON.stringify(stuck)}`
   }
 
-  /** `placed` holds the indexes of the operations that are already linearized. */
+  /**
+   * Searches for a valid order of the remaining operations. `placed` holds the indexes of the
+   * operations that are already linearized.
+   */
   #search(placed: ReadonlySet<number>, state: State): boolean {
     if (++this.#steps > STEPS_MAX) return false
     const entries = this.#entries

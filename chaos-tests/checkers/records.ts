@@ -72,7 +72,10 @@ export const lostWrites = checkerOf('lost-write', function* (index) {
   }
 })
 
-/** Finds acknowledged records past the end of the final log. `lostStarts` checks the start. */
+/**
+ * Finds acknowledged records whose offsets are past the end of the final log. Records that are
+ * missing from the start of the log are checked by `lostStarts`.
+ */
 export const unseenWrites = checkerOf('unseen', function* (index) {
   if (index.final === undefined) return
   const { fromOffset, toOffset } = index.final
@@ -87,7 +90,10 @@ export const unseenWrites = checkerOf('unseen', function* (index) {
   }
 })
 
-/** Finds records that were read but are missing at the end: they were served before commit. */
+/**
+ * Finds records that a consumer read but that are missing at the end of the run, which means that
+ * the broker served them before they were committed.
+ */
 export const vanishedReads = checkerOf('vanished-read', function* (index) {
   if (index.final === undefined) return
   for (const { records, session, endMs } of index.polls) {

@@ -71,7 +71,10 @@ export function earlyDeletions(history: History): Violation[] {
   return violations
 }
 
-/** A recreated topic must hold its own acknowledged records and none of its predecessor's. */
+/**
+ * A recreated topic must hold its own acknowledged records, and no records of the deleted topic
+ * that had the same name.
+ */
 export function recreatedTopics(history: History): Violation[] {
   const violations: Violation[] = []
   for (const remade of entriesOf(history, 'remade')) {

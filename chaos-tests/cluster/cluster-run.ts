@@ -77,7 +77,7 @@ export class ClusterRun {
   readonly #leaders = new Set<string>()
   #isOver = false
 
-  /** The group must have been prepared with `isLinked`. */
+  /** `group` must have been prepared with `isLinked`, so that its nodes connect through proxies. */
   constructor(group: ServerGroup, options: RunOptions) {
     const beganMs = performance.now()
     this.#group = group

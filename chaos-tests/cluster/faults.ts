@@ -20,11 +20,14 @@ import {
 } from './stage.ts'
 
 const DOWN_MAX_MS = 3000
-/** Duration of the baseline before an absence, and of the absence itself. */
+/**
+ * The `absent` fault measures normal throughput for STEADY_MS, and then keeps a node down for
+ * ABSENT_MS.
+ */
 const STEADY_MS = 15_000
 const ABSENT_MS = 30_000
 const KILLS_IN_A_ROW = 4
-/** A failpoint triggers within this many disk calls. */
+/** A fault that kills a process at a disk call picks one of this many upcoming calls. */
 const CALLS_MAX = 200
 const ENDS_WITHIN_MS = 10_000
 const FLIPS = 20
@@ -39,7 +42,10 @@ async function killed(stage: Stage, node: ServerProcess): Promise<void> {
   await node.start()
 }
 
-/** Kills a node for a long time. The baseline period before it is not part of the fault. */
+/**
+ * Kills a node and keeps it down for a long time. The wait before the kill provides a throughput
+ * baseline, and is not recorded as part of the fault.
+ */
 async function absent(stage: Stage): Promise<void> {
   await sleep(STEADY_MS)
   const node = await stage.target()
@@ -56,7 +62,10 @@ async function paused(stage: Stage, node: ServerProcess): Promise<void> {
   node.signal('SIGCONT')
 }
 
-/** Builds a fault for a node's links: all, outgoing, incoming, or those with one peer. */
+/**
+ * Builds a fault that affects some of a node's network links: all of them, the outgoing ones, the
+ * incoming ones, or those to and from one peer.
+ */
 const linksFault =
   (
     faults: (stage: Stage) => Partial<LinkFaults>,
@@ -102,7 +111,7 @@ const diskFault =
     await node.start()
   }
 
-/** Builds a fault that kills the process at a random one of its next disk calls. */
+/** Builds a fault that kills the process at a disk call, chosen at random from the next calls. */
 const failpoint =
   (rule: string): ((stage: Stage) => Promise<void>) =>
   async (stage) => {

@@ -55,7 +55,10 @@ class FrameWriter {
     return this
   }
 
-  /** An unsigned varint: counts and lengths of compact fields are written plus one. */
+  /**
+   * Writes an unsigned varint. For a compact field, the wire format stores the count or length plus
+   * one.
+   */
   uvarint(value: number): this {
     let rest = value
     while (rest >= 0x80) {
@@ -102,7 +105,7 @@ function request(apiKey: number, version: number): FrameWriter {
 }
 
 export interface BatchOptions {
-  /** One record for each value; built by `sampleValues` where the content does not matter. */
+  /** The record values, one for each record. Use `sampleValues` if the content does not matter. */
   values: readonly Uint8Array[]
   /** One key for each record. Keys are null by default. */
   keys?: readonly Uint8Array[]
@@ -113,7 +116,10 @@ export interface BatchOptions {
   baseSequence?: number
 }
 
-/** Printable, poorly compressible bytes: half random, so that lz4 gains about a third. */
+/**
+ * Returns a value of printable characters. Half of the bytes are random, so lz4 reduces the size by
+ * only about a third.
+ */
 function sampleValue(sizeBytes: number, seed: number): Buffer {
   const value = Buffer.alloc(sizeBytes)
   let state = seed * 2654435761 + 1
@@ -346,7 +352,10 @@ export function parseFetchResponse(response: Buffer, start: number): FetchResult
   return { error: topError || error, highWatermark, recordBytes, recordsPosition }
 }
 
-/** Yields the records of the uncompressed batches in buffer[start, end), up to a partial batch. */
+/**
+ * Yields the records of the uncompressed batches in buffer[start, end). Stops at the first
+ * incomplete batch.
+ */
 export function* recordValues(
   buffer: Buffer,
   start: number,

@@ -33,7 +33,10 @@ export class IdempotentProducer {
   readonly #port: number
   readonly #topic: string
   readonly #partition: number
-  /** The acknowledged offset of each record, by record number; -1 for a known duplicate. */
+  /**
+   * The acknowledged offset of each record, indexed by record number. The offset is -1 if the
+   * broker reported the batch as a duplicate.
+   */
   readonly ackedOffsets: number[] = []
   retryCount = 0
   failure: string | undefined

@@ -32,7 +32,7 @@ const NO_FAULTS: LinkFaults = {
   corruptChance: 0,
 }
 const HOST = '127.0.0.1'
-/** One side may close while the other is still sending. */
+/** Sockets may be half open, because one side may close while the other is still sending. */
 const SOCKET = { allowHalfOpen: true, noDelay: true }
 /** Maximum bytes recorded per connection for `replay`. */
 const KEPT_BYTES_MAX = 1024 * 1024

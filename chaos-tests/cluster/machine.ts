@@ -122,7 +122,7 @@ export class LoopDisk {
     run('perl', '-e', SHUT_DOWN, join(this.directory, POWER_FILE))
   }
 
-  /** No process may still be using the file system. */
+  /** Unmounts the file system. No process may still be using it. */
   unmount(): void {
     if (!this.#isMounted) return
     run('umount', this.directory)

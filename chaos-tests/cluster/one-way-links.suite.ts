@@ -23,7 +23,7 @@ const SYNC_TIMEOUT_MS = 60_000
 const STARVED_MS = 400
 const ATTEMPTS_MAX = 5
 
-/** Index 0 is the leader; 1 and 2 are the followers. */
+/** One direction of a link, as two node indexes. Index 0 is the leader; 1 and 2 are followers. */
 type Direction = readonly [from: number, to: number]
 
 // biome-ignore format: one case per line

@@ -24,7 +24,8 @@ export interface Sum {
 }
 
 /**
- * Resolves when all runs have ended, even failed ones. SIGINT or SIGTERM cancels those not started.
+ * Resolves when all runs have ended, whether they passed or failed. SIGINT or SIGTERM cancels the
+ * runs that have not started yet.
  */
 export async function runInParallel({
   runs,

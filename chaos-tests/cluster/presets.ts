@@ -57,7 +57,7 @@ interface Mixes {
 
 function mixes(size: Mixes, random: SimRandom, canDo: (name: string) => boolean): string[][] {
   const all = CLUSTER_FAULTS.map(({ name }) => name).filter(canDo)
-  // A single absence takes about a minute, which is too long for a short run.
+  // The fault that keeps a node down takes about a minute, which is too long for a short run.
   const names = size.minutes > 1 ? all : all.filter((name) => name !== ABSENCE)
   const deck = new Deck(names, random)
   return Array.from({ length: size.runs }, (_, at) => {

@@ -56,7 +56,10 @@ process.on('exit', () => {
 export const sleep = (delayMs: number): Promise<void> =>
   new Promise((resolve) => setTimeout(resolve, delayMs))
 
-/** Stay below the ephemeral range, where an outgoing connection could take a port at any time. */
+/**
+ * Ports are chosen below the ephemeral range, because an outgoing connection could take a port in
+ * that range at any time.
+ */
 const PORT_MIN = 10_000
 const PORT_MAX = 32_000
 const PORT_ATTEMPTS_MAX = 100
@@ -91,7 +94,10 @@ export function temporaryDirectory(name: string): string {
   return mkdtempSync(join(tmpdir(), `odradek-${name}-`))
 }
 
-/** One running server. `kill` is `kill -9`; `start` opens the same directory on the same ports. */
+/**
+ * One server process. `kill` sends SIGKILL, and `start` starts the server again with the same
+ * directory and ports.
+ */
 export class ServerProcess {
   readonly options: ServerOptions
   readonly directory: string
@@ -226,7 +232,10 @@ export class ServerProcess {
     return this.options.kafkaLibs
   }
 
-  /** Runtime arguments such as `--import` hooks need the separate modules instead of the bundle. */
+  /**
+   * Returns the server's entry point. Runtime arguments such as `--import` hooks work only with the
+   * unbundled modules, not with the bundle.
+   */
   #main(): string {
     const useBundle = this.options.runtimeArguments === undefined
     return join(REPOSITORY, useBundle ? 'dist/node/odradek.cjs' : 'dist/cli/main.js')

@@ -16,7 +16,10 @@ export interface Progress {
   readonly violations: readonly Violation[]
 }
 
-/** Averages over all absences in the history. The summary is empty if there are none. */
+/**
+ * Compares the throughput before and during the node outages in the history, averaged over all of
+ * them. The summary is empty if there was no outage.
+ */
 export function lagging(history: History): Progress {
   const sends = entriesOf(history, 'send').filter(({ outcome }) => outcome === 'ok')
   const absences = entriesOf(history, 'fault').filter(({ name, forMs }) => {

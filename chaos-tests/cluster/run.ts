@@ -32,7 +32,7 @@ const RETENTION = {
   'log.retention.check.interval.ms': '500',
   'offsets.retention.check.interval.ms': '500',
 }
-/** Set in the process that runs in a network namespace of its own. */
+/** The environment variable that tells a process that it runs in its own network namespace. */
 const INSIDE = 'CHAOS_NAMESPACE'
 
 const print = (line: string): void => {

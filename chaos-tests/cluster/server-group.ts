@@ -19,7 +19,7 @@ const PORTS_OF_A_NODE = 3
 const POLL_MS = 50
 
 export class ServerGroup {
-  /** Node k + 1 at index k. */
+  /** The nodes in order of their IDs, so node 1 is at index 0. */
   readonly nodes: readonly ServerProcess[]
 
   /** The proxies. Defined only with `isLinked`. */

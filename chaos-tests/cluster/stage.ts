@@ -13,7 +13,10 @@ export interface Stage {
   diskOf(node: ServerProcess): LoopDisk | undefined
   /** Picks a node by its current role, such as leader or controller. */
   target(): Promise<ServerProcess>
-  /** These mark when the fault starts and ends. By default it spans the whole `inflict` call. */
+  /**
+   * A fault calls `begins` and `ends` to mark its start and end. If it does not, the fault is
+   * recorded as lasting for the whole `inflict` call.
+   */
   begins(): void
   ends(): void
   /** Adds a note to the run's fault schedule. */

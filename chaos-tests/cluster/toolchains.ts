@@ -243,7 +243,7 @@ async function installPackages(files: readonly string[], target: string): Promis
   await mustRun('npm', npm, { cwd: target })
 }
 
-/** kcat comes from the distribution; it is installed only when CI asks for everything. */
+/** Checks that kcat is installed. In CI, when running as root, installs it with apt-get. */
 export async function prepareKcat(): Promise<void> {
   if (hasCommand('kcat')) return
   const isRoot = process.getuid?.() === 0

@@ -179,7 +179,7 @@ class Run {
     keepNodeFiles(node.dataDirectory, copy)
     for (let tries = 0; flips.length < count && tries < 10 * count; tries++) {
       const path = drawFile(node.dataDirectory, this.#draw)
-      // These files need a manual repair. Corrupt them rarely, and at most once each.
+      // Corrupt identity and quorum files need a manual repair, so pick them rarely and only once.
       const isOfNode = NODE_FILES.test(basename(path))
       if (isOfNode && (this.#draw(8) > 0 || flips.some((one) => one.path === path))) continue
       const position = flip(path, this.#draw)
@@ -192,7 +192,10 @@ class Run {
     return flips
   }
 
-  /** Starts the node. If that fails, it must log why; its identity files are then restored. */
+  /**
+   * Starts the node. If the start fails, checks that the node logged the reason, restores its
+   * identity and quorum files from `copy`, and starts it again.
+   */
   async #start(node: ServerProcess, copy: string): Promise<void> {
     if (await tryStart(node)) return
     await node.kill()

@@ -39,7 +39,10 @@ export function kindOf(path: string): string {
   )
 }
 
-/** Picks a random file. Kinds are equally likely, except that log segments are favoured. */
+/**
+ * Picks a random file. Each kind of file is equally likely, except that log segments are picked
+ * more often.
+ */
 export function drawFile(directory: string, draw: Draw): string {
   const byKind = new Map<string, string[]>()
   for (const path of filesOf(directory)) {

@@ -104,7 +104,10 @@ async function fill(port: number): Promise<void> {
 
 interface Dose {
   readonly count: number
-  /** Maximum flips per partition. The node-level files together get at most one. */
+  /**
+   * Maximum number of flips in each partition. The files that belong to no partition get at most
+   * one flip in total.
+   */
   readonly perLog: number
 }
 

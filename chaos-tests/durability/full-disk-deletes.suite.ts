@@ -27,7 +27,10 @@ const TOPICS = ['first', 'second', 'third']
 /** The node allocates its reserved space shortly after startup. */
 const RESERVE_MS = 3000
 
-/** ext4 makes freed blocks available only after a journal commit. */
+/**
+ * Mounts an ext4 file system. Unlike tmpfs, ext4 makes freed blocks available only after a journal
+ * commit.
+ */
 function mountExt4(root: string, path: string): string | undefined {
   const image = join(root, 'image')
   try {

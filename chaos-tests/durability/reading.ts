@@ -19,7 +19,10 @@ export interface ReadingOptions {
 export interface Reading {
   /** Number of batches rejected as corrupt. */
   readonly rejected: number
-  /** Set if reading stopped early: on no response, another error, or an empty response. */
+  /**
+   * Set if reading stopped early, because the node sent no response, an empty response, or an error
+   * other than the one for corruption.
+   */
   readonly stopped?: Stop
 }
 
@@ -37,7 +40,7 @@ export async function readAround(port: number, options: ReadingOptions): Promise
   for (let offset = start; offset < end; ) {
     frame.writeBigInt64BE(BigInt(offset), offsetPosition)
     // A broker that finds corruption partway through a large response closes the connection
-    // (decision 15). It then knows the range, so a client's retry gets a proper response.
+    // (decision 15). The broker then knows which range is corrupt, so the retry gets a response.
     const response = (await ask(port, frame)) ?? (await ask(port, frame))
     if (response === undefined) {
       return { rejected, stopped: { offset, reason: 'no response', highWatermark: -1 } }

@@ -143,7 +143,7 @@ describe('durability/shortages', () => {
     const limit = (soft: number) => {
       for (const { pid } of group.nodes) execFileSync('prlimit', [`-p${pid}`, `--nofile=${soft}:`])
     }
-    // Connections that are open already keep writing, so that segments have to roll.
+    // Keep writing on connections that are already open, so that segments have to roll.
     const sockets = group.nodes.map(({ ports }) => connect(ports.kafka, '127.0.0.1').resume())
     await sleep(500)
     limit(8)

@@ -48,7 +48,10 @@ describe('hardship/clients', () => {
   })
   after(() => server.remove())
 
-  /** Checks that other clients are still served cheaply. Returns the CPU ms per request. */
+  /**
+   * Checks that the node still serves other clients without using excessive CPU. Returns the CPU
+   * time per request in milliseconds.
+   */
   async function assertServesOthers(): Promise<number> {
     const before = workMs(server.pid)
     for (let i = 0; i < REQUESTS; i++) {

@@ -12,7 +12,10 @@ import { ServerGroup } from '../cluster/server-group.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const TOPICS = ['older', 'missing', 'shorter']
-/** These files stay current, so nothing on the disk reveals that the other files are stale. */
+/**
+ * The files that are not replaced with stale copies. Because they stay current, nothing on the disk
+ * reveals that the other files are stale.
+ */
 const IDENTITY = /^(__cluster_metadata-0|last-run.*|meta\.properties.*|\.lock)$/
 
 const lines = (from: number, end: number) =>

@@ -147,7 +147,8 @@ describe('hardship/starts', () => {
   it('open files: fails on a very low limit, and warns about a low one', async function () {
     if (process.platform !== 'linux') skip(this, 'needs /proc')
     const properties = await propertiesOf(join(root, 'few-files'))
-    // Node's own need varies by version, so raise the limit until our error appears.
+    // The number of descriptors that Node.js itself needs depends on its version, so raise the
+    // limit until Odradek gets far enough to report its own error.
     let stderr = ''
     for (let openFiles = 12; !stderr.includes('ulimit -n'); openFiles++) {
       stderr = (await failedStart(properties, { openFiles })).stderr

@@ -1,4 +1,7 @@
-/** Checks that the deliberate bugs still fit the product. `npm run chaos:bugs` runs them. */
+/**
+ * Checks that each deliberate bug can still be applied to the product's code. `npm run chaos:bugs`
+ * checks that the tests find the bugs.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { transformSync } from 'esbuild'
@@ -22,7 +25,8 @@ describe('chaos-tests/sim/bugs', () => {
     }
   })
 
-  // A mutant that throws because of a renamed variable would count as a bug that was found.
+  // If a mutation used a variable that has since been renamed, the mutated code would throw, and
+  // the bug would wrongly be reported as found.
   it('introduces no names that the module lacks', () => {
     const unknown = BUGS.flatMap(({ id, file, mutation, namesFrom = file }) => {
       const known = wordsOf(compiled(file) + compiled(namesFrom))

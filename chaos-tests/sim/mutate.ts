@@ -21,7 +21,10 @@ import { SimThread } from './runner/threads.ts'
 
 const DIST = join(dirname(fileURLToPath(import.meta.url)), '../..')
 const SAFETY_MS = 8000
-/** The liveness phase is short, because the bugs show while faults are injected. */
+/**
+ * The length of the liveness phase. It is short, because the deliberate bugs cause violations
+ * earlier, while faults are being injected.
+ */
 const LIVENESS_MS = 2000
 
 const { values } = parseArgs({

@@ -9,9 +9,15 @@ import { Client } from './client.ts'
 import { Programs } from './programs.ts'
 
 const BLOCK_MS = 17_000
-/** The log line and the metric appear at the watchdog's next check. */
+/**
+ * Time allowed for the watchdog's next check, which reports a blocked event loop in a log line and
+ * a metric.
+ */
 const NAMED_WITHIN_MS = 2000
-/** Short pauses whose commit is still in flight when the next record blocks. */
+/**
+ * A series of short pauses, in milliseconds. The commit for these records is still in flight when
+ * the next record blocks the event loop.
+ */
 const BRIEF = Array.from({ length: 100 }, () => 5)
 
 /** Checks that each record produces exactly one result, and returns the program's stderr. */

@@ -6,9 +6,11 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
-/** Inside the package, so that the examples can import it by name. */
+/**
+ * The output directory. It is inside the package, so the examples can import the package by name.
+ */
 const PLACE = join(REPOSITORY, 'dist/examples')
-/** In the order in which they appear in the document. */
+/** The names of the examples, in the order in which they appear in docs/streams.md. */
 const PROGRAMS = ['shop', 'spend', 'test']
 const OPTIONS = [
   '--ignoreConfig',

@@ -109,7 +109,8 @@ describe('docs/streams.md on Apache Kafka', function () {
       assert.equal(printed(), total)
     }
     await addUp()
-    // Kill while no orders flow: a result that is committed but not yet printed is never printed.
+    // Kill the process while no orders are flowing. Otherwise it could commit a result and die
+    // before printing it, and that result would never be printed.
     await programs.end(victim, 'SIGKILL')
     await addUp()
   })

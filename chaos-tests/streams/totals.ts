@@ -2,7 +2,10 @@
 import { app, type Duration, json, string, topic } from '../../streams/app.ts'
 
 const [, , brokers = '', guarantee, commitEvery = '1ms'] = process.argv
-/** Apache Kafka requires at least 6 s unless group.min.session.timeout.ms is lowered. */
+/**
+ * The session timeout. Apache Kafka rejects values below 6 s unless its
+ * group.min.session.timeout.ms is lowered.
+ */
 const SESSION_TIMEOUT = '3s'
 
 interface Total {

@@ -8,7 +8,10 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { gunzipSync, gzipSync } from 'node:zlib'
 
-/** The compiled file is in dist/chaos-tests/upgrade. */
+/**
+ * The directory of the fixtures. The path is relative to this file's compiled location,
+ * dist/chaos-tests/upgrade.
+ */
 export const FIXTURES = fileURLToPath(
   new URL('../../../chaos-tests/upgrade/fixtures/', import.meta.url),
 )
@@ -30,7 +33,10 @@ export interface Fixture {
   readonly exchanges: readonly Exchange[]
 }
 
-/** The reserved disk space holds no data, and the node recreates it. */
+/**
+ * Matches the files that reserve disk space. Fixtures omit them, because they hold no data and the
+ * node recreates them.
+ */
 const RESERVE = /^reserve\//
 
 export function readFiles(directory: string): Files {

@@ -30,7 +30,7 @@ function replayableFrames(fixture: Fixture): Frames[] {
     .filter(({ request }) => STABLE_APIS.has(keyOf(request)) && !isWithinSession(request))
 }
 
-/** A fetch session does not survive a restart. */
+/** Returns whether the request is part of a fetch session, which does not survive a restart. */
 function isWithinSession(request: Buffer): boolean {
   return keyOf(request) === FETCH && (requestOf(request) as { sessionId?: number }).sessionId !== 0
 }

@@ -18,7 +18,7 @@ import type { Topic } from '../runner/topics.ts'
 /** The name of the history entry that marks a completed recovery. */
 export const RECOVERED = 'recovered'
 export const FORCED = 'force-leader'
-/** An election request takes effect within this time, or never. */
+/** A leader election request either takes effect within this time or never takes effect. */
 const REQUEST_MS = 2000
 /** With up to this many voters, the recovery command works out which ones are lost. */
 const KNOWN_VOTERS_MAX = 3
@@ -69,8 +69,9 @@ const OF_METADATA: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Removes the entries whose guarantees the operator has explicitly given up: metadata and
- * transaction results after a quorum recovery, and writes made before an unclean leader election.
+ * Removes the history entries that the checkers must ignore because the operator accepted data
+ * loss. These are metadata and transaction results if the quorum was recovered, and writes made
+ * before an unclean leader election.
  */
 export function withoutLost(history: History, topics: readonly Topic[]): History {
   const faults = entriesOf(history, 'fault')

@@ -16,11 +16,17 @@ import type { DataLoss, SurvivingCopies } from './surviving-copies.ts'
 const DISKS_MAX = 3
 const CHECKPOINT = /\/(leader-epoch-checkpoint|[a-z-]+-offset-checkpoint)(\.sum)?$/
 
-/** Disk generations advance only periodically, so a more recent backup may go undetected. */
+/**
+ * A node detects a restored backup by the disk's generation number, which advances only
+ * periodically. Restoring a backup younger than this may go undetected.
+ */
 const RECENT_BACKUP_MS = 6000
 /** The files that hold a node's metadata log and its Raft votes. */
 const METADATA = [`${METADATA_TOPIC}-0`, QUORUM_STATE, VOTER_ID]
-/** Time by which other replicas have objected to a stale replica, or it has caught up. */
+/**
+ * Within this time, a stale replica has either caught up or been reported as stale by the other
+ * replicas.
+ */
 const SETTLED_MS = 15_000
 
 /** A backup that the operator has taken. */
@@ -29,14 +35,20 @@ export interface SavedFiles {
   readonly byPath: ReadonlyMap<string, SimCopy>
 }
 
-/** The second half of an action, run with the node stopped again. Returns a description. */
+/**
+ * The second half of an action, such as putting a disk back. It runs after the node has been
+ * stopped a second time, and returns a description of what it did.
+ */
 export type Return = () => string
 
 export interface Done {
   readonly what: string
   /** Undoes the action after the node has run for `runsMs`. */
   readonly comesBack?: Return
-  /** True if the node cannot start until `comesBack` has run, so healing must run it. */
+  /**
+   * True if the node cannot start until `comesBack` has run. In that case `comesBack` must also run
+   * when all faults are healed.
+   */
   readonly isNeeded?: boolean
 }
 

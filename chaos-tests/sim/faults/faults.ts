@@ -46,7 +46,10 @@ const ROLL_POLL_US = 500_000
 /** A slow node alternates between running and being suspended for these times. */
 const RUNS_US = 10_000
 const SUSPENDED_US = 60_000
-/** Kept short, because healing does not speed up messages that are already in flight. */
+/**
+ * The longest time for which traffic is held back. It is short, because healing the faults does not
+ * speed up messages that are already in flight.
+ */
 const CLOG_MAX_MS = 2000
 /** The machine that replays captured requests. */
 const REPLAYER = 'replayer'
@@ -231,7 +234,7 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
       node.host.thaw()
     }
   },
-  // Shortages do not make a node a suspect: it must recover without a restart.
+  // A node that runs out of a resource is not restarted afterwards: it must recover by itself.
   'no-descriptors': (act) =>
     sometimes(act, (operation) => (NEEDS_DESCRIPTOR.has(operation) ? 'EMFILE' : undefined)),
   'low-memory': ({ cluster, node, step }) => {

@@ -42,7 +42,7 @@ class LateConnection extends WrappedConnection {
     this.#ends = ends
   }
 
-  /** Relies on clients writing whole frames. */
+  /** Assumes that the client writes only complete frames. */
   override write(buffers: readonly Uint8Array[]): void {
     const { random, late } = this.#ends
     const apiKey = Buffer.from(buffers[0]!).readInt16BE(API_KEY_AT)

@@ -52,7 +52,7 @@ export class LateMarkers implements Rpc {
   }
 }
 
-/** Only calls that carry markers have a sequence number. */
+/** Returns whether an RPC carries transaction markers. Only such calls have a sequence number. */
 function hasMarkers(method: string, request: Buffer): boolean {
   return method === CLUSTER_TRANSACT && transactRequest.decode(request).sequence > 0
 }

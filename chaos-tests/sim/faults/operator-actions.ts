@@ -64,7 +64,10 @@ interface Unregister extends Outage {
   readonly name: 'unregister'
 }
 
-/** Kills all nodes and erases the disks of `nodes`. Skipped unless that breaks the quorum. */
+/**
+ * Kills all nodes and erases the disks of `nodes`. The action is skipped if the quorum would
+ * survive the loss of those disks.
+ */
 export interface LoseQuorum extends Outage {
   readonly name: 'lose-quorum'
 }
@@ -199,7 +202,10 @@ export function makeActs(random: SimRandom, site: Site): ActStep[] {
 class ActGenerator {
   readonly #random: SimRandom
   readonly #nodes: number
-  /** The replicas of the last reassignment, which are the most interesting nodes to take down. */
+  /**
+   * The target replicas of the last reassignment. Taking these nodes down is the most likely to
+   * expose a bug.
+   */
   #named: readonly number[] = [1]
 
   constructor(random: SimRandom, nodes: number) {
@@ -261,7 +267,10 @@ class ActGenerator {
     }
   }
 
-  /** Takes down all nodes with probability `allChance`, and otherwise one or sometimes two. */
+  /**
+   * Generates an outage. With probability `allChance` it takes down all nodes. Otherwise it takes
+   * down one node, or sometimes two.
+   */
   #outage(allChance: number): Outage {
     const random = this.#random
     const first = random.chance(0.7) ? random.pick(this.#named) : 1 + random.below(this.#nodes)

@@ -42,7 +42,10 @@ const GRACE_MS = 5000
 const POLL_US = 50_000
 const VOTER_POLL_MS = 1000
 const RECOVER_AGAIN_MS = 500
-/** The wait in metadata/partitions/recovered-partitions.ts, plus time for the nodes to start. */
+/**
+ * How long the controller waits for brokers to report their logs after a metadata recovery (see
+ * metadata/partitions/recovered-partitions.ts), plus time for the nodes to start.
+ */
 const GATHER_MS = 11_000
 /** How long a node is down while a disk is put back. */
 const SHORTLY_MS = 300

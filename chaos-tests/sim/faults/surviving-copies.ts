@@ -89,7 +89,7 @@ export class SurvivingCopies {
     return true
   }
 
-  /** A recovery has made this node the only voter. */
+  /** Records that a quorum recovery has made this node the only voter. */
   onRecovered(nodeId: number): void {
     this.#voterIds = [nodeId]
   }
@@ -127,8 +127,9 @@ export class SurvivingCopies {
   #isCovered(id: string, partition: PartitionImage, lostIds: readonly number[]): boolean {
     const { isr, removingReplicas } = partition
     const lastMs = Math.max(...isr.filter((one) => lostIds.includes(one)).map(this.#endOf))
-    // The surviving replica must have run at least as long as the lost ones. Otherwise, metadata
-    // that no node has applied yet may have dropped it from the ISR, or completed a reassignment.
+    // The surviving replica's node must have stayed up at least as long as the lost nodes. If it
+    // went down earlier, a metadata change that no node has applied yet may have removed the
+    // replica from the ISR, or completed a reassignment.
     return isr.some((other) => {
       if (removingReplicas.includes(other) && isMoved(partition, lostIds)) return false
       const isIntact =
@@ -165,7 +166,8 @@ export class SurvivingCopies {
       const own = this.#cluster.node(nodeId).running?.quorum
       if (own === undefined || own.image.offset < endOffset) continue
       const isIt = (one: { readonly nodeId: number }) => one.nodeId === nodeId
-      // The node counts again once its current directory ID is the one that the controller lists.
+      // The node's metadata is considered intact again once the controller lists the node with its
+      // current directory ID.
       const [has, votes] = [own.describe().voters.find(isIt), voters.find(isIt)]
       if (has?.directoryId === votes?.directoryId) this.#missingMetadata.delete(nodeId)
     }

@@ -100,8 +100,8 @@ export class InSync {
       for (const partition of partitions) {
         const { index, replicas, directories } = partition
         for (const node of eligibleOf(partition)) {
-          // The last complete replica stays eligible, and does not lead until its directory is
-          // back.
+          // The last replica that has all records stays eligible even without its log directory,
+          // but it does not become the leader until the directory is back.
           if (partition.leader === NO_LEADER && isLastWithAll(partition, node)) continue
           const directory = directories[replicas.indexOf(node)]!
           const found = brokers.get(node)?.logDirs
@@ -136,8 +136,8 @@ export class InSync {
         known[index] = { highWatermark, shownAtMs: this.#recorder.nowMs }
       }
     }
-    // A replica restored from a recent backup may lead, and make the others truncate, before a more
-    // complete replica returns.
+    // Skip the check while a node may have been restored from a recent backup. Its replica may
+    // become the leader and make the others truncate before a more complete replica returns.
     const { nowMs, nodes } = this.#cluster
     if (nodes.some(({ mayBeStaleUntilMs }) => nowMs < mayBeStaleUntilMs)) return
     const { image } = newest.quorum

@@ -6,7 +6,10 @@ import { StorageError } from '../../../base/errors.ts'
 
 const FROM_ENDED_PROCESS = 'by a process that has ended'
 
-/** Returns whether the process has ended, or is about to because its metadata log failed. */
+/**
+ * Returns whether the error comes from a simulated process that has ended, or that is about to end
+ * because its metadata log failed.
+ */
 function isExpected({ message, path }: StorageError): boolean {
   return message.includes(FROM_ENDED_PROCESS) || path.includes('__cluster_metadata')
 }

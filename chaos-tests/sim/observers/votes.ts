@@ -28,7 +28,10 @@ export function durableVoter(node: SimNode): string {
   return path === undefined ? '' : node.host.disk.durableContent(path).toString('latin1').trim()
 }
 
-/** Searches all directories, because the metadata may not be where the settings say. */
+/**
+ * Returns the path of a metadata file. Searches all of the node's directories, because the file may
+ * not be in the directory that the settings name.
+ */
 function pathOf({ host: { disk }, directories }: SimNode, name: string): string | undefined {
   for (const directory of directories) {
     const path = `${directory}/${name}`

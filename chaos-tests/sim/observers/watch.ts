@@ -11,7 +11,10 @@ import { durableVote, durableVoter } from './votes.ts'
 
 const SAMPLE_INTERVAL_US = 100_000
 
-/** The last recorded state of a replica. A replica that is reassigned back is a new instance. */
+/**
+ * The last recorded state of a replica. If a partition is reassigned away from a node and back, the
+ * node's replica is treated as a new one.
+ */
 interface Seen {
   readonly boot: number
   readonly scope: string
@@ -126,7 +129,8 @@ export class Watch {
       const who = `${life}/${voter}`
       const what = `${vote?.term}/${vote?.votedId}`
       const before = this.#votes.get(id)
-      // A new voter ID reaches the disk before its state does, so wait for the state to change.
+      // A node writes its new voter ID to disk before the term and vote that belong to that ID.
+      // Record the new ID only once the term or vote has changed too.
       const isNews = before?.what !== what || (before.who !== who && voter === '')
       if (vote === undefined || !isNews) continue
       this.#votes.set(id, { who, what })

@@ -44,7 +44,10 @@ export interface ClusterOptions {
   readonly ignoresCase?: boolean | undefined
   /** Disables the random delay of transaction markers. */
   readonly isPunctual?: boolean | undefined
-  /** Another release, which every second node starts with and the `upgrade` fault installs. */
+  /**
+   * The build of another release. Every second node starts with this build, and the `upgrade` fault
+   * installs it on a node.
+   */
   readonly otherBuild?: Build | undefined
 }
 
@@ -86,14 +89,17 @@ export class SimNode {
   isInRepair = false
   /** Settings that a fault overrides on this node. Read at each start. */
   settings: Readonly<Record<string, string>> = {}
-  /** Whether another release is installed, by default a simulated next one. Read at each start. */
+  /**
+   * Whether the node runs another release, which by default is a simulated next release. The value
+   * is read each time the node starts.
+   */
   isUpgraded = false
   /** Incremented whenever the disk may lose state, by being replaced or corrupted. */
   diskLife = 1
   /**
-   * Until this time, the node may be in the ISR while missing records. It was restored from a
-   * backup too recent to be detected at startup (node/replicas/disk-generations.ts), so the other
-   * replicas have to object.
+   * Until this time, the node may be in the ISR although it is missing records. The node was
+   * restored from a backup that is too recent to be detected at startup
+   * (node/replicas/disk-generations.ts), so the loss is found only when other replicas report it.
    */
   mayBeStaleUntilMs = 0
 
@@ -222,8 +228,8 @@ export class SimCluster {
     const boot = ++node.boots
     const startedMs = this.nowMs
     const isCurrent = () => node.boots === boot && node.host.isRunning
-    // Kill the process between two events. Otherwise its code could keep running after the kill,
-    // and use the disk of its successor.
+    // Kill the process between two scheduler events. Otherwise its code could keep running after
+    // the kill, and use the disk while the restarted process is using it.
     const onFatal = (error: unknown) => {
       this.sim.scheduler.after(0, 'fatal', () => {
         if (isCurrent()) this.#crashed(node, error)

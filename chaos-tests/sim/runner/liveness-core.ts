@@ -15,8 +15,9 @@ export interface Broken {
 }
 
 /**
- * Picks the nodes that stay broken, and how. Leaves a majority of the voters and `minIsr` in-sync
- * replicas of every partition. Returns none if there is no controller.
+ * Picks the nodes that stay broken, and the way in which each is broken. A majority of the voters
+ * and `minIsr` in-sync replicas of every partition stay healthy. Picks no nodes if there is no
+ * controller.
  */
 export function pickBroken(cluster: SimCluster, random: SimRandom, minIsr: number): Broken[] {
   const controller = cluster.controller()?.running

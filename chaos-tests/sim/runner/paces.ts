@@ -8,10 +8,13 @@ export interface Pace {
   /** Cluster sizes to choose from. */
   readonly nodes: readonly number[]
   readonly safetyMs: readonly [least: number, most: number]
-  /** Multiplies the time between faults and the segment lifetime, relative to `crowded`. */
+  /**
+   * The factor by which the time between faults and the segment lifetime are longer than in the
+   * `crowded` pace.
+   */
   readonly gapFactor: number
   readonly faultFactor: number
-  /** Limits to choose from for the approximate request rate of all clients together. */
+  /** Limits on the approximate total request rate of all clients. Each run picks one of them. */
   readonly requestsPerSecondMax: readonly number[]
   /** Divides the probability of `world.maybe`, so that long runs do not roll too many segments. */
   readonly rarity: number
@@ -95,7 +98,7 @@ export function paceNamed(name: string): PaceName {
   return found
 }
 
-/** Each seed picks one of these. The `hour` runs take nearly half of the CPU time. */
+/** Each seed picks its pace from this list. The `hour` runs take nearly half of the CPU time. */
 export const MIX: readonly PaceName[] = [
   ...Array<PaceName>(5).fill('crowded'),
   ...Array<PaceName>(4).fill('small'),

@@ -299,7 +299,10 @@ function makeTopics(random: SimRandom, nodes: number, pace: Pace): Topic[] {
   }))
 }
 
-/** May add a compacted topic. Its segments roll quickly, as the active one is never cleaned. */
+/**
+ * Generates the plan's compacted topic, if it gets one. The topic's segments roll quickly, because
+ * the cleaner never compacts the active segment.
+ */
 function makeTables(random: SimRandom, { gapFactor }: Pace): Topic[] {
   if (!random.chance(0.4)) return []
   const configs = {
@@ -325,8 +328,8 @@ function makeFaults(
     if (pace.isOperated && DESTRUCTIVE_FAULTS.has(name)) return false
     return nodes > 2 || !NEEDS_SEVERAL_NODES.has(name)
   })
-  // Swarm testing: a few fault kinds per run find more bugs than all kinds together. A list given
-  // by the user is already short, so more of it is kept.
+  // Swarm testing: a few fault kinds per run find more bugs than all kinds together. If the user
+  // has listed the faults, the list is already short, so each fault is more likely to be kept.
   const chance = only === undefined ? 0.25 : 0.5
   const kinds = possible.filter(() => random.chance(chance))
   if (kinds.length === 0 && possible.length > 0) kinds.push(random.pick(possible))

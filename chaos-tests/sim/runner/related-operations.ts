@@ -1,6 +1,7 @@
 /**
- * Finds the operations related to a violation: those that wrote or read a value named in its
- * message or, failing that, those at the partition and offsets that it names.
+ * Finds the operations related to a violation. These are the operations that wrote or read a value
+ * named in the violation's message. If there are none, they are the operations on the partition and
+ * offsets named in the message.
  */
 import type { Entry, History, Violation } from '../../checkers/history.ts'
 
@@ -8,7 +9,10 @@ const SHOWN_MAX = 40
 /** Number of records to show on each side of a matching record. */
 const RECORDS_AROUND = 2
 
-/** Returns the first related operations in history order, with polls trimmed to the matches. */
+/**
+ * Returns the first few related operations in history order. Each poll is trimmed to the matching
+ * records and their neighbours.
+ */
 export function relatedOperations(history: History, { message }: Violation): Entry[] {
   const words = new Set(message.split(/[\s,;()[\]{}"]+/).map((word) => word.replace(/[.:]+$/, '')))
   const numbers = new Set([...words].filter((word) => /^\d+$/.test(word)).map(Number))

@@ -247,8 +247,8 @@ class SimRun {
     })
     await this.#expect('the final read to complete', () => isRead, FINALE_LIMIT_MS)
     if (!isRead) this.#reportLeaderless()
-    // A node that stayed down has only just restarted, and corruption that no client reads is found
-    // only by the scrubber. Wait for a scrub in that case, and when the scrub interval is long.
+    // Only the scrubber finds corruption that no client reads. Wait for a scrub if a node stayed
+    // down and has only just restarted, or if the scrub interval is long.
     const isCorrupted = plan.faults.some(({ name }) => DESTRUCTIVE_FAULTS.has(name))
     const scrubMs = Number(plan.settings['log.scrub.interval.ms'] ?? SCRUB_INTERVAL_MS)
     const isScrubRare = scrubMs > SCRUB_INTERVAL_MS
@@ -386,7 +386,8 @@ class SimRun {
   #contextOf(host: string, name: string, actor?: Actor): ClientContext {
     const world = this.#cluster.clientWorld(host)
     const isReplayed = this.#plan.faults.some((step) => step.name === 'late-replay')
-    // A replayed request names its topic by name, so it would also be valid for a recreated topic.
+    // Do not capture the requests of a client that recreates its topic. A Produce request
+    // identifies the topic by name, so a replay would be accepted by the recreated topic.
     const isKept = isReplayed && actor?.spec.kind !== 'remaker'
     return new ClientContext({
       name,
@@ -482,8 +483,8 @@ function isExpectedCrash(
   isStarting: boolean,
   { faults, acts = [] }: Plan,
 ): boolean {
-  // A shortage never ends a running node. A start may fail without descriptors, or if a new data
-  // directory cannot be formatted.
+  // A running node must survive a lack of disk space or file descriptors. A starting node may exit
+  // if it has no file descriptors, or if it cannot format a new data directory.
   if (isShortage(error))
     return isStarting && (error.code === 'EMFILE' || FORMATTING.test(error.path))
   const name = error instanceof Error ? error.name : ''

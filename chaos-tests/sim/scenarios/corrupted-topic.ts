@@ -39,11 +39,11 @@ export class CorruptedTopic {
   readonly values: string[] = []
   /** The faults applied so far, for the message of a failed assertion. */
   readonly faults: string[] = []
-  /** The size of each value. A leader caches batches of 8 KiB and more. */
+  /** The size of each value in bytes. A leader caches only batches of at least 8 KiB. */
   valueBytes = 100
   readonly #all: Operated
   readonly #stored = new Map<number, StoredBatch[]>()
-  /** Offset to the nodes that have lost it. */
+  /** Maps each offset to the nodes whose replicas have lost the record at that offset. */
   readonly #losers = new Map<number, Set<number>>()
   #written = 0
 
@@ -78,7 +78,10 @@ export class CorruptedTopic {
     return { key: Buffer.from(key), value: Buffer.from(value), partition: 0 }
   }
 
-  /** One batch for each record, with acks=all. A pause after each `perSegment` rolls the log. */
+  /**
+   * Writes `count` records with acks=all, each in its own batch. Pauses after every `perSegment`
+   * records, so that the log rolls a new segment.
+   */
   async write(count: number, perSegment = 20, keys = Number.POSITIVE_INFINITY): Promise<void> {
     const client = this.#all.connect()
     const producer = new Producer(client, { deliveryTimeoutMs: 30_000 })
@@ -91,7 +94,10 @@ export class CorruptedTopic {
     await this.#all.ask(client.close())
   }
 
-  /** Two producers whose transactions overlap and span segments. About a third are aborted. */
+  /**
+   * Runs two producers whose transactions overlap and span several segments. About a third of the
+   * transactions are aborted.
+   */
   async transact(steps: number, random: SimRandom, keys: number): Promise<void> {
     const all = this.#all
     const client = all.connect()
@@ -139,7 +145,7 @@ export class CorruptedTopic {
     await all.cluster.sim.runFor(100) // the last marker
   }
 
-  /** The topic has `segment.ms=100`. */
+  /** Waits longer than the topic's `segment.ms` of 100, so that the next write rolls a segment. */
   #roll(): Promise<void> {
     return this.#all.cluster.sim.runFor(150)
   }
@@ -161,7 +167,7 @@ export class CorruptedTopic {
     return names.map(({ name }) => `${directory}/${name}`).sort()
   }
 
-  /** Notes where the node's batches are. Its log must be intact. */
+  /** Records the location of each batch in the node's log, which must still be intact. */
   scan(id: number): void {
     const batches: StoredBatch[] = []
     for (const path of this.files(id).filter((one) => one.endsWith('.log'))) {
@@ -197,7 +203,9 @@ export class CorruptedTopic {
     this.#all.node(id).host.disk.flip(path, position + LEADER_EPOCH_AT + 3, bit)
   }
 
-  /** The file does not exist before the first checkpoint. */
+  /**
+   * Flips a bit in the leader epoch checkpoint. Does nothing if the file has not been written yet.
+   */
   flipEpochCheckpoint(id: number): void {
     const path = this.files(id).find((one) => one.endsWith('leader-epoch-checkpoint'))
     if (path !== undefined) this.#all.node(id).host.disk.flip(path, 2)
@@ -250,7 +258,10 @@ export class CorruptedTopic {
     this.#all.node(id).host.disk.replace(this.#batch(id, offset).path, undefined)
   }
 
-  /** One random fault in any file of the node's log, unless it would destroy a last copy. */
+  /**
+   * Injects one random fault into a file of the node's log. The fault is skipped if it would
+   * destroy the last intact copy of a record.
+   */
   corruptRandomly(id: number, random: SimRandom): void {
     const { disk } = this.#all.node(id).host
     const stored = this.#stored.get(id)!
@@ -283,7 +294,11 @@ export class CorruptedTopic {
     this.faults.push(`${id}: ${kind} ${path} bytes ${from}-${to}, offset ${batch.baseOffset}`)
   }
 
-  /** The loss includes the compaction gaps around the batches, which nothing vouches for then. */
+  /**
+   * Records that the node has lost the batches with indexes `first` to `last`. Returns false and
+   * records nothing if some offset would then be lost on every replica. The loss includes the gaps
+   * that compaction left next to the batches, because the node can no longer prove them empty.
+   */
   #lose(id: number, first: number, last: number): boolean {
     const stored = this.#stored.get(id)!
     const fromOffset = (stored[first - 1]?.lastOffset ?? -1) + 1
@@ -320,7 +335,7 @@ export class CorruptedTopic {
     })
   }
 
-  /** Makes one replica the only one, so that a read shows what that replica holds. */
+  /** Reassigns the partition to this node alone, so that a read shows what its replica holds. */
   async keepOnly(id: number): Promise<void> {
     await this.#all.moved(this.name, [id])
     await this.#all.until('it leads', () => this.replica(id)?.isLeader === true)

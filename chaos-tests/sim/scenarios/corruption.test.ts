@@ -234,7 +234,7 @@ describe('chaos-tests/sim: corruption', () => {
       await topic.write(40)
       topic.scan(1)
       topic.flip(1, 10)
-      // The repair cannot write its replacement yet.
+      // Make the disk appear full, so that the repair cannot write the replacement segment yet.
       const { disk } = all.node(1).host
       disk.fault = (_operation, path) => (path.endsWith('.cleaned') ? 'ENOSPC' : undefined)
       await all.until('it is found', () => topic.replica(1)!.log.corruptRanges.length > 0)
@@ -323,7 +323,10 @@ describe('chaos-tests/sim: corruption', () => {
     })
   }
 
-  /** Only node 1 compacts. It drops the record at offset 5 and its tombstone at offset 60. */
+  /**
+   * Compacts the log on node 1 only. The compaction removes the record at offset 5 and the
+   * tombstone for the same key at offset 60.
+   */
   async function dropTombstone(topic: CorruptedTopic, all: Operated): Promise<void> {
     await topic.configure(COMPACTED)
     await topic.write(60)
@@ -343,7 +346,7 @@ describe('chaos-tests/sim: corruption', () => {
       await topic.repaired()
       await topic.keepOnly(1)
       const values = await topic.read()
-      // A replica that had to fetch everything again has the tombstone back for a while.
+      // A replica that had to fetch the whole log again holds the tombstone until it next compacts.
       const isOfDeletedKey = (value: string) => value === 'null' || value.startsWith('k5:')
       assert.equal(values.findLast(isOfDeletedKey) ?? 'null', 'null')
       const others = values.filter((value) => !isOfDeletedKey(value))
@@ -503,7 +506,7 @@ describe('chaos-tests/sim: corruption', () => {
       await all.cluster.sim.runFor(8000)
     }
     const keys = (values: string[]) => [...latestByKey(values).keys()]
-    // Each offset is tried, because only a read that begins in the cache is served from it.
+    // Read from every offset, because the cache serves only reads that begin at a cached batch.
     for (let offset = 0; offset < 20; offset++) {
       const aborted = keys(await topic.read(offset)).filter(
         (key) => !keys(topic.values).includes(key),
@@ -629,7 +632,10 @@ describe('chaos-tests/sim: corruption', () => {
     )
   }
 
-  /** The log of node 3 ends with the lost offsets 8-15. The logs of nodes 4 and 5 end at 12. */
+  /**
+   * Deletes the segment that starts at offset 8 on all three replicas, whose logs end at different
+   * offsets. Node 3 loses offsets 8-15, and nodes 4 and 5 lose offsets 8-11.
+   */
   async function loseUnevenEnd(topic: CorruptedTopic, all: Operated): Promise<void> {
     await all.moved('t', [3, 4, 5])
     await topic.configure({ 'min.insync.replicas': '1' })

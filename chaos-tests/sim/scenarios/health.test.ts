@@ -1,6 +1,7 @@
 /**
- * `odradek cluster health` against four simulated nodes with three replicas. Each kind of finding
- * has a fault that causes it and a similar, harmless situation that must not.
+ * Tests `odradek cluster health` on four simulated nodes with a replication factor of three. For
+ * each kind of finding, the tests check that a fault causes the finding, and that a similar but
+ * harmless situation does not.
  */
 import assert from 'node:assert/strict'
 import type { Labels } from '../../../base/metrics.ts'
@@ -49,7 +50,10 @@ async function until(all: Operated, accept: (found: ClusterHealth) => boolean) {
   }
 }
 
-/** Waits for the finding, and checks that it decides the verdict and appears in the metrics. */
+/**
+ * Waits for the finding, and checks that the cluster is then reported as unhealthy and that the
+ * finding appears in the metrics.
+ */
 async function expectFinding(all: Operated, kind: FindingKind, resource: string, node: number) {
   const pick = ({ findings }: ClusterHealth) =>
     findings.find((one) => one.kind === kind && one.resource === resource && one.node === node)
@@ -246,7 +250,10 @@ describe('chaos-tests/sim: health findings', () => {
   })
 
   describe('last-stable-offset-stuck', () => {
-    /** A transactional batch that no coordinator knows, as after the loss of its state. */
+    /**
+     * Creates a hanging transaction by appending a transactional batch that no coordinator knows
+     * about, as happens when a coordinator loses its state.
+     */
     function leaveHanging(all: Operated): void {
       const records = [{ timestampMs: 0, key: null, value: RECORD.value }]
       const producer = { producerId: 999_999, producerEpoch: 0, baseSequence: 0 }

@@ -48,7 +48,8 @@ describe('chaos-tests/sim: large metadata changes', () => {
     const scenario = async (all: Operated) => {
       const controllerId = all.cluster.controller()!.id
       for (const nodeId of [controllerId, (controllerId % 3) + 1]) {
-        // The request is within the limit. Its records, each with an ID and a header, are not.
+        // The request is within the size limit, but its metadata records exceed the limit, because
+        // each record adds an ID and a header.
         const [first] = await createLongAcls(all, nodeId, METADATA_CHANGE_BYTES_MAX - 12_000)
         assert.equal(first!.errorCode, INVALID_REQUEST)
         assert.ok(first!.errorMessage?.includes(String(METADATA_CHANGE_BYTES_MAX)))

@@ -66,7 +66,10 @@ class Scenario {
     return batches
   }
 
-  /** Flips a bit in each batch, in the header half of the time. -1 is the last batch. */
+  /**
+   * Flips one bit in each of the batches at `indexes`, where -1 means the last batch. Half of the
+   * flips are aimed at the batch header.
+   */
   flip(id: number, ...indexes: number[]): void {
     const batches = this.batches(id)
     for (const index of indexes) {
@@ -137,7 +140,10 @@ class Scenario {
     assert.deepEqual(await this.operated.read('delta'), this.#values)
   }
 
-  /** All metadata is back, every node kept its vote, and the next start finds no corruption. */
+  /**
+   * Starts the nodes, and checks that all metadata is recovered, that every node kept its voter
+   * identity, and that another restart finds no corruption.
+   */
   async expectRepair(ids = this.ids): Promise<void> {
     const { operated } = this
     await operated.start(...ids)

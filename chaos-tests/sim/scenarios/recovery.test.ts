@@ -31,7 +31,8 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     assert.deepEqual(await all.read('orders'), values)
     values.push(...(await all.write('orders', 5)))
     assert.deepEqual(await all.read('orders'), values)
-    // The replicas in the stale metadata copy the partition, and then node 4 drops it.
+    // The replicas that the stale metadata lists copy the partition from node 4. After that, node 4
+    // deletes its copy.
     assert.deepEqual(all.partition('orders')?.replicas, [1, 2, 4])
     await all.start(2, 3)
     await all.until(

@@ -252,7 +252,7 @@ describe('chaos-tests/sim: node and cluster identity', () => {
     {
       nodes: 5,
       startIds: [1, 2, 3, 4],
-      // The addresses are then in a snapshot, and no later record mentions the brokers.
+      // Snapshot after every record, so that the brokers' addresses are only in a snapshot.
       settings: { 'metadata.log.max.record.bytes.between.snapshots': '1' },
       settingsOf: (id) => ({
         ...voters(1, 2, 3),
@@ -392,7 +392,7 @@ describe('chaos-tests/sim: disk and log faults', () => {
         /__cluster_metadata-0.*\.log$/.test(one),
       )!
       for (let at = 100; at < disk.sizeOf(path); at += 100) disk.flip(path, at)
-      // With an intact vote, the node would repair its log and remain a voter.
+      // Corrupt the vote too. Otherwise the node would repair its log and remain a voter.
       for (const at of [20, 4116]) disk.flip('/data/quorum-state', at)
       day.cluster.start(node)
       await day.says(node, /^error .*metadata\.log_quarantined/)

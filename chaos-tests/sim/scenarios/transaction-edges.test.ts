@@ -45,13 +45,16 @@ function play(name: string, scenario: (all: Operated) => Promise<void>): Promise
   return Operated.play(name, scenario, { nodes: 3, settingsOf: () => SETTINGS })
 }
 
-/** Moves the leadership of a topic, and waits until a coordinator on it has loaded. */
+/**
+ * Makes the node the topic's leader. Then waits so that, for an internal topic, the coordinator has
+ * time to load its state.
+ */
 async function lead(all: Operated, topic: string, nodeId: number): Promise<void> {
   await all.moved(topic, [nodeId])
   await all.cluster.sim.runFor(500)
 }
 
-/** Each method sends one request on the given connection and returns the error code. */
+/** A producer whose methods each send one request on a connection and return the error code. */
 class RawProducer {
   readonly #all: Operated
   #identity = { transactionalId: 't', producerId: -1, producerEpoch: -1 }
@@ -60,7 +63,10 @@ class RawProducer {
     this.#all = all
   }
 
-  /** The topic `orders` and both coordinators are on node 1. */
+  /**
+   * Creates a producer, after placing the topic `orders`, the group coordinator and the transaction
+   * coordinator on node 1.
+   */
   static async start(all: Operated): Promise<[RawProducer, BrokerConnection]> {
     await all.make('orders', [1])
     await all.commit('group', 'orders', 0)
@@ -286,7 +292,8 @@ describe('chaos-tests/sim: edge cases of transactions', () => {
       play('hanging', async (all) => {
         const [producer, first] = await RawProducer.start(all)
         const { coordinators, partitions } = all.node(1).running!
-        // Without verification, the partitions get a transaction that no coordinator knows.
+        // Bypass verification, so that the partitions accept a transaction unknown to the
+        // coordinator.
         const calls = coordinators.transactionCalls
         const { admit } = calls
         calls.admit = async () => NONE

@@ -65,7 +65,10 @@ class Copier {
     }
   }
 
-  /** After an error, either aborts to learn the outcome or lets the next producer fence it. */
+  /**
+   * Handles a failed transaction. Either aborts the transaction to learn its outcome, or abandons
+   * the producer so that the next producer fences it.
+   */
   async #after(isDecided: boolean): Promise<Outcome> {
     const producer = this.#producer
     if (producer !== undefined && this.#random.chance(0.5)) {

@@ -7,7 +7,10 @@ import type { ClientDeps } from '../../../kafka/client/connection.ts'
 import type { Recorder } from '../observers/recorder.ts'
 import { RELEASES, type Release } from './client-releases.ts'
 
-/** Bounds for the longest pause between operations once the faults have ended. */
+/**
+ * Once the faults have ended, a client's maximum pause between operations is clamped to the range
+ * between these two values.
+ */
 const HEALED_REST_MS = 500
 const HEALED_REST_MS_MAX = 10_000
 

@@ -19,7 +19,8 @@ const UNKNOWN = -1
 export type Release = '1.1' | '2.4'
 
 export const RELEASES: Readonly<Record<Release, NewestVersions>> = {
-  // Predates leader epochs in requests (KIP-320) and member IDs before the first join (KIP-394).
+  // Kafka 1.1 sends no leader epochs in requests (KIP-320), and joins a group without first
+  // obtaining a member ID (KIP-394).
   '1.1': new Map([
     [PRODUCE, 5],
     [FETCH, 7],

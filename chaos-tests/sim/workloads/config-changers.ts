@@ -19,7 +19,9 @@ export interface TunerSpec {
 }
 
 const TOPIC = 2
-/** With an empty resource name, this type addresses the default for all brokers. */
+/**
+ * The BROKER resource type. With an empty resource name, it selects the default for all brokers.
+ */
 const BROKER = 4
 const SET = 0
 const DELETE = 1
@@ -48,7 +50,7 @@ export async function runTuner(context: ClientContext, spec: TunerSpec): Promise
   const names = Object.keys(choices)
   // Retention is chosen more often, because it takes a while to have an effect.
   const drawn = spec.hasRetention === true ? [...names, 'retention.ms', 'retention.ms'] : names
-  // The rate applies whenever the topic's replicas are throttled.
+  // Set a replication throttle rate, which applies whenever the topic's replicas are throttled.
   const rate = {
     name: 'leader.replication.throttled.rate',
     value: random.pick(['20000', '1000000']),
@@ -65,7 +67,7 @@ export async function runTuner(context: ClientContext, spec: TunerSpec): Promise
   }
   // Restore the original configs for the final checks.
   const back = names.map((name) => ({ name, configOperation: DELETE, value: null }))
-  // Do it twice, in case an earlier change timed out and is applied late.
+  // Restore the configs twice, in case an earlier change timed out and is applied late.
   for (let times = 0; times < 2 && !context.isOver; ) {
     if (await alter(cluster, context, topic, back)) times++
     await context.pause(AGAIN_MS)

@@ -91,8 +91,9 @@ async function live(
       startMs,
       endMs: joinedMs,
     })
-    // The member was removed from the group after this join, so the assignment is already lost. The
-    // classic protocol does not check ownership: a later commit would overwrite the new owner's.
+    // The member was removed from the group after this join, so it has already lost the assignment.
+    // The classic protocol does not check ownership, so a commit would overwrite the new owner's
+    // offset.
     if (member.lossCount > joinedLossCount) continue
     const before: readonly Place[] = reading?.places ?? []
     if (member.mustRejoin) await commitRevoked(context, spec, { member, before, assignment })

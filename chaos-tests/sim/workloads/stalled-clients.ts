@@ -7,7 +7,7 @@ import { Writer } from '../../../wire/writer.ts'
 const VERSION = 4
 const HEADER_VERSION = 1
 const BYTES_MAX = 1024 * 1024
-/** More requests than a node must accept from one connection. */
+/** The number of requests to send. It exceeds what a node must accept from one connection. */
 const REQUESTS = 300
 const DEAF: ConnectionHandler = { onBytes() {}, onDrain() {}, onClose() {} }
 

@@ -148,7 +148,10 @@ class Transactor {
     entry.endMs = this.#context.recorder.nowMs
   }
 
-  /** Tries to commit with a producer that has been fenced by one with an open transaction. */
+  /**
+   * Tries to commit with a fenced producer, while the producer that took over its transactional ID
+   * has a transaction open. The commit must fail.
+   */
   async #commitAsZombie(producer: TransactionalProducer, entry: Transacted): Promise<void> {
     entry.isFenced = true
     try {
@@ -159,7 +162,10 @@ class Transactor {
     }
   }
 
-  /** After an error, either aborts to learn the outcome or leaves that to the next producer. */
+  /**
+   * Handles a failed transaction. Either aborts the transaction to learn its outcome, or leaves it
+   * for the next producer to abort.
+   */
   async #abortAfterError(entry: Transacted): Promise<void> {
     const producer = this.#producer
     this.#producer = undefined

@@ -113,8 +113,9 @@ export const topologies: fc.Arbitrary<Topology> = fc
   })
 
 /**
- * Whether a windowed aggregation can return null. Stream time is recovered from the stored windows,
- * so a crash may move it back for such an operator.
+ * Returns whether the operator is a windowed aggregation that can return null. Stream time is
+ * recovered from the stored windows, and a null result is not stored, so a crash can move such an
+ * operator's stream time backwards.
  */
 function forgetsTime(operator: Operator): boolean {
   return 'window' in operator && operator.window !== undefined && operator.n % 4 === 0

@@ -185,7 +185,10 @@ export function build({ operators }: Topology, mustFail: () => boolean): App<Mad
  */
 export function hasCrossing(topology: Topology): boolean {
   const { parts } = build(topology, () => false)
-  /** The upstream sub-topologies, once for each topic that connects them to `part`. */
+  /**
+   * Returns the sub-topologies directly upstream of `part`. One that writes to several of the
+   * source topics of `part` is listed once for each topic.
+   */
   const before = (part: Part): Part[] => {
     const topics = part.sources.map(({ source }) => source!.topic.name)
     return parts.flatMap((one) => {

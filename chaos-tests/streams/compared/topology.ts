@@ -52,11 +52,14 @@ export interface InputRecord {
   readonly value: string | null
   readonly timestampMs: number
   /**
-   * Our side only: first send a copy with a later timestamp, which fails after all operators have
-   * processed it. The failed copy must leave no trace.
+   * Applies only to Odradek. Before this record, send a copy that has a later timestamp and that
+   * fails after all operators have processed it. The failed copy must not affect the results.
    */
   readonly isTriedInVain?: boolean
-  /** Our side only: batch this record with the next one, or crash or restart after it. */
+  /**
+   * Applies only to Odradek. Selects whether this record is processed in one batch with the next
+   * record, or is followed by a crash or a restart.
+   */
   readonly after?: 'together with the next' | 'crash' | 'restart'
 }
 
