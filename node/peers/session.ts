@@ -354,7 +354,7 @@ export class BrokerSession {
     if (errorCode !== NONE) return
     if (!isOwn) this.#deps.time.onControllerTime(answer.clusterTimeMs)
     if (isFenced) this.lease.end()
-    else void this.#extend(answer, isOwn)
+    else this.#extend(answer, isOwn).catch((error: unknown) => this.#failed(error))
     if (isFenced !== this.isFenced) {
       this.isFenced = isFenced
       const { logger } = this.#deps
