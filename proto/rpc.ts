@@ -230,7 +230,9 @@ export class GrpcRpc implements Rpc {
       call.emit('error', statusOf(error))
     })
     call.on('error', () => {})
-    call.on('cancelled', () => stream.close(new RpcError('cancelled', stream.remote)))
+    call.on('cancelled', () =>
+      stream.close(new RpcError('cancelled', `the stream from ${stream.remote} was cancelled`)),
+    )
     try {
       stream.attach(onStream(stream))
     } catch (error) {

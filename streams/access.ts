@@ -99,8 +99,8 @@ function oauthLoginOf(login: OAuthLogin): OAuthLogin {
     return { mechanism, tokenEndpoint, clientId, clientSecret, ...(scope && { scope }) }
   }
   throw new UserError(
-    'an OAUTHBEARER login requires a token, a tokenFile, or a tokenEndpoint with a clientId and ' +
-      'a clientSecret',
+    'OAUTHBEARER authentication requires a token, a tokenFile, or a tokenEndpoint with a ' +
+      'clientId and a clientSecret',
   )
 }
 

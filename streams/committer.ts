@@ -194,7 +194,12 @@ export class ExactlyOnce implements Committer {
     const group = { group: this.#group, metadata: this.#transactionalId }
     for (;;) {
       const { memberId, generation } = this.#member.identity
-      if (lossCount !== this.#member.lossCount) throw new KafkaError(ILLEGAL_GENERATION, 'offsets')
+      if (lossCount !== this.#member.lossCount) {
+        throw new KafkaError(
+          ILLEGAL_GENERATION,
+          'cannot commit offsets, because this instance has dropped out of the group',
+        )
+      }
       try {
         return await this.#producer.sendOffsets({ ...group, memberId, generation }, offsets)
       } catch (error) {

@@ -89,7 +89,8 @@ async function make(
 }
 
 /**
- * Returns a new topic's partition count, retrying as a busy broker may learn of it seconds late.
+ * Returns a new topic's partition count. Retries, because a busy broker may take several seconds to
+ * learn of the topic.
  */
 async function partitionsOfMade(
   cluster: Cluster,

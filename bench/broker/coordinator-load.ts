@@ -46,7 +46,7 @@ export async function coordinatorLoadBenchmark({ target }: BenchmarkContext): Pr
       took[from]!.push(await loadMs(server))
       const tables = await metric(server.ports.http, 'odradek_coordinator_table_loads_total')
       if (tables !== (from === 'table' ? 1 : 0))
-        throw new Error(`the load was not from the ${from}`)
+        throw new Error(`expected the coordinator to load its state from the ${from}`)
     }
     const median = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1]!
     return {

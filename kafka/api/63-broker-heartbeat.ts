@@ -1,5 +1,6 @@
 // BrokerHeartbeat, v0-2 (KIP-631): from a broker to the controller
-// v1 failed log directories (KIP-858); v2 cordoned ones (KIP-1066)
+// v1 adds the list of failed log directories (KIP-858); v2 adds the list of cordoned log
+// directories (KIP-1066)
 import {
   array,
   bool,

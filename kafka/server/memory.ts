@@ -17,9 +17,15 @@ export interface MemoryWaiter {
 
 /** The fraction of the budget that responses may use, so that requests can always be received. */
 const RESPONSE_SHARE = 0.75
-/** Above this fraction, responses are minimal, so a few slow readers cannot take all the memory. */
+/**
+ * Above this fraction of the budget, responses are shrunk, so that a few slow consumers cannot take
+ * all the memory.
+ */
 const WHOLE_RESPONSE_SHARE = 0.5
-/** Above this fraction, a response must leave space for `READERS` of its size, for fairness. */
+/**
+ * Above this fraction of the budget, a response is built at full size only if `READERS` responses
+ * of that size would fit. This leaves memory for other consumers.
+ */
 const SHARED_FROM_SHARE = 0.125
 const READERS = 32
 
@@ -51,7 +57,10 @@ export class MemoryAccountant implements Flushable {
     return this.usedBytes === 0 || this.usedBytes + sizeBytes <= this.budgetBytes * RESPONSE_SHARE
   }
 
-  /** A stricter check for a response that could be made smaller. */
+  /**
+   * Returns true if a response can be built at its full size instead of being shrunk. The limit is
+   * stricter than that of `hasRoomForAnswer`.
+   */
   hasRoomForWholeAnswer(sizeBytes: number): boolean {
     const limitBytes = this.budgetBytes * WHOLE_RESPONSE_SHARE
     const count = this.usedBytes > this.budgetBytes * SHARED_FROM_SHARE ? READERS : 1
@@ -64,7 +73,8 @@ export class MemoryAccountant implements Flushable {
   }
 
   /**
-   * Returns true if `who` may keep receiving. Over budget, only one may, until it calls `settle`.
+   * Returns true if `who` may keep receiving. While the budget is exceeded, only one waiter may
+   * receive, until it calls `settle`.
    */
   mayReceive(who: MemoryWaiter): boolean {
     if (this.usedBytes <= this.budgetBytes) return true
@@ -116,7 +126,10 @@ const SMALLEST_BYTES = 4096
  */
 const LARGEST_KEPT_BYTES = 64 * 1024 * 1024
 const MEASURE_BYTES = 1024 * 1024
-/** Size classes are powers of two and their midpoints, as responses often just exceed a power. */
+/**
+ * The number of size classes. They are powers of two and the midpoints between them, because
+ * responses are often slightly larger than a power of two.
+ */
 const CLASSES = 2 * Math.log2(LARGEST_KEPT_BYTES / SMALLEST_BYTES) + 1
 const POISON = 0xdb
 

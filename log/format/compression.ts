@@ -156,7 +156,7 @@ function decodeGzip(bytes: Uint8Array, limitBytes: number): Buffer {
 function zlibError(codec: Codec, limitBytes: number, cause: unknown): DecompressionError {
   const code = (cause as NodeJS.ErrnoException).code
   if (code === 'ERR_BUFFER_TOO_LARGE') return tooLarge(codec, limitBytes)
-  return new DecompressionError('corrupt', `${codec}: ${code ?? 'damaged'}`, { cause })
+  return new DecompressionError('corrupt', `${codec}: ${code ?? 'corrupt data'}`, { cause })
 }
 
 // snappy: both raw blocks and the xerial framing that Java clients write can be read. Output always
@@ -240,7 +240,7 @@ function uncompressSnappy(block: Buffer): Buffer {
   try {
     return snappy().uncompressSync(block, COPY_OUT)
   } catch (cause) {
-    throw new DecompressionError('corrupt', 'snappy: damaged', { cause })
+    throw new DecompressionError('corrupt', 'snappy: corrupt data', { cause })
   }
 }
 

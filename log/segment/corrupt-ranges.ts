@@ -13,7 +13,10 @@ export interface CorruptRange {
 export interface Stretch extends CorruptRange {
   readonly fromPosition: number
   readonly toPosition: number
-  /** The records are corrupt or missing. A hole may have no bytes, or no offsets. */
+  /**
+   * True if the records are corrupt or missing. The byte range or the offset range of a hole may be
+   * empty.
+   */
   readonly isHole: boolean
 }
 

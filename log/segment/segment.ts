@@ -61,12 +61,15 @@ export class Segment implements IndexedSegment {
   readonly file: LogFile
   /** Bytes written to the page cache. */
   writtenBytes = 0
-  /** `writtenBytes` plus the gathered batches that have not been written yet. */
+  /** `writtenBytes` plus the batches that are buffered but not yet written to the file. */
   sizeBytes = 0
   syncedBytes = 0
   /** Some of the synced bytes are durable only in the journal. */
   isJournaled = false
-  /** First offset after the segment, including any gathered batches. */
+  /**
+   * The first offset after the segment, including batches that are buffered but not yet written to
+   * the file.
+   */
   nextOffset: number
   maxTimestampMs = -1
   /** Last offset of the first batch that has `maxTimestampMs`. */

@@ -37,10 +37,10 @@ export type ErrorAnswer = typeof response
  * Reports a failed replica. A leader epoch of -1 matches any epoch. The response is NONE even if
  * nothing had to change. With no flag set, the replica is offline until its broker registers again.
  *
- * - `isDamaged`: the log is corrupt and will be repaired from another leader, if one can be
- *   elected.
+ * - `isDamaged`: the log is corrupt. If another replica can be elected leader, this one is repaired
+ *   from it.
  * - `isDropping` (with `isDamaged`): the replica is about to drop records and fetch them again, so
- *   it is not a last resort until it is back in sync.
+ *   it must not be elected, even as a last resort, until it is back in sync.
  * - `isFull`: the leader's disk is temporarily full. Applies only if another replica can lead.
  */
 export const reportFailedReplica = defineApi({

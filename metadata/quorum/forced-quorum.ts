@@ -160,9 +160,7 @@ function planRecovery(
   const { image, membership, term, endOffset, lost, isSalvaged } = source
   const { nodeId, directory, clock, random } = options
   if (endOffset === 0 || (membership === undefined && lost.length === 0)) {
-    throw new UserError(
-      `${directory} has no metadata of a cluster: run the recovery on another node`,
-    )
+    throw new UserError(`${directory} has no cluster metadata: run the recovery on another node`)
   }
   const votersBefore = membership?.voters.map((voter) => voter.nodeId) ?? []
   if (options.lostIds !== undefined) rejectSecondQuorum(votersBefore, nodeId, options.lostIds)

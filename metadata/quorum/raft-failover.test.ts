@@ -308,7 +308,7 @@ describe('metadata/raft-quorum: growing, shrinking, replacing', () => {
     await world.complete(alone.propose(topic(2)))
     // A directory without metadata cannot be recovered from.
     const other = cluster.voterIds.find((one) => one !== id)!
-    await assert.rejects(world.complete(force(other)), /has no metadata of a cluster/)
+    await assert.rejects(world.complete(force(other)), /has no cluster metadata/)
     await cluster.stopAll()
   })
 

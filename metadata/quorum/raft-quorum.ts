@@ -236,8 +236,9 @@ export class RaftQuorum implements MetadataQuorum {
     const hasOthers = voterIds.some((id) => id !== nodeId)
     try {
       const replaced = replacedVoterId(disk, directory)
-      // A stored voter ID that equals the directory ID is not a replacement. It was written only to
-      // preserve the ID in case the log is moved (see metadata-location.ts).
+      // A stored voter ID normally means that this voter's state was replaced. If it equals the
+      // directory ID, it was stored only so that the ID survives a move of the log (see
+      // metadata-location.ts).
       this.#isReplaced = replaced !== undefined && replaced !== directoryId
       this.#directoryId = replaced ?? directoryId
       const log = await this.#openOrRepair(options)

@@ -131,7 +131,8 @@ function successorRecords(
   }
   const isSupported = supportsSuccessors(image)
   for (const { name, mechanism, credential } of upserted) {
-    // PLAIN prefers SCRAM-SHA-512 anyway, so this change need not wait for older nodes.
+    // Older nodes cannot read a successor. Omit it when the new credential is SCRAM-SHA-512, which
+    // PLAIN prefers anyway, so that the change is allowed during an upgrade.
     if (mechanism === 'SCRAM-SHA-512' && !isSupported) continue
     succeed(name, SCRAM[mechanism].code, credential)
   }

@@ -315,7 +315,10 @@ export class TransactionCalls implements MarkerWriter {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#deps
     const { hello, request, sequence, leaderEpochs } = transactRequest.decode(bytes)
-    const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
+    const rejection =
+      hello === null
+        ? 'the request has no handshake that identifies the sending node'
+        : rejectionReason(self, hello, { identity })
     if (rejection !== undefined) throw new RpcError('denied', rejection)
     // Mutation test: accept-late-marker
     if (sequence > 0 && this.#isLate(hello!, sequence)) {

@@ -141,10 +141,17 @@ export class OpenTransactions {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#deps
     const { hello, transactions } = ownersRequest.decode(bytes)
-    if (hello === null) throw new RpcError('denied', 'no hello')
+    if (hello === null) {
+      throw new RpcError('denied', 'the request has no handshake that identifies the sending node')
+    }
     const rejection = rejectionReason(self, hello, { identity })
     if (rejection !== undefined) throw new RpcError('denied', rejection)
-    if (transactions.length > QUESTIONS_MAX) throw new RpcError('denied', 'too many transactions')
+    if (transactions.length > QUESTIONS_MAX) {
+      throw new RpcError(
+        'denied',
+        `the request has ${transactions.length} transactions; the limit is ${QUESTIONS_MAX}`,
+      )
+    }
     const found = this.#search(transactions)
     return ownersResponse.encode({ hello: helloOf(self, hello.nodeId), ...found })
   }

@@ -57,9 +57,17 @@ export class ClusterLags {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self, local } = this.#deps
     const { hello, positions } = lagRequest.decode(bytes)
-    const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
+    const rejection =
+      hello === null
+        ? 'the request has no handshake that identifies the sending node'
+        : rejectionReason(self, hello, { identity })
     if (rejection !== undefined) throw new RpcError('denied', rejection)
-    if (positions.length > REQUEST_POSITIONS_MAX) throw new RpcError('denied', 'too many offsets')
+    if (positions.length > REQUEST_POSITIONS_MAX) {
+      throw new RpcError(
+        'denied',
+        `the request has ${positions.length} offsets; the limit is ${REQUEST_POSITIONS_MAX}`,
+      )
+    }
     const lags = await local.measure(positions)
     return lagResponse.encode({ hello: helloOf(self, hello?.nodeId ?? ANY_NODE), lags })
   }

@@ -46,7 +46,10 @@ export class ClusterThroughput {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self, meter } = this.#deps
     const { hello } = throughputRequest.decode(bytes)
-    const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
+    const rejection =
+      hello === null
+        ? 'the request has no handshake that identifies the sending node'
+        : rejectionReason(self, hello, { identity })
     if (rejection !== undefined) throw new RpcError('denied', rejection)
     const { partitions, history } = meter.read()
     return throughputResponse.encode({

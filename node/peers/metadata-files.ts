@@ -107,7 +107,10 @@ export class MetadataFiles implements RepairPeers {
   async serve(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self, disk, directory } = this.#deps
     const { hello, name, position } = metadataFilesRequest.decode(bytes)
-    const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
+    const rejection =
+      hello === null
+        ? 'the request has no handshake that identifies the sending node'
+        : rejectionReason(self, hello, { identity })
     if (rejection !== undefined) throw new RpcError('unavailable', rejection)
     const common = {
       hello: helloOf(self, hello?.nodeId ?? ANY_NODE),

@@ -214,9 +214,10 @@ export class Peers {
   }
 
   /**
-   * Returns how long the last quorum leader has been silent, if it is unreachable. The voters that
-   * elected its successor have not heard from it either. Other nodes are not included, because the
-   * last leader may have renewed their leases in the meantime (see lease.ts).
+   * Returns a map from the previous quorum leader's ID to the time in milliseconds for which it has
+   * been unreachable, or an empty map. The voters that elected the new leader have not heard from
+   * it either. Other silent nodes are omitted, because the previous leader may have renewed their
+   * leases (see lease.ts).
    */
   silentFor(): Map<number, number> {
     const silent = new Map<number, number>()

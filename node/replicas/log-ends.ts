@@ -60,7 +60,10 @@ export class LogEnds {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#deps
     const { hello, logs } = logEndsRequest.decode(bytes)
-    const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
+    const rejection =
+      hello === null
+        ? 'the request has no handshake that identifies the sending node'
+        : rejectionReason(self, hello, { identity })
     if (rejection !== undefined) throw new RpcError('denied', rejection)
     if (logs.length > QUESTIONS_MAX)
       throw new RpcError('denied', `the request names more than ${QUESTIONS_MAX} logs`)

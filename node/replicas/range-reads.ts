@@ -44,7 +44,10 @@ export class RangeReads {
   async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
     const { self } = this.#deps
     const { hello, ...range } = readRangeRequest.decode(bytes)
-    const rejection = hello === null ? 'no hello' : rejectionReason(self, hello, { identity })
+    const rejection =
+      hello === null
+        ? 'the request has no handshake that identifies the sending node'
+        : rejectionReason(self, hello, { identity })
     // Do not use the code 'denied', which the caller interprets as a release without this call.
     if (rejection !== undefined) throw new RpcError('unavailable', rejection)
     const copy = await this.#deps.copy(range)

@@ -148,7 +148,10 @@ export class LogTail {
     return bytes
   }
 
-  /** Copies the bytes that `bytesFrom` counted in this turn, and returns the next offset. */
+  /**
+   * Copies the cached batches that `bytesFrom` measured, and returns the offset after them. Call it
+   * in the same event loop iteration as `bytesFrom`.
+   */
   copy(offset: number, sizeBytes: number, target: Buffer, at: number): number {
     const { ring } = this.#memory
     let nextOffset = offset

@@ -137,7 +137,8 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
   }
 
   /**
-   * Completes an acks=1 request at the end of this turn, once its records are in the page cache.
+   * Completes an acks=1 request at the end of this event loop iteration, once its records are in
+   * the page cache.
    */
   awaitWrite(lastOffset: number, waiter: AckWaiter, slot: number): void {
     this.written.add(lastOffset, Number.POSITIVE_INFINITY, waiter, slot)

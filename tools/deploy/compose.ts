@@ -233,7 +233,9 @@ async function kcat(compose: Compose): Promise<string> {
   const shared = ['-b', compose.bootstrap, '-t', 'check-kcat', '-q']
   await must(command, ['-P', ...shared, '-X', 'enable.idempotence=true'], { input: 'by kcat\n' })
   const text = await must(command, ['-C', ...shared, '-o', 'beginning', '-e'])
-  if (text !== 'by kcat\n') throw new Error(`read ${JSON.stringify(text)}`)
+  if (text !== 'by kcat\n') {
+    throw new Error(`expected kcat to consume "by kcat", but got ${JSON.stringify(text)}`)
+  }
   return 'idempotent produce, consume'
 }
 

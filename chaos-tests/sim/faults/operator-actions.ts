@@ -90,7 +90,10 @@ export interface OfDisk extends Outage {
   readonly isInFront: boolean
 }
 
-/** Restores all of the first node, one disk or one partition from a backup taken at `ofMs`. */
+/**
+ * Restores a backup taken at `ofMs` on the first node. `what` selects the whole node, one disk or
+ * one partition.
+ */
 export interface Restore extends Outage, Place {
   readonly name: 'restore'
   readonly what: 'node' | 'disk' | 'partition'

@@ -107,7 +107,10 @@ export class Watch {
     return seen
   }
 
-  /** Records which voters durably voted for a leader. Those that lost state count as votes. */
+  /**
+   * Records which voters have a durable vote for the new leader. A voter that has lost its stored
+   * state is assumed to have voted for it.
+   */
   #elected(node: number, term: number, voters: readonly number[]): void {
     const backers = this.#cluster.nodes.filter((one) => {
       if (!voters.includes(one.id)) return false

@@ -128,7 +128,10 @@ export class CorruptedTopic {
     for (const { value, isCommitted } of written) if (isCommitted) this.values.push(value)
   }
 
-  /** One producer, whose transactions have `size` batches each. */
+  /**
+   * Runs one transaction of `size` batches for each entry of `outcomes`, in sequence on a single
+   * producer.
+   */
   async transactInTurn(outcomes: readonly ('commit' | 'abort')[], size = 1): Promise<void> {
     const all = this.#all
     const client = all.connect()
