@@ -28,7 +28,10 @@ export interface AckWaiter {
 
 /** Waits for new data in a partition, as a delayed fetch does. */
 export interface DataWaiter {
-  /** The high watermark or leader changed, or the partition was removed. At most once per turn. */
+  /**
+   * Called when the high watermark or leader changes, or the partition is removed. Called at most
+   * once per event loop iteration.
+   */
   onData(): void
 }
 
@@ -65,7 +68,7 @@ export interface PartitionPort {
   ): void
   /** Whether the producer has an open transaction in this partition in this epoch. */
   isInTransaction(producerId: number, producerEpoch: number): boolean
-  /** The log has state for the producer, and therefore checks its sequence numbers. */
+  /** Returns true if the log has state for the producer, and so checks its sequence numbers. */
   hasProducer(producerId: number): boolean
   /** The offset of the producer's last transaction marker, or -1 if there is none. */
   lastMarkerOffset(producerId: number): number
@@ -79,9 +82,9 @@ export interface PartitionPort {
   awaitReplication(lastOffset: number, deadlineMs: number, waiter: AckWaiter, slot: number): void
 
   /**
-   * For acks=1: notifies `waiter` at the end of this event loop turn, once the records are in the
-   * page cache or the write has failed (KAFKA_STORAGE_ERROR). Stores flush before connections, so
-   * the response is still sent in this turn.
+   * For acks=1: notifies `waiter` at the end of this event loop iteration, once the records are in
+   * the page cache or the write has failed (KAFKA_STORAGE_ERROR). Logs are flushed before
+   * connections, so the response is still sent in the same iteration.
    */
   awaitWrite(lastOffset: number, waiter: AckWaiter, slot: number): void
 

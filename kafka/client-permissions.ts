@@ -115,7 +115,8 @@ export class CheckedAcls implements ClientPermissions {
 
   #learn(to: 'read' | 'write', name: string): boolean {
     const isAllowed = this.#find(to, 'topic', name)
-    // Only existing topics that the client may use are cached, so it cannot choose what is kept.
+    // Cache only existing, authorized topics, so that a client cannot fill the cache with arbitrary
+    // names.
     if (!isAllowed || !this.#port.hasTopic(name)) return isAllowed
     let known = to === 'read' ? this.#reads : this.#writes
     if (known === undefined || known.size >= KNOWN_MAX) known = new Set()

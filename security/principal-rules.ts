@@ -82,7 +82,8 @@ type Replacement = readonly (string | number)[]
 /** Parses a replacement as Java's `Matcher.appendReplacement` does. Throws `JavaRegexError`. */
 function parseReplacement(text: string, regex: JavaRegex): Replacement {
   const { groupCount, groupsByName, unreliableGroups } = regex
-  // Kafka keeps one reference to a missing group as literal text. It garbles or rejects the rest.
+  // Kafka treats a single reference to a nonexistent group as literal text. It garbles or rejects
+  // other uses of such references, so they are rejected here.
   const missing = [...text.matchAll(/(\\?)\$(\d)/g)].filter((one) => Number(one[2]) > groupCount)
   const isEscaped = (one: RegExpMatchArray) => one[1] !== ''
   const isLiteral =

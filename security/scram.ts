@@ -18,10 +18,10 @@ export interface ScramCredential {
 }
 
 /**
- * Verifies the password that a user was given after an older credential was stored. Salted hashes
- * do not show whether two passwords are the same, so PLAIN checks the client's password against
- * both. The successor outlives its own credential, whose deletion would otherwise make a replaced
- * password valid again.
+ * The hash of a user's newer password, stored with the older credential of the other mechanism.
+ * Salted hashes do not show whether two passwords are the same, so PLAIN checks the client's
+ * password against both. The successor is kept when the newer credential is deleted, because the
+ * replaced password would otherwise become valid again.
  */
 export type Successor = Pick<ScramCredential, 'salt' | 'storedKey' | 'iterations'>
 

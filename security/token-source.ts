@@ -31,7 +31,10 @@ export class TokenSourceError extends Error {
 }
 
 const FETCH_MS = 10_000
-/** The fraction of a token's lifetime for which it is reused. Sessions are renewed later. */
+/**
+ * The fraction of a token's lifetime for which it is reused. It is lower than the fraction at which
+ * a connection re-authenticates, so that re-authentication gets a new token.
+ */
 const REUSED_FOR = 0.8
 /** RFC 6750, 2.1. */
 const TOKEN = /^[\w.~+/-]+=*$/

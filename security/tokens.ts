@@ -111,7 +111,7 @@ export class TokenVerifier {
 
   async #claimsOf(token: string, options: JWTVerifyOptions): Promise<JWTPayload> {
     const { decodeJwt } = await import('jose')
-    // The unverified claims only decide how a token fails, never whether it is accepted.
+    // The unverified claims are used only to choose the error, never to accept a token.
     const { iss, iat = 0 } = decodeJwt(token)
     if (iss !== this.#options.issuer) throw new Error('unexpected "iss" claim value')
     const cached = this.#keys.cached
@@ -119,7 +119,8 @@ export class TokenVerifier {
     try {
       return await this.#verifyWith(keys, token, options)
     } catch (error) {
-      // The issuer may have a new key, under a new ID, the same ID or none.
+      // The issuer may have rotated its key. The new key can have a new key ID, the same one or
+      // none.
       const code = codeOf(error)
       if (code !== UNKNOWN_KEY && code !== WRONG_SIGNATURE) throw error
       const latest = await this.#keys.latest()

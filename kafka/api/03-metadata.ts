@@ -206,8 +206,8 @@ async function createMissing(
   const errors = new Map(wanted.size === 0 ? [] : await create(context, [...wanted]))
   for (const name of refused) errors.set(name, TOPIC_AUTHORIZATION_FAILED)
   // Kafka returns LEADER_NOT_AVAILABLE for a topic that it has just created. This node usually has
-  // the topic by now and describes it immediately, which all clients accept and which saves them a
-  // wait. The error is used only if it does not, and the client then retries.
+  // the topic's metadata by now and returns it, which saves the client a retry. The errors below
+  // apply only to topics that are still missing from this node's metadata.
   return new Map(
     names.map((name) => {
       const error = errors.get(name) ?? UNKNOWN_TOPIC_OR_PARTITION

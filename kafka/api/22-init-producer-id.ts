@@ -49,7 +49,7 @@ export const initProducerId = defineApi({
       ? errorResult(COORDINATOR_LOAD_IN_PROGRESS)
       : answer
   },
-  // All producers retry this error, even those that know no other one here.
+  // All producers retry this error, and some retry no other InitProducerId error.
   unavailableCode: COORDINATOR_LOAD_IN_PROGRESS,
   errorResponse: (_context, _request, { errorCode }) => errorResult(errorCode),
 })

@@ -106,7 +106,10 @@ function single(request: AddPartitionsToTxnRequest): AddedTransaction {
   }
 }
 
-/** As in Kafka, clients cannot add internal topics. Brokers add the offsets topic for a group. */
+/**
+ * As in Kafka, clients cannot add internal topics to a transaction. Brokers (v4 and later) may add
+ * `__consumer_offsets` on behalf of a group.
+ */
 function isOffLimits(topic: string, apiVersion: number): boolean {
   return isInternalTopic(topic) && (apiVersion < 4 || topic !== '__consumer_offsets')
 }

@@ -55,7 +55,7 @@ const COORDINATOR_ERRORS = [
 
 /**
  * Markers for `__consumer_offsets` pass through the group coordinator. Kafka's admin client treats
- * its errors as fatal, so they are reported as NOT_LEADER_OR_FOLLOWER, which it retries.
+ * coordinator errors as fatal, so they are mapped to NOT_LEADER_OR_FOLLOWER, which is retriable.
  */
 function withPartitionErrors({ producerId, topics }: WriteTxnMarkersResponse['markers'][number]) {
   return {

@@ -9,8 +9,8 @@ export type * from './messages/32-describe-configs.ts'
 
 const TOPIC = 2
 /**
- * Every group and client metrics name has settings, whether or not it exists, so the size of the
- * cluster does not limit the response as it does for topics.
+ * Limit on resources other than topics in one request. Any group or client metrics name returns
+ * settings even if it does not exist, so the response size would otherwise be unbounded.
  */
 const NON_TOPICS_MAX = 1000
 

@@ -11,8 +11,8 @@ export function livenessOf(cluster: ClusterPort, listener: string): Liveness {
 
 /**
  * Returns a reachable broker to report as the controller: the one that the cluster names, or else
- * any live one, or -1 if there is none. A broker is named even while there is no controller,
- * because it waits for the next one, whereas some clients (KafkaJS) give up on -1.
+ * any live one, or -1 if there is none. A broker is reported even while there is no controller,
+ * because some clients (KafkaJS) give up on -1, whereas the broker waits for the next controller.
  */
 export function reportedController({ controllerId }: ClusterPort, alive: Liveness): number {
   if (alive.get(controllerId) === true) return controllerId

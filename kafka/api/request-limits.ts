@@ -8,7 +8,10 @@ import { WireError } from '../../wire/reader.ts'
 /** The number of entries in a request that may repeat an earlier one. */
 export const REPEATS_MAX = 100
 
-/** For APIs that respond to every entry, including duplicates, with state of unbounded size. */
+/**
+ * Returns an error message if `keys` has too many duplicates. Used by APIs that respond to each
+ * duplicate separately, with a result that can be arbitrarily large.
+ */
 export function excessRepeats(what: string, keys: readonly string[]): string | undefined {
   if (keys.length - new Set(keys).size <= REPEATS_MAX) return undefined
   return `The request has more than ${REPEATS_MAX} duplicate ${what}; list each one once.`
@@ -33,7 +36,10 @@ const NAME_CHARACTERS_MAX = 64 * 1024 * 1024
 /** V8 hashes longer strings by length alone, so a Set or Map of them takes quadratic time. */
 const LONG_NAME_CHARACTERS = 16_000
 const LONG_NAMES_MAX = 100
-/** A request without a longer string is not checked, since that would decode lazy arrays. */
+/**
+ * Names are checked only if the request has a string longer than this, because the check decodes
+ * lazy arrays.
+ */
 const ORDINARY_NAME_BYTES = 300
 /** Fields that hold data, which handlers do not use as keys. */
 const NOT_NAMES: ReadonlySet<string> = new Set(['value', 'committedMetadata'])

@@ -50,7 +50,10 @@ interface Checked<Q, S> {
   readonly within?: readonly Pick<Need<Q>, 'to' | 'on'>[]
 }
 
-/** 'anybody' is allowed even before authentication. 'nodes' is never allowed for clients. */
+/**
+ * An API marked 'anybody' may be called even before authentication. One marked 'nodes' may never be
+ * called by clients.
+ */
 export type RequiredAclsOf<Q, S> = 'anybody' | 'nodes' | Checked<Q, S>
 
 /** The untyped form of `RequiredAclsOf` that the gate reads. */

@@ -27,8 +27,8 @@ export interface ApiDefinition<Q extends Struct, S extends Struct> {
   readonly request: Q & Field
   readonly response: S & Field
   /**
-   * Builds the error response when authorization fails or the handler rejects with Unavailable. If
-   * it is absent, either case is a bug.
+   * Builds the error response when authorization fails or the handler rejects with Unavailable. It
+   * may be omitted only if neither can happen.
    */
   readonly errorResponse?: (
     context: { readonly apiVersion: number; readonly permissions: ClientPermissions },

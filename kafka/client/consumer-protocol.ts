@@ -34,7 +34,8 @@ export interface Share {
 export interface Assignor {
   readonly name: string
   /**
-   * If true, a member keeps its partitions in a rebalance and revokes only those lost (KIP-429).
+   * If true, a member keeps consuming during a rebalance, and revokes only the partitions that move
+   * to another member (KIP-429).
    */
   readonly isCooperative: boolean
   /** Builds the JoinGroup metadata. `owned` lists the partitions assigned in `generation`. */

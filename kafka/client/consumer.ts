@@ -245,7 +245,8 @@ export class Consumer {
       if (found.some(({ isAnswered }) => isAnswered)) return []
       const isOver = this.#cluster.isClosed || this.#cluster.clock.monotonicMs() >= deadlineMs
       if (isOver || !this.#cluster.wasReached) {
-        // A response for an earlier topic with the same name yields neither records nor an error.
+        // There may be neither records nor a failure if the topic was recreated and the response
+        // was for the old one.
         if (failed.length === 0) return []
         throw failed[0]!.failure
       }
@@ -314,7 +315,7 @@ export class Consumer {
     const found = answer.topics[0]?.partitions[0]
     check(found?.errorCode ?? -1, `${topic}-${partition}`)
     const end = { epoch: found!.leaderEpoch, endOffset: found!.endOffset }
-    // The leader does not know so old an epoch. The fetch will show whether the offset is valid.
+    // The epoch is older than any that the leader knows. The next fetch validates the offset.
     if (end.epoch === -1 || end.endOffset === -1) return
     if (epochs.hasParted(end, position.offset)) this.#rewind(position, end)
   }

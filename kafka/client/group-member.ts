@@ -481,7 +481,10 @@ export class GroupMember {
     })
   }
 
-  /** Shorter just after a cooperative rebalance, as a second one usually follows a revocation. */
+  /**
+   * The heartbeat interval. It is shorter just after a cooperative rebalance, because revoking
+   * partitions usually triggers a second rebalance.
+   */
   get #heartbeatMs(): number {
     const { heartbeatMs } = this.#options
     if (!this.isCooperative) return heartbeatMs
@@ -555,7 +558,7 @@ export class GroupMember {
     this.#joins.forget()
   }
 
-  /** Records that the group has moved on and other members may own this one's partitions. */
+  /** Records that this member was evicted, so other members may now own its partitions. */
   #markEvicted(): void {
     this.#lossCount++
     this.#generation = -1

@@ -145,7 +145,7 @@ export class Nodes {
     const all = new Set([...this.#addresses.values(), ...this.#options.bootstrap])
     if (except !== undefined) all.delete(except)
     const passes = (address: string) => this.#passes.get(address) ?? 0
-    // The sort is stable.
+    // The sort is stable, so addresses that tie keep their order.
     return [...all].sort(
       (a, b) => this.#failuresOf(a) - this.#failuresOf(b) || passes(a) - passes(b),
     )

@@ -18,7 +18,10 @@ interface ReadEpoch {
   readonly startOffset: number
 }
 
-/** Older epochs would matter only after this many elections that each lost records. */
+/**
+ * Maximum number of epochs to remember. More would be needed only after this many leader elections
+ * that each lost records.
+ */
 const EPOCHS_MAX = 64
 
 export class ReadEpochs {

@@ -219,7 +219,8 @@ export class TransactionalProducer {
       } catch (error) {
         const isOver = error instanceof KafkaError && error.code === INVALID_TXN_STATE
         if (!isOver) throw error
-        // Unless a commit was attempted, this error means that no partition was ever added.
+        // If a commit was attempted, this error means that it succeeded. Otherwise it means that no
+        // partition was ever added to the transaction.
         this.#isCommitted = isUndecided
       }
     }

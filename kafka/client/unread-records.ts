@@ -72,7 +72,7 @@ export class UnreadRecords {
     }
   }
 
-  /** Records that the log has no batch between `position` and this offset. */
+  /** Skips a gap: the log has no batch between `position` and `offset`. */
   skipTo(offset: number): void {
     this.#position = Math.max(this.#position, offset)
   }

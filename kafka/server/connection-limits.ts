@@ -81,7 +81,7 @@ export class ConnectionCounts {
     }
   }
 
-  /** Another connection would take a file descriptor that is reserved for the logs. */
+  /** True if another connection would take a file descriptor that is reserved for the logs. */
   get isOutOfDescriptors(): boolean {
     return this.#broker.count >= this.descriptorsMax
   }

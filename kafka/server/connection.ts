@@ -33,7 +33,8 @@ import { ResponseQueue } from './response-queue.ts'
 import { Ticket } from './ticket.ts'
 
 /**
- * Replaces `stallMs` while others wait for memory, to disconnect stalled clients that hold some.
+ * The stall timeout while other connections are waiting for memory. It is short, so that stalled
+ * clients release their buffers sooner.
  */
 const STALL_MS_SHORT = 3000
 /** Must be at least the socket's write buffer limit, so that `onDrain` is sure to follow. */

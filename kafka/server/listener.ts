@@ -314,7 +314,7 @@ export class KafkaServer {
     const rejection = this.#rejectionOf(listener, address)
     if (rejection !== undefined) return this.#rejectConnection(listener, connection, rejection)
     const onGone = (gone: ManagedConnection) => this.#onGone(gone, listener, address)
-    // The creation rates apply once to each connection.
+    // A pending connection was already counted against the creation rates before its handshake.
     const refusedAfterMs = wasPending ? 0 : this.counts.refusedAfterMs(address)
     const waitMs = wasPending ? 0 : this.counts.delayMs(listener)
     this.counts.add(listener, address)

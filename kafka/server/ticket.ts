@@ -15,7 +15,7 @@ export interface TicketOwner {
   onDone(ticket: Ticket): void
 }
 
-/** A byte range of a chunk that holds one reference to it. */
+/** A byte range within a chunk. Each range holds one reference to its chunk. */
 export interface ResponseChunk {
   readonly chunk: Chunk
   readonly start: number

@@ -298,7 +298,10 @@ export class SaslConnection implements ConnectionHandler, ManagedConnection, Pee
     this.#send(ticket)
   }
 
-  /** Sends a headerless SASL reply. That format has no errors, so a failure just closes. */
+  /**
+   * Sends a SASL response without a Kafka header. That format has no error field, so a failure
+   * closes the connection.
+   */
   #respondBare(step: Step): void {
     if (step.kind === 'refused') return
     const size = Buffer.alloc(SIZE_BYTES)

@@ -221,7 +221,10 @@ export class SaslSession implements Reauthentication {
   }
 }
 
-/** A delegation token grants less than its owner has, so the kind of credential must match too. */
+/**
+ * Returns true if a re-authentication has the same user and the same kind of credential. The kind
+ * matters because a delegation token has fewer permissions than its owner.
+ */
 const isSame = (login: Authenticated, { user, isByToken }: SaslSession) =>
   login.user === user && (login.isByToken === true) === isByToken
 

@@ -82,13 +82,16 @@ export class ChunkedResponse {
   readonly #fields: Buffer
   /** Parts not yet passed to the ticket. */
   readonly #parts: Part[] = []
-  /** Start of the next part: the index in `records`, the position there, and that in `#fields`. */
+  /**
+   * These three fields locate the start of the next part: the index in `records`, the byte position
+   * within that entry, and the byte position in `#fields`.
+   */
   #index = 0
   #doneBytes = 0
   #fieldsAt = 0
   /** Bytes not yet assigned to a part. */
   #leftBytes: number
-  /** Disk reads that have been sent, and whose continuation the client is likely to fetch. */
+  /** Disk reads that have been sent. The client is likely to fetch the records after them next. */
   readonly #continued: NonNullable<Part['cold']>[] = []
   #waitTimer: Timer | undefined
   #waitsForClient = true
@@ -210,7 +213,10 @@ export class ChunkedResponse {
     return pieces.length === 0 ? undefined : { pieces, cold: undefined }
   }
 
-  /** Reads the rest of one partition from disk, since a partial read's end is not known ahead. */
+  /**
+   * Reads all remaining records of one partition from disk as one part, because the batch boundary
+   * at which a shorter read would end is not known in advance.
+   */
   #coldPart(): Part {
     const { records: all, coldReads } = this.#options
     const records = all[this.#index]!
@@ -302,7 +308,7 @@ export class ChunkedResponse {
     const place = placeOf(plan)
     let done = 0
     try {
-      // A copy stops short of corrupt data, and the next one throws.
+      // `copy` returns the bytes before any corrupt data, and throws on the following call.
       while (done < sizeBytes) {
         const copied = partition.copy(plan, limitOffset, buffer, at + done, sizeBytes - done)
         if (copied === 0) break

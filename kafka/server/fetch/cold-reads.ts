@@ -64,7 +64,7 @@ export class ColdRead {
     const { buffer } = this.chunk
     let done = 0
     try {
-      // A copy stops short of corrupt data, and the next one throws.
+      // Each copy returns the bytes before any corrupt data. The following call then throws.
       while (done < sizeBytes && this.#isWanted) {
         const copied = await partition.copyAsync(plan, limitOffset, buffer, done, sizeBytes - done)
         if (copied === 0) break

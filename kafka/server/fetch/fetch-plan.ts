@@ -206,7 +206,10 @@ export class FetchPlanner {
     return entry.partition === undefined ? NOT_LEADER_OR_FOLLOWER : NONE
   }
 
-  /** Picks the error for an unknown topic ID: never seen, deleted, or recreated with its name. */
+  /**
+   * Returns the error for an unknown topic ID, depending on whether the ID was never resolved, the
+   * topic was deleted, or it was recreated under the same name.
+   */
   #unknownIdError(entry: FetchEntry): number {
     if (entry.topicName === '') return UNKNOWN_TOPIC_ID
     return this.#data.topic(entry.topicName) === undefined
@@ -272,7 +275,10 @@ function outOfRange(entry: FetchEntry): number {
   return isLeader && partition.isSureOfEnd ? OFFSET_OUT_OF_RANGE : NOT_LEADER_OR_FOLLOWER
 }
 
-/** OFFSET_NOT_AVAILABLE is worth waiting out, as the high watermark will be known shortly. */
+/**
+ * Returns true if the error must be sent immediately. A fetch with OFFSET_NOT_AVAILABLE can wait,
+ * because the high watermark will be known shortly.
+ */
 function isUrgent(error: number): boolean {
   return error !== NONE && error !== OFFSET_NOT_AVAILABLE
 }

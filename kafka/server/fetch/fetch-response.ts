@@ -243,7 +243,10 @@ export class FetchEncoder {
     return writer.position - (writer.offset - lengthAt) + lengthBytes
   }
 
-  /** Writes the length before the records, moving them if it is shorter than was reserved. */
+  /**
+   * Writes the length before the records. Moves the records if the encoded length takes fewer bytes
+   * than were reserved for it.
+   */
   #closePartition(
     frame: ResponseFrame,
     entry: FetchEntry,

@@ -75,7 +75,7 @@ export class FetchTicket
   /** The partitions on which the fetch is waiting for data. */
   waitsOn: readonly PartitionPort[] = EMPTY_ARRAY
   session: FetchSession | undefined
-  /** The session epoch for which this is the latest request. */
+  /** The session's epoch after this request was accepted. A newer request advances the epoch. */
   sessionEpoch = 0
   isFull = true
   usesTopicIds = false
@@ -578,7 +578,8 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     ticket.isReading = false
     ticket.parted = undefined
     ticket.dropChunk()
-    // A torn response closes the connection, which abandons this ticket and so completes it.
+    // If a partly sent response cannot be completed, `onTorn` closes the connection. That abandons
+    // this ticket, which completes it.
     if (isWhole || ticket.isAbandoned) this.#finish(ticket)
     else (ticket.owner as FetchOwner).onTorn()
   }
@@ -657,7 +658,10 @@ export class FetchHandler implements Flushable, FetchTicketListener {
   }
 }
 
-/** An unreadable transaction index is reported when the response is written. */
+/**
+ * Returns true if the range may contain aborted transactions. An unreadable transaction index
+ * counts as true; the error is reported later, when the response is written.
+ */
 function mayHaveAborted({ partition, fetchOffset, limitOffset }: FetchEntry): boolean {
   try {
     return partition!.abortedTransactions(fetchOffset, limitOffset).length > 0

@@ -25,9 +25,10 @@ export interface HeldAppend {
 }
 
 /**
- * A rejected first batch of a transaction. A log accepts any sequence number from a producer that
- * it does not know, so until it does, this entry keeps later batches from overtaking the first. It
- * is void after a leader change, because the producer may have continued on another node.
+ * Remembers that the first batch of a transaction was rejected. A log accepts any sequence number
+ * from an unknown producer, so this entry keeps later batches from overtaking the first until the
+ * log has state for the producer. It no longer applies after a leader change, because the producer
+ * may have continued on another node.
  */
 interface Rejected {
   readonly leaderEpoch: number
@@ -91,7 +92,7 @@ export class TransactionalAppends {
     if (ofPartition.size === 0) this.#held.delete(partition)
   }
 
-  /** Returns the error for a batch that follows a rejected one, if it does. */
+  /** Returns an error code if the batch follows a rejected one, and otherwise undefined. */
   #earlierRejection(
     partition: PartitionPort,
     { claim, baseSequence }: HeldAppend,
