@@ -53,6 +53,11 @@ export function parseJaas(setting: string, text: string): JaasEntry {
   return { module: module.text, options }
 }
 
+/** Returns the words and quoted strings, or undefined if a quote or comment is not closed. */
+export function jaasTexts(text: string): string[] | undefined {
+  return tokenize(text)?.map((token) => token.text)
+}
+
 /** Returns undefined if a quote or comment is not closed. */
 function tokenize(text: string): Token[] | undefined {
   const tokens: Token[] = []

@@ -111,8 +111,9 @@ function checkLiteral(name: string, value: string, place: string): void {
   if (setting === undefined || name === 'sasl.jaas.config') return
   if (!hasPlaceholder(setting, value)) return
   throw new UserError(
-    `${place}: ${name} contains a \${...} placeholder, but config providers are not supported ` +
-      'and variables are not expanded; use the literal value, in the file or in the environment',
+    `${place}: ${name} contains a \${...} or $(...) placeholder, but config providers are not ` +
+      'supported and variables are not expanded; use the literal value, in the file or in the ' +
+      'environment',
   )
 }
 

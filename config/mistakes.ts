@@ -3,6 +3,7 @@
  * protect something is rejected if Odradek would not enforce it.
  */
 import type { Setting } from './definition.ts'
+import { jaasTexts } from './jaas.ts'
 import { withoutPrefix } from './listener-overrides.ts'
 import { addressCounts, unmatchableAddress } from './validators.ts'
 
@@ -100,6 +101,8 @@ export function mistakeIn(name: string, value: string): string | undefined {
 /** A config provider reference (KIP-297), such as `${file:/PATH:KEY}`. */
 const PROVIDER_REFERENCE = /\$\{[^}]*:[^}]*\}/
 const SHELL_VARIABLE = /\$\{[A-Za-z_][\w.]*\}/
+/** Such as `${NAME:-default}`, or the `$(NAME)` that Kubernetes leaves if NAME is undefined. */
+const WHOLE_PLACEHOLDER = /^(\$\{.*\}|\$\([A-Za-z_][\w.-]*\))$/s
 const SECURITY_SETTING = /^(ssl|sasl|secrets)\.|^super\.users$/
 
 /**
@@ -108,9 +111,19 @@ const SECURITY_SETTING = /^(ssl|sasl|secrets)\.|^super\.users$/
  */
 export function hasPlaceholder({ name, type, noEffect }: Setting, value: string): boolean {
   if (noEffect !== undefined) return false
-  if (type === 'PASSWORD' && SHELL_VARIABLE.test(value)) return true
-  const isSecurity = type === 'PASSWORD' || SECURITY_SETTING.test(withoutPrefix(name))
-  return isSecurity && PROVIDER_REFERENCE.test(value)
+  if (type !== 'PASSWORD') {
+    return SECURITY_SETTING.test(withoutPrefix(name)) && PROVIDER_REFERENCE.test(value)
+  }
+  const patterns = [PROVIDER_REFERENCE, SHELL_VARIABLE, WHOLE_PLACEHOLDER]
+  return secretsIn(name, value).some((secret) => patterns.some((one) => one.test(secret)))
+}
+
+/** Returns the parts of a password setting that can be secrets. JAAS comments are omitted. */
+function secretsIn(name: string, value: string): string[] {
+  if (name.endsWith('sasl.jaas.config')) return jaasTexts(value) ?? [value]
+  if (name !== 'sasl.first.users') return [value]
+  const passwords = [...value.matchAll(/password\s*=\s*"?([^",\]]*)/g)]
+  return [value, ...passwords.map((match) => match[1]!.trim())]
 }
 
 /** Returns a warning for a value that is valid but probably not what the user intended. */

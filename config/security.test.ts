@@ -139,6 +139,29 @@ listener.name.elsewhere.ssl.client.auth=none`,
     load(`ssl.principal.mapping.rules=RULE:^CN=(?<name>.*)$/\${name}/`)
   })
 
+  const jaas = (options: string) =>
+    `listener.name.a.plain.sasl.jaas.config=${PLAIN} required ${options};`
+
+  it('rejects a password that consists of an unexpanded variable', () => {
+    for (const password of ['$(PW)', `\${PW-x}`, `\${1}`]) {
+      for (const line of [
+        `ssl.key.password=${password}`,
+        `sasl.first.users=SCRAM-SHA-512=[name=a,password=${password}]`,
+        jaas(`user_a="literal" user_b="${password}"`),
+      ]) {
+        assert.throws(() => load(line), /placeholder/, line)
+      }
+    }
+    load('ssl.key.password=a$(b)c')
+    load(jaas('user_a="a$(b)c"'))
+  })
+
+  it('ignores a placeholder in a JAAS comment', () => {
+    load(jaas(`/* was \${env:PW} */ user_a="b"`))
+    load(`${jaas('user_a="b"')} // was \${PW}`)
+    assert.throws(() => load(jaas(`user_a="/* \${env:PW} */"`)), /placeholder/)
+  })
+
   it('starts with obsolete TLS versions or a JAAS file, and notes that they are not used', () => {
     const { notes } = load('ssl.enabled.protocols=TLSv1.2,TLSv1.1,TLSv1', {
       KAFKA_OPTS: '-Xmx1g -Djava.security.auth.login.config=/etc/kafka/jaas.conf',

@@ -291,7 +291,7 @@ describe('http/admin', () => {
 
   it('rejects oversized headers and data that is not HTTP', async () => {
     const long = `Host: localhost\r\nX: ${'y'.repeat(20_000)}`
-    assert.equal((await ask('GET /livez', long)).status, 400)
+    assert.equal((await ask('GET /livez', long)).status, 431)
     assert.equal((await talk(port, '\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03')).status, 400)
     assert.equal((await talk(port, '\0\0\0\x12\0\x12\0\0\0\0\0\x01\0\0\r\n\r\n')).status, 400)
   })

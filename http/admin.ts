@@ -150,8 +150,10 @@ export class AdminServer {
     this.#server.maxConnections = CONNECTIONS_MAX
     this.#server.maxRequestsPerSocket = REQUESTS_PER_CONNECTION_MAX
     this.#server.setTimeout(IDLE_TIMEOUT_MS)
-    this.#server.on('clientError', (_error, socket) => {
-      if (socket.writable) socket.end('HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n')
+    this.#server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
+      const isTooLarge = error.code === 'HPE_HEADER_OVERFLOW'
+      const status = isTooLarge ? '431 Request Header Fields Too Large' : '400 Bad Request'
+      if (socket.writable) socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\n\r\n`)
       else socket.destroy()
     })
   }

@@ -3,6 +3,7 @@
 import {
   DELEGATION_TOKEN_AUTHORIZATION_FAILED,
   DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
+  INVALID_REQUEST,
 } from '../../wire/errors.ts'
 import {
   array,
@@ -57,6 +58,10 @@ export const createDelegationToken: Api<typeof request, typeof response> = defin
     // A token must not create another token, or its expiry would be meaningless.
     if (reauthentication?.isByToken === true || principal === ANONYMOUS) {
       return noToken(DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
+    }
+    // Clients that name no owner send null or an empty string in both fields.
+    if (request.ownerPrincipalType && request.ownerPrincipalName === '') {
+      return noToken(INVALID_REQUEST)
     }
     const owner = ownerOf(request) ?? principal
     if (owner !== principal && !permissions.check('createTokens', 'user', owner)) {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import {
   DELEGATION_TOKEN_AUTHORIZATION_FAILED,
   DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
+  INVALID_REQUEST,
   NONE,
 } from '../../wire/errors.ts'
 import type { Broker } from '../broker.ts'
@@ -66,6 +67,18 @@ describe('kafka/api delegation tokens', () => {
     assert.equal(await create(client('bob')), DELEGATION_TOKEN_AUTHORIZATION_FAILED)
     const anonymous = client('ANONYMOUS', 'createTokens')
     assert.equal(await create(anonymous), DELEGATION_TOKEN_REQUEST_NOT_ALLOWED)
+  })
+
+  it('reject an owner with an empty name, but not a request without an owner', async () => {
+    for (const [ownerPrincipalType, ownerPrincipalName, expected] of [
+      ['User', '', INVALID_REQUEST],
+      ['', '', NONE],
+      [null, null, NONE],
+    ] as const) {
+      const request = { ...creation, ownerPrincipalType, ownerPrincipalName }
+      const { errorCode } = await ask(createDelegationToken, 3, broker, request, client('bob'))
+      assert.equal(errorCode, expected)
+    }
   })
 
   it('describe a token to its owner, its renewers and authorized users', async () => {

@@ -93,22 +93,34 @@ export function levelFor(
   image: MetadataImage,
   records: readonly MetadataRecord[],
 ): MetadataRecord | undefined {
-  let needed = 0
-  for (const record of records) needed = Math.max(needed, levelOfRecord(record))
+  const needed = levelNeededBy(records)
   if (needed === 0 || levelOfRecords(image) >= needed) return undefined
+  const reason = whyUnsupported(image, records)
+  if (reason !== undefined) throw new Unavailable(UNSUPPORTED_VERSION, reason)
+  return { type: 'FeatureLevelRecord', name: RECORDS_FEATURE, featureLevel: needed }
+}
+
+/** Returns an error message that names the registered nodes that cannot read `records`, if any. */
+export function whyUnsupported(
+  image: MetadataImage,
+  records: readonly MetadataRecord[],
+): string | undefined {
+  const needed = levelNeededBy(records)
+  if (levelOfRecords(image) >= needed) return undefined
   const old = [...image.brokers.values()].filter(
     (broker) => rangeOf(broker, RECORDS_FEATURE)[1] < needed,
   )
-  if (old.length === 0) {
-    return { type: 'FeatureLevelRecord', name: RECORDS_FEATURE, featureLevel: needed }
-  }
+  if (old.length === 0) return undefined
   const ids = old.map(({ id }) => id).sort((a, b) => a - b)
   const [nodes, run] = ids.length === 1 ? ['Node', 'runs'] : ['Nodes', 'run']
-  throw new Unavailable(
-    UNSUPPORTED_VERSION,
+  return (
     `${nodes} ${ids.join(', ')} ${run} a release that does not support this change. Upgrade ` +
-      'all nodes first, and unregister any that are permanently gone.',
+    'all nodes first, and unregister any that are permanently gone.'
   )
+}
+
+function levelNeededBy(records: readonly MetadataRecord[]): number {
+  return records.reduce((level, record) => Math.max(level, levelOfRecord(record)), 0)
 }
 
 /** Returns true if every registered node keeps the successors of SCRAM credentials. */

@@ -29,9 +29,10 @@ import {
   RESOURCE_NOT_FOUND,
   UNACCEPTABLE_CREDENTIAL,
   UNSUPPORTED_SASL_MECHANISM,
+  UNSUPPORTED_VERSION,
 } from '../../wire/errors.ts'
 import type { Decision, View } from '../controller/decision.ts'
-import { supportsSuccessors } from '../image/features.ts'
+import { supportsSuccessors, whyUnsupported } from '../image/features.ts'
 import { type MetadataImage, parseUserKey, userKey } from '../image/image.ts'
 import {
   credentialRecord,
@@ -89,16 +90,22 @@ export function decideAlterUsers(
     if (failure !== undefined && !rejected.has(upsertion.name))
       rejected.set(upsertion.name, failure)
   }
+  const isAccepted = ({ name }: { readonly name: string }) => !rejected.has(name)
+  const valid = upsertions.filter(isAccepted).map(newUser)
+  const successors = successorRecords(image, deletions.filter(isAccepted), valid, seen)
+  // If an older node cannot store successors, only the users who need one are rejected.
+  const reason = whyUnsupported(image, successors)
+  if (reason !== undefined) {
+    for (const { name } of successors) rejected.set(name, [UNSUPPORTED_VERSION, reason])
+  }
   const records: MetadataRecord[] = []
-  for (const { name, mechanism } of deletions) {
-    if (rejected.has(name)) continue
+  for (const { name, mechanism } of deletions.filter(isAccepted)) {
     records.push({ type: 'RemoveUserScramCredentialRecord', name, mechanism })
   }
-  const upserted = upsertions.filter(({ name }) => !rejected.has(name)).map(newUser)
+  const upserted = valid.filter(isAccepted)
   if (upserted.length > 0)
     records.push(...secretRecords(image, random), ...upserted.map(userRecord))
-  const deleted = deletions.filter(({ name }) => !rejected.has(name))
-  records.push(...successorRecords(image, deleted, upserted, seen))
+  records.push(...successors.filter(isAccepted))
   const results = usersOf(request).map((user) => {
     const [errorCode, errorMessage] = rejected.get(user) ?? [NONE, null]
     return { user, errorCode, errorMessage }
@@ -116,9 +123,9 @@ function successorRecords(
   deleted: readonly { readonly name: string; readonly mechanism: number }[],
   upserted: readonly NewUser[],
   altered: ReadonlySet<string>,
-): MetadataRecord[] {
+): RecordOf<'UserScramCredentialRecord'>[] {
   const { users } = image
-  const records: MetadataRecord[] = []
+  const records: RecordOf<'UserScramCredentialRecord'>[] = []
   const untouched = (name: string, mechanism: number) => {
     const key = userKey(otherScramCode(mechanism), name)
     return altered.has(key) ? undefined : users.get(key)
