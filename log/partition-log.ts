@@ -133,11 +133,6 @@ export class PartitionLog implements CleanableLog {
     return this.#work.isEndChanging
   }
 
-  /** The recovery point of the last durable checkpoint. */
-  get savedRecoveryPoint(): number {
-    return this.#state.savedRecoveryPoint
-  }
-
   /** Called once a checkpoint with this recovery point is durable. */
   recoveryPointSaved(offset: number): void {
     assert(offset <= this.#state.syncedOffset, 'a recovery point is durable')
@@ -267,15 +262,6 @@ export class PartitionLog implements CleanableLog {
   /** One attempt to repair the log from other replicas. Rejects with StorageError. */
   repair(options: RepairOptions): Promise<RepairResult> {
     return new LogRepair(this.#state, this.#work).run(options)
-  }
-
-  /**
-   * Extends the log to `toOffset` with a missing range of leader epoch `epoch`. Does nothing if the
-   * active segment cannot be closed at the moment. Nothing may be appended until
-   * `savedRecoveryPoint` has reached the new log end offset. Rejects with StorageError.
-   */
-  appendHole(toOffset: number, epoch: number): Promise<void> {
-    return new LogRepair(this.#state, this.#work).appendHole(toOffset, epoch)
   }
 
   /** The intact batches that recovery found after a torn write, in offset order. */

@@ -42,7 +42,6 @@ import type { Feed, RemoteReplica } from './leader/remote-replica.ts'
 import { LogTail } from './leader/tail.ts'
 import { WritableReplica } from './leader/writable.ts'
 import { offsetForListing } from './list-offsets.ts'
-import { LostRange, verdictOf } from './lost-range.ts'
 import type { Isolation } from './readable.ts'
 import { Repair, type RepairOwner } from './repair.ts'
 import type { ReplicaDeps } from './role.ts'
@@ -110,7 +109,6 @@ export class Partition
   readonly #yielding: Yielding
   readonly #repair: Repair
   readonly #tailRepair: TailRepair
-  readonly lostRange: LostRange
   skippable: readonly CorruptRange[] = []
   #failure: unknown
   #isClosed = false
@@ -146,7 +144,6 @@ export class Partition
     this.tail = new LogTail(options.deps.tails)
     this.#repair = new Repair(this, options.nodeId, options.deps)
     this.#tailRepair = new TailRepair(this, options.nodeId, options.deps)
-    this.lostRange = new LostRange(this, options.nodeId, options.deps)
     options.log.onCorruption(() => this.#repair.start())
     this.#impairment.isEndUncertain = options.log.cutBytes > 0
     this.#impairment.isFrontLost = options.log.isFrontLost
@@ -162,7 +159,7 @@ export class Partition
   /** Whether other nodes may read the log and ask where it ends. */
   get isLogReadable(): boolean {
     const { state } = this
-    if (state === 'truncating') return this.#tailRepair.isRunning || this.lostRange.isPassing
+    if (state === 'truncating') return this.#tailRepair.isRunning
     return state === 'leading' || state === 'following'
   }
 
@@ -709,7 +706,7 @@ export class Partition
   async copyRange({ fromOffset, toOffset, isVerifyOnly }: RangeRequest): Promise<RangeCopy> {
     if (!this.isLogReadable) return noCopy('UNAVAILABLE')
     const copy = await copyRange(this.log, fromOffset, toOffset)
-    return isVerifyOnly ? verdictOf(this, fromOffset, copy) : copy
+    return isVerifyOnly ? noCopy(copy.state, copy.nextOffset) : copy
   }
 
   /** Sets the ranges that may be dropped if no replica has an intact copy. */

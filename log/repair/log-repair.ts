@@ -8,9 +8,8 @@ import type { LogState } from '../log-state.ts'
 import type { LogWork } from '../log-work.ts'
 import type { CorruptRange, Verification } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
-import { makeFile, removeSegment, saveEpochs } from '../segment/segment-files.ts'
+import { saveEpochs } from '../segment/segment-files.ts'
 import { type Donor, Donors } from './donors.ts'
-import { placeholder } from './missing-segments.ts'
 import { RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 import {
   isLaterStateStale,
@@ -84,31 +83,6 @@ export class LogRepair {
     state.deps.probe.corruptSegments++
     state.corruption.suspect(segment)
     await state.corruption.verify(segment)
-  }
-
-  /** See `PartitionLog.appendHole`. */
-  async appendHole(toOffset: number, epoch: number): Promise<void> {
-    const state = this.#state
-    const { retries } = state
-    this.#work.write()
-    await this.#work.roll(state.active)
-    await this.#work.sync()
-    await this.#work.changeEnd(async () => async () => {
-      const { active: empty, logEndOffset: fromOffset } = state
-      if (!empty.isEmpty || empty.baseOffset !== fromOffset || toOffset <= fromOffset) return
-      // After a crash before the next checkpoint, recovery truncates the log at `fromOffset` again.
-      const fresh = state.newSegment(toOffset)
-      fresh.startEmpty(state.deps.clock.nowMs())
-      await retries.run(() => makeFile(state, fresh))
-      await retries.run(() => state.syncNames())
-      state.epochs.assign(epoch, fromOffset)
-      state.segments.splice(-1, 1, placeholder(state, fromOffset, toOffset), fresh)
-      state.logEndOffset = state.writtenOffset = state.syncedOffset = toOffset
-      await retries.run(() => removeSegment(state, empty))
-      await retries.run(() => state.syncNames())
-    })
-    state.checkOrder()
-    for (const segment of state.corruption.suspects) await this.#verified(segment)
   }
 
   async #verified(segment: Segment): Promise<Verification | undefined> {

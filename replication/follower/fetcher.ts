@@ -13,7 +13,7 @@ import { CorruptionError, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { RpcError, RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
 import type { Flushable, Turn } from '../../base/turn.ts'
-import { KAFKA_STORAGE_ERROR, OFFSET_OUT_OF_RANGE } from '../../wire/errors.ts'
+import { OFFSET_OUT_OF_RANGE } from '../../wire/errors.ts'
 import type { Partition } from '../partition.ts'
 import type { ReplicationProbe } from '../probe.ts'
 import { type LeaderSink, MessageWriter, readLeaderMessage } from '../stream/messages.ts'
@@ -329,8 +329,6 @@ export class Fetcher implements LeaderSink, Flushable {
     }
     this.#deps.probe.fetchErrors++
     this.retryLater(followed)
-    if (error !== KAFKA_STORAGE_ERROR) return
-    void followed.partition.lostRange.check(() => this.unsubscribe(followed, true))
   }
 
   onDiverged(handle: number, epoch: number, endOffset: number): void {

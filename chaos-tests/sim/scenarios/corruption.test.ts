@@ -649,61 +649,15 @@ describe('chaos-tests/sim: corruption', () => {
   }
 
   story(
-    "followers pass the leader's lost range, so writes continue without skip-corrupt",
+    'followers that end before a range lost everywhere rejoin once it is skipped',
     async (topic, all) => {
       await loseUnevenEnd(topic, all)
       await all.start(3, 4, 5)
+      await skip(all, '8-15')
       await topic.write(2)
       await all.until('all are in sync', () => all.partition('t')!.isr.length === 3)
-      all.kill(3, 4, 5)
-      await all.start(3, 4, 5)
-      await all.cluster.sim.runFor(15_000)
-      for (const id of [3, 4, 5]) {
-        const { corruptRanges, logEndOffset } = topic.replica(id)!.log
-        const known = [corruptRanges[0]?.fromOffset, corruptRanges.at(-1)?.toOffset, logEndOffset]
-        assert.deepEqual(known, [8, 16, 18], `node ${id} still reports the loss`)
-      }
-      await skip(all, '8-15')
       await topic.keepOnly(5)
       assert.deepEqual(await topic.read(), topic.values.toSpliced(8, 8))
-    },
-    5,
-  )
-
-  story(
-    "a follower that crashes while passing the leader's lost range passes it again",
-    async (topic, all) => {
-      await loseUnevenEnd(topic, all)
-      all.boot(3, 4, 5)
-      await all.until('it has the hole', () => topic.replica(4)?.logEndOffset === 16)
-      all.kill(4)
-      await all.start(4)
-      await topic.write(1)
-      await all.until('all are in sync', () => all.partition('t')!.isr.length === 3)
-      assert.equal(topic.replica(4)!.log.corruptRanges.at(-1)?.toOffset, 16)
-      await skip(all, '8-15')
-      await topic.keepOnly(4)
-      assert.deepEqual(await topic.read(), topic.values.toSpliced(8, 8))
-    },
-    5,
-  )
-
-  story(
-    "a follower that passed the leader's lost range repairs it when a copy returns",
-    async (topic, all) => {
-      await all.moved('t', [3, 4, 5])
-      await topic.write(8)
-      await topic.stop([5], 'clean')
-      await topic.write(8)
-      await topic.stop([4], 'clean')
-      await topic.stop([3], 'clean')
-      topic.flip(3, 8)
-      await all.start(3, 5)
-      await topic.write(1)
-      await all.start(4)
-      await topic.repaired()
-      await topic.keepOnly(5)
-      assert.deepEqual(await topic.read(), topic.values)
     },
     5,
   )
