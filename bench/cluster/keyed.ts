@@ -16,6 +16,8 @@ import { makeReplicatedTopic } from './failover.ts'
 const TOPIC = 'keyed'
 const NODES = 3
 const PERIOD_MS = 5
+/** Each run starts new servers, and a JVM needs time to compile the hot paths. */
+const WARM_SECONDS = 20
 const RECORDS_PER_SECOND = 3000
 /**
  * The default `max.in.flight.requests.per.connection` of Kafka's producers. A load without a rate
@@ -87,7 +89,7 @@ function framesOf(leaderIndex: number, partitions: number, perRequest: number): 
 
 async function measure(workload: Workload, context: BenchmarkContext): Promise<Results> {
   const { partitions, isPaced } = workload
-  const { target, seconds, warmSeconds } = context
+  const { target, seconds } = context
   const configs = target.options.peer === 'kafka' ? {} : (workload.configs ?? {})
   const perRequest = Math.floor(
     (isPaced ? (RECORDS_PER_SECOND * PERIOD_MS) / 1000 : partitions) / NODES,
@@ -108,7 +110,7 @@ async function measure(workload: Workload, context: BenchmarkContext): Promise<R
       }
     }
     if (isPaced) timer = setInterval(tick, PERIOD_MS)
-    await sleep(warmSeconds * 1000)
+    await sleep(WARM_SECONDS * 1000)
     for (const connection of connections) connection.latencies = []
     const pids = group.nodes.map(({ pid }) => pid)
     const cpuBefore = cpuSecondsOf(pids)
