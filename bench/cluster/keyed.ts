@@ -1,8 +1,8 @@
 /**
  * A keyed workload on three nodes with three replicas and acks=all: records of 1,000 bytes, each to
  * the next partition. Every 5 ms, each leader gets one request with its records, as from a producer
- * with linger.ms=5. The requests are prebuilt and not idempotent. Latency runs from sending
- * a request to its response, and excludes the linger time.
+ * with linger.ms=5, and records accumulate while five requests are in flight. The producer is not
+ * idempotent. Latency runs from the end of a record's linger time to its acknowledgement.
  */
 import { connect, type Socket } from 'node:net'
 import { keyedProduceFrame, produceError, recordBatch } from '../../chaos-tests/cluster/frames.ts'
@@ -18,7 +18,9 @@ const NODES = 3
 const PERIOD_MS = 5
 /** Each run starts new servers, and a JVM needs time to compile the hot paths. */
 const WARM_SECONDS = 20
-const RECORDS_PER_SECOND = 3000
+/** Per leader, which makes 3,000 records per second in total. */
+const RECORDS_PER_TICK = 5
+const BATCH = recordBatch({ values: [Buffer.alloc(1000, 'x')], keys: [Buffer.from('key')] })
 /**
  * The default `max.in.flight.requests.per.connection` of Kafka's producers. A load without a rate
  * limit keeps this many requests in flight.
@@ -32,17 +34,23 @@ interface Workload {
   readonly configs?: Readonly<Record<string, string>>
 }
 
-/** One connection, which sends its frames round-robin and records the latency of each. */
+/** The connection to one leader, which gets a record for each of its partitions in turn. */
 class LeaderConnection {
+  /** The latency of each acknowledged record. */
   latencies: number[] = []
   failure: Error | undefined
   readonly #socket: Socket
-  readonly #frames: readonly Buffer[]
-  readonly #sentAtMs: number[] = []
+  readonly #partitions: readonly number[]
+  readonly #isPaced: boolean
+  /** When each record that is waiting to be sent was produced. */
+  readonly #waiting: number[] = []
+  /** The same for the records of each request in flight. */
+  readonly #inFlight: number[][] = []
   #next = 0
 
-  constructor(port: number, frames: readonly Buffer[], isPaced: boolean) {
-    this.#frames = frames
+  constructor(port: number, partitions: readonly number[], isPaced: boolean) {
+    this.#partitions = partitions
+    this.#isPaced = isPaced
     this.#socket = connect({ port, host: '127.0.0.1', noDelay: true })
     this.#socket.on('error', (error) => {
       this.failure ??= error
@@ -51,19 +59,30 @@ class LeaderConnection {
     this.#socket.on('data', (chunk: Buffer) => {
       bytes = bytes.length === 0 ? chunk : Buffer.concat([bytes, chunk])
       while (bytes.length >= 4 && bytes.length >= 4 + bytes.readInt32BE(0)) {
-        this.latencies.push(performance.now() - this.#sentAtMs.shift()!)
+        const nowMs = performance.now()
+        for (const producedMs of this.#inFlight.shift()!) this.latencies.push(nowMs - producedMs)
         const { error } = produceError(bytes, 4)
         if (error !== 0) this.failure ??= new Error(`Produce failed with error code ${error}`)
         bytes = bytes.subarray(4 + bytes.readInt32BE(0))
-        if (!isPaced) this.send()
       }
+      this.produce(0)
     })
-    if (!isPaced) for (let i = 0; i < IN_FLIGHT_MAX; i++) this.send()
+    this.produce(0)
   }
 
-  send(): void {
-    this.#sentAtMs.push(performance.now())
-    this.#socket.write(this.#frames[this.#next++ % this.#frames.length]!)
+  /** Adds records, and sends all that are waiting unless too many requests are in flight. */
+  produce(count: number): void {
+    const partitions = this.#partitions
+    const add = (records: number) => this.#waiting.push(...Array(records).fill(performance.now()))
+    add(count)
+    while (this.#inFlight.length < IN_FLIGHT_MAX) {
+      if (!this.#isPaced) add(partitions.length)
+      const records = this.#waiting.splice(0, partitions.length)
+      if (records.length === 0) return
+      this.#inFlight.push(records)
+      const targets = records.map(() => partitions[this.#next++ % partitions.length]!)
+      this.#socket.write(keyedProduceFrame(TOPIC, targets, BATCH))
+    }
   }
 
   close(): void {
@@ -71,42 +90,23 @@ class LeaderConnection {
   }
 }
 
-/** Returns frames that together cover the partitions of one leader equally often. */
-function framesOf(leaderIndex: number, partitions: number, perRequest: number): Buffer[] {
-  const batch = recordBatch({ values: [Buffer.alloc(1000, 'x')], keys: [Buffer.from('key')] })
-  const led = Array.from({ length: partitions }, (_, i) => i).filter(
-    (i) => i % NODES === leaderIndex,
-  )
-  return led.map((_, frame) => {
-    const at = (i: number) => led[(frame * perRequest + i) % led.length]!
-    return keyedProduceFrame(
-      TOPIC,
-      Array.from({ length: perRequest }, (_, i) => at(i)),
-      batch,
-    )
-  })
-}
-
 async function measure(workload: Workload, context: BenchmarkContext): Promise<Results> {
   const { partitions, isPaced } = workload
   const { target, seconds } = context
   const configs = target.options.peer === 'kafka' ? {} : (workload.configs ?? {})
-  const perRequest = Math.floor(
-    (isPaced ? (RECORDS_PER_SECOND * PERIOD_MS) / 1000 : partitions) / NODES,
-  )
   const group = await ServerGroup.start({ ...target.options, count: NODES })
   const connections: LeaderConnection[] = []
   let timer: NodeJS.Timeout | undefined
   try {
     await makeReplicatedTopic(group, TOPIC, { partitions, configs, isSpread: true })
     for (const [index, { ports }] of group.nodes.entries()) {
-      const frames = framesOf(index, partitions, perRequest)
-      connections.push(new LeaderConnection(ports.kafka, frames, isPaced))
+      const led = Array.from({ length: partitions }, (_, i) => i).filter((i) => i % NODES === index)
+      connections.push(new LeaderConnection(ports.kafka, led, isPaced))
     }
     let dueMs = performance.now()
     const tick = () => {
       for (; dueMs <= performance.now(); dueMs += PERIOD_MS) {
-        for (const connection of connections) connection.send()
+        for (const connection of connections) connection.produce(RECORDS_PER_TICK)
       }
     }
     if (isPaced) timer = setInterval(tick, PERIOD_MS)
@@ -118,7 +118,7 @@ async function measure(workload: Workload, context: BenchmarkContext): Promise<R
     for (const { failure } of connections) if (failure !== undefined) throw failure
     const latencies = connections.flatMap((connection) => connection.latencies)
     return {
-      'records/s': (latencies.length * perRequest) / seconds,
+      'records/s': latencies.length / seconds,
       'p50 ms': quantile(latencies, 0.5),
       'p99 ms': quantile(latencies, 0.99),
       cores: (cpuSecondsOf(pids) - cpuBefore) / seconds,
@@ -131,10 +131,11 @@ async function measure(workload: Workload, context: BenchmarkContext): Promise<R
 }
 
 const WORKLOADS: Readonly<Record<string, Workload>> = {
-  'keyed-100': { partitions: 100, isPaced: true },
-  'keyed-1000': { partitions: 1000, isPaced: true },
-  'keyed-unsynced-1000': { partitions: 1000, isPaced: true, configs: { flush: 'none' } },
-  'keyed-max-100': { partitions: 100, isPaced: false },
+  'keyed-100p': { partitions: 100, isPaced: true },
+  'keyed-unsynced-100p': { partitions: 100, isPaced: true, configs: { flush: 'none' } },
+  'keyed-1000p': { partitions: 1000, isPaced: true },
+  'keyed-unsynced-1000p': { partitions: 1000, isPaced: true, configs: { flush: 'none' } },
+  'keyed-max-100p': { partitions: 100, isPaced: false },
 }
 
 export const KEYED_BENCHMARKS: readonly Benchmark[] = Object.entries(WORKLOADS).map(
