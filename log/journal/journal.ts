@@ -27,7 +27,7 @@ import type { JournaledLog, JournalPort } from './port.ts'
 import { type FoundJournal, type LastRun, type Replay, readJournal, replayLog } from './replay.ts'
 
 /** A log with more unsynced bytes fsyncs its segment, so that bulk data is not written twice. */
-const ENTRY_BYTES_MAX = 131_072
+const ENTRY_BYTES_MAX = 32_768
 const FRAME_BYTES_MAX = 4_194_304
 /** The longest time between checkpoints, which matches the kernel's delay for writeback. */
 const CHECKPOINT_MS = 30_000
