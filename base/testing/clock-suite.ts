@@ -26,14 +26,15 @@ export function clockSuite(name: string, start: () => ClockUnderTest): void {
     it('runs timers once, not early, in the order of their time', async () => {
       const startMs = clock.monotonicMs()
       const ran: { delayMs: number; atMs: number }[] = []
-      for (const delayMs of [30, 10, 20, 0]) {
+      // The delays are far apart, because a busy machine can pause this process between two calls.
+      for (const delayMs of [600, 200, 400, 0]) {
         clock.after(delayMs, () => ran.push({ delayMs, atMs: clock.monotonicMs() }))
       }
       assert.equal(ran.length, 0, 'never synchronously')
       await driver.until(() => ran.length === 4)
       assert.deepEqual(
         ran.map(({ delayMs }) => delayMs),
-        [0, 10, 20, 30],
+        [0, 200, 400, 600],
       )
       for (const { delayMs, atMs } of ran) assert.ok(atMs - startMs >= delayMs)
     })

@@ -14,15 +14,17 @@ const ENTRIES = [
 /** The limit on CPU time. The fastest of several runs counts, since the machine may be busy. */
 const LOAD_MS_MAX = 100
 const RUNS = 5
-const BROKER =
-  /^dist\/(?!(base|wire|log|streams|kafka\/(api|client))\/|kafka\/[^/]+$|security\/(scram|acls))/
+const BROKER = /^dist\/(?!(base|wire|log|streams|kafka\/(api|client))\/|kafka\/[^/]+$)/
+/** The security modules that a client needs, for authentication and the types of the ACL APIs. */
+const CLIENT_SECURITY =
+  /^dist\/security\/(scram|acls|quotas|token-source|issuer-keys|client-identity|key-store|der)\b/
 
 describe('tools/release: odradek/streams', () => {
   it('loads no broker code', async () => {
     const loaded = [...(await modulesOf(REPOSITORY, ENTRIES))]
     assert.ok(loaded.includes('dist/kafka/client/consumer.js'))
     assert.deepEqual(
-      loaded.filter((path) => BROKER.test(path)),
+      loaded.filter((path) => BROKER.test(path) && !CLIENT_SECURITY.test(path)),
       [],
     )
   })

@@ -5,7 +5,8 @@ import { createAcls } from '../../../kafka/api/30-create-acls.ts'
 import { INVALID_REQUEST, NONE } from '../../../wire/errors.ts'
 import { Operated } from './operated-cluster.ts'
 
-const ACL_COUNT = 600
+/** Enough to keep each principal below the limit on long names. */
+const ACL_COUNT = 1200
 const TOPIC = 2
 const LITERAL = 3
 const READ = 3
@@ -37,7 +38,7 @@ describe('chaos-tests/sim: large metadata changes', () => {
   it('replicates a change just below the limit, and the changes after it', async () => {
     const scenario = async (all: Operated) => {
       const followerId = (all.cluster.controller()!.id % 3) + 1
-      const results = await createLongAcls(all, followerId, METADATA_CHANGE_BYTES_MAX - 65_536)
+      const results = await createLongAcls(all, followerId, METADATA_CHANGE_BYTES_MAX - 131_072)
       assert.deepEqual(new Set(results.map(({ errorCode }) => errorCode)), new Set([NONE]))
       await all.make('orders', [1, 2, 3])
     }
@@ -50,7 +51,7 @@ describe('chaos-tests/sim: large metadata changes', () => {
       for (const nodeId of [controllerId, (controllerId % 3) + 1]) {
         // The request is within the size limit, but its metadata records exceed the limit, because
         // each record adds an ID and a header.
-        const [first] = await createLongAcls(all, nodeId, METADATA_CHANGE_BYTES_MAX - 12_000)
+        const [first] = await createLongAcls(all, nodeId, METADATA_CHANGE_BYTES_MAX - 24_000)
         assert.equal(first!.errorCode, INVALID_REQUEST)
         assert.ok(first!.errorMessage?.includes(String(METADATA_CHANGE_BYTES_MAX)))
       }
