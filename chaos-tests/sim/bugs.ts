@@ -687,7 +687,7 @@ export const BUGS: readonly Bug[] = [
     name: 'a checkpoint of the journal does not fsync the segments',
     file: 'log/journal/journal.js',
     mutation: never,
-    faults: POWER,
+    test: JOURNAL,
   },
   {
     id: 'skip-replay-fsync',
