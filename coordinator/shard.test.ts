@@ -200,7 +200,7 @@ describe('a coordinator shard', () => {
     const startedMs = scheduler.nowMs
     assert.equal(await scheduler.complete(add('a')), reject(15))
     assert.ok(scheduler.nowMs - startedMs >= 5000)
-    assert.equal(await read('a'), reject(15), 'reads do not wait for ever either')
+    assert.equal(await read('a'), reject(15), 'reads do not wait forever either')
     log.release()
     await scheduler.runFor(10)
     assert.equal(await scheduler.complete(read('a')), 1)

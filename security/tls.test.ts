@@ -7,6 +7,7 @@ import { RealNetwork } from '../base/real/network.ts'
 import { TlsListeners } from '../base/real/tls.ts'
 import { realDriver } from '../base/testing/driver.ts'
 import { networkSuite } from '../base/testing/network-suite.ts'
+import { skip } from '../base/testing/skip.ts'
 import { until } from '../base/testing/until.ts'
 import { makeAuthority, makeCertificate } from './certificate-maker.ts'
 import { subjectOf } from './subject.ts'
@@ -156,8 +157,7 @@ describe('security/tls', () => {
   })
 
   it('does not let one address take all handshake slots', async function () {
-    // Only Linux has more than one loopback address by default.
-    if (process.platform !== 'linux') this.skip()
+    if (process.platform !== 'linux') skip(this, 'only Linux has several loopback addresses')
     const refused: string[] = []
     const listeners = new TlsListeners({
       certificate: authority.sign(),

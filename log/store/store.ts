@@ -533,7 +533,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     return this.#directories.reduce((best, one) => (one.logCount < best.logCount ? one : best))
   }
 
-  /** Takes a log out of service but keeps its files, exempt from retention and compaction. */
+  /** Takes a log offline but keeps its files, exempt from retention and compaction. */
   retire(topic: string, partition: number): void {
     const name = `${topic}-${partition}`
     const log = this.#logs.get(name)
@@ -542,7 +542,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#retired.set(name, log)
   }
 
-  /** Returns a log that was taken out of service by `retire`. */
+  /** Returns a log that was taken offline by `retire`. */
   retired(topic: string, partition: number): PartitionLog | undefined {
     return this.#retired.get(`${topic}-${partition}`)
   }

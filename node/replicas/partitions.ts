@@ -405,7 +405,7 @@ export class Partitions implements DataPort {
   }
 
   /**
-   * Reports the replicas again after the broker was unregistered and has registered anew, because
+   * Reports the replicas again after the broker was unregistered and has registered again, because
    * the controller then treats it as a new broker.
    */
   async #reportAgain(): Promise<void> {
