@@ -27,7 +27,7 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} nodes report that they are the active controller.'
+          summary: '{{ $value | printf "%.0f" }} nodes report that they are the active controller.'
           description: 'Metadata changes may be rejected until the stale controller steps down.'
           runbook_url: docs/operating.md#manycontrollers
       - alert: QuorumAtRisk
@@ -35,7 +35,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: 'Only {{ $value }} voters of the metadata quorum are up; one more failure loses the majority.'
+          summary: 'Only {{ $value | printf "%.0f" }} voters of the metadata quorum are up; one more failure loses the majority.'
           description: 'Without a majority, topics cannot be changed and no partition leaders can be elected.'
           runbook_url: docs/operating.md#quorumatrisk
       - alert: OfflinePartitions
@@ -43,7 +43,7 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} partitions have no leader.'
+          summary: '{{ $value | printf "%.0f" }} partitions have no leader.'
           description: 'Clients cannot produce to or consume from these partitions.'
           runbook_url: docs/operating.md#offlinepartitions
       - alert: MetadataStale
@@ -51,7 +51,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: 'Node {{ $labels.instance }} has not applied {{ $value }} committed metadata log entries.'
+          summary: 'Node {{ $labels.instance }} has not applied {{ $value | printf "%.0f" }} committed metadata log entries.'
           description: 'Its clients receive stale metadata about leaders and topics.'
           runbook_url: docs/operating.md#metadatastale
       - alert: RaftPeerBehind
@@ -59,7 +59,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: 'Voter {{ $labels.peer }} is {{ $value }} entries behind the leader of the metadata quorum.'
+          summary: 'Voter {{ $labels.peer }} is {{ $value | printf "%.0f" }} entries behind the leader of the metadata quorum.'
           description: 'If another voter fails, metadata changes may stall until this one has caught up.'
           runbook_url: docs/operating.md#raftpeerbehind
       - alert: UncleanElection
@@ -67,7 +67,7 @@ groups:
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: 'Controller {{ $labels.instance }} performed {{ $value }} unclean leader elections in the last 5 minutes.'
+          summary: 'Controller {{ $labels.instance }} performed {{ $value | printf "%.0f" }} unclean leader elections in the last 5 minutes.'
           description: 'The affected partitions may have lost acknowledged records.'
           runbook_url: docs/operating.md#uncleanelection
       - alert: RaftLeaderChanges
@@ -75,7 +75,7 @@ groups:
         for: 0s
         labels: {severity: warning}
         annotations:
-          summary: 'The leader epoch of the metadata quorum changed {{ $value }} times in the last 15 minutes.'
+          summary: 'The leader epoch of the metadata quorum changed {{ $value | printf "%.0f" }} times in the last 15 minutes.'
           description: 'Each controller election briefly delays topic changes and partition failover.'
           runbook_url: docs/operating.md#raftleaderchanges
 
@@ -154,7 +154,7 @@ groups:
         for: 10s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} partitions have fewer in-sync replicas than min.insync.replicas.'
+          summary: '{{ $value | printf "%.0f" }} partitions have fewer in-sync replicas than min.insync.replicas.'
           description: 'These partitions reject writes with acks=all.'
           runbook_url: docs/operating.md#underminisr
       - alert: UnderReplicated
@@ -162,7 +162,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} partitions are under-replicated.'
+          summary: '{{ $value | printf "%.0f" }} partitions are under-replicated.'
           description: 'These partitions tolerate fewer failures than their replication factor allows for.'
           runbook_url: docs/operating.md#underreplicated
       - alert: IsrFlapping
@@ -170,7 +170,7 @@ groups:
         for: 0s
         labels: {severity: warning}
         annotations:
-          summary: 'Leaders on {{ $labels.instance }} shrank an ISR {{ $value }} times in the last 10 minutes.'
+          summary: 'Leaders on {{ $labels.instance }} shrank an ISR {{ $value | printf "%.0f" }} times in the last 10 minutes.'
           description: 'Writes with acks=all see latency spikes, and are rejected if an ISR falls below min.insync.replicas.'
           runbook_url: docs/operating.md#isrflapping
       - alert: ReplicaBehind
@@ -178,7 +178,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: 'Follower {{ $labels.follower }} has been lagging behind its leader for {{ $value }} seconds.'
+          summary: 'Follower {{ $labels.follower }} has been lagging behind its leader for {{ $value | humanizeDuration }}.'
           description: 'While it is out of sync, it cannot take over as leader and does not count towards min.insync.replicas.'
           runbook_url: docs/operating.md#replicabehind
 
@@ -187,7 +187,7 @@ groups:
         for: 0s
         labels: {severity: warning}
         annotations:
-          summary: 'Followers on {{ $labels.instance }} reported {{ $value }} times that their leader is missing committed records.'
+          summary: 'Followers on {{ $labels.instance }} reported {{ $value | printf "%.0f" }} times that their leader is missing committed records.'
           description: 'The disk of the leader lost data or was restored from an older copy. Leadership moves to a replica that has the records, if there is one.'
           runbook_url: docs/operating.md#leaderlacksrecords
       - alert: RecordsSetAside
@@ -195,7 +195,7 @@ groups:
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: 'Replicas on {{ $labels.instance }} truncated committed records {{ $value }} times and quarantined a copy.'
+          summary: 'Replicas on {{ $labels.instance }} truncated committed records {{ $value | printf "%.0f" }} times and quarantined a copy.'
           description: 'Consumers can no longer read these records. Use `odradek topic restore` to produce them again.'
           runbook_url: docs/operating.md#recordssetaside
       - alert: ReplicaWithoutRoom
@@ -203,7 +203,7 @@ groups:
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} replicas on {{ $labels.instance }} need disk space to quarantine records before truncating.'
+          summary: '{{ $value | printf "%.0f" }} replicas on {{ $labels.instance }} need disk space to quarantine records before truncating.'
           description: 'Their partitions are under-replicated until disk space is freed.'
           runbook_url: docs/operating.md#replicawithoutroom
 
@@ -246,7 +246,7 @@ groups:
         for: 0s
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value }} logs on {{ $labels.instance }} are offline after a storage failure.'
+          summary: '{{ $value | printf "%.0f" }} logs on {{ $labels.instance }} are offline after a storage failure.'
           description: 'Each affected partition has one replica fewer.'
           runbook_url: docs/operating.md#logfailed
       - alert: ClockOff
@@ -254,7 +254,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The clock of {{ $labels.instance }} differs from those of the other nodes by {{ $value }} seconds.'
+          summary: 'The clock of {{ $labels.instance }} differs from those of the other nodes by {{ $value | humanizeDuration }}.'
           description: 'Records that get their timestamp from this node may be retained for too long or deleted too early.'
           runbook_url: docs/operating.md#clockoff
       - alert: CertificateEnds
@@ -273,7 +273,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The p99 latency of Produce requests is {{ $value }} seconds.'
+          summary: 'The p99 latency of Produce requests is {{ $value | humanizeDuration }}.'
           description: 'Producers may fill their buffers and block.'
           runbook_url: docs/operating.md#produceslow
       - alert: FetchSlow
@@ -281,7 +281,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The p99 latency of Fetch requests is {{ $value }} seconds, including the wait for new records.'
+          summary: 'The p99 latency of Fetch requests is {{ $value | humanizeDuration }}, including the wait for new records.'
           description: 'Consumers may receive records late.'
           runbook_url: docs/operating.md#fetchslow
       - alert: RequestErrors
@@ -297,7 +297,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'The p99 event loop lag on {{ $labels.instance }} is {{ $value }} seconds.'
+          summary: 'The p99 event loop lag on {{ $labels.instance }} is {{ $value | humanizeDuration }}.'
           description: 'Any request to this node can be delayed by that long.'
           runbook_url: docs/operating.md#eventloopblocked
       - alert: HeapNearLimit
@@ -324,7 +324,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: 'The lag of group {{ $labels.group }} on topic {{ $labels.topic }} is {{ $value }} records and growing.'
+          summary: 'The lag of group {{ $labels.group }} on topic {{ $labels.topic }} is {{ $value | printf "%.0f" }} records and growing.'
           description: 'The group is consuming more slowly than records are produced, so its results are increasingly delayed.'
           runbook_url: docs/operating.md#consumerlaggrowing
       - alert: ConsumerStale
@@ -332,7 +332,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'The oldest record of topic {{ $labels.topic }} that group {{ $labels.group }} has not committed is {{ $value }} seconds old.'
+          summary: 'The oldest record of topic {{ $labels.topic }} that group {{ $labels.group }} has not committed is {{ $value | humanizeDuration }} old.'
           description: 'The results of this group are delayed by that long.'
           runbook_url: docs/operating.md#consumerstale
       - alert: GroupEmptyWithLag
@@ -348,7 +348,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'A transaction has been open for {{ $value }} seconds.'
+          summary: 'A transaction has been open for {{ $value | humanizeDuration }}.'
           description: 'Consumers with read_committed cannot read past it in any of its partitions.'
           runbook_url: docs/operating.md#transactionopenforlong
 
