@@ -251,6 +251,11 @@ function checkTopic(overrides: Overrides, settings: Settings): string | undefine
 
 /** Checks that group settings are within the broker's corresponding `.min.` and `.max.` bounds. */
 function checkGroup(overrides: Overrides, settings: Settings): string | undefined {
+  const deadLetterTopic = overrides.get('errors.deadletterqueue.topic.name')?.trim() ?? ''
+  const prefix = settings.raw('errors.deadletterqueue.topic.name.prefix') ?? ''
+  if (deadLetterTopic !== '' && !deadLetterTopic.startsWith(prefix)) {
+    return `The name of the dead-letter topic '${deadLetterTopic}' must start with '${prefix}'`
+  }
   for (const [name, text] of overrides) {
     const setting = tables.group.get(name)
     const synonym = setting?.synonyms[0]?.name

@@ -6,6 +6,7 @@ import { NETWORK_SETTINGS } from './broker/network.ts'
 import { OWN_SETTINGS } from './broker/own.ts'
 import { QUOTAS_SETTINGS } from './broker/quotas.ts'
 import { SECURITY_SETTINGS } from './broker/security.ts'
+import { SHARE_GROUPS_SETTINGS } from './broker/share-groups.ts'
 import { TIERED_SETTINGS } from './broker/tiered.ts'
 import { TOPICS_SETTINGS } from './broker/topics.ts'
 import { TRANSACTIONS_SETTINGS } from './broker/transactions.ts'
@@ -23,6 +24,7 @@ export const BROKER_SETTINGS: readonly Setting[] = [
   ...OWN_SETTINGS,
   ...QUOTAS_SETTINGS,
   ...SECURITY_SETTINGS,
+  ...SHARE_GROUPS_SETTINGS,
   ...TIERED_SETTINGS,
   ...TOPICS_SETTINGS,
   ...TRANSACTIONS_SETTINGS,

@@ -1,6 +1,6 @@
 /** Per-group settings. Their defaults come from the corresponding broker settings. */
 import { bool, CLUSTER, int, MEDIUM, type Setting, text } from './definition.ts'
-import { atLeast, oneOf, shareOffsetReset } from './validators.ts'
+import { atLeast, deadLetterTopic, oneOf, shareOffsetReset } from './validators.ts'
 
 export const GROUP_SETTINGS: readonly Setting[] = [
   int('consumer.assignment.interval.ms', 1000, atLeast(0), MEDIUM, CLUSTER).hasNoEffect(
@@ -15,19 +15,29 @@ export const GROUP_SETTINGS: readonly Setting[] = [
     'the consumer group protocol of KIP-848 is not supported.',
     { synonyms: ['group.consumer.session.timeout.ms'] },
   ),
+  bool('errors.deadletterqueue.copy.record.enable', false, null, MEDIUM, CLUSTER).is(
+    'Whether a dead-letter record includes the key, value and headers of the original record.',
+  ),
+  text('errors.deadletterqueue.topic.name', '', deadLetterTopic, MEDIUM, CLUSTER).is(
+    'The topic to which a share group writes the records that are rejected or reach the ' +
+      'delivery limit. If it is empty, such records are only archived.',
+  ),
   int('share.assignment.interval.ms', 1000, atLeast(0), MEDIUM, CLUSTER).hasNoEffect(
-    'share groups are not supported.',
+    'the assignment of a share group is computed as soon as it is needed.',
     { synonyms: ['group.share.assignment.interval.ms'] },
   ),
-  text('share.auto.offset.reset', 'latest', shareOffsetReset, MEDIUM, CLUSTER).hasNoEffect(
-    'share groups are not supported.',
+  text('share.auto.offset.reset', 'latest', shareOffsetReset, MEDIUM, CLUSTER).is(
+    'Where a share group starts in a partition for which it has no start offset yet.',
   ),
-  int('share.delivery.count.limit', 5, atLeast(2), MEDIUM, CLUSTER).hasNoEffect(
-    'share groups are not supported.',
+  int('share.delivery.count.limit', 5, atLeast(2), MEDIUM, CLUSTER).is(
+    'The maximum number of times that a record is delivered before it is archived.',
     { synonyms: ['group.share.delivery.count.limit'] },
   ),
-  int('share.heartbeat.interval.ms', 5000, atLeast(1), MEDIUM, CLUSTER).hasNoEffect(
-    'share groups are not supported.',
+  int('share.delivery.delay.ms', 0, atLeast(0), MEDIUM, CLUSTER).is(
+    'How long after the largest timestamp of its batch a record is first delivered.',
+  ),
+  int('share.heartbeat.interval.ms', 5000, atLeast(1), MEDIUM, CLUSTER).is(
+    'The interval at which the members of a share group send heartbeats.',
     { synonyms: ['group.share.heartbeat.interval.ms'] },
   ),
   text(
@@ -36,20 +46,31 @@ export const GROUP_SETTINGS: readonly Setting[] = [
     oneOf('read_committed', 'read_uncommitted'),
     MEDIUM,
     CLUSTER,
-  ).hasNoEffect('share groups are not supported.'),
-  int('share.partition.max.record.locks', 2000, atLeast(100), MEDIUM, CLUSTER).hasNoEffect(
-    'share groups are not supported.',
+  ).is('With `read_committed`, the records of open and aborted transactions are not delivered.'),
+  text('share.ordering', 'none', oneOf('none', 'key'), MEDIUM, CLUSTER).is(
+    'With `key`, a record is not delivered while an earlier record with the same key in its ' +
+      'partition is unfinished.',
+  ),
+  int('share.partition.max.record.locks', 2000, atLeast(100), MEDIUM, CLUSTER).is(
+    'The maximum number of unfinished records that a share group has in flight per partition.',
     { synonyms: ['group.share.partition.max.record.locks'] },
   ),
-  int('share.record.lock.duration.ms', 30_000, atLeast(1000), MEDIUM, CLUSTER).hasNoEffect(
-    'share groups are not supported.',
+  int('share.record.lock.duration.ms', 30_000, atLeast(1000), MEDIUM, CLUSTER).is(
+    'How long a member holds a record before the record is delivered again.',
     { synonyms: ['group.share.record.lock.duration.ms'] },
   ),
-  bool('share.renew.acknowledge.enable', true, null, MEDIUM, CLUSTER).hasNoEffect(
-    'share groups are not supported.',
+  bool('share.renew.acknowledge.enable', true, null, MEDIUM, CLUSTER).is(
+    'Whether a member can renew the lock on a record.',
   ),
-  int('share.session.timeout.ms', 45_000, atLeast(1), MEDIUM, CLUSTER).hasNoEffect(
-    'share groups are not supported.',
+  int('share.retry.backoff.max.ms', 300_000, atLeast(0), MEDIUM, CLUSTER).is(
+    'The limit up to which `share.retry.backoff.ms` doubles. It never shortens the first backoff.',
+  ),
+  int('share.retry.backoff.ms', 0, atLeast(0), MEDIUM, CLUSTER).is(
+    'How long a released or expired record waits before its second delivery. The wait doubles ' +
+      'with each further delivery.',
+  ),
+  int('share.session.timeout.ms', 45_000, atLeast(1), MEDIUM, CLUSTER).is(
+    'How long a member of a share group can go without a heartbeat before it is removed.',
     { synonyms: ['group.share.session.timeout.ms'] },
   ),
   int('streams.assignment.interval.ms', 1000, atLeast(0), MEDIUM, CLUSTER).hasNoEffect(

@@ -192,6 +192,9 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
 /** All topic settings: Kafka's and Odradek's own. */
 export const TOPIC_SETTINGS: readonly Setting[] = [
   ...KAFKA_TOPIC_SETTINGS,
+  bool('errors.deadletterqueue.group.enable', false, null, MEDIUM, CLUSTER).is(
+    'Whether share groups may use this topic as their dead-letter topic.',
+  ),
   list(SKIP_RANGES, '', skipRanges, MEDIUM, CLUSTER).is(
     'Offset ranges that a replica drops if they are corrupt and no other replica has an intact ' +
       'copy. `odradek partition skip-corrupt` adds a range, and removes it once it is skipped.',

@@ -171,16 +171,35 @@ export const addressCounts: Validator = {
   },
 }
 
+const BY_DURATION =
+  /^by_duration:P(?=.)(?:(\d+)D)?(?:T(?=.)(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d*)?)S)?)?$/i
+
+/** Returns the duration of `by_duration:PnDTnHnMn.nS`, or undefined for any other text. */
+export function resetDurationMs(strategy: string): number | undefined {
+  const match = BY_DURATION.exec(strategy)
+  if (match === null) return undefined
+  const part = (index: number) => Number(match[index] ?? 0)
+  return Math.round((((part(1) * 24 + part(2)) * 60 + part(3)) * 60 + part(4)) * 1000)
+}
+
 /** Accepts an offset reset strategy for share groups. */
 export const shareOffsetReset: Validator = {
   describe: () => '[latest, earliest, by_duration:PnDTnHnMn.nS]',
   check(name, value) {
-    if (typeof value === 'string' && /^(latest|earliest|by_duration:P(?=.)[^-]+)$/.test(value)) {
-      return undefined
-    }
+    if (value === 'latest' || value === 'earliest') return undefined
+    if (typeof value === 'string' && resetDurationMs(value) !== undefined) return undefined
     const reason =
       'Value must be `earliest`, `latest` or of the format `by_duration:<PnDTnHnMn.nS>`'
     return invalid(name, value, reason)
+  },
+}
+
+/** Accepts the name of a topic that is not internal, or an empty string. */
+export const deadLetterTopic: Validator = {
+  describe: () => 'a topic name, or empty',
+  check(name, value) {
+    if (typeof value === 'string' && /^(?!__|\.\.?$)[\w.-]{0,249}$/.test(value)) return undefined
+    return invalid(name, value, 'Value must be a valid topic name that does not start with `__`')
   },
 }
 

@@ -25,7 +25,7 @@ export const GROUPS_SETTINGS: readonly Setting[] = [
     'The minimum session timeout that a group member can request.',
   ),
   int('group.share.initialize.retry.interval.ms', 30_000, atLeast(1), LOW, FIXED).hasNoEffect(
-    'share groups are not supported.',
+    'the state of a share-partition is initialized by its first fetch.',
     { isInternal: true },
   ),
   text(
@@ -34,7 +34,7 @@ export const GROUPS_SETTINGS: readonly Setting[] = [
     null,
     MEDIUM,
     FIXED,
-  ).hasNoEffect('share groups are not supported.', { isInternal: true }),
+  ).hasNoEffect('the share coordinator always stores the state.', { isInternal: true }),
   int('offset.metadata.max.bytes', 4096, null, HIGH, FIXED).is(
     'The maximum size of the metadata string stored with a committed offset.',
   ),
@@ -63,12 +63,7 @@ export const GROUPS_SETTINGS: readonly Setting[] = [
     atLeast(1),
     LOW,
     FIXED,
-  ).hasNoEffect('share groups are not supported.', { isInternal: true }),
-  int(
-    'share.coordinator.state.topic.prune.interval.ms',
-    300_000,
-    atLeast(1),
-    LOW,
-    FIXED,
-  ).hasNoEffect('share groups are not supported.', { isInternal: true }),
+  ).hasNoEffect('idle share-partitions get a snapshot whenever the state topic is pruned.', {
+    isInternal: true,
+  }),
 ]

@@ -101,38 +101,14 @@ a coordinator sizes its write buffer itself.
 only the classic group protocol is supported.
   group.coordinator.rebalance.protocols list classic,consumer,streams medium fixed
 
-share groups are not supported.
-  group.share.assignment.interval.ms int 1000 medium cluster >=0
+share groups have one built-in assignor.
   group.share.assignors list simple medium fixed
-  group.share.delivery.count.limit int 5 medium fixed 2..10
-  group.share.heartbeat.interval.ms int 5000 medium fixed >=1
-  group.share.max.assignment.interval.ms int 15000 medium fixed >=0
-  group.share.max.delivery.count.limit int 10 medium fixed 5..25
-  group.share.max.heartbeat.interval.ms int 15000 medium fixed >=1
-  group.share.max.partition.max.record.locks int 4000 medium fixed 2000..10000
-  group.share.max.record.lock.duration.ms int 60000 medium fixed 30000..3600000
-  group.share.max.session.timeout.ms int 60000 medium fixed >=1
-  group.share.max.share.sessions int 2000 medium fixed >=1
-  group.share.max.size int 200 medium fixed 1..1000
-  group.share.min.assignment.interval.ms int 0 medium fixed >=0
-  group.share.min.delivery.count.limit int 2 medium fixed 2..5
-  group.share.min.heartbeat.interval.ms int 5000 medium fixed >=1
-  group.share.min.partition.max.record.locks int 100 medium fixed 100..2000
-  group.share.min.record.lock.duration.ms int 15000 medium fixed 1000..30000
-  group.share.min.session.timeout.ms int 45000 medium fixed >=1
-  group.share.partition.max.record.locks int 2000 medium fixed 100..10000
-  group.share.record.lock.duration.ms int 30000 medium fixed 1000..3600000
-  group.share.session.timeout.ms int 45000 medium fixed >=1
+
+the share coordinator writes one uncompressed batch per event loop iteration.
   share.coordinator.append.linger.ms int -1 medium fixed >=-1
   share.coordinator.cached.buffer.max.bytes int 1048588 medium cluster >=524288
   share.coordinator.load.buffer.size int 5242880 high fixed >=1
-  share.coordinator.snapshot.update.records.per.snapshot int 500 medium fixed 0..500
   share.coordinator.state.topic.compression.codec int 0 high fixed
-  share.coordinator.state.topic.min.isr short 2 high fixed >=1
-  share.coordinator.state.topic.num.partitions int 50 high fixed >=1
-  share.coordinator.state.topic.replication.factor short 3 high fixed >=1
-  share.coordinator.state.topic.segment.bytes int 104857600 high fixed >=1
-  share.coordinator.write.timeout.ms int 5000 high fixed >=1
 
 streams groups are not supported.
   group.streams.assignment.interval.ms int 1000 medium cluster >=0

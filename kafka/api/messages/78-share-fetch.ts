@@ -1,0 +1,80 @@
+/** The request and response schemas of ShareFetch. */
+import {
+  array,
+  bool,
+  type Infer,
+  int8,
+  int16,
+  int32,
+  int64,
+  nullableString,
+  records,
+  string,
+  struct,
+  uuid,
+  type Written,
+} from '../../../wire/schema.ts'
+
+export const request = struct({
+  groupId: nullableString({ default: null }),
+  memberId: nullableString(),
+  shareSessionEpoch: int32(),
+  maxWaitMs: int32(),
+  minBytes: int32(),
+  maxBytes: int32({ default: 2147483647 }),
+  maxRecords: int32(),
+  batchSize: int32(),
+  shareAcquireMode: int8({ since: 2, ignorable: true }),
+  isRenewAck: bool({ since: 2 }),
+  topics: array({
+    topicId: uuid(),
+    partitions: array({
+      partitionIndex: int32(),
+      acknowledgementBatches: array({
+        firstOffset: int64(),
+        lastOffset: int64(),
+        acknowledgeTypes: array(int8()),
+      }),
+    }),
+  }),
+  forgottenTopicsData: array({
+    topicId: uuid(),
+    partitions: array(int32()),
+  }),
+})
+
+export const response = struct({
+  throttleTimeMs: int32({ default: 0 }),
+  errorCode: int16(),
+  errorMessage: nullableString({ default: null }),
+  acquisitionLockTimeoutMs: int32(),
+  responses: array({
+    topicId: uuid(),
+    partitions: array({
+      partitionIndex: int32(),
+      errorCode: int16(),
+      errorMessage: nullableString({ default: null }),
+      acknowledgeErrorCode: int16(),
+      acknowledgeErrorMessage: nullableString({ default: null }),
+      currentLeader: struct({
+        leaderId: int32(),
+        leaderEpoch: int32(),
+      }),
+      records: records(),
+      acquiredRecords: array({
+        firstOffset: int64(),
+        lastOffset: int64(),
+        deliveryCount: int16(),
+      }),
+    }),
+  }),
+  nodeEndpoints: array({
+    nodeId: int32(),
+    host: string(),
+    port: int32(),
+    rack: nullableString({ default: null }),
+  }),
+})
+
+export type ShareFetchRequest = Infer<typeof request>
+export type ShareFetchResponse = Written<typeof response>

@@ -1,0 +1,61 @@
+/** The request and response schemas of ShareAcknowledge. */
+import {
+  array,
+  bool,
+  type Infer,
+  int8,
+  int16,
+  int32,
+  int64,
+  nullableString,
+  string,
+  struct,
+  uuid,
+  type Written,
+} from '../../../wire/schema.ts'
+
+export const request = struct({
+  groupId: nullableString({ default: null }),
+  memberId: nullableString(),
+  shareSessionEpoch: int32(),
+  isRenewAck: bool({ since: 2 }),
+  topics: array({
+    topicId: uuid(),
+    partitions: array({
+      partitionIndex: int32(),
+      acknowledgementBatches: array({
+        firstOffset: int64(),
+        lastOffset: int64(),
+        acknowledgeTypes: array(int8()),
+      }),
+    }),
+  }),
+})
+
+export const response = struct({
+  throttleTimeMs: int32({ default: 0 }),
+  errorCode: int16(),
+  errorMessage: nullableString({ default: null }),
+  acquisitionLockTimeoutMs: int32({ since: 2, ignorable: true }),
+  responses: array({
+    topicId: uuid(),
+    partitions: array({
+      partitionIndex: int32(),
+      errorCode: int16(),
+      errorMessage: nullableString({ default: null }),
+      currentLeader: struct({
+        leaderId: int32(),
+        leaderEpoch: int32(),
+      }),
+    }),
+  }),
+  nodeEndpoints: array({
+    nodeId: int32(),
+    host: string(),
+    port: int32(),
+    rack: nullableString({ default: null }),
+  }),
+})
+
+export type ShareAcknowledgeRequest = Infer<typeof request>
+export type ShareAcknowledgeResponse = Written<typeof response>
