@@ -326,6 +326,11 @@ export class PartitionLog implements CleanableLog {
     this.#state.isFrontLost = false
   }
 
+  /** Adds to `cutBytes` the size of an earlier log of this name that startup removed. */
+  noteCut(bytes: number): void {
+    this.#state.cutBytes += bytes
+  }
+
   /** Resets `cutBytes` once the truncation has been handled. */
   async forgetCut(): Promise<void> {
     this.#state.cutBytes = 0

@@ -304,6 +304,19 @@ describe('log/journal', () => {
     assert.deepEqual([fixture.values(0)[1], fixture.values(1)[1]], ['old', 'new'])
   })
 
+  it('does not replay a deleted log into its successor if its release failed', async () => {
+    const fixture = await Fixture.start(1)
+    await fixture.write([0], 'deleted')
+    fixture.disk.fault = (_, path) => (path.includes('write-ahead-manifest') ? 'EIO' : undefined)
+    await fixture.done(fixture.store.delete('t', 0))
+    fixture.disk.fault = () => undefined
+    await fixture.create(0)
+    const large = 'x'.repeat(40_000)
+    await fixture.write([0], large)
+    await fixture.losePower()
+    assert.deepEqual(fixture.values(0), [large])
+  })
+
   it('recreates a lost segment from its entries', async () => {
     const fixture = await Fixture.start(1)
     await fixture.create(1)

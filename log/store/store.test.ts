@@ -425,6 +425,30 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
+  it('remembers across crashes that a log without a topic ID had records', async () => {
+    const bench = new Bench(6, DEFAULT_LOG_CONFIG)
+    await bench.open()
+    const log = await bench.create('zeroed')
+    bench.append('k', 'acknowledged', log)
+    await bench.complete(log.sync())
+    bench.disk.killProcess()
+    const path = `${ROOT}/zeroed-0/partition.metadata`
+    await bench.complete(bench.disk.replaceFile(path, Buffer.alloc(60)))
+    const restart = async () => {
+      bench.disk.killProcess()
+      await bench.open()
+    }
+    await restart()
+    await restart()
+    assert.ok((await bench.create('zeroed')).cutBytes > 0, 'after a crash before its creation')
+    await restart()
+    assert.ok(bench.store.get('zeroed', 0)!.cutBytes > 0, 'after a crash before the report')
+    await bench.complete(bench.store.forgetDropped())
+    await restart()
+    assert.equal(bench.store.get('zeroed', 0)!.cutBytes, 0)
+    await bench.complete(bench.store.close())
+  })
+
   it('recreates never-synced logs, which may belong to another topic', async () => {
     const bench = new Bench(6, DEFAULT_LOG_CONFIG)
     await bench.open()

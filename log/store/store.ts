@@ -22,14 +22,9 @@ import { type LogDeps, PartitionLog } from '../partition-log.ts'
 import { LogProbe } from '../probe.ts'
 import { Scrubber, type ScrubbingOptions } from '../repair/scrubber.ts'
 import { PARTITION_METADATA, renderTopicId } from './checkpoints.ts'
+import { DroppedLogs } from './dropped-logs.ts'
 import { FlushSchedule } from './flush-schedule.ts'
-import {
-  bytesOfRecords,
-  type CopyRank,
-  isNeverSynced,
-  MissingLogs,
-  newestCopies,
-} from './found-logs.ts'
+import { type CopyRank, isNeverSynced, MissingLogs, newestCopies } from './found-logs.ts'
 import { LogDirectory } from './log-directory.ts'
 import { LogListing } from './log-listing.ts'
 import { type FailedLog, type ListedLog, LogOpener } from './log-opener.ts'
@@ -112,8 +107,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly #retired = new Map<string, PartitionLog>()
   readonly #openings: LogOpener
   readonly #listing: LogListing
-  /** Sizes of the never-synced logs that were removed at startup, keyed by name. */
-  readonly #neverSynced = new Map<string, number>()
+  readonly #dropped: DroppedLogs
   /** Directories that a failed `create` left behind. */
   readonly #unfinished = new Set<string>()
   readonly #missing = new MissingLogs()
@@ -172,6 +166,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     )
     const { unlinks } = this.#shared
     this.#out = new Removals({ disk, clock, random, logger, directories, unlinks, leave })
+    this.#dropped = new DroppedLogs({ disk, logger, directories, removals: this.#out })
     if (cleaning !== 'off') {
       const { probe } = this
       const logs = () => this.logs()
@@ -296,36 +291,17 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /** Removes never-synced logs, which their owner will recreate, and returns the others. */
   async #dropNeverSynced(listed: readonly ListedLog[]): Promise<ListedLog[]> {
-    const { disk, logger } = this.#deps
-    const kept: ListedLog[] = []
-    const drop = async (one: ListedLog) => {
-      const name = `${one.topic}-${one.partition}`
-      try {
-        const bytes = bytesOfRecords(disk, `${one.parent}/${name}`)
-        const parent = this.#directoryAt(one.parent)
-        await this.#out.removeLog(name, undefined, { keeps: false, parent })
-        this.#neverSynced.set(name, bytes)
-      } catch (error) {
-        if (!(error instanceof StorageError)) throw error
-        logger.error('Failed to remove a log that has no topic ID', {
-          event: 'log.unsynced_removal_failed',
-          name,
-          error: error.message,
-        })
-      }
-    }
-    const drops: Promise<void>[] = []
-    for (const one of listed) {
-      const isKnown = one.topicId !== undefined
-      if (!isKnown && isNeverSynced(disk, this.#directoryAt(one.parent), one)) drops.push(drop(one))
-      else kept.push(one)
-    }
-    await Promise.all(drops)
-    if (this.#neverSynced.size > 0) {
-      const message = 'Recreating new logs that had no durable records before a power loss'
-      logger.info(message, { event: 'log.unsynced_recreated', partitions: this.#neverSynced.size })
-    }
-    return kept
+    const isNew = (log: ListedLog) =>
+      log.topicId === undefined &&
+      isNeverSynced(this.#deps.disk, this.#directoryAt(log.parent), log)
+    const dropped = new Set(listed.filter(isNew))
+    await this.#dropped.drop([...dropped])
+    return listed.filter((log) => !dropped.has(log))
+  }
+
+  /** Call once the controller has accepted the report on the logs that startup recreated. */
+  forgetDropped(): Promise<void> {
+    return this.#dropped.forget()
   }
 
   #directoryAt(path: string): LogDirectory {
@@ -365,6 +341,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const isEndLost = corruptRanges.some(({ toOffset }) => toOffset === logEndOffset)
     if (log.isFrontLost) this.#logFrontLost(log)
     const isFrontLost = log.isFrontLost || log.isFirstSegmentMissing
+    log.noteCut(this.#dropped.bytesOf(name))
     if (isFrontLost || isEndLost || logEndOffset < (parent.watermarks.get(name) ?? 0))
       this.#short.add(name)
     this.#onOpened(log)
@@ -481,10 +458,9 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
         partition,
         config,
         deps: this.#logDeps.get(parent)!,
-        lostBytes: this.#neverSynced.get(name) ?? 0,
+        lostBytes: this.#dropped.bytesOf(name),
         makeDurable: () => this.#makeDurable(parent, directory),
       })
-      this.#neverSynced.delete(name)
       this.#logs.set(name, log)
       return log
     } catch (error) {

@@ -401,6 +401,7 @@ export class Partitions implements DataPort {
       }
     }
     await this.#deps.store.keepMissing(awaited)
+    if (isAccepted) await this.#deps.store.forgetDropped()
     return isAccepted
   }
 
