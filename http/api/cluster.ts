@@ -1,0 +1,209 @@
+/** The overview, topics, nodes and transactions. */
+import { unreachableNodes } from './common.ts'
+import {
+  bool,
+  type Infer,
+  int,
+  int64,
+  list,
+  named,
+  nullable,
+  object,
+  oneOf,
+  real,
+  text,
+} from './schema.ts'
+
+/** Inbound rates over the last ten seconds. Null if a leader did not respond. */
+const RATES = { recordsPerSecond: nullable(real()), bytesPerSecond: nullable(real()) }
+
+export const PartitionHealth = oneOf(['healthy', 'under-replicated', 'under-min-isr', 'offline'])
+export type PartitionHealth = Infer<typeof PartitionHealth>
+
+const PLACEMENT = {
+  partition: int(),
+  leader: nullable(int()),
+  replicas: list(int()),
+  isr: list(int()),
+  health: PartitionHealth,
+}
+
+const NODE = {
+  id: int(),
+  state: oneOf(
+    ['up', 'unreachable', 'down', 'stopping'],
+    'An unreachable node did not respond to this request; a node that is down has been fenced.',
+  ),
+  isController: bool(),
+  isVoter: bool(),
+  isBroker: bool(),
+  rack: nullable(text()),
+  address: nullable(text(), 'The first advertised listener, as host:port.'),
+  leaders: int('The number of partitions that the node leads.'),
+  replicas: int(),
+  ...RATES,
+}
+
+export const NodeSummary = named('NodeSummary', NODE)
+export type NodeSummary = Infer<typeof NodeSummary>
+
+export const OverviewPartition = named('OverviewPartition', {
+  topic: text(),
+  ...PLACEMENT,
+  ...RATES,
+})
+export type OverviewPartition = Infer<typeof OverviewPartition>
+
+export const Overview = named('Overview', {
+  atMs: int(),
+  clusterId: text(),
+  controller: nullable(int()),
+  nodes: list(NodeSummary),
+  counts: object({
+    topics: int('Internal topics are not counted.'),
+    partitions: int('The partitions of internal topics are counted only while they are unhealthy.'),
+    underReplicated: int(),
+    underMinIsr: int(),
+    offline: int(),
+  }),
+  throughput: object({ recordsPerSecond: real(), bytesPerSecond: real() }),
+  history: list(
+    object({ atMs: int(), recordsPerSecond: real() }),
+    'One entry per second, oldest first. It needs Describe on the cluster. After the first ' +
+      'event of a stream, it has only the new entries.',
+  ),
+  partitions: list(
+    OverviewPartition,
+    'Sorted by name. If there are more than `partitionsMax`, the unhealthy and busiest are listed.',
+  ),
+  unreachableNodes,
+})
+export type Overview = Infer<typeof Overview>
+
+const TOPIC = {
+  name: text(),
+  id: text(),
+  isInternal: bool(),
+  partitionCount: int(),
+  replicationFactor: int(),
+  health: PartitionHealth,
+  cleanupPolicy: nullable(text(), 'Null without DescribeConfigs on the topic.'),
+  records: nullable(int64(), 'The sum of the end offsets minus the start offsets.'),
+  sizeBytes: nullable(int64(), "The size of the leaders' logs."),
+  ...RATES,
+}
+
+export const TopicSummary = named('TopicSummary', TOPIC)
+export type TopicSummary = Infer<typeof TopicSummary>
+
+export const PartitionDetail = named('PartitionDetail', {
+  ...PLACEMENT,
+  leaderEpoch: int(),
+  startOffset: nullable(int64()),
+  endOffset: nullable(int64(), 'The high watermark.'),
+  lastStableOffset: nullable(int64()),
+  sizeBytes: nullable(int64()),
+  ...RATES,
+})
+export type PartitionDetail = Infer<typeof PartitionDetail>
+
+export const Setting = named('Setting', {
+  name: text(),
+  value: nullable(text()),
+  isDefault: bool('False if the setting was set on the topic.'),
+})
+export type Setting = Infer<typeof Setting>
+
+export const TopicDetail = named('TopicDetail', {
+  ...TOPIC,
+  partitions: list(PartitionDetail),
+  settings: nullable(list(Setting), 'Null without DescribeConfigs on the topic.'),
+  consumers: list(object({ group: text(), state: text(), lag: nullable(int64()) })),
+  allowed: object({
+    read: bool(),
+    write: bool(),
+    alter: bool(),
+    configure: bool(),
+    delete: bool(),
+  }),
+  unreachableNodes,
+})
+export type TopicDetail = Infer<typeof TopicDetail>
+
+export const RestartCheck = named('RestartCheck', {
+  verdict: oneOf(['safe', 'unsafe', 'down']),
+  reasons: list(text(), 'Complete sentences that explain the verdict.'),
+  losesQuorum: bool(),
+  affectedCount: int('The number of partitions that would be offline or reject acks=all.'),
+  affected: list(
+    object({ topic: text(), partition: int(), effect: oneOf(['offline', 'under-min-isr']) }),
+    'At most 100 of them.',
+  ),
+})
+export type RestartCheck = Infer<typeof RestartCheck>
+
+export const NodeDetail = named('NodeDetail', {
+  ...NODE,
+  version: nullable(text()),
+  startedAtMs: nullable(int()),
+  roundTripMs: nullable(real(), 'How long the node took to respond to the serving node.'),
+  latency: list(
+    object({ api: text(), requests: int(), p50Ms: real(), p99Ms: real() }),
+    'Request latency since the node started.',
+  ),
+  disks: list(
+    object({
+      directory: text(),
+      totalBytes: nullable(int64()),
+      freeBytes: nullable(int64()),
+      logBytes: int64(),
+      error: nullable(text()),
+    }),
+  ),
+  restart: RestartCheck,
+})
+export type NodeDetail = Infer<typeof NodeDetail>
+
+export const Nodes = named('Nodes', {
+  nodes: list(NodeDetail),
+  quorum: nullable(
+    object({
+      leader: int(),
+      epoch: int(),
+      highWatermark: int64(),
+      voters: list(object({ id: int(), lag: nullable(int64()) })),
+    }),
+    'Null while the metadata quorum has no leader.',
+  ),
+  reassignments: list(
+    object({
+      topic: text(),
+      partition: int(),
+      replicas: list(int()),
+      adding: list(int()),
+      removing: list(int()),
+    }),
+  ),
+  unreachableNodes,
+})
+export type Nodes = Infer<typeof Nodes>
+
+export const Transaction = named('Transaction', {
+  transactionalId: nullable(text(), 'Null if no coordinator knows the transaction.'),
+  producerId: int64(),
+  producerEpoch: int(),
+  state: text("The coordinator's state, such as Ongoing, or Unknown if there is none."),
+  coordinator: nullable(int()),
+  ageMs: nullable(int()),
+  timeoutMs: nullable(int()),
+  partitions: list(
+    object({
+      topic: text(),
+      partition: int(),
+      firstOffset: nullable(int64(), 'Null if the transaction has no record here yet.'),
+      blockedRecords: nullable(int64(), 'The offsets from `firstOffset` to the end.'),
+    }),
+  ),
+  blockedGroups: list(text(), 'The groups that have read up to one of the first offsets.'),
+})
+export type Transaction = Infer<typeof Transaction>

@@ -1,0 +1,48 @@
+/** Shapes that several parts of the HTTP API share. */
+import { between, bool, type Infer, int, list, named, oneOf, optional, text } from './schema.ts'
+
+/** Every request other than GET must have this header, with any value. */
+export const REQUEST_HEADER = 'x-odradek-request'
+
+/** The body of every error response, and the data of the `failure` event that ends a stream. */
+export const ApiError = named('ApiError', {
+  error: text('The error message.'),
+  code: text("Kafka's error name, such as TOPIC_AUTHORIZATION_FAILED, or one of this API."),
+  column: optional(int('The position of a syntax error in a filter, starting at 1.')),
+})
+export type ApiError = Infer<typeof ApiError>
+
+export const topicName = text('The name of the topic.', 249)
+export const groupId = text('The ID of the group.', 32_767)
+export const partitionIndex = between(0, 2 ** 31 - 1)
+export const nodeId = between(0, 2 ** 31 - 1, 'The ID of the node.')
+
+export const unreachableNodes = list(
+  int(),
+  'The nodes that did not respond. Their part of the result is missing or null.',
+)
+
+/** The request fields of a list. */
+export const PAGING = {
+  search: optional(text('Lists only the names that contain this text, ignoring case.', 1024)),
+  order: optional(oneOf(['asc', 'desc'])),
+  skip: optional(between(0, 2 ** 31 - 1, 'The number of items to skip.')),
+  limit: optional(between(1, 10_000, 'The maximum number of items. The default is 100.')),
+}
+
+export const total = int('The number of matching items on all pages.')
+
+export const dryRun = optional(bool('Validates and previews the change without applying it.'))
+
+/** The response fields of every change. */
+export const CHANGE = {
+  isApplied: bool('False for a dry run.'),
+  summary: text('What the request changes, in one sentence.'),
+  command: text('The equivalent `odradek` command, or an empty string if there is none.'),
+}
+
+export const Change = named('Change', CHANGE)
+export type Change = Infer<typeof Change>
+
+export const TopicPartition = named('TopicPartition', { topic: text(), partition: int() })
+export type TopicPartition = Infer<typeof TopicPartition>

@@ -1,0 +1,108 @@
+/** Findings, the timeline, the lag trend and fault injection. */
+import {
+  bool,
+  type Infer,
+  int,
+  int64,
+  list,
+  named,
+  nullable,
+  object,
+  oneOf,
+  optional,
+  real,
+  text,
+} from './schema.ts'
+
+/** The resources that a finding or an event concerns, for links. */
+export const Subject = named('Subject', {
+  node: optional(int()),
+  topic: optional(text()),
+  partition: optional(int()),
+  offset: optional(int64()),
+  group: optional(text()),
+  transactionalId: optional(text()),
+})
+export type Subject = Infer<typeof Subject>
+
+export const Severity = oneOf(['critical', 'warning', 'info'])
+export type Severity = Infer<typeof Severity>
+
+export const Finding = named('Finding', {
+  kind: text('A stable name, such as `stuck-consumer` or `disk-full`.'),
+  severity: Severity,
+  title: text('The problem, in one line.'),
+  resource: text('A partition (`orders-0`), a group, a directory or a node (`node-2`).'),
+  subject: Subject,
+  evidence: text('What was observed.'),
+  action: text('What to do about it.'),
+  details: list(object({ label: text(), value: text() })),
+  durationMs: int('How long the problem has lasted.'),
+  runbook: nullable(text(), 'A section of the manual, such as `operating.md#disk-full`.'),
+})
+export type Finding = Infer<typeof Finding>
+
+export const Findings = named('Findings', {
+  findings: list(Finding, 'The most severe findings come first.'),
+  unknown: list(
+    object({ kind: text(), reason: text() }),
+    'The rules that cannot decide yet, for example because they have too little history.',
+  ),
+  unreachableNodes: list(int()),
+  sampledAtMs: int(),
+})
+export type Findings = Infer<typeof Findings>
+
+export const TimelineCategory = oneOf(['election', 'isr', 'node', 'rebalance', 'admin', 'finding'])
+export type TimelineCategory = Infer<typeof TimelineCategory>
+
+export const TimelineEvent = named('TimelineEvent', {
+  atMs: int(),
+  category: TimelineCategory,
+  event: text('A stable name, such as `partition.leader_changed`.'),
+  severity: Severity,
+  summary: text(),
+  subject: Subject,
+  details: list(object({ label: text(), value: text() })),
+})
+export type TimelineEvent = Infer<typeof TimelineEvent>
+
+export const Timeline = named('Timeline', {
+  events: list(TimelineEvent, 'The newest event comes first.'),
+  hasMore: bool('Whether older events match. Request them with `toMs`.'),
+  sinceMs: int('Events before this time are not known.'),
+  unreachableNodes: list(int()),
+})
+export type Timeline = Infer<typeof Timeline>
+
+export const LagTrend = named('LagTrend', {
+  verdict: oneOf([
+    'unknown',
+    'caught-up',
+    'catching-up',
+    'steady',
+    'falling-behind',
+    'stuck',
+    'stopped',
+  ]),
+  samples: list(object({ atMs: int(), lag: nullable(int64()) }), 'The oldest sample comes first.'),
+  producedPerSecond: nullable(real()),
+  consumedPerSecond: nullable(real()),
+  catchUpSeconds: nullable(real(), 'Null unless the lag is shrinking.'),
+})
+export type LagTrend = Infer<typeof LagTrend>
+
+export const FaultAction = oneOf(['kill', 'restart', 'pause', 'resume', 'isolate', 'reconnect'])
+export type FaultAction = Infer<typeof FaultAction>
+
+export const Faults = named('Faults', {
+  nodes: list(
+    object({
+      id: int(),
+      state: oneOf(['running', 'killed', 'paused', 'isolated']),
+      actions: list(FaultAction, 'The actions that are possible in this state.'),
+      consoleUrl: nullable(text(), "The address of the node's own console."),
+    }),
+  ),
+})
+export type Faults = Infer<typeof Faults>

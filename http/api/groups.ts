@@ -1,0 +1,128 @@
+/** Classic, consumer and share groups, and the failed jobs of queues. */
+import { CHANGE, unreachableNodes } from './common.ts'
+import { TopicRecord } from './records.ts'
+import {
+  bool,
+  type Infer,
+  int,
+  int64,
+  list,
+  named,
+  nullable,
+  object,
+  oneOf,
+  real,
+  text,
+} from './schema.ts'
+
+export const GroupType = oneOf(['classic', 'consumer', 'share'])
+export type GroupType = Infer<typeof GroupType>
+
+const GROUP = {
+  group: text(),
+  type: GroupType,
+  state: text("Kafka's name for the state, such as Stable or Empty."),
+  coordinator: int(),
+  memberCount: int(),
+  topics: list(text()),
+  lag: nullable(int64(), 'Unread records. Null if the lag of any partition is unknown.'),
+  lagSeconds: nullable(real(), 'The age of the oldest unread record.'),
+}
+
+export const GroupSummary = named('GroupSummary', GROUP)
+export type GroupSummary = Infer<typeof GroupSummary>
+
+export const GroupMember = named('GroupMember', {
+  memberId: text(),
+  instanceId: nullable(text()),
+  clientId: text(),
+  host: text(),
+  assignment: list(object({ topic: text(), partitions: list(int()) })),
+})
+export type GroupMember = Infer<typeof GroupMember>
+
+export const GroupPartition = named('GroupPartition', {
+  topic: text(),
+  partition: int(),
+  owners: list(text(), 'Member IDs. Only a share group has several owners for a partition.'),
+  committedOffset: nullable(int64(), 'The start offset, for a share group.'),
+  committedAtMs: nullable(int()),
+  endOffset: nullable(int64()),
+  lag: nullable(int64()),
+  lagSeconds: nullable(real()),
+})
+export type GroupPartition = Infer<typeof GroupPartition>
+
+export const Rebalance = named('Rebalance', {
+  atMs: int(),
+  durationMs: nullable(int(), 'Null while the rebalance is in progress.'),
+  generation: int('The generation or group epoch.'),
+  cause: text('A stable name for the cause.'),
+  reason: text("The coordinator's reason."),
+  clientReason: nullable(text(), 'The reason that the client gave (KIP-800).'),
+  memberId: nullable(text()),
+  clientId: nullable(text()),
+  host: nullable(text()),
+})
+export type Rebalance = Infer<typeof Rebalance>
+
+export const GroupDetail = named('GroupDetail', {
+  ...GROUP,
+  protocolType: text(),
+  assignor: text(),
+  generation: int(),
+  members: list(GroupMember),
+  partitions: list(GroupPartition),
+  rebalances: list(Rebalance, 'Newest first. A coordinator knows only those that it ran.'),
+  deadLetterTopic: nullable(text()),
+  allowed: object({ reset: bool(), delete: bool() }),
+  unreachableNodes,
+})
+export type GroupDetail = Infer<typeof GroupDetail>
+
+export const OffsetReset = named('OffsetReset', {
+  ...CHANGE,
+  blocker: nullable(text(), 'Why the reset would be rejected, such as active members.'),
+  partitions: list(
+    object({
+      topic: text(),
+      partition: int(),
+      currentOffset: nullable(int64()),
+      newOffset: int64(),
+      startOffset: int64(),
+      endOffset: int64(),
+      error: nullable(text(), "Kafka's error name, if this partition was not reset."),
+    }),
+  ),
+})
+export type OffsetReset = Infer<typeof OffsetReset>
+
+export const Queue = named('Queue', {
+  ...GROUP,
+  deadLetterTopic: nullable(text()),
+  deadLetters: nullable(int64(), 'The records in the dead-letter topic, from all its groups.'),
+})
+export type Queue = Infer<typeof Queue>
+
+/** A record of a dead-letter topic. The other fields come from its `__dlq.errors.*` headers. */
+export const FailedJob = named('FailedJob', {
+  record: TopicRecord,
+  group: nullable(text()),
+  source: nullable(object({ topic: text(), partition: int(), offset: int64() })),
+  deliveryCount: nullable(int()),
+  message: nullable(text()),
+})
+export type FailedJob = Infer<typeof FailedJob>
+
+export const Replay = named('Replay', {
+  ...CHANGE,
+  jobs: list(
+    object({
+      partition: int('The position in the dead-letter topic.'),
+      offset: int64(),
+      target: nullable(object({ topic: text(), partition: int(), offset: nullable(int64()) })),
+      error: nullable(text(), 'Why this job was not replayed.'),
+    }),
+  ),
+})
+export type Replay = Infer<typeof Replay>

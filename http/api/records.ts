@@ -1,0 +1,154 @@
+/** Reading, searching and producing records. */
+import { groupId, partitionIndex, topicName } from './common.ts'
+import {
+  base64,
+  between,
+  bool,
+  type Infer,
+  int,
+  int64,
+  list,
+  named,
+  nullable,
+  object,
+  oneOf,
+  optional,
+  text,
+} from './schema.ts'
+
+export const Decoder = oneOf(
+  ['auto', 'json', 'text', 'avro', 'protobuf', 'hex'],
+  '`auto` tries a configured schema, JSON, UTF-8 and hex, in that order.',
+)
+export type Decoder = Infer<typeof Decoder>
+
+/** A key, a value or the value of a header. A null in Kafka is a null in place of this object. */
+export const Payload = named('Payload', {
+  format: oneOf(['json', 'text', 'avro', 'protobuf', 'hex']),
+  text: text('JSON text with exact numbers, unless the format is `text` or `hex`.'),
+  sizeBytes: int('The size of the original bytes.'),
+  isTruncated: bool('Lists have the first 2 KB of the text.'),
+  schema: optional(text('The schema that decoded the bytes.')),
+  error: optional(text('Why the chosen decoder or the configured schema failed.')),
+  bytes: optional(base64('The original bytes. Present only when a single record is requested.')),
+})
+export type Payload = Infer<typeof Payload>
+
+export const TopicRecord = named('TopicRecord', {
+  partition: int(),
+  offset: int64(),
+  timestampMs: int64(),
+  key: nullable(Payload),
+  value: nullable(Payload),
+  headers: list(object({ name: text(), value: nullable(Payload) })),
+})
+export type TopicRecord = Infer<typeof TopicRecord>
+
+export const DECODERS = { keyDecoder: optional(Decoder), valueDecoder: optional(Decoder) }
+
+/** The request fields that select records, wherever reading starts. */
+export const SELECTION = {
+  topic: topicName,
+  partitions: optional(list(partitionIndex, 'The default is all partitions.')),
+  filter: optional(text('Plain text, or an expression such as `value.amount > 100`.', 1024)),
+  isolation: optional(oneOf(['read_committed', 'read_uncommitted'], 'The default is the first.')),
+  ...DECODERS,
+}
+
+/** The request fields that say where reading starts. */
+export const START = {
+  from: optional(
+    oneOf(
+      ['newest', 'oldest', 'offset', 'timestamp', 'group'],
+      '`newest`, the default, reads backwards. The others read forwards.',
+    ),
+  ),
+  offset: optional(int64('Required with `from=offset`.')),
+  timestampMs: optional(int64('Required with `from=timestamp`.')),
+  group: optional(groupId),
+  cursor: optional(text('Continues an earlier request that had the same other fields.')),
+}
+
+export const RECORD_LIMIT = optional(between(1, 1000, 'The default is 100 records.'))
+
+const PROGRESS = {
+  scannedRecords: int(),
+  scannedBytes: int('The size of the scanned records after decompression.'),
+  matches: int(),
+  totalOffsets: int64('The number of offsets that were left to scan when the request began.'),
+  coveredOffsets: int64(),
+  elapsedMs: int(),
+}
+
+export const ScanProgress = named('ScanProgress', PROGRESS)
+export type ScanProgress = Infer<typeof ScanProgress>
+
+export const ScanEnd = named('ScanEnd', {
+  ...PROGRESS,
+  reason: oneOf(['end', 'limit', 'bytes', 'time'], 'Why the scan stopped.'),
+  cursor: nullable(text(), 'Null if nothing is left to scan.'),
+  covered: list(
+    object({ partition: int(), fromOffset: int64(), toOffset: int64('Exclusive.') }),
+    'The ranges that this request scanned.',
+  ),
+  failures: list(
+    object({ partition: int(), code: text(), error: text() }),
+    'The partitions that could not be read to their end. The cursor retries them.',
+  ),
+})
+export type ScanEnd = Infer<typeof ScanEnd>
+
+export const NewPayload = named('NewPayload', {
+  encoding: oneOf(['text', 'json', 'base64', 'hex'], '`json` is text that must be valid JSON.'),
+  data: text(),
+})
+export type NewPayload = Infer<typeof NewPayload>
+
+export const NewRecord = named('NewRecord', {
+  partition: optional(partitionIndex),
+  key: optional(nullable(NewPayload)),
+  value: nullable(NewPayload, 'Null produces a tombstone.'),
+  headers: optional(list(object({ name: text(), value: nullable(NewPayload) }))),
+})
+export type NewRecord = Infer<typeof NewRecord>
+
+export const RecordStory = named('RecordStory', {
+  record: TopicRecord,
+  batch: object({
+    baseOffset: int64(),
+    recordCount: int(),
+    sizeBytes: int(),
+    compression: text(),
+    timestampType: oneOf(['CreateTime', 'LogAppendTime']),
+    leaderEpoch: int(),
+    producerId: nullable(int64(), 'Null unless the producer is idempotent.'),
+    producerEpoch: nullable(int()),
+    sequence: nullable(int()),
+  }),
+  replicas: list(
+    object({
+      node: int(),
+      isLeader: bool(),
+      isInSync: bool(),
+      hasRecord: nullable(bool(), 'Null if the node did not respond.'),
+    }),
+  ),
+  transaction: oneOf(['none', 'open', 'committed', 'aborted', 'unknown']),
+  groups: list(
+    object({
+      group: text(),
+      committedOffset: int64(),
+      hasConsumed: bool('Whether the committed offset is past the record.'),
+    }),
+  ),
+  retention: nullable(
+    object({
+      cleanupPolicy: text(),
+      earliestDeletionMs: nullable(int(), 'Null if time-based retention does not apply.'),
+      explanation: text(),
+    }),
+    'Null without DescribeConfigs on the topic.',
+  ),
+  unreachableNodes: list(int()),
+})
+export type RecordStory = Infer<typeof RecordStory>

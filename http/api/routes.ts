@@ -1,0 +1,462 @@
+/**
+ * The route table of the HTTP API. It drives routing, validation and the OpenAPI document, and
+ * gives clients their types.
+ *
+ * A request is one object. The fields that the path names in braces go into the path. The others go
+ * into the query string of a GET request, with lists separated by commas, or else into a JSON body.
+ * Group IDs are never part of a path, because they may be empty or `..`.
+ *
+ * A route with `events` responds with server-sent events, each with JSON data. Any stream may also
+ * send `heartbeat`, and may end with a `failure` event that holds an ApiError.
+ */
+import { AccessDecision, Acl, AclOperation, AclResource, Quota, User } from './access.ts'
+import { Nodes, Overview, TopicDetail, TopicSummary, Transaction } from './cluster.ts'
+import {
+  CHANGE,
+  Change,
+  dryRun,
+  groupId,
+  nodeId,
+  PAGING,
+  partitionIndex,
+  topicName,
+  total,
+  unreachableNodes,
+} from './common.ts'
+import { FaultAction, Faults, Findings, LagTrend, Timeline, TimelineCategory } from './diagnosis.ts'
+import {
+  FailedJob,
+  GroupDetail,
+  GroupSummary,
+  GroupType,
+  OffsetReset,
+  Queue,
+  Replay,
+} from './groups.ts'
+import {
+  DECODERS,
+  NewRecord,
+  RECORD_LIMIT,
+  RecordStory,
+  ScanEnd,
+  ScanProgress,
+  SELECTION,
+  START,
+  TopicRecord,
+} from './records.ts'
+import {
+  between,
+  bool,
+  type Fields,
+  type Infer,
+  int,
+  int64,
+  list,
+  nullable,
+  object,
+  oneOf,
+  optional,
+  type Schema,
+  text,
+} from './schema.ts'
+import { Session } from './session.ts'
+
+export const API_PREFIX = '/api/v1/'
+
+export interface Route {
+  readonly method: 'GET' | 'POST' | 'DELETE'
+  /** Relative to `API_PREFIX`. */
+  readonly path: string
+  readonly summary: string
+  /** The capabilities that the route needs. A `public` route works without logging in. */
+  readonly needs?: readonly ('public' | 'records' | 'changes' | 'faults')[]
+  readonly request: Schema<object>
+  /** A route has exactly one of `response`, `events` and `download`. */
+  readonly response?: Schema
+  readonly events?: Fields
+  /** The media type of an attachment. */
+  readonly download?: string
+}
+
+const NOTHING = object({})
+const RECORD = { topic: topicName, partition: partitionIndex, offset: int64() }
+const OVERVIEW = object({
+  partitionsMax: optional(between(0, 10_000, 'The default is 500.')),
+})
+const SETTINGS = list(
+  object({ name: text(), value: nullable(text(), 'Null restores the default.') }),
+)
+
+const SESSION_ROUTES = {
+  session: {
+    method: 'GET',
+    path: 'session',
+    summary: "Get the caller's identity and the enabled features",
+    needs: ['public'],
+    request: NOTHING,
+    response: Session,
+  },
+  login: {
+    method: 'POST',
+    path: 'session',
+    summary: 'Log in with a user name and password, or with a token',
+    needs: ['public'],
+    request: object({
+      username: optional(text(undefined, 1024)),
+      password: optional(text(undefined, 4096)),
+      token: optional(text(undefined, 16_384)),
+    }),
+    response: Session,
+  },
+  logout: {
+    method: 'DELETE',
+    path: 'session',
+    summary: 'Log out',
+    needs: ['public'],
+    request: NOTHING,
+    response: Session,
+  },
+} as const
+
+const CLUSTER_ROUTES = {
+  overview: {
+    method: 'GET',
+    path: 'cluster/overview',
+    summary: 'Get the nodes, the throughput and the placement of partitions',
+    request: OVERVIEW,
+    response: Overview,
+  },
+  live: {
+    method: 'GET',
+    path: 'cluster/live',
+    summary: 'Stream the overview once per second',
+    request: OVERVIEW,
+    events: { overview: Overview },
+  },
+  nodes: {
+    method: 'GET',
+    path: 'cluster/nodes',
+    summary: 'Describe the nodes, and whether each can be restarted safely',
+    request: NOTHING,
+    response: Nodes,
+  },
+  transactions: {
+    method: 'GET',
+    path: 'cluster/transactions',
+    summary: 'List the open transactions, oldest first',
+    request: object(PAGING),
+    response: object({ items: list(Transaction), total, unreachableNodes }),
+  },
+  abortTransaction: {
+    method: 'POST',
+    path: 'cluster/transactions/abort',
+    summary: 'Abort the open transaction of a producer',
+    needs: ['changes'],
+    request: object({ producerId: int64(), dryRun }),
+    response: Change,
+  },
+} as const
+
+const TOPIC_ROUTES = {
+  topics: {
+    method: 'GET',
+    path: 'cluster/topics',
+    summary: 'List topics',
+    request: object({
+      ...PAGING,
+      sort: optional(oneOf(['name', 'partitionCount', 'records', 'sizeBytes', 'recordsPerSecond'])),
+      internal: optional(bool('Includes internal topics.')),
+    }),
+    response: object({ items: list(TopicSummary), total, unreachableNodes }),
+  },
+  topic: {
+    method: 'GET',
+    path: 'cluster/topics/{topic}',
+    summary: 'Describe a topic',
+    request: object({ topic: topicName }),
+    response: TopicDetail,
+  },
+  createTopic: {
+    method: 'POST',
+    path: 'cluster/topics',
+    summary: 'Create a topic',
+    needs: ['changes'],
+    request: object({
+      topic: topicName,
+      partitionCount: optional(between(1, 2 ** 31 - 1)),
+      replicationFactor: optional(between(1, 32_767)),
+      settings: optional(SETTINGS),
+      dryRun,
+    }),
+    response: Change,
+  },
+  configureTopic: {
+    method: 'POST',
+    path: 'cluster/topics/{topic}/settings',
+    summary: 'Change the settings of a topic',
+    needs: ['changes'],
+    request: object({ topic: topicName, settings: SETTINGS, dryRun }),
+    response: Change,
+  },
+  deleteTopic: {
+    method: 'DELETE',
+    path: 'cluster/topics/{topic}',
+    summary: 'Delete a topic and its records',
+    needs: ['changes'],
+    request: object({ topic: topicName, dryRun }),
+    response: Change,
+  },
+} as const
+
+const RECORD_ROUTES = {
+  records: {
+    method: 'GET',
+    path: 'cluster/topics/{topic}/records',
+    summary: 'Read a page of records',
+    needs: ['records'],
+    request: object({ ...SELECTION, ...START, limit: RECORD_LIMIT }),
+    response: object({ records: list(TopicRecord), end: ScanEnd }),
+  },
+  search: {
+    method: 'GET',
+    path: 'cluster/topics/{topic}/search',
+    summary: 'Stream the records that match a filter, with the progress of the search',
+    needs: ['records'],
+    request: object({ ...SELECTION, ...START, limit: RECORD_LIMIT }),
+    events: { records: list(TopicRecord), progress: ScanProgress, end: ScanEnd },
+  },
+  tail: {
+    method: 'GET',
+    path: 'cluster/topics/{topic}/tail',
+    summary: 'Stream new records as they arrive',
+    needs: ['records'],
+    request: object(SELECTION),
+    events: {
+      ready: NOTHING,
+      records: list(TopicRecord),
+      skipped: object({ offsets: int64('How far the tail skipped ahead after falling behind.') }),
+    },
+  },
+  exportRecords: {
+    method: 'GET',
+    path: 'cluster/topics/{topic}/export',
+    summary: 'Download records as JSON lines, with their original bytes',
+    needs: ['records'],
+    request: object({
+      ...SELECTION,
+      ...START,
+      limit: optional(between(1, 1_000_000, 'The default is 10,000 records.')),
+    }),
+    download: 'application/x-ndjson',
+  },
+  record: {
+    method: 'GET',
+    path: 'cluster/topics/{topic}/records/{partition}/{offset}',
+    summary: 'Read one record in full',
+    needs: ['records'],
+    request: object({ ...RECORD, ...DECODERS }),
+    response: TopicRecord,
+  },
+  recordStory: {
+    method: 'GET',
+    path: 'cluster/topics/{topic}/records/{partition}/{offset}/story',
+    summary: 'Read one record with its replicas, transaction, consumers and retention',
+    needs: ['records'],
+    request: object({ ...RECORD, ...DECODERS }),
+    response: RecordStory,
+  },
+  produce: {
+    method: 'POST',
+    path: 'cluster/topics/{topic}/records',
+    summary: 'Produce one record with acks=all',
+    needs: ['changes'],
+    request: object({ topic: topicName, record: NewRecord, dryRun }),
+    response: object({ ...CHANGE, partition: int(), offset: nullable(int64()) }),
+  },
+} as const
+
+const GROUP_ROUTES = {
+  groups: {
+    method: 'GET',
+    path: 'cluster/groups',
+    summary: 'List groups with their lag',
+    request: object({
+      ...PAGING,
+      sort: optional(oneOf(['group', 'state', 'memberCount', 'lag'])),
+      type: optional(GroupType),
+      topic: optional(topicName),
+    }),
+    response: object({ items: list(GroupSummary), total, unreachableNodes }),
+  },
+  group: {
+    method: 'GET',
+    path: 'cluster/group',
+    summary: 'Describe a group: its members, lag and rebalances',
+    request: object({ group: groupId }),
+    response: GroupDetail,
+  },
+  resetOffsets: {
+    method: 'POST',
+    path: 'cluster/group/reset',
+    summary: 'Reset the offsets of a group that has no members',
+    needs: ['changes'],
+    request: object({
+      group: groupId,
+      topic: optional(text('The default is every topic for which the group has offsets.', 249)),
+      partitions: optional(list(partitionIndex)),
+      to: oneOf(['earliest', 'latest', 'offset', 'timestamp', 'shift']),
+      value: optional(int64('The offset, the time in milliseconds, or the signed distance.')),
+      dryRun,
+    }),
+    response: OffsetReset,
+  },
+  deleteGroup: {
+    method: 'DELETE',
+    path: 'cluster/group',
+    summary: 'Delete a group that has no members',
+    needs: ['changes'],
+    request: object({ group: groupId, dryRun }),
+    response: Change,
+  },
+  queues: {
+    method: 'GET',
+    path: 'cluster/queues',
+    summary: 'List share groups with their dead-letter topics',
+    request: object(PAGING),
+    response: object({ items: list(Queue), total, unreachableNodes }),
+  },
+  failedJobs: {
+    method: 'GET',
+    path: 'cluster/topics/{topic}/failed-jobs',
+    summary: 'Read the jobs in a dead-letter topic, newest first',
+    needs: ['records'],
+    request: object({
+      topic: topicName,
+      group: optional(groupId),
+      cursor: START.cursor,
+      limit: RECORD_LIMIT,
+    }),
+    response: object({ jobs: list(FailedJob), end: ScanEnd }),
+  },
+  replayJobs: {
+    method: 'POST',
+    path: 'cluster/topics/{topic}/failed-jobs/replay',
+    summary: 'Produce jobs of a dead-letter topic to their original topics again',
+    needs: ['records', 'changes'],
+    request: object({
+      topic: topicName,
+      jobs: list(object({ partition: partitionIndex, offset: int64() }), undefined, 100),
+      dryRun,
+    }),
+    response: Replay,
+  },
+} as const
+
+const ACCESS_ROUTES = {
+  users: {
+    method: 'GET',
+    path: 'cluster/users',
+    summary: 'List the users that have SCRAM credentials',
+    request: object(PAGING),
+    response: object({ items: list(User), total }),
+  },
+  acls: {
+    method: 'GET',
+    path: 'cluster/acls',
+    summary: 'List ACLs. The search covers principals and resource names',
+    request: object(PAGING),
+    response: object({ items: list(Acl), total, isEnabled: bool('Whether ACLs are enforced.') }),
+  },
+  quotas: {
+    method: 'GET',
+    path: 'cluster/quotas',
+    summary: 'List client quotas',
+    request: object(PAGING),
+    response: object({ items: list(Quota), total }),
+  },
+  explainAccess: {
+    method: 'GET',
+    path: 'cluster/acls/explain',
+    summary: 'Find the ACL that decides a request',
+    request: object({
+      principal: optional(text('Such as `User:alice`. The default is the caller.', 1024)),
+      host: optional(text("The client's IP address. The default is the caller's.", 64)),
+      operation: AclOperation,
+      resource: AclResource,
+      name: optional(text('Required unless the resource is the cluster.', 32_767)),
+    }),
+    response: AccessDecision,
+  },
+} as const
+
+const DIAGNOSIS_ROUTES = {
+  findings: {
+    method: 'GET',
+    path: 'cluster/findings',
+    summary: 'List the problems of the cluster, with evidence and advice',
+    request: NOTHING,
+    response: Findings,
+  },
+  timeline: {
+    method: 'GET',
+    path: 'cluster/timeline',
+    summary: 'List elections, ISR changes, restarts, rebalances and admin changes',
+    request: object({
+      fromMs: optional(int()),
+      toMs: optional(int('Exclusive.')),
+      categories: optional(list(TimelineCategory)),
+      node: optional(nodeId),
+      topic: optional(topicName),
+      group: optional(groupId),
+      limit: PAGING.limit,
+    }),
+    response: Timeline,
+  },
+  lagTrend: {
+    method: 'GET',
+    path: 'cluster/group/trend',
+    summary: 'Get the recent lag of a group, and the time it needs to catch up',
+    request: object({ group: groupId }),
+    response: LagTrend,
+  },
+  faults: {
+    method: 'GET',
+    path: 'dev/faults',
+    summary: 'List the nodes of `odradek dev` and the faults that can be injected',
+    needs: ['faults'],
+    request: NOTHING,
+    response: Faults,
+  },
+  injectFault: {
+    method: 'POST',
+    path: 'dev/faults',
+    summary: 'Kill, pause or isolate a node of `odradek dev`, or undo that',
+    needs: ['faults', 'changes'],
+    request: object({ node: nodeId, action: FaultAction, dryRun }),
+    response: Change,
+  },
+} as const
+
+export const ROUTES = {
+  ...SESSION_ROUTES,
+  ...CLUSTER_ROUTES,
+  ...TOPIC_ROUTES,
+  ...RECORD_ROUTES,
+  ...GROUP_ROUTES,
+  ...ACCESS_ROUTES,
+  ...DIAGNOSIS_ROUTES,
+} as const satisfies Readonly<Record<string, Route>>
+
+export type Routes = typeof ROUTES
+export type RouteName = keyof Routes
+
+export type RequestOf<N extends RouteName> = Infer<Routes[N]['request']>
+
+export type ResponseOf<N extends RouteName> = Routes[N] extends { response: infer S }
+  ? Infer<S>
+  : never
+
+/** The data of each event of a stream, by event name. */
+export type EventsOf<N extends RouteName> = Routes[N] extends { events: infer E }
+  ? { [K in keyof E]: Infer<E[K]> }
+  : never
