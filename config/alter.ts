@@ -6,6 +6,7 @@ import { INVALID_CONFIG, INVALID_REQUEST } from '../wire/errors.ts'
 import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
 import type { Setting } from './definition.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
+import { boundOf } from './group-values.ts'
 import { isReadAtStartup, whyNotDynamic } from './security.ts'
 import { brokerSetting, complaintOf, type Settings } from './settings.ts'
 import { effectiveValue } from './topic-log-config.ts'
@@ -258,12 +259,11 @@ function checkGroup(overrides: Overrides, settings: Settings): string | undefine
   }
   for (const [name, text] of overrides) {
     const setting = tables.group.get(name)
-    const synonym = setting?.synonyms[0]?.name
-    if (synonym === undefined || !/^[+-]?\d+$/.test(text.trim())) continue
+    if (setting === undefined || !/^[+-]?\d+$/.test(text.trim())) continue
     const value = Number(text)
     for (const bound of ['min', 'max'] as const) {
-      const limitName = synonym.replace(/^(group\.[a-z]+)\./, `$1.${bound}.`)
-      if (brokerSetting(limitName) === undefined) continue
+      const limitName = boundOf(setting, bound)
+      if (limitName === undefined) continue
       const limit = settings.number(limitName)
       if (bound === 'min' && value < limit) {
         return `${name} must be greater than or equal to ${limitName}`

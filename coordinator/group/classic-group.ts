@@ -13,7 +13,8 @@ import type { SyncGroupResponse } from '../../kafka/api/14-sync-group.ts'
 import { FENCED_INSTANCE_ID, NONE, UNKNOWN_MEMBER_ID } from '../../wire/errors.ts'
 import { EMPTY_BYTES } from '../../wire/reader.ts'
 import type { ScheduledTask } from '../timers.ts'
-import { CONSUMER_PROTOCOL_TYPE, subscribedTopics } from './consumer-protocol.ts'
+import { assignedTopics, CONSUMER_PROTOCOL_TYPE, subscribedTopics } from './consumer-protocol.ts'
+import type { ExpiryBasis, Group, GroupDetails } from './group.ts'
 import type { GroupMetadataValue } from './records.ts'
 
 /** Kafka's state names, which are visible to clients. */
@@ -114,7 +115,7 @@ export class ClassicMember {
   }
 }
 
-export class ClassicGroup {
+export class ClassicGroup implements Group {
   readonly kind = 'classic'
   readonly groupId: string
   state: ClassicState = 'Empty'
@@ -390,6 +391,40 @@ export class ClassicGroup {
 
   isSubscribedTo(topic: string): boolean {
     return this.subscribedTopics?.has(topic) ?? this.usesConsumerProtocol
+  }
+
+  get canExpire(): boolean {
+    return this.state === 'Empty' && this.pendingJoin.size === 0
+  }
+
+  /**
+   * As in Kafka, retention runs from when the group became empty. It runs from the commit for
+   * standalone consumers, and for the unsubscribed topics of a stable group.
+   */
+  expiryBasis(): ExpiryBasis | undefined {
+    const sinceCommit: ExpiryBasis = (committed) => committed.commitTimestampMs
+    if (this.protocolType === undefined) return sinceCommit
+    if (this.state === 'Empty') {
+      const { stateTimestampMs } = this
+      return stateTimestampMs === -1 ? sinceCommit : () => stateTimestampMs
+    }
+    const knowsTopics = this.usesConsumerProtocol && this.subscribedTopics !== undefined
+    return knowsTopics && this.state === 'Stable' ? sinceCommit : undefined
+  }
+
+  details(): GroupDetails {
+    return {
+      protocol: this.protocol ?? '',
+      generation: this.generation,
+      leaderId: this.leaderId ?? null,
+      members: [...this.members.values()].map((member) => ({
+        memberId: member.memberId,
+        instanceId: member.instanceId,
+        clientId: member.clientId,
+        clientHost: member.clientHost,
+        assignment: this.usesConsumerProtocol ? (assignedTopics(member.assignment) ?? null) : null,
+      })),
+    }
   }
 
   #learnTopics(): void {

@@ -50,6 +50,7 @@ import type { CoordinatorLog } from '../log.ts'
 import { CoordinatorProbe } from '../probe.ts'
 import { CoordinatorRuntime, partitionOf } from '../runtime.ts'
 import type { Shard } from '../shard.ts'
+import type { ClusterChange, ClusterView } from './cluster-view.ts'
 import {
   describe,
   describeError,
@@ -62,7 +63,7 @@ import {
   stats,
 } from './group-reads.ts'
 import { Groups } from './groups.ts'
-import { type FetchedGroup, fetchOffsets, type TopicLookup } from './offset-fetch.ts'
+import { type FetchedGroup, fetchOffsets } from './offset-fetch.ts'
 import type { PartitionError } from './offset-rules.ts'
 import type { Client, GroupOptions } from './options.ts'
 import { joinError, syncError } from './rebalance.ts'
@@ -76,7 +77,7 @@ export interface GroupCoordinatorDeps {
   readonly random: Random
   readonly logger: Logger
   readonly options: GroupOptions
-  readonly topics: TopicLookup
+  readonly cluster: ClusterView
   readonly places: CoordinatorPlaces
   /** Verifies or adds a partition with the transaction's coordinator; see TransactionsPort. */
   admit(admission: Admission): Promise<number>
@@ -97,20 +98,18 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly probe = new CoordinatorProbe()
   readonly lateRequests: LateRequestGuard
   readonly #options: GroupOptions
-  readonly #topics: TopicLookup
   readonly #places: CoordinatorPlaces
   readonly #admit: (admission: Admission) => Promise<number>
   readonly #runtime: CoordinatorRuntime<Groups, GroupRecord>
 
   constructor(deps: GroupCoordinatorDeps) {
-    const { clock, turn, random, logger, options } = deps
+    const { clock, turn, random, logger, options, cluster } = deps
     this.#options = options
-    this.#topics = deps.topics
     this.#places = deps.places
     this.#admit = deps.admit
     this.lateRequests = new LateRequestGuard(clock)
     const { expiryMs = () => clock.nowMs() } = deps
-    const groupDeps = { clock, expiryMs, random, logger, probe: this.probe, options }
+    const groupDeps = { clock, expiryMs, random, logger, probe: this.probe, options, cluster }
     this.#runtime = new CoordinatorRuntime<Groups, GroupRecord>({
       clock,
       turn,
@@ -146,6 +145,11 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     for (const shard of this.#runtime.shards()) {
       shard.defer((groups) => groups.deleteTopics(topics))
     }
+  }
+
+  /** A shard that is still loading sees the new metadata when it is activated. */
+  onClusterChanged(change: ClusterChange): void {
+    for (const shard of this.#runtime.shards()) shard.state?.onClusterChanged(change)
   }
 
   close(): void {
@@ -357,7 +361,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   }
 
   #fetch(
-    group: Pick<OffsetFetchRequest['groups'][number], 'groupId' | 'topics'>,
+    group: OffsetFetchRequest['groups'][number],
     requireStable: boolean,
   ): FetchedGroup | Promise<FetchedGroup> {
     const { groupId } = group
@@ -365,9 +369,11 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const shard = this.#shardOf(groupId)
     if (shard === undefined) return reject(NOT_COORDINATOR)
     return shard.read((groups) => {
+      const error = groups.checkOffsetFetch(groupId, group.memberId, group.memberEpoch)
+      if (error !== NONE) return reject(error)
       const isUnstable = (topic: string, partition: number) =>
         requireStable && groups.pending.has({ group: groupId, topic, partition })
-      return fetchOffsets(group, groups.committed(groupId), this.#topics, isUnstable)
+      return fetchOffsets(group, groups.committed(groupId), groups.cluster, isUnstable)
     }, reject)
   }
 

@@ -3,9 +3,8 @@ import type { DescribeGroupsResponse } from '../../kafka/api/15-describe-groups.
 import type { ListGroupsResponse } from '../../kafka/api/16-list-groups.ts'
 import { GROUP_ID_NOT_FOUND, NONE } from '../../wire/errors.ts'
 import { EMPTY_BYTES } from '../../wire/reader.ts'
-import type { ClassicGroup } from './classic-group.ts'
-import { type AssignedTopic, assignedTopics } from './consumer-protocol.ts'
-import type { Group, Groups } from './groups.ts'
+import type { Group, GroupDetails } from './group.ts'
+import type { Groups } from './groups.ts'
 import type { GroupOffsets } from './offsets.ts'
 
 export type DescribedGroup = DescribeGroupsResponse['groups'][number]
@@ -25,11 +24,12 @@ export function describeError(groupId: string, errorCode: number): DescribedGrou
 
 /** An unknown group is an error (KIP-1043). Handlers clear the error for older versions. */
 export function describe(groups: Groups, groupId: string): DescribedGroup {
-  const group = groups.get(groupId)
+  const group = groups.classic.get(groupId)
   if (group === undefined) {
+    const problem = groups.get(groupId) === undefined ? 'not found' : 'is not a classic group'
     return {
       ...describeError(groupId, GROUP_ID_NOT_FOUND),
-      errorMessage: `Group ${groupId} not found.`,
+      errorMessage: `Group ${groupId} ${problem}.`,
       groupState: 'Dead',
     }
   }
@@ -77,15 +77,6 @@ export function list(group: Group): ListedGroup {
   }
 }
 
-export interface MemberSnapshot {
-  readonly memberId: string
-  readonly instanceId: string | null
-  readonly clientId: string
-  readonly clientHost: string
-  /** Null if the group does not use the consumer protocol. */
-  readonly assignment: readonly AssignedTopic[] | null
-}
-
 export interface OffsetSnapshot {
   readonly topic: string
   readonly partition: number
@@ -95,17 +86,13 @@ export interface OffsetSnapshot {
   readonly committedAtMs: number
 }
 
-export interface GroupSnapshot {
+export interface GroupSnapshot extends GroupDetails {
   readonly groupId: string
   readonly kind: string
   readonly state: string
   readonly protocolType: string
-  readonly protocol: string
-  readonly generation: number
-  readonly leaderId: string | null
   /** The group's partition of `__consumer_offsets`. */
   readonly coordinatorPartition: number
-  readonly members: readonly MemberSnapshot[]
   readonly offsets: readonly OffsetSnapshot[]
 }
 
@@ -131,7 +118,7 @@ export function stats(groups: Groups, group: Group): GroupStats {
   }
 }
 
-export function snapshot(groups: Groups, group: ClassicGroup, partition: number): GroupSnapshot {
+export function snapshot(groups: Groups, group: Group, partition: number): GroupSnapshot {
   const offsets: OffsetSnapshot[] = []
   for (const [topic, partitions] of groups.committed(group.groupId)) {
     for (const [index, committed] of partitions) {
@@ -150,17 +137,8 @@ export function snapshot(groups: Groups, group: ClassicGroup, partition: number)
     kind: group.kind,
     state: group.state,
     protocolType: group.protocolType ?? '',
-    protocol: group.protocol ?? '',
-    generation: group.generation,
-    leaderId: group.leaderId ?? null,
+    ...group.details(groups.cluster),
     coordinatorPartition: partition,
-    members: [...group.members.values()].map((member) => ({
-      memberId: member.memberId,
-      instanceId: member.instanceId,
-      clientId: member.clientId,
-      clientHost: member.clientHost,
-      assignment: group.usesConsumerProtocol ? (assignedTopics(member.assignment) ?? null) : null,
-    })),
     offsets,
   }
 }

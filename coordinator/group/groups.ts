@@ -1,9 +1,9 @@
 /**
- * The state of one shard: its groups and their committed offsets. Dispatches each request to the
- * logic for the group's type.
+ * The state of one shard: its groups and their committed offsets. Dispatches each record and each
+ * request to the store for the group's kind (see group.ts).
  *
- * Invariant: every committed offset belongs to a group. Offsets committed without membership belong
- * to an empty classic group with no protocol.
+ * Invariant: in an active shard, every committed offset belongs to a group. Offsets committed
+ * without membership belong to an empty classic group with no protocol.
  */
 import { assert } from '../../base/assert.ts'
 import type { JoinGroupRequest } from '../../kafka/api/11-join-group.ts'
@@ -13,10 +13,9 @@ import type { SyncGroupRequest, SyncGroupResponse } from '../../kafka/api/14-syn
 import {
   GROUP_ID_NOT_FOUND,
   ILLEGAL_GENERATION,
+  INCONSISTENT_GROUP_PROTOCOL,
   NON_EMPTY_GROUP,
   NONE,
-  REBALANCE_IN_PROGRESS,
-  UNKNOWN_MEMBER_ID,
 } from '../../wire/errors.ts'
 import {
   type Change,
@@ -27,18 +26,23 @@ import {
 } from '../decision.ts'
 import type { ShardPort, StateMachine } from '../shard.ts'
 import { ScheduledTask } from '../timers.ts'
-import { ClassicGroup } from './classic-group.ts'
-import { Join, type JoinReply } from './join.ts'
-import { type MemberClaim, Membership } from './membership.ts'
-import { type CommitTopic, OffsetRules, type PartitionError } from './offset-rules.ts'
+import { ClassicStore } from './classic-store.ts'
+import type { ClusterChange, ClusterView } from './cluster-view.ts'
+import type {
+  CommitTopic,
+  Group,
+  GroupDirectory,
+  GroupKind,
+  GroupStore,
+  MemberClaim,
+} from './group.ts'
+import type { JoinReply } from './join.ts'
+import { OffsetRules, type PartitionError } from './offset-rules.ts'
 import { type GroupOffsets, Offsets } from './offsets.ts'
 import type { Client, GroupDeps } from './options.ts'
 import { PendingOffsets } from './pending-offsets.ts'
-import { joinError, Rebalance, syncError } from './rebalance.ts'
-import type { GroupMetadataRecord, GroupRecord } from './records.ts'
-
-/** A union discriminated by `kind`. Only classic groups exist so far. */
-export type Group = ClassicGroup
+import { joinError } from './rebalance.ts'
+import { type GroupRecord, kindOfRecord } from './records.ts'
 
 type GroupChange = Change<GroupRecord>
 
@@ -50,7 +54,7 @@ export interface CommitRequest extends MemberClaim {
   readonly retentionTimeMs: number
 }
 
-export class Groups implements StateMachine<GroupRecord> {
+export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
   readonly offsets = new Offsets()
   readonly pending = new PendingOffsets()
   /**
@@ -58,79 +62,86 @@ export class Groups implements StateMachine<GroupRecord> {
    * set if it ends during the verification.
    */
   readonly asked = new Set<OpenTransaction>()
-  readonly #groups = new Map<string, Group>()
+  readonly cluster: ClusterView
+  readonly classic: ClassicStore
+  /** The classic store comes last, because any other kind takes precedence over it. */
+  readonly #stores: readonly GroupStore[]
   readonly #deps: GroupDeps
   readonly #port: ShardPort<GroupRecord>
-  readonly #rebalance: Rebalance
-  readonly #join: Join
-  readonly #membership: Membership
   readonly #offsetRules: OffsetRules
+  #isActive = false
 
   constructor(deps: GroupDeps, port: ShardPort<GroupRecord>) {
     this.#deps = deps
     this.#port = port
-    this.#rebalance = new Rebalance(deps, port)
-    this.#join = new Join(deps, this.#rebalance)
-    this.#membership = new Membership(this.#rebalance)
+    this.cluster = deps.cluster
+    this.classic = new ClassicStore(deps, port)
+    this.#stores = [this.classic]
     this.#offsetRules = new OffsetRules(deps, this.offsets, this.pending)
   }
 
   get(groupId: string): Group | undefined {
-    return this.#groups.get(groupId)
+    for (const store of this.#stores) {
+      const group = store.get(groupId)
+      if (group !== undefined) return group
+    }
+    return undefined
   }
 
-  all(): IterableIterator<Group> {
-    return this.#groups.values()
+  *all(): Generator<Group> {
+    for (const store of this.#stores) yield* store.all()
+  }
+
+  #storeOf(kind: GroupKind): GroupStore {
+    const store = this.#stores.find((one) => one.kind === kind)
+    assert(store !== undefined, 'each kind of group must have a store')
+    return store
   }
 
   replay(record: GroupRecord): void {
-    if (record.type === 'group-metadata') {
-      this.#replayGroup(record)
+    if (record.type === 'offset-commit') {
+      if (record.value !== null) this.#ensureGroup(record.group)
+      this.pending.outdate(record)
+      this.offsets.replay(record)
       return
     }
-    if (record.value !== null) this.#getOrMake(record.group)
-    this.pending.outdate(record)
-    this.offsets.replay(record)
-    assert(
-      record.value === null || this.#groups.has(record.group),
-      'an offset must belong to a group',
-    )
+    const store = this.#storeOf(kindOfRecord(record))
+    store.replay(record)
+    if (this.#isActive && store !== this.classic && store.get(record.group) !== undefined) {
+      // A classic group that only holds offsets has no record, and so may get no tombstone.
+      this.classic.drop(record.group)
+    }
   }
 
   replayPending(record: GroupRecord, transaction: OpenTransaction): void {
     assert(record.type === 'offset-commit', 'a transaction can write only offset commits')
-    this.#getOrMake(record.group)
+    this.#ensureGroup(record.group)
     this.pending.replay(transaction, record)
   }
 
   endTransaction(producerId: number, isCommit: boolean): void {
     for (const one of this.asked) if (one.producerId === producerId) this.asked.delete(one)
     for (const record of this.pending.end(producerId, isCommit)) {
-      this.#getOrMake(record.group)
+      this.#ensureGroup(record.group)
       this.offsets.replay(record)
     }
   }
 
-  #replayGroup({ group: groupId, value }: GroupMetadataRecord): void {
-    const old = this.#groups.get(groupId)
-    if (old !== undefined) this.#rebalance.forget(old)
-    if (value === null) {
-      assert(
-        old === undefined || old.awaitingJoin === 0,
-        'a replaced group must have no pending JoinGroup',
-      )
-      this.#groups.delete(groupId)
-      return
-    }
-    const group = ClassicGroup.fromRecord(groupId, value, (made, options) =>
-      this.#rebalance.makeMember(made, options),
-    )
-    this.#groups.set(groupId, group)
+  /** Does nothing during a load, because the group's own records may still follow. */
+  #ensureGroup(groupId: string): void {
+    if (this.#isActive && this.get(groupId) === undefined) this.classic.getOrCreate(groupId)
   }
 
   activate(): void {
     assert(this.#port.timers.size === 0, 'no timer may be set during a load')
-    for (const group of this.#groups.values()) this.#rebalance.activate(group)
+    this.#isActive = true
+    for (const store of this.#stores) {
+      if (store === this.classic) continue
+      for (const { groupId } of store.all()) this.classic.drop(groupId)
+    }
+    for (const store of this.#stores) store.activate()
+    for (const groupId of this.offsets.groupIds()) this.#ensureGroup(groupId)
+    for (const { group } of this.pending.all()) this.#ensureGroup(group)
     const everyMs = this.#deps.options.offsetsRetentionCheckMs
     const sweep = new ScheduledTask(() => {
       this.#port.timers.set(sweep, everyMs)
@@ -140,49 +151,33 @@ export class Groups implements StateMachine<GroupRecord> {
   }
 
   deactivate(error: number): void {
-    for (const group of this.#groups.values()) {
-      for (const member of group.members.values()) {
-        group.respondToJoin(member, joinError(member.memberId, error))
-        member.respondToSync(syncError(error))
-      }
-    }
+    for (const store of this.#stores) store.deactivate?.(error)
+  }
+
+  onClusterChanged(change: ClusterChange): void {
+    for (const store of this.#stores) store.onClusterChanged?.(change)
   }
 
   /** `reply` is called exactly once, immediately or later. */
   join(request: JoinGroupRequest, client: Client, reply: JoinReply): GroupChange {
-    const { groupId, memberId } = request
-    const found = this.#groups.get(groupId)
-    if (found === undefined && memberId !== '') {
-      reply(joinError(memberId, UNKNOWN_MEMBER_ID))
-      return UNCHANGED
-    }
-    const group = this.#getOrMake(groupId)
-    assert(group.groupId === groupId)
-    const change = this.#join.join(group, request, client, reply)
-    const isUnused = group.members.size === 0 && group.pendingJoin.size === 0
-    if (found === undefined && isUnused) this.#groups.delete(groupId)
-    return change
+    const kind = this.get(request.groupId)?.kind ?? 'classic'
+    if (kind === 'classic') return this.classic.join(request, client, reply)
+    reply(joinError(request.memberId, INCONSISTENT_GROUP_PROTOCOL))
+    return UNCHANGED
   }
 
   sync(request: SyncGroupRequest, reply: (response: SyncGroupResponse) => void): GroupChange {
-    const group = this.#groups.get(request.groupId)
-    if (group !== undefined) return this.#membership.sync(group, request, reply)
-    reply(syncError(UNKNOWN_MEMBER_ID))
-    return UNCHANGED
+    return this.classic.sync(request, reply)
   }
 
   /** Returns the response's error code. */
   heartbeat(request: HeartbeatRequest): number {
-    const group = this.#groups.get(request.groupId)
-    return group === undefined ? UNKNOWN_MEMBER_ID : this.#membership.heartbeat(group, request)
+    return this.classic.heartbeat(request)
   }
 
   /** Responds with an error code for each leaving member. */
   leave(groupId: string, leavers: LeaveGroupRequest['members']): Decision<number[], GroupRecord> {
-    const group = this.#groups.get(groupId)
-    if (group === undefined) return response(leavers.map(() => UNKNOWN_MEMBER_ID))
-    const { errors, change } = this.#membership.leave(group, leavers)
-    return { ...change, response: errors }
+    return this.classic.leave(groupId, leavers)
   }
 
   /** Responds with one error code for all partitions, or the errors of each topic's partitions. */
@@ -191,36 +186,47 @@ export class Groups implements StateMachine<GroupRecord> {
     topics: readonly CommitTopic[],
     apiVersion: number,
   ): Decision<number | PartitionError[][], GroupRecord> {
-    const { groupId, retentionTimeMs } = request
-    const error = this.#checkCommit(this.#groups.get(groupId), request, apiVersion)
+    const error = this.#checkCommit(request, topics, apiVersion)
     if (error !== NONE) return response(error)
-    return this.#offsetRules.commit(groupId, topics, retentionTimeMs)
+    return this.#offsetRules.commit(request.groupId, topics, request.retentionTimeMs)
   }
 
-  /**
-   * Commits offsets that take effect when the producer's transaction commits. Clients from before
-   * KIP-447 do not identify the group member.
-   */
+  /** Commits offsets that take effect when the producer's transaction commits. */
   commitInTransaction(
     request: CommitRequest,
     topics: readonly CommitTopic[],
     transaction: OpenTransaction,
   ): Decision<number | PartitionError[][], GroupRecord> {
-    const { groupId, generationId, memberId, groupInstanceId } = request
-    const group = this.#groups.get(groupId)
-    const isAnonymous = generationId < 0 && memberId === '' && groupInstanceId === null
-    if (group !== undefined && !isAnonymous) {
-      const error = this.#membership.checkCommit(group, request)
-      if (error !== NONE && error !== REBALANCE_IN_PROGRESS) return response(error)
-    } else if (group === undefined && generationId >= 0) return response(ILLEGAL_GENERATION)
-    return { ...this.#offsetRules.commit(groupId, topics, request.retentionTimeMs), transaction }
+    const error = this.#checkCommit(request, topics, undefined)
+    if (error !== NONE) return response(error)
+    const { groupId, retentionTimeMs } = request
+    return { ...this.#offsetRules.commit(groupId, topics, retentionTimeMs), transaction }
   }
 
-  #checkCommit(group: Group | undefined, claim: MemberClaim, apiVersion: number): number {
-    if (group !== undefined) return this.#membership.checkCommit(group, claim)
-    // A commit without a generation is allowed, and replay creates a group for it.
-    if (claim.generationId < 0) return NONE
-    return apiVersion >= NOT_FOUND_SINCE ? GROUP_ID_NOT_FOUND : ILLEGAL_GENERATION
+  /** `apiVersion` is undefined for a commit in a transaction. */
+  #checkCommit(
+    claim: CommitRequest,
+    topics: readonly CommitTopic[],
+    apiVersion: number | undefined,
+  ): number {
+    const { groupId, generationId, memberId, groupInstanceId } = claim
+    const group = this.get(groupId)
+    if (group === undefined) {
+      // A commit without a generation is allowed, and replay creates a group for it.
+      if (generationId < 0) return NONE
+      return (apiVersion ?? 0) >= NOT_FOUND_SINCE ? GROUP_ID_NOT_FOUND : ILLEGAL_GENERATION
+    }
+    // Transactional producers from before KIP-447 do not identify the group member.
+    const isAnonymous = generationId < 0 && memberId === '' && groupInstanceId === null
+    if (apiVersion === undefined && isAnonymous && group.kind !== 'share') return NONE
+    return this.#storeOf(group.kind).checkCommit(group, { claim, topics, apiVersion })
+  }
+
+  /** Returns the error code of OffsetFetch for a group. */
+  checkOffsetFetch(groupId: string, memberId: string | null, memberEpoch: number): number {
+    const group = this.get(groupId)
+    if (group === undefined) return NONE
+    return this.#storeOf(group.kind).checkOffsetFetch(group, memberId, memberEpoch)
   }
 
   /** Returns an empty map for an unknown group. */
@@ -233,19 +239,21 @@ export class Groups implements StateMachine<GroupRecord> {
     groupId: string,
     topics: readonly { name: string; partitions: readonly number[] }[],
   ): Decision<number | PartitionError[][], GroupRecord> {
-    const group = this.#groups.get(groupId)
+    const group = this.get(groupId)
     if (group === undefined) return response(GROUP_ID_NOT_FOUND)
-    if (group.state !== 'Empty' && !group.usesConsumerProtocol) return response(NON_EMPTY_GROUP)
-    return this.#offsetRules.delete(group, topics)
+    const error = this.#storeOf(group.kind).checkOffsetDelete(group)
+    return error === NONE ? this.#offsetRules.delete(group, topics) : response(error)
+  }
+
+  tombstones(group: Group): GroupRecord[] {
+    return this.#storeOf(group.kind).tombstones(group)
   }
 
   deleteGroup(groupId: string): Decision<number, GroupRecord> {
-    const group = this.#groups.get(groupId)
+    const group = this.get(groupId)
     if (group === undefined) return response(GROUP_ID_NOT_FOUND)
     if (group.state !== 'Empty') return response(NON_EMPTY_GROUP)
-    assert(group.members.size === 0, 'an empty group must have no members')
-    const records = this.#offsetRules.deleteAll(groupId)
-    records.push({ type: 'group-metadata', group: groupId, value: null })
+    const records = this.#offsetRules.deleteAll(groupId).concat(this.tombstones(group))
     return { records, response: NONE }
   }
 
@@ -256,22 +264,12 @@ export class Groups implements StateMachine<GroupRecord> {
   /** Returns tombstones for expired offsets, and for empty groups that have no offsets left. */
   expire(): GroupChange {
     const records: GroupRecord[] = []
-    for (const group of this.#groups.values()) {
+    for (const group of this.all()) {
       const expired = this.#offsetRules.expire(group)
       for (const record of expired.records) records.push(record)
-      if (expired.isAll && group.state === 'Empty' && group.pendingJoin.size === 0) {
-        records.push({ type: 'group-metadata', group: group.groupId, value: null })
-      }
+      if (!expired.isAll || !group.canExpire) continue
+      for (const record of this.tombstones(group)) records.push(record)
     }
     return { records, response: undefined }
-  }
-
-  #getOrMake(groupId: string): Group {
-    let group = this.#groups.get(groupId)
-    if (group === undefined) {
-      group = new ClassicGroup(groupId, this.#deps.clock.nowMs())
-      this.#groups.set(groupId, group)
-    }
-    return group
   }
 }

@@ -15,17 +15,11 @@ import {
 } from '../../wire/errors.ts'
 import { type Change, UNCHANGED } from '../decision.ts'
 import type { ClassicGroup } from './classic-group.ts'
+import type { MemberClaim } from './group.ts'
 import { type Rebalance, syncError, synced } from './rebalance.ts'
 import type { GroupRecord } from './records.ts'
 
 type GroupChange = Change<GroupRecord>
-
-/** The fields with which a request identifies a group member. */
-export interface MemberClaim {
-  readonly memberId: string
-  readonly groupInstanceId: string | null
-  readonly generationId: number
-}
 
 export interface Leaver {
   readonly memberId: string

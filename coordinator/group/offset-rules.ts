@@ -3,17 +3,14 @@
  * of each other, so they may be split across batches.
  */
 import { assert } from '../../base/assert.ts'
-import type { OffsetCommitRequest } from '../../kafka/api/08-offset-commit.ts'
 import { GROUP_SUBSCRIBED_TO_TOPIC, NONE, OFFSET_METADATA_TOO_LARGE } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import type { Decision } from '../decision.ts'
-import type { ClassicGroup } from './classic-group.ts'
-import { expiryBasis, type Offsets, offsetTombstone } from './offsets.ts'
+import type { CommitTopic, Group } from './group.ts'
+import { type Offsets, offsetTombstone } from './offsets.ts'
 import type { GroupDeps } from './options.ts'
 import type { PendingOffsets } from './pending-offsets.ts'
 import type { GroupRecord } from './records.ts'
-
-export type CommitTopic = OffsetCommitRequest['topics'][number]
 
 export interface PartitionError {
   readonly partitionIndex: number
@@ -71,7 +68,7 @@ export class OffsetRules {
 
   /** Deletes the offsets of topics that the group is not subscribed to (KIP-496). */
   delete(
-    group: ClassicGroup,
+    group: Group,
     topics: readonly { name: string; partitions: readonly number[] }[],
   ): Decision<PartitionError[][], GroupRecord> {
     const records: GroupRecord[] = []
@@ -130,11 +127,11 @@ export class OffsetRules {
   }
 
   /** Returns tombstones for a group's expired offsets. `isAll` is true if no offset remains. */
-  expire(group: ClassicGroup): { records: GroupRecord[]; isAll: boolean } {
+  expire(group: Group): { records: GroupRecord[]; isAll: boolean } {
     const { expiryMs, options, probe } = this.#deps
     const offsets = this.#offsets.of(group.groupId)
     if (this.#pending.hasAny(group.groupId)) return { records: [], isAll: false }
-    const basis = expiryBasis(group)
+    const basis = group.expiryBasis()
     if (offsets.size === 0) return { records: [], isAll: true }
     if (basis === undefined) return { records: [], isAll: false }
     const nowMs = expiryMs()

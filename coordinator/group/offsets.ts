@@ -5,7 +5,6 @@
  */
 import { assert } from '../../base/assert.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
-import type { ClassicGroup } from './classic-group.ts'
 import type { OffsetCommitRecord } from './records.ts'
 
 export interface CommittedOffset {
@@ -90,25 +89,4 @@ export function offsetTombstone(
   partition: number,
 ): OffsetCommitRecord {
   return { type: 'offset-commit', group, topic, partition, value: null }
-}
-
-/**
- * Returns a function that gives the time from which an offset's retention runs, or undefined if the
- * group's offsets cannot expire now. As in Kafka, retention runs from when a group became empty. It
- * runs from the commit for standalone consumers, and for the unsubscribed topics of a stable group.
- */
-export function expiryBasis(
-  group: Pick<
-    ClassicGroup,
-    'state' | 'protocolType' | 'stateTimestampMs' | 'usesConsumerProtocol' | 'subscribedTopics'
-  >,
-): ((committed: CommittedOffset) => number) | undefined {
-  const sinceCommit = (committed: CommittedOffset) => committed.commitTimestampMs
-  if (group.protocolType === undefined) return sinceCommit
-  if (group.state === 'Empty') {
-    const { stateTimestampMs } = group
-    return stateTimestampMs === -1 ? sinceCommit : () => stateTimestampMs
-  }
-  const knowsTopics = group.usesConsumerProtocol && group.subscribedTopics !== undefined
-  return knowsTopics && group.state === 'Stable' ? sinceCommit : undefined
 }

@@ -3,6 +3,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Random } from '../../base/random.ts'
 import type { CoordinatorProbe } from '../probe.ts'
+import type { ClusterView } from './cluster-view.ts'
 
 export interface GroupOptions {
   /** group.min.session.timeout.ms, group.max.session.timeout.ms */
@@ -45,6 +46,7 @@ export interface GroupDeps {
   readonly logger: Logger
   readonly probe: CoordinatorProbe
   readonly options: GroupOptions
+  readonly cluster: ClusterView
 }
 
 /** The client details that a group needs. */

@@ -77,6 +77,12 @@ export interface GroupMetadataRecord {
 
 export type GroupRecord = OffsetCommitRecord | GroupMetadataRecord
 
+/** Returns the kind of group that a record describes. Newer kinds prefix their record types. */
+export function kindOfRecord({ type }: GroupRecord): 'classic' | 'consumer' | 'share' {
+  if (type.startsWith('consumer-')) return 'consumer'
+  return type.startsWith('share-') ? 'share' : 'classic'
+}
+
 /**
  * The value versions that Kafka 4.3 writes. An offset with an expiry time, which only OffsetCommit
  * v2 to v4 can set, needs version 1.

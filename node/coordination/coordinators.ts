@@ -29,6 +29,7 @@ import type { NodeTopics } from '../adapters/topics.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import { groupOptions, transactionOptions } from '../options.ts'
 import type { Partitions } from '../replicas/partitions.ts'
+import { ImageClusterView } from './cluster-view.ts'
 import { PartitionCoordinatorLog } from './coordinator-log.ts'
 import { coordinatorTables, tableLog } from './coordinator-tables.ts'
 import { PlacesOfTopic } from './internal-topics.ts'
@@ -44,7 +45,7 @@ export interface CoordinatorsDeps {
   readonly partitions: Partitions
   readonly topics: NodeTopics
   readonly producerIds: ProducerIds
-  readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'brokerEpoch'>
+  readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'brokerEpoch' | 'settings'>
 }
 
 /** The request context for AddPartitionsToTxn calls that a node makes on behalf of a client. */
@@ -77,6 +78,7 @@ export class Coordinators {
   readonly transactions: TransactionCoordinator
   readonly transactionCalls: TransactionCalls
   readonly tables: Tables
+  readonly cluster: ImageClusterView
   readonly #byTopic: ReadonlyMap<string, Coordinator>
 
   constructor(deps: CoordinatorsDeps) {
@@ -96,10 +98,14 @@ export class Coordinators {
       const error = await this.transactionCalls.admit(admission)
       return error === NONE ? markers.abortHanging(admission) : error
     }
+    this.cluster = new ImageClusterView(
+      () => partitions.image,
+      () => member.settings(),
+    )
     this.groups = new GroupCoordinator({
       ...common,
       options: groupOptions(settings),
-      topics: partitions,
+      cluster: this.cluster,
       places: groupPlaces,
       admit,
     })
@@ -157,7 +163,10 @@ export class Coordinators {
     })
   }
 
-  apply({ removedTopics }: MetadataDelta): void {
+  apply(delta: MetadataDelta): void {
+    const change = this.cluster.changeOf(delta)
+    if (change !== undefined) this.groups.onClusterChanged(change)
+    const { removedTopics } = delta
     if (removedTopics.length === 0) return
     const topics = removedTopics.map(({ name, id }) => ({ name, topicId: id }))
     for (const coordinator of this.#byTopic.values()) coordinator.onTopicsDeleted?.(topics)

@@ -14,6 +14,7 @@ import { Writer } from '../../../wire/writer.ts'
 import { MemoryLog, MemoryPartition } from '../../testing/memory-log.ts'
 import { GroupCoordinator } from '../group-coordinator.ts'
 import { DEFAULT_GROUP_OPTIONS, type GroupOptions } from '../options.ts'
+import { MemoryCluster } from './memory-cluster.ts'
 
 /** Encodes a consumer subscription to the given topics. */
 export function subscription(...topics: string[]): Buffer {
@@ -45,7 +46,8 @@ export interface JoinOptions extends Partial<JoinGroupRequest> {
 export class GroupWorld {
   readonly scheduler = new Scheduler()
   readonly clock = new SimClock(this.scheduler)
-  readonly topics = new Map<string, { id: string }>()
+  readonly cluster = new MemoryCluster()
+  readonly topics = this.cluster.topics
   readonly coordinator: GroupCoordinator
   readonly partitions: MemoryPartition[]
   readonly logs: MemoryLog[]
@@ -61,14 +63,13 @@ export class GroupWorld {
     const { partitionCount = 1, seed = 'groups', logger = SILENT, ...rest } = options
     this.partitions = Array.from({ length: partitionCount }, () => new MemoryPartition())
     this.logs = []
-    for (const name of ['orders', 'clicks']) this.addTopic(name)
     this.coordinator = new GroupCoordinator({
       clock: this.clock,
       turn: new Turn(this.clock),
       random: new SimRandom(seed),
       logger,
       options: { ...DEFAULT_GROUP_OPTIONS, initialRebalanceDelayMs: 0, ...rest },
-      topics: { topic: (name) => this.topics.get(name) },
+      cluster: this.cluster,
       admit: async (admission) => this.admit(admission),
       places: {
         partitionCount: () => this.partitions.length,
@@ -78,14 +79,16 @@ export class GroupWorld {
         leader: () => ({ nodeId: 1, host: 'localhost', port: 9092 }),
       },
     })
+    for (const name of ['orders', 'clicks']) this.addTopic(name)
   }
 
   /** Stands in for the transaction coordinator. */
   admit: (admission: Admission) => Promise<number> | number = () => 0
 
-  addTopic(name: string): void {
+  addTopic(name: string, partitionCount = 6): void {
     const id = Buffer.from(`${name}-${this.topics.size}`.padEnd(16).slice(0, 16))
-    this.topics.set(name, { id: id.toString('base64url') })
+    this.topics.set(name, { name, id: id.toString('base64url'), partitionCount })
+    this.coordinator.onClusterChanged({ topics: new Set([name]), areAclsChanged: false })
   }
 
   /** Takes over all partitions in a new epoch, losing any unreplicated records. */

@@ -1,0 +1,72 @@
+/** Presents the metadata image and the broker's settings to the group coordinator. */
+import { groupSettingValue } from '../../config/group-values.ts'
+import type { Settings } from '../../config/settings.ts'
+import type {
+  ClusterChange,
+  ClusterView,
+  GroupFeature,
+  TopicInfo,
+} from '../../coordinator/group/cluster-view.ts'
+import type { MetadataDelta } from '../../metadata/image/apply.ts'
+import {
+  type MetadataImage,
+  overridesOf,
+  RESOURCE,
+  type TopicImage,
+  topicById,
+} from '../../metadata/image/image.ts'
+
+export class ImageClusterView implements ClusterView {
+  readonly #image: () => MetadataImage
+  readonly #settings: () => Settings
+  /** The image at the last call of `changeOf`. */
+  #seen: MetadataImage
+
+  constructor(image: () => MetadataImage, settings: () => Settings) {
+    this.#image = image
+    this.#settings = settings
+    this.#seen = image()
+  }
+
+  topic(name: string): TopicInfo | undefined {
+    return infoOf(this.#image().topics.get(name))
+  }
+
+  topicById(id: string): TopicInfo | undefined {
+    return infoOf(topicById(this.#image(), id))
+  }
+
+  topicNames(): Iterable<string> {
+    return this.#image().topicNames.values()
+  }
+
+  featureLevel(feature: GroupFeature): number {
+    return this.#image().features.get(feature) ?? 0
+  }
+
+  groupSetting(groupId: string, name: string): string {
+    const overrides = overridesOf(this.#image(), RESOURCE.group, groupId)
+    return groupSettingValue(name, overrides, this.#settings())
+  }
+
+  /** Must be called for each delta. Returns undefined if nothing that concerns groups changed. */
+  changeOf(delta: MetadataDelta): ClusterChange | undefined {
+    const before = this.#seen
+    const image = this.#image()
+    this.#seen = image
+    const topics = new Set([...delta.createdTopics, ...delta.removedTopics].map(({ name }) => name))
+    for (const id of delta.changedPartitions.keys()) {
+      const topic = topicById(image, id)
+      if (topic === undefined) continue
+      if (topic.partitions.length !== topicById(before, id)?.partitions.length) {
+        topics.add(topic.name)
+      }
+    }
+    const areAclsChanged = image.acls !== before.acls
+    return topics.size > 0 || areAclsChanged ? { topics, areAclsChanged } : undefined
+  }
+}
+
+function infoOf(topic: TopicImage | undefined): TopicInfo | undefined {
+  return topic && { name: topic.name, id: topic.id, partitionCount: topic.partitions.length }
+}
