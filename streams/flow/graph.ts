@@ -34,6 +34,14 @@ export interface Node {
   readonly store?: Store
   /** The topic that the node writes to. */
   readonly sink?: Sink
+  /** Whether the operator needs `Keeper.pass`. By default, those with a windowed store do. */
+  readonly isTimed?: boolean
+  /**
+   * How far the timestamps of results that are emitted as time passes, such as final or unmatched
+   * results, can be behind stream time. Watermarks are held back by this much downstream of every
+   * output except 'results' and 'late'. Default: the store's `openMs`.
+   */
+  readonly lagMs?: number
   /** Instantiates the operator in a task and returns the function that receives its input. */
   open(task: TaskContext, out: Outputs): Forward
 }
@@ -76,17 +84,27 @@ export interface Keeper {
   onCommitted(): void
   /** Returns the value for a key, or undefined if there is none. */
   find(key: unknown): unknown
-  /** Advances stream time while the input is idle, which may close windows. */
+  /**
+   * Advances the operator's stream time to the task's watermark, which may close windows. It can be
+   * called after every record, so it must be cheap when nothing is due, and `toMs` may be lower than
+   * the operator's time. Records can be ahead of the watermark, so the operator must persist its
+   * time with its changes, and must not infer it from the timestamps of its entries.
+   */
   pass?(toMs: number): void
 }
 
-export type DropReason = 'null_key' | 'null_value' | 'late' | 'skipped'
+export type DropReason = 'null_key' | 'null_value' | 'late' | 'skipped' | 'unmatched' | 'retention'
 
 export interface TaskContext {
   /** The number of the input partition that this task processes. */
   readonly partition: number
   readonly undo: UndoLog
   readonly isEager: boolean
+  /**
+   * Returns the stream time to which a record with this timestamp advances the operator. It is
+   * lower than the timestamp while another input of the task is behind, and may be -1.
+   */
+  streamTime(timestampMs: number): number
   /** Produces a record as part of the next commit. */
   send(topic: string, record: ProducerRecord): void
   load(store: Store): LoadedStore

@@ -113,6 +113,10 @@ export class Task implements TaskContext {
     this.#deps.onDrop(node, reason)
   }
 
+  streamTime(timestampMs: number): number {
+    return timestampMs
+  }
+
   send(topic: string, record: ProducerRecord): void {
     this.#outputs.push({ topic, record })
   }
