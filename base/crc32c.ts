@@ -15,6 +15,7 @@ const FOLDED_FROM_BYTES = 10_000
 const ZERO_REGISTER = 0xffffffff
 const POLYNOMIAL = 0x82f63b78
 const SLICES = 8
+const RESTART_WORD = restartWord()
 
 type NativeCrc32c = (input: Uint8Array, initial: number) => number
 
@@ -43,6 +44,23 @@ export function crc32c(
   if (folder === null) return sum(buffer, start, end, previous)
   const rest = folder.fold(buffer, start, end, previous)
   return sum(rest, 0, rest.length, ZERO_REGISTER)
+}
+
+/**
+ * Returns the little-endian word which, after bytes whose CRC is `crc`, makes the checksum continue
+ * as if it had just started.
+ */
+export function wordThatRestarts(crc: number): number {
+  return ~crc ^ RESTART_WORD
+}
+
+/** Runs the register backwards by 32 bits from its starting value. */
+function restartWord(): number {
+  let register = -1
+  for (let bit = 0; bit < 32; bit++) {
+    register = register < 0 ? ((register ^ POLYNOMIAL) << 1) | 1 : register << 1
+  }
+  return register
 }
 
 function sum(buffer: Uint8Array, start: number, end: number, previous: number): number {

@@ -41,7 +41,13 @@ import {
   transactionCostBenchmark,
   transactionsBenchmark,
 } from './cluster/transactions.ts'
-import type { Benchmark, BenchmarkContext, Results } from './harness/benchmark.ts'
+import {
+  alternating,
+  type Benchmark,
+  type BenchmarkContext,
+  FRESH_WARM_SECONDS,
+  type Results,
+} from './harness/benchmark.ts'
 import { peakResidentBytes, type Run, residentBytes, runLoadProcess } from './harness/measure.ts'
 import { dropPageCache } from './harness/page-cache.ts'
 import { startSecured } from './harness/tls-server.ts'
@@ -266,7 +272,6 @@ function manyBenchmark(name: string, topics: readonly NewTopic[], inShort: boole
 /**
  * Warm-up time for a newly started server, whose first seconds are dominated by JIT compilation.
  */
-const FRESH_WARM_SECONDS = { odradek: 8, kafka: 60 }
 
 /** Produces with three replicas. The first node leads all partitions and takes all the load. */
 function replicatedBenchmark(
@@ -274,29 +279,30 @@ function replicatedBenchmark(
   part: Partial<LoadJob>,
   configs: Readonly<Record<string, string>> = SHORT_LIVED,
 ): Benchmark {
-  return {
+  return alternating({
     name,
-    startsOwnServers: true,
-    runs: 2,
-    inShort: false,
-    run: async ({ target, seconds }) => {
+    prepare: async ({ target, seconds, warmSeconds }) => {
       const group = await ServerGroup.start({ ...target.options, count: 3 })
+      const topic = nextTopic()
+      const port = group.nodes[0]!.ports.kafka
+      const job = { ...LOAD, acks: -1, ...part, topic, port, seconds, warmSeconds }
+      const pids = group.nodes.map((node) => node.pid)
       try {
-        const topic = nextTopic()
-        const warmSeconds = FRESH_WARM_SECONDS[target.options.peer]
-        const job = { ...LOAD, acks: -1, ...part, topic, seconds, warmSeconds }
         const isOurs = target.options.peer === 'odradek'
         const known = Object.entries(configs).filter(([name]) => isOurs || name !== 'flush')
         const options = { partitions: job.partitions, configs: Object.fromEntries(known) }
         await makeReplicatedTopic(group, topic, options)
-        const pids = group.nodes.map((node) => node.pid)
-        const run = await runLoadProcess({ ...job, port: group.nodes[0]!.ports.kafka }, pids)
-        return resultsOf(run, job.recordCount > 1)
-      } finally {
+        await runLoadProcess({ ...job, seconds: FRESH_WARM_SECONDS[target.options.peer] }, pids)
+      } catch (error) {
         await group.remove()
+        throw error
+      }
+      return {
+        measure: async () => resultsOf(await runLoadProcess(job, pids), job.recordCount > 1),
+        close: () => group.remove(),
       }
     },
-  }
+  })
 }
 
 /** Measures produce and fetch over TLS, with the same cipher suite for Odradek and Kafka. */
@@ -383,6 +389,10 @@ export const BENCHMARKS: readonly Benchmark[] = [
     SHORT_LIVED,
     false,
   ),
+  ...(['gzip', 'snappy', 'lz4', 'zstd'] as const).map((codec) => {
+    const job = { recordCount: 300, isJson: true, partitions: 6, connections: 6, codec }
+    return produceBenchmark(`produce-json-${codec}`, job, SHORT_LIVED, false)
+  }),
   produceBenchmark('produce-100b-8x5', { partitions: 6, connections: 8 }),
   produceBenchmark('produce-100b-1x5', {}),
   produceBenchmark('produce-100b-50x5', { partitions: 6, connections: 50 }, SHORT_LIVED, false),
@@ -436,6 +446,12 @@ export const BENCHMARKS: readonly Benchmark[] = [
     run: (context) => idleBenchmark(context, 3),
   },
   replicatedBenchmark('replicated-64k-6', { ...LARGE, partitions: 6, connections: 6 }),
+  replicatedBenchmark('replicated-16k-6', {
+    ...LARGE,
+    recordCount: 16,
+    partitions: 6,
+    connections: 6,
+  }),
   replicatedBenchmark(
     'replicated-64k-6-unsynced',
     { ...LARGE, partitions: 6, connections: 6 },

@@ -15,7 +15,7 @@ import {
 } from '../chaos-tests/cluster/processes.ts'
 import { prepareKafkaLibs } from '../chaos-tests/cluster/toolchains.ts'
 import { BENCHMARKS } from './benchmarks.ts'
-import type { Benchmark, BenchmarkContext, Results } from './harness/benchmark.ts'
+import type { Benchmark, BenchmarkContext, Prepared, Results } from './harness/benchmark.ts'
 import { calibrate, spread } from './harness/measure.ts'
 import { fillPageCache } from './harness/page-cache.ts'
 
@@ -42,6 +42,14 @@ interface Measured {
   row: string
   peer: Peer
   figures: Record<string, { median: number; min: number; max: number }>
+  error?: string
+}
+
+/** The runs of one benchmark on one system. */
+interface Side {
+  readonly context: BenchmarkContext
+  readonly seen: Results[]
+  prepared?: Prepared | undefined
   error?: string
 }
 
@@ -104,25 +112,38 @@ async function optionsOf(peer: Peer): Promise<ServerOptions> {
   return { peer, properties, kafkaLibs: await prepareKafkaLibs() }
 }
 
-/** Repeats a benchmark on one server. An error fails this benchmark, and the others still run. */
+/**
+ * Repeats a benchmark on each system in turn. An error fails the benchmark for that system, and
+ * everything else still runs.
+ */
 async function measure(
   benchmark: Benchmark,
-  context: BenchmarkContext,
+  contexts: readonly BenchmarkContext[],
   runs: number,
-): Promise<Measured> {
-  const { peer } = context.target.options
-  const seen: Results[] = []
-  const count = benchmark.startsOwnServers ? Math.min(runs, benchmark.runs ?? 1) : runs
-  try {
-    for (let i = 0; i < count; i++) seen.push(await benchmark.run(context))
-  } catch (error) {
-    return { row: benchmark.name, peer, figures: {}, error: String(error) }
+): Promise<Measured[]> {
+  const { name: row, prepare, startsOwnServers } = benchmark
+  const isRestarted = startsOwnServers && prepare === undefined
+  const count = isRestarted ? Math.min(runs, benchmark.runs ?? 1) : runs
+  const sides: Side[] = contexts.map((context) => ({ context, seen: [] }))
+  for (let i = 0; i < count; i++) {
+    for (const side of sides) {
+      if (side.error !== undefined) continue
+      try {
+        side.prepared ??= await prepare?.(side.context)
+        side.seen.push(await (side.prepared?.measure() ?? benchmark.run(side.context)))
+      } catch (error) {
+        side.error = String(error)
+      }
+    }
   }
-  const names = Object.keys(seen[0] ?? {})
-  const figures = Object.fromEntries(
-    names.map((name) => [name, spread(seen.map((run) => run[name]!))]),
-  )
-  return { row: benchmark.name, peer, figures }
+  for (const { prepared } of sides) await prepared?.close()
+  return sides.map(({ context, seen, error }) => {
+    const { peer } = context.target.options
+    if (error !== undefined) return { row, peer, figures: {}, error }
+    const names = Object.keys(seen[0] ?? {})
+    const figures = names.map((name) => [name, spread(seen.map((run) => run[name]!))])
+    return { row, peer, figures: Object.fromEntries(figures) }
+  })
 }
 
 function show(value: number): string {
@@ -186,8 +207,7 @@ async function main(): Promise<void> {
       if (needsServer) await warmUp(context, flags.warmUpSeconds[context.target.options.peer])
     }
     for (const benchmark of flags.benchmarks) {
-      for (const context of contexts) {
-        const measured = await measure(benchmark, context, flags.runs)
+      for (const measured of await measure(benchmark, contexts, flags.runs)) {
         printMeasured(measured)
         results.push(measured)
       }

@@ -8,6 +8,7 @@ import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
 import { CorruptionError, StorageError } from '../base/errors.ts'
 import { CORRUPT_MESSAGE, KAFKA_STORAGE_ERROR, NONE, OFFSET_OUT_OF_RANGE } from '../wire/errors.ts'
+import { areCrcsValid } from './format/batch-crcs.ts'
 import {
   ATTRIBUTES_AT,
   baseOffsetAt,
@@ -308,15 +309,20 @@ export class LogReader {
     if (isFirst && expected >= intactLimit) {
       throw new CorruptionError(segment.file.path, `offset ${expected} is in a corrupt range`)
     }
+    // Batches are checked one by one only to locate a CRC error.
+    // Mutation test: serve-corrupt-batch
+    const hasCrcError = !areCrcsValid(target, start, start + length)
     while (at + RECORDS_AT <= start + length && expected < intactLimit) {
       const size = batchSizeAt(target, at)
       const isWhole = size >= RECORDS_AT && at + size <= start + length
       // If the batch fits in the segment, the read merely ended inside it. Any other incomplete
       // batch has a corrupt length.
       if (!isWhole && size >= RECORDS_AT && position + size <= segment.writtenBytes) break
-      const fault = isWhole
-        ? this.#fault(segment, target, at, size, position, expected, at === start && isFirst)
-        : 'a batch has an invalid length'
+      let fault: string | undefined
+      if (!isWhole) fault = 'a batch has an invalid length'
+      else if (!segment.isPlausible(target, at, position)) fault = 'a batch header is invalid'
+      else if (hasCrcError && !isCrcValid(target, at, size)) fault = 'a batch fails its CRC'
+      else fault = this.#misplaced(segment, target, at, position, expected, at === start && isFirst)
       if (fault !== undefined) {
         this.#reportCorruption(segment, position, fault)
         if (at === start && isFirst) throw new CorruptionError(segment.file.path, fault)
@@ -351,21 +357,15 @@ export class LogReader {
     logger.error('A read found a corrupt batch', { event: 'log.corrupt_read', ...fields })
   }
 
-  /** Describes what is wrong with a complete batch, or returns undefined if it can be served. */
-  #fault(
+  /** Describes what is wrong with the offsets or the epoch of a batch, or returns undefined. */
+  #misplaced(
     segment: Segment,
     source: Buffer,
     at: number,
-    size: number,
     position: number,
     expected: number,
     isFirst: boolean,
   ): string | undefined {
-    if (!segment.isPlausible(source, at, position)) return 'a batch header is invalid'
-    // Mutation test: serve-corrupt-batch
-    if (crc32c(source, at + ATTRIBUTES_AT, at + size) !== crcAt(source, at)) {
-      return 'a batch fails its CRC'
-    }
     const baseOffset = baseOffsetAt(source, at)
     const lastOffset = baseOffset + lastOffsetDeltaAt(source, at)
     // Three cases are not out of order: a read that starts in the middle of its first batch, a gap
@@ -382,6 +382,10 @@ export class LogReader {
     }
     return undefined
   }
+}
+
+function isCrcValid(source: Buffer, at: number, size: number): boolean {
+  return crc32c(source, at + ATTRIBUTES_AT, at + size) === crcAt(source, at)
 }
 
 function wantedBytes(segment: Segment | undefined, plan: ReadPlan, limitBytes: number): number {

@@ -1,4 +1,5 @@
 /* The messages exchanged with the load generator process (load.ts). */
+import type { Codec } from '../../log/format/compression.ts'
 
 export interface LoadJob {
   /** `fetch` reads one partition per request; `consume` reads all partitions in each request. */
@@ -15,7 +16,9 @@ export interface LoadJob {
   warmSeconds: number
   recordCount: number
   valueBytes: number
-  codec: 'none' | 'lz4'
+  /** Send JSON documents of about 200 bytes instead of values of `valueBytes`. */
+  isJson?: boolean
+  codec: Codec
   acks: number
   /** The per-partition fetch size for `consume`. */
   partitionBytes: number

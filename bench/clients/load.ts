@@ -13,16 +13,13 @@ import {
   parseFetchResponse,
   produceError,
   produceFrame,
-  recordBatch,
-  sampleValues,
 } from '../../chaos-tests/cluster/frames.ts'
-import { compress } from '../../log/format/compression.ts'
 import { Consumer } from './consumer.ts'
 import type { LoadJob, LoadResult } from './load-job.ts'
+import { sampleBatch } from './sample-batches.ts'
 
 const HEAD_BYTES = 256
 const SAMPLES_MAX = 4_000_000
-const LZ4_CODEC = 3
 /** The per-partition fetch size for `fetch`. */
 const FETCH_PARTITION_BYTES = 1024 * 1024
 
@@ -82,14 +79,7 @@ class Load {
 }
 
 function buildTargets(job: LoadJob): Target[] {
-  const compressor = {
-    codec: LZ4_CODEC,
-    apply: (records: Buffer) => compress('lz4', records),
-  }
-  const batch = recordBatch({
-    values: sampleValues(job.recordCount, job.valueBytes),
-    ...(job.codec === 'lz4' ? { compress: compressor } : {}),
-  })
+  const batch = sampleBatch(job)
   return Array.from({ length: job.partitions }, (_, partition) => {
     const offset = job.fromOffset
     const batchBytes = batch.length

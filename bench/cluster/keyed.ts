@@ -9,15 +9,22 @@ import { keyedProduceFrame, produceError, recordBatch } from '../../chaos-tests/
 import { sleep } from '../../chaos-tests/cluster/processes.ts'
 import { ServerGroup } from '../../chaos-tests/cluster/server-group.ts'
 import { quantile } from '../clients/paced-sender.ts'
-import type { Benchmark, BenchmarkContext, Results } from '../harness/benchmark.ts'
+import {
+  alternating,
+  type Benchmark,
+  type BenchmarkContext,
+  FRESH_WARM_SECONDS,
+  type Prepared,
+  type Results,
+} from '../harness/benchmark.ts'
 import { cpuSecondsOf } from '../harness/measure.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
 const TOPIC = 'keyed'
 const NODES = 3
 const PERIOD_MS = 5
-/** Each run starts new servers, and a JVM needs time to compile the hot paths. */
-const WARM_SECONDS = 20
+/** Segments roll and are deleted, so that the page cache does not grow at the maximum rate. */
+const RETENTION = { 'segment.bytes': '4194304', 'retention.bytes': '4194304' }
 /** Per leader, which makes 3,000 records per second in total. */
 const RECORDS_PER_TICK = 5
 const BATCH = recordBatch({ values: [Buffer.alloc(1000, 'x')], keys: [Buffer.from('key')] })
@@ -90,27 +97,25 @@ class LeaderConnection {
   }
 }
 
-async function measure(workload: Workload, context: BenchmarkContext): Promise<Results> {
-  const { partitions, isPaced } = workload
-  const { target, seconds } = context
-  const configs = target.options.peer === 'kafka' ? {} : (workload.configs ?? {})
-  const group = await ServerGroup.start({ ...target.options, count: NODES })
-  const connections: LeaderConnection[] = []
-  let timer: NodeJS.Timeout | undefined
+/** Loads the cluster for `warmSeconds` and then measures it for `seconds`. */
+async function measure(
+  group: ServerGroup,
+  { partitions, isPaced }: Workload,
+  { seconds, warmSeconds }: { readonly seconds: number; readonly warmSeconds: number },
+): Promise<Results> {
+  const connections = group.nodes.map(({ ports }, index) => {
+    const led = Array.from({ length: partitions }, (_, i) => i).filter((i) => i % NODES === index)
+    return new LeaderConnection(ports.kafka, led, isPaced)
+  })
+  let dueMs = performance.now()
+  const tick = () => {
+    for (; dueMs <= performance.now(); dueMs += PERIOD_MS) {
+      for (const connection of connections) connection.produce(RECORDS_PER_TICK)
+    }
+  }
+  const timer = isPaced ? setInterval(tick, PERIOD_MS) : undefined
   try {
-    await makeReplicatedTopic(group, TOPIC, { partitions, configs, isSpread: true })
-    for (const [index, { ports }] of group.nodes.entries()) {
-      const led = Array.from({ length: partitions }, (_, i) => i).filter((i) => i % NODES === index)
-      connections.push(new LeaderConnection(ports.kafka, led, isPaced))
-    }
-    let dueMs = performance.now()
-    const tick = () => {
-      for (; dueMs <= performance.now(); dueMs += PERIOD_MS) {
-        for (const connection of connections) connection.produce(RECORDS_PER_TICK)
-      }
-    }
-    if (isPaced) timer = setInterval(tick, PERIOD_MS)
-    await sleep(WARM_SECONDS * 1000)
+    await sleep(warmSeconds * 1000)
     for (const connection of connections) connection.latencies = []
     const pids = group.nodes.map(({ pid }) => pid)
     const cpuBefore = cpuSecondsOf(pids)
@@ -126,8 +131,23 @@ async function measure(workload: Workload, context: BenchmarkContext): Promise<R
   } finally {
     clearInterval(timer)
     for (const connection of connections) connection.close()
-    await group.remove()
   }
+}
+
+async function prepare(workload: Workload, context: BenchmarkContext): Promise<Prepared> {
+  const { options } = context.target
+  const own = options.peer === 'kafka' ? {} : workload.configs
+  const configs = { ...own, ...(workload.isPaced ? {} : RETENTION) }
+  const group = await ServerGroup.start({ ...options, count: NODES })
+  try {
+    const { partitions } = workload
+    await makeReplicatedTopic(group, TOPIC, { partitions, configs, isSpread: true })
+    await measure(group, workload, { seconds: FRESH_WARM_SECONDS[options.peer], warmSeconds: 0 })
+  } catch (error) {
+    await group.remove()
+    throw error
+  }
+  return { measure: () => measure(group, workload, context), close: () => group.remove() }
 }
 
 const WORKLOADS: Readonly<Record<string, Workload>> = {
@@ -139,11 +159,5 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
 }
 
 export const KEYED_BENCHMARKS: readonly Benchmark[] = Object.entries(WORKLOADS).map(
-  ([name, workload]) => ({
-    name,
-    startsOwnServers: true,
-    runs: 3,
-    inShort: false,
-    run: (context) => measure(workload, context),
-  }),
+  ([name, workload]) => alternating({ name, prepare: (context) => prepare(workload, context) }),
 )

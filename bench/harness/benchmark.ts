@@ -28,4 +28,33 @@ export interface Benchmark {
   /** Whether `--short` includes this benchmark. */
   inShort: boolean
   run: (context: BenchmarkContext) => Promise<Results>
+  /** Set by `alternating`. The runner then uses this instead of `run`. */
+  prepare?: AlternatingBenchmark['prepare']
+}
+
+/** Servers that have been started and warmed up for one benchmark. */
+export interface Prepared {
+  measure(): Promise<Results>
+  close(): Promise<void>
+}
+
+/**
+ * A benchmark whose servers stay up between its runs. With a peer, both systems keep running and
+ * are loaded in turn, so that both are warm and see the same conditions.
+ */
+export interface AlternatingBenchmark {
+  name: string
+  prepare: (context: BenchmarkContext) => Promise<Prepared>
+}
+
+/** How long new servers are loaded before they are measured. A JVM compiles for about a minute. */
+export const FRESH_WARM_SECONDS = { odradek: 8, kafka: 60 }
+
+/** Turns an alternating benchmark into an entry of the benchmark list. */
+export function alternating({ name, prepare }: AlternatingBenchmark): Benchmark {
+  const run = async (context: BenchmarkContext): Promise<Results> => {
+    const prepared = await prepare(context)
+    return await prepared.measure().finally(() => prepared.close())
+  }
+  return { name, startsOwnServers: true, inShort: false, run, prepare }
 }

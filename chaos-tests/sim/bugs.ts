@@ -236,7 +236,7 @@ export const BUGS: readonly Bug[] = [
     id: 'serve-corrupt-batch',
     name: 'corrupt records are served',
     file: 'log/reader.js',
-    mutation: never,
+    mutation: value('false'),
     faults: ['flip', 'client-crash'],
   },
   {

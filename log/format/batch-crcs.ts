@@ -1,0 +1,45 @@
+/**
+ * Verifies the CRCs of consecutive batches in one pass, because a checksum call per small batch
+ * costs more than its bytes do.
+ *
+ * Each batch's CRC starts from the same register value and covers everything after its CRC field.
+ * That field is temporarily replaced with the four bytes that bring the register back to its
+ * starting value, provided that the previous batch was intact. The CRC of the whole range then
+ * equals the stored CRC of the last batch. A CRC is linear, so the error of any one batch is carried
+ * to the end; the errors of several cancel out with a probability of 2^-32.
+ */
+import { crc32c, crc32cPortable, wordThatRestarts } from '../../base/crc32c.ts'
+import { ATTRIBUTES_AT, batchSizeAt, CRC_AT, crcAt, RECORDS_AT } from './batch-layout.ts'
+
+/** Longer ranges are verified in several passes. */
+const BATCHES_PER_PASS = 1024
+const storedCrcs = new Uint32Array(BATCHES_PER_PASS)
+
+/**
+ * Whether all whole batches in buffer[start, end) match their CRCs. Anything from the first invalid
+ * or incomplete length onwards is ignored. The buffer is unchanged when this returns.
+ */
+export function areCrcsValid(buffer: Buffer, start: number, end: number): boolean {
+  const view = new DataView(buffer.buffer, buffer.byteOffset, buffer.length)
+  for (let first = start; ; ) {
+    let at = first
+    let count = 0
+    let crc = 0
+    while (count < BATCHES_PER_PASS && at + RECORDS_AT <= end) {
+      const size = batchSizeAt(buffer, at)
+      if (size < RECORDS_AT || at + size > end) break
+      const word = wordThatRestarts(crc32cPortable(buffer, at, at + CRC_AT, crc))
+      crc = crcAt(buffer, at)
+      storedCrcs[count++] = crc
+      view.setInt32(at + CRC_AT, word, true)
+      at += size
+    }
+    if (count === 0) return true
+    const isValid = crc32c(buffer, first + ATTRIBUTES_AT, at) === crc
+    for (let i = 0; i < count; i++) {
+      view.setUint32(first + CRC_AT, storedCrcs[i]!)
+      first += batchSizeAt(buffer, first)
+    }
+    if (!isValid) return false
+  }
+}
