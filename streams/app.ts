@@ -29,11 +29,19 @@ export type {
   StreamOptions,
   Sum,
   Table,
+  UpdatesOptions,
   WindowedStream,
   WindowedTable,
 } from './flow/stream.ts'
-export type { Grace, Late, SessionWindows, TimeWindows, Windowed } from './flow/windows.ts'
-export { hopping, session, tumbling } from './flow/windows.ts'
+export type {
+  Grace,
+  Late,
+  SessionWindows,
+  SlidingWindows,
+  TimeWindows,
+  Windowed,
+} from './flow/windows.ts'
+export { hopping, session, sliding, tumbling } from './flow/windows.ts'
 export type { LogFields } from './log.ts'
 export type { EachFunction, EachOptions, RecordContext, State } from './step.ts'
 export type { Topic } from './topic.ts'

@@ -2,19 +2,25 @@
  * A task's write-back cache of decoded store entries, including uncommitted changes, in front of
  * the committed store.
  *
- * Invariant: an entry is evicted only when the committed store holds the same value.
+ * Invariant: an entry is evicted only when the committed store holds the same value. After each
+ * commit, the cache is within the store's memory budget.
  */
 import { type Codec, decodeText, encodeText, string } from '../codec.ts'
-import { bytesOf, textOf } from '../partition.ts'
+import { bytesOf } from '../partition.ts'
 import { UnreadableState } from '../record-error.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
-import { CLOCK_KEY } from './layout.ts'
+import { timeAt, timeText } from './layout.ts'
 import type { Store } from './store.ts'
 import type { Undoable, UndoLog } from './undo.ts'
 
-/** The number of cached entries above which those not used recently are evicted. */
-const CELLS_MAX = 50_000
-const CELLS_KEPT = 40_000
+/** The estimated heap usage of an entry without its value, and of an empty group. */
+const CELL_BYTES = 260
+const GROUP_BYTES = 300
+/** A decoded value takes about this many times the size of its encoding. */
+const DECODED_FACTOR = 2
+/** Eviction continues until the cache is at this fraction of its budget. */
+const KEPT_FRACTION = 0.8
+const NOT_ASCII = /[\u0080-\uffff]/
 
 /** An aggregation function. */
 export interface Fold {
@@ -27,20 +33,20 @@ export interface Fold {
 /** A cached entry. Its `value` is undefined if the key does not exist. */
 export class Cell implements Undoable {
   readonly key: unknown
-  readonly group: Group
+  readonly storeKey: string
   value: unknown
   timestampMs: number
   /** Whether the entry is dirty: it has changed since it was last taken for a commit. */
   isChanged = false
-  /** The encoded key, which is computed at the entry's first commit. */
-  storeKey: string | undefined
+  /** The length of the value in the committed store, or -1 if it is not there. */
+  storedBytes = -1
   #serial = -1
   #valueBefore: unknown
   #timestampBeforeMs = 0
   #wasChanged = false
 
-  constructor(group: Group, key: unknown, value: unknown, timestampMs: number) {
-    this.group = group
+  constructor(storeKey: string, key: unknown, value: unknown, timestampMs: number) {
+    this.storeKey = storeKey
     this.key = key
     this.value = value
     this.timestampMs = timestampMs
@@ -63,18 +69,12 @@ export class Cell implements Undoable {
   }
 }
 
-/** The entries that share a key prefix in the store: one window, or a whole table. */
-export class Group {
+/** The cached entries that share a key prefix, by the rest of their store key. */
+interface Group {
   readonly prefix: string
-  readonly startMs: number
-  readonly cells = new Map<unknown, Cell>()
-  /** Whether all of the group's entries are cached. If so, they are never evicted. */
-  isWhole = false
-
-  constructor(prefix: string, startMs: number) {
-    this.prefix = prefix
-    this.startMs = startMs
-  }
+  readonly cells: Map<string, Cell>
+  /** Whether all of the group's entries are cached, so that a miss needs no read. */
+  isWhole: boolean
 }
 
 /** A change to one entry that is waiting to be committed. */
@@ -87,19 +87,16 @@ export interface Change {
   readonly kept: Kept | null
 }
 
-/** Creates the change that persists how far stream time advanced while the input was idle. */
-export function clockChange(nowMs: number): Change {
-  const kept = { value: '', timestampMs: nowMs }
-  return { key: undefined, value: undefined, timestampMs: nowMs, storeKey: CLOCK_KEY, kept }
-}
-
 export class Cells {
   readonly #store: Store
   readonly #committed: CommittedStore
   readonly #log: UndoLog
   readonly #isText: boolean
+  /** Time windows are grouped by their start, so that a hit does not have to build a store key. */
+  readonly #windows = new Map<number, Group>()
+  readonly #others: Group = { prefix: '', cells: new Map(), isWhole: false }
   #changed: Cell[] = []
-  #size = 0
+  #bytes = 0
 
   constructor(store: Store, committed: CommittedStore, log: UndoLog) {
     this.#store = store
@@ -108,11 +105,44 @@ export class Cells {
     this.#isText = store.key === string
   }
 
-  get(group: Group, key: unknown): Cell {
-    const id = this.#isText ? key : textOf(this.#store.key.encode(key))
-    const found = group.cells.get(id)
-    if (found !== undefined) return found
-    return this.#load(group, id, key)
+  /** Encodes a record key, with one character per byte. */
+  textOf(key: unknown): string {
+    if (this.#isText && typeof key === 'string' && !NOT_ASCII.test(key)) return key
+    return encodeText(this.#store.key, key)
+  }
+
+  /** Returns the row of a table. */
+  get(key: unknown): Cell {
+    return this.#in(this.#others, key)
+  }
+
+  /** Returns a key's entry in a time window. `isNew` means that the window has no entries yet. */
+  inWindow(startMs: number, key: unknown, isNew: boolean): Cell {
+    let group = this.#windows.get(startMs)
+    if (group === undefined) {
+      group = { prefix: timeText(startMs), cells: new Map(), isWhole: isNew }
+      this.#windows.set(startMs, group)
+      this.#bytes += GROUP_BYTES
+    }
+    return this.#in(group, key)
+  }
+
+  /** Returns the entry with a store key. With `isNew`, it does not exist unless it is cached. */
+  at(storeKey: string, key: unknown, isNew: boolean): Cell {
+    return this.#others.cells.get(storeKey) ?? this.#load(this.#others, storeKey, key, isNew)
+  }
+
+  /** Reads an entry without caching it. `keyText` is the record key within `storeKey`. */
+  peek(storeKey: string, keyText: string): Pick<Cell, 'key' | 'value' | 'timestampMs'> | undefined {
+    const cell =
+      this.#store.kind === 'window'
+        ? this.#windows.get(timeAt(storeKey, 0))?.cells.get(keyText)
+        : this.#others.cells.get(storeKey)
+    if (cell !== undefined) return cell.value === undefined ? undefined : cell
+    const kept = this.#committed.get(storeKey)
+    if (kept === undefined) return undefined
+    const key = this.#store.key.decode(bytesOf(keyText))
+    return { key, value: decoded(this.#store, kept.value), timestampMs: kept.timestampMs }
   }
 
   set(cell: Cell, value: unknown, timestampMs: number): void {
@@ -132,71 +162,92 @@ export class Cells {
     this.set(cell, sum ?? undefined, latestMs)
   }
 
-  /** Caches an entry that was read from the committed store. */
-  put(group: Group, keyText: string, kept: Kept): Cell {
-    const key = this.#store.key.decode(bytesOf(keyText))
-    const cell = new Cell(group, key, decoded(this.#store, kept.value), kept.timestampMs)
-    group.cells.set(this.#isText ? key : keyText, cell)
-    this.#size++
-    return cell
-  }
-
   /**
    * Returns the entries changed since the last call, in order of first change. `keyOf` returns the
    * key that downstream operators see.
    */
   take(keyOf: (cell: Cell) => unknown): Change[] {
     const taken: Change[] = []
+    const isSession = this.#store.kind === 'session'
     for (const cell of this.#changed) {
       if (!cell.isChanged) continue
       cell.isChanged = false
-      cell.storeKey ??= cell.group.prefix + textOf(this.#store.key.encode(cell.key))
       const { value, timestampMs, storeKey } = cell
+      // Each record replaces its session, and most of them never reach the store.
+      if (isSession && value === undefined && cell.storedBytes === -1) {
+        this.#evict(this.#others, storeKey, cell)
+        continue
+      }
       const kept =
         value === undefined ? null : { value: encodeText(this.#store.value, value), timestampMs }
+      this.#setStored(cell, kept)
       taken.push({ key: keyOf(cell), value, timestampMs, storeKey, kept })
     }
     this.#changed = []
     return taken
   }
 
-  /** Returns a group's entries sorted by encoded key. */
-  inOrder(group: Group): Cell[] {
-    const rows = [...group.cells.values()].map((cell) => {
-      return [textOf(this.#store.key.encode(cell.key)), cell] as const
-    })
-    return rows.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, cell]) => cell)
-  }
-
-  /** Evicts clean entries if the cache is full. Everything taken must have been committed. */
-  trim(groups: Iterable<Group>): void {
-    if (this.#size <= CELLS_MAX) return
-    for (const group of groups) {
-      if (group.isWhole) continue
-      for (const [id, cell] of group.cells) {
-        if (this.#size <= CELLS_KEPT) return
-        if (cell.isChanged) continue
-        group.cells.delete(id)
-        this.#size--
-      }
+  /**
+   * Evicts the time windows that start before `closedMs`, and the oldest entries if the cache is
+   * over its budget. Everything taken must have been committed.
+   */
+  trim(closedMs = 0): void {
+    for (const [startMs, group] of this.#windows) {
+      if (startMs >= closedMs || !this.#shrink(group, 0)) break
+      this.#forget(startMs)
+    }
+    const { cacheBytes } = this.#committed
+    if (this.#bytes <= cacheBytes) return
+    const keptBytes = cacheBytes * KEPT_FRACTION
+    this.#shrink(this.#others, keptBytes)
+    for (const [startMs, group] of this.#windows) {
+      if (this.#bytes <= keptBytes) return
+      if (this.#shrink(group, keptBytes)) this.#forget(startMs)
     }
   }
 
-  /** Accounts for the removal of a group and all its entries. */
-  forget(group: Group): void {
-    this.#size -= group.cells.size
+  /** Evicts clean entries until the cache has `toBytes`. Returns whether the group is empty. */
+  #shrink(group: Group, toBytes: number): boolean {
+    for (const [id, cell] of group.cells) {
+      if (this.#bytes <= toBytes) break
+      if (!cell.isChanged) this.#evict(group, id, cell)
+    }
+    return group.cells.size === 0
   }
 
-  #load(group: Group, id: unknown, key: unknown): Cell {
-    let kept: Kept | undefined
-    if (!group.isWhole) {
-      const text = this.#isText ? textOf(this.#store.key.encode(key)) : (id as string)
-      kept = this.#committed.get(group.prefix + text)
-    }
+  #evict(group: Group, id: string, cell: Cell): void {
+    group.cells.delete(id)
+    group.isWhole = false
+    this.#bytes -= CELL_BYTES + DECODED_FACTOR * (cell.storeKey.length + cell.storedBytes)
+  }
+
+  #forget(startMs: number): void {
+    this.#windows.delete(startMs)
+    this.#bytes -= GROUP_BYTES
+  }
+
+  #setStored(cell: Cell, kept: Kept | null | undefined): void {
+    const storedBytes = kept?.value.length ?? -1
+    this.#bytes += DECODED_FACTOR * (storedBytes - cell.storedBytes)
+    cell.storedBytes = storedBytes
+  }
+
+  #in(group: Group, key: unknown): Cell {
+    // An ASCII string is its own encoding.
+    const found = this.#isText ? group.cells.get(key as string) : undefined
+    if (found !== undefined && found.key === key) return found
+    const id = this.textOf(key)
+    return group.cells.get(id) ?? this.#load(group, id, key, group.isWhole)
+  }
+
+  #load(group: Group, id: string, key: unknown, isNew: boolean): Cell {
+    const storeKey = group.prefix + id
+    const kept = isNew ? undefined : this.#committed.get(storeKey)
     const value = kept === undefined ? undefined : decoded(this.#store, kept.value)
-    const cell = new Cell(group, key, value, kept?.timestampMs ?? -1)
+    const cell = new Cell(storeKey, key, value, kept?.timestampMs ?? -1)
     group.cells.set(id, cell)
-    this.#size++
+    this.#bytes += CELL_BYTES + DECODED_FACTOR * (storeKey.length + cell.storedBytes)
+    this.#setStored(cell, kept)
     return cell
   }
 }

@@ -4,11 +4,13 @@
  */
 
 import type { ProducerRecord } from '../../kafka/client/producer.ts'
-import type { CommittedStore, Kept } from '../state/committed-store.ts'
+import type { CommittedStore } from '../state/committed-store.ts'
 import type { Topic } from '../topic.ts'
 import type { Change } from './cells.ts'
+import type { SortedKeys } from './sorted-keys.ts'
 import type { Store } from './store.ts'
 import type { UndoLog } from './undo.ts'
+import type { LoadedWindows } from './window-clock.ts'
 
 /** Passes a record to an operator synchronously. */
 export type Forward = (key: unknown, value: unknown, timestampMs: number) => void
@@ -65,13 +67,13 @@ export interface Sink {
   readonly isOwn: boolean
 }
 
-/** A newly opened store: its committed state and the entries that must be in memory. */
+/** A newly opened store: its committed state and the indexes of its keys. */
 export interface LoadedStore {
   readonly committed: CommittedStore
-  /** The entries of windows that are still open. */
-  readonly entries: readonly (readonly [key: string, kept: Kept])[]
-  /** The operator's stream time (the highest timestamp seen), or -1 if there is none yet. */
-  readonly timeMs: number
+  /** Absent for a store without windows. */
+  readonly windows?: LoadedWindows
+  /** The index keys of the entries that are looked up by a range. */
+  readonly index?: SortedKeys
 }
 
 /** The state of a stateful operator in one task. */
@@ -91,6 +93,10 @@ export interface Keeper {
    * time with its changes, and must not infer it from the timestamps of its entries.
    */
   pass?(toMs: number): void
+  /** Whether windows have closed whose results did not fit in one step. */
+  readonly hasBacklog?: boolean
+  /** Emits more of the backlog. The task calls this as a step of its own, before any record. */
+  resume?(): void
 }
 
 export type DropReason = 'null_key' | 'null_value' | 'late' | 'skipped' | 'unmatched' | 'retention'

@@ -1,61 +1,99 @@
-/** Loads the store entries that an operator needs before it processes its first record. */
-import type { CommittedStore, Kept } from '../state/committed-store.ts'
+/**
+ * Builds the indexes that an operator needs before it processes its first record. They hold only
+ * keys, and values are read from the store on demand.
+ */
+import type { CommittedStore } from '../state/committed-store.ts'
 import type { LoadedStore } from './graph.ts'
-import { CLOCK_KEY, PREFIX, timeAt, timeText } from './layout.ts'
+import { CLOCK_KEY, indexKey, TIME_BYTES, timeAt, timeText } from './layout.ts'
+import { SortedKeys } from './sorted-keys.ts'
 import type { Store } from './store.ts'
-
-type Entry = readonly [key: string, kept: Kept]
+import { type ClockState, decodeClock } from './window-clock.ts'
 
 export async function loadStore(store: Store, committed: CommittedStore): Promise<LoadedStore> {
-  const newest = store.kind === 'table' ? undefined : await committed.last(CLOCK_KEY)
-  if (newest === undefined) return { committed, entries: [], timeMs: -1 }
-  const fromMs = Math.max(0, timeAt(newest[0], 0) - store.openMs)
-  const entries: Entry[] = []
-  // The highest timestamp seen is in one of the entries of the newest window.
-  let timeMs = committed.get(CLOCK_KEY)?.timestampMs ?? -1
-  const range = { from: timeText(fromMs), to: CLOCK_KEY }
-  for await (const entry of committed.entries(range)) {
-    entries.push(entry)
-    timeMs = Math.max(timeMs, entry[1].timestampMs)
+  if (store.kind === 'table') return { committed }
+  const index = new SortedKeys()
+  if (store.kind === 'subscriptions') {
+    for await (const [key] of committed.entries()) index.add(key)
+    return { committed, index }
   }
-  const earlier =
-    store.kind === 'session' ? await neighbours(store, committed, entries, fromMs) : []
-  return { committed, entries: [...earlier, ...entries], timeMs }
+  const newest = await committed.last(CLOCK_KEY)
+  const newestMs = newest === undefined ? -1 : timeAt(newest[0], 0)
+  const clock = await loadClock(store, committed, newestMs)
+  const due = new SortedKeys()
+  const fromMs = clock.keptFromMs ?? timeAt(clock.emittedTo, 0) - store.reachMs
+  for await (const [key] of committed.entries({ from: timeText(fromMs), to: CLOCK_KEY })) {
+    if (key >= clock.emittedTo) due.add(key)
+    if (store.kind !== 'window') index.add(indexKey(store.kind, key))
+  }
+  const windows = { clock, due, newestMs }
+  if (store.kind !== 'session') return { committed, windows, index }
+  return { committed, windows, index: await withNeighbours(store, committed, index, fromMs) }
 }
 
-/** Finds earlier sessions that a record could still merge with one of `entries`. */
-async function neighbours(
+/**
+ * Reads the store's clock. Kafka Streams and earlier releases do not maintain one, so if they wrote
+ * last, it is derived from the highest timestamp, which is in an entry of the newest window.
+ */
+async function loadClock(
+  { kind, lagMs }: Store,
+  committed: CommittedStore,
+  newestMs: number,
+): Promise<ClockState> {
+  const kept = committed.get(CLOCK_KEY)
+  const stored = decodeClock(kept)
+  if (kind === 'join' && stored !== undefined) return stored
+  let timeMs = kept?.timestampMs ?? -1
+  for await (const [, entry] of committed.entries({ from: timeText(newestMs), to: CLOCK_KEY })) {
+    timeMs = Math.max(timeMs, entry.timestampMs)
+  }
+  if (stored?.timeMs === timeMs) return stored
+  const closedMs = Math.max(stored?.closedMs ?? 0, timeMs - lagMs)
+  return { timeMs, closedMs, emittedTo: timeText(closedMs) }
+}
+
+/** Adds the sessions before `farMs` that a record could still merge with those in `index`. */
+async function withNeighbours(
   { reachMs }: Store,
   committed: CommittedStore,
-  entries: readonly Entry[],
-  endMs: number,
-): Promise<Entry[]> {
-  /** For each key, the start of the earliest session that could merge into an open one. */
-  const startsMs = new Map<string, number>()
-  const note = ([storeKey]: Entry) => {
-    const key = storeKey.slice(PREFIX.session)
-    const startMs = timeAt(storeKey, PREFIX.session / 2)
-    startsMs.set(key, Math.min(startMs, startsMs.get(key) ?? startMs))
-  }
-  entries.forEach(note)
-  let found: Entry[] = []
-  for (let toMs = endMs; toMs > 0; ) {
+  index: SortedKeys,
+  farMs: number,
+): Promise<SortedKeys> {
+  let found = index
+  for (let toMs = farMs; toMs > 0; ) {
     let fromMs = toMs
-    for (const startMs of startsMs.values()) fromMs = Math.min(fromMs, startMs - reachMs)
+    for (const key of found) fromMs = Math.min(fromMs, sessionStartMs(key) - reachMs)
     if (fromMs === toMs) break
-    fromMs = Math.max(0, fromMs)
-    const range: Entry[] = []
-    const bounds = { from: timeText(fromMs), to: timeText(toMs) }
-    for await (const entry of committed.entries(bounds)) range.push(entry)
-    // Check the latest first, because it may bring an earlier session within reach.
-    const near = range.reverse().filter((entry) => {
-      const startMs = startsMs.get(entry[0].slice(PREFIX.session))
-      const isNear = startMs !== undefined && timeAt(entry[0], 0) + reachMs >= startMs
-      if (isNear) note(entry)
-      return isNear
-    })
-    found = [...near.reverse(), ...found]
+    // At least double the range, so that a long chain of sessions takes few passes.
+    fromMs = Math.min(fromMs, 2 * toMs - farMs)
+    for await (const [key] of committed.entries({ from: timeText(fromMs), to: timeText(toMs) })) {
+      found.add(indexKey('session', key))
+    }
+    found = SortedKeys.fromSorted(mergeableSessions(found, { farMs, reachMs, expiredMs: 0 }))
     toMs = fromMs
   }
   return found
+}
+
+const sessionStartMs = (key: string): number => timeAt(key, key.length - TIME_BYTES)
+
+/**
+ * Selects the index keys of the sessions that end at or after `farMs`, and of the earlier ones that
+ * are chained to them by distances of at most `reachMs`, which one record can bridge.
+ */
+export function* mergeableSessions(
+  keys: Iterable<string>,
+  { farMs, reachMs, expiredMs }: Readonly<Record<'farMs' | 'reachMs' | 'expiredMs', number>>,
+): Generator<string> {
+  let chain: string[] = []
+  let chainPrefix = ''
+  let chainEndMs = 0
+  for (const key of keys) {
+    const prefix = key.slice(0, -2 * TIME_BYTES)
+    const endMs = timeAt(key, prefix.length)
+    if (prefix !== chainPrefix || sessionStartMs(key) > chainEndMs + reachMs) chain = []
+    if (endMs >= expiredMs) chain.push(key)
+    chainPrefix = prefix
+    chainEndMs = endMs
+    if (endMs >= farMs) yield* chain.splice(0)
+  }
 }

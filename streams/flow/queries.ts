@@ -4,9 +4,10 @@ import { partitionForKey } from '../../kafka/client/partitioner.ts'
 import { bytesOf, textOf } from '../partition.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import { type Change, decoded } from './cells.ts'
-import { CLOCK_KEY, PREFIX, timeAt, timeText } from './layout.ts'
+import { CLOCK_KEY, PREFIX, timeText } from './layout.ts'
 import type { Store } from './store.ts'
 import { isTable, nodeOf, type SessionTable, type Table, type WindowedTable } from './stream.ts'
+import { windowedKey } from './windowed-state.ts'
 import type { Windowed } from './windows.ts'
 
 /** A key and its value in a table. */
@@ -31,7 +32,7 @@ export interface TableRows<K, V> extends Queryable<K, V, V | null> {
   get(key: K): Promise<V | undefined>
 }
 
-/** Interactive queries on a table of tumbling or hopping windows. */
+/** Interactive queries on a table of tumbling, hopping or sliding windows. */
 export interface WindowRows<K, A> extends Queryable<Windowed<K>, A, A> {
   /** Returns the aggregate of one window. Throws if the key's partition is not on this instance. */
   get(key: K, startMs: number): Promise<A | undefined>
@@ -113,7 +114,7 @@ export class Queries {
     const entries = () => this.#entries(store)
     const get = (key: unknown, startMs?: number) => {
       if (store.kind === 'session') return this.#sessions(store, key)
-      const prefix = store.kind === 'window' ? timeText(startMs!) : ''
+      const prefix = store.kind === 'table' ? '' : timeText(startMs!)
       return this.#get(store, key, prefix)
     }
     return { entries, get, watch: () => this.#watch(store) }
@@ -180,11 +181,5 @@ export class Queries {
 function rowOf(store: Store, storeKey: string, kept: Kept): Row<unknown, unknown> {
   const key = store.key.decode(bytesOf(storeKey.slice(PREFIX[store.kind])))
   const value = decoded(store, kept.value)
-  if (store.kind === 'table') return { key, value }
-  const firstMs = timeAt(storeKey, 0)
-  const window =
-    store.kind === 'session'
-      ? { startMs: timeAt(storeKey, PREFIX.session / 2), endMs: firstMs }
-      : { startMs: firstMs, endMs: firstMs + store.sizeMs }
-  return { key: { key, ...window }, value }
+  return { key: store.kind === 'table' ? key : windowedKey(store, storeKey, key), value }
 }

@@ -1,8 +1,8 @@
 /**
- * Detects an incompatible change to a store's form: table, fixed-size windows or sessions. A
+ * Detects an incompatible change to a store's form: a table, a kind of window or a join. A
  * release that reused a store name for another form would add to aggregates with another meaning.
  *
- * Window and session stores write their form in a header on the first changelog record of each
+ * Stores other than tables write their form in a header on the first changelog record of each
  * commit, and compaction retains at least the last of these. A table is recognized by keys that
  * contain no timestamp.
  */
@@ -22,6 +22,9 @@ const HEADER = 'odradek.form'
 /** These strings are stored in changelogs and must not change. */
 function formOf({ kind, sizeMs }: StoreForm): string {
   if (kind === 'window') return `windows of ${sizeMs} ms`
+  if (kind === 'sliding') return `sliding windows of ${sizeMs} ms`
+  if (kind === 'join') return 'a join buffer'
+  if (kind === 'subscriptions') return 'foreign-key subscriptions'
   return kind === 'session' ? 'sessions' : 'a table'
 }
 

@@ -1,7 +1,7 @@
 /** The definition of an operator's state store. */
 import type { Codec } from '../codec.ts'
 
-export type StoreKind = 'table' | 'window' | 'session'
+export type StoreKind = 'table' | 'window' | 'sliding' | 'session' | 'join' | 'subscriptions'
 
 export interface Store {
   readonly kind: StoreKind
@@ -10,9 +10,9 @@ export interface Store {
   readonly value: Codec<unknown>
   /** The size of a fixed-size window, or 0 for other kinds of store. */
   readonly sizeMs: number
-  /** How far behind the newest window another window may still be open, or 0 for tables. */
-  readonly openMs: number
-  /** The largest distance between two sessions that one record can merge, or 0 for other stores. */
+  /** A window closes when stream time is more than this past the time in its store key. */
+  readonly lagMs: number
+  /** How far before the open windows a record can still read a closed one. */
   readonly reachMs: number
   /** How long windows are retained. Undefined means forever. */
   readonly retentionMs: number | undefined

@@ -10,10 +10,20 @@ import { checkTopicName, type Target, type Topic } from '../topic.ts'
 import type { Edge, Node, Source } from './graph.ts'
 import { filter, flatMap, map, merge, sink, source, split } from './operators.ts'
 import { aggregateSessions, type SessionFold } from './session-windows.ts'
+import { aggregateSlidingWindows } from './sliding-windows.ts'
 import type { Store, StoreKind } from './store.ts'
 import { aggregate, lookup, tableOf } from './table.ts'
 import { aggregateTimeWindows } from './time-windows.ts'
-import type { Late, SessionWindows, TimeWindows, Windowed } from './windows.ts'
+import { EVERY_UPDATE } from './updates.ts'
+import {
+  type Windows as AnyWindows,
+  type Late,
+  type SessionWindows,
+  type SlidingWindows,
+  spanOf,
+  type TimeWindows,
+  type Windowed,
+} from './windows.ts'
 
 /** An aggregation: a Kafka Streams Initializer together with its Aggregator. */
 export interface Sum<K, V, A> {
@@ -89,13 +99,13 @@ export interface Stream<K, V> {
     ...codec: NeedsCodec<A>
   ): Table<K, A>
   /** Groups the records of each key into windows, for aggregation. */
-  window(this: Keyed<K, Stream<K, V>>, windows: TimeWindows): WindowedStream<K, V>
+  window(this: Keyed<K, Stream<K, V>>, windows: TimeWindows | SlidingWindows): WindowedStream<K, V>
   window(this: Keyed<K, Stream<K, V>>, windows: SessionWindows): SessionStream<K, V>
 }
 
 type Branches<K, V> = { readonly [name: string]: (value: V, key: K) => boolean }
 
-/** A stream grouped into tumbling or hopping windows. Aggregates are per key and window. */
+/** A stream grouped into tumbling, hopping or sliding windows, for aggregation. */
 export interface WindowedStream<K, V> {
   count(name: string): WindowedTable<K, V, number>
   reduce(
@@ -121,11 +131,16 @@ export interface SessionStream<K, V> {
   ): SessionTable<K, V, A>
 }
 
+export interface UpdatesOptions {
+  /** 'record' emits every update, and 'commit' only the last one of each row before a commit. */
+  readonly every?: 'commit' | 'record'
+}
+
 /** A table that holds the latest value for each key, like a KTable. */
 export interface Table<K, V> {
   readonly name: string
   /** The stream of updates. Only the last update of each row before a commit is emitted. */
-  updates(): Stream<K, V | null>
+  updates(options?: UpdatesOptions): Stream<K, V | null>
   /** Exists only for type inference and is undefined at run time. */
   readonly row?: (key: K) => V
 }
@@ -133,7 +148,7 @@ export interface Table<K, V> {
 interface Windows<K, V, A, U> {
   readonly name: string
   /** The stream of intermediate results: the last update of each window and key before a commit. */
-  updates(): Stream<Windowed<K>, U>
+  updates(options?: UpdatesOptions): Stream<Windowed<K>, U>
   /** Emits each result once, when its window closes. */
   final(): Stream<Windowed<K>, A>
   /** The stream of late records, which arrived after their window had closed. */
@@ -142,7 +157,7 @@ interface Windows<K, V, A, U> {
   readonly row?: (key: K) => A
 }
 
-/** The result of aggregating over tumbling or hopping windows. */
+/** The result of aggregating over tumbling, hopping or sliding windows. */
 export interface WindowedTable<K, V, A> extends Windows<K, V, A, A> {
   /** Exists only for type inference and is undefined at run time. */
   readonly kind?: 'time'
@@ -168,7 +183,7 @@ export interface StreamOptions {
 }
 
 const HOUR_MS = 3_600_000
-const FOR_EVER = { sizeMs: 0, openMs: 0, reachMs: 0, retentionMs: undefined }
+const FOR_EVER = { sizeMs: 0, lagMs: 0, reachMs: 0, retentionMs: undefined }
 
 type AnyStream = Stream<unknown, unknown>
 type AnyCodec = Codec<unknown>
@@ -261,13 +276,15 @@ export class Flow {
         const store = this.#store('table', name, keyed(name), codec)
         return this.#tableOf(this.#add(aggregate(from, store, fold)), store.key, codec)
       }, value),
-      window: (windows: TimeWindows | SessionWindows) => {
+      window: (windows: AnyWindows) => {
         return this.#sums((name, fold, codec) => {
           const store = { ...this.#store('table', name, keyed(name), codec), ...spanOf(windows) }
           const made =
             windows.kind === 'time'
               ? aggregateTimeWindows(from, store, windows, fold)
-              : aggregateSessions(from, store, windows, fold as SessionFold)
+              : windows.kind === 'sliding'
+                ? aggregateSlidingWindows(from, store, fold)
+                : aggregateSessions(from, store, windows, fold as SessionFold)
           return this.#windowsOf(this.#add(made), store.key, codec)
         }, value)
       },
@@ -289,7 +306,10 @@ export class Flow {
   }
 
   #tableOf(node: Node, key: AnyCodec, value: AnyCodec): Table<unknown, unknown> {
-    const table = { name: node.store!.name, updates: () => this.#streamOf(node, key, value) }
+    const table = {
+      name: node.store!.name,
+      updates: (options?: UpdatesOptions) => this.#streamOf(node, key, value, portOf(options)),
+    }
     edges.set(table, { node, port: 'results' })
     kept.add(table)
     return table
@@ -298,7 +318,8 @@ export class Flow {
   #windowsOf(node: Node, key: AnyCodec, value: AnyCodec) {
     const windows = {
       name: node.store!.name,
-      updates: () => this.#streamOf(node, plainJson, value),
+      updates: (options?: UpdatesOptions) =>
+        this.#streamOf(node, plainJson, value, portOf(options)),
       final: () => this.#streamOf(node, plainJson, value, 'final'),
       late: () => this.#streamOf(node, key, undefined, 'late'),
     }
@@ -364,17 +385,10 @@ function idleOf({ source: from, inputs }: Node): number | undefined {
   return inputs.map(({ node }) => idleOf(node)).find((idleMs) => idleMs !== undefined)
 }
 
-function spanOf(
-  windows: TimeWindows | SessionWindows,
-): Pick<Store, 'kind' | 'sizeMs' | 'openMs' | 'reachMs' | 'retentionMs'> {
-  const { graceMs, retentionMs } = windows
-  if (windows.kind === 'time') {
-    const { sizeMs } = windows
-    return { kind: 'window', sizeMs, openMs: sizeMs + graceMs, reachMs: 0, retentionMs }
-  }
-  const { gapMs } = windows
-  const reachMs = 2 * gapMs
-  return { kind: 'session', sizeMs: 0, openMs: gapMs + graceMs + reachMs, reachMs, retentionMs }
+function portOf({ every = 'commit' }: UpdatesOptions = {}): string {
+  if (every === 'record') return EVERY_UPDATE
+  if (every === 'commit') return 'results'
+  throw new UserError(`every must be 'commit' or 'record', not '${every}'`)
 }
 
 function readTwice(app: string, topic: string): UserError {

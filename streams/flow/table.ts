@@ -1,49 +1,65 @@
 /** Table operators: tables read from a topic, aggregations by key, and stream-table joins. */
-import { Cells, type Change, type Fold, Group } from './cells.ts'
-import type { Edge, Forward, Keeper, Node, Source, TaskContext } from './graph.ts'
+import { type Cell, Cells, type Change, type Fold } from './cells.ts'
+import type { Edge, Forward, Keeper, Node, Outputs, Source, TaskContext } from './graph.ts'
 import type { Store } from './store.ts'
+import { Updates } from './updates.ts'
 
-/** Forwards changes downstream, with a null value (a tombstone) for each deleted row. */
-export function forwardAll(changes: readonly Change[], results: Forward | undefined): void {
-  if (results === undefined) return
-  for (const { key, value, timestampMs } of changes) results(key, value ?? null, timestampMs)
+/** The output of a table that has a `RowChange` for every update. */
+export const ROW_CHANGES = 'row changes'
+
+/** The value of a row before and after an update. Undefined means that there is no row. */
+export interface RowChange {
+  readonly before: unknown
+  readonly after: unknown
 }
 
-class Rows implements Keeper {
+export class Rows implements Keeper {
   readonly #cells: Cells
-  readonly #all = new Group('', 0)
-  readonly #isEager: boolean
-  readonly #results: Forward | undefined
+  readonly #updates: Updates
+  readonly #rowChanges: Forward | undefined
 
-  constructor(task: TaskContext, store: Store, results: Forward | undefined) {
+  constructor(task: TaskContext, store: Store, out: Outputs) {
     this.#cells = new Cells(store, task.load(store).committed, task.undo)
-    this.#isEager = task.isEager
-    this.#results = results
+    this.#updates = new Updates(task, out)
+    this.#rowChanges = out(ROW_CHANGES)
   }
 
   find(key: unknown): unknown {
-    return this.#cells.get(this.#all, key).value
+    return this.#cells.get(key).value
+  }
+
+  /** Returns a row with its timestamp. The value is undefined if there is no row. */
+  row(key: unknown): Pick<Readonly<Cell>, 'value' | 'timestampMs'> {
+    return this.#cells.get(key)
   }
 
   set(key: unknown, value: unknown, timestampMs: number): void {
-    this.#cells.set(this.#cells.get(this.#all, key), value, timestampMs)
-    if (this.#isEager) this.#results?.(key, value ?? null, timestampMs)
+    const cell = this.#cells.get(key)
+    const before = cell.value
+    this.#cells.set(cell, value, timestampMs)
+    this.#forward(key, before, cell)
   }
 
   add(fold: Fold, key: unknown, value: unknown, timestampMs: number): void {
-    const cell = this.#cells.get(this.#all, key)
+    const cell = this.#cells.get(key)
+    const before = cell.value
     this.#cells.add(cell, fold, value, timestampMs)
-    if (this.#isEager) this.#results?.(key, cell.value ?? null, cell.timestampMs)
+    this.#forward(key, before, cell)
   }
 
   take(): readonly Change[] {
     const changes = this.#cells.take(({ key }) => key)
-    if (!this.#isEager) forwardAll(changes, this.#results)
+    this.#updates.flush(changes)
     return changes
   }
 
   onCommitted(): void {
-    this.#cells.trim([this.#all])
+    this.#cells.trim()
+  }
+
+  #forward(key: unknown, before: unknown, { value: after, timestampMs }: Cell): void {
+    this.#updates.immediate?.(key, after ?? null, timestampMs)
+    this.#rowChanges?.(key, { before, after } satisfies RowChange, timestampMs)
   }
 }
 
@@ -55,7 +71,7 @@ export function aggregate(input: Edge, store: Store, fold: Fold): Node {
     inputs: [input],
     store,
     open(task, out) {
-      const rows = new Rows(task, store, out('results'))
+      const rows = new Rows(task, store, out)
       task.keep(node, rows)
       return (key, value, timestampMs) => {
         if (value === null) task.drop(node, 'null_value')
@@ -75,7 +91,7 @@ export function tableOf(source: Source, store: Store): Node {
     source,
     store,
     open(task, out) {
-      const rows = new Rows(task, store, out('results'))
+      const rows = new Rows(task, store, out)
       task.keep(node, rows)
       return (key, value, timestampMs) => rows.set(key, value ?? undefined, timestampMs)
     },

@@ -56,6 +56,7 @@ export class Task implements TaskContext {
   readonly #entrances = new Map<Node, Forward>()
   readonly #formHeaders: ReadonlyMap<Store, ConsumedRecord['headers']>
   #outputs: Output[] = []
+  #hasResumed = false
   /** The monotonic time since which there has been no record to process. */
   #restingSinceMs: number | undefined
   /** The cached wall-clock time, which suffices to validate timestamps that are not ahead of it. */
@@ -123,6 +124,7 @@ export class Task implements TaskContext {
 
   /** Processes the next record. Returns false if there is none or an earlier one may yet arrive. */
   step(): boolean | Failure {
+    if (this.#resume()) return true
     const input = this.#next()
     if (input === undefined) {
       this.#restingSinceMs ??= this.#deps.monotonicMs()
@@ -145,9 +147,21 @@ export class Task implements TaskContext {
     return true
   }
 
+  /** Emits more results of closed windows, if any are waiting. Operator errors propagate. */
+  #resume(): boolean {
+    for (const keeper of this.#keepers.values()) {
+      if (keeper.hasBacklog !== true) continue
+      this.undo.begin()
+      this.#hasResumed = true
+      keeper.resume!()
+      return true
+    }
+    return false
+  }
+
   /** Whether there is output that has not been taken yet. */
   get hasOutputs(): boolean {
-    return this.#outputs.length > 0
+    return this.#outputs.length > 0 || this.#hasResumed
   }
 
   /** Advances stream time if the inputs have been idle long enough. Operator errors propagate. */
@@ -176,6 +190,7 @@ export class Task implements TaskContext {
     }
     const outputs = this.#outputs
     this.#outputs = []
+    this.#hasResumed = false
     for (const input of this.inputs) {
       input.doneCount = 0
       input.committedTo = input.nextOffset

@@ -1,6 +1,7 @@
-/** Window definitions: tumbling, hopping and session windows. */
+/** Window definitions: tumbling, hopping, sliding and session windows, and join windows. */
 import { UserError } from '../../base/errors.ts'
 import { type Duration, durationMs } from '../duration.ts'
+import type { Store } from './store.ts'
 
 /** Fixed-size windows, tumbling or hopping. Each starts at a multiple of `advanceMs`. */
 export interface TimeWindows {
@@ -8,6 +9,14 @@ export interface TimeWindows {
   readonly sizeMs: number
   readonly advanceMs: number
   /** The grace period for out-of-order records, measured in stream time. */
+  readonly graceMs: number
+  readonly retentionMs: number
+}
+
+/** Windows that cover [start, start + `sizeMs`] and are aligned to the records of a key. */
+export interface SlidingWindows {
+  readonly kind: 'sliding'
+  readonly sizeMs: number
   readonly graceMs: number
   readonly retentionMs: number
 }
@@ -24,7 +33,7 @@ export interface SessionWindows {
 export interface Windowed<K> {
   readonly key: K
   readonly startMs: number
-  /** Exclusive for time windows. For a session, this is the timestamp of its last record. */
+  /** Exclusive for tumbling and hopping windows, and inclusive for the other kinds. */
   readonly endMs: number
 }
 
@@ -67,11 +76,62 @@ export function hopping(
   return { kind: 'time', sizeMs, advanceMs, graceMs, retentionMs: kept(options, sizeMs + graceMs) }
 }
 
+/**
+ * Defines sliding windows (KIP-450): one for each distinct set of a key's records that are at most
+ * `size` apart. They answer questions such as "were there four in any five minutes?".
+ */
+export function sliding(size: Duration, options: Grace): SlidingWindows {
+  const sizeMs = wholeMs('the window size', size, 1)
+  const graceMs = wholeMs('grace', options.grace, 0)
+  return { kind: 'sliding', sizeMs, graceMs, retentionMs: kept(options, sizeMs + graceMs) }
+}
+
 /** Defines session windows, which end when a key has had no records for `gap`. */
 export function session(gap: Duration, options: Grace): SessionWindows {
   const gapMs = wholeMs('the session gap', gap, 1)
   const graceMs = wholeMs('grace', options.grace, 0)
   return { kind: 'session', gapMs, graceMs, retentionMs: kept(options, gapMs + graceMs) }
+}
+
+export type Windows = TimeWindows | SlidingWindows | SessionWindows
+export type Span = Pick<Store, 'kind' | 'sizeMs' | 'lagMs' | 'reachMs' | 'retentionMs'>
+
+/** Returns the properties of a store that follow from its windows. */
+export function spanOf(windows: Windows): Span {
+  const { graceMs, retentionMs } = windows
+  if (windows.kind === 'session') {
+    const { gapMs } = windows
+    return { kind: 'session', sizeMs: 0, lagMs: gapMs + graceMs, reachMs: 2 * gapMs, retentionMs }
+  }
+  const { sizeMs } = windows
+  if (windows.kind === 'sliding') {
+    return { kind: 'sliding', sizeMs, lagMs: sizeMs + graceMs, reachMs: 2 * sizeMs, retentionMs }
+  }
+  // The last timestamp in a time window is one less than its end.
+  return { kind: 'window', sizeMs, lagMs: sizeMs - 1 + graceMs, reachMs: 0, retentionMs }
+}
+
+/** How far apart in time the records of a stream-stream join may be. */
+export interface JoinWindow {
+  /** How long before the left record the right record may be. Default: 0. */
+  readonly before?: Duration
+  /** How long after the left record the right record may be. Default: 0. */
+  readonly after?: Duration
+  /** How long to wait for out-of-order records, measured in stream time. */
+  readonly grace: Duration
+}
+
+export type JoinBounds = Readonly<Record<'beforeMs' | 'afterMs' | 'graceMs', number>>
+
+export function joinBoundsOf({ before, after, grace }: JoinWindow): JoinBounds {
+  if (before === undefined && after === undefined) {
+    throw new UserError("a join window needs before or after, as in { after: '10m', grace: '1m' }")
+  }
+  return {
+    beforeMs: wholeMs('before', before ?? 0, 0),
+    afterMs: wholeMs('after', after ?? 0, 0),
+    graceMs: wholeMs('grace', grace, 0),
+  }
 }
 
 function kept({ retention }: Grace, leastMs: number): number {

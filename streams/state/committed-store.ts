@@ -18,6 +18,8 @@ export interface KeyRange {
 }
 
 export interface CommittedStore {
+  /** The memory budget, in bytes, for an operator's cache of this store's decoded entries. */
+  readonly cacheBytes: number
   /** Reads synchronously, so that processing a record never has to wait. */
   get(key: string): Kept | undefined
   /** Iterates over entries in byte order of their keys. */

@@ -109,6 +109,10 @@ export class DiskStore implements CommittedStore {
     this.#scheduleTouch()
   }
 
+  get cacheBytes(): number {
+    return this.#deps.memory.share()
+  }
+
   get isLost(): boolean {
     return this.#isLost
   }

@@ -1,7 +1,10 @@
 /** An in-memory store of committed state, used in tests and when no disk is available. */
 import type { CommittedStore, Kept, KeyRange } from './committed-store.ts'
 
+const CACHE_BYTES = 4 * 1024 * 1024
+
 export class MemoryStore implements CommittedStore {
+  readonly cacheBytes = CACHE_BYTES
   readonly #kept = new Map<string, Kept>()
   /** The sorted keys, which may include deleted ones. Undefined until the order is first needed. */
   #sorted: readonly string[] | undefined

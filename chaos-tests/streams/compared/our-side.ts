@@ -14,6 +14,7 @@ import {
   type WindowedTable,
 } from '../../../streams/app.ts'
 import type { Part } from '../../../streams/flow/graph.ts'
+import { CLOCK_IN_CHANGELOG } from '../../../streams/flow/layout.ts'
 import { type Driver, driver } from '../../../streams/testing/driver.ts'
 import type { InputRecord, Operator, Outcome, Topology, Written } from './topology.ts'
 
@@ -211,6 +212,8 @@ export function hasCrossing(topology: Topology): boolean {
 /** A wall-clock time far from all record timestamps. */
 const START_MS = 10_000_000
 const LATER_MS = 50
+/** The key of the changelog entry with a store's clock, which Kafka Streams does not have. */
+const CLOCK = Buffer.from(CLOCK_IN_CHANGELOG, 'latin1').toString('base64')
 
 export async function runOurs(topology: Topology): Promise<Outcome> {
   let mustFail = false
@@ -241,7 +244,7 @@ export async function runOurs(topology: Topology): Promise<Outcome> {
   }
   for (const { store } of built.parts.flatMap((part) => part.stores)) {
     const { name, changelog, isCopy } = store!
-    if (!isCopy) changelogs[name] = written(d, changelog)
+    if (!isCopy) changelogs[name] = written(d, changelog).filter(([key]) => key !== CLOCK)
     const rows: [string, string][] = []
     for await (const { key, value } of d.stores[name]!.entries()) {
       rows.push([textOf(key), textOf(value)])

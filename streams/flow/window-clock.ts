@@ -1,0 +1,170 @@
+/**
+ * Tracks the stream time of a windowed store, which of its windows have closed, and which closed
+ * windows still have a result to emit. Every store key begins with a time (a window's start, a
+ * session's end or a record's timestamp), and its window is closed if that is before `closedMs`.
+ *
+ * Invariant: `closedMs` never decreases. It is persisted instead of being derived from the grace
+ * period, so a release that changes `grace` neither reopens a window nor skips its result.
+ */
+import type { CommittedStore, Kept } from '../state/committed-store.ts'
+import type { Change } from './cells.ts'
+import { KeyIndex } from './key-index.ts'
+import { CLOCK_KEY, timeAt, timeText } from './layout.ts'
+import type { SortedKeys } from './sorted-keys.ts'
+import { OperatorTime, type UndoLog } from './undo.ts'
+
+/**
+ * The most results that one step emits when windows close. The rest follow in later steps, so that
+ * the task can commit in between and their number does not determine its memory.
+ */
+export const RESULTS_PER_STEP = 1000
+
+/** The persisted state of a clock. */
+export interface ClockState {
+  /** The highest timestamp seen, or -1 if there is none yet. */
+  readonly timeMs: number
+  readonly closedMs: number
+  /** The results of all store keys before this one have been emitted. */
+  readonly emittedTo: string
+  /** For a join buffer, the highest timestamp of its own records. */
+  readonly newestMs?: number
+  /** For a join buffer, the time before which no record is needed any more. */
+  readonly keptFromMs?: number
+}
+
+/** What a windowed operator needs from its store when it opens. */
+export interface LoadedWindows {
+  readonly clock: ClockState
+  /** The store keys of the windows whose results have not been emitted. */
+  readonly due: SortedKeys
+  /** The highest time at the beginning of a store key, or -1 if the store is empty. */
+  readonly newestMs: number
+}
+
+/** Returns undefined for the entry of an earlier release, which has only a timestamp. */
+export function decodeClock(kept: Kept | undefined): ClockState | undefined {
+  if (kept === undefined || kept.value === '') return undefined
+  const state = JSON.parse(kept.value) as ClockState
+  return { ...state, emittedTo: Buffer.from(state.emittedTo, 'base64').toString('latin1') }
+}
+
+function encodeClock(state: ClockState): string {
+  const emittedTo = Buffer.from(state.emittedTo, 'latin1').toString('base64')
+  return JSON.stringify({ ...state, emittedTo })
+}
+
+export class WindowClock {
+  readonly #lagMs: number
+  readonly #time: OperatorTime
+  readonly #closed: OperatorTime
+  /** The store keys whose results have not been emitted. Undefined if nothing consumes them. */
+  readonly #due: KeyIndex | undefined
+  /** No key in `#due` begins with an earlier time. */
+  #firstDueMs = 0
+  readonly #undo: UndoLog
+  #taken: string
+
+  /** A window closes when stream time is more than `lagMs` past the time in its store key. */
+  constructor(undo: UndoLog, lagMs: number, state: ClockState, due: SortedKeys | undefined) {
+    this.#undo = undo
+    this.#lagMs = lagMs
+    this.#time = new OperatorTime(undo, state.timeMs)
+    this.#closed = new OperatorTime(undo, state.closedMs)
+    this.#due = due === undefined ? undefined : new KeyIndex(undo, due)
+    this.#taken = encodeClock(state)
+  }
+
+  get nowMs(): number {
+    return this.#time.nowMs
+  }
+
+  get closedMs(): number {
+    return this.#closed.nowMs
+  }
+
+  /** The results of all windows before this time have been emitted. */
+  get emittedToMs(): number {
+    const next = this.nextClosed()
+    return next === undefined ? this.closedMs : timeAt(next, 0)
+  }
+
+  advance(toMs: number): void {
+    this.#time.advance(toMs)
+    this.#closed.advance(this.#time.nowMs - this.#lagMs)
+  }
+
+  /** Whether a result would be due if stream time advanced to `toMs`. */
+  wouldClose(toMs: number): boolean {
+    return this.#firstBefore(Math.max(this.closedMs, toMs - this.#lagMs)) !== undefined
+  }
+
+  /** Registers an open window, whose result is due when it closes. */
+  watch(storeKey: string): void {
+    if (this.#due?.add(storeKey) !== true) return
+    this.#firstDueMs = Math.min(this.#firstDueMs, timeAt(storeKey, 0))
+  }
+
+  unwatch(storeKey: string): void {
+    if (this.#due === undefined) return
+    this.#due.delete(storeKey)
+    this.#undo.add(this)
+  }
+
+  /** Called when a key returns to `#due`. */
+  undo(): void {
+    this.#firstDueMs = 0
+  }
+
+  /** Returns the first closed window whose result has not been emitted. */
+  nextClosed(): string | undefined {
+    return this.#firstBefore(this.closedMs)
+  }
+
+  /** Passes closed windows to `emit` in the order of their store keys, up to the limit per step. */
+  emitClosed(emit: (storeKey: string) => void): void {
+    for (let count = 0; count < RESULTS_PER_STEP; count++) {
+      const next = this.nextClosed()
+      if (next === undefined) return
+      this.unwatch(next)
+      emit(next)
+    }
+  }
+
+  /** Appends the change that persists the clock, if it has moved since the last call. */
+  take(changes: Change[], join?: Pick<ClockState, 'newestMs' | 'keptFromMs'>): Change[] {
+    const { nowMs: timeMs, closedMs } = this
+    const emittedTo = this.nextClosed() ?? timeText(closedMs)
+    const value = encodeClock({ timeMs, closedMs, emittedTo, ...join })
+    if (timeMs < 0 || value === this.#taken) return changes
+    this.#taken = value
+    const kept = { value, timestampMs: timeMs }
+    const storeKey = CLOCK_KEY
+    changes.push({ key: undefined, value: undefined, timestampMs: timeMs, storeKey, kept })
+    return changes
+  }
+
+  #firstBefore(limitMs: number): string | undefined {
+    if (this.#due === undefined || this.#firstDueMs >= limitMs) return undefined
+    const first = this.#due.keys.first()
+    this.#firstDueMs = first === undefined ? Number.POSITIVE_INFINITY : timeAt(first, 0)
+    return this.#firstDueMs < limitMs ? first : undefined
+  }
+}
+
+/** Deletes the expired entries of a store. It does so in bulk, because a deletion scans caches. */
+export class Expiry {
+  readonly #committed: CommittedStore
+  readonly #stepMs: number
+  #doneMs = 0
+
+  constructor(committed: CommittedStore, stepMs: number) {
+    this.#committed = committed
+    this.#stepMs = stepMs
+  }
+
+  dropBefore(timeMs: number): void {
+    if (timeMs - this.#doneMs < this.#stepMs) return
+    this.#doneMs = timeMs
+    this.#committed.dropBefore(timeText(timeMs))
+  }
+}
