@@ -5,13 +5,15 @@ import { realClock } from '../base/real/clock.ts'
 import { RealNetwork } from '../base/real/network.ts'
 import { realRandom } from '../base/real/random.ts'
 import type { TlsTrust } from '../base/real/tls.ts'
+import { awaitBrokers } from '../kafka/client/bootstrap.ts'
 import { Cluster } from '../kafka/client/cluster.ts'
 import type { SaslCredentials } from '../kafka/client/connection.ts'
 import { clientIdentity } from '../security/client-identity.ts'
 import { checkKeysUrl } from '../security/issuer-keys.ts'
 import { KeyStoreError } from '../security/key-store.ts'
 import { tokenSupplier } from '../security/token-source.ts'
-import type { Login, OAuthLogin, StartOptions, TlsOptions } from './app.ts'
+import type { ConnectionOptions, Login, OAuthLogin, TlsOptions } from './connection-options.ts'
+import { durationMs } from './duration.ts'
 
 /** Contains only plain values, so that it can be passed to a worker thread. */
 export interface Access {
@@ -19,17 +21,24 @@ export interface Access {
   readonly bootstrap: readonly string[]
   readonly trust: TlsTrust | undefined
   readonly login: Required<Login> | OAuthLogin | undefined
+  readonly connectTimeoutMs: number
 }
 
 const REQUEST_TIMEOUT_MS = 15_000
-const ADDRESS = /^(\[[0-9a-fA-F:]+\]|[^\s:]+):\d{1,5}$/
+const CONNECT_TIMEOUT = '30s'
+const ADDRESS = /^(\[[0-9a-fA-F:.]+(%[\w.-]+)?\]|[^\s:]+):\d{1,5}$/
 const MECHANISMS: readonly Login['mechanism'][] = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN']
 
 /**
  * Validates the connection options. Throws UserError, whose message never includes the password.
  */
-export function accessOf(clientId: string, { brokers, tls, login }: StartOptions): Access {
+export function accessOf(clientId: string, options: ConnectionOptions): Access {
+  const { brokers, tls, sasl, login = sasl, connectTimeout = CONNECT_TIMEOUT } = options
+  if (sasl !== undefined && login !== sasl) {
+    throw new UserError('sasl and login are two names for the same option; use only sasl')
+  }
   return {
+    connectTimeoutMs: durationMs(connectTimeout),
     clientId,
     bootstrap: addressesOf(brokers),
     trust: trustOf(tls),
@@ -49,6 +58,21 @@ export function clusterOf({ clientId, bootstrap, trust, login }: Access): Cluste
   )
 }
 
+/**
+ * Waits until a broker is up, or for the connect timeout. `onWaiting` receives a message for the
+ * user if none is up yet. Failures are left for the first request to report.
+ */
+export async function untilBrokerIsUp(
+  cluster: Cluster,
+  { bootstrap, connectTimeoutMs }: Access,
+  onWaiting: (message: string) => void,
+): Promise<void> {
+  await awaitBrokers(cluster, connectTimeoutMs, () => {
+    const at = bootstrap.join(',')
+    onWaiting(`no broker is reachable at ${at}; waiting up to ${connectTimeoutMs / 1000} s for one`)
+  })
+}
+
 function clientLoginOf(login: Required<Login> | OAuthLogin): SaslCredentials {
   if (login.mechanism !== 'OAUTHBEARER') return { ...login, random: realRandom }
   const readText = (path: string) => readFileSync(path, 'utf8')
@@ -61,10 +85,12 @@ function addressesOf(brokers: string | readonly string[]): string[] {
   const addresses = given.map((one) => one.trim())
   const invalid = addresses.find((address) => !ADDRESS.test(address))
   if (invalid === undefined && addresses.length > 0) return addresses
-  throw new UserError(`brokers must be a list of 'HOST:PORT', not '${invalid ?? ''}'`)
+  throw new UserError(
+    `brokers must be a list of 'HOST:PORT' or '[IPV6]:PORT', not '${invalid ?? ''}'`,
+  )
 }
 
-function trustOf(tls: StartOptions['tls'] = false): TlsTrust | undefined {
+function trustOf(tls: ConnectionOptions['tls'] = false): TlsTrust | undefined {
   if (typeof tls === 'boolean')
     return tls ? { authorities: undefined, checksHost: true } : undefined
   const identity = identityOf(tls)
@@ -95,7 +121,7 @@ function oauthLoginOf(login: OAuthLogin): OAuthLogin {
   if ('tokenEndpoint' in login && isText(login.clientId) && isText(login.clientSecret)) {
     const { tokenEndpoint, clientId, clientSecret, scope } = login
     const fault = checkKeysUrl(tokenEndpoint)
-    if (fault !== undefined) throw new UserError(`login.tokenEndpoint ${fault}`)
+    if (fault !== undefined) throw new UserError(`sasl.tokenEndpoint ${fault}`)
     return { mechanism, tokenEndpoint, clientId, clientSecret, ...(scope && { scope }) }
   }
   throw new UserError(
@@ -105,8 +131,8 @@ function oauthLoginOf(login: OAuthLogin): OAuthLogin {
 }
 
 function loginOf({ user, password, mechanism = 'SCRAM-SHA-512' }: Login): Required<Login> {
-  if (!user || !password) throw new UserError('login requires both a user and a password')
+  if (!user || !password) throw new UserError('sasl requires both a user and a password')
   if (MECHANISMS.includes(mechanism)) return { user, password, mechanism }
   const expected = [...MECHANISMS, 'OAUTHBEARER'].join(', ')
-  throw new UserError(`login.mechanism must be one of ${expected}, not '${mechanism}'`)
+  throw new UserError(`sasl.mechanism must be one of ${expected}, not '${mechanism}'`)
 }

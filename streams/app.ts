@@ -8,6 +8,7 @@
  */
 
 import { UserError } from '../base/errors.ts'
+import type { ConnectionOptions } from './connection-options.ts'
 import type { Duration } from './duration.ts'
 import { describe } from './flow/describe.ts'
 import { type Part, partsOf } from './flow/graph.ts'
@@ -19,6 +20,7 @@ import { checkTopicName, type Topic } from './topic.ts'
 
 export type { Codec } from './codec.ts'
 export { json, string } from './codec.ts'
+export type { ConnectionOptions, Login, OAuthLogin, TlsOptions } from './connection-options.ts'
 export type { Duration } from './duration.ts'
 export type { Row, SessionRows, TableRows, WindowRows } from './flow/queries.ts'
 export type {
@@ -65,51 +67,8 @@ export interface Builder {
   table<K, V>(name: string, from: Topic<K, V>, options?: StreamOptions): Table<K, V>
 }
 
-/** SASL credentials. */
-export interface Login {
-  readonly user: string
-  readonly password: string
-  /**
-   * Default: 'SCRAM-SHA-512'. 'PLAIN' sends the password in clear text, so use it only with TLS.
-   */
-  readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN'
-}
-
-/**
- * OAUTHBEARER credentials: a fixed token, a file that is read for each authentication, or the OAuth
- * client credentials with which tokens are requested from an identity provider.
- */
-export type OAuthLogin = { readonly mechanism: 'OAUTHBEARER' } & (
-  | { readonly token: string }
-  | { readonly tokenFile: string }
-  | {
-      readonly tokenEndpoint: string
-      readonly clientId: string
-      readonly clientSecret: string
-      readonly scope?: string
-    }
-)
-
-/** TLS options. Certificates and keys are in PEM format. */
-export interface TlsOptions {
-  /** The CA certificates to trust. Default: Node's default CAs. */
-  readonly ca?: string | Buffer
-  /** The client certificate, followed by any intermediate CA certificates. */
-  readonly cert?: string | Buffer
-  /** The private key of the client certificate. */
-  readonly key?: string | Buffer
-  /** The password of `key`, if it is encrypted. */
-  readonly passphrase?: string
-}
-
 /** Options for `App.start`. */
-export interface StartOptions {
-  /** The bootstrap servers as 'HOST:PORT', in an array or separated by commas. */
-  readonly brokers: string | readonly string[]
-  /** Enables TLS. `true` trusts Node's default CAs and presents no client certificate. */
-  readonly tls?: boolean | TlsOptions
-  /** SASL credentials, for brokers that require authentication. */
-  readonly login?: Login | OAuthLogin
+export interface StartOptions extends ConnectionOptions {
   /**
    * The processing guarantee. With 'at-least-once', results may be written again after a crash.
    * Default: 'exactly-once'.

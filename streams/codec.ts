@@ -1,5 +1,6 @@
 /** Codecs (serdes) for keys and values, and types that reject what JSON cannot represent. */
 import { bytesOf, textOf } from './partition.ts'
+import { type StandardSchema, validatorOf } from './standard-schema.ts'
 
 /** Serializes and deserializes keys or values, like a Kafka Streams Serde. */
 export interface Codec<T> {
@@ -90,10 +91,24 @@ export const string: Codec<string> = {
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /** Returns a JSON codec. Decoded values are assumed to be of type T and are not validated. */
-export function json<T>(..._: OnlyJson<T>): Codec<T> {
+export function json<T>(..._: OnlyJson<T>): Codec<T>
+/**
+ * Returns a JSON codec that validates with a Standard Schema, such as one of zod, valibot or
+ * ArkType. It decodes to the schema's output, and refuses to encode what it could not decode.
+ */
+export function json<T>(schema: StandardSchema<T>): Codec<T>
+export function json<T>(...[schema]: readonly unknown[]): Codec<T> {
+  if (schema === undefined) {
+    return { name: 'json', encode: encodeJson, decode: decodeJson as (bytes: Buffer) => T }
+  }
+  const validate = validatorOf<T>(schema)
   return {
     name: 'json',
-    encode: encodeJson,
-    decode: decodeJson as (bytes: Buffer) => T,
+    encode: (value) => {
+      const text = jsonOf(value)
+      validate(JSON.parse(text))
+      return Buffer.from(text)
+    },
+    decode: (bytes) => validate(decodeJson(bytes)),
   }
 }

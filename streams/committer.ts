@@ -15,6 +15,7 @@ import {
   INVALID_TXN_STATE,
   PRODUCER_FENCED,
   REBALANCE_IN_PROGRESS,
+  TRANSACTION_ABORTABLE,
   UNKNOWN_MEMBER_ID,
   UNKNOWN_PRODUCER_ID,
 } from '../wire/errors.ts'
@@ -57,7 +58,7 @@ const TRANSACTION_TIMEOUT_MS = 10_000
 const GENERATION_WAIT_MS = 500
 const GENERATION_POLL_MS = 5
 
-/** Errors that indicate a rebalance, or that this member or its producer has been fenced. */
+/** Errors that a new transaction can overcome: a rebalance, fencing, or a request to abort. */
 const REBALANCE_OR_FENCING_ERRORS: ReadonlySet<number> = new Set([
   FENCED_INSTANCE_ID,
   ILLEGAL_GENERATION,
@@ -66,6 +67,7 @@ const REBALANCE_OR_FENCING_ERRORS: ReadonlySet<number> = new Set([
   INVALID_TXN_STATE,
   PRODUCER_FENCED,
   REBALANCE_IN_PROGRESS,
+  TRANSACTION_ABORTABLE,
   UNKNOWN_MEMBER_ID,
   UNKNOWN_PRODUCER_ID,
 ])

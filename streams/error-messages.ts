@@ -83,7 +83,7 @@ function unreached(at: string, error: ClientError): UserError {
   if (isHungUp) {
     return new UserError(
       `the brokers at ${at} closed the connection; if they require TLS or SASL, ` +
-        'start with { tls: true, login: { user, password } }; if they require a client ' +
+        'start with { tls: true, sasl: { user, password } }; if they require a client ' +
         'certificate, pass one that they trust in { tls: { cert, key } }',
     )
   }

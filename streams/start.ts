@@ -2,7 +2,7 @@
 import { RealDisk } from '../base/real/disk.ts'
 import { realKvStores } from '../base/real/kv.ts'
 import { realRandom } from '../base/real/random.ts'
-import { accessOf, clusterOf } from './access.ts'
+import { accessOf, clusterOf, untilBrokerIsUp } from './access.ts'
 import type { Running, StartOptions } from './app.ts'
 import { durationMs } from './duration.ts'
 import { cacheDirectory, hostName, logToStandardError, onSignals } from './process.ts'
@@ -21,7 +21,8 @@ export async function start<R>(
   const { log = logToStandardError, guarantee = 'exactly-once' } = options
   const access = accessOf(definition.name, options)
   const sessionTimeoutMs = durationMs(options.sessionTimeout ?? SESSION_TIMEOUT)
-  const run = new Run(clusterOf(access), definition, {
+  const cluster = clusterOf(access)
+  const run = new Run(cluster, definition, {
     guarantee,
     log,
     commitEveryMs: durationMs(options.commitEvery ?? COMMIT_EVERY),
@@ -38,6 +39,9 @@ export async function start<R>(
   const close = () => run.close()
   const forget = onSignals(close)
   try {
+    await untilBrokerIsUp(cluster, access, (line) => {
+      log(line, { event: 'streams.brokers_unavailable' })
+    })
     await run.start()
   } catch (error) {
     // Being closed by a signal before the first assignment is not a failure.

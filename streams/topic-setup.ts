@@ -1,15 +1,13 @@
 /** Validates an application's topics, creates its internal topics and restores its state stores. */
 import { UserError } from '../base/errors.ts'
-import { createTopics } from '../kafka/api/19-create-topics.ts'
-import { type Cluster, check, type TopicOptions } from '../kafka/client/cluster.ts'
-import { persist } from '../kafka/client/retry.ts'
-import { TOPIC_ALREADY_EXISTS } from '../wire/errors.ts'
+import type { Cluster, TopicOptions } from '../kafka/client/cluster.ts'
 import type { Place } from './engine.ts'
 import { isUnknownTopic, missingTopic, withExplanation } from './error-messages.ts'
 import type { LoadedStore } from './flow/graph.ts'
 import { loadStore } from './flow/load.ts'
 import { sourceOf, TABLE } from './flow/store-form.ts'
 import { ownTopics } from './flow/topics.ts'
+import { prepareInternalTopic } from './internal-topic.ts'
 import type { CommittedStore } from './state/committed-store.ts'
 import type { StoreOpener } from './state/store-opener.ts'
 import { changelogOf, type Definition, type Step } from './step.ts'
@@ -31,7 +29,7 @@ async function prepare(cluster: Cluster, app: Definition, step: Step): Promise<v
   if (dead !== undefined) await prepareDead(cluster, dead, name)
   if (state === undefined) return
   const changelog = changelogOf(app.name, name)
-  await make(cluster, changelog, partitions.length, { 'cleanup.policy': 'compact' })
+  await prepareInternalTopic(cluster, changelog, partitions.length, { 'cleanup.policy': 'compact' })
   const count = await partitionsOfMade(cluster, changelog)
   if (count === partitions.length) return
   throw new UserError(
@@ -58,7 +56,7 @@ async function prepareFlow(cluster: Cluster, app: Definition): Promise<void> {
     if (source!.dead !== undefined) await prepareDead(cluster, source!.dead, app.name)
   }
   for (const { name, partitions, configs } of ownTopics(app, (topic) => counts.get(topic)!)) {
-    await make(cluster, name, partitions, configs)
+    await prepareInternalTopic(cluster, name, partitions, configs)
     const count = await partitionsOfMade(cluster, name)
     if (count === partitions) continue
     throw new UserError(
@@ -66,26 +64,6 @@ async function prepareFlow(cluster: Cluster, app: Definition): Promise<void> {
         `so its keys no longer match. Start over under a new name: app('${app.name}-2', ...)`,
     )
   }
-}
-
-async function make(
-  cluster: Cluster,
-  name: string,
-  numPartitions: number,
-  settings: Readonly<Record<string, string>>,
-): Promise<void> {
-  const { timeoutMs } = cluster.options
-  const configs = Object.entries(settings).map(([setting, value]) => ({ name: setting, value }))
-  const topic = { name, numPartitions, replicationFactor: -1, assignments: [], configs }
-  const deadlineMs = cluster.clock.monotonicMs() + timeoutMs
-  await persist(cluster, deadlineMs, async () => {
-    const controller = await cluster.controller()
-    const body = { topics: [topic], timeoutMs, validateOnly: false }
-    const response = await controller.request(createTopics, body, timeoutMs)
-    const made = response.topics[0]
-    if (made?.errorCode === TOPIC_ALREADY_EXISTS) return
-    check(made?.errorCode ?? -1, made?.errorMessage ?? name)
-  })
 }
 
 /**

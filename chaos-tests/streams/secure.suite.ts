@@ -60,14 +60,14 @@ describe('chaos-tests/streams: a secured cluster', () => {
   })
 
   it('reports missing TLS, CA or credentials, and a wrong password', async () => {
-    await refuses({ login }, /closed the connection.*tls: .*login: /)
+    await refuses({ login }, /closed the connection.*tls: .*sasl: /)
     await refuses({ login, tls: true }, /certificate.*tls: \{ ca/)
     await refuses({ tls, login: { ...login, password: 'wrong' } }, /authentication as \S+ failed/)
     await refuses(
       { tls, login: { ...login, mechanism: 'SCRAM-SHA-256' } },
       /SCRAM-SHA-256.*SCRAM-SHA-512/,
     )
-    await refuses({ tls }, /closed the connection.*login: /)
+    await refuses({ tls }, /closed the connection.*sasl: /)
   })
 
   it('rejects invalid options', async () => {

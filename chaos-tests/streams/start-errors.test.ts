@@ -31,11 +31,27 @@ describe('chaos-tests/streams: start', () => {
     await run('1m')
   })
 
+  it('waits for a broker that is not up yet', async () => {
+    await using nodes = await startCluster({ nodes: 1 })
+    const client = new Client(nodes.brokers)
+    await client.make('numbers').finally(() => client.close())
+    await nodes.nodes[0]!.kill()
+    let restarted: Promise<unknown> | undefined
+    const running = await counter().start({
+      brokers: nodes.bootstrap,
+      log: (_, { event }) => {
+        if (event === 'streams.brokers_unavailable') restarted ??= nodes.nodes[0]!.start()
+      },
+    })
+    await restarted
+    await running.close()
+  })
+
   it('fails when no broker is reachable', async () => {
     await using nodes = await startCluster({ nodes: 1 })
     await nodes.nodes[0]!.kill()
     await assert.rejects(
-      counter().start({ brokers: nodes.bootstrap, log }),
+      counter().start({ brokers: nodes.bootstrap, log, connectTimeout: 100 }),
       /cannot reach a broker at .*; start a cluster/,
     )
   })

@@ -3,6 +3,7 @@
  * responses by correlation ID. Responses arrive in request order, so an unexpected ID closes the
  * connection.
  */
+import { hostPort } from '../../base/address.ts'
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Connection, ConnectionHandler, Network } from '../../base/network.ts'
@@ -10,6 +11,7 @@ import type { Random } from '../../base/random.ts'
 import type { PasswordMechanism, ScramMechanism } from '../../security/mechanisms.ts'
 import { ScramClient, ScramKeys } from '../../security/scram-client.ts'
 import { TokenSourceError } from '../../security/token-source.ts'
+import { ILLEGAL_SASL_STATE } from '../../wire/errors.ts'
 import { requestHeaderCodecs } from '../../wire/header.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import { Writer } from '../../wire/writer.ts'
@@ -91,6 +93,8 @@ const RENEWED_AFTER = 0.85
 const RENEWAL_MS_MIN = 50
 /** The longest delay that a timer supports. */
 const RENEWAL_MS_MAX = 2 ** 31 - 1
+/** The minimum timeout of a re-authentication, whose failure would also fail other requests. */
+const RENEWAL_TIMEOUT_MS = 10_000
 /** A timeout that fires this late was delayed locally, so the response may be waiting unread. */
 const LATE_MS = 100
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
@@ -112,13 +116,17 @@ export class BrokerConnection implements ConnectionHandler {
   #throttle: Throttle | undefined
   /** The re-authentication timer, if the SASL session expires (KIP-368). */
   #renewal: Timer | undefined
+  /** Resolves when the re-authentication in progress has ended. */
+  #reauthentication: Promise<void> | undefined
+  /** Called when no request is in flight any more. */
+  #onIdle: (() => void) | undefined
 
   private constructor(clock: Clock, options: ConnectOptions) {
     const { clientId, host, port, newestVersions } = options
     this.#clock = clock
     this.#clientId = clientId
     this.#newestVersions = newestVersions
-    this.address = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
+    this.address = hostPort({ host, port })
   }
 
   /** Connects, negotiates versions and authenticates. Throws ClientError. */
@@ -128,7 +136,7 @@ export class BrokerConnection implements ConnectionHandler {
     try {
       self.#connection = await deps.network.connect({ host, port, timeoutMs }, () => self)
     } catch (error) {
-      throw new ClientError('unreachable', `cannot connect to ${host}:${port}`, { cause: error })
+      throw new ClientError('unreachable', `cannot connect to ${self.address}`, { cause: error })
     }
     try {
       await self.#negotiate(timeoutMs)
@@ -168,7 +176,8 @@ export class BrokerConnection implements ConnectionHandler {
 
   /**
    * Sends a request. Throws ClientError; the caller must check the error codes in the response.
-   * While the client is throttled, the request waits, and its timeout starts only when it is sent.
+   * While the client is throttled or re-authenticates, the request waits, and its timeout starts
+   * only when it is sent.
    */
   async request<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
@@ -176,7 +185,18 @@ export class BrokerConnection implements ConnectionHandler {
     timeoutMs: number,
     version: number = this.version(api as unknown as Api<Struct, Struct>),
   ): Promise<Infer<S>> {
-    while (this.#throttle !== undefined) await this.#throttle.ended
+    while (this.#throttle !== undefined || this.#reauthentication !== undefined) {
+      await (this.#throttle?.ended ?? this.#reauthentication)
+    }
+    return await this.#requestNow(api, body, timeoutMs, version)
+  }
+
+  async #requestNow<Q extends Struct, S extends Struct>(
+    api: Api<Q, S>,
+    body: Written<Q>,
+    timeoutMs: number,
+    version: number = this.version(api as unknown as Api<Struct, Struct>),
+  ): Promise<Infer<S>> {
     const answer = await this.#exchange(api, version, body, timeoutMs)
     const headerBytes = api.responseHeaderVersion(version) === 1 ? skipTags(answer, 4) : 4
     const decoded = api.responseCodec(version).decode(answer, headerBytes)
@@ -210,7 +230,9 @@ export class BrokerConnection implements ConnectionHandler {
     version: number = this.version(api as unknown as Api<Struct, Struct>),
   ): void {
     if (this.#closed !== undefined) throw this.#closed
-    this.#write(this.#frame(api, version, this.#nextCorrelationId++, body))
+    const frame = this.#frame(api, version, this.#nextCorrelationId++, body)
+    if (this.#reauthentication === undefined) this.#write(frame)
+    else void this.#reauthentication.then(() => this.isOpen && this.#write(frame))
   }
 
   close(): void {
@@ -242,7 +264,11 @@ export class BrokerConnection implements ConnectionHandler {
   ): Promise<void> {
     const { mechanism } = login
     const token = login.mechanism === 'OAUTHBEARER' ? await tokenOf(login) : undefined
-    const shake = await this.request(saslHandshake, { mechanism }, timeoutMs, 1)
+    const shake = await this.#requestNow(saslHandshake, { mechanism }, timeoutMs, 1)
+    // Apache Kafka allows one re-authentication per second, but a new connection works.
+    if (shake.errorCode === ILLEGAL_SASL_STATE && this.#reauthentication !== undefined) {
+      throw new ClientError('closed', 'the broker declined to re-authenticate the connection')
+    }
     if (shake.errorCode !== 0) {
       const known = [...shake.mechanisms].join(', ')
       throw new ClientError(
@@ -252,7 +278,7 @@ export class BrokerConnection implements ConnectionHandler {
     }
     let lifetimeMs = 0
     const tell = async (authBytes: Buffer) => {
-      const answer = await this.request(saslAuthenticate, { authBytes }, timeoutMs)
+      const answer = await this.#requestNow(saslAuthenticate, { authBytes }, timeoutMs)
       lifetimeMs = answer.sessionLifetimeMs
       if (answer.errorCode === 0) return answer.authBytes
       throw new ClientError('denied', answer.errorMessage ?? 'SASL authentication failed')
@@ -270,10 +296,31 @@ export class BrokerConnection implements ConnectionHandler {
     if (lifetimeMs === 0 || this.#closed !== undefined) return
     const renewalMs = Math.min(Math.max(lifetimeMs * RENEWED_AFTER, RENEWAL_MS_MIN), RENEWAL_MS_MAX)
     this.#renewal = this.#clock.after(renewalMs, () => {
-      this.#authenticate(login, timeoutMs, keys).catch((error: unknown) =>
-        this.#fail(error as Error),
-      )
+      this.#reauthentication = this.#reauthenticate(login, timeoutMs, keys).finally(() => {
+        this.#reauthentication = undefined
+      })
     })
+  }
+
+  /**
+   * Renews the SASL session (KIP-368). A broker closes the connection if another request arrives
+   * during the exchange, so new requests are held back. The exchange starts after the requests in
+   * flight, because it would otherwise time out behind a slow one such as JoinGroup.
+   */
+  async #reauthenticate(login: SaslCredentials, timeoutMs: number, keys: ScramKeys): Promise<void> {
+    if (this.#pending.length > 0) {
+      await new Promise<void>((resolve) => {
+        this.#onIdle = resolve
+      })
+      this.#onIdle = undefined
+    }
+    try {
+      while (this.#throttle !== undefined) await this.#throttle.ended
+      if (this.#closed !== undefined) return
+      await this.#authenticate(login, Math.max(timeoutMs, RENEWAL_TIMEOUT_MS), keys)
+    } catch (error) {
+      this.#fail(error as Error)
+    }
   }
 
   async #proveByScram(
@@ -387,6 +434,7 @@ export class BrokerConnection implements ConnectionHandler {
       return
     }
     pending.settle(frame, undefined)
+    if (this.#pending.length === 0) this.#onIdle?.()
   }
 
   onDrain(): void {}
@@ -402,6 +450,7 @@ export class BrokerConnection implements ConnectionHandler {
     this.#throttle?.end()
     this.#connection?.destroy()
     for (const pending of this.#pending.splice(0)) pending.settle(undefined, error)
+    this.#onIdle?.()
   }
 }
 

@@ -41,6 +41,29 @@ describe('kafka/client/consumer', () => {
   }
   const nowMs = () => cluster.clock.monotonicMs()
 
+  it('takes turns, so that a backlog does not starve the other partitions', async () => {
+    consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100, pollBytes: 1000 })
+    for (const partition of [0, 1, 2]) {
+      fake.partition('orders', partition).moveTo(1)
+      write(partition, ...Array.from({ length: 20 }, () => 'x'.repeat(900)))
+    }
+    await assign(0, 1, 2)
+    const served: string[] = []
+    for (let poll = 0; poll < 6; poll++) served.push(...(await polled()).map((one) => one[0]!))
+    assert.deepEqual(served, ['0', '1', '2', '0', '1', '2'])
+  })
+
+  it('limits a poll by the size of the decompressed records, and loses none', async () => {
+    consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100, pollBytes: 150_000 })
+    const { log } = fake.partition('orders', 0)
+    const record = { timestampMs: 1, key: null, value: Buffer.alloc(100_000) }
+    for (let i = 0; i < 5; i++) log.store(encodeBatch([record], { compression: 'gzip' }))
+    log.commit()
+    await assign(0)
+    const offsets = async () => (await fake.world.complete(consumer.poll())).map((r) => r.offset)
+    assert.deepEqual([await offsets(), await offsets(), await offsets()], [[0, 1], [2, 3], [4]])
+  })
+
   it('follows the leader hint in a response', async () => {
     write(0, 'a')
     await assign(0)

@@ -23,10 +23,11 @@ import { offsetForLeaderEpoch } from '../api/23-offset-for-leader-epoch.ts'
 import { type Cluster, check, KafkaError } from './cluster.ts'
 import type { BrokerConnection } from './connection.ts'
 import {
+  type Budget,
   type ConsumedRecord,
   committedBatches,
   type FetchedBatches,
-  recordsOf,
+  recordsWithin,
   verified,
 } from './fetched-batches.ts'
 import { type EpochEnd, ReadEpochs } from './read-epochs.ts'
@@ -44,6 +45,11 @@ export interface ConsumerOptions {
   readonly retryTimeoutMs?: number
   /** Fetch size per partition. A larger batch is still returned whole. Defaults to 1 MB. */
   readonly partitionBytes?: number
+  /**
+   * The limit on what one poll fetches from all brokers together, and on what `poll` returns after
+   * decompression. Each may be exceeded by one batch per broker. Defaults to 32 MB.
+   */
+  readonly pollBytes?: number
   /**
    * Selects a separate set of connections, because a waiting fetch blocks other requests on its
    * connection. Defaults to the client's shared connections.
@@ -99,13 +105,19 @@ interface Fetched<T> {
   isAnswered: boolean
 }
 
-/** Converts fetched batches into poll results. Throws CorruptionError. */
-type Read<T> = (batches: FetchedBatches) => readonly T[]
+/**
+ * Converts fetched batches into poll results. `end` is the position after the last batch that was
+ * converted, if the poll became full before the end. Throws CorruptionError.
+ */
+type Read<T> = (batches: FetchedBatches, budget: Budget) => {
+  readonly results: readonly T[]
+  readonly end?: number
+}
 
 type FetchResult = Infer<typeof fetch.response>
 type PartitionResult = FetchResult['responses'][number]['partitions'][number]
 
-const FETCH_BYTES_MAX = 32 * 1024 * 1024
+const POLL_BYTES = 32 * 1024 * 1024
 const PARTITION_BYTES_MAX = 1024 * 1024
 const PAUSE_MS = 100
 /** How long a preferred read replica is used. Matches the metadata lifetime of other clients. */
@@ -123,6 +135,12 @@ export class Consumer {
   readonly #cluster: Cluster
   readonly #options: ConsumerOptions
   #positions: Position[] = []
+  /**
+   * The number of the fetch since which a partition has had records but received none, by
+   * `topic/partition`. A broker fills its response in request order, so these partitions go first.
+   */
+  readonly #starvedSince = new Map<string, number>()
+  #fetchCount = 0
 
   constructor(cluster: Cluster, options: ConsumerOptions) {
     this.#cluster = cluster
@@ -147,6 +165,10 @@ export class Consumer {
         return { topic, partition, offset: at, endOffset: 0, epochs, checkedEpoch: -1, ...near }
       }),
     )
+    const assigned = new Set(this.#positions.map(nameOf))
+    for (const name of this.#starvedSince.keys()) {
+      if (!assigned.has(name)) this.#starvedSince.delete(name)
+    }
   }
 
   /** Returns the next offsets to read, for committing. */
@@ -220,12 +242,12 @@ export class Consumer {
    * or ClientError, in which case no position has advanced.
    */
   poll(): Promise<ConsumedRecord[]> {
-    return this.#poll(recordsOf)
+    return this.#poll(recordsWithin)
   }
 
   /** Like `poll`, but returns undecoded batches for use with `BatchReader`. */
   pollBatches(): Promise<FetchedBatches[]> {
-    return this.#poll((batches) => [verified(batches)])
+    return this.#poll((batches) => ({ results: [verified(batches)] }))
   }
 
   async #poll<T>(read: Read<T>): Promise<T[]> {
@@ -257,8 +279,9 @@ export class Consumer {
   async #fetchAll<T>(read: Read<T>): Promise<Fetched<T>[]> {
     const byNode = new Map<number, Position[]>()
     const found: Fetched<T>[] = []
-    const leaders = await Promise.all(this.#positions.map((position) => this.#leaderOf(position)))
-    this.#positions.forEach((position, i) => {
+    const ordered = this.#inFetchOrder()
+    const leaders = await Promise.all(ordered.map((position) => this.#leaderOf(position)))
+    ordered.forEach((position, i) => {
       const { leaderId, failure } = leaders[i]!
       if (leaderId === -1) {
         found.push({ records: [], failure, isAnswered: false })
@@ -269,8 +292,28 @@ export class Consumer {
       if (row === undefined) byNode.set(nodeId, [position])
       else row.push(position)
     })
-    const asked = [...byNode].map(([nodeId, positions]) => this.#fetch(nodeId, positions, read))
+    const maxBytes = Math.ceil((this.#options.pollBytes ?? POLL_BYTES) / byNode.size)
+    const asked = [...byNode].map(([nodeId, positions]) => {
+      return this.#fetch(nodeId, positions, maxBytes, read)
+    })
     return [...found, ...(await Promise.all(asked))]
+  }
+
+  /** Returns the positions, beginning with the partition that has been starved longest. */
+  #inFetchOrder(): readonly Position[] {
+    const now = ++this.#fetchCount
+    if (this.#starvedSince.size === 0) return this.#positions
+    const since = (position: Position) => this.#starvedSince.get(nameOf(position)) ?? now
+    return [...this.#positions].sort((a, b) => since(a) - since(b))
+  }
+
+  /** Records whether a partition that was fetched at `fromOffset` has been left waiting. */
+  #noteProgress(position: Position, fromOffset: number): void {
+    const isStarved = position.offset === fromOffset && fromOffset < position.endOffset
+    if (!isStarved && this.#starvedSince.size === 0) return
+    const name = nameOf(position)
+    if (!isStarved) this.#starvedSince.delete(name)
+    else if (!this.#starvedSince.has(name)) this.#starvedSince.set(name, this.#fetchCount)
   }
 
   #isNear({ nearId, nearUntilMs }: Position): boolean {
@@ -334,21 +377,25 @@ export class Consumer {
   async #fetch<T>(
     nodeId: number,
     positions: readonly Position[],
+    maxBytes: number,
     read: Read<T>,
   ): Promise<Fetched<T>> {
     const found: Fetched<T> = { records: [], failure: undefined, isAnswered: false }
     try {
-      const answer = await this.#ask(nodeId, positions)
+      const answer = await this.#ask(nodeId, positions, maxBytes)
       check(answer.errorCode, 'fetch')
+      const budget = { leftBytes: maxBytes }
+      const results = new Map<string, PartitionResult>()
       for (const { topic, topicId, partitions } of answer.responses) {
-        for (const partition of partitions) {
-          const position = positions.find(
-            (one) =>
-              one.partition === partition.partitionIndex &&
-              (topic === '' ? this.#idOf(one) === topicId : one.topic === topic),
-          )
-          if (position !== undefined) await this.#take(position, partition, answer, { found, read })
-        }
+        for (const one of partitions) results.set(`${topic || topicId}/${one.partitionIndex}`, one)
+      }
+      for (const position of positions) {
+        const { partition, offset } = position
+        const result =
+          results.get(`${this.#idOf(position)}/${partition}`) ?? results.get(nameOf(position))
+        if (result === undefined) continue
+        await this.#take(position, result, answer, { found, read: (batches) => read(batches, budget) })
+        this.#noteProgress(position, offset)
       }
     } catch (error) {
       found.failure = error
@@ -364,7 +411,11 @@ export class Consumer {
     return this.#cluster.known(topic)?.id ?? ZERO_UUID
   }
 
-  async #ask(nodeId: number, positions: readonly Position[]): Promise<FetchResult> {
+  async #ask(
+    nodeId: number,
+    positions: readonly Position[],
+    maxBytes: number,
+  ): Promise<FetchResult> {
     const led = positions.filter(({ nearId }) => nearId !== nodeId)
     const connection = await this.#cluster.leaderNode(nodeId, led, this.#options.lane)
     const newest = connection.version(fetch as never)
@@ -377,7 +428,7 @@ export class Consumer {
         ...(version < 15 && { replicaId: CONSUMER }),
         maxWaitMs,
         minBytes: 1,
-        maxBytes: FETCH_BYTES_MAX,
+        maxBytes,
         isolationLevel: this.#isolationLevel,
         sessionId: 0,
         sessionEpoch: -1,
@@ -417,7 +468,7 @@ export class Consumer {
     position: Position,
     answer: PartitionResult,
     { nodeEndpoints }: FetchResult,
-    { found, read }: { readonly found: Fetched<T>; readonly read: Read<T> },
+    { found, read }: { found: Fetched<T>; read: (batches: FetchedBatches) => ReturnType<Read<T>> },
   ): Promise<void> {
     const { topic, partition } = position
     const wasNear = position.nearId !== -1
@@ -452,21 +503,32 @@ export class Consumer {
     if (bytes === null || bytes.length === 0) return
     const whole = { topic, partition, source: bytes, start: 0, end: bytes.length }
     const batches = { ...whole, fromOffset: position.offset }
+    let takenBytes = bytes.length
     for (const part of committedBatches(batches, answer.abortedTransactions ?? [])) {
-      for (const one of read(part)) found.records.push(one)
+      const { results, end } = read(part)
+      for (const one of results) found.records.push(one)
+      if (end === undefined) continue
+      takenBytes = end
+      break
     }
-    const next = advance(position.epochs, bytes)
+    const next = advance(position.epochs, bytes.subarray(0, takenBytes))
+    // The broker may cut off a partition's first batch when the response is full.
+    if (next === undefined) return
     assert(next >= position.offset, 'a fetch moves forward')
     position.offset = next
   }
 }
 
+function nameOf({ topic, partition }: Position): string {
+  return `${topic}/${partition}`
+}
+
 /**
  * Records the leader epochs of the complete batches. Returns the offset after the last batch, even
- * if compaction has left that batch empty.
+ * if compaction has left that batch empty, or undefined if no batch is complete.
  */
-function advance(epochs: ReadEpochs, bytes: Buffer): number {
-  let next = 0
+function advance(epochs: ReadEpochs, bytes: Buffer): number | undefined {
+  let next: number | undefined
   for (let at = 0; at + RECORDS_AT <= bytes.length; ) {
     const sizeBytes = batchSizeAt(bytes, at)
     if (at + sizeBytes > bytes.length) break

@@ -39,7 +39,14 @@ export interface FetchedBatches {
   readonly fromOffset: number
 }
 
+/** The memory that decoded records may still take. */
+export interface Budget {
+  leftBytes: number
+}
+
 const RECORDS_BYTES_MAX = 256 * 1024 * 1024
+/** Roughly what a decoded record occupies on the heap, apart from its contents. */
+const RECORD_OBJECT_BYTES = 200
 
 /** Throws CorruptionError. */
 export function recordsOf(batches: FetchedBatches): ConsumedRecord[] {
@@ -51,6 +58,36 @@ export function recordsOf(batches: FetchedBatches): ConsumedRecord[] {
     records.push({ topic, partition, ...record })
   }
   return records
+}
+
+/**
+ * Decodes batches while the budget lasts, and deducts their size in memory from it. `end` is the
+ * position of the first batch that was left out, if any. Throws CorruptionError.
+ */
+export function recordsWithin(
+  batches: FetchedBatches,
+  budget: Budget,
+): { results: ConsumedRecord[]; end?: number } {
+  const results: ConsumedRecord[] = []
+  const { source } = batches
+  for (let start = batches.start; start + RECORDS_AT <= batches.end; ) {
+    if (budget.leftBytes <= 0) return { results, end: start }
+    // An invalid size is passed on, so that the decoder reports it.
+    const end = Math.min(batches.end, start + Math.max(RECORDS_AT, batchSizeAt(source, start)))
+    for (const record of recordsOf({ ...batches, start, end })) {
+      results.push(record)
+      budget.leftBytes -= RECORD_OBJECT_BYTES + sizeOf(record)
+    }
+    start = end
+  }
+  return { results }
+}
+
+/** Returns the total length of a record's key, value and headers. */
+export function sizeOf({ key, value, headers }: LogRecord): number {
+  let sizeBytes = (key?.length ?? 0) + (value?.length ?? 0)
+  for (const header of headers) sizeBytes += header.key.length + (header.value?.length ?? 0)
+  return sizeBytes
 }
 
 /** Returns the contiguous ranges of batches that are not part of an aborted transaction. */

@@ -3,6 +3,7 @@
  * short and doubles with each failure, so a dead node costs one second while a slow one is
  * eventually given enough time.
  */
+import { hostPort } from '../../base/address.ts'
 import { ScramKeys } from '../../security/scram-client.ts'
 import {
   BrokerConnection,
@@ -59,7 +60,7 @@ export class Nodes {
   }
 
   learn({ nodeId, host, port }: { nodeId: number; host: string; port: number }): void {
-    this.#addresses.set(nodeId, `${host}:${port}`)
+    this.#addresses.set(nodeId, hostPort({ host: host.replace(/^\[(.*)\]$/, '$1'), port }))
   }
 
   get knowsAny(): boolean {

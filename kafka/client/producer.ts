@@ -1,15 +1,13 @@
 /**
- * An idempotent producer for Odradek's own tools. It keeps one batch in flight per partition, which
- * preserves order. Sequence numbers let the leader, or its successor, detect retried batches
- * (idempotence, KIP-98).
+ * An idempotent producer. It keeps one batch in flight per partition, which preserves order.
+ * Sequence numbers let the leader, or its successor, detect retried batches (idempotence, KIP-98).
  */
 import { encodeBatch, type NewRecord } from '../../log/format/records.ts'
 import { MESSAGE_TOO_LARGE, NOT_LEADER_OR_FOLLOWER } from '../../wire/errors.ts'
-import { produce } from '../api/00-produce.ts'
 import { initProducerId } from '../api/22-init-producer-id.ts'
 import { type Cluster, check, KafkaError } from './cluster.ts'
-import { type BrokerConnection, ClientError } from './connection.ts'
 import { partitionForKey } from './partitioner.ts'
+import { ProduceRequests } from './produce-requests.ts'
 import { persist } from './retry.ts'
 import type { PartitionLeader } from './topic-table.ts'
 
@@ -59,14 +57,8 @@ interface Batch {
 
 const NO_PRODUCER_ID = { producerId: -1, producerEpoch: -1 }
 const ANY_TOPIC = { allowAutoTopicCreation: true }
-/** Delay before asking other nodes whether an unresponsive leader is still the leader. */
-const FIRST_CHECK_MS = 250
 /** Limit on attempts that follow leader hints without a backoff, to avoid looping. */
 const HOPS_MAX = 3
-/** The last Produce version that uses topic names rather than IDs. */
-const BY_NAME = 12
-/** The last Produce version that does not implicitly add partitions to a transaction (KIP-890). */
-const TRANSACTIONAL_VERSION = 11
 /** Half of the default `max.message.bytes`. Larger sends are split into several batches. */
 const BATCH_BYTES = 512 * 1024
 
@@ -80,6 +72,7 @@ export class Producer {
   readonly #cluster: Cluster
   readonly #options: Required<Omit<ProducerOptions, 'transaction'>>
   readonly #transaction: Transaction | undefined
+  readonly #requests: ProduceRequests
   /** The last queued batch of each partition. */
   readonly #tails = new Map<string, Promise<unknown>>()
   #identity: Promise<Identity> | undefined
@@ -93,6 +86,10 @@ export class Producer {
       compression: options.compression ?? 'none',
       deliveryTimeoutMs: options.deliveryTimeoutMs ?? 120_000,
     }
+    this.#requests = new ProduceRequests(cluster, {
+      acks: this.#options.acks,
+      transactionalId: options.transaction?.transactionalId ?? null,
+    })
   }
 
   /**
@@ -143,7 +140,7 @@ export class Producer {
       })
       return [partition, (await allOf(batches)).flat()] as const
     })
-    return new Map(await Promise.all(sent))
+    return new Map(await allOf(sent))
   }
 
   #choose(record: ProducerRecord, partitions: readonly PartitionLeader[]): number {
@@ -240,41 +237,14 @@ export class Producer {
     }
   }
 
-  async #ask(leaderId: number, batch: Batch, bytes: Buffer) {
-    const { topic, partition } = batch
-    const connection = await this.#cluster.leaderNode(leaderId, [batch])
-    const { responses, nodeEndpoints } = await this.#cluster.waitFor(
-      connection,
-      this.#produce(connection, batch, bytes),
-      {
-        firstLookMs: FIRST_CHECK_MS,
-        looks: 1,
-        isElsewhere: () => this.#cluster.isLedElsewhere(leaderId, [batch]),
-      },
-    )
-    const result = responses[0]?.partitionResponses[0]
-    if (result === undefined) throw new ClientError('malformed', 'empty Produce response')
+  async #ask(leaderId: number, { topic, partition }: Batch, records: Buffer) {
+    const place = { topic, partition }
+    const { result, nodeEndpoints } = await this.#requests.send(leaderId, { ...place, records })
     const { errorCode, errorMessage, baseOffset, currentLeader } = result
     const isHinted =
       errorCode === NOT_LEADER_OR_FOLLOWER &&
-      this.#cluster.learnLeader({ topic, partition }, currentLeader, nodeEndpoints)
+      this.#cluster.learnLeader(place, currentLeader, nodeEndpoints)
     return { errorCode, errorMessage, baseOffset, isHinted }
-  }
-
-  #produce(connection: BrokerConnection, { topic, partition }: Batch, records: Buffer) {
-    const { timeoutMs } = this.#cluster.options
-    const newest = this.#transaction === undefined ? BY_NAME : TRANSACTIONAL_VERSION
-    return connection.request(
-      produce,
-      {
-        transactionalId: this.#transaction?.transactionalId ?? null,
-        acks: this.#options.acks,
-        timeoutMs,
-        topicData: [{ name: topic, partitionData: [{ index: partition, records }] }],
-      },
-      timeoutMs * 2,
-      Math.min(connection.version(produce as never), newest),
-    )
   }
 
   #identify(): Promise<Identity> {

@@ -1,7 +1,7 @@
 /** Classifies retriable errors and implements the retry backoff. */
 import { errorOf } from '../../wire/errors.ts'
 import { type Cluster, KafkaError } from './cluster.ts'
-import { ClientError } from './connection.ts'
+import { ClientError, type ClientErrorCode } from './connection.ts'
 
 /** Retry quickly at first, as a failed leader is usually replaced in a few hundred milliseconds. */
 const QUICK_MS = 20
@@ -9,13 +9,15 @@ const QUICK_TRIES = 10
 /** Then each delay grows by a tenth, which keeps it near a tenth of the total time waited. */
 const GROWTH = 1.1
 const SLOW_MS_MAX = 500
+/** Retrying rejected credentials would only lock the account and hide the reason. */
+const PERMANENT: readonly ClientErrorCode[] = ['unsupported', 'malformed', 'denied']
 
 /** Returns true if a retry, later or on another node, could succeed. */
 export function isTransient(error: unknown): boolean {
   if (error instanceof KafkaError) {
     return !error.isFinal && errorOf(error.code)?.isRetriable === true
   }
-  return error instanceof ClientError && error.code !== 'unsupported' && error.code !== 'malformed'
+  return error instanceof ClientError && !PERMANENT.includes(error.code)
 }
 
 /** Returns the backoff after `failures` failed attempts. */

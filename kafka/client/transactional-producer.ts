@@ -11,7 +11,9 @@ import {
   ILLEGAL_GENERATION,
   INVALID_PRODUCER_EPOCH,
   INVALID_TXN_STATE,
+  OPERATION_NOT_ATTEMPTED,
   PRODUCER_FENCED,
+  UNKNOWN_SERVER_ERROR,
 } from '../../wire/errors.ts'
 import type { Struct, Written } from '../../wire/schema.ts'
 import { initProducerId } from '../api/22-init-producer-id.ts'
@@ -57,6 +59,12 @@ const DEADLINE_MS = 60_000
 /** In 'undecided', EndTxn was sent but got no response. commit() or abort() resolves it. */
 type State = 'new' | 'ready' | 'open' | 'failed' | 'undecided' | 'fenced'
 
+/** Partitions, by topic, that wait for the same AddPartitionsToTxn request. */
+interface Joining {
+  readonly topics: Map<string, number[]>
+  readonly added: Promise<void>
+}
+
 export class TransactionalProducer {
   readonly #cluster: Cluster
   readonly #options: TransactionalProducerOptions
@@ -66,6 +74,7 @@ export class TransactionalProducer {
   #state: State = 'new'
   /** The partitions of the open transaction, so that each is added only once. */
   readonly #partitions = new Map<string, Promise<void>>()
+  #joining: Joining | undefined
   readonly #sends = new Set<Promise<unknown>>()
   #hasOffsets = false
   /** True if the group rejected the offsets, without which the transaction must not commit. */
@@ -261,24 +270,47 @@ export class TransactionalProducer {
     const name = `${topic}/${partition}`
     let joined = this.#partitions.get(name)
     if (joined === undefined) {
-      joined = this.#add(topic, partition, identity)
+      this.#joining ??= this.#addSoon(identity)
+      const { topics, added } = this.#joining
+      if (topics.has(topic)) topics.get(topic)!.push(partition)
+      else topics.set(topic, [partition])
+      joined = added
       this.#partitions.set(name, joined)
     }
     await joined
     return identity
   }
 
-  async #add(topic: string, partition: number, identity: Identity): Promise<void> {
+  /** Adds all the partitions that join during this turn of the event loop with one request. */
+  #addSoon(identity: Identity): Joining {
+    const topics = new Map<string, number[]>()
+    const added = new Promise<void>((resolve) => this.#cluster.clock.soon(resolve)).then(() => {
+      this.#joining = undefined
+      return this.#add(topics, identity)
+    })
+    return { topics, added }
+  }
+
+  async #add(topics: Joining['topics'], identity: Identity): Promise<void> {
     const body = {
       v3AndBelowTransactionalId: this.#options.transactionalId,
       v3AndBelowProducerId: identity.producerId,
       v3AndBelowProducerEpoch: identity.producerEpoch,
-      v3AndBelowTopics: [{ name: topic, partitions: [partition] }],
+      v3AndBelowTopics: [...topics].map(([name, partitions]) => ({ name, partitions })),
     }
     await persist(this.#cluster, this.#deadlineMs(), async () => {
       const response = await this.#askOnce(addPartitionsToTxn, body, ADD_PARTITIONS_VERSION)
-      const error = response.resultsByTopicV3AndBelow[0]?.resultsByPartition[0]?.partitionErrorCode
-      this.#expect(error ?? -1, `${topic}-${partition} in a transaction`)
+      const results = response.resultsByTopicV3AndBelow.flatMap(({ name, resultsByPartition }) =>
+        resultsByPartition.map(({ partitionIndex, partitionErrorCode: code }) => {
+          return { code, context: `${name}-${partitionIndex} in a transaction` }
+        }),
+      )
+      if (results.length === 0)
+        this.#expect(UNKNOWN_SERVER_ERROR, 'empty AddPartitionsToTxn response')
+      // If one partition is rejected, the others report OPERATION_NOT_ATTEMPTED.
+      const failed = results.filter(({ code }) => code !== 0)
+      const cause = failed.find(({ code }) => code !== OPERATION_NOT_ATTEMPTED) ?? failed[0]
+      if (cause !== undefined) this.#expect(cause.code, cause.context)
     })
   }
 

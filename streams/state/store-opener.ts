@@ -8,6 +8,7 @@
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
 import type { Kv, KvStores } from '../../base/kv.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
 import type { Log, LogFields } from '../log.ts'
 import type { Changelog } from './changelog.ts'
 import type { CommittedStore, StoreSource } from './committed-store.ts'
@@ -201,6 +202,8 @@ export class StoreOpener {
     { changelog, start, end }: Opening,
   ): string | undefined {
     if (id !== changelog.id) return 'belongs to an earlier changelog topic or kind of store'
+    // Without topic IDs, a changelog that was deleted and written again looks the same.
+    if (id.includes(`/${ZERO_UUID}`)) return 'cannot be verified, as the brokers have no topic IDs'
     if (offset > end) return 'is ahead of its changelog, which has lost records'
     if (offset < start) return 'is older than the start of its changelog'
     if (this.#deps.clock.nowMs() - atMs < AGE_MS_MAX) return undefined

@@ -1,0 +1,125 @@
+/** Creates or checks a changelog or repartition topic, whatever the broker's defaults are. */
+import { UserError } from '../base/errors.ts'
+import {
+  type Configs,
+  type ConfigValue,
+  createTopic,
+  readConfigs,
+  topicExists,
+  writeConfigs,
+} from '../kafka/client/admin.ts'
+import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
+import {
+  CLUSTER_AUTHORIZATION_FAILED,
+  INVALID_CONFIG,
+  POLICY_VIOLATION,
+  TOPIC_AUTHORIZATION_FAILED,
+} from '../wire/errors.ts'
+
+/** A record's timestamp is its event time, and only the application may decide what is deleted. */
+const REQUIRED: Configs = { 'message.timestamp.type': 'CreateTime', 'retention.bytes': '-1' }
+
+const LONG_MAX = '9223372036854775807'
+/** Settings that an older broker may not know, or that a broker's policy may forbid. */
+const PREFERRED: Configs = {
+  // Event time can be far from the broker's clock, as when a backlog is processed.
+  'message.timestamp.before.max.ms': LONG_MAX,
+  'message.timestamp.after.max.ms': LONG_MAX,
+  // Local state that is up to a day old relies on the changelog's tombstones.
+  'delete.retention.ms': '86400000',
+}
+
+const DENIED = [TOPIC_AUTHORIZATION_FAILED, CLUSTER_AUTHORIZATION_FAILED]
+const INVALID = [INVALID_CONFIG, POLICY_VIOLATION]
+
+/**
+ * Creates the topic if it does not exist, and otherwise checks its settings. An existing topic
+ * needs no Create ACL. Throws UserError, KafkaError or ClientError.
+ */
+export async function prepareInternalTopic(
+  cluster: Cluster,
+  name: string,
+  partitions: number,
+  own: Configs,
+): Promise<void> {
+  const configs = { ...REQUIRED, ...own }
+  if (!(await topicExists(cluster, name)) && (await create(cluster, name, partitions, configs))) {
+    return
+  }
+  await correct(cluster, name, configs)
+}
+
+async function create(
+  cluster: Cluster,
+  name: string,
+  partitions: number,
+  configs: Configs,
+): Promise<boolean> {
+  try {
+    return await createTopic(cluster, name, partitions, { ...PREFERRED, ...configs })
+  } catch (error) {
+    if (hasCode(error, INVALID)) return createTopic(cluster, name, partitions, configs)
+    if (!hasCode(error, DENIED)) throw error
+    const command = `npx odradek topic create ${name} --partitions ${partitions} ${flagsOf(configs)}`
+    throw new UserError(
+      `the internal topic ${name} does not exist, and the application may not create it. ` +
+        `Grant it the Create ACL, or run: ${command}`,
+      1,
+      { cause: error },
+    )
+  }
+}
+
+/**
+ * Overrides unsuitable settings that the topic inherits from the broker. Values that someone set on
+ * the topic are kept. Throws UserError if a setting remains that would cause wrong results.
+ */
+async function correct(cluster: Cluster, name: string, configs: Configs): Promise<void> {
+  const topic = { type: 'topic', name } as const
+  let found: Map<string, ConfigValue>
+  try {
+    found = await readConfigs(cluster, topic)
+  } catch (error) {
+    // Without the DescribeConfigs ACL, whoever created the topic is responsible for its settings.
+    if (hasCode(error, DENIED)) return
+    throw error
+  }
+  let differing = Object.entries({ ...PREFERRED, ...configs }).filter(([setting, value]) => {
+    return found.has(setting) && found.get(setting)!.value !== value
+  })
+  const inherited = differing.filter(([setting]) => !found.get(setting)!.isOwn)
+  try {
+    if (inherited.length > 0) await writeConfigs(cluster, topic, Object.fromEntries(inherited))
+    differing = differing.filter((entry) => !inherited.includes(entry))
+  } catch (error) {
+    if (!hasCode(error, [...DENIED, ...INVALID])) throw error
+  }
+  const harmful = differing.filter(([setting, value]) => {
+    return isHarmful(setting, found.get(setting)!.value ?? '', value)
+  })
+  if (harmful.length === 0) return
+  const actual = harmful.map(([setting]) => `${setting}=${found.get(setting)!.value}`).join(' and ')
+  throw new UserError(
+    `the internal topic ${name} has ${actual}, which would cause wrong results. ` +
+      `Run: npx odradek topic alter ${name} ${flagsOf(Object.fromEntries(harmful))}`,
+  )
+}
+
+function isHarmful(setting: string, actual: string, wanted: string): boolean {
+  if (setting === 'message.timestamp.type') return true
+  if (setting !== 'cleanup.policy') return false
+  // Compaction would drop records of a repartition topic, and retention would drop state.
+  return wanted.includes('delete')
+    ? !wanted.includes('compact') && actual.includes('compact')
+    : actual.includes('delete')
+}
+
+function flagsOf(configs: Configs): string {
+  return Object.entries(configs)
+    .map(([setting, value]) => `--config ${setting}=${value}`)
+    .join(' ')
+}
+
+function hasCode(error: unknown, codes: readonly number[]): error is KafkaError {
+  return error instanceof KafkaError && codes.includes(error.code)
+}
