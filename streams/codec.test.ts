@@ -32,7 +32,10 @@ describe('streams/codec', () => {
   })
 
   it('rejects an asynchronous schema, and an argument that is not a schema', () => {
-    const slow = v.pipeAsync(v.string(), v.checkAsync(async () => true))
+    const slow = v.pipeAsync(
+      v.string(),
+      v.checkAsync(async () => true),
+    )
     assert.throws(() => json(slow).decode(Buffer.from('"a"')), /asynchronous/)
     assert.throws(() => json({} as never), { name: 'UserError' })
   })

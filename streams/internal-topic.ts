@@ -108,10 +108,8 @@ async function correct(cluster: Cluster, name: string, configs: Configs): Promis
 function isHarmful(setting: string, actual: string, wanted: string): boolean {
   if (setting === 'message.timestamp.type') return true
   if (setting !== 'cleanup.policy') return false
-  // Compaction would drop records of a repartition topic, and retention would drop state.
-  return wanted.includes('delete')
-    ? !wanted.includes('compact') && actual.includes('compact')
-    : actual.includes('delete')
+  // Compaction would drop records of a repartition topic, and a changelog depends on it.
+  return wanted.includes('compact') !== actual.includes('compact')
 }
 
 function flagsOf(configs: Configs): string {

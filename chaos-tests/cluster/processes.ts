@@ -58,10 +58,10 @@ export const sleep = (delayMs: number): Promise<void> =>
 
 /**
  * Ports are chosen below the ephemeral range, because an outgoing connection could take a port in
- * that range at any time.
+ * that range at any time. ODRADEK_TEST_PORTS=FIRST-LAST narrows the range on a shared machine.
  */
-const PORT_MIN = 10_000
-const PORT_MAX = 32_000
+const PORT_RANGE = process.env['ODRADEK_TEST_PORTS']?.split('-').map(Number) ?? []
+const [PORT_MIN = 10_000, PORT_MAX = 32_000] = PORT_RANGE
 const PORT_ATTEMPTS_MAX = 100
 
 /** Returns distinct ports that were free a moment ago. */

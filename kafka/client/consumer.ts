@@ -109,7 +109,10 @@ interface Fetched<T> {
  * Converts fetched batches into poll results. `end` is the position after the last batch that was
  * converted, if the poll became full before the end. Throws CorruptionError.
  */
-type Read<T> = (batches: FetchedBatches, budget: Budget) => {
+type Read<T> = (
+  batches: FetchedBatches,
+  budget: Budget,
+) => {
   readonly results: readonly T[]
   readonly end?: number
 }
@@ -394,7 +397,10 @@ export class Consumer {
         const result =
           results.get(`${this.#idOf(position)}/${partition}`) ?? results.get(nameOf(position))
         if (result === undefined) continue
-        await this.#take(position, result, answer, { found, read: (batches) => read(batches, budget) })
+        await this.#take(position, result, answer, {
+          found,
+          read: (batches) => read(batches, budget),
+        })
         this.#noteProgress(position, offset)
       }
     } catch (error) {
