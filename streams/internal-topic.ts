@@ -60,10 +60,10 @@ async function create(
   } catch (error) {
     if (hasCode(error, INVALID)) return createTopic(cluster, name, partitions, configs)
     if (!hasCode(error, DENIED)) throw error
-    const command = `npx odradek topic create ${name} --partitions ${partitions} ${flagsOf(configs)}`
+    const flags = `--partitions ${partitions} ${flagsOf(configs)}`
     throw new UserError(
       `the internal topic ${name} does not exist, and the application may not create it. ` +
-        `Grant it the Create ACL, or run: ${command}`,
+        `Grant it the Create ACL, or run: npx odradek topic create ${name} ${flags}`,
       1,
       { cause: error },
     )

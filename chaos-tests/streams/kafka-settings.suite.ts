@@ -92,7 +92,7 @@ async function makeTopics(name: string): Promise<void> {
 
 /** Creates a user with only the ACLs that the manual lists as required for an application. */
 async function userFor(name: string): Promise<StartOptions> {
-  const { password } = JSON.parse(await odradek(`user add ${name} -o json`))
+  const password = (await odradek(`user add ${name}`)).trim()
   await odradek(`acl allow read write --user ${name} --topic ${name}- --prefix`)
   await odradek(`acl allow read --user ${name} --group ${name}`)
   await odradek(`acl allow write --user ${name} --transactional-id ${name}- --prefix`)
@@ -139,6 +139,7 @@ describe('the client and streams on Apache Kafka with non-default settings', fun
 
   describe('connections', connectionTests)
   describe('internal topics', topicTests)
+  describe('local state', stateTests)
   describe('requests', requestTests)
 })
 
@@ -230,7 +231,7 @@ function topicTests(): void {
     assert.deepEqual([await count(startMs), await count(startMs + 60_000)], [1, 1])
   })
 
-  it('overrides the defaults that an existing topic inherits, and rejects a wrong value', async () => {
+  it('overrides what an existing topic inherits, and rejects a wrong value', async () => {
     await makeTopics('old')
     await client.make('old-sums-changelog')
     await client.cluster.leaders('old-sums-changelog')
@@ -256,7 +257,9 @@ function topicTests(): void {
     await client.send('least-in', [['a', 2]])
     assert.deepEqual(await sums('least', 1), [2])
   })
+}
 
+function stateTests(): void {
   it('does not trust local state after a reset when the broker has no topic IDs', async () => {
     proxy.newestVersions.set(metadata.key, 9)
     await makeTopics('reset')

@@ -17,6 +17,7 @@ import {
   saltPassword,
   scramOfCode,
 } from '../../security/scram.ts'
+import { DUPLICATE_RESOURCE } from '../../wire/errors.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { type Format, print, printRows, printStatus } from '../output.ts'
@@ -140,6 +141,14 @@ async function remove(cluster: Cluster, name: string): Promise<void> {
 
 async function alter(cluster: Cluster, changes: AlterUsersRequest): Promise<void> {
   const response = await cluster.request(undefined, alterUserScramCredentials, changes)
+  const { deletions, upsertions } = changes
+  const isDuplicate = response.results.some(({ errorCode }) => errorCode === DUPLICATE_RESOURCE)
+  if (isDuplicate && deletions.length + upsertions.length > 1) {
+    // Apache Kafka changes only one mechanism of a user per request.
+    for (const one of deletions) await alter(cluster, { deletions: [one], upsertions: [] })
+    for (const one of upsertions) await alter(cluster, { deletions: [], upsertions: [one] })
+    return
+  }
   for (const { user, errorCode, errorMessage } of response.results) {
     check(errorCode, errorMessage ?? `user ${user}`)
   }

@@ -137,6 +137,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   commander: ['cli/'],
   picocolors: ['cli/'],
   'fast-check': ['.test.ts', 'testing/', 'chaos-tests/streams/compared/'],
+  valibot: ['.test.ts', '.suite.ts'],
   kafkajs: [
     'chaos-tests/',
     'compat/',
