@@ -66,6 +66,14 @@ export class Lock {
     }
   }
 
+  /** Takes the lock, which must be free, for an operation that has started and never rejects. */
+  holdUntil(operation: Promise<unknown>): void {
+    assert(this.#busy === undefined, 'the lock is free')
+    this.#busy = operation.then(() => {
+      this.#busy = undefined
+    })
+  }
+
   async settled(): Promise<void> {
     while (this.#busy !== undefined) await this.#busy
   }

@@ -182,6 +182,14 @@ export class LogWork {
 
   /** See `PartitionLog.sync`. */
   sync(): Promise<void> {
+    const isFree = this.#failure === undefined && !this.#isClosed && !this.#syncLock.isBusy
+    const journaled = isFree ? this.#syncer.syncByJournal() : undefined
+    if (journaled === undefined) return this.#syncFully()
+    this.#syncLock.holdUntil(journaled)
+    return journaled.then((isDurable) => (isDurable ? undefined : this.#syncFully()))
+  }
+
+  #syncFully(): Promise<void> {
     return this.#state.retries.run(() => this.#trySync())
   }
 

@@ -6,6 +6,7 @@
  * syncs them (group commit, `flush=group`) or the log is in the flush schedule.
  */
 import { assert } from '../base/assert.ts'
+import { StorageError } from '../base/errors.ts'
 import { allOf } from './concurrency.ts'
 import type { JournaledLog } from './journal/port.ts'
 import type { LogState } from './log-state.ts'
@@ -80,7 +81,7 @@ export class Syncer {
 
   async #sync(): Promise<void> {
     const state = this.#state
-    const { clock, probe } = state.deps
+    const { clock } = state.deps
     const target = state.writtenOffset
     const { tombstones } = state
     if (target === state.syncedOffset && state.areNamesDurable && tombstones.isSaved) {
@@ -107,6 +108,12 @@ export class Syncer {
       await allOf(work) // Throws the most serious of the errors.
       throw error
     }
+    this.#onSynced(target, startedMs)
+  }
+
+  #onSynced(target: number, startedMs: number): void {
+    const state = this.#state
+    const { clock, probe } = state.deps
     assert(
       target >= state.syncedOffset && target <= state.writtenOffset,
       'the synced offset only advances',
@@ -118,6 +125,43 @@ export class Syncer {
     probe.syncSeconds.observe((clock.monotonicMs() - startedMs) / 1000)
   }
 
+  /**
+   * A shortcut for the common case of `sync`, in which one journal entry is all that is needed. It
+   * runs for every small append on every replica, so it allocates a single promise, which never
+   * rejects. If it returns undefined or resolves with false, the caller must use `sync`.
+   */
+  syncByJournal(): Promise<boolean> | undefined {
+    const { active, deps, writtenOffset: target } = this.#state
+    if (deps.journal === undefined || !this.#isOnlyActiveUnsynced) return undefined
+    const { baseOffset, syncedBytes, writtenBytes } = active
+    const startedMs = deps.clock.monotonicMs()
+    let commit: Promise<boolean> | undefined
+    try {
+      const file = active.file.use()
+      commit = deps.journal.append(this.#journaled, baseOffset, file, syncedBytes, writtenBytes)
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+    }
+    // Mutation test: ack-before-journal
+    return commit?.then((isDurable) => {
+      if (!isDurable) return false
+      active.isJournaled = true
+      active.syncedBytes = Math.max(active.syncedBytes, writtenBytes)
+      this.#onSynced(target, startedMs)
+      return true
+    })
+  }
+
+  get #isOnlyActiveUnsynced(): boolean {
+    const { active, areNamesDurable, config, segments, syncedOffset, tombstones } = this.#state
+    if (config.flush !== 'group' || !areNamesDurable || !tombstones.isSaved) return false
+    if (active.isSealed || active.writtenBytes <= active.syncedBytes) return false
+    if (active.hasGaps && !active.areGapsDurable) return false
+    if (segments.length === 1) return true
+    const { isJournaled, nextOffset, syncedBytes, writtenBytes } = segments[segments.length - 2]!
+    return !isJournaled && writtenBytes <= syncedBytes && nextOffset <= syncedOffset
+  }
+
   /** Makes a segment's written bytes durable, through the journal if it takes them. */
   async #makeDurable(segment: Segment): Promise<void> {
     const { config, deps } = this.#state
@@ -125,7 +169,6 @@ export class Syncer {
     const journal = config.flush === 'group' && !segment.isSealed ? deps.journal : undefined
     const file = segment.file.use()
     const commit = journal?.append(this.#journaled, baseOffset, file, syncedBytes, writtenBytes)
-    // Mutation test: ack-before-journal
     if (commit !== undefined && (await commit)) segment.isJournaled = true
     else await syncFile(segment)
     segment.syncedBytes = Math.max(segment.syncedBytes, writtenBytes)

@@ -514,6 +514,7 @@ export class Partition
       assert(next <= this.log.logEndOffset, 'the watermark stays within the log')
       assert(next <= this.position, 'the watermark does not pass the local position')
       this.watermark.raise(next)
+      this.tail.onCommitted(next)
       leader.onWatermark()
       this.wakeReaders()
     }

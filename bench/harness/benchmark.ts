@@ -47,8 +47,8 @@ export interface AlternatingBenchmark {
   prepare: (context: BenchmarkContext) => Promise<Prepared>
 }
 
-/** How long new servers are loaded before they are measured. A JVM compiles for about a minute. */
-export const FRESH_WARM_SECONDS = { odradek: 8, kafka: 60 }
+/** How long new servers are loaded before they are measured, while their JIT compilers work. */
+export const FRESH_WARM_SECONDS = { odradek: 40, kafka: 60 }
 
 /** Turns an alternating benchmark into an entry of the benchmark list. */
 export function alternating({ name, prepare }: AlternatingBenchmark): Benchmark {

@@ -679,7 +679,7 @@ export const BUGS: readonly Bug[] = [
     id: 'ack-before-journal',
     name: 'records are acknowledged before their journal frame is durable',
     file: 'log/syncer.js',
-    mutation: rewrite(' && (await @)', ''),
+    mutation: rewrite('return @?.then(', 'return ($1 && (async () => true)())?.then('),
     faults: POWER,
   },
   {

@@ -1,5 +1,5 @@
 /**
- * A cache of the latest large batches that this node appended as a leader. Followers and consumers
+ * A cache of the latest batches that this node appended as a leader. Followers and consumers
  * that keep up are served from it without a file read or another CRC check.
  *
  * Invariants: cached batches were appended in the current epoch and are still in the log
@@ -16,7 +16,10 @@ import {
 } from '../../log/format/batch-layout.ts'
 
 const CAPACITY_BYTES = 4 * 1024 * 1024
-/** Smaller client batches are not cached: one file read is cheaper than copying each of them. */
+/**
+ * A smaller batch is cached only while it is the only one of its turn. For several of them, one file
+ * read is cheaper than copying each.
+ */
 const SMALLEST_BYTES = 8 * 1024
 /** A batch may take at most 1 / LARGEST_SHARE of the ring buffer. */
 const LARGEST_SHARE = 4
@@ -79,11 +82,8 @@ export interface BatchPlace {
   readonly firstOffset: number
   readonly lastOffset: number
   readonly leaderEpoch: number
-  /**
-   * Set for a coordinator's batch, which is the only one of its turn and is therefore cached even
-   * if it is small.
-   */
-  readonly isOnlyBatch?: boolean
+  /** No earlier batch of the log is waiting to be written in this turn. */
+  readonly isFirstOfTurn?: boolean
 }
 
 /** The cached batches of one log. */
@@ -102,12 +102,18 @@ export class LogTail {
    * copy are taken from `place`, because the source may not contain them.
    */
   append(source: Buffer, start: number, end: number, place: BatchPlace): void {
-    const { firstOffset, lastOffset, leaderEpoch, isOnlyBatch = false } = place
+    const { firstOffset, lastOffset, leaderEpoch, isFirstOfTurn = false } = place
     assert(lastOffset >= firstOffset, 'a batch has records')
     const size = end - start
     if (this.#batches.at(-1)?.nextOffset !== firstOffset) this.clear()
     const { smallestBytes, largestBytes } = this.#memory
-    if ((size < smallestBytes && !isOnlyBatch) || size > largestBytes) return
+    const isSmall = size < smallestBytes
+    if (isSmall && !isFirstOfTurn) {
+      // Readers get the small batches of this turn with one file read.
+      if ((this.#batches.at(-1)?.sizeBytes ?? 0) < smallestBytes) this.clear()
+      return
+    }
+    if (size > largestBytes) return
     const position = this.#memory.put(source, start, end)
     const at = this.#memory.indexOf(position)
     writeInt64(this.#memory.ring, at + BASE_OFFSET_AT, firstOffset)
@@ -125,6 +131,16 @@ export class LogTail {
     if (this.#first <= batches.length / 2) return
     batches.splice(0, this.#first)
     this.#first = 0
+  }
+
+  /**
+   * Drops the cache once it ends in a small batch that all in-sync followers have. Otherwise
+   * thousands of idle logs could each keep many entries.
+   */
+  onCommitted(highWatermark: number): void {
+    const last = this.#batches.at(-1)
+    if (last === undefined || last.nextOffset > highWatermark) return
+    if (last.sizeBytes < this.#memory.smallestBytes) this.clear()
   }
 
   clear(): void {

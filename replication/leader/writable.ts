@@ -118,8 +118,8 @@ export abstract class WritableReplica extends ReadableReplica implements Flushab
     assert(end - start === outcome.sizeBytes, 'the batch was appended unchanged')
     const { firstOffset, lastOffset } = outcome
     const { leaderEpoch } = this
-    const isOnlyBatch = this.#context.origin === 'coordinator'
-    this.tail.append(source, start, end, { firstOffset, lastOffset, leaderEpoch, isOnlyBatch })
+    const isFirstOfTurn = firstOffset <= this.log.writtenOffset
+    this.tail.append(source, start, end, { firstOffset, lastOffset, leaderEpoch, isFirstOfTurn })
   }
 
   awaitReplication(lastOffset: number, deadlineMs: number, waiter: AckWaiter, slot: number): void {
