@@ -244,7 +244,7 @@ export class RaftCore {
       round: 0,
       endOffset: log.endOffset,
       progress: loopProgress,
-      hasRoom: storage.hasRoom,
+      hasDiskSpace: storage.hasDiskSpace,
     }
     this.state.send(message.from, body)
   }

@@ -75,7 +75,7 @@ export class Follower {
       round: message.round,
       endOffset: log.endOffset,
       progress: loopProgress,
-      hasRoom: storage.hasRoom,
+      hasDiskSpace: storage.hasDiskSpace,
     })
   }
 

@@ -192,7 +192,7 @@ export class Leader {
   #offer(): void {
     const { nowMs, timing } = this.#state
     if (this.transferTo !== NO_MEMBER_ID || nowMs < this.#state.offerAgainMs) return
-    const best = this.#bestVoter((progress) => progress.hasRoom)
+    const best = this.#bestVoter((progress) => progress.hasDiskSpace)
     if (best === undefined) return
     this.#state.offerAgainMs = nowMs + OFFER_AGAIN_TIMEOUTS * timing.electionTimeoutMaxMs
     const fault = this.transfer(best.nodeId)

@@ -134,7 +134,7 @@ export interface HeartbeatResponseMessage extends Addressed {
   readonly endOffset: number
   readonly progress: number
   /** Whether the sender has disk space for another entry. */
-  readonly hasRoom: boolean
+  readonly hasDiskSpace: boolean
 }
 
 /** One chunk of a snapshot. */

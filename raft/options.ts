@@ -92,7 +92,7 @@ export interface RaftOptions {
   readonly codec: EntryCodec
   readonly storage: Pick<
     RaftStorage,
-    'state' | 'read' | 'readSnapshot' | 'snapshot' | 'receivedBytes' | 'hasRoom'
+    'state' | 'read' | 'readSnapshot' | 'snapshot' | 'receivedBytes' | 'hasDiskSpace'
   >
   readonly timing: RaftTiming
   /** Counters that the core increments for unsuccessful elections. */

@@ -38,7 +38,7 @@ export class Progress {
   /** The event loop counter that the follower last reported. */
   loopProgress = 0
   /** Whether the follower last reported having disk space for another entry. */
-  hasRoom = false
+  hasDiskSpace = false
   readonly #sent: Sent[] = []
   #sentBytes = 0
   #matchAtHeartbeat = -1

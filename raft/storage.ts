@@ -63,7 +63,7 @@ export interface RaftStorage {
   /** Appends entries, which are written but not yet durable on return. May throw `StorageFull`. */
   append(entries: readonly Entry[]): void
   /** True if there is space for another append. A member without space should not be the leader. */
-  readonly hasRoom: boolean
+  readonly hasDiskSpace: boolean
   /** Fsyncs the log, and resolves with the position below which everything is durable. */
   sync(): Promise<number>
   /** Truncates the log, and resolves when the truncation is durable. */

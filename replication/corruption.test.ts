@@ -34,7 +34,7 @@ function checkWhole(cluster: TestCluster, count: number): void {
   for (const node of cluster.nodes) {
     const found = [...readAll(node.partition()).values()]
     assert.deepEqual(found, values(0, count), `node ${node.nodeId}`)
-    assert.equal(node.partition().isDamaged, false)
+    assert.equal(node.partition().isCorrupt, false)
   }
 }
 
@@ -149,7 +149,7 @@ describe('replication of corrupt logs', () => {
     leader.onCorruption(caught(() => readAll(leader)))
     await cluster.run(500)
     assert.equal(cluster.leaderOf(), leader)
-    assert.equal(leader.isDamaged, true)
+    assert.equal(leader.isCorrupt, true)
     // The replica that was offline has the rest, but may not lead until it is in sync.
     assert.equal(leader.highWatermark, 10)
   })

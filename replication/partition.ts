@@ -174,7 +174,7 @@ export class Partition
   }
 
   /** Whether some of the replica's records are corrupt. */
-  get isDamaged(): boolean {
+  get isCorrupt(): boolean {
     return this.#impairment.corruptFrom !== undefined || this.log.needsRepair
   }
 

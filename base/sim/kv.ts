@@ -16,7 +16,7 @@ const UNSYNCED_MAX = 1000
 interface Entry {
   readonly key: Buffer
   readonly value: Buffer
-  isDamaged: boolean
+  isCorrupt: boolean
 }
 
 type Batch = readonly KvWrite[]
@@ -176,7 +176,7 @@ export class SimKvStores implements KvStores {
     if (store !== undefined) store.isHurt = true
     for (const entries of [store?.entries, store?.durable]) {
       const entry = entries?.get(name)
-      if (entry !== undefined) entry.isDamaged = true
+      if (entry !== undefined) entry.isCorrupt = true
     }
   }
 
@@ -305,7 +305,7 @@ class SimKv implements Kv {
   }
 
   #checked(entry: Entry): Buffer {
-    if (!entry.isDamaged) return Buffer.from(entry.value)
+    if (!entry.isCorrupt) return Buffer.from(entry.value)
     throw new CorruptionError(this.#directory, 'a value fails its checksum')
   }
 }
@@ -321,7 +321,7 @@ function applyBatch(entries: Map<string, Entry>, writes: Batch): void {
     if (write.type === 'delete') entries.delete(name)
     else {
       const [key, value] = [Buffer.from(write.key), Buffer.from(write.value)]
-      entries.set(name, { key, value, isDamaged: false })
+      entries.set(name, { key, value, isCorrupt: false })
     }
   }
 }

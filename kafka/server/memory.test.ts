@@ -105,10 +105,10 @@ describe('kafka/server/memory', () => {
 
   it('keeps a part of the budget for requests', () => {
     const { memory, pool } = harness(16384)
-    assert.equal(memory.hasRoomForAnswer(1e9), true)
+    assert.equal(memory.canHoldResponse(1e9), true)
     const buffer = pool.lend(4096)
-    assert.equal(memory.hasRoomForAnswer(8192), true)
-    assert.equal(memory.hasRoomForAnswer(8193), false)
+    assert.equal(memory.canHoldResponse(8192), true)
+    assert.equal(memory.canHoldResponse(8193), false)
     pool.giveBack(buffer)
   })
 })

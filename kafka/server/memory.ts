@@ -53,22 +53,22 @@ export class MemoryAccountant implements Flushable {
   }
 
   /** Returns true if a response of this size fits. Any size fits when nothing is in use. */
-  hasRoomForAnswer(sizeBytes: number): boolean {
+  canHoldResponse(sizeBytes: number): boolean {
     return this.usedBytes === 0 || this.usedBytes + sizeBytes <= this.budgetBytes * RESPONSE_SHARE
   }
 
   /**
    * Returns true if a response can be built at its full size instead of being shrunk. The limit is
-   * stricter than that of `hasRoomForAnswer`.
+   * stricter than that of `canHoldResponse`.
    */
-  hasRoomForWholeAnswer(sizeBytes: number): boolean {
+  canHoldUnchunked(sizeBytes: number): boolean {
     const limitBytes = this.budgetBytes * WHOLE_RESPONSE_SHARE
     const count = this.usedBytes > this.budgetBytes * SHARED_FROM_SHARE ? READERS : 1
     return this.usedBytes === 0 || this.usedBytes + count * sizeBytes <= limitBytes
   }
 
   /** The check for speculative reads, which must never force a response to shrink. */
-  hasRoomToSpare(sizeBytes: number): boolean {
+  canHoldReadAhead(sizeBytes: number): boolean {
     return this.usedBytes + roundUp(sizeBytes) <= this.budgetBytes * SHARED_FROM_SHARE
   }
 

@@ -46,7 +46,7 @@ export function decideFailedReplica(view: View, report: FailedReplica): Decision
   // would be no leader to catch up with once space is freed, so it could not rejoin the ISR.
   if (report.isFull && isLastActive(partition, report.brokerId, rules)) return unchanged(NONE)
   const afterBadData = report.isDropping ? afterLoss : afterCorruption
-  const decide = report.isDamaged ? afterBadData : afterStorageFailure
+  const decide = report.isCorrupt ? afterBadData : afterStorageFailure
   const record = decide(topic.id, partition, report.brokerId, rules)
   return { records: record === undefined ? [] : [record], result: NONE }
 }

@@ -124,7 +124,7 @@ describe('metadata/failed-replicas', () => {
         topicId: fixture.image.topics.get('a')!.id,
         partitionIndex: 0,
         leaderEpoch,
-        isDamaged: reason === 'damaged' || reason === 'dropping',
+        isCorrupt: reason === 'damaged' || reason === 'dropping',
         isFull: reason === 'full',
         isDropping: reason === 'dropping',
       }),

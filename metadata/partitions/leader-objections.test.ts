@@ -127,7 +127,7 @@ describe('metadata/partitions/leader-objections', () => {
       topicId: fixture.image.topics.get('a')!.id,
       partitionIndex: 0,
       leaderEpoch: -1,
-      isDamaged: true,
+      isCorrupt: true,
       isDropping: false,
       isFull: false,
     }

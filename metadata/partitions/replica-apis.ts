@@ -37,9 +37,9 @@ export type ErrorAnswer = typeof response
  * Reports a failed replica. A leader epoch of -1 matches any epoch. The response is NONE even if
  * nothing had to change. With no flag set, the replica is offline until its broker registers again.
  *
- * - `isDamaged`: the log is corrupt. If another replica can be elected leader, this one is repaired
+ * - `isCorrupt`: the log is corrupt. If another replica can be elected leader, this one is repaired
  *   from it.
- * - `isDropping` (with `isDamaged`): the replica is about to drop records and fetch them again, so
+ * - `isDropping` (with `isCorrupt`): the replica is about to drop records and fetch them again, so
  *   it must not be elected, even as a last resort, until it is back in sync.
  * - `isFull`: the leader's disk is temporarily full. Applies only if another replica can lead.
  */
@@ -47,7 +47,7 @@ export const reportFailedReplica = defineApi({
   ...betweenNodes,
   key: 10_001,
   name: 'ReportFailedReplica',
-  request: struct({ ...replica, isDamaged: bool(), isDropping: bool(), isFull: bool() }),
+  request: struct({ ...replica, isCorrupt: bool(), isDropping: bool(), isFull: bool() }),
   response,
   requiredAcls: 'nodes',
 })

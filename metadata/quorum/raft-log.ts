@@ -238,7 +238,7 @@ export class RaftLog implements RaftStorage {
   }
 
   /** True while some reserved disk space remains. */
-  get hasRoom(): boolean {
+  get hasDiskSpace(): boolean {
     return this.#reserve.pieceCount > 0
   }
 

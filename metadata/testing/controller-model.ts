@@ -568,7 +568,7 @@ export class ControllerModel {
       topicId: topic.id,
       partitionIndex: partition.index,
       leaderEpoch: partition.leaderEpoch,
-      isDamaged: this.#random.below(2) !== 0,
+      isCorrupt: this.#random.below(2) !== 0,
       isDropping: false,
       isFull: false,
     }

@@ -160,7 +160,7 @@ function answerTests(scene: () => Scene): void {
       topicId: idOf(4),
       partitionIndex: 3,
       leaderEpoch: 9,
-      isDamaged: true,
+      isCorrupt: true,
       isDropping: false,
       isFull: false,
     }
@@ -170,7 +170,7 @@ function answerTests(scene: () => Scene): void {
     })
     const heard = await scene().complete(one!.client.ask(reportFailedReplica, report))
     assert.equal(heard.errorCode, 74)
-    const { isDamaged: _, isDropping: __, isFull: ___, ...objection } = report
+    const { isCorrupt: _, isDropping: __, isFull: ___, ...objection } = report
     two!.controller.on(objectToLeader, async (received) => {
       assert.deepEqual(received, objection)
       return { errorCode: 84 }

@@ -59,7 +59,7 @@ const contents: Readonly<Record<MessageType, Record<string, fc.Arbitrary<unknown
     round: position,
     endOffset: position,
     progress: position,
-    hasRoom: fc.boolean(),
+    hasDiskSpace: fc.boolean(),
   },
   snapshot: {
     snapshot,

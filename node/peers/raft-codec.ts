@@ -163,7 +163,7 @@ function restFromProto(message: RaftMessage, head: Head): Message {
       round: integer(heartbeatResponse.round),
       endOffset: integer(heartbeatResponse.endOffset),
       progress: integer(heartbeatResponse.progress),
-      hasRoom: heartbeatResponse.hasRoom,
+      hasDiskSpace: heartbeatResponse.hasDiskSpace,
     }
   }
   if (snapshotResponse) {

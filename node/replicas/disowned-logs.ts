@@ -15,7 +15,7 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ListedLog, LogStore } from '../../log/store/store.ts'
 import type { MetadataDelta } from '../../metadata/image/apply.ts'
 import { type MetadataImage, type PartitionImage, topicById } from '../../metadata/image/image.ts'
-import { endOfLog, type LogEnd, type LogQuestion, NO_LOG } from './log-ends.ts'
+import { endOfLog, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
 
 /** Leaders are polled with exponential backoff, and immediately when the metadata changes. */
 const POLL_BACKOFF_MS = 50
@@ -34,7 +34,7 @@ export interface DisownedLogsDeps {
   isHosted(topicId: string, partition: number): boolean
   isClosed(): boolean
   /** Queries another node's log ends. Resolves to undefined if it does not respond. */
-  ask(nodeId: number, questions: readonly LogQuestion[]): Promise<readonly LogEnd[] | undefined>
+  ask(nodeId: number, questions: readonly LogEndQuery[]): Promise<readonly LogEnd[] | undefined>
 }
 
 /** What a replica knew about its log when it was removed from this node. */

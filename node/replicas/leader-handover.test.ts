@@ -7,7 +7,7 @@ import { type LeaderYield, yieldLeadership } from '../../metadata/partitions/rep
 import { idOf } from '../../metadata/testing/records.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
 import { Yields } from './leader-handover.ts'
-import { type LogEnd, type LogQuestion, NO_LOG } from './log-ends.ts'
+import { type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
 
 const FOLLOWER = 3
 
@@ -25,7 +25,7 @@ function start(ends: readonly Partial<LogEnd>[] | undefined) {
       return { errorCode: state.answer() }
     }),
     brokerEpoch: () => 7,
-    async askLogEnds(nodeId: number, questions: readonly LogQuestion[]) {
+    async askLogEnds(nodeId: number, questions: readonly LogEndQuery[]) {
       assert.equal(nodeId, FOLLOWER)
       state.questions++
       return questions.map(({ partition }) => ({ ...NO_LOG, state: 'STORED', ...ends![partition] }))

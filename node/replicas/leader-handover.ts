@@ -12,7 +12,7 @@ import { yieldLeadership } from '../../metadata/partitions/replica-apis.ts'
 import { REPORTS_IN_FLIGHT_MAX } from '../../replication/controller-queue.ts'
 import { ELIGIBLE_LEADERS_NOT_AVAILABLE, FENCED_LEADER_EPOCH, NONE } from '../../wire/errors.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
-import { type LogEnd, type LogQuestion, NEWEST_EPOCH } from './log-ends.ts'
+import { type LogEnd, type LogEndQuery, NEWEST_EPOCH } from './log-ends.ts'
 
 const RETRY_BACKOFF_MS = 100
 /** How long to retry: a starting node is unfenced soon after its replicas begin to fetch. */
@@ -43,7 +43,7 @@ export interface YieldsDeps {
   /** Queries another node's log ends. Resolves to undefined if it does not respond. */
   askLogEnds(
     nodeId: number,
-    questions: readonly LogQuestion[],
+    questions: readonly LogEndQuery[],
   ): Promise<readonly LogEnd[] | undefined>
 }
 

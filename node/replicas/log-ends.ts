@@ -5,12 +5,12 @@
 import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { logEndsRequest, logEndsResponse, ProtocolError } from '../../proto/codecs.ts'
-import type { LogEnd, LogQuestion } from '../../proto/generated/messages.ts'
+import type { LogEnd, LogEndQuery } from '../../proto/generated/messages.ts'
 import { CLUSTER_ENDS } from '../../proto/methods.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
 
-export type { LogEnd, LogQuestion } from '../../proto/generated/messages.ts'
+export type { LogEnd, LogEndQuery } from '../../proto/generated/messages.ts'
 
 const RESPOND_WITHIN_MS = 2000
 /** Maximum number of logs per call. */
@@ -22,7 +22,7 @@ export interface LogEndsDeps {
   readonly self: SelfIdentity
   peer(nodeId: number): RpcPeer
   /** Looks up a log on this node. */
-  localLogEnd(question: LogQuestion): LogEnd
+  localLogEnd(question: LogEndQuery): LogEnd
 }
 
 export class LogEnds {
@@ -35,7 +35,7 @@ export class LogEnds {
   /** Returns results in request order; undefined if the node does not respond or lacks the call. */
   async ask(
     nodeId: number,
-    questions: readonly LogQuestion[],
+    questions: readonly LogEndQuery[],
   ): Promise<readonly LogEnd[] | undefined> {
     const { self, peer } = this.#deps
     if (nodeId === self.nodeId) return questions.map((question) => this.#deps.localLogEnd(question))

@@ -555,7 +555,7 @@ describe('node/replicas/partitions', () => {
       // Another replica should lead, if there is one.
       await fixture.world.runFor(50)
       const reports = fixture.reports.map(
-        ({ partitionIndex, isDamaged }) => `${partitionIndex} ${isDamaged}`,
+        ({ partitionIndex, isCorrupt }) => `${partitionIndex} ${isCorrupt}`,
       )
       assert.deepEqual(new Set(reports), new Set(['1 false']))
       disk.fault = () => undefined
@@ -599,10 +599,10 @@ describe('node/replicas/partitions', () => {
     partition.handOver()
     await fixture.world.runFor(50)
     assert.deepEqual(
-      fixture.reports.map(({ topicId, partitionIndex, isDamaged, brokerEpoch }) => [
+      fixture.reports.map(({ topicId, partitionIndex, isCorrupt, brokerEpoch }) => [
         topicId,
         partitionIndex,
-        isDamaged,
+        isCorrupt,
         brokerEpoch,
       ]),
       [[T, 0, true, 5]],

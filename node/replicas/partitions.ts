@@ -41,7 +41,7 @@ import { type Departure, DisownedLogs } from './disowned-logs.ts'
 import { FollowerThrottles } from './follower-throttles.ts'
 import { HostedTopic, type TopicSettings } from './hosted-topic.ts'
 import { Yields } from './leader-handover.ts'
-import { endOfReplica, type LogEnd, type LogQuestion, NO_LOG } from './log-ends.ts'
+import { endOfReplica, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
 import { PeriodicChecks } from './periodic-checks.ts'
 import { type DirectoryFacts, ReplicaEvidence } from './replica-evidence.ts'
 import { ReplicaFailures } from './replica-failures.ts'
@@ -80,7 +80,7 @@ export interface PartitionsDeps {
   /** Queries another node's log ends. Resolves to undefined if it does not respond. */
   askLogEnds(
     nodeId: number,
-    questions: readonly LogQuestion[],
+    questions: readonly LogEndQuery[],
   ): Promise<readonly LogEnd[] | undefined>
   readonly readRange: PartitionDeps['readRange']
   /** The current value of `leader.replication.throttled.rate`; undefined means no limit. */
@@ -423,7 +423,7 @@ export class Partitions implements DataPort {
   }
 
   /** Returns the end of this node's log of a partition, even if it is not assigned here. */
-  endOfLog({ topicId, partition: index, epoch }: LogQuestion): LogEnd {
+  endOfLog({ topicId, partition: index, epoch }: LogEndQuery): LogEnd {
     const hosted = this.#byId.get(topicId)
     const partition = hosted?.partitions[index]
     if (partition !== undefined) return endOfReplica(partition, epoch)

@@ -113,6 +113,6 @@ export function failureReport(
   brokerEpoch: number,
 ): FailedReplica {
   const isDropping = reason === 'dropping'
-  const isDamaged = isDropping || reason === 'damaged'
-  return { ...where, brokerId, brokerEpoch, isDamaged, isDropping, isFull: reason === 'full' }
+  const isCorrupt = isDropping || reason === 'damaged'
+  return { ...where, brokerId, brokerEpoch, isCorrupt, isDropping, isFull: reason === 'full' }
 }

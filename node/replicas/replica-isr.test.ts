@@ -133,7 +133,7 @@ describe('node/replica-failures', () => {
     assert.equal(await world.complete(heard), true)
     assert.equal(reports.length, 3)
     const { reason: _, ...where } = failure
-    const kind = { isDamaged: false, isDropping: false, isFull: false }
+    const kind = { isCorrupt: false, isDropping: false, isFull: false }
     assert.deepEqual(reports[0], { ...where, ...kind, brokerId: 1, brokerEpoch: 5 })
     await world.runFor(20_000)
     assert.equal(reports.length, 3)

@@ -98,7 +98,7 @@ export interface RaftHeartbeatResponse {
   readonly round: number
   readonly endOffset: number
   readonly progress: number
-  readonly hasRoom: boolean
+  readonly hasDiskSpace: boolean
 }
 
 export interface RaftSnapshotId {
@@ -194,7 +194,7 @@ export interface FailedReplica {
   readonly topicId: string
   readonly partitionIndex: number
   readonly leaderEpoch: number
-  readonly isDamaged: boolean
+  readonly isCorrupt: boolean
   readonly isDropping: boolean
   readonly isFull: boolean
 }
@@ -358,10 +358,10 @@ export interface MetadataFile {
 
 export interface LogEndsRequest {
   readonly hello: Hello | null
-  readonly logs: readonly LogQuestion[]
+  readonly logs: readonly LogEndQuery[]
 }
 
-export interface LogQuestion {
+export interface LogEndQuery {
   readonly topicId: string
   readonly partition: number
   readonly epoch: number

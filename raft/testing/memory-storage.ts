@@ -95,7 +95,7 @@ export class MemoryStorage implements RaftStorage {
     this.vote = vote
   }
 
-  get hasRoom(): boolean {
+  get hasDiskSpace(): boolean {
     return !this.isFull
   }
 

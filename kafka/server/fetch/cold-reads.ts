@@ -98,7 +98,7 @@ export class ColdReads {
   /** Reads up to `wantedBytes` past the end of `done`, if there is memory to spare. */
   readAhead(done: ColdRead, wantedBytes: number): void {
     const { partition, plan, limitOffset } = done.range
-    if (!this.#pool.memory.hasRoomToSpare(wantedBytes)) return
+    if (!this.#pool.memory.canHoldReadAhead(wantedBytes)) return
     const sizeBytes = partition.wholeBytes(plan, limitOffset, wantedBytes)
     if (sizeBytes <= 0) return
     const reads = this.#ahead.get(partition) ?? []

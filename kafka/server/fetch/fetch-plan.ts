@@ -105,17 +105,12 @@ export class FetchPlanner {
   entryAt(i: number, limits: PlanLimits): FetchEntry {
     assert(i < this.included.count)
     if (i < KEPT_ENTRIES) return this.#kept[i]!
-    this.scheduleRecheck(this.included, i, limits, this.#spare)
+    this.loadEntry(this.included, i, limits, this.#spare)
     return this.#spare
   }
 
   /** Fills `entry` with planned partition `i`, revalidated against the current state. */
-  scheduleRecheck(
-    included: IncludedEntries,
-    i: number,
-    limits: PlanLimits,
-    entry: FetchEntry,
-  ): void {
+  loadEntry(included: IncludedEntries, i: number, limits: PlanLimits, entry: FetchEntry): void {
     const wantedBytes = included.wantedBytesAt(i)
     included.entries.load(included.rowAt(i), entry)
     this.#lastKey = ''

@@ -275,7 +275,7 @@ describe('kafka/server/fetch/fetch', () => {
   it('confines corruption to the affected partition', () => {
     fill(0, batchOf(1))
     fill(1, batchOf(1))
-    partition().isDamaged = true
+    partition().isCorrupt = true
     const body = fetched(12, [{}, { index: 1 }])
     assert.deepEqual(errorsOf(body), [56, 0])
     assert.equal(partsOf(body)[0].highWatermark, -1)
@@ -404,7 +404,7 @@ describe('kafka/server/fetch/fetch', () => {
     }
 
     it('closes the connection if a read fails, and is then no longer streamed', async () => {
-      partition(1).isDamaged = true
+      partition(1).isCorrupt = true
       client.send(fetch, 12, requestOf(12, asks))
       await settle()
       assert.deepEqual([client.connection.isDestroyed, client.correlationIds()], [true, []])
@@ -419,7 +419,7 @@ describe('kafka/server/fetch/fetch', () => {
       client.connection.isReading = false
       client.send(fetch, 12, requestOf(12, asks))
       fixture.clock.advance(1001)
-      for (const index of [0, 1, 2]) partition(index).isDamaged = true
+      for (const index of [0, 1, 2]) partition(index).isCorrupt = true
       resume()
       assert.deepEqual(errorsOf(client.fetched(12)), [0, 0, 0])
     })
@@ -462,7 +462,7 @@ describe('kafka/server/fetch/fetch', () => {
       })
 
       it('closes the connection before sending corrupt records', async () => {
-        partition(1).isDamaged = true
+        partition(1).isCorrupt = true
         await finish(0, 1, 2)
         assert.deepEqual([client.connection.isDestroyed, client.correlationIds()], [true, []])
         assert.equal(partition(1).corruptions.length, 1)
@@ -505,7 +505,7 @@ describe('kafka/server/fetch/fetch', () => {
         })
 
         it('is not served if it is corrupt', async () => {
-          partition(1).isDamaged = true
+          partition(1).isCorrupt = true
           await finish(0, 1, 2)
           client.send(fetch, 12, requestOf(12, following))
           await finish(0, 1, 2)
@@ -535,7 +535,7 @@ describe('kafka/server/fetch/fetch', () => {
       })
 
       it('is not read again for a third consumer with a different range', () => {
-        for (const index of [0, 1, 2]) partition(index).isDamaged = true
+        for (const index of [0, 1, 2]) partition(index).isCorrupt = true
         const records = ask(asks.map((one) => ({ ...one, offset: 12, maxBytes: 760_000 })))
         for (const index of [0, 1, 2]) assert.ok(records[index].equals(stored(index, 2, 17)))
         assert.equal(partition(0).recordsOut, 2 * 95 + 75)
@@ -551,7 +551,7 @@ describe('kafka/server/fetch/fetch', () => {
         const usedBytes = memory.usedBytes
         fixture.clock.advance(1000)
         assert.ok(memory.usedBytes < usedBytes - 2 * MB)
-        partition(0).isDamaged = true
+        partition(0).isCorrupt = true
         client = fixture.client()
         assert.deepEqual(errorsOf(fetched(12, asks)), [56, 0, 0])
       })

@@ -377,13 +377,13 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     const { memory } = this.#deps.pool
     // Keep responses small while other fetches are waiting for memory.
     const isCrowded = this.#memoryWaiterCount > (ticket.waitsForMemory ? 1 : 0)
-    const isTooMuch = () => isCrowded || !memory.hasRoomForWholeAnswer(planner.responseBytes)
+    const isTooMuch = () => isCrowded || !memory.canHoldUnchunked(planner.responseBytes)
     while (limits.maxBytes > SHORT_BYTES && isTooMuch()) {
       limits.maxBytes = Math.max(SHORT_BYTES, Math.floor(limits.maxBytes / 2))
       planner.plan(ticket.entries, limits)
     }
     this.#stopWaiting(ticket)
-    if (planner.responseBytes > SMALL_BYTES && !memory.hasRoomForAnswer(planner.responseBytes)) {
+    if (planner.responseBytes > SMALL_BYTES && !memory.canHoldResponse(planner.responseBytes)) {
       ticket.waitsForMemory = true
       this.#memoryWaiterCount++
       memory.wait(ticket)
@@ -614,7 +614,7 @@ export class FetchHandler implements Flushable, FetchTicketListener {
     for (let i = 0; i < included.count && isWanted(); i++) {
       if (included.startsTopic(i)) encoder.beginTopic(included, i)
       // The plan may be out of date after the previous read.
-      this.#planner.scheduleRecheck(included, i, limits, entry)
+      this.#planner.loadEntry(included, i, limits, entry)
       const bytes = await encoder.partitionCold(frame, entry, isWanted)
       if (!isWanted()) break
       included.entries.remember(included.rowAt(i), entry)

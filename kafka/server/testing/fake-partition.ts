@@ -62,7 +62,7 @@ export class FakePartition implements PartitionPort {
   lastOptions: ProduceOptions | undefined
   readonly #verdict = new BatchVerdict()
   isCold = false
-  isDamaged = false
+  isCorrupt = false
   readerError = 0
   isFollower = false
   /** By rack, a function that returns the preferred read replica for an offset. */
@@ -181,7 +181,7 @@ export class FakePartition implements PartitionPort {
   }
 
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
-    if (this.isDamaged) throw new CorruptionError('fake', 'wrong CRC')
+    if (this.isCorrupt) throw new CorruptionError('fake', 'wrong CRC')
     let bytes = 0
     for (const batch of this.#batchesFrom(plan.position)) {
       if (baseOffsetAt(batch, 0) >= upTo || bytes + batch.length > limitBytes) break

@@ -1,5 +1,5 @@
 /**
- * Regression tests: runs each plan in kept/, all of which once exposed a bug. Run by `npm run
+ * Regression tests: runs each plan in regressions/, all of which once exposed a bug. Run by `npm run
  * chaos:test`.
  */
 import assert from 'node:assert/strict'
@@ -10,10 +10,10 @@ import type { Plan } from './runner/plan.ts'
 import { describeFailure, describePlan } from './runner/run-seed.ts'
 import { runPlan } from './runner/sim-run.ts'
 
-const FOLDER = join(dirname(fileURLToPath(import.meta.url)), '../../../chaos-tests/sim/kept')
+const FOLDER = join(dirname(fileURLToPath(import.meta.url)), '../../../chaos-tests/sim/regressions')
 const PLAN_LIMIT_MS = 600_000
 
-describe('chaos-tests/sim/kept', function () {
+describe('chaos-tests/sim/regressions', function () {
   this.timeout(PLAN_LIMIT_MS)
   for (const name of readdirSync(FOLDER)) {
     const plan = JSON.parse(readFileSync(join(FOLDER, name), 'utf8')) as Plan
