@@ -24,6 +24,9 @@ export type { ConnectionOptions, Login, OAuthLogin, TlsOptions } from './connect
 export type { Duration } from './duration.ts'
 export type { Row, SessionRows, TableRows, WindowRows } from './flow/queries.ts'
 export type {
+  GroupedTable,
+  GroupSum,
+  JoinedStream,
   SessionStream,
   SessionSum,
   SessionTable,
@@ -37,6 +40,7 @@ export type {
 } from './flow/stream.ts'
 export type {
   Grace,
+  JoinWindow,
   Late,
   SessionWindows,
   SlidingWindows,

@@ -188,13 +188,19 @@ export class Cells {
   }
 
   /**
-   * Evicts the time windows that start before `closedMs`, and the oldest entries if the cache is
-   * over its budget. Everything taken must have been committed.
+   * Evicts the windows before `closedMs`, and the oldest entries if the cache is over its budget.
+   * Everything taken must have been committed.
    */
   trim(closedMs = 0): void {
     for (const [startMs, group] of this.#windows) {
       if (startMs >= closedMs || !this.#shrink(group, 0)) break
       this.#forget(startMs)
+    }
+    if (closedMs > 0) {
+      for (const [storeKey, cell] of this.#others.cells) {
+        if (cell.isChanged || timeAt(storeKey, 0) >= closedMs) break
+        this.#evict(this.#others, storeKey, cell)
+      }
     }
     const { cacheBytes } = this.#committed
     if (this.#bytes <= cacheBytes) return

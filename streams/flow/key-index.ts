@@ -26,8 +26,11 @@ export class KeyIndex {
     return true
   }
 
-  delete(key: string): void {
-    if (this.#keys.delete(key)) this.#undo.add({ undo: () => this.#keys.add(key) })
+  /** Returns false if the key was not present. */
+  delete(key: string): boolean {
+    if (!this.#keys.delete(key)) return false
+    this.#undo.add({ undo: () => this.#keys.add(key) })
+    return true
   }
 
   /**

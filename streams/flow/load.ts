@@ -46,9 +46,9 @@ async function loadClock(
   for await (const [, entry] of committed.entries({ from: timeText(newestMs), to: CLOCK_KEY })) {
     timeMs = Math.max(timeMs, entry.timestampMs)
   }
-  if (stored?.timeMs === timeMs) return stored
+  if (stored !== undefined && kept!.timestampMs === timeMs) return stored
   const closedMs = Math.max(stored?.closedMs ?? 0, timeMs - lagMs)
-  return { timeMs, closedMs, emittedTo: timeText(closedMs) }
+  return { timeMs, closedMs, emittedTo: timeText(closedMs), latestMs: timeMs }
 }
 
 /** Adds the sessions before `farMs` that a record could still merge with those in `index`. */

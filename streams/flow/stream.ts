@@ -3,11 +3,12 @@
  * invalid combinations do not compile.
  */
 import { UserError } from '../../base/errors.ts'
-import { type Codec, json, type NeedsCodec } from '../codec.ts'
+import { type Codec, type Jsonable, json, type NeedsCodec } from '../codec.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { changelogOf } from '../step.ts'
 import { checkTopicName, type Target, type Topic } from '../topic.ts'
 import type { Edge, Node, Source } from './graph.ts'
+import { streamJoins, type Typed, tableOperators, type Wiring } from './join-wiring.ts'
 import { filter, flatMap, map, merge, sink, source, split } from './operators.ts'
 import { aggregateSessions, type SessionFold } from './session-windows.ts'
 import { aggregateSlidingWindows } from './sliding-windows.ts'
@@ -17,6 +18,7 @@ import { aggregateTimeWindows } from './time-windows.ts'
 import { EVERY_UPDATE } from './updates.ts'
 import {
   type Windows as AnyWindows,
+  type JoinWindow,
   type Late,
   type SessionWindows,
   type SlidingWindows,
@@ -82,6 +84,15 @@ export interface Stream<K, V> {
     table: Table<K, W>,
     join: (value: V, row: W | undefined, key: K) => R,
   ): Stream<K, R>
+  /**
+   * An inner stream-stream join: each pair of records with the same key whose timestamps fit the
+   * window has a result. `name` identifies the buffers of both sides.
+   */
+  readonly join: StreamJoin<K, V, never, never>
+  /** Like `join`, but a record of this stream without a match has a result when its window closes. */
+  readonly leftJoin: StreamJoin<K, V, never, undefined>
+  /** Like `leftJoin`, for the unmatched records of both streams. */
+  readonly outerJoin: StreamJoin<K, V, undefined, undefined>
   /** Counts the records of each key. `name` identifies the state store. */
   count(this: Keyed<K, Stream<K, V>>, name: string): Table<K, number>
   /** Combines the values of each key, starting with its first value. */
@@ -104,6 +115,46 @@ export interface Stream<K, V> {
 }
 
 type Branches<K, V> = { readonly [name: string]: (value: V, key: K) => boolean }
+
+/** `NoLeft` and `NoRight` are `undefined` if that side can be missing from a result. */
+type StreamJoin<K, V, NoLeft, NoRight> = <W, R>(
+  this: Keyed<K, Stream<K, V>>,
+  name: string,
+  other: Stream<K, W>,
+  window: JoinWindow,
+  join: (left: V | NoLeft, right: W | NoRight, key: K) => R,
+  ...codecs: NeedsJoinCodecs<V, W>
+) => JoinedStream<K, V, W, R>
+
+/** Requires the codecs of a join's buffers if JSON does not preserve the values. */
+type NeedsJoinCodecs<V, W> = [V | W] extends [Jsonable<V | W>]
+  ? [codecs?: { readonly left?: Codec<V>; readonly right?: Codec<W> }]
+  : [codecs: { readonly left: Codec<V>; readonly right: Codec<W> }]
+
+/** The results of a stream-stream join. */
+export interface JoinedStream<K, V, W, R> extends Stream<K, R> {
+  /** The results for which both sides have a record. */
+  matched(): Stream<K, R>
+  /** Emits each record of one side that has found no match, once, when its window closes. */
+  unmatched(side: 'left'): Stream<K, V>
+  unmatched(side: 'right'): Stream<K, W>
+}
+
+/** An aggregation of a table's rows, which must also be able to remove a row's old value. */
+export interface GroupSum<K, V, A> extends Sum<K, V, A> {
+  subtract(sum: A, value: V, key: K): A
+}
+
+/** The rows of a table, grouped by another key. */
+export interface GroupedTable<K, V> {
+  count(name: string): Table<K, number>
+  reduce(
+    name: string,
+    add: (sum: V, value: V, key: K) => V,
+    subtract: (sum: V, value: V, key: K) => V,
+  ): Table<K, V>
+  aggregate<A>(name: string, sum: GroupSum<K, V, A>, ...codec: NeedsCodec<A>): Table<K, A>
+}
 
 /** A stream grouped into tumbling, hopping or sliding windows, for aggregation. */
 export interface WindowedStream<K, V> {
@@ -141,6 +192,31 @@ export interface Table<K, V> {
   readonly name: string
   /** The stream of updates. Only the last update of each row before a commit is emitted. */
   updates(options?: UpdatesOptions): Stream<K, V | null>
+  /**
+   * Groups the rows by another key, for aggregation. A row with a null or undefined key is in no
+   * group. `name` is used in the name of the repartition topic.
+   */
+  groupBy<K2>(
+    name: string,
+    keyOf: (value: V, key: K) => K2 | null | undefined,
+    key: Codec<K2>,
+  ): GroupedTable<K2, V>
+  /** An inner foreign-key join. The result has this table's keys, and follows both tables. */
+  joinBy<K2, W, R>(
+    name: string,
+    other: Table<K2, W>,
+    keyOf: (value: V, key: K) => NoInfer<K2> | null | undefined,
+    join: (value: V, row: W, key: K) => R,
+    ...codec: NeedsCodec<R>
+  ): Table<K, R>
+  /** A left foreign-key join. `row` is undefined if `other` has no row for the foreign key. */
+  leftJoinBy<K2, W, R>(
+    name: string,
+    other: Table<K2, W>,
+    keyOf: (value: V, key: K) => NoInfer<K2> | null | undefined,
+    join: (value: V, row: W | undefined, key: K) => R,
+    ...codec: NeedsCodec<R>
+  ): Table<K, R>
   /** Exists only for type inference and is undefined at run time. */
   readonly row?: (key: K) => V
 }
@@ -191,12 +267,30 @@ type AnyCodec = Codec<unknown>
 /** Builds the topology from the operators that a program declares. */
 export class Flow {
   readonly #app: string
+  readonly #wiring: Wiring
   readonly nodes: Node[] = []
   readonly #names = new Set<string>()
   readonly #streams = new Map<string, { topic: Topic<unknown, unknown>; stream: AnyStream }>()
 
   constructor(app: string) {
     this.#app = app
+    this.#wiring = {
+      app,
+      json: plainJson,
+      add: (node) => this.#add(node),
+      claim: (name) => this.#claim(name),
+      store: (name, key, value) => this.#store('table', name, key, value),
+      repartition: (from, topic) => this.#repartition(from, topic),
+      feedback: (topic) => this.#add(source(sourceOf(topic, true, {}))),
+      stream: ({ edge, key, value }) => this.#streamOf(edge.node, key, value, edge.port),
+      table: (node) => this.#tableOf(node, node.store!.key, node.store!.value),
+      typed: (made) => ({
+        key: undefined,
+        value: undefined,
+        ...codecs.get(made),
+        edge: edgeOf(made),
+      }),
+    }
   }
 
   stream<K, V>(topic: Topic<K, V>, options: StreamOptions): Stream<K, V> {
@@ -231,6 +325,12 @@ export class Flow {
     return node
   }
 
+  /** Writes to a repartition topic and returns the node that reads it. */
+  #repartition(from: Edge, topic: Topic<unknown, unknown>, keyOf?: Change): Node {
+    this.#add(sink(from, topic, true, keyOf))
+    return this.#add(source({ ...sourceOf(topic, true, {}), idleMs: idleOf(from.node) }))
+  }
+
   /** `value` is undefined for values computed by a user function, which are written as JSON. */
   #streamOf(node: Node, key: AnyCodec | undefined, value?: AnyCodec, port = 'results'): AnyStream {
     const from: Edge = { node, port }
@@ -262,16 +362,14 @@ export class Flow {
       keyBy: (name: string, keyOf: Change, newKey: AnyCodec, codec = value ?? plainJson) => {
         const topic = { name: `${this.#app}-${name}-repartition`, key: newKey, value: codec }
         this.#claim(name)
-        this.#add(sink(from, topic, true, keyOf))
-        const idleMs = idleOf(from.node)
-        const again = this.#add(source({ ...sourceOf(topic, true, {}), idleMs }))
-        return this.#streamOf(again, newKey, codec)
+        return this.#streamOf(this.#repartition(from, topic, keyOf), newKey, codec)
       },
       to: (topic: Topic<unknown, unknown>, keyOf?: Change) => {
         this.#add(sink(from, topic, false, keyOf))
       },
       lookup: joinWith(false),
       leftLookup: joinWith(true),
+      ...streamJoins(this.#wiring, { edge: from, key, value }),
       ...this.#sums((name, fold, codec) => {
         const store = this.#store('table', name, keyed(name), codec)
         return this.#tableOf(this.#add(aggregate(from, store, fold)), store.key, codec)
@@ -290,6 +388,7 @@ export class Flow {
       },
     }
     edges.set(stream, from)
+    codecs.set(stream, { key, value })
     return stream as unknown as AnyStream
   }
 
@@ -308,11 +407,12 @@ export class Flow {
   #tableOf(node: Node, key: AnyCodec, value: AnyCodec): Table<unknown, unknown> {
     const table = {
       name: node.store!.name,
+      ...tableOperators(this.#wiring, node),
       updates: (options?: UpdatesOptions) => this.#streamOf(node, key, value, portOf(options)),
     }
     edges.set(table, { node, port: 'results' })
     kept.add(table)
-    return table
+    return table as unknown as Table<unknown, unknown>
   }
 
   #windowsOf(node: Node, key: AnyCodec, value: AnyCodec) {
@@ -355,6 +455,7 @@ const COUNT: SessionFold = {
 
 /** Maps streams and tables to their place in the topology without exposing it to user code. */
 const edges = new WeakMap<object, Edge>()
+const codecs = new WeakMap<object, Omit<Typed, 'edge'>>()
 const kept = new WeakSet<object>()
 
 function edgeOf(made: object): Edge {

@@ -21,13 +21,15 @@ export const RESULTS_PER_STEP = 1000
 
 /** The persisted state of a clock. */
 export interface ClockState {
-  /** The highest timestamp seen, or -1 if there is none yet. */
+  /** The stream time, or -1 if there is none yet. */
   readonly timeMs: number
   readonly closedMs: number
   /** The results of all store keys before this one have been emitted. */
   readonly emittedTo: string
-  /** For a join buffer, the highest timestamp of its own records. */
-  readonly newestMs?: number
+  /** The highest timestamp of any record, which can be ahead of stream time. */
+  readonly latestMs: number
+  /** For a join buffer, the stream time at its last record. */
+  readonly ownTimeMs?: number
   /** For a join buffer, the time before which no record is needed any more. */
   readonly keptFromMs?: number
 }
@@ -57,6 +59,7 @@ export class WindowClock {
   readonly #lagMs: number
   readonly #time: OperatorTime
   readonly #closed: OperatorTime
+  readonly #latest: OperatorTime
   /** The store keys whose results have not been emitted. Undefined if nothing consumes them. */
   readonly #due: KeyIndex | undefined
   /** No key in `#due` begins with an earlier time. */
@@ -70,6 +73,7 @@ export class WindowClock {
     this.#lagMs = lagMs
     this.#time = new OperatorTime(undo, state.timeMs)
     this.#closed = new OperatorTime(undo, state.closedMs)
+    this.#latest = new OperatorTime(undo, state.latestMs)
     this.#due = due === undefined ? undefined : new KeyIndex(undo, due)
     this.#taken = encodeClock(state)
   }
@@ -86,6 +90,10 @@ export class WindowClock {
   get emittedToMs(): number {
     const next = this.nextClosed()
     return next === undefined ? this.closedMs : timeAt(next, 0)
+  }
+
+  onRecord(timestampMs: number): void {
+    this.#latest.advance(timestampMs)
   }
 
   advance(toMs: number): void {
@@ -105,9 +113,7 @@ export class WindowClock {
   }
 
   unwatch(storeKey: string): void {
-    if (this.#due === undefined) return
-    this.#due.delete(storeKey)
-    this.#undo.add(this)
+    if (this.#due?.delete(storeKey) === true) this.#undo.add(this)
   }
 
   /** Called when a key returns to `#due`. */
@@ -131,15 +137,17 @@ export class WindowClock {
   }
 
   /** Appends the change that persists the clock, if it has moved since the last call. */
-  take(changes: Change[], join?: Pick<ClockState, 'newestMs' | 'keptFromMs'>): Change[] {
+  take(changes: Change[], join?: Pick<ClockState, 'ownTimeMs' | 'keptFromMs'>): Change[] {
     const { nowMs: timeMs, closedMs } = this
     const emittedTo = this.nextClosed() ?? timeText(closedMs)
-    const value = encodeClock({ timeMs, closedMs, emittedTo, ...join })
-    if (timeMs < 0 || value === this.#taken) return changes
+    const latestMs = this.#latest.nowMs
+    const value = encodeClock({ timeMs, closedMs, emittedTo, latestMs, ...join })
+    const timestampMs = Math.max(timeMs, latestMs)
+    if (timestampMs < 0 || value === this.#taken) return changes
     this.#taken = value
-    const kept = { value, timestampMs: timeMs }
+    const kept = { value, timestampMs }
     const storeKey = CLOCK_KEY
-    changes.push({ key: undefined, value: undefined, timestampMs: timeMs, storeKey, kept })
+    changes.push({ key: undefined, value: undefined, timestampMs, storeKey, kept })
     return changes
   }
 

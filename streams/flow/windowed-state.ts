@@ -28,11 +28,13 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
   protected readonly cells: Cells
   protected readonly clock: WindowClock
   protected readonly updates: Updates
+  readonly #task: TaskContext
   readonly #final: Forward | undefined
   readonly #expiry: Expiry
 
   constructor(task: TaskContext, store: Store, fold: F, out: Outputs) {
     const { committed, windows } = task.load(store)
+    this.#task = task
     this.store = store
     this.fold = fold
     this.cells = new Cells(store, committed, task.undo)
@@ -43,7 +45,7 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
     this.#expiry = new Expiry(committed, store.retentionMs! * DROP_STEP)
   }
 
-  /** Adds a record to its windows. The clock has already advanced to its timestamp. */
+  /** Adds a record to its windows. The clock has already advanced for it. */
   protected abstract aggregate(
     key: unknown,
     value: unknown,
@@ -52,7 +54,8 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
   ): void
 
   add(key: unknown, value: unknown, timestampMs: number, onLate: OnLate): void {
-    this.clock.advance(timestampMs)
+    this.clock.onRecord(timestampMs)
+    this.clock.advance(this.#task.streamTime(timestampMs))
     this.aggregate(key, value, timestampMs, onLate)
     this.resume()
   }
@@ -86,7 +89,7 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
   onCommitted(): void {
     const { retentionMs, sizeMs, reachMs } = this.store
     const { nowMs, emittedToMs } = this.clock
-    this.cells.trim(emittedToMs)
+    this.cells.trim(emittedToMs - reachMs)
     const neededMs = this.store.kind === 'sliding' ? emittedToMs - reachMs : emittedToMs
     this.#expiry.dropBefore(Math.min(nowMs - retentionMs! - sizeMs, neededMs))
   }

@@ -1,7 +1,18 @@
 /** Tests windowed aggregations through the test driver. */
 import assert from 'node:assert/strict'
-import { app, hopping, json, session, string, topic, tumbling, type Windowed } from '../app.ts'
+import {
+  app,
+  hopping,
+  json,
+  session,
+  sliding,
+  string,
+  topic,
+  tumbling,
+  type Windowed,
+} from '../app.ts'
 import { driver } from '../testing/driver.ts'
+import { RESULTS_PER_STEP } from './window-clock.ts'
 
 interface Order {
   readonly user: string
@@ -182,5 +193,94 @@ describe('windows', () => {
     for (const key of keys) await d.send(clicks, key, 1, { timestampMs: SECOND })
     const found = keys.map((key) => d.stores.changes.get({ key, startMs: 0, endMs: 10_000 }))
     assert.deepEqual(await Promise.all(found), [1, 1, 1, 1, 1])
+  })
+})
+
+describe('final results', () => {
+  const KINDS = {
+    tumbling: (grace: number) => tumbling(SECOND, { grace }),
+    sliding: (grace: number) => sliding(SECOND / 2, { grace }),
+    session: (grace: number) => session(SECOND / 2, { grace }),
+  }
+
+  function counter(windows: ReturnType<(typeof KINDS)[keyof typeof KINDS]>) {
+    return app('counter', (t) => {
+      const stream = t.stream(clicks)
+      const grouped = windows.kind === 'session' ? stream.window(windows) : stream.window(windows)
+      grouped.count('counts').final().to(finals)
+    })
+  }
+
+  for (const [kind, windowsOf] of Object.entries(KINDS)) {
+    it(`of ${kind} windows are emitted once when a release changes the grace period`, async () => {
+      let d = driver(counter(windowsOf(0)), { partitions: 1 })
+      for (let at = 1; at <= 60; at++) {
+        if (at === 20) d = await d.upgrade(counter(windowsOf(10 * SECOND)))
+        if (at === 45) d = await d.upgrade(counter(windowsOf(SECOND)))
+        await d.send(clicks, 'a', 1, { timestampMs: at * SECOND })
+        // The longer grace period does not reopen a window.
+        if (at === 20) await d.send(clicks, 'b', 1, { timestampMs: 15 * SECOND })
+      }
+      await d.send(clicks, 'end', 1, { timestampMs: 100 * SECOND })
+      assert.deepEqual(
+        d.read(finals).map(({ key, value }) => [key.key, Math.ceil(key.startMs / SECOND), value]),
+        Array.from({ length: 60 }, (_, at) => ['a', at + 1, 1]),
+      )
+    })
+  }
+
+  it('are all emitted, in order, when more windows close than one step emits', async () => {
+    const d = driver(counter(KINDS.tumbling(0)), { partitions: 1 })
+    const keys = Array.from({ length: 2.5 * RESULTS_PER_STEP }, (_, at) => String(at))
+    await Promise.all(keys.map((key) => d.send(clicks, key, 1)))
+    await d.crash()
+    await d.send(clicks, 'end', 1, { timestampMs: SECOND })
+    await d.crash()
+    assert.deepEqual(
+      d.read(finals).map(({ key }) => key.key),
+      keys.sort(),
+    )
+  })
+})
+
+describe('sliding windows', () => {
+  it('count exactly the records that they cover, in any order of arrival', async () => {
+    const [sizeMs, graceMs] = [10, 8]
+    const counter = app('counter', (t) => {
+      const windows = sliding(sizeMs, { grace: graceMs })
+      t.stream(clicks).window(windows).count('counts').final().to(finals)
+    })
+    const d = driver(counter, { partitions: 1 })
+    const timesMs = Array.from({ length: 300 }, (_, at) => 50 + 4 * at - ((at * at * 7) % 9))
+    for (const [at, timestampMs] of timesMs.entries()) {
+      await d.send(clicks, 'a', 1, { timestampMs })
+      if (at % 23 === 0) await d.crash()
+    }
+    await d.send(clicks, 'end', 1, { timestampMs: 10 * SECOND })
+    const startsMs = [...new Set(timesMs.flatMap((atMs) => [atMs - sizeMs, atMs + 1]))]
+    const expected = startsMs
+      .sort((a, b) => a - b)
+      .map((from) => [from, timesMs.filter((atMs) => atMs >= from && atMs <= from + sizeMs).length])
+      .filter(([, count]) => count !== 0)
+    assert.deepEqual(
+      d.read(finals).map(({ key, value }) => [key.startMs, value]),
+      expected,
+    )
+  })
+
+  it('emit every update on request, although a commit holds several', async () => {
+    const counter = app('counter', (t) => {
+      const counts = t
+        .stream(clicks)
+        .window(sliding('1s', { grace: 0 }))
+        .count('counts')
+      counts.updates({ every: 'record' }).to(sums)
+    })
+    const d = driver(counter)
+    await Promise.all([1, 2, 3].map(() => d.send(clicks, 'a', 1, { timestampMs: SECOND })))
+    assert.deepEqual(
+      d.read(sums).map(({ value }) => value),
+      [1, 2, 3],
+    )
   })
 })

@@ -1,0 +1,168 @@
+/** Adds the operators that consist of several nodes to a topology: joins and grouped tables. */
+import { UserError } from '../../base/errors.ts'
+import type { Codec } from '../codec.ts'
+import type { Topic } from '../topic.ts'
+import {
+  type ForeignKeyJoin,
+  NO_FOREIGN_KEY,
+  resolve,
+  respond,
+  subscribe,
+} from './foreign-key-join.ts'
+import { responseCodec, subscriptionCodec } from './foreign-key-messages.ts'
+import type { Edge, Node } from './graph.ts'
+import { map } from './operators.ts'
+import type { Store } from './store.ts'
+import {
+  bufferSpanOf,
+  type JoinKind,
+  type Pair,
+  type Side,
+  streamJoin,
+  unmatchedPort,
+  WITH_OUTER,
+} from './stream-join.ts'
+import { aggregate, ROW_CHANGES } from './table.ts'
+import { changeCodec, foldOfChanges, type GroupFold, regroup } from './table-groups.ts'
+import { type JoinWindow, joinBoundsOf } from './windows.ts'
+
+type AnyCodec = Codec<unknown>
+type KeyOf = (value: unknown, key: unknown) => unknown
+type Combine = (a: unknown, b: unknown, key: unknown) => unknown
+
+/** An output with its codecs. Values computed by a user function have none. */
+export interface Typed {
+  readonly edge: Edge
+  readonly key: AnyCodec | undefined
+  readonly value: AnyCodec | undefined
+}
+
+/** The parts of the topology builder that these operators use. */
+export interface Wiring {
+  readonly app: string
+  /** The codec of values that have none. */
+  readonly json: AnyCodec
+  add(node: Node): Node
+  /** Reserves an operator's name. */
+  claim(name: string): void
+  /** Defines the store of a table, and reserves its name. */
+  store(name: string, key: AnyCodec, value: AnyCodec): Store
+  /** Writes an output to an internal topic, and returns the node that reads that topic. */
+  repartition(from: Edge, topic: Topic<unknown, unknown>): Node
+  /** Returns a node that reads an internal topic, which a later part of the topology writes. */
+  feedback(topic: Topic<unknown, unknown>): Node
+  stream(output: Typed): object
+  table(node: Node): object
+  /** Looks up a stream or table that the program has passed. */
+  typed(made: object): Typed
+}
+
+const resultsOf = (node: Node): Edge => ({ node, port: 'results' })
+
+/** Returns the join methods of a stream. */
+export function streamJoins(wiring: Wiring, left: Typed) {
+  const method = (kind: JoinKind) => {
+    return (
+      name: string,
+      other: object,
+      window: JoinWindow,
+      combine: Combine,
+      codecs: Partial<Record<Side, AnyCodec>> = {},
+    ) => {
+      const right = wiring.typed(other)
+      const { key } = left
+      if (key === undefined || right.key === undefined) {
+        throw new UserError(`${name} joins by key, but one of its input topics has no key codec`)
+      }
+      wiring.claim(name)
+      const bounds = joinBoundsOf(window)
+      const bufferOf = (side: Side, { value = wiring.json }: Typed): Store => {
+        const store = wiring.store(`${name}-${side}`, key, codecs[side] ?? value)
+        return { ...store, ...bufferSpanOf(bounds, side) }
+      }
+      const stores = { left: bufferOf('left', left), right: bufferOf('right', right) }
+      const inputs = { left: left.edge, right: right.edge }
+      const [leftBuffer, node] = streamJoin({ kind, name, bounds, inputs, stores })
+      wiring.add(leftBuffer)
+      wiring.add(node)
+      const combined = (port: string) => {
+        const made = map({ node, port }, (pair, k) =>
+          combine((pair as Pair)[0], (pair as Pair)[1], k),
+        )
+        return wiring.stream({ edge: resultsOf(wiring.add(made)), key, value: undefined })
+      }
+      const joined = combined(kind === 'join' ? 'results' : WITH_OUTER)
+      return Object.assign(joined, {
+        matched: () => (kind === 'join' ? joined : combined('results')),
+        unmatched: (side: Side) => {
+          if (side !== 'left' && side !== 'right') {
+            throw new UserError(`unmatched() of ${name} takes 'left' or 'right', not ${side}`)
+          }
+          const edge = { node, port: unmatchedPort(side) }
+          return wiring.stream({ edge, key, value: stores[side].value })
+        },
+      })
+    }
+  }
+  return { join: method('join'), leftJoin: method('leftJoin'), outerJoin: method('outerJoin') }
+}
+
+const COUNT: GroupFold = {
+  init: () => 0,
+  add: (sum) => (sum as number) + 1,
+  subtract: (sum) => (sum as number) - 1,
+}
+
+/** Returns the methods of a table that group it or join it with another. */
+export function tableOperators(wiring: Wiring, table: Node) {
+  const joinBy = (isLeft: boolean) => {
+    return (name: string, other: object, keyOf: KeyOf, join: Combine, codec = wiring.json) => {
+      const right = wiring.typed(other).edge.node
+      return foreignKeyJoin(wiring, name, { left: table, right, isLeft, keyOf, join }, codec)
+    }
+  }
+  const groupBy = (name: string, keyOf: KeyOf, key: AnyCodec) => {
+    const { value } = table.store!
+    wiring.claim(name)
+    const changes = wiring.add(regroup({ node: table, port: ROW_CHANGES }, keyOf, key))
+    const topic = { name: `${wiring.app}-${name}-repartition`, key, value: changeCodec(value) }
+    const from = resultsOf(wiring.repartition(resultsOf(changes), topic))
+    const sum = (storeName: string, fold: GroupFold, codec = wiring.json) => {
+      const store = wiring.store(storeName, key, codec)
+      return wiring.table(wiring.add(aggregate(from, store, foldOfChanges(fold))))
+    }
+    return {
+      aggregate: sum,
+      count: (storeName: string) => sum(storeName, COUNT),
+      reduce: (storeName: string, add: Combine, subtract: Combine) => {
+        const addOrFirst: Combine = (a, b, k) => (a === undefined ? b : add(a, b, k))
+        return sum(storeName, { init: () => undefined, add: addOrFirst, subtract }, value)
+      },
+    }
+  }
+  return { groupBy, joinBy: joinBy(false), leftJoinBy: joinBy(true) }
+}
+
+function foreignKeyJoin(wiring: Wiring, name: string, spec: ForeignKeyJoin, codec: AnyCodec) {
+  const left = spec.left.store!
+  const right = spec.right.store!
+  const store = wiring.store(name, left.key, codec)
+  const prefix = `${wiring.app}-${name}-subscription`
+  const subscriber = wiring.add(subscribe(spec))
+  const subscriptions = wiring.repartition(resultsOf(subscriber), {
+    name: `${prefix}-registration-topic`,
+    key: right.key,
+    value: subscriptionCodec,
+  })
+  const topic = {
+    name: `${prefix}-response-topic`,
+    key: left.key,
+    value: responseCodec(right.value),
+  }
+  const stored = wiring.store(`${name}-subscription-store`, right.key, subscriptionCodec)
+  wiring.add(
+    respond(spec.right, resultsOf(subscriptions), { ...stored, kind: 'subscriptions' }, topic),
+  )
+  const responses = [resultsOf(wiring.feedback(topic)), { node: subscriber, port: NO_FOREIGN_KEY }]
+  return wiring.table(wiring.add(resolve(spec, responses, { ...store, isPlaced: left.isPlaced })))
+}

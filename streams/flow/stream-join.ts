@@ -1,0 +1,325 @@
+/**
+ * A windowed join of two streams. Each side buffers its records in a store. A new record is joined
+ * with the buffered records of the other side that have the same key and are close enough in time.
+ *
+ * A record is unmatched if the other side has no partner for it when its window closes (KIP-633).
+ * That follows from the two buffers, so a match does not have to be recorded.
+ */
+import { Cells, type Change } from './cells.ts'
+import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from './graph.ts'
+import { KeyIndex } from './key-index.ts'
+import {
+  CLOCK_KEY,
+  FIRST_SEQUENCE,
+  indexedTimeMs,
+  indexPrefix,
+  TIME_BYTES,
+  timeAt,
+  timeText,
+  UINT32_BYTES,
+  uint32At,
+  uint32Text,
+} from './layout.ts'
+import type { Store } from './store.ts'
+import { OperatorTime } from './undo.ts'
+import { Expiry, RESULTS_PER_STEP, WindowClock } from './window-clock.ts'
+import type { JoinBounds, Span } from './windows.ts'
+
+export type Side = 'left' | 'right'
+export type JoinKind = 'join' | 'leftJoin' | 'outerJoin'
+
+/** The value of a join's outputs. A side is undefined if the other record is unmatched. */
+export type Pair = readonly [left: unknown, right: unknown]
+
+/** The output with the matches, which 'results' also has, and the outer sides' unmatched records. */
+export const WITH_OUTER = 'outer'
+/** Returns the output with the values of one side's unmatched records. */
+export const unmatchedPort = (side: Side): string => `unmatched ${side}`
+
+/** Expired records are deleted in steps of this fraction of the retention period. */
+const DROP_STEP = 1 / 4
+const DROP_STEP_MS_MIN = 1000
+const FIRST = uint32Text(FIRST_SEQUENCE)
+
+/** Returns the properties of one side's store that follow from the join window. */
+export function bufferSpanOf({ beforeMs, afterMs, graceMs }: JoinBounds, side: Side): Span {
+  const lagMs = (side === 'left' ? afterMs : beforeMs) + graceMs
+  return { kind: 'join', sizeMs: 0, lagMs, reachMs: 0, retentionMs: beforeMs + afterMs + graceMs }
+}
+
+/** The buffered records of one side. */
+class JoinBuffer {
+  readonly cells: Cells
+  readonly clock: WindowClock
+  /** A record at time `t` matches the other side's records in [t - backMs, t + aheadMs]. */
+  readonly backMs: number
+  readonly aheadMs: number
+  readonly #retentionMs: number
+  readonly #index: KeyIndex
+  /** The stream time at this side's last record. As in Kafka Streams, it governs retention. */
+  readonly #ownTime: OperatorTime
+  readonly #expiry: Expiry
+  #keptFromMs: number
+
+  constructor(task: TaskContext, store: Store, backMs: number, aheadMs: number) {
+    const { committed, windows, index } = task.load(store)
+    const { clock, due } = windows!
+    this.cells = new Cells(store, committed, task.undo)
+    this.clock = new WindowClock(task.undo, store.lagMs, clock, due)
+    this.backMs = backMs
+    this.aheadMs = aheadMs
+    this.#retentionMs = store.retentionMs!
+    this.#index = new KeyIndex(task.undo, index!)
+    this.#ownTime = new OperatorTime(task.undo, clock.ownTimeMs ?? -1)
+    this.#keptFromMs = clock.keptFromMs ?? 0
+    this.#expiry = new Expiry(committed, Math.max(DROP_STEP_MS_MIN, this.#retentionMs * DROP_STEP))
+  }
+
+  /** Records before this time take part in no more matches. */
+  get retainedFromMs(): number {
+    return Math.max(this.#keptFromMs, this.#ownTime.nowMs - this.#retentionMs)
+  }
+
+  /** Buffers a record and returns its store key, or undefined if it has already expired. */
+  put(key: unknown, keyText: string, value: unknown, timestampMs: number): string | undefined {
+    if (timestampMs < this.retainedFromMs) return undefined
+    const time = timeText(timestampMs)
+    const prefix = indexPrefix(keyText) + time
+    let sequence = FIRST
+    if (!this.#index.add(prefix + sequence)) {
+      const last = this.#index.keys.before(prefix + CLOCK_KEY)!
+      sequence = uint32Text(uint32At(last, prefix.length) + 1)
+      this.#index.add(prefix + sequence)
+    }
+    const storeKey = time + keyText + sequence
+    this.cells.set(this.cells.at(storeKey, key, true), value, timestampMs)
+    return storeKey
+  }
+
+  /** Returns the index keys of a key's records in [fromMs, toMs], in time order. */
+  between(keyText: string, fromMs: number, toMs: number, limit?: number): string[] {
+    const prefix = indexPrefix(keyText)
+    return this.#index.keys.between(prefix + timeText(fromMs), prefix + timeText(toMs + 1), limit)
+  }
+
+  read(indexKey: string, key: unknown, keyText: string) {
+    const time = indexKey.slice(-TIME_BYTES - UINT32_BYTES, -UINT32_BYTES)
+    return this.cells.at(time + keyText + indexKey.slice(-UINT32_BYTES), key, false)
+  }
+
+  onRecord(timestampMs: number, streamTimeMs: number): void {
+    this.clock.onRecord(timestampMs)
+    this.#ownTime.advance(streamTimeMs)
+  }
+
+  /** Records are kept until `other` no longer needs them to tell whether its own are unmatched. */
+  take(other: JoinBuffer): Change[] {
+    const neededMs = Math.min(this.clock.emittedToMs, other.clock.emittedToMs - other.backMs)
+    this.#keptFromMs = Math.max(this.#keptFromMs, Math.min(this.retainedFromMs, neededMs))
+    const changes = this.cells.take(({ key }) => key)
+    return this.clock.take(changes, {
+      ownTimeMs: this.#ownTime.nowMs,
+      keptFromMs: this.#keptFromMs,
+    })
+  }
+
+  onCommitted(): void {
+    const fromMs = this.#keptFromMs
+    this.cells.trim(fromMs)
+    this.#expiry.dropBefore(fromMs)
+    this.#index.sweep(function* (keys) {
+      for (const key of keys) if (indexedTimeMs(key) >= fromMs) yield key
+    })
+  }
+}
+
+/** One side of a join, with the receivers of its unmatched records. */
+interface Half {
+  readonly side: Side
+  readonly buffer: JoinBuffer
+  readonly outer: Forward | undefined
+  readonly unmatched: Forward | undefined
+}
+
+export interface JoinSpec {
+  readonly kind: JoinKind
+  readonly name: string
+  readonly bounds: JoinBounds
+  readonly inputs: Readonly<Record<Side, Edge>>
+  readonly stores: Readonly<Record<Side, Store>>
+}
+
+class Join implements Keeper {
+  readonly left: Half
+  readonly right: Half
+  readonly #task: TaskContext
+  readonly #node: Node
+  readonly #matched: Forward | undefined
+  readonly #withOuter: Forward | undefined
+
+  constructor(task: TaskContext, node: Node, { kind, bounds, stores }: JoinSpec, out: Outputs) {
+    const { beforeMs, afterMs } = bounds
+    this.#task = task
+    this.#node = node
+    this.#matched = out('results')
+    this.#withOuter = out(WITH_OUTER)
+    this.left = {
+      side: 'left',
+      buffer: new JoinBuffer(task, stores.left, beforeMs, afterMs),
+      outer: kind === 'join' ? undefined : this.#withOuter,
+      unmatched: out(unmatchedPort('left')),
+    }
+    this.right = {
+      side: 'right',
+      buffer: new JoinBuffer(task, stores.right, afterMs, beforeMs),
+      outer: kind === 'outerJoin' ? this.#withOuter : undefined,
+      unmatched: out(unmatchedPort('right')),
+    }
+  }
+
+  add(own: Half, key: unknown, value: unknown, timestampMs: number): void {
+    const streamTimeMs = this.#task.streamTime(timestampMs)
+    this.#advance(streamTimeMs)
+    const { buffer } = own
+    const other = this.#otherOf(own).buffer
+    const keyText = buffer.cells.textOf(key)
+    buffer.onRecord(timestampMs, streamTimeMs)
+    const storeKey = buffer.put(key, keyText, value, timestampMs)
+    const fromMs = Math.max(timestampMs - buffer.backMs, other.retainedFromMs)
+    const partners = other.between(keyText, fromMs, timestampMs + buffer.aheadMs)
+    for (const indexKey of partners) {
+      const partner = other.read(indexKey, key, keyText)
+      const pair: Pair = own === this.left ? [value, partner.value] : [partner.value, value]
+      const latestMs = Math.max(timestampMs, partner.timestampMs)
+      other.clock.unwatch(partner.storeKey)
+      this.#matched?.(key, pair, latestMs)
+      this.#withOuter?.(key, pair, latestMs)
+    }
+    if (partners.length > 0) return
+    if (storeKey !== undefined && timestampMs >= buffer.clock.closedMs) buffer.clock.watch(storeKey)
+    else if (isHeard(own)) this.#emitUnmatched(own, key, value, timestampMs)
+    else this.#task.drop(this.#node, 'late')
+  }
+
+  pass(toMs: number): void {
+    const isDue =
+      this.left.buffer.clock.wouldClose(toMs) || this.right.buffer.clock.wouldClose(toMs)
+    if (isDue) this.#advance(toMs)
+  }
+
+  get hasBacklog(): boolean {
+    return this.#nextToClose() !== undefined
+  }
+
+  resume(): void {
+    for (let count = 0; count < RESULTS_PER_STEP; count++) {
+      const own = this.#nextToClose()
+      if (own === undefined) return
+      this.#close(own, own.buffer.clock.nextClosed()!)
+    }
+  }
+
+  take(): readonly Change[] {
+    return this.right.buffer.take(this.left.buffer)
+  }
+
+  onCommitted(): void {
+    this.right.buffer.onCommitted()
+  }
+
+  find(): undefined {
+    return undefined
+  }
+
+  #advance(toMs: number): void {
+    this.left.buffer.clock.advance(toMs)
+    this.right.buffer.clock.advance(toMs)
+    this.resume()
+  }
+
+  #otherOf(half: Half): Half {
+    return half === this.left ? this.right : this.left
+  }
+
+  /** Returns the side with the earliest closed window. As in Kafka Streams, the right wins ties. */
+  #nextToClose(): Half | undefined {
+    const left = this.left.buffer.clock.nextClosed()
+    const right = this.right.buffer.clock.nextClosed()
+    if (right === undefined) return left === undefined ? undefined : this.left
+    return left !== undefined && timeAt(left, 0) < timeAt(right, 0) ? this.left : this.right
+  }
+
+  #close(own: Half, storeKey: string): void {
+    const { buffer } = own
+    buffer.clock.unwatch(storeKey)
+    const atMs = timeAt(storeKey, 0)
+    const keyText = storeKey.slice(TIME_BYTES, -UINT32_BYTES)
+    // After a restart, matched records are watched too.
+    const other = this.#otherOf(own).buffer
+    if (other.between(keyText, atMs - buffer.backMs, atMs + buffer.aheadMs, 1).length > 0) return
+    if (isHeard(own)) {
+      const { key, value } = buffer.cells.peek(storeKey, keyText)!
+      this.#emitUnmatched(own, key, value, atMs)
+    } else {
+      this.#task.drop(this.#node, 'unmatched')
+    }
+  }
+
+  #emitUnmatched(own: Half, key: unknown, value: unknown, timestampMs: number): void {
+    const pair: Pair = own.side === 'left' ? [value, undefined] : [undefined, value]
+    own.outer?.(key, pair, timestampMs)
+    own.unmatched?.(key, value, timestampMs)
+  }
+}
+
+/** Whether any operator receives the unmatched records of a side. */
+const isHeard = ({ outer, unmatched }: Half): boolean => (outer ?? unmatched) !== undefined
+
+/** Tells a left value apart from a right one, since a node has a single entrance. */
+class FromLeft {
+  readonly value: unknown
+
+  constructor(value: unknown) {
+    this.value = value
+  }
+}
+
+/** Creates a join. A node has one store, so the left buffer gets a node in front of the join. */
+export function streamJoin(spec: JoinSpec): readonly [leftBuffer: Node, join: Node] {
+  const { kind, name, inputs, stores } = spec
+  const leftBuffer: Node = {
+    kind: 'buffer',
+    name: stores.left.name,
+    inputs: [inputs.left],
+    store: stores.left,
+    open(_, out) {
+      const forward = out('results')!
+      return (key, value, timestampMs) => forward(key, new FromLeft(value), timestampMs)
+    },
+  }
+  const node: Node = {
+    kind,
+    name,
+    inputs: [{ node: leftBuffer, port: 'results' }, inputs.right],
+    store: stores.right,
+    isTimed: true,
+    lagMs: Math.max(stores.left.lagMs, stores.right.lagMs),
+    open(task, out) {
+      const join = new Join(task, node, spec, out)
+      const { left, right } = join
+      task.keep(node, join)
+      task.keep(leftBuffer, {
+        take: () => left.buffer.take(right.buffer),
+        onCommitted: () => left.buffer.onCommitted(),
+        find: () => undefined,
+      })
+      return (key, given, timestampMs) => {
+        const isLeft = given instanceof FromLeft
+        const value = isLeft ? given.value : given
+        if (value === null || value === undefined) task.drop(node, 'null_value')
+        else join.add(isLeft ? left : right, key, value, timestampMs)
+      }
+    },
+  }
+  return [leftBuffer, node]
+}
