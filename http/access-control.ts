@@ -3,8 +3,7 @@
  * clients, with a password or a token. If ACLs are enabled, each endpoint needs the same
  * permissions as the Kafka request that returns the same data.
  *
- * Browsers send saved passwords automatically, so cross-site requests are rejected. No cookies are
- * used.
+ * Browsers send saved passwords automatically, so cross-site requests are rejected.
  */
 import { type Clock, delay } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
@@ -52,15 +51,26 @@ export const UNRESTRICTED: HttpPermissions = {
   authorize: () => true,
 }
 
-/** The credentials could not be checked, so the caller should retry. */
-const UNAVAILABLE = Symbol('unavailable')
+export type Credentials =
+  | { readonly user: string; readonly password: string }
+  | { readonly token: string }
+
+/** An authenticated user. */
+export interface Identity {
+  readonly principal: string
+  /** False once the token has expired, or the password has been changed or deleted. */
+  isCurrent(): boolean
+}
+
+const SCRAM_MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
 
 interface Failure {
   readonly reason: string
   readonly isRetriable?: boolean
 }
 
-const FOREIGN: readonly (string | undefined)[] = ['cross-site', 'same-site']
+export const isCrossSite = ({ fetchSite }: HttpCaller): boolean =>
+  fetchSite === 'cross-site' || fetchSite === 'same-site'
 
 export class HttpAccessControl {
   readonly #deps: HttpAccessControlDeps
@@ -72,17 +82,14 @@ export class HttpAccessControl {
     this.#audit = new Audit(deps.clock, deps.logger)
   }
 
+  get acceptsTokens(): boolean {
+    return this.#deps.tokens !== undefined
+  }
+
   async authenticate(caller: HttpCaller): Promise<HttpPermissions | HttpDenial> {
-    const { authorization, address: host } = caller
-    if (FOREIGN.includes(caller.fetchSite)) return 'cross-site'
-    if (authorization === undefined) return 'unknown'
-    const user = await this.#userOf(authorization, host)
-    if (user === UNAVAILABLE) return 'unavailable'
-    if (user === undefined) {
-      await delay(this.#deps.clock, this.#deps.failedLoginDelayMs)
-      return 'unknown'
-    }
-    const subject = { principal: `User:${user}`, host }
+    const identity = await this.identify(caller)
+    if (typeof identity === 'string') return identity
+    const subject = { principal: identity.principal, host: caller.address }
     const { authorizer } = this.#deps
     const allows: HttpPermissions['allows'] = (operation, resource, name) =>
       authorizer?.allows(subject, OPERATIONS[operation], RESOURCES[resource], name) ?? true
@@ -97,44 +104,65 @@ export class HttpAccessControl {
     }
   }
 
-  async #userOf(
-    authorization: string,
-    remote: string,
-  ): Promise<string | typeof UNAVAILABLE | undefined> {
-    const [, scheme = '', given = ''] = /^(\w+) +(\S+)$/.exec(authorization) ?? []
-    const found = await this.#identify(scheme.toLowerCase(), given)
-    if (typeof found === 'string') return found
-    const { reason } = found
+  /** Checks the Authorization header. */
+  async identify(caller: HttpCaller): Promise<Identity | HttpDenial> {
+    if (isCrossSite(caller)) return 'cross-site'
+    if (caller.authorization === undefined) return 'unknown'
+    const credentials = credentialsIn(caller.authorization)
+    if (credentials !== undefined) return this.logIn(credentials, caller.address)
+    return this.#deny({ reason: 'unsupported scheme in the Authorization header' }, caller.address)
+  }
+
+  async logIn(credentials: Credentials, remote: string): Promise<Identity | HttpDenial> {
+    const found = await ('token' in credentials
+      ? this.#checkToken(credentials.token)
+      : this.#checkPassword(credentials.user, credentials.password))
+    return 'principal' in found ? found : this.#deny(found, remote)
+  }
+
+  async #deny({ reason, isRetriable }: Failure, remote: string): Promise<HttpDenial> {
     this.#deps.logger.warn('HTTP authentication failed', {
       event: 'http.authentication_failed',
       audit: 'login',
       remote,
       reason,
     })
-    return found.isRetriable === true ? UNAVAILABLE : undefined
+    if (isRetriable === true) return 'unavailable'
+    await delay(this.#deps.clock, this.#deps.failedLoginDelayMs)
+    return 'unknown'
   }
 
-  async #identify(scheme: string, given: string): Promise<string | Failure> {
-    const { users, tokens, randomBytes, logger } = this.#deps
-    if (scheme === 'bearer') {
-      if (tokens === undefined) return { reason: 'OAUTHBEARER is not enabled on this node' }
-      try {
-        return (await tokens.verify(given)).user
-      } catch (error) {
-        if (error instanceof TokenRejected)
-          return { reason: error.message, isRetriable: error.isRetriable }
-        throw error
-      }
+  async #checkToken(token: string): Promise<Identity | Failure> {
+    const { tokens, clock } = this.#deps
+    if (tokens === undefined) return { reason: 'OAUTHBEARER is not enabled on this node' }
+    try {
+      const { user, endsAtMs } = await tokens.verify(token)
+      return { principal: `User:${user}`, isCurrent: () => clock.nowMs() < endsAtMs }
+    } catch (error) {
+      if (!(error instanceof TokenRejected)) throw error
+      return { reason: error.message, isRetriable: error.isRetriable }
     }
-    if (scheme !== 'basic') return { reason: 'unsupported scheme in the Authorization header' }
-    const text = Buffer.from(given, 'base64').toString('utf8')
-    const colon = text.indexOf(':')
-    const { secret } = users
-    const find: UsersPort['credential'] = (mechanism, user) => users.credential(mechanism, user)
-    const login = new PlainExchange({ checks: this.#checks, find, secret, randomBytes, logger })
-    const message = `\0${text.slice(0, Math.max(0, colon))}\0${text.slice(colon + 1)}`
-    const step = await login.step(Buffer.from(message))
-    if (step.kind === 'done') return step.user
-    return step.kind === 'refused' ? step : { reason: 'malformed' }
   }
+
+  async #checkPassword(user: string, password: string): Promise<Identity | Failure> {
+    const { users, randomBytes, logger } = this.#deps
+    const { secret } = users
+    const find: UsersPort['credential'] = (mechanism, name) => users.credential(mechanism, name)
+    const login = new PlainExchange({ checks: this.#checks, find, secret, randomBytes, logger })
+    const step = await login.step(Buffer.from(`\0${user}\0${password}`))
+    if (step.kind !== 'done') return step.kind === 'refused' ? step : { reason: 'malformed' }
+    const storedKeys = () =>
+      SCRAM_MECHANISMS.map((mechanism) => find(mechanism, user)?.storedKey.toString('hex')).join()
+    const keysAtLogin = storedKeys()
+    return { principal: `User:${step.user}`, isCurrent: () => storedKeys() === keysAtLogin }
+  }
+}
+
+function credentialsIn(authorization: string): Credentials | undefined {
+  const [, scheme = '', given = ''] = /^(\w+) +(\S+)$/.exec(authorization) ?? []
+  if (scheme.toLowerCase() === 'bearer') return { token: given }
+  if (scheme.toLowerCase() !== 'basic') return undefined
+  const text = Buffer.from(given, 'base64').toString('utf8')
+  const colon = text.indexOf(':')
+  return { user: text.slice(0, Math.max(0, colon)), password: text.slice(colon + 1) }
 }

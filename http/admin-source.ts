@@ -16,16 +16,19 @@ import {
   UNRESTRICTED,
 } from './access-control.ts'
 import type { AdminSource, Readiness } from './admin.ts'
+import { clusterApi } from './cluster-api.ts'
 import { FAMILIES, registerFamilies, sourceOf } from './metrics/all.ts'
 import { KAFKA_FAMILIES } from './metrics/kafka.ts'
 import type { Source } from './metrics/source.ts'
 import { notReadyReasons } from './readiness.ts'
+import type { ApiServer } from './server/api-server.ts'
 import { visibleSeries } from './visible-series.ts'
 
 const WARN_EVERY_MS = 3_600_000
 
 export class NodeAdmin implements AdminSource {
   readonly requiresLogin: boolean
+  readonly api: ApiServer
   readonly #node: Node
   readonly #world: World
   readonly #source: Source
@@ -48,11 +51,16 @@ export class NodeAdmin implements AdminSource {
     this.#source = source
     registerFamilies(metrics, FAMILIES, source)
     registerFamilies(this.#kafkaMetrics, KAFKA_FAMILIES, source)
+    this.api = clusterApi(node, world, () => this.#access())
   }
 
   authenticate(caller: HttpCaller): Promise<HttpPermissions | HttpDenial> {
+    return this.#access().authenticate(caller)
+  }
+
+  #access(): HttpAccessControl {
     this.#accessControl ??= accessControlOf(this.#node, this.#world)
-    return this.#accessControl.authenticate(caller)
+    return this.#accessControl
   }
 
   readiness(): Readiness {

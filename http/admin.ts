@@ -1,6 +1,6 @@
 /**
- * The HTTP server on each node: health checks, metrics, and the JSON API that the CLI reads. It
- * responds from state that the node already has, so no request reaches the data path.
+ * The HTTP server on each node. It serves health checks, metrics and the node's own state, and
+ * passes the routes of the cluster-wide API to `server/api-server.ts`.
  *
  * To prevent DNS rebinding, a request is rejected unless its Host is an IP address, localhost or a
  * configured name. Clients that are slow, send unexpected data or do not read their responses use
@@ -12,6 +12,7 @@ import { listenError, TakenPortError } from '../base/address.ts'
 import { UserError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import { CONTENT_TYPES, type Exposition } from '../base/real/exposition.ts'
+import type { TlsListeners } from '../base/real/tls.ts'
 import { CLUSTER_NAME, type Operation, type Resource } from '../security/acls.ts'
 import {
   type HttpCaller,
@@ -20,6 +21,10 @@ import {
   UNRESTRICTED,
 } from './access-control.ts'
 import type { DrainToken } from './drain-token.ts'
+import type { ApiServer } from './server/api-server.ts'
+import { acceptTls } from './server/dual-protocol.ts'
+import { isLoopback, isLoopbackHost } from './server/exposure.ts'
+import { callerOf, isEncrypted, isProxied } from './server/requests.ts'
 
 export interface Readiness {
   readonly isReady: boolean
@@ -52,13 +57,13 @@ export interface AdminSource {
   config(): unknown
   /** Moves all leadership to other nodes. Returns false on a timeout. */
   drain(timeoutMs: number): Promise<boolean>
+  readonly api?: Pick<ApiServer, 'owns' | 'serve' | 'close'>
 }
 
 const PATH_LENGTH_MAX = 2048
 export const DRAIN_PATH = '/api/v1/drain'
 export const DRAIN_HEADER = 'x-odradek-drain'
 export const DRAIN_TOKEN_HEADER = 'x-odradek-drain-token'
-const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via']
 const DRAIN_MAX_MS = 600_000
 const HEADER_BYTES_MAX = 8192
 /** Time limit for receiving a request. The headers must arrive within half of it. */
@@ -131,6 +136,8 @@ export class AdminServer {
   #source: AdminSource | undefined
   #drainToken: DrainToken | undefined
   #port = 0
+  /** Closes the connections that are not HTTP connections yet. Set only if TLS is enabled. */
+  #closeHandshakes: (() => void) | undefined
   #unsentBytes = 0
 
   /** `hosts` are the allowed Host names, in addition to localhost and IP addresses. */
@@ -171,6 +178,14 @@ export class AdminServer {
     this.#source = source
   }
 
+  /**
+   * Serves HTTPS. The same port still accepts plaintext for health checks and from the local
+   * machine, so that probes and shutdown hooks need no certificate. Call it before `listen`.
+   */
+  useTls(tls: TlsListeners): void {
+    this.#closeHandshakes = acceptTls(this.#server, tls)
+  }
+
   listen(host: string, port: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#server.once('error', (error: NodeJS.ErrnoException) => {
@@ -188,13 +203,17 @@ export class AdminServer {
     return new Promise((resolve) => {
       this.#server.close(() => resolve())
       this.#server.closeAllConnections()
+      this.#closeHandshakes?.()
+      this.#source?.api?.close()
     })
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    let result: HttpResponse
+    let result = this.#rejection(request)
+    const api = this.#source?.api
+    if (result === undefined && api?.owns(request.url ?? '/')) return api.serve(request, response)
     try {
-      result = await this.#route(request)
+      result ??= await this.#route(request)
     } catch (error) {
       this.#logger.error('HTTP request failed', {
         event: 'http.request_failed',
@@ -226,13 +245,21 @@ export class AdminServer {
     response.end()
   }
 
-  #route(request: IncomingMessage): HttpResponse | Promise<HttpResponse> {
+  /** Applies the rules that hold for every path. */
+  #rejection(request: IncomingMessage): HttpResponse | undefined {
     if (!this.#isKnownHost(request.headers.host)) {
       return errorResponse(
         421,
         'unknown Host header: use an IP address, localhost or a name in http.hosts',
       )
     }
+    if (this.#closeHandshakes === undefined || isEncrypted(request)) return undefined
+    if (isLoopback(request.socket.remoteAddress)) return undefined
+    if (this.#health((request.url ?? '/').split('?', 1)[0]!) !== undefined) return undefined
+    return errorResponse(403, 'this port requires TLS: use https://', { connection: 'close' })
+  }
+
+  #route(request: IncomingMessage): HttpResponse | Promise<HttpResponse> {
     const url = request.url ?? '/'
     if (url.length > PATH_LENGTH_MAX) return errorResponse(414, 'the path is too long')
     if (request.method === 'POST' && url === DRAIN_PATH) return this.#drain(request)
@@ -254,7 +281,7 @@ export class AdminServer {
   }
 
   /**
-   * The only endpoint that changes state. It accepts only loopback connections, and requires a
+   * Draining accepts only loopback connections, and requires a
    * header that a cross-site page cannot make a browser send.
    */
   async #drain(request: IncomingMessage): Promise<HttpResponse> {
@@ -286,7 +313,7 @@ export class AdminServer {
   ): Promise<string | HttpResponse> {
     const token = this.#drainToken
     if (token === undefined && !source.requiresLogin) {
-      if (!PROXY_HEADERS.some((name) => name in request.headers)) return UNRESTRICTED.principal
+      if (!isProxied(request)) return UNRESTRICTED.principal
       return errorResponse(403, 'an unauthenticated drain request must not come through a proxy')
     }
     if (token?.matches(String(request.headers[DRAIN_TOKEN_HEADER]))) return 'DrainToken'
@@ -323,14 +350,6 @@ export class AdminServer {
     if (header === undefined) return false
     const name = header.replace(/:\d+$/, '').toLowerCase()
     return this.#hosts.has(name) || isIP(name.replace(/^\[|\]$/g, '')) !== 0
-  }
-}
-
-function callerOf({ headers, socket }: IncomingMessage): HttpCaller {
-  return {
-    authorization: headers.authorization,
-    fetchSite: headers['sec-fetch-site']?.toString(),
-    address: (socket.remoteAddress ?? '').replace(/^::ffff:/, ''),
   }
 }
 
@@ -392,21 +411,17 @@ async function metrics(
 }
 
 /**
- * Returns whether the address is reachable from other machines. Since there is no TLS, throws
+ * Returns whether an address that lacks TLS or login is reachable from other machines. Throws
  * UserError if it is and `http.insecure` is not set.
  */
 export function isReachable(host: string, port: number, isAllowed: boolean): boolean {
-  if (host === 'localhost' || isLoopback(host)) return false
+  if (isLoopbackHost(host)) return false
   if (isAllowed) return true
   throw new UserError(
     `http.address ${host}:${port} is reachable from other machines, but HTTP is not ` +
-      `encrypted; set http.address=127.0.0.1:${port}, or set http.insecure=true to allow it`,
+      'both encrypted and authenticated; set http.tls=node and http.login=true, set ' +
+      `http.address=127.0.0.1:${port}, or set http.insecure=true to allow it`,
   )
-}
-
-function isLoopback(address: string | undefined): boolean {
-  if (address === undefined) return false
-  return address === '::1' || /^(::ffff:)?127\.\d+\.\d+\.\d+$/.test(address)
 }
 
 function decode(text: string): string | undefined {

@@ -51,6 +51,7 @@ import type { RaftQuorum } from '../metadata/quorum/raft-quorum.ts'
 import {
   CLUSTER_LAG,
   CLUSTER_OWNERS,
+  CLUSTER_RELAY,
   CLUSTER_THROUGHPUT,
   CLUSTER_TRANSACT,
 } from '../proto/methods.ts'
@@ -71,6 +72,7 @@ import { ClusterThroughput } from './monitoring/cluster-throughput.ts'
 import { PartitionLags } from './monitoring/partition-lags.ts'
 import { ThroughputMeter } from './monitoring/throughput.ts'
 import { connectionLimits, listenerLimits, serverOptions } from './options.ts'
+import { Relay } from './relay/relay.ts'
 import { DiskGenerations } from './replicas/disk-generations.ts'
 import { Partitions } from './replicas/partitions.ts'
 import { ProducerExpiration } from './replicas/producer-expiration.ts'
@@ -111,6 +113,7 @@ export class Node {
   readonly replicationProbe = new ReplicationProbe()
   readonly throughput: ClusterThroughput
   readonly lags: ClusterLags
+  readonly relay: Relay
   readonly health: HealthMonitor
   readonly #meter: ThroughputMeter
   state: NodeState = 'starting'
@@ -225,6 +228,12 @@ export class Node {
       serverOptions(settings),
     )
     this.server.counts.descriptorsMax = deps.descriptors.clientConnections
+    this.relay = new Relay({
+      self: member.self,
+      clock: world.clock,
+      server: this.server,
+      peer: (id) => member.mesh.peer(id),
+    })
   }
 
   /**
@@ -373,6 +382,9 @@ export class Node {
     member.serveReplicas(partitions)
     member.mesh.server.routeCall(CLUSTER_THROUGHPUT, (request, identity) =>
       this.throughput.answer(request, identity),
+    )
+    member.mesh.server.routeCall(CLUSTER_RELAY, (request, identity) =>
+      this.relay.answer(request, identity),
     )
     member.mesh.server.routeCall(CLUSTER_LAG, (request, identity) =>
       this.lags.answer(request, identity),

@@ -17,6 +17,8 @@ import type {
   RaftFrame,
   ReadRangeRequest,
   ReadRangeResponse,
+  RelayRequest,
+  RelayResponse,
   SessionRequest,
   SessionResponse,
   StatusRequest,
@@ -50,6 +52,8 @@ export const statusRequest = codec<StatusRequest>('StatusRequest')
 export const statusResponse = codec<StatusResponse>('StatusResponse')
 export const throughputRequest = codec<ThroughputRequest>('ThroughputRequest')
 export const throughputResponse = codec<ThroughputResponse>('ThroughputResponse')
+export const relayRequest = codec<RelayRequest>('RelayRequest')
+export const relayResponse = codec<RelayResponse>('RelayResponse')
 export const lagRequest = codec<LagRequest>('LagRequest')
 export const lagResponse = codec<LagResponse>('LagResponse')
 export const ownersRequest = codec<OwnersRequest>('OwnersRequest')

@@ -12,6 +12,7 @@ export const CLUSTER_ENDS = 'cluster/ends'
 export const CLUSTER_OWNERS = 'cluster/owners'
 export const CLUSTER_RANGE = 'cluster/range'
 export const CLUSTER_METADATA = 'cluster/metadata'
+export const CLUSTER_RELAY = 'cluster/relay'
 export const CLUSTER_TRANSACT = 'cluster/transact'
 
 export interface RpcMethod {
@@ -34,6 +35,7 @@ export const METHODS: readonly RpcMethod[] = [
   { name: CLUSTER_ENDS, isStream: false },
   { name: CLUSTER_RANGE, isStream: false },
   { name: CLUSTER_METADATA, isStream: false },
+  { name: CLUSTER_RELAY, isStream: false },
   { name: CLUSTER_OWNERS, isStream: false },
   { name: CLUSTER_TRANSACT, isStream: false },
 ]

@@ -34,6 +34,14 @@ export interface AuthorizerOptions {
   readonly allowsWithoutAcl: boolean
 }
 
+/** The reason why a request is allowed or denied. */
+export interface Verdict {
+  readonly isAllowed: boolean
+  /** With `no-acl`, the resource has no ACLs at all, and the configured default applies. */
+  readonly basis: 'super-user' | 'deny-acl' | 'allow-acl' | 'no-acl' | 'no-match'
+  readonly acl?: Acl
+}
+
 type Lists = Map<string, Acl[]>
 
 /** The ACLs of one principal for one resource type, by resource name. */
@@ -124,6 +132,25 @@ export class Authorizer {
     }
     if (isAllowed || !this.#options.allowsWithoutAcl) return isAllowed
     return prefixes.length === 0 && !kind.literal.has(name) && !kind.literal.has(WILDCARD)
+  }
+
+  /** Like `allows`, but slower, and also names the ACL that decides. */
+  explain(subject: Subject, operation: number, resourceType: number, name: string): Verdict {
+    const isAllowed = this.allows(subject, operation, resourceType, name)
+    if (this.isSuperUser(subject.principal)) return { isAllowed, basis: 'super-user' }
+    const kind = this.#kinds.get(resourceType)
+    const prefixes = kind?.prefixesOf(name) ?? []
+    const deciding = isAllowed ? PERMISSIONS.allow : PERMISSIONS.deny
+    const acl = this.#namesOf(subject)
+      .flatMap((principal) => listsFor(kind?.principals.get(principal), name, prefixes).flat())
+      .filter((one) => isFrom(one, subject.host) && isFor(one, operation))
+      .find((one) => one.permissionType === deciding)
+    if (acl !== undefined) return { isAllowed, basis: isAllowed ? 'allow-acl' : 'deny-acl', acl }
+    return { isAllowed, basis: isAllowed ? 'no-acl' : 'no-match' }
+  }
+
+  isSuperUser(principal: string): boolean {
+    return this.#options.superUsers.has(principal)
   }
 
   /** Returns true if the operation is allowed on any resource of the type, existing or not. */

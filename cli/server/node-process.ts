@@ -5,12 +5,14 @@ import { realClock } from '../../base/real/clock.ts'
 import { CutList, CutRpc } from '../../base/real/cut-rpc.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
 import { type LogLevel, realLogger } from '../../base/real/logger.ts'
+import type { TlsListeners } from '../../base/real/tls.ts'
 import { realWorld } from '../../base/real/world.ts'
 import { loadSettings, type Profile } from '../../config/load.ts'
 import type { Settings } from '../../config/settings.ts'
 import { AdminServer, isReachable } from '../../http/admin.ts'
 import { NodeAdmin } from '../../http/admin-source.ts'
 import { DrainToken } from '../../http/drain-token.ts'
+import { hostNames, isSecured } from '../../http/server/exposure.ts'
 import { Node } from '../../node/node.ts'
 import { openFilesFinding, systemText } from '../commands/doctor-checks.ts'
 import { printStatus } from '../output.ts'
@@ -52,7 +54,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const metrics = new PrometheusMetrics(realClock, { hasProcess: true })
   const logger = realLogger({ level: options.level })
   logOpenFileLimit(logger)
-  const { rpc, network, certificateEndsMs } = transportsOf(settings, logger)
+  const { rpc, network, httpTls, certificateEndsMs } = transportsOf(settings, logger)
   // Under `odradek dev`, `odradek chaos cut` can partition the network between nodes.
   const cuts = new CutList(cutsFileOf(file))
   const links = profile === 'dev' ? new CutRpc(rpc, (address) => cuts.has(address)) : rpc
@@ -74,7 +76,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
     process.exit(1)
   }
   // Start HTTP first, so that liveness and readiness probes get responses while logs load.
-  const admin = await listenForHttp(settings, logger).catch((error: unknown) => {
+  const admin = await listenForHttp(settings, logger, httpTls).catch((error: unknown) => {
     throw withOwner(error)
   })
   const notice = new SystemdNotice(realClock)
@@ -131,10 +133,15 @@ function listenersWithoutHost(settings: Settings): string[] {
   return hostless.map(({ name, port }) => `${name}://HOST:${port}`)
 }
 
-async function listenForHttp(settings: Settings, logger: Logger): Promise<AdminServer | undefined> {
+async function listenForHttp(
+  settings: Settings,
+  logger: Logger,
+  tls: TlsListeners | undefined,
+): Promise<AdminServer | undefined> {
   if (settings.httpAddress === undefined) return undefined
   const { host, port } = settings.httpAddress
-  if (isReachable(host, port, settings.boolean('http.insecure'))) {
+  const isProtected = tls !== undefined && settings.boolean('http.login')
+  if (!isProtected && isReachable(host, port, settings.boolean('http.insecure'))) {
     if (settings.boolean('http.login')) {
       logger.warn('HTTP endpoints are not encrypted, so passwords can be intercepted', {
         event: 'http.unencrypted',
@@ -156,27 +163,10 @@ async function listenForHttp(settings: Settings, logger: Logger): Promise<AdminS
       port,
     })
   }
-  const admin = new AdminServer(logger, namesIn(settings.text('http.hosts')))
+  const admin = new AdminServer(logger, hostNames(settings))
+  if (tls !== undefined) admin.useTls(tls)
   await admin.listen(host, port)
   return admin
-}
-
-/** Whether this node authenticates or authorizes any client. */
-function isSecured(settings: Settings): boolean {
-  const authenticates = settings.clientListeners.some(({ name }) => {
-    const { mechanisms, certificates } = settings.securityOf(name)
-    return mechanisms.length > 0 || certificates !== 'none'
-  })
-  const authorizes = settings.text('authorizer.class.name').trim() !== ''
-  return authenticates || authorizes || settings.boolean('http.login')
-}
-
-/** Splits a comma-separated list. */
-function namesIn(text: string): string[] {
-  return text
-    .split(',')
-    .map((name) => name.trim())
-    .filter((name) => name !== '')
 }
 
 function stopOnSignals(

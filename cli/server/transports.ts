@@ -9,6 +9,7 @@ import type { Settings } from '../../config/settings.ts'
 import {
   type ClientCertificates,
   clientCertificate,
+  httpCertificate,
   nodeCertificates,
   type SslDeps,
 } from '../../node/peers/ssl.ts'
@@ -21,6 +22,8 @@ export interface Transports {
   readonly rpc: GrpcRpc
   /** Undefined if no client listener uses TLS. */
   readonly network: RealNetwork | undefined
+  /** Undefined unless `http.tls` is `node`. */
+  readonly httpTls: TlsListeners | undefined
   /** Returns when the first of this node's certificates expires, or undefined if it has none. */
   certificateEndsMs(): number | undefined
 }
@@ -29,6 +32,8 @@ interface Expiring {
   readonly expiresAtMs: number
 }
 
+/** The name of the HTTP port in messages. */
+const HTTP = 'http.address'
 const LOOPBACK: readonly string[] = ['127.0.0.1', 'localhost', '::1']
 
 /**
@@ -59,6 +64,13 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
     const own = settings.forListener(name)
     tls.set(name, listenersWith(certificate, own, logger.child({ listener: name })))
   }
+  const httpTls: TlsListeners | undefined = hasHttpTls(settings)
+    ? listenersWith(
+        watch(HTTP, httpCertificate, (renewed) => httpTls!.renew(renewed)),
+        settings,
+        logger.child({ listener: HTTP }),
+      )
+    : undefined
   const controller = tlsControllerListener(settings)
   const nodes: NodeCertificates | undefined =
     controller === undefined
@@ -80,6 +92,7 @@ export function transportsOf(settings: Settings, logger: Logger): Transports {
   for (const reloader of reloaders) reloader.start()
   return {
     rpc,
+    httpTls,
     network: tls.size === 0 ? undefined : new RealNetwork({ tls }),
     certificateEndsMs: () =>
       reloaders.length === 0 ? undefined : firstExpiry(reloaders.map(({ current }) => current)),
@@ -93,8 +106,12 @@ export function certificatesOf(settings: Settings, read: (path: string) => Buffe
   )
   const controller = tlsControllerListener(settings)
   if (controller !== undefined) all.push(loadFor(controller, settings, read, nodeCertificates)!)
+  if (hasHttpTls(settings)) all.push(loadFor(HTTP, settings, read, httpCertificate))
   return { expiresAtMs: firstExpiry(all) }
 }
+
+const hasHttpTls = (settings: Settings) =>
+  settings.httpAddress !== undefined && settings.text('http.tls') === 'node'
 
 const firstExpiry = (all: readonly Expiring[]) => Math.min(...all.map((one) => one.expiresAtMs))
 

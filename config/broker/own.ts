@@ -1,5 +1,16 @@
 /** Settings that Kafka does not have. */
-import { bool, CLUSTER, FIXED, HIGH, int, LOW, MEDIUM, type Setting, text } from '../definition.ts'
+import {
+  bool,
+  CLUSTER,
+  FIXED,
+  HIGH,
+  int,
+  LOW,
+  MEDIUM,
+  password,
+  type Setting,
+  text,
+} from '../definition.ts'
 import { atLeast, hostAndPort, oneOf } from '../validators.ts'
 
 export const OWN_SETTINGS: readonly Setting[] = [
@@ -19,17 +30,41 @@ export const OWN_SETTINGS: readonly Setting[] = [
     'The address of the HTTP server for health checks, metrics and the admin API. An empty ' +
       'value disables the server.',
   ),
+  text('http.changes', 'auto', oneOf('auto', 'true', 'false'), MEDIUM, FIXED).is(
+    'Whether the web console and the HTTP API may change the cluster and produce records. ' +
+      '`false` makes them read-only. For `auto`, see [the HTTP API](http-api.md#security).',
+  ),
   text('http.hosts', '', null, LOW, FIXED).is(
     'A comma-separated list of host names that the HTTP server accepts in the `Host` header, ' +
       'in addition to localhost and IP addresses.',
   ),
   bool('http.insecure', false, null, MEDIUM, FIXED).is(
-    'Whether `http.address` may be reachable from other machines. HTTP traffic, including ' +
-      'passwords, is not encrypted, and is not authenticated unless `http.login` is set.',
+    'Whether `http.address` may be reachable from other machines without both `http.login` ' +
+      'and `http.tls=node`. It does not enable access to records or changes.',
   ),
   bool('http.login', false, null, MEDIUM, FIXED).is(
     "Whether the HTTP endpoints require a SASL user's password or an OAuth token. Health " +
       'checks stay open.',
+  ),
+  text('http.records', 'auto', oneOf('auto', 'true', 'false'), MEDIUM, FIXED).is(
+    'Whether the web console and the HTTP API show the keys, values and headers of records. ' +
+      'For `auto`, see [the HTTP API](http-api.md#security).',
+  ),
+  password('http.schema.registry.url', null, null, LOW, FIXED).is(
+    'The URL of a Confluent-compatible schema registry, with which the HTTP API decodes Avro ' +
+      'and Protobuf records. It may contain `USER:PASSWORD@`.',
+  ),
+  text('http.schemas.directory', null, null, LOW, FIXED).is(
+    'A directory of schemas with which the HTTP API decodes records. The files are named ' +
+      '`TOPIC-key` or `TOPIC-value`, with the extension `.avsc` or `.proto`.',
+  ),
+  int('http.session.idle.ms', 1_800_000, atLeast(1000), LOW, FIXED).is(
+    'The time without requests after which a session of the web console ends.',
+  ),
+  text('http.tls', 'none', oneOf('none', 'node', 'proxy'), MEDIUM, FIXED).is(
+    'Where TLS ends for `http.address`. With `node`, the port serves HTTPS with the ' +
+      'certificate in `ssl.keystore.*`. `proxy` declares that all requests come through a ' +
+      'proxy that provides TLS.',
   ),
   int('log.scrub.bytes.per.second', 1_048_576, atLeast(0), MEDIUM, CLUSTER).is(
     'The rate at which the scrubber reads segments in the background, to detect corruption ' +

@@ -19,6 +19,7 @@ import type {
 import type { Random } from '../../base/random.ts'
 import { RepeatedLine } from '../../base/repeated-line.ts'
 import type { Turn } from '../../base/turn.ts'
+import type { Subject } from '../../security/authorizer.ts'
 import type { Mechanism } from '../../security/mechanisms.ts'
 import { PasswordChecks } from '../../security/plain.ts'
 import type { TokenVerifier } from '../../security/tokens.ts'
@@ -28,7 +29,7 @@ import type { Api } from '../api/define.ts'
 import { loginApis } from '../api/login-apis.ts'
 import { Audit } from '../audit.ts'
 import type { Broker } from '../broker.ts'
-import { ALLOW_ALL, CheckedAcls } from '../client-permissions.ts'
+import { ALLOW_ALL, CheckedAcls, type ClientPermissions } from '../client-permissions.ts'
 import { SlowRequests } from './api-dispatch.ts'
 import { SaslConnection } from './auth/sasl-handshake.ts'
 import { SaslListener } from './auth/sasl-session.ts'
@@ -236,6 +237,21 @@ export class KafkaServer {
     )
     this.#listeners.push(listener)
     return listener
+  }
+
+  /** Returns the authorization checks that a connection of this client would get. */
+  permissionsOf(client: Subject): ClientPermissions {
+    return this.#deps.permissionsOf(client)
+  }
+
+  /** Serves a connection whose client was authenticated elsewhere, by the HTTP API of a node. */
+  acceptAuthenticated(
+    listener: string,
+    principal: string,
+    connection: Connection,
+  ): ConnectionHandler {
+    const open = this.#openWith(false)
+    return this.#accept(listener, connection, (options) => open({ ...options, principal }))
   }
 
   /** `areKnown` is true if every client on the listener is authenticated. */

@@ -41,6 +41,12 @@ export class ImageAuthorizer implements AuthorizerPort {
     return this.#authorizer.allowsAny(subject, operation, resourceType)
   }
 
+  /** Returns the authorizer with the current ACLs, for questions other than permission checks. */
+  current(): Pick<Authorizer, 'explain' | 'isSuperUser' | 'rolesOf'> {
+    this.epoch()
+    return this.#authorizer
+  }
+
   topicOf(id: string): string | undefined {
     return this.#quorum.image.topicNames.get(id)
   }

@@ -73,6 +73,11 @@ export function clientCertificate(deps: SslDeps, listener: string): ClientCertif
   return { ...readServerCertificate({ ...texts, ...trust }, deps.nowMs), ...trust }
 }
 
+/** Returns the certificate of the HTTP port. Throws UserError. */
+export function httpCertificate(deps: SslDeps): ClientCertificates {
+  return { ...readServerCertificate(ownTexts(deps), deps.nowMs), authorities: undefined }
+}
+
 function ownTexts(deps: SslDeps): Omit<CertificateTexts, 'authorities'> {
   const { settings } = deps
   const own = storeIn(deps, 'ssl.keystore')

@@ -236,6 +236,19 @@ export interface NodeAddress {
   readonly port: number
 }
 
+export interface RelayRequest {
+  readonly hello: Hello | null
+  readonly principal: string
+  readonly clientHost: string
+  readonly service: string
+  readonly body: Buffer
+}
+
+export interface RelayResponse {
+  readonly hello: Hello | null
+  readonly body: Buffer
+}
+
 export interface ThroughputRequest {
   readonly hello: Hello | null
 }

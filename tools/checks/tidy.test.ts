@@ -78,6 +78,8 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['kafka/api/testing/fuzz-run.ts', '*', 'the entry point of a long run'],
   ['node/version.ts', 'node:fs', 'reads files from its own package'],
   ['http/admin.ts', 'node:http node:net', 'HTTP is not simulated'],
+  ['http/server/', 'node:http node:net', 'HTTP is not simulated'],
+  ['http/cluster/offset-reset.ts', 'Date', 'formats a time that is passed in'],
   ['http/drain-token.ts', 'node:crypto node:fs node:path', 'HTTP is not simulated'],
   ['cli/', '*', 'commands: each is an entry point'],
   ['streams/access.ts', 'node:fs', 'reads the token file of an application'],

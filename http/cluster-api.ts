@@ -1,0 +1,72 @@
+/** Assembles the cluster-wide HTTP API of a node from its handlers and queries. */
+import type { World } from '../base/world.ts'
+import type { Node } from '../node/node.ts'
+import type { HttpAccessControl } from './access-control.ts'
+import { ACCESS_HANDLERS } from './cluster/access.ts'
+import { COMMITTED_OFFSETS, GROUP_DETAIL, GROUP_SUMMARIES } from './cluster/group-queries.ts'
+import { deleteGroup, describeGroup, listGroups } from './cluster/groups.ts'
+import { LOG_SIZES } from './cluster/log-sizes.ts'
+import { nodeHandlers, nodeStatusQuery } from './cluster/nodes.ts'
+import { resetOffsets } from './cluster/offset-reset.ts'
+import { overviewHandlers } from './cluster/overview.ts'
+import { RateCache } from './cluster/rates.ts'
+import { topicHandlers } from './cluster/topics.ts'
+import {
+  abortTransaction,
+  COORDINATED_TRANSACTIONS,
+  listTransactions,
+  OPEN_RANGES,
+} from './cluster/transactions.ts'
+import { serveQueries, UserCluster } from './cluster/user-cluster.ts'
+import { ApiServer } from './server/api-server.ts'
+import { Gatekeeper } from './server/gatekeeper.ts'
+import type { Handlers } from './server/handlers.ts'
+
+/** The node answers the queries of other nodes even if it has no HTTP port of its own. */
+export function clusterApi(
+  node: Node,
+  world: World,
+  accessControl: () => HttpAccessControl,
+): ApiServer {
+  const { clock, logger } = world
+  const { settings, identity } = node
+  const rates = new RateCache(node, clock)
+  const nodeStatus = nodeStatusQuery(clock.nowMs())
+  serveQueries(node, [
+    nodeStatus,
+    LOG_SIZES,
+    GROUP_SUMMARIES,
+    GROUP_DETAIL,
+    COMMITTED_OFFSETS,
+    OPEN_RANGES,
+    COORDINATED_TRANSACTIONS,
+  ])
+  const handlers: Handlers = {
+    ...overviewHandlers(rates),
+    ...topicHandlers(rates),
+    ...nodeHandlers(rates, nodeStatus),
+    ...ACCESS_HANDLERS,
+    groups: listGroups,
+    group: describeGroup,
+    resetOffsets,
+    deleteGroup,
+    transactions: listTransactions,
+    abortTransaction,
+  }
+  const gatekeeper = new Gatekeeper({
+    world,
+    settings,
+    clusterId: identity.clusterId,
+    hasFaults: handlers.injectFault !== undefined,
+    accessControl,
+  })
+  const throttles = new Map<string, number>()
+  return new ApiServer({
+    clock,
+    logger,
+    gatekeeper,
+    handlers,
+    clusterFor: (user) => new UserCluster({ node, clock, throttles }, user),
+    close: () => {},
+  })
+}

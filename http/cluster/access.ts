@@ -1,0 +1,147 @@
+/** Lists users, ACLs and quotas, and explains which ACL decides a request. */
+import { describeClientQuotas } from '../../kafka/api/48-describe-client-quotas.ts'
+import { describeUserScramCredentials } from '../../kafka/api/50-describe-user-scram-credentials.ts'
+import {
+  aclWords,
+  CLUSTER_NAME,
+  OPERATIONS,
+  RESOURCES,
+  type Acl as StoredAcl,
+} from '../../security/acls.ts'
+import { ROLE, type Verdict } from '../../security/authorizer.ts'
+import { normalAddress } from '../../security/quotas.ts'
+import { SCRAM } from '../../security/scram.ts'
+import type { AccessDecision, Acl, Quota, User } from '../api/access.ts'
+import type { RequestOf } from '../api/routes.ts'
+import { expectPermission, expectSuccess, HttpError, invalidRequest } from '../server/errors.ts'
+import { isSecured } from '../server/exposure.ts'
+import type { ApiContext, Handlers } from '../server/handlers.ts'
+import { pageOf, searchFor } from './lists.ts'
+import type { UserCluster } from './user-cluster.ts'
+import { commandOf } from './wording.ts'
+
+export const ACCESS_HANDLERS: Handlers = {
+  async users(request, { cluster }) {
+    const response = await cluster.read(localNode(cluster), describeUserScramCredentials, 0, {
+      users: null,
+    })
+    expectSuccess(response, 'list the users')
+    const authorizer = cluster.node.member.authorizer?.current()
+    const isWanted = searchFor(request)
+    const users = response.results
+      .filter(({ user }) => isWanted(user))
+      .map(({ user: name, credentialInfos }): User => {
+        const principal = `User:${name}`
+        // Memberships that are limited to one client address are left out.
+        const roles = authorizer?.rolesOf({ principal, host: '*' }) ?? []
+        return {
+          name,
+          mechanisms: credentialInfos.map(({ mechanism, iterations }) => {
+            return { mechanism: mechanismName(mechanism), iterations }
+          }),
+          roles: roles.map((role) => role.slice(ROLE.length)),
+          isSuperUser: authorizer?.isSuperUser(principal) ?? false,
+        }
+      })
+    return pageOf(users, request, ({ name }) => name)
+  },
+
+  acls(request, { cluster }) {
+    localNode(cluster)
+    expectPermission(cluster.permissions, 'describe', 'cluster')
+    const isWanted = searchFor(request)
+    const acls = [...cluster.image.acls.values()]
+      .map(aclOf)
+      .filter(({ principal, name }) => isWanted(principal) || isWanted(name))
+    const nameOf = (acl: Acl) => [acl.principal, acl.resource, acl.name, acl.operation].join('\n')
+    const isEnabled = cluster.node.member.authorizer !== undefined
+    return { ...pageOf(acls, request, nameOf), isEnabled }
+  },
+
+  async quotas(request, { cluster }) {
+    const everything = { components: [], strict: false }
+    const response = await cluster.read(localNode(cluster), describeClientQuotas, 1, everything)
+    expectSuccess(response, 'list the quotas')
+    const nameOf = ({ entity }: Quota) =>
+      entity.map((one) => `${one.type}=${one.name ?? ''}`).join()
+    const isWanted = searchFor(request)
+    const quotas = (response.entries ?? []).map(({ entity, values }) => ({
+      entity: entity.map(({ entityType, entityName }) => ({ type: entityType, name: entityName })),
+      limits: values.map(({ key, value }) => ({ name: key, value })),
+    }))
+    const wanted = quotas.filter((quota) => isWanted(nameOf(quota)))
+    return pageOf(wanted, request, nameOf)
+  },
+
+  explainAccess,
+}
+
+/** Throws HttpError if Kafka clients must authenticate to see security settings but HTTP need not. */
+function localNode({ node: { settings } }: UserCluster): number {
+  if (settings.boolean('http.login') || !isSecured(settings)) return settings.nodeId
+  const message = 'Users, ACLs and quotas of a secured cluster are shown only with http.login=true.'
+  throw new HttpError(403, 'FEATURE_DISABLED', message)
+}
+
+const mechanismName = (code: number): string =>
+  Object.entries(SCRAM).find(([, one]) => one.code === code)?.[0] ?? String(code)
+
+const aclOf = (acl: StoredAcl): Acl => aclWords(acl) as Acl
+
+/** Users may ask about their own requests, but only those who may list ACLs see the ACL itself. */
+function explainAccess(request: RequestOf<'explainAccess'>, context: ApiContext): AccessDecision {
+  const { user, permissions, node } = context.cluster
+  localNode(context.cluster)
+  const { principal = user.principal, operation, resource } = request
+  const host = request.host === undefined ? user.host : normalAddress(request.host)
+  const name = resource === 'cluster' ? CLUSTER_NAME : request.name
+  if (name === undefined) throw invalidRequest(`\`name\` is required for a ${resource}`)
+  if (host === undefined) throw invalidRequest('`host` must be an IP address')
+  if (!principal.includes(':')) throw invalidRequest('`principal` must look like User:alice')
+  if (principal !== user.principal || host !== user.host) {
+    expectPermission(permissions, 'describe', 'cluster')
+  }
+  const verdict = node.member.authorizer
+    ?.current()
+    .explain({ principal, host }, OPERATIONS[operation], RESOURCES[resource], name)
+  if (verdict === undefined) {
+    const explanation = 'Every request is allowed, because authorizer.class.name is not set.'
+    return { isAllowed: true, basis: 'no-authorizer', explanation, acl: null, command: null }
+  }
+  const { isAllowed, basis, acl } = verdict
+  return {
+    isAllowed,
+    basis,
+    explanation: explanationOf(verdict, principal),
+    acl: acl !== undefined && permissions.allows('describe', 'cluster') ? aclOf(acl) : null,
+    command: basis === 'no-match' ? grantCommand({ ...request, principal, name }) : null,
+  }
+}
+
+function explanationOf({ basis }: Verdict, principal: string): string {
+  return {
+    'super-user': `${principal} is in super.users, so ACLs do not apply.`,
+    'deny-acl': 'An ACL denies this request. A deny ACL overrides every allow ACL.',
+    'allow-acl': 'An ACL allows this request, and none denies it.',
+    'no-acl': 'The resource has no ACLs, and allow.everyone.if.no.acl.found is true.',
+    'no-match': `No ACL allows this request for ${principal} from this address.`,
+  }[basis]
+}
+
+const RESOURCE_OPTIONS: Readonly<Record<string, string>> = {
+  topic: '--topic',
+  group: '--group',
+  transactionalId: '--transactional-id',
+}
+
+function grantCommand(
+  request: RequestOf<'explainAccess'> & { principal: string; name: string },
+): string | null {
+  const { principal, operation, resource, name } = request
+  const option = RESOURCE_OPTIONS[resource]
+  if (!principal.startsWith('User:') || (option === undefined && resource !== 'cluster'))
+    return null
+  const word = operation.replace(/[A-Z]/g, '-$&').toLowerCase()
+  const target = option === undefined ? '--cluster' : `${option}=${name}`
+  return commandOf('acl allow', [word], [`--user=${principal.slice(5)}`, target]) || null
+}

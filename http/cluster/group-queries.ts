@@ -1,0 +1,206 @@
+/**
+ * The queries that a group coordinator answers. As in Kafka's protocol, a group needs Describe, and
+ * its offsets and assignments also need Describe on their topics.
+ */
+import { groupSettingValue } from '../../config/group-values.ts'
+import type { GroupSnapshot } from '../../coordinator/group/group-reads.ts'
+import { partitionOf } from '../../coordinator/runtime.ts'
+import type { ClientPermissions } from '../../kafka/client-permissions.ts'
+import { overridesOf, RESOURCE } from '../../metadata/image/image.ts'
+import type { Node } from '../../node/node.ts'
+import type { GroupDetail, GroupMember, GroupSummary, GroupType } from '../api/groups.ts'
+import { compare, int64Of, sumOf } from './lists.ts'
+import type { NodeQuery } from './user-cluster.ts'
+
+export const OFFSETS_TOPIC = '__consumer_offsets'
+
+/** A partition that a group has an offset for, or has assigned to a member. */
+export interface Position {
+  readonly topic: string
+  readonly partition: number
+  readonly owners: string[]
+  offset: number | null
+  committedAtMs: number | null
+  lag: number | null
+  lagSeconds: number | null
+}
+
+interface GroupView {
+  readonly snapshot: GroupSnapshot
+  readonly members: readonly GroupMember[]
+  readonly positions: readonly Position[]
+}
+
+export interface SummariesRequest {
+  /** Selects the groups that use this topic, and limits their lag to it. */
+  readonly topic: string | null
+  /** Null selects all groups. */
+  readonly groups: readonly string[] | null
+  readonly measuresLag: boolean
+}
+
+export interface Summaries {
+  readonly summaries: readonly GroupSummary[]
+  /** The partitions of `__consumer_offsets` whose groups are included. */
+  readonly loadedPartitions: readonly number[]
+}
+
+export const GROUP_SUMMARIES: NodeQuery<SummariesRequest, Summaries> = {
+  name: 'group-summaries',
+  async answer({ topic, groups, measuresLag }, node, permissions) {
+    const snapshots = groups?.flatMap((id) => node.groups.groupSnapshot(id) ?? [])
+    const views = viewsOf(snapshots ?? node.groups.snapshot(), permissions, topic)
+    const loadedPartitions = (node.quorum.image.topics.get(OFFSETS_TOPIC)?.partitions ?? [])
+      .map(({ index }) => index)
+      .filter((index) => node.groups.phase(index) === 'active')
+    if (measuresLag) await measureLags(node, views)
+    return { summaries: views.map((view) => summaryOf(view, node)), loadedPartitions }
+  },
+}
+
+export type CoordinatedGroup = Omit<GroupDetail, 'partitions' | 'allowed' | 'unreachableNodes'> & {
+  readonly positions: readonly Position[]
+}
+
+export const GROUP_DETAIL: NodeQuery<
+  { readonly group: string },
+  CoordinatedGroup | 'missing' | 'not-loaded'
+> = {
+  name: 'group-detail',
+  async answer({ group }, node, permissions) {
+    const count = node.quorum.image.topics.get(OFFSETS_TOPIC)?.partitions.length ?? 0
+    if (count === 0 || node.groups.phase(partitionOf(group, count)) !== 'active')
+      return 'not-loaded'
+    const snapshot = node.groups.groupSnapshot(group)
+    const [view] = viewsOf(snapshot === undefined ? [] : [snapshot], permissions, null)
+    if (view === undefined) return 'missing'
+    await measureLags(node, [view])
+    return {
+      ...summaryOf(view, node),
+      protocolType: view.snapshot.protocolType,
+      assignor: view.snapshot.protocol,
+      generation: view.snapshot.generation,
+      members: view.members,
+      positions: view.positions,
+      rebalances: [],
+      deadLetterTopic: deadLetterTopicOf(node, group, permissions),
+    }
+  },
+}
+
+export interface CommittedOffset {
+  readonly group: string
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+}
+
+/** Finds the committed offsets of all groups in the given partitions. */
+export const COMMITTED_OFFSETS: NodeQuery<
+  { readonly partitions: readonly { readonly topic: string; readonly partition: number }[] },
+  CommittedOffset[]
+> = {
+  name: 'committed-offsets',
+  answer({ partitions }, node, permissions) {
+    const visible = partitions.filter(({ topic }) => permissions.allows('describe', 'topic', topic))
+    const found: CommittedOffset[] = []
+    for (const { groupId: group, offsets } of node.groups.stats()) {
+      for (const { topic, partition } of visible) {
+        const offset = offsets.get(topic)?.get(partition)?.offset ?? -1
+        if (offset < 0 || !permissions.allows('describe', 'group', group)) continue
+        found.push({ group, topic, partition, offset })
+      }
+    }
+    return found
+  },
+}
+
+/** Returns null if the group has none, or if the user may not describe that topic. */
+export function deadLetterTopicOf(
+  node: Node,
+  group: string,
+  permissions: ClientPermissions,
+): string | null {
+  const overrides = overridesOf(node.quorum.image, RESOURCE.group, group)
+  const setting = 'errors.deadletterqueue.topic.name'
+  const topic = groupSettingValue(setting, overrides, node.member.settings())
+  return topic !== '' && permissions.allows('describe', 'topic', topic) ? topic : null
+}
+
+function viewsOf(
+  snapshots: Iterable<GroupSnapshot>,
+  permissions: ClientPermissions,
+  onlyTopic: string | null,
+): GroupView[] {
+  const isShown = ({ topic }: { readonly topic: string }) =>
+    topic === (onlyTopic ?? topic) && permissions.allows('describe', 'topic', topic)
+  const views: GroupView[] = []
+  for (const snapshot of snapshots) {
+    if (!permissions.allows('describe', 'group', snapshot.groupId)) continue
+    const members = snapshot.members.map((member) => ({
+      memberId: member.memberId,
+      instanceId: member.instanceId,
+      clientId: member.clientId,
+      host: member.clientHost.replace(/^\//, ''),
+      assignment: (member.assignment ?? [])
+        .filter(isShown)
+        .map(({ topic, partitions }) => ({ topic, partitions })),
+    }))
+    const positions = positionsOf(snapshot.offsets.filter(isShown), members)
+    if (onlyTopic === null || positions.length > 0) views.push({ snapshot, members, positions })
+  }
+  return views
+}
+
+function positionsOf(
+  offsets: GroupSnapshot['offsets'],
+  members: readonly GroupMember[],
+): Position[] {
+  const positions = new Map<string, Position>()
+  const at = (topic: string, partition: number): Position => {
+    const key = `${topic}/${partition}`
+    const unknown = { offset: null, committedAtMs: null, lag: null, lagSeconds: null }
+    if (!positions.has(key)) positions.set(key, { topic, partition, owners: [], ...unknown })
+    return positions.get(key)!
+  }
+  for (const { topic, partition, offset, committedAtMs } of offsets) {
+    if (offset >= 0) Object.assign(at(topic, partition), { offset, committedAtMs })
+  }
+  for (const { memberId, assignment } of members) {
+    for (const { topic, partitions } of assignment) {
+      for (const partition of partitions) at(topic, partition).owners.push(memberId)
+    }
+  }
+  return [...positions.values()].sort(
+    (a, b) => compare(a.topic, b.topic) || a.partition - b.partition,
+  )
+}
+
+async function measureLags(node: Node, views: readonly GroupView[]): Promise<void> {
+  const committed = views.flatMap(({ positions }) => positions.filter((one) => one.offset !== null))
+  const lags = await node.lags.measure(
+    committed.map(({ topic, partition, offset }) => ({ topic, partition, offset: offset! })),
+  )
+  const nowMs = node.member.mesh.time.asClock().nowMs()
+  for (const [at, { isKnown, records, oldestTimestampMs }] of lags.entries()) {
+    if (!isKnown) continue
+    const ageSeconds = oldestTimestampMs < 0 ? null : Math.max(0, nowMs - oldestTimestampMs) / 1000
+    Object.assign(committed[at]!, { lag: records, lagSeconds: records === 0 ? 0 : ageSeconds })
+  }
+}
+
+function summaryOf({ snapshot, positions }: GroupView, node: Node): GroupSummary {
+  const committed = positions.filter(({ offset }) => offset !== null)
+  const ages = committed.map(({ lagSeconds }) => lagSeconds)
+  const isAgeKnown = committed.length > 0 && !ages.includes(null)
+  return {
+    group: snapshot.groupId,
+    type: snapshot.kind as GroupType,
+    state: snapshot.state,
+    coordinator: node.settings.nodeId,
+    memberCount: snapshot.members.length,
+    topics: [...new Set(positions.map(({ topic }) => topic))],
+    lag: committed.length === 0 ? null : int64Of(sumOf(committed.map(({ lag }) => lag))),
+    lagSeconds: isAgeKnown ? ages.reduce((a, b) => Math.max(a!, b!), 0) : null,
+  }
+}

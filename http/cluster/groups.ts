@@ -1,0 +1,135 @@
+/** Lists, describes and deletes groups of every type. */
+import { partitionOf } from '../../coordinator/runtime.ts'
+import { deleteGroups } from '../../kafka/api/42-delete-groups.ts'
+import { leaderOf } from '../../metadata/image/image.ts'
+import {
+  COORDINATOR_LOAD_IN_PROGRESS,
+  COORDINATOR_NOT_AVAILABLE,
+  GROUP_ID_NOT_FOUND,
+  NON_EMPTY_GROUP,
+} from '../../wire/errors.ts'
+import type { Change } from '../api/common.ts'
+import type { GroupDetail } from '../api/groups.ts'
+import type { RequestOf, ResponseOf } from '../api/routes.ts'
+import { expectPermission, expectSuccess, kafkaError, unreachable } from '../server/errors.ts'
+import type { ApiContext } from '../server/handlers.ts'
+import {
+  type CoordinatedGroup,
+  GROUP_DETAIL,
+  GROUP_SUMMARIES,
+  OFFSETS_TOPIC,
+} from './group-queries.ts'
+import { int64Of, numberOf, pageOf, searchFor } from './lists.ts'
+import { logSizes } from './log-sizes.ts'
+import { nodeUnion, type UserCluster } from './user-cluster.ts'
+import { commandOf, counted } from './wording.ts'
+
+/** Lag is measured only for the groups on the page, unless the list is sorted by it. */
+export async function listGroups(
+  request: RequestOf<'groups'>,
+  { cluster }: ApiContext,
+): Promise<ResponseOf<'groups'>> {
+  const { sort = 'group', type, topic = null } = request
+  const partitions = cluster.image.topics.get(OFFSETS_TOPIC)?.partitions ?? []
+  const coordinators = nodeUnion(partitions.map((one) => leaderOf(cluster.image, one))).filter(
+    (id) => id >= 0,
+  )
+  const everything = { topic, groups: null, measuresLag: sort === 'lag' }
+  const { results } = await cluster.askAll(GROUP_SUMMARIES, everything, coordinators)
+  const loaded = new Set([...results.values()].flatMap((one) => one.loadedPartitions))
+  const missing = partitions
+    .filter(({ index }) => !loaded.has(index))
+    .flatMap(({ leader, replicas }) => (leader < 0 ? replicas : [leader]))
+  const isWanted = searchFor(request)
+  const summaries = [...results.values()]
+    .flatMap((one) => one.summaries)
+    .filter((one) => isWanted(one.group) && one.type === (type ?? one.type))
+  const page = pageOf(
+    summaries,
+    request,
+    ({ group }) => group,
+    (one) => (sort === 'lag' ? numberOf(one.lag) : one[sort]),
+  )
+  if (sort === 'lag') return { ...page, unreachableNodes: nodeUnion(missing) }
+  const measured = await cluster.askAll(
+    GROUP_SUMMARIES,
+    { topic, groups: page.items.map(({ group }) => group), measuresLag: true },
+    nodeUnion(page.items.map(({ coordinator }) => coordinator)),
+  )
+  const withLag = new Map(
+    [...measured.results.values()].flatMap((one) => one.summaries).map((one) => [one.group, one]),
+  )
+  return {
+    items: page.items.map((one) => withLag.get(one.group) ?? one),
+    total: page.total,
+    unreachableNodes: nodeUnion(missing, measured.unreachableNodes),
+  }
+}
+
+/** Asks the group's coordinator. Throws HttpError. */
+export async function findGroup(cluster: UserCluster, group: string): Promise<CoordinatedGroup> {
+  expectPermission(cluster.permissions, 'describe', 'group', group)
+  const notFound = () => kafkaError(GROUP_ID_NOT_FOUND, `Group ${group} does not exist`)
+  const partitions = cluster.image.topics.get(OFFSETS_TOPIC)?.partitions
+  if (partitions === undefined) throw notFound()
+  const coordinator = leaderOf(cluster.image, partitions[partitionOf(group, partitions.length)]!)
+  if (coordinator < 0) {
+    throw kafkaError(COORDINATOR_NOT_AVAILABLE, `The coordinator of group ${group} is offline`)
+  }
+  const found = await cluster.ask(coordinator, GROUP_DETAIL, { group })
+  if (found === undefined) throw unreachable(coordinator)
+  if (found === 'missing') throw notFound()
+  if (found !== 'not-loaded') return found
+  const message = `Node ${coordinator} is still loading group ${group}; try again`
+  throw kafkaError(COORDINATOR_LOAD_IN_PROGRESS, message)
+}
+
+export async function describeGroup(
+  { group }: RequestOf<'group'>,
+  { cluster }: ApiContext,
+): Promise<GroupDetail> {
+  const { positions, ...detail } = await findGroup(cluster, group)
+  const sizes = await logSizes(cluster, detail.topics.length === 1 ? detail.topics[0]! : null)
+  const { permissions } = cluster
+  return {
+    ...detail,
+    partitions: positions.map(({ offset, lag, ...position }) => ({
+      ...position,
+      committedOffset: int64Of(offset),
+      endOffset: int64Of(sizes.of(position.topic, position.partition)?.endOffset),
+      lag: int64Of(lag),
+    })),
+    allowed: {
+      reset: permissions.allows('read', 'group', group),
+      delete: permissions.allows('delete', 'group', group),
+    },
+    unreachableNodes: sizes.unreachableNodes,
+  }
+}
+
+/** Returns why the group cannot be changed now, or null if it can. */
+export function activeMembersMessage({ group, memberCount }: CoordinatedGroup): string | null {
+  if (memberCount === 0) return null
+  return `Group ${group} has ${counted(memberCount, 'active member')}; stop its consumers first`
+}
+
+export async function deleteGroup(
+  { group, dryRun = false }: RequestOf<'deleteGroup'>,
+  { cluster }: ApiContext,
+): Promise<Change> {
+  expectPermission(cluster.permissions, 'delete', 'group', group)
+  const found = await findGroup(cluster, group)
+  const blocker = activeMembersMessage(found)
+  if (blocker !== null) throw kafkaError(NON_EMPTY_GROUP, blocker)
+  if (!dryRun) {
+    const request = { groupsNames: [group] }
+    const { results } = await cluster.change(found.coordinator, deleteGroups, 2, request)
+    expectSuccess(results[0], `delete group ${group}`)
+  }
+  const offsets = counted(found.positions.length, 'partition')
+  return {
+    isApplied: !dryRun,
+    summary: `Delete group ${group} and its offsets in ${offsets}.`,
+    command: commandOf('group delete', [group]),
+  }
+}

@@ -1,0 +1,140 @@
+/** Describes the nodes, and decides whether each can be restarted without an outage. */
+import type { Histogram } from '../../base/metrics.ts'
+import { describeLogDirs } from '../../kafka/api/35-describe-log-dirs.ts'
+import { describeQuorum } from '../../kafka/api/55-describe-quorum.ts'
+import { VERSION } from '../../node/version.ts'
+import { errorName, NONE } from '../../wire/errors.ts'
+import type { NodeDetail, NodeSummary, Nodes } from '../api/cluster.ts'
+import { expectPermission, HttpError } from '../server/errors.ts'
+import type { Handlers } from '../server/handlers.ts'
+import { int64Of } from './lists.ts'
+import { settled } from './offsets.ts'
+import { nodeSummaries } from './placement.ts'
+import type { RateCache } from './rates.ts'
+import { restartChecks } from './restart-check.ts'
+import { type NodeQuery, nodeUnion, type UserCluster } from './user-cluster.ts'
+
+/** The APIs whose latency is worth showing. Fetch is left out, because it waits on purpose. */
+const TIMED_APIS = ['Produce', 'Metadata', 'OffsetCommit', 'EndTxn']
+/** A node without a controller must not hold up the page. */
+const QUORUM_TIMEOUT_MS = 2000
+
+type NodeStatus = Pick<NodeDetail, 'version' | 'startedAtMs' | 'latency'>
+
+export const nodeStatusQuery = (startedAtMs: number): NodeQuery<object, NodeStatus> => ({
+  name: 'node-status',
+  answer(_request, node, permissions) {
+    const apis = permissions.allows('describe', 'cluster') ? node.server.probe.apis : []
+    const latency = apis.flatMap((api) => {
+      if (api === undefined || !TIMED_APIS.includes(api.name)) return []
+      const requests = api.succeeded + api.failed
+      const [p50Ms, p99Ms] = [quantileMs(api.seconds, 0.5), quantileMs(api.seconds, 0.99)]
+      return requests === 0 ? [] : [{ api: api.name, requests, p50Ms, p99Ms }]
+    })
+    return { version: VERSION, startedAtMs, latency }
+  },
+})
+
+/** Interpolates within a bucket, as Prometheus does. */
+function quantileMs({ bounds, counts }: Histogram, quantile: number): number {
+  let rank = quantile * counts.reduce((sum, count) => sum + count, 0)
+  for (const [at, upper] of bounds.entries()) {
+    const count = counts[at]!
+    const lower = bounds[at - 1] ?? 0
+    if (count > 0 && rank <= count) return 1000 * (lower + ((upper - lower) * rank) / count)
+    rank -= count
+  }
+  return 1000 * bounds.at(-1)!
+}
+
+export function nodeHandlers(rates: RateCache, status: NodeQuery<object, NodeStatus>): Handlers {
+  return {
+    async nodes(_request, { cluster }) {
+      expectPermission(cluster.permissions, 'describe', 'cluster')
+      const live = cluster.liveNodes
+      const [flows, quorum, reports] = await Promise.all([
+        rates.read(),
+        quorumOf(cluster),
+        Promise.all(live.map((id) => reportOf(cluster, id, status))),
+      ])
+      const unreachableNodes = nodeUnion(
+        flows.unreachableNodes,
+        live.filter((_, at) => reports[at]!.roundTripMs === null),
+      )
+      const summaries: NodeSummary[] = nodeSummaries(cluster, { ...flows, unreachableNodes })
+      const checks = restartChecks(cluster, summaries)
+      const nodes = summaries.map((summary) => ({
+        ...summary,
+        ...(reports[live.indexOf(summary.id)] ?? NO_REPORT),
+        restart: checks.get(summary.id)!,
+      }))
+      return { nodes, quorum, reassignments: reassignmentsOf(cluster), unreachableNodes }
+    },
+  }
+}
+
+type Report = NodeStatus & Pick<NodeDetail, 'roundTripMs' | 'disks'>
+
+const NO_REPORT: Report = {
+  version: null,
+  startedAtMs: null,
+  roundTripMs: null,
+  latency: [],
+  disks: [],
+}
+
+async function reportOf(
+  cluster: UserCluster,
+  nodeId: number,
+  query: NodeQuery<object, NodeStatus>,
+): Promise<Report> {
+  const askedMs = cluster.clock.monotonicMs()
+  const status = await cluster.ask(nodeId, query, {})
+  if (status === undefined) return NO_REPORT
+  const roundTripMs = cluster.clock.monotonicMs() - askedMs
+  const response = await settled(cluster.read(nodeId, describeLogDirs, 4, { topics: null }))
+  const disks = (response instanceof HttpError ? [] : response.results).map((one) => {
+    const logs = one.topics.flatMap(({ partitions }) => partitions)
+    return {
+      directory: one.logDir,
+      totalBytes: one.totalBytes < 0 ? null : String(one.totalBytes),
+      freeBytes: one.usableBytes < 0 ? null : String(one.usableBytes),
+      logBytes: String(logs.reduce((sum, { partitionSize }) => sum + partitionSize, 0)),
+      error: one.errorCode === NONE ? null : errorName(one.errorCode),
+    }
+  })
+  return { ...status, roundTripMs, disks }
+}
+
+async function quorumOf(cluster: UserCluster): Promise<Nodes['quorum']> {
+  const { leaderId } = cluster.node.quorum
+  if (leaderId < 0) return null
+  const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
+  const asked = settled(cluster.read(leaderId, describeQuorum, 1, { topics }))
+  const response = await new Promise<Awaited<typeof asked> | undefined>((resolve, reject) => {
+    const timer = cluster.clock.after(QUORUM_TIMEOUT_MS, () => resolve(undefined))
+    void asked.then(resolve, reject).finally(() => timer.cancel())
+  })
+  const state = response instanceof HttpError ? undefined : response?.topics[0]?.partitions[0]
+  if (state?.errorCode !== NONE) return null
+  return {
+    leader: state.leaderId,
+    epoch: state.leaderEpoch,
+    highWatermark: String(state.highWatermark),
+    voters: state.currentVoters.map(({ replicaId, logEndOffset }) => ({
+      id: replicaId,
+      lag: int64Of(logEndOffset < 0 ? null : Math.max(0, state.highWatermark - logEndOffset)),
+    })),
+  }
+}
+
+function reassignmentsOf({ image, permissions }: UserCluster): Nodes['reassignments'] {
+  return [...image.topics.values()].flatMap(({ name: topic, partitions }) =>
+    partitions
+      .filter((one) => one.addingReplicas.length + one.removingReplicas.length > 0)
+      .filter(() => permissions.allows('describe', 'topic', topic))
+      .map(({ index, replicas, addingReplicas: adding, removingReplicas: removing }) => {
+        return { topic, partition: index, replicas, adding, removing }
+      }),
+  )
+}

@@ -1,0 +1,56 @@
+/** The inbound rates of all partitions, gathered at most once per second however many tabs ask. */
+import type { Clock } from '../../base/clock.ts'
+import type { PartitionImage } from '../../metadata/image/image.ts'
+import type { ThroughputOfCluster } from '../../node/monitoring/cluster-throughput.ts'
+import type { Node } from '../../node/node.ts'
+
+/** A little less than the interval of the live stream. */
+const FRESH_MS = 800
+
+export interface Rate {
+  readonly recordsPerSecond: number | null
+  readonly bytesPerSecond: number | null
+}
+
+const UNKNOWN: Rate = { recordsPerSecond: null, bytesPerSecond: null }
+const IDLE: Rate = { recordsPerSecond: 0, bytesPerSecond: 0 }
+
+export interface Rates {
+  readonly history: ThroughputOfCluster['history']
+  readonly unreachableNodes: readonly number[]
+  of(topic: string, partition: PartitionImage): Rate
+}
+
+export class RateCache {
+  readonly #node: Node
+  readonly #clock: Clock
+  #latest: { readonly rates: Rates; readonly atMs: number } | undefined
+
+  constructor(node: Node, clock: Clock) {
+    this.#node = node
+    this.#clock = clock
+  }
+
+  async read(): Promise<Rates> {
+    const latest = this.#latest
+    if (latest !== undefined && this.#clock.monotonicMs() - latest.atMs < FRESH_MS) {
+      return latest.rates
+    }
+    const { partitions, history, unheard } = await this.#node.throughput.read()
+    const known = new Map<string, Rate>()
+    for (const { topic, partition, recordsPerSecond, bytesPerSecond } of partitions) {
+      known.set(`${topic}/${partition}`, { recordsPerSecond, bytesPerSecond })
+    }
+    const { brokers } = this.#node.quorum.image
+    const isHeard = (id: number) => brokers.get(id)?.isFenced === false && !unheard.includes(id)
+    const rates: Rates = {
+      history,
+      unreachableNodes: unheard,
+      // A leader does not report a partition until it has sampled it once.
+      of: (topic, { index, leader }) =>
+        known.get(`${topic}/${index}`) ?? (isHeard(leader) ? IDLE : UNKNOWN),
+    }
+    this.#latest = { rates, atMs: this.#clock.monotonicMs() }
+    return rates
+  }
+}

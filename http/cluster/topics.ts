@@ -1,0 +1,232 @@
+/** Lists, describes, creates, configures and deletes topics. */
+import { describeTopic } from '../../config/describe.ts'
+import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
+import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
+import { overridesOf, RESOURCE, type TopicImage } from '../../metadata/image/image.ts'
+import { INTERNAL_TOPICS } from '../../metadata/topics/topic-names.ts'
+import type { Operation } from '../../security/acls.ts'
+import type { PartitionDetail, Setting, TopicDetail, TopicSummary } from '../api/cluster.ts'
+import type { Change } from '../api/common.ts'
+import type { RequestOf, ResponseOf } from '../api/routes.ts'
+import { expectSuccess, invalidRequest } from '../server/errors.ts'
+import type { ApiContext, Handlers } from '../server/handlers.ts'
+import { GROUP_SUMMARIES } from './group-queries.ts'
+import { int64Of, numberOf, pageOf, searchFor, sumOf } from './lists.ts'
+import { type LogSizes, logSizes } from './log-sizes.ts'
+import {
+  HEALTH_ORDER,
+  minIsrOf,
+  placementOf,
+  replicationFactorOf,
+  topicValue,
+} from './placement.ts'
+import type { RateCache, Rates } from './rates.ts'
+import { CHANGE_TIMEOUT_MS, nodeUnion, type UserCluster } from './user-cluster.ts'
+import { commandOf, counted } from './wording.ts'
+
+/** The operations of IncrementalAlterConfigs. */
+const SET = 0
+const DELETE = 1
+
+export function topicHandlers(rates: RateCache): Handlers {
+  return {
+    topics: (request, { cluster }) => listTopics(request, cluster, rates),
+    topic: ({ topic }, { cluster }) => describe(cluster.topic(topic), cluster, rates),
+    createTopic,
+    configureTopic,
+    deleteTopic,
+  }
+}
+
+async function listTopics(
+  request: RequestOf<'topics'>,
+  cluster: UserCluster,
+  rateCache: RateCache,
+): Promise<ResponseOf<'topics'>> {
+  const { sort = 'name', internal = false } = request
+  const [rates, sizes] = await Promise.all([rateCache.read(), logSizes(cluster, null)])
+  const isWanted = searchFor(request)
+  const summaries = [...cluster.image.topics.values()]
+    .filter(({ name }) => (internal || !INTERNAL_TOPICS.has(name)) && isWanted(name))
+    .filter(({ name }) => cluster.permissions.allows('describe', 'topic', name))
+    .map((topic) => summaryOf(topic, cluster, rates, sizes))
+  const keyOf = (one: TopicSummary) =>
+    sort === 'records' || sort === 'sizeBytes' ? numberOf(one[sort]) : one[sort]
+  return {
+    ...pageOf(summaries, request, ({ name }) => name, keyOf),
+    unreachableNodes: nodeUnion(rates.unreachableNodes, sizes.unreachableNodes),
+  }
+}
+
+function summaryOf(
+  { name, id, partitions }: TopicImage,
+  cluster: UserCluster,
+  rates: Rates,
+  sizes: LogSizes,
+): TopicSummary {
+  const minIsr = minIsrOf(cluster, name)
+  const worst = partitions.reduce((rank, partition) => {
+    const { health } = placementOf(cluster.image, partition, minIsr)
+    return Math.max(rank, HEALTH_ORDER.indexOf(health))
+  }, 0)
+  const logs = partitions.map(({ index }) => sizes.of(name, index))
+  const flows = partitions.map((partition) => rates.of(name, partition))
+  const seesSettings = cluster.permissions.allows('describeConfigs', 'topic', name)
+  return {
+    name,
+    id,
+    isInternal: INTERNAL_TOPICS.has(name),
+    partitionCount: partitions.length,
+    replicationFactor: partitions[0] === undefined ? 0 : replicationFactorOf(partitions[0]),
+    health: HEALTH_ORDER[worst]!,
+    cleanupPolicy: seesSettings ? topicValue(cluster, name, 'cleanup.policy') : null,
+    records: int64Of(sumOf(logs.map((log) => log && log.endOffset - log.startOffset))),
+    sizeBytes: int64Of(sumOf(logs.map((log) => log?.sizeBytes))),
+    recordsPerSecond: sumOf(flows.map((flow) => flow.recordsPerSecond)),
+    bytesPerSecond: sumOf(flows.map((flow) => flow.bytesPerSecond)),
+  }
+}
+
+async function describe(
+  topic: TopicImage,
+  cluster: UserCluster,
+  rateCache: RateCache,
+): Promise<TopicDetail> {
+  const { name } = topic
+  const [rates, sizes, groups] = await Promise.all([
+    rateCache.read(),
+    logSizes(cluster, name),
+    cluster.askAll(GROUP_SUMMARIES, { topic: name, groups: null, measuresLag: true }),
+  ])
+  const minIsr = minIsrOf(cluster, name)
+  const partitions = topic.partitions.map((state): PartitionDetail => {
+    const log = sizes.of(name, state.index)
+    return {
+      ...placementOf(cluster.image, state, minIsr),
+      leaderEpoch: state.leaderEpoch,
+      startOffset: int64Of(log?.startOffset),
+      endOffset: int64Of(log?.endOffset),
+      lastStableOffset: int64Of(log?.lastStableOffset),
+      sizeBytes: int64Of(log?.sizeBytes),
+      ...rates.of(name, state),
+    }
+  })
+  const may = (operation: Operation) => cluster.permissions.allows(operation, 'topic', name)
+  const consumers = [...groups.results.values()].flatMap(({ summaries }) => summaries)
+  return {
+    ...summaryOf(topic, cluster, rates, sizes),
+    partitions,
+    settings: may('describeConfigs') ? settingsOf(cluster, name) : null,
+    consumers: pageOf(consumers, { limit: 1000 }, ({ group }) => group).items.map(
+      ({ group, state, lag }) => ({ group, state, lag }),
+    ),
+    allowed: {
+      read: may('read'),
+      write: may('write'),
+      alter: may('alter'),
+      configure: may('alterConfigs'),
+      delete: may('delete'),
+    },
+    unreachableNodes: nodeUnion(
+      rates.unreachableNodes,
+      sizes.unreachableNodes,
+      groups.unreachableNodes,
+    ),
+  }
+}
+
+function settingsOf({ image, node }: UserCluster, topic: string): Setting[] {
+  const overrides = overridesOf(image, RESOURCE.topic, topic)
+  return describeTopic(overrides, node.member.settings(), null)
+    .map(({ name, value }) => ({ name, value, isDefault: !overrides.has(name) }))
+    .sort((a, b) => a.name.localeCompare(b.name))
+}
+
+type Settings = RequestOf<'configureTopic'>['settings']
+
+const settingOptions = (settings: Settings): string[] =>
+  settings.flatMap(({ name, value }) =>
+    value === null ? ['-d', name] : ['-c', `${name}=${value}`],
+  )
+
+async function createTopic(
+  request: RequestOf<'createTopic'>,
+  { cluster }: ApiContext,
+): Promise<Change> {
+  const { topic: name, partitionCount, replicationFactor, dryRun = false } = request
+  const configs = (request.settings ?? []).filter(({ value }) => value !== null)
+  const numPartitions = partitionCount ?? -1
+  const { topics } = await cluster.change(cluster.node.settings.nodeId, createTopics, 7, {
+    topics: [
+      { name, numPartitions, replicationFactor: replicationFactor ?? -1, assignments: [], configs },
+    ],
+    timeoutMs: CHANGE_TIMEOUT_MS,
+    validateOnly: dryRun,
+  })
+  const result = topics[0]
+  expectSuccess(result, `create topic ${name}`)
+  // The response has the counts only if the user may describe the topic's settings.
+  const shape =
+    result!.numPartitions < 0
+      ? ''
+      : ` with ${counted(result!.numPartitions, 'partition')} and replication factor ` +
+        `${result!.replicationFactor}`
+  return {
+    isApplied: !dryRun,
+    summary: `Create topic ${name}${shape}.`,
+    command: commandOf(
+      'topic create',
+      [name],
+      [
+        ...(partitionCount === undefined ? [] : ['-p', String(partitionCount)]),
+        ...(replicationFactor === undefined ? [] : ['-r', String(replicationFactor)]),
+        ...settingOptions(configs),
+      ],
+    ),
+  }
+}
+
+async function configureTopic(
+  { topic, settings, dryRun = false }: RequestOf<'configureTopic'>,
+  { cluster }: ApiContext,
+): Promise<Change> {
+  if (settings.length === 0) throw invalidRequest('`settings` must name at least one setting')
+  const configs = settings.map((one) => {
+    return { ...one, configOperation: one.value === null ? DELETE : SET }
+  })
+  const { nodeId } = cluster.node.settings
+  const { responses } = await cluster.change(nodeId, incrementalAlterConfigs, 1, {
+    resources: [{ resourceType: RESOURCE.topic, resourceName: topic, configs }],
+    validateOnly: dryRun,
+  })
+  expectSuccess(responses[0], `change the settings of topic ${topic}`)
+  return {
+    isApplied: !dryRun,
+    summary: `Change ${settings.map(({ name }) => name).join(', ')} of topic ${topic}.`,
+    command: commandOf('topic alter', [topic], settingOptions(settings)),
+  }
+}
+
+async function deleteTopic(
+  { topic: name, dryRun = false }: RequestOf<'deleteTopic'>,
+  { cluster }: ApiContext,
+): Promise<Change> {
+  const { partitions } = cluster.topic(name, 'delete')
+  if (INTERNAL_TOPICS.has(name)) {
+    throw invalidRequest(`Topic ${name} is internal, and cannot be deleted over HTTP`)
+  }
+  if (!dryRun) {
+    const { responses } = await cluster.change(cluster.node.settings.nodeId, deleteTopics, 5, {
+      topicNames: [name],
+      timeoutMs: CHANGE_TIMEOUT_MS,
+    })
+    expectSuccess(responses[0], `delete topic ${name}`)
+  }
+  const size = counted(partitions.length, 'partition')
+  return {
+    isApplied: !dryRun,
+    summary: `Delete topic ${name} and all records in its ${size}.`,
+    command: commandOf('topic delete', [name]),
+  }
+}

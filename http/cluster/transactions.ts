@@ -1,0 +1,274 @@
+/**
+ * Lists and aborts open transactions. It joins what the coordinators know with what the partition
+ * leaders hold, so that it also finds hanging transactions, which only the leaders know (KIP-664).
+ */
+import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
+import { initProducerId } from '../../kafka/api/22-init-producer-id.ts'
+import { writeTxnMarkers } from '../../kafka/api/27-write-txn-markers.ts'
+import { COORDINATOR_NOT_AVAILABLE } from '../../wire/errors.ts'
+import type { Transaction } from '../api/cluster.ts'
+import type { Change } from '../api/common.ts'
+import type { RequestOf, ResponseOf } from '../api/routes.ts'
+import { expectPermission, expectSuccess, HttpError, kafkaError } from '../server/errors.ts'
+import type { ApiContext } from '../server/handlers.ts'
+import { COMMITTED_OFFSETS } from './group-queries.ts'
+import { groupBy, int64Of, pageOf, searchFor } from './lists.ts'
+import { retried } from './offsets.ts'
+import { type NodeQuery, nodeUnion, type UserCluster } from './user-cluster.ts'
+import { commandOf, counted } from './wording.ts'
+
+/** In these states a coordinator will still write markers to the partitions that it lists. */
+const UNFINISHED_STATES = ['Ongoing', 'PrepareCommit', 'PrepareAbort', 'PrepareEpochFence']
+
+/** The records of an open transaction in one partition. */
+interface OpenRange {
+  readonly topic: string
+  readonly partition: number
+  readonly producerId: number
+  readonly producerEpoch: number
+  readonly coordinatorEpoch: number
+  readonly firstOffset: number
+  readonly endOffset: number
+  readonly lastWriteAgeMs: number | null
+}
+
+interface Coordinated {
+  /** Null if the user may not describe it. Such a transaction is hidden, but is not hanging. */
+  readonly transactionalId: string | null
+  readonly producerIds: readonly number[]
+  readonly producerEpoch: number
+  readonly state: string
+  readonly coordinator: number
+  readonly ageMs: number
+  readonly timeoutMs: number
+  readonly partitions: readonly { readonly topic: string; readonly partition: number }[]
+}
+
+export const OPEN_RANGES: NodeQuery<object, OpenRange[]> = {
+  name: 'open-transaction-ranges',
+  answer(_request, node, permissions) {
+    const nowMs = node.member.mesh.time.asClock().nowMs()
+    return [...node.partitions.all()].flatMap((replica) => {
+      const { topic, index: partition } = replica
+      if (!replica.isLeader || !replica.isLogReadable) return []
+      const endOffset = replica.highWatermark
+      if (replica.lastStableOffset >= endOffset) return []
+      if (!permissions.allows('describe', 'topic', topic)) return []
+      return replica.log.activeProducers().flatMap((producer) => {
+        const { producerId, producerEpoch, coordinatorEpoch, lastTimestampMs } = producer
+        const firstOffset = producer.currentTransactionStartOffset
+        const lastWriteAgeMs = lastTimestampMs < 0 ? null : Math.max(0, nowMs - lastTimestampMs)
+        const range = { topic, partition, firstOffset, endOffset, lastWriteAgeMs }
+        return firstOffset < 0 ? [] : [{ ...range, producerId, producerEpoch, coordinatorEpoch }]
+      })
+    })
+  },
+}
+
+export const COORDINATED_TRANSACTIONS: NodeQuery<
+  object,
+  { readonly transactions: Coordinated[]; readonly loadedPartitions: number[] }
+> = {
+  name: 'coordinated-transactions',
+  answer(_request, node, permissions) {
+    const nowMs = node.member.mesh.time.asClock().nowMs()
+    const transactions: Coordinated[] = []
+    for (const [id, transaction] of node.transactions.snapshot()) {
+      const { producerId, previousProducerId, epoch, state, startedMs, timeoutMs } = transaction
+      if (!UNFINISHED_STATES.includes(state)) continue
+      transactions.push({
+        transactionalId: permissions.allows('describe', 'transactionalId', id) ? id : null,
+        producerIds: [producerId, previousProducerId],
+        producerEpoch: epoch,
+        state,
+        coordinator: node.settings.nodeId,
+        ageMs: Math.max(0, nowMs - startedMs),
+        timeoutMs,
+        partitions: [...transaction.partitions]
+          .filter(([topic]) => permissions.allows('describe', 'topic', topic))
+          .flatMap(([topic, indexes]) => [...indexes].map((partition) => ({ topic, partition }))),
+      })
+    }
+    const loadedPartitions = (
+      node.quorum.image.topics.get(TRANSACTIONS_TOPIC.name)?.partitions ?? []
+    )
+      .map(({ index }) => index)
+      .filter((index) => node.transactions.phase(index) === 'active')
+    return { transactions, loadedPartitions }
+  },
+}
+
+const placeOf = (producerId: number, one: { topic: string; partition: number }) =>
+  `${producerId}/${one.topic}/${one.partition}`
+
+/**
+ * A coordinator lists a partition from before the first record until after the marker. A range is
+ * therefore an orphan if it is open both before and after the coordinators omit it.
+ */
+async function survey(cluster: UserCluster) {
+  const before = await cluster.askAll(OPEN_RANGES, {})
+  const responsive = [...before.results.keys()]
+  const asked = await cluster.askAll(COORDINATED_TRANSACTIONS, {}, responsive)
+  const coordinated = [...asked.results.values()].flatMap(({ transactions }) => transactions)
+  const owned = new Set(
+    coordinated.flatMap(({ producerIds, partitions }) =>
+      producerIds.flatMap((id) => partitions.map((one) => placeOf(id, one))),
+    ),
+  )
+  const ranges = [...before.results.values()].flat()
+  let orphans = ranges.filter((range) => !owned.has(placeOf(range.producerId, range)))
+  if (orphans.length > 0) {
+    const keyOf = (one: OpenRange) => `${placeOf(one.producerId, one)}/${one.firstOffset}`
+    const after = await cluster.askAll(OPEN_RANGES, {}, responsive)
+    const stillOpen = new Set([...after.results.values()].flat().map(keyOf))
+    orphans = orphans.filter((range) => stillOpen.has(keyOf(range)))
+  }
+  const loaded = new Set([...asked.results.values()].flatMap((one) => one.loadedPartitions))
+  const partitions = cluster.image.topics.get(TRANSACTIONS_TOPIC.name)?.partitions ?? []
+  const silentCoordinators = partitions
+    .filter(({ index }) => !loaded.has(index))
+    .flatMap(({ leader, replicas }) => (leader < 0 ? replicas : [leader]))
+  return {
+    coordinated: coordinated.filter(({ transactionalId }) => transactionalId !== null),
+    ranges: new Map(ranges.map((range) => [placeOf(range.producerId, range), range])),
+    orphans,
+    isConclusive: silentCoordinators.length === 0,
+    unreachableNodes: nodeUnion(before.unreachableNodes, silentCoordinators),
+  }
+}
+
+const extentOf = (range: OpenRange | undefined) => ({
+  firstOffset: int64Of(range?.firstOffset),
+  blockedRecords: int64Of(range && Math.max(0, range.endOffset - range.firstOffset)),
+})
+
+export async function listTransactions(
+  request: RequestOf<'transactions'>,
+  { cluster }: ApiContext,
+): Promise<ResponseOf<'transactions'>> {
+  const { coordinated, ranges, orphans, unreachableNodes } = await survey(cluster)
+  const known = coordinated.map(({ producerIds, partitions, ...transaction }) => ({
+    ...transaction,
+    producerId: String(producerIds[0]),
+    partitions: partitions.map((one) => {
+      const range = producerIds.map((id) => ranges.get(placeOf(id, one))).find(Boolean)
+      return { ...one, ...extentOf(range) }
+    }),
+  }))
+  const hanging = [...groupBy(orphans, (one) => one.producerId)].map(([producerId, some]) => ({
+    transactionalId: null,
+    producerId: String(producerId),
+    producerEpoch: some[0]!.producerEpoch,
+    state: 'Unknown',
+    coordinator: null,
+    ageMs: some[0]!.lastWriteAgeMs,
+    timeoutMs: null,
+    partitions: some.map((one) => ({
+      topic: one.topic,
+      partition: one.partition,
+      ...extentOf(one),
+    })),
+  }))
+  const nameOf = (one: Omit<Transaction, 'blockedGroups'>) => one.transactionalId ?? one.producerId
+  const isWanted = searchFor(request)
+  const all = [...known, ...hanging].filter((one) => isWanted(nameOf(one)))
+  const { items, total } = pageOf(all, request, nameOf, ({ ageMs }) => ageMs && -ageMs)
+  return { items: await withBlockedGroups(cluster, items), total, unreachableNodes }
+}
+
+async function withBlockedGroups(
+  cluster: UserCluster,
+  transactions: readonly Omit<Transaction, 'blockedGroups'>[],
+): Promise<Transaction[]> {
+  if (transactions.length === 0) return []
+  const keyOf = (one: { topic: string; partition: number }) => `${one.topic}/${one.partition}`
+  const distinct = groupBy(
+    transactions.flatMap((one) => one.partitions),
+    keyOf,
+  )
+  const partitions = [...distinct.values()].map((same) => same[0]!)
+  const { results } = await cluster.askAll(COMMITTED_OFFSETS, { partitions })
+  const offsets = groupBy([...results.values()].flat(), keyOf)
+  return transactions.map((transaction) => {
+    const blocked = transaction.partitions.flatMap((one) => {
+      if (one.firstOffset === null) return []
+      // A consumer commits the offset after its last record, which may be that of a marker.
+      const distance = (offset: number) => Number(one.firstOffset) - offset
+      return (offsets.get(keyOf(one)) ?? []).filter(({ offset }) =>
+        [0, 1].includes(distance(offset)),
+      )
+    })
+    return { ...transaction, blockedGroups: [...new Set(blocked.map(({ group }) => group))].sort() }
+  })
+}
+
+export async function abortTransaction(
+  { producerId: text, dryRun = false }: RequestOf<'abortTransaction'>,
+  { cluster }: ApiContext,
+): Promise<Change> {
+  const producerId = Number(text)
+  const { coordinated, orphans, isConclusive } = await survey(cluster)
+  const hanging = orphans.filter((one) => one.producerId === producerId)
+  const known = coordinated.find(({ producerIds }) => producerIds[0] === producerId)
+  if (known !== undefined) return abortCoordinated(cluster, known, dryRun)
+  if (hanging.length === 0) {
+    throw new HttpError(404, 'NOT_FOUND', `Producer ${text} has no open transaction`)
+  }
+  if (!isConclusive) {
+    const message = 'A transaction coordinator is unavailable, and may yet commit this transaction'
+    throw kafkaError(COORDINATOR_NOT_AVAILABLE, message)
+  }
+  if (!cluster.permissions.allows('clusterAction', 'cluster')) {
+    expectPermission(cluster.permissions, 'alter', 'cluster')
+  }
+  if (!dryRun) for (const range of hanging) await writeAbortMarker(cluster, range)
+  const extent = counted(hanging.length, 'partition')
+  return {
+    isApplied: !dryRun,
+    summary: `Abort the hanging transaction of producer ${text} in ${extent}.`,
+    command: commandOf('transaction abort', [], ['--hanging', '--producer-id', text]),
+  }
+}
+
+/** Taking over the transactional ID aborts its transaction and fences the producer. */
+async function abortCoordinated(
+  cluster: UserCluster,
+  { transactionalId, state, coordinator, timeoutMs }: Coordinated,
+  dryRun: boolean,
+): Promise<Change> {
+  const id = transactionalId!
+  expectPermission(cluster.permissions, 'write', 'transactionalId', id)
+  if (state !== 'Ongoing') {
+    const message = `Transaction ${id} is already ending, in state ${state}`
+    throw new HttpError(409, 'INVALID_TXN_STATE', message)
+  }
+  if (!dryRun) {
+    const request = { transactionalId: id, transactionTimeoutMs: timeoutMs }
+    const send = async () => {
+      const { errorCode } = await cluster.change(coordinator, initProducerId, 4, request)
+      expectSuccess({ errorCode }, `abort transaction ${id}`)
+    }
+    // The coordinator responds with CONCURRENT_TRANSACTIONS until the markers are written.
+    await retried(cluster, send)
+  }
+  return {
+    isApplied: !dryRun,
+    summary: `Abort transaction ${id}, discard its records and fence its producer.`,
+    command: commandOf('transaction abort', [id]),
+  }
+}
+
+async function writeAbortMarker(cluster: UserCluster, range: OpenRange): Promise<void> {
+  const { topic, partition, producerId, producerEpoch } = range
+  const marker = {
+    producerId,
+    producerEpoch,
+    // A higher epoch than the partition has seen would fence the producer's real coordinator.
+    coordinatorEpoch: Math.max(0, range.coordinatorEpoch),
+    transactionResult: false,
+    topics: [{ name: topic, partitionIndexes: [partition] }],
+  }
+  const leader = cluster.leader(topic, partition)
+  const { markers } = await cluster.change(leader, writeTxnMarkers, 1, { markers: [marker] })
+  expectSuccess(markers[0]?.topics[0]?.partitions[0], `write a marker to ${topic}-${partition}`)
+}

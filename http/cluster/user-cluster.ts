@@ -1,0 +1,224 @@
+/**
+ * The cluster as one user may see and change it. Every request to a node carries the user's
+ * principal and address; there is no service account.
+ *
+ * Changes and record reads are ordinary Kafka requests. State that Kafka's protocol does not expose
+ * comes from a `NodeQuery`, which the node that holds the state runs with the user's permissions.
+ */
+import { type Clock, delay } from '../../base/clock.ts'
+import type { Api } from '../../kafka/api/define.ts'
+import type { ClientPermissions } from '../../kafka/client-permissions.ts'
+import { leaderOf, type MetadataImage, type TopicImage } from '../../metadata/image/image.ts'
+import type { Node } from '../../node/node.ts'
+import { KAFKA_SERVICE } from '../../node/relay/relay.ts'
+import type { Operation } from '../../security/acls.ts'
+import type { Subject } from '../../security/authorizer.ts'
+import { LEADER_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
+import { responseHeaderBytes, SIZE_BYTES } from '../../wire/frame.ts'
+import { requestHeaderCodecs } from '../../wire/header.ts'
+import type { Infer, Struct, Written } from '../../wire/schema.ts'
+import { Writer } from '../../wire/writer.ts'
+import { expectPermission, HttpError, kafkaError, unreachable } from '../server/errors.ts'
+
+/** The client ID of all requests, for quotas and logs. */
+const CLIENT_ID = 'odradek-console'
+/** Limits how long a stalled node can delay a page. It exceeds the time that measuring lag takes. */
+const QUERY_TIMEOUT_MS = 3000
+const READ_TIMEOUT_MS = 3000
+/** The time that a broker or the controller may take for a change. */
+export const CHANGE_TIMEOUT_MS = 8000
+/** A longer throttle time is reported instead of waited for. */
+const THROTTLE_WAIT_MS_MAX = 5000
+
+/** A question to one node. Requests and results travel as JSON, so they must not be undefined. */
+export interface NodeQuery<Q, R> {
+  /** Nodes of different releases must agree on what a name means, so only add fields. */
+  readonly name: string
+  /** Must leave out whatever `permissions` does not allow the user to describe. */
+  answer(request: Q, node: Node, permissions: ClientPermissions): R | Promise<R>
+}
+
+/** Makes this node respond to the queries, whichever node sends them. */
+export function serveQueries(node: Node, queries: readonly NodeQuery<never, unknown>[]): void {
+  for (const query of queries) {
+    node.relay.serve(query.name, async (user, body) => {
+      const request = JSON.parse(body.toString()) as never
+      const result = await query.answer(request, node, node.server.permissionsOf(user))
+      return Buffer.from(JSON.stringify(result))
+    })
+  }
+}
+
+export interface Gathered<R> {
+  /** By node ID. */
+  readonly results: ReadonlyMap<number, R>
+  readonly unreachableNodes: readonly number[]
+}
+
+export interface UserClusterDeps {
+  readonly node: Node
+  readonly clock: Clock
+  /** The monotonic time until which each node throttles each user. Shared by all requests. */
+  readonly throttles: Map<string, number>
+}
+
+export class UserCluster {
+  /** The node that serves the HTTP request. */
+  readonly node: Node
+  readonly clock: Clock
+  readonly user: Subject
+  readonly permissions: ClientPermissions
+  readonly #throttles: Map<string, number>
+
+  constructor({ node, clock, throttles }: UserClusterDeps, user: Subject) {
+    this.node = node
+    this.clock = clock
+    this.user = user
+    this.permissions = node.server.permissionsOf(user)
+    this.#throttles = throttles
+  }
+
+  /** The whole metadata. The caller must filter it with `permissions`. */
+  get image(): MetadataImage {
+    return this.node.quorum.image
+  }
+
+  /** The nodes that are not fenced. */
+  get liveNodes(): number[] {
+    return [...this.image.brokers.values()].filter((one) => !one.isFenced).map(({ id }) => id)
+  }
+
+  /** Authorizes first, so that the error does not reveal whether the topic exists. */
+  topic(name: string, operation: Operation = 'describe'): TopicImage {
+    expectPermission(this.permissions, operation, 'topic', name)
+    const topic = this.image.topics.get(name)
+    if (topic !== undefined) return topic
+    throw kafkaError(UNKNOWN_TOPIC_OR_PARTITION, `Topic ${name} does not exist`)
+  }
+
+  /** Throws HttpError if the partition does not exist or is offline. */
+  leader(topic: string, partition: number): number {
+    const state = this.image.topics.get(topic)?.partitions[partition]
+    const name = `Partition ${topic}-${partition}`
+    if (state === undefined) throw kafkaError(UNKNOWN_TOPIC_OR_PARTITION, `${name} does not exist`)
+    const leader = leaderOf(this.image, state)
+    if (leader < 0) throw kafkaError(LEADER_NOT_AVAILABLE, `${name} has no leader`)
+    return leader
+  }
+
+  /** Returns undefined if the node does not respond. */
+  async ask<Q, R>(nodeId: number, query: NodeQuery<Q, R>, request: Q): Promise<R | undefined> {
+    const response = await this.node.relay.call({
+      nodeId,
+      user: this.user,
+      service: query.name,
+      body: Buffer.from(JSON.stringify(request)),
+      timeoutMs: QUERY_TIMEOUT_MS,
+    })
+    return response === undefined ? undefined : (JSON.parse(response.toString()) as R)
+  }
+
+  /** Asks several nodes concurrently; by default, all that are not fenced. */
+  async askAll<Q, R>(
+    query: NodeQuery<Q, R>,
+    request: Q,
+    nodeIds: readonly number[] = this.liveNodes,
+  ): Promise<Gathered<R>> {
+    const responses = await Promise.all(nodeIds.map((id) => this.ask(id, query, request)))
+    const results = new Map<number, R>()
+    for (const [at, response] of responses.entries()) {
+      if (response !== undefined) results.set(nodeIds[at]!, response)
+    }
+    return { results, unreachableNodes: nodeUnion(nodeIds.filter((id) => !results.has(id))) }
+  }
+
+  /** Sends a Kafka request that changes nothing. Throws HttpError if there is no response. */
+  read<Q extends Struct, S extends Struct>(
+    nodeId: number,
+    api: Api<Q, S>,
+    version: number,
+    body: Written<Q>,
+  ): Promise<Infer<S>> {
+    return this.#request(nodeId, api, version, body, false)
+  }
+
+  /** Like `read`, with a longer timeout, after which the outcome is unknown. */
+  change<Q extends Struct, S extends Struct>(
+    nodeId: number,
+    api: Api<Q, S>,
+    version: number,
+    body: Written<Q>,
+  ): Promise<Infer<S>> {
+    return this.#request(nodeId, api, version, body, true)
+  }
+
+  async #request<Q extends Struct, S extends Struct>(
+    nodeId: number,
+    api: Api<Q, S>,
+    version: number,
+    body: Written<Q>,
+    isChange: boolean,
+  ): Promise<Infer<S>> {
+    const throttleKey = `${nodeId} ${api.key} ${this.user.principal}`
+    await this.#waitForQuota(throttleKey)
+    const frame = await this.node.relay.call({
+      nodeId,
+      user: this.user,
+      service: KAFKA_SERVICE,
+      body: frameOf(api, version, body),
+      timeoutMs: isChange ? CHANGE_TIMEOUT_MS + READ_TIMEOUT_MS : READ_TIMEOUT_MS,
+    })
+    if (frame === undefined && !isChange) throw unreachable(nodeId)
+    if (frame === undefined) {
+      const message = `Node ${nodeId} did not respond, so the change may or may not have been made`
+      throw new HttpError(504, 'REQUEST_TIMED_OUT', message)
+    }
+    const bodyAt = responseHeaderBytes(api.responseHeaderVersion(version))
+    const response = api.responseCodec(version).decode(frame, bodyAt)
+    const { throttleTimeMs = 0 } = response as { throttleTimeMs?: number }
+    if (throttleTimeMs > 0) this.#noteThrottle(throttleKey, throttleTimeMs)
+    return response
+  }
+
+  #noteThrottle(key: string, throttleMs: number): void {
+    const nowMs = this.clock.monotonicMs()
+    for (const [other, untilMs] of this.#throttles) {
+      if (untilMs <= nowMs) this.#throttles.delete(other)
+    }
+    this.#throttles.set(key, nowMs + throttleMs)
+  }
+
+  /** A broker enforces a quota by muting a connection, but each request here has a new one. */
+  async #waitForQuota(key: string): Promise<void> {
+    const waitMs = (this.#throttles.get(key) ?? 0) - this.clock.monotonicMs()
+    if (waitMs > THROTTLE_WAIT_MS_MAX) {
+      const seconds = Math.ceil(waitMs / 1000)
+      const message = `${this.user.principal} has exceeded a quota; try again in ${seconds} s`
+      throw new HttpError(429, 'THROTTLING_QUOTA_EXCEEDED', message)
+    }
+    if (waitMs > 0) await delay(this.clock, waitMs)
+  }
+}
+
+/** Returns the distinct node IDs of the lists, sorted. */
+export const nodeUnion = (...lists: readonly (readonly number[])[]): number[] =>
+  [...new Set(lists.flat())].sort((a, b) => a - b)
+
+function frameOf<Q extends Struct, S extends Struct>(
+  api: Api<Q, S>,
+  version: number,
+  body: Written<Q>,
+): Buffer {
+  const writer = new Writer()
+  writer.int32(0)
+  requestHeaderCodecs[api.requestHeaderVersion(version)].write(writer, {
+    requestApiKey: api.key,
+    requestApiVersion: version,
+    correlationId: 0,
+    clientId: CLIENT_ID,
+  })
+  api.requestCodec(version).write(writer, body)
+  const frame = writer.finish()
+  frame.writeInt32BE(frame.length - SIZE_BYTES, 0)
+  return frame
+}

@@ -1,0 +1,69 @@
+/** The errors with which the HTTP API responds. */
+import type { ClientPermissions } from '../../kafka/client-permissions.ts'
+import type { Operation, Resource } from '../../security/acls.ts'
+import { errorName, errorOf, NONE } from '../../wire/errors.ts'
+import type { ApiError } from '../api/common.ts'
+
+export class HttpError extends Error {
+  override readonly name = 'HttpError'
+  readonly status: number
+  readonly code: string
+  readonly column: number | undefined
+
+  constructor(status: number, code: string, message: string, column?: number) {
+    super(message)
+    this.status = status
+    this.code = code
+    this.column = column
+  }
+
+  get body(): ApiError {
+    return { error: this.message, code: this.code, column: this.column }
+  }
+}
+
+export const invalidRequest = (message: string): HttpError =>
+  new HttpError(400, 'INVALID_REQUEST', message)
+
+export const unreachable = (nodeId: number): HttpError =>
+  new HttpError(503, 'BROKER_NOT_AVAILABLE', `Node ${nodeId} did not respond`)
+
+const STATUS_BY_NAME: readonly (readonly [RegExp, number])[] = [
+  [/AUTHORIZATION_FAILED$/, 403],
+  [/^UNKNOWN_TOPIC|NOT_FOUND$/, 404],
+  [/ALREADY_EXISTS$|^NON_EMPTY_GROUP$|^UNKNOWN_MEMBER_ID$/, 409],
+  [/QUOTA_EXCEEDED$/, 429],
+  [/^UNKNOWN_SERVER_ERROR$/, 500],
+]
+
+/** Converts a Kafka error code. `message` says what failed. */
+export function kafkaError(errorCode: number, message: string): HttpError {
+  const name = errorName(errorCode)
+  const status = STATUS_BY_NAME.find(([pattern]) => pattern.test(name))?.[1]
+  return new HttpError(status ?? (errorOf(errorCode)?.isRetriable ? 503 : 400), name, message)
+}
+
+/** Throws HttpError if a Kafka response failed. `action` completes "Failed to ...". */
+export function expectSuccess(
+  result: { readonly errorCode: number; readonly errorMessage?: string | null } | undefined,
+  action: string,
+): void {
+  const { errorCode = -1, errorMessage } = result ?? {}
+  if (errorCode === NONE) return
+  throw kafkaError(errorCode, `Failed to ${action}: ${errorMessage || errorName(errorCode)}`)
+}
+
+/** Throws HttpError, and writes to the audit log, unless the user has the permission. */
+export function expectPermission(
+  permissions: ClientPermissions,
+  operation: Operation,
+  resource: Resource,
+  name?: string,
+): void {
+  if (permissions.check(operation, resource, name)) return
+  const kind = resource.replace(/[A-Z]/g, '_$&').toUpperCase()
+  const target = name === undefined ? 'the cluster' : `${resource} ${name}`
+  const permission = operation[0]!.toUpperCase() + operation.slice(1)
+  const message = `This request needs the ${permission} permission on ${target}`
+  throw new HttpError(403, `${kind}_AUTHORIZATION_FAILED`, message)
+}

@@ -1,0 +1,92 @@
+/**
+ * Carries requests on behalf of a user of the HTTP API to any node, including this one. The
+ * receiver applies its own ACLs and quotas to that user's principal and address. It trusts the
+ * sender's word for them, as the controller does with forwarded requests.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Clock } from '../../base/clock.ts'
+import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+import type { KafkaServer } from '../../kafka/server/listener.ts'
+import { ProtocolError, relayRequest, relayResponse } from '../../proto/codecs.ts'
+import { CLUSTER_RELAY } from '../../proto/methods.ts'
+import type { Subject } from '../../security/authorizer.ts'
+import { helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
+import { exchange } from './exchange.ts'
+
+/** The service whose bodies are a Kafka request frame and its response frame. */
+export const KAFKA_SERVICE = 'kafka'
+
+/** Handles a relayed request. It must authorize `user`, and rejects only with RpcError. */
+export type RelayService = (user: Subject, body: Buffer) => Promise<Buffer>
+
+export interface RelayDeps {
+  readonly self: SelfIdentity
+  readonly clock: Clock
+  readonly server: Pick<KafkaServer, 'acceptAuthenticated'>
+  peer(nodeId: number): RpcPeer
+}
+
+export interface RelayCall {
+  readonly nodeId: number
+  readonly user: Subject
+  readonly service: string
+  readonly body: Buffer
+  readonly timeoutMs: number
+}
+
+export class Relay {
+  readonly #deps: RelayDeps
+  readonly #services = new Map<string, RelayService>()
+
+  constructor(deps: RelayDeps) {
+    this.#deps = deps
+    this.serve(KAFKA_SERVICE, (user, frame) => exchange(deps, user, frame))
+  }
+
+  serve(name: string, service: RelayService): void {
+    assert(!this.#services.has(name), 'a service must have only one handler')
+    this.#services.set(name, service)
+  }
+
+  /** Returns undefined if the node does not respond in time, or its release lacks the service. */
+  async call({ nodeId, user, service, body, timeoutMs }: RelayCall): Promise<Buffer | undefined> {
+    const { self, peer } = this.#deps
+    try {
+      if (nodeId === self.nodeId) return await this.#handle(service, user, body)
+      const request = relayRequest.encode({
+        hello: helloOf(self, nodeId),
+        principal: user.principal,
+        clientHost: user.host,
+        service,
+        body,
+      })
+      const response = await peer(nodeId).call(CLUSTER_RELAY, request, timeoutMs)
+      return asBuffer(relayResponse.decode(response).body)
+    } catch (error) {
+      if (error instanceof RpcError || error instanceof ProtocolError) return undefined
+      throw error
+    }
+  }
+
+  /** Handles the call of another node. Rejects nodes of another cluster with RpcError. */
+  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
+    const { self } = this.#deps
+    const { hello, principal, clientHost, service, body } = relayRequest.decode(bytes)
+    if (hello === null) {
+      throw new RpcError('denied', 'the request has no handshake that identifies the sending node')
+    }
+    const rejection = rejectionReason(self, hello, { identity })
+    if (rejection !== undefined) throw new RpcError('denied', rejection)
+    const result = await this.#handle(service, { principal, host: clientHost }, asBuffer(body))
+    return relayResponse.encode({ hello: helloOf(self, hello.nodeId), body: result })
+  }
+
+  #handle(name: string, user: Subject, body: Buffer): Promise<Buffer> {
+    const service = this.#services.get(name)
+    if (service === undefined) throw new RpcError('denied', `this node does not serve ${name}`)
+    return service(user, body)
+  }
+}
+
+const asBuffer = (bytes: Uint8Array): Buffer =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
