@@ -5,6 +5,7 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
+import java.lang.reflect.Field;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.time.Duration;
@@ -12,9 +13,12 @@ import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
+import java.util.Set;
+import java.util.function.Function;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.Serde;
 import org.apache.kafka.common.serialization.Serdes;
@@ -29,6 +33,7 @@ import org.apache.kafka.streams.kstream.Consumed;
 import org.apache.kafka.streams.kstream.EmitStrategy;
 import org.apache.kafka.streams.kstream.Grouped;
 import org.apache.kafka.streams.kstream.Initializer;
+import org.apache.kafka.streams.kstream.JoinWindows;
 import org.apache.kafka.streams.kstream.Joined;
 import org.apache.kafka.streams.kstream.KGroupedStream;
 import org.apache.kafka.streams.kstream.KStream;
@@ -40,9 +45,18 @@ import org.apache.kafka.streams.kstream.Produced;
 import org.apache.kafka.streams.kstream.Reducer;
 import org.apache.kafka.streams.kstream.Repartitioned;
 import org.apache.kafka.streams.kstream.SessionWindows;
+import org.apache.kafka.streams.kstream.SlidingWindows;
+import org.apache.kafka.streams.kstream.StreamJoined;
+import org.apache.kafka.streams.kstream.TableJoined;
 import org.apache.kafka.streams.kstream.TimeWindows;
+import org.apache.kafka.streams.kstream.ValueJoiner;
 import org.apache.kafka.streams.kstream.Windowed;
+import org.apache.kafka.streams.processor.api.ContextualFixedKeyProcessor;
+import org.apache.kafka.streams.processor.api.FixedKeyRecord;
+import org.apache.kafka.streams.processor.internals.ProcessorTopology;
 import org.apache.kafka.streams.state.BuiltInDslStoreSuppliers;
+import org.apache.kafka.streams.state.WindowBytesStoreSupplier;
+import org.apache.kafka.streams.state.internals.InMemoryWindowBytesStoreSupplier;
 import org.apache.kafka.streams.test.TestRecord;
 
 /**
@@ -58,6 +72,9 @@ public final class Topologies {
           (topic, value) -> value == null ? null : text(value).getBytes(StandardCharsets.UTF_8),
           (topic, bytes) -> bytes == null ? null : new String(bytes, StandardCharsets.UTF_8));
 
+  private static final ValueJoiner<Object, Object, Object> PAIR =
+      (left, right) -> text(left) + "/" + text(right);
+
   private interface Final {
     KTable<Object, Object> on(EmitStrategy strategy, String store);
   }
@@ -70,7 +87,14 @@ public final class Topologies {
   private final List<String> stores = new ArrayList<>();
   private final List<String> outputs = new ArrayList<>();
 
+  /** The stores of which only the changelog is compared. */
+  private final List<String> subscriptions = new ArrayList<>();
+  private final Set<Object> foreignKeyJoins = new HashSet<>();
+  /** The objects in which the processors of a stream-stream join share their stream time. */
+  private final List<Object> timeTrackers = new ArrayList<>();
+
   private boolean isAsWritten;
+  private boolean hasEarlyUnmatched;
 
   private Topologies() {}
 
@@ -91,7 +115,7 @@ public final class Topologies {
     Files.deleteIfExists(java.nio.file.Path.of(directory));
   }
 
-  private ObjectNode run(JsonNode test, String directory) {
+  private ObjectNode run(JsonNode test, String directory) throws IllegalAccessException {
     isAsWritten = test.path("asWritten").asBoolean();
     for (JsonNode operator : test.get("operators")) add(operator);
     Properties properties = new Properties();
@@ -104,6 +128,7 @@ public final class Topologies {
         "org.apache.kafka.streams.state.BuiltInDslStoreSuppliers$InMemoryDslStoreSuppliers");
     ObjectNode answer = JSON.createObjectNode();
     try (var driver = new TopologyTestDriver(builder.build(properties), properties, Instant.EPOCH)) {
+      findTimeTrackers(driver);
       Map<String, TestInputTopic<String, String>> inputs = new HashMap<>();
       for (JsonNode record : test.get("records")) {
         var topic = inputs.computeIfAbsent(
@@ -119,6 +144,8 @@ public final class Topologies {
       for (String name : stores) {
         if (!name.endsWith("-table")) logs.set(name, records(driver, "app-" + name + "-changelog"));
       }
+      for (String name : subscriptions) logs.set(name, records(driver, "app-" + name + "-changelog"));
+      answer.put("hasEarlyUnmatched", hasEarlyUnmatched);
       ObjectNode kept = answer.putObject("stores");
       for (String name : stores) kept.set(name, rows(driver, name));
     }
@@ -185,11 +212,14 @@ public final class Topologies {
         stream.to(name, Produced.with(TEXT, TEXT));
       }
       case "lookup" -> made.add(
-          from(operator).join(table(operator), (value, row) -> text(value) + "/" + text(row), Joined.with(TEXT, TEXT, TEXT)));
+          from(operator).join(table(operator), PAIR, Joined.with(TEXT, TEXT, TEXT)));
       case "leftLookup" -> made.add(
-          from(operator).leftJoin(table(operator), (value, row) -> text(value) + "/" + text(row), Joined.with(TEXT, TEXT, TEXT)));
+          from(operator).leftJoin(table(operator), PAIR, Joined.with(TEXT, TEXT, TEXT)));
       case "count", "reduce", "aggregate" -> fold(operator, name, n);
-      case "updates" -> made.add(((KTable<?, ?>) made.get(operator.get("from").intValue())).toStream());
+      case "join", "leftJoin", "outerJoin" -> made.add(joinStreams(operator, name));
+      case "groupBy" -> made.add(groupBy(tableAt(operator.get("from")), name, n));
+      case "joinBy", "leftJoinBy" -> made.add(joinTables(operator, name, n));
+      case "updates" -> made.add(updates(tableAt(operator.get("from"))));
       case "final" -> made.add(finished(operator, name).toStream());
       default -> throw new IllegalArgumentException(operator.toString());
     }
@@ -209,9 +239,129 @@ public final class Topologies {
     return (KStream<Object, Object>) made.get(at.intValue());
   }
 
-  @SuppressWarnings("unchecked")
   private KTable<Object, Object> table(JsonNode operator) {
-    return (KTable<Object, Object>) made.get(operator.get("with").intValue());
+    return tableAt(operator.get("with"));
+  }
+
+  @SuppressWarnings("unchecked")
+  private KTable<Object, Object> tableAt(JsonNode at) {
+    return (KTable<Object, Object>) made.get(at.intValue());
+  }
+
+  /** Drops the tombstones that a foreign-key join emits for rows that do not exist. */
+  private KStream<Object, Object> updates(KTable<Object, Object> table) {
+    if (isAsWritten || !foreignKeyJoins.contains(table)) return table.toStream();
+    Set<Object> present = new HashSet<>();
+    return table.toStream().filter((key, value) -> {
+      if (value == null) return present.remove(key);
+      present.add(key);
+      return true;
+    });
+  }
+
+  @SuppressWarnings({"unchecked", "rawtypes"})
+  private KTable<Object, Object> groupBy(KTable<Object, Object> table, String name, int n) {
+    stores.add(name);
+    var grouped = table.groupBy(
+        (key, value) -> KeyValue.pair(foreignKey(value, n), value), Grouped.with(name + "-groups", TEXT, TEXT));
+    Materialized kept = Materialized.as(name).withKeySerde((Serde) TEXT);
+    if (n % 3 == 0) return grouped.count(kept.withValueSerde(COUNT));
+    Reducer<Object> add = (sum, value) -> join(sum, value, n);
+    Reducer<Object> subtract = (sum, value) -> join(sum, "-" + text(value), n);
+    if (n % 3 == 1) return grouped.reduce(add, subtract, kept.withValueSerde(TEXT));
+    Aggregator<Object, Object, Object> adder = (key, value, sum) -> add.apply(sum, value);
+    Aggregator<Object, Object, Object> subtractor = (key, value, sum) -> subtract.apply(sum, value);
+    return grouped.aggregate((Initializer<Object>) () -> "i", adder, subtractor, kept.withValueSerde(TEXT));
+  }
+
+  @SuppressWarnings({"unchecked", "rawtypes"})
+  private KTable<Object, Object> joinTables(JsonNode operator, String name, int n) {
+    stores.add(name);
+    KTable<Object, Object> left = tableAt(operator.get("from"));
+    Function<Object, Object> keyOf = value -> foreignKey(value, n);
+    Materialized kept = Materialized.as(name).withKeySerde((Serde) TEXT).withValueSerde((Serde) TEXT);
+    boolean isLeft = operator.get("kind").textValue().equals("leftJoinBy");
+    if (isLeft) subscriptions.add(name + "-subscription-store");
+    KTable<Object, Object> joined = isLeft
+        ? left.leftJoin(table(operator), keyOf, PAIR, TableJoined.as(name), kept)
+        : left.join(table(operator), keyOf, PAIR, TableJoined.as(name), kept);
+    foreignKeyJoins.add(joined);
+    return joined;
+  }
+
+  private KStream<Object, Object> joinStreams(JsonNode operator, String name) {
+    String kind = operator.get("kind").textValue();
+    JsonNode bounds = operator.get("bounds");
+    JoinWindows windows = JoinWindows.ofTimeDifferenceAndGrace(Duration.ofDays(1), duration(bounds, "graceMs"))
+        .before(duration(bounds, "beforeMs"))
+        .after(duration(bounds, "afterMs"));
+    long[] timeMs = {-1};
+    long graceMs = windows.gracePeriodMs();
+    var left = watched(from(operator), timeMs, windows.afterMs, kind.equals("join") ? 0 : graceMs);
+    var right = watched(stream(operator.get("with")), timeMs, windows.beforeMs, kind.equals("outerJoin") ? graceMs : 0);
+    StreamJoined<Object, Object, Object> kept = StreamJoined.with(TEXT, TEXT, TEXT)
+        .withThisStoreSupplier(buffer(name + "-left", windows))
+        .withOtherStoreSupplier(buffer(name + "-right", windows));
+    return switch (kind) {
+      case "join" -> left.join(right, PAIR, windows, kept);
+      case "leftJoin" -> left.leftJoin(right, PAIR, windows, kept);
+      default -> left.outerJoin(right, PAIR, windows, kept);
+    };
+  }
+
+  /** Retains records for one more millisecond, without which a match at the bound can be lost. */
+  private WindowBytesStoreSupplier buffer(String name, JoinWindows windows) {
+    long retentionMs = windows.size() + windows.gracePeriodMs();
+    return new InMemoryWindowBytesStoreSupplier(name, retentionMs + (isAsWritten ? 0 : 1), windows.size(), true) {
+      @Override
+      public long retentionPeriod() {
+        return retentionMs;
+      }
+    };
+  }
+
+  /**
+   * Observes one input of a join. It notes a record that arrives within the grace period, and makes
+   * the join look for closed windows at every record, which it otherwise postpones by an estimate.
+   */
+  private KStream<Object, Object> watched(KStream<Object, Object> stream, long[] timeMs, long aheadMs, long graceMs) {
+    if (isAsWritten) return stream;
+    return valued(stream).processValues(() -> new ContextualFixedKeyProcessor<Object, Object, Object>() {
+      @Override
+      public void process(FixedKeyRecord<Object, Object> record) {
+        timeMs[0] = Math.max(timeMs[0], record.timestamp());
+        long endMs = record.timestamp() + aheadMs;
+        hasEarlyUnmatched |= endMs < timeMs[0] && endMs + graceMs >= timeMs[0];
+        try {
+          for (Object tracker : timeTrackers) field(tracker, "minTime").setLong(tracker, Integer.MIN_VALUE);
+        } catch (IllegalAccessException error) {
+          throw new IllegalStateException(error);
+        }
+        context().forward(record);
+      }
+    });
+  }
+
+  private void findTimeTrackers(TopologyTestDriver driver) throws IllegalAccessException {
+    for (var node : ((ProcessorTopology) field(driver, "processorTopology").get(driver)).processors()) {
+      Object processor = field(node, "processor").get(node);
+      Field tracker = processor == null ? null : field(processor, "sharedTimeTracker");
+      if (tracker != null) timeTrackers.add(tracker.get(processor));
+    }
+  }
+
+  /** Returns a private field of an object, or null if it has none with that name. */
+  private static Field field(Object owner, String name) {
+    for (Class<?> type = owner.getClass(); type != null; type = type.getSuperclass()) {
+      for (Field field : type.getDeclaredFields()) {
+        if (field.getName().equals(name) && field.trySetAccessible()) return field;
+      }
+    }
+    return null;
+  }
+
+  private static Duration duration(JsonNode node, String name) {
+    return Duration.ofMillis(node.get(name).longValue());
   }
 
   private void split(KStream<Object, Object> stream, int n) {
@@ -264,9 +414,10 @@ public final class Topologies {
         };
       };
     } else {
-      var windowed = grouped.windowedBy(
-          TimeWindows.ofSizeAndGrace(Duration.ofMillis(window.get("sizeMs").longValue()), grace)
-              .advanceBy(Duration.ofMillis(window.get("everyMs").longValue())));
+      Duration size = duration(window, "sizeMs");
+      var windowed = window.get("kind").textValue().equals("sliding")
+          ? grouped.windowedBy(SlidingWindows.ofTimeDifferenceAndGrace(size, grace))
+          : grouped.windowedBy(TimeWindows.ofSizeAndGrace(size, grace).advanceBy(duration(window, "everyMs")));
       make = (strategy, store) -> {
         var emitting = windowed.emitStrategy(strategy);
         Materialized kept = Materialized.as(store).withKeySerde((Serde) TEXT).withRetention(RETENTION);
@@ -317,6 +468,10 @@ public final class Topologies {
 
   private static Object rekey(Object value, int n) {
     return "k" + (sum(value) + n) % 4;
+  }
+
+  private static Object foreignKey(Object value, int n) {
+    return new String[] {"a", "b", "\u00e4", "missing", null}[(sum(value) + n) % 5];
   }
 
   /** Joins values so that the result shows their order. It sometimes returns null. */

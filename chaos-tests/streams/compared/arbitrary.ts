@@ -1,11 +1,15 @@
 /** Random topologies with input, for fast-check. */
 import fc from 'fast-check'
-import type { InputRecord, Operator, SessionWindow, TimeWindow, Topology } from './topology.ts'
+import type { InputRecord, JoinWindow, Operator, Topology, Window } from './topology.ts'
 
 /** The type of a stream or table. Two with the same `keys` can be merged or joined. */
 interface Output {
   readonly is: 'stream' | 'table' | 'windows'
   readonly keys: string
+  /** Whether Kafka Streams reports the initial aggregate as the old value of a new row. */
+  readonly hasFalseOldValue?: boolean
+  /** Whether the table's codec is for numbers, so that it cannot be reduced to text. */
+  readonly isCount?: boolean
 }
 
 /** An operator whose inputs have not been resolved to existing streams or tables yet. */
@@ -14,7 +18,8 @@ interface Unresolved {
   readonly from: number
   readonly with: number
   readonly n: number
-  readonly window: TimeWindow | SessionWindow | undefined
+  readonly window: Window | undefined
+  readonly bounds: JoinWindow
 }
 
 const KINDS: readonly (readonly [kind: Operator['kind'], weight: number])[] = [
@@ -34,6 +39,12 @@ const KINDS: readonly (readonly [kind: Operator['kind'], weight: number])[] = [
   ['aggregate', 4],
   ['updates', 3],
   ['final', 4],
+  ['join', 2],
+  ['leftJoin', 2],
+  ['outerJoin', 2],
+  ['groupBy', 3],
+  ['joinBy', 1],
+  ['leftJoinBy', 1],
 ]
 const OPERATORS_MAX = 9
 const RECORDS_MAX = 40
@@ -42,7 +53,7 @@ const SOURCES_MAX = 3
 const KEYS = ['a', 'b', 'ä', '～', '😀']
 const VALUES = ['p', 'q', 'r', 's', 't']
 
-const window: fc.Arbitrary<TimeWindow | SessionWindow | undefined> = fc.oneof(
+const window: fc.Arbitrary<Window | undefined> = fc.oneof(
   fc.constant(undefined),
   fc
     .record({
@@ -60,7 +71,18 @@ const window: fc.Arbitrary<TimeWindow | SessionWindow | undefined> = fc.oneof(
     gapMs: fc.integer({ min: 1, max: 10 }),
     graceMs: fc.nat(15),
   }),
+  fc.record({
+    kind: fc.constant('sliding' as const),
+    sizeMs: fc.oneof(fc.integer({ min: 1, max: 15 }), fc.integer({ min: 30, max: 60 })),
+    graceMs: fc.nat(15),
+  }),
 )
+
+const bounds: fc.Arbitrary<JoinWindow> = fc.record({
+  beforeMs: fc.nat(20),
+  afterMs: fc.nat(20),
+  graceMs: fc.oneof(fc.constant(0), fc.nat(15)),
+})
 
 const unresolved: fc.Arbitrary<Unresolved> = fc.record({
   kind: fc.oneof(...KINDS.map(([kind, weight]) => ({ weight, arbitrary: fc.constant(kind) }))),
@@ -68,6 +90,7 @@ const unresolved: fc.Arbitrary<Unresolved> = fc.record({
   with: fc.nat(99),
   n: fc.nat(8),
   window,
+  bounds,
 })
 
 const step = fc.oneof(
@@ -100,31 +123,24 @@ export const topologies: fc.Arbitrary<Topology> = fc
     const operators = new Operators()
     for (const one of drafts) operators.add(one)
     operators.end()
-    const canCrash = !operators.all.some(forgetsTime)
+    // A foreign-key join skips the results of a row that changes again before they are ready.
+    const canBatch = !operators.all.some(({ kind }) => kind === 'joinBy' || kind === 'leftJoinBy')
     let timestampMs = 30
     const records = steps.map(({ source, key, value, step, isTriedInVain, after }): InputRecord => {
       timestampMs = Math.max(0, timestampMs + step)
       const topic = operators.topics[source % operators.topics.length]!
-      const isKept = after !== undefined && (canCrash || after === 'together with the next')
+      const isKept = after !== undefined && (canBatch || after !== 'together with the next')
       const ours = { ...(isTriedInVain && { isTriedInVain }), ...(isKept && { after }) }
       return { topic, key, value, timestampMs, ...ours }
     })
     return { operators: operators.all, records }
   })
 
-/**
- * Returns whether the operator is a windowed aggregation that can return null. Stream time is
- * recovered from the stored windows, and a null result is not stored, so a crash can move such an
- * operator's stream time backwards.
- */
-function forgetsTime(operator: Operator): boolean {
-  return 'window' in operator && operator.window !== undefined && operator.n % 4 === 0
-}
-
 class Operators {
   readonly all: Operator[] = []
   readonly topics: string[] = []
   readonly #outputs: Output[] = []
+  readonly #sourceTables: number[] = []
   /** Indexes of the streams and tables that have a downstream operator. */
   readonly #read = new Set<number>()
 
@@ -132,7 +148,8 @@ class Operators {
     this.#source('stream')
   }
 
-  add({ kind, from: wanted, with: other, n, window }: Unresolved): void {
+  add(draft: Unresolved): void {
+    const { kind, from: wanted, with: other, n, window, bounds } = draft
     const name = `${kind}${this.all.length}`
     if (kind === 'stream' || kind === 'table') {
       if (this.topics.length < SOURCES_MAX) this.#source(kind)
@@ -142,6 +159,19 @@ class Operators {
       const from = this.#pick(wanted, ({ is }) => is !== 'stream')
       if (from !== undefined)
         this.#append({ kind, from }, { is: 'stream', keys: this.#keysOf(from) })
+      return
+    }
+    if (kind === 'groupBy') {
+      const from = this.#pick(
+        wanted,
+        ({ is, hasFalseOldValue }) => is === 'table' && !hasFalseOldValue,
+      )
+      if (from === undefined || (n % 3 === 1 && this.#outputs[from]!.isCount)) return
+      this.#append({ kind, from, name, n }, { is: 'table', keys: 'text', isCount: n % 3 === 0 })
+      return
+    }
+    if (kind === 'joinBy' || kind === 'leftJoinBy') {
+      this.#joinTables(kind, draft)
       return
     }
     if (kind === 'final') {
@@ -157,6 +187,9 @@ class Operators {
       const is = kind === 'merge' ? 'stream' : 'table'
       const found = this.#pick(other, (one) => one.is === is && one.keys === keys)
       if (found !== undefined) this.#append({ kind, from, with: found }, stream)
+    } else if (kind === 'join' || kind === 'leftJoin' || kind === 'outerJoin') {
+      const found = this.#pick(other, (one) => one.is === 'stream' && one.keys === keys)!
+      this.#append({ kind, from, with: found, name, bounds }, stream)
     } else if (kind === 'to') {
       this.#append({ kind, from, name, n: n % 3 })
     } else if (kind === 'keyBy') {
@@ -166,7 +199,10 @@ class Operators {
     } else if (kind === 'filter' || kind === 'map' || kind === 'flatMap') {
       this.#append({ kind, from, n }, stream)
     } else if (window === undefined) {
-      this.#append({ kind, from, name, n }, { is: 'table', keys })
+      this.#append(
+        { kind, from, name, n },
+        { is: 'table', keys, hasFalseOldValue: kind !== 'reduce' },
+      )
     } else {
       const windows: Output = { is: 'windows', keys: `window of ${keys}` }
       this.#append({ kind, from, name, n, window }, windows)
@@ -185,7 +221,17 @@ class Operators {
     }
   }
 
+  /** Joins two source tables, so that each record causes a single round trip. */
+  #joinTables(kind: 'joinBy' | 'leftJoinBy', { from: wanted, n }: Unresolved): void {
+    while (this.#sourceTables.length < 2) this.#source('table')
+    const from = this.#sourceTables[wanted % this.#sourceTables.length]!
+    const other = this.#sourceTables.find((at) => at !== from)!
+    const name = `${kind}${this.all.length}`
+    this.#append({ kind, from, with: other, name, n }, { is: 'table', keys: `of ${name}` })
+  }
+
   #source(kind: 'stream' | 'table'): void {
+    if (kind === 'table') this.#sourceTables.push(this.#outputs.length)
     const name = `in${this.topics.length}`
     this.topics.push(name)
     this.#append({ kind, name }, { is: kind, keys: 'text' })

@@ -11,6 +11,7 @@ export async function checkRandom(java: JavaSide, seed: number, numRuns: number)
   const property = fc.asyncProperty(topologies, async (topology) => {
     fc.pre(!hasCrossing(topology))
     const [theirs, ours] = await Promise.all([java.run(topology), runOurs(topology)])
+    fc.pre(theirs.hasEarlyUnmatched !== true)
     assert.deepEqual(readable(topology, ours), readable(topology, theirs))
   })
   const { failed, counterexample, errorInstance } = await fc.check(property, { seed, numRuns })

@@ -7,6 +7,7 @@ import {
   type SessionStream,
   type Stream,
   session,
+  sliding,
   string,
   type Table,
   topic,
@@ -16,7 +17,7 @@ import {
 import type { Part } from '../../../streams/flow/graph.ts'
 import { CLOCK_IN_CHANGELOG } from '../../../streams/flow/layout.ts'
 import { type Driver, driver } from '../../../streams/testing/driver.ts'
-import type { InputRecord, Operator, Outcome, Topology, Written } from './topology.ts'
+import type { InputRecord, Operator, Outcome, Topology, Window, Written } from './topology.ts'
 
 type AnyStream = Stream<unknown, unknown>
 type AnyTable = Table<unknown, unknown>
@@ -49,6 +50,15 @@ function sumOf(value: unknown): number {
 
 function rekey(value: unknown, n: number): string {
   return `k${(sumOf(value) + n) % 4}`
+}
+
+/** Returns one of the input's keys, a key that the input does not have, or none. */
+function foreignKey(value: unknown, n: number): string | null {
+  return ['a', 'b', 'ä', 'missing', null][(sumOf(value) + n) % 5]!
+}
+
+function pair(left: unknown, right: unknown): unknown {
+  return `${textOf(left)}/${textOf(right)}`
 }
 
 /** An order-sensitive aggregation that sometimes returns null. */
@@ -110,8 +120,21 @@ class Interpreter {
       case 'lookup':
       case 'leftLookup': {
         const table = this.#made[operator.with] as AnyTable
-        return [stream[operator.kind](table, (value, row) => `${textOf(value)}/${textOf(row)}`)]
+        return [stream[operator.kind](table, pair)]
       }
+      case 'join':
+      case 'leftJoin':
+      case 'outerJoin': {
+        const { beforeMs: before, afterMs: after, graceMs: grace } = operator.bounds
+        const other = this.#made[operator.with] as AnyStream
+        const codecs = { left: textCodec, right: textCodec }
+        return [stream[operator.kind](operator.name, other, { before, after, grace }, pair, codecs)]
+      }
+      case 'groupBy':
+      case 'joinBy':
+      case 'leftJoinBy':
+        this.tables[operator.name] = this.#fromTable(operator)
+        return [this.tables[operator.name]]
       case 'keyBy':
         return [stream.keyBy(operator.name, (value) => rekey(value, operator.n), string, textCodec)]
       case 'to': {
@@ -141,18 +164,31 @@ class Interpreter {
     return table
   }
 
+  #fromTable(
+    operator: Operator & { readonly kind: 'groupBy' | 'joinBy' | 'leftJoinBy' },
+  ): AnyTable {
+    const { name, n } = operator
+    const table = this.#made[operator.from] as AnyTable
+    const keyOf = (value: unknown) => foreignKey(value, n)
+    if (operator.kind !== 'groupBy') {
+      const other = this.#made[operator.with] as AnyTable
+      return table[operator.kind](name, other, keyOf, pair, textCodec)
+    }
+    const grouped = table.groupBy<unknown>(`${name}-groups`, keyOf, string as Codec<unknown>)
+    const add = (sum: unknown, value: unknown) => join(sum, value, n)
+    const subtract = (sum: unknown, value: unknown) => join(sum, `-${textOf(value)}`, n)
+    if (n % 3 === 0) return grouped.count(name) as AnyTable
+    if (n % 3 === 1) return grouped.reduce(name, add, subtract)
+    return grouped.aggregate(name, { init: () => 'i', add, subtract }, textCodec)
+  }
+
   #fold(
     stream: AnyStream,
     operator: Operator & { readonly kind: 'count' | 'reduce' | 'aggregate' },
   ): unknown {
     const { kind, name, n, window } = operator
-    const sums = (window === undefined
-      ? stream
-      : window.kind === 'session'
-        ? stream.window(session(window.gapMs, { grace: window.graceMs }))
-        : stream.window(
-            hopping(window.sizeMs, { every: window.everyMs, grace: window.graceMs }),
-          )) as unknown as WindowedStream<unknown, unknown> & SessionStream<unknown, unknown>
+    const sums = windowed(stream, window) as WindowedStream<unknown, unknown> &
+      SessionStream<unknown, unknown>
     const add = (sum: unknown, value: unknown) => join(sum, value, n)
     const merge = (a: unknown, b: unknown) => join(a, `|${textOf(b)}`, n)
     const table =
@@ -164,6 +200,14 @@ class Interpreter {
     this.tables[name] = table as unknown as AnyTable
     return table
   }
+}
+
+function windowed(stream: AnyStream, window: Window | undefined): unknown {
+  if (window === undefined) return stream
+  const grace = window.graceMs
+  if (window.kind === 'session') return stream.window(session(window.gapMs, { grace }))
+  if (window.kind === 'sliding') return stream.window(sliding(window.sizeMs, { grace }))
+  return stream.window(hopping(window.sizeMs, { every: window.everyMs, grace }))
 }
 
 function mapped(value: unknown, n: number): unknown {
@@ -191,7 +235,9 @@ export function hasCrossing(topology: Topology): boolean {
    * source topics of `part` is listed once for each topic.
    */
   const before = (part: Part): Part[] => {
-    const topics = part.sources.map(({ source }) => source!.topic.name)
+    const topics = part.sources
+      .map(({ source }) => source!.topic.name)
+      .filter((name) => !name.endsWith('-response-topic'))
     return parts.flatMap((one) => {
       return one.nodes.flatMap(({ sink }) => (topics.includes(sink?.topic ?? '') ? [one] : []))
     })
@@ -243,8 +289,11 @@ export async function runOurs(topology: Topology): Promise<Outcome> {
     if (operator.kind === 'to') outputs[operator.name] ??= written(d, operator.name)
   }
   for (const { store } of built.parts.flatMap((part) => part.stores)) {
-    const { name, changelog, isCopy } = store!
+    const { kind, name, changelog, isCopy } = store!
+    // Join buffers have our own format, and inner joins subscribe with another instruction.
+    if (kind === 'join' || (kind === 'subscriptions' && !name.startsWith('left'))) continue
     if (!isCopy) changelogs[name] = written(d, changelog).filter(([key]) => key !== CLOCK)
+    if (kind === 'subscriptions') continue
     const rows: [string, string][] = []
     for await (const { key, value } of d.stores[name]!.entries()) {
       rows.push([textOf(key), textOf(value)])

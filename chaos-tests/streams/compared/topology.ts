@@ -16,6 +16,20 @@ export interface SessionWindow {
   readonly graceMs: number
 }
 
+export interface SlidingWindow {
+  readonly kind: 'sliding'
+  readonly sizeMs: number
+  readonly graceMs: number
+}
+
+export type Window = TimeWindow | SlidingWindow | SessionWindow
+
+export interface JoinWindow {
+  readonly beforeMs: number
+  readonly afterMs: number
+  readonly graceMs: number
+}
+
 /** `from` and `with` are indexes into the streams and tables created by earlier operators. */
 export type Operator =
   | { readonly kind: 'stream' | 'table'; readonly name: string }
@@ -41,7 +55,23 @@ export type Operator =
       readonly from: number
       readonly name: string
       readonly n: number
-      readonly window?: TimeWindow | SessionWindow
+      readonly window?: Window
+    }
+  | {
+      readonly kind: 'join' | 'leftJoin' | 'outerJoin'
+      readonly from: number
+      readonly with: number
+      readonly name: string
+      readonly bounds: JoinWindow
+    }
+  /** Groups a table, and counts, reduces or aggregates it depending on `n`. */
+  | { readonly kind: 'groupBy'; readonly from: number; readonly name: string; readonly n: number }
+  | {
+      readonly kind: 'joinBy' | 'leftJoinBy'
+      readonly from: number
+      readonly with: number
+      readonly name: string
+      readonly n: number
     }
   | { readonly kind: 'updates'; readonly from: number }
   | { readonly kind: 'final'; readonly from: number; readonly name: string }
@@ -75,6 +105,11 @@ export type Written = readonly [key: string | null, value: string | null, timest
 
 /** The results of running a topology on either implementation. */
 export interface Outcome {
+  /**
+   * Whether a left or outer join received a record after its window but within the grace period.
+   * Kafka Streams emits that as unmatched immediately, whereas we wait for the grace period.
+   */
+  readonly hasEarlyUnmatched?: boolean
   readonly outputs: Readonly<Record<string, readonly Written[]>>
   readonly changelogs: Readonly<Record<string, readonly Written[]>>
   /** Rows of each store, as text. */
