@@ -551,6 +551,8 @@ export const BENCHMARKS: readonly Benchmark[] = [
   streams('streams-json-once', { work: 'json', guarantee: 'exactly-once' }),
   streams('streams-count', { work: 'count', guarantee: 'at-least-once' }),
   streams('streams-count-once', { work: 'count', guarantee: 'exactly-once' }),
+  streams('streams-join', { work: 'join', guarantee: 'at-least-once' }),
+  streams('streams-join-once', { work: 'join', guarantee: 'exactly-once' }),
   {
     name: 'streams-driver',
     startsOwnServers: true,

@@ -12,12 +12,22 @@ interface Order {
 
 const [, , brokers = '', work, guarantee, state = ''] = process.argv
 const orders = topic('orders', { key: string, value: json<Order>() })
+const payments = topic('payments', { key: string, value: json<Order>() })
 const doubled = topic('doubled', { key: string, value: json<Order>() })
 
 const load = app('load', (t) => {
   const stream = t.stream(orders)
   if (work === 'json') {
     stream.map(({ user, amount, item }) => ({ user, amount: amount * 2, item })).to(doubled)
+  } else if (work === 'join') {
+    const window = { after: '10s', grace: '1s' } as const
+    stream
+      .join('paid', t.stream(payments), window, ({ user, item }, { amount }) => ({
+        user,
+        amount,
+        item,
+      }))
+      .to(doubled)
   } else {
     stream.window(tumbling('1m', { grace: '10s' })).count('counts')
   }

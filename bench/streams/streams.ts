@@ -24,21 +24,39 @@ import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSeconds, stealSeconds } from '../harness/measure.ts'
 
 export interface StreamsWork {
-  /** `json` is a stateless transformation. `count` counts by key in one-minute windows. */
-  readonly work: 'json' | 'count'
+  /**
+   * `json` is a stateless transformation. `count` counts by key in one-minute windows. `join`
+   * matches each order with the one payment that follows it, in a window of ten seconds.
+   */
+  readonly work: 'json' | 'count' | 'join'
   readonly guarantee: 'at-least-once' | 'exactly-once'
 }
 
 const PARTITIONS = 6
-const KEYS = 10_000
 const BATCH_RECORDS = 1000
-/**
- * The input topic gets this many records for each second of `--seconds`. The value is the highest
- * rate observed on one core.
- */
-const RECORDS_A_SECOND = 500_000
-/** Records per millisecond of event time. */
-const RECORDS_A_MS = 300
+
+interface Input {
+  /** The topics, which get the same records, each with the delay of their timestamps. */
+  readonly delaysMs: Readonly<Record<string, number>>
+  readonly keys: number
+  /** The records for each second of `--seconds`: about the highest rate observed on one core. */
+  readonly recordsASecond: number
+  /** The records per topic and millisecond of event time. */
+  readonly recordsAMs: number
+}
+
+const ORDERS: Input = {
+  delaysMs: { orders: 0 },
+  keys: 10_000,
+  recordsASecond: 500_000,
+  recordsAMs: 300,
+}
+const ORDERS_AND_PAYMENTS: Input = {
+  delaysMs: { orders: 0, payments: 1000 },
+  keys: Number.POSITIVE_INFINITY,
+  recordsASecond: 100_000,
+  recordsAMs: 10,
+}
 const VALUE_BYTES = 100
 const TIMEOUT_MS = 20_000
 const POLL_MS = 20
@@ -57,7 +75,8 @@ export async function streamsBenchmark(
   const state = temporaryDirectory('streams')
   let program: ChildProcess | undefined
   try {
-    const total = await fill(server, cluster, context.seconds * RECORDS_A_SECOND)
+    const input = load.work === 'join' ? ORDERS_AND_PAYMENTS : ORDERS
+    const total = await fill(server, cluster, input, context.seconds)
     const args = [server.bootstrap, load.work, load.guarantee, state]
     program = await start(options.peer === 'kafka' ? await javaCommand() : ourCommand(), args)
     return await measure(cluster, program, total)
@@ -69,32 +88,44 @@ export async function streamsBenchmark(
   }
 }
 
-/** Fills the input topic and returns the number of records. */
-async function fill(server: ServerProcess, cluster: Cluster, wanted: number): Promise<number> {
-  const topics = ['orders', 'doubled'].map((name) => ({ name, partitions: PARTITIONS }))
+/** Fills the input topics and returns the number of records. */
+async function fill(
+  server: ServerProcess,
+  cluster: Cluster,
+  input: Input,
+  seconds: number,
+): Promise<number> {
+  const names = Object.keys(input.delaysMs)
+  const topics = [...names, 'doubled'].map((name) => ({ name, partitions: PARTITIONS }))
   await createTopics(server.ports.kafka, topics)
   const connection = await cluster.any()
   const startMs = Date.now()
   let count = 0
-  for (; count < wanted; count += PARTITIONS * BATCH_RECORDS) {
-    const timestampMs = startMs + Math.floor(count / RECORDS_A_MS)
-    const requests = Array.from({ length: PARTITIONS }, (_, index) => {
-      const batch = encodeBatch(recordsOf(index, count, timestampMs))
-      const topicData = [{ name: 'orders', partitionData: [{ index, records: batch }] }]
-      const body = { transactionalId: null, acks: 1, timeoutMs: TIMEOUT_MS, topicData }
-      return connection.request(produce, body, TIMEOUT_MS, 11)
-    })
-    for (const { responses } of await Promise.all(requests)) {
-      check(responses[0]!.partitionResponses[0]!.errorCode, 'orders')
+  for (
+    ;
+    count * names.length < seconds * input.recordsASecond;
+    count += PARTITIONS * BATCH_RECORDS
+  ) {
+    for (const [name, delayMs] of Object.entries(input.delaysMs)) {
+      const timestampMs = startMs + delayMs + Math.floor(count / input.recordsAMs)
+      const requests = Array.from({ length: PARTITIONS }, (_, index) => {
+        const batch = encodeBatch(recordsOf(input, index, count, timestampMs))
+        const topicData = [{ name, partitionData: [{ index, records: batch }] }]
+        const body = { transactionalId: null, acks: 1, timeoutMs: TIMEOUT_MS, topicData }
+        return connection.request(produce, body, TIMEOUT_MS, 11)
+      })
+      for (const { responses } of await Promise.all(requests)) {
+        check(responses[0]!.partitionResponses[0]!.errorCode, name)
+      }
     }
   }
-  return count
+  return count * names.length
 }
 
 /** Builds one batch. A key always maps to the same partition. */
-function recordsOf(partition: number, from: number, timestampMs: number) {
+function recordsOf({ keys }: Input, partition: number, from: number, timestampMs: number) {
   return Array.from({ length: BATCH_RECORDS }, (_, i) => {
-    const number = (from / PARTITIONS + i) % Math.floor(KEYS / PARTITIONS)
+    const number = (from / PARTITIONS + i) % Math.floor(keys / PARTITIONS)
     const user = `user-${number * PARTITIONS + partition}`
     const order = { user, amount: i, item: '' }
     const item = 'x'.repeat(VALUE_BYTES - JSON.stringify(order).length)
@@ -160,8 +191,8 @@ async function committed(link: CoordinatorLink): Promise<number> {
   try {
     const options = { requireStable: false, timeoutMs: TIMEOUT_MS }
     const topics = await fetchCommitted(await link.connection(), GROUP, null, options)
-    const orders = topics.find(({ name }) => name === 'orders')?.partitions ?? []
-    return orders.reduce((sum, { committedOffset }) => sum + Math.max(0, committedOffset), 0)
+    const partitions = topics.flatMap((topic) => topic.partitions)
+    return partitions.reduce((sum, { committedOffset }) => sum + Math.max(0, committedOffset), 0)
   } catch {
     // The group does not exist yet.
     return 0

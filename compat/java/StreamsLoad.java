@@ -8,9 +8,11 @@ import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.kstream.Consumed;
+import org.apache.kafka.streams.kstream.JoinWindows;
 import org.apache.kafka.streams.kstream.KStream;
 import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
+import org.apache.kafka.streams.kstream.StreamJoined;
 import org.apache.kafka.streams.kstream.TimeWindows;
 
 /**
@@ -30,6 +32,14 @@ public final class StreamsLoad {
     if (arguments[1].equals("json")) {
       stream
           .mapValues(order -> new Order(order.user(), order.amount() * 2, order.item()))
+          .to("doubled", Produced.with(Serdes.String(), orders));
+    } else if (arguments[1].equals("join")) {
+      stream
+          .join(
+              builder.stream("payments", Consumed.with(Serdes.String(), orders)),
+              (order, payment) -> new Order(order.user(), payment.amount(), order.item()),
+              JoinWindows.ofTimeDifferenceAndGrace(Duration.ofSeconds(10), Duration.ofSeconds(1)).before(Duration.ZERO),
+              StreamJoined.with(Serdes.String(), orders, orders))
           .to("doubled", Produced.with(Serdes.String(), orders));
     } else {
       stream
