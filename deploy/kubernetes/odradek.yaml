@@ -1,5 +1,5 @@
 # Generated from the chart by tools/deploy/write-manifests.ts. Do not edit.
-# Chart be10b2ee8203c193734c61b141b46750c20a18ba9014cebf217d1810fb73d207
+# Chart 2e93d93b5509d34a2b3728621311c839bf6a82916d8f1e8bf34f4e3ff692c61a
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: policy/v1
@@ -82,8 +82,8 @@ spec:
     - { name: http, port: 9644 }
 ---
 # Source: odradek/templates/services.yaml
-# The bootstrap service. It includes unready pods, because a node that is catching up serves clients
-# and may lead partitions. Readiness only says when the next pod may be restarted.
+# The bootstrap service. It routes only to ready pods, because a starting pod refuses connections.
+# Clients then reach each node, ready or not, by its own name in the service above.
 apiVersion: v1
 kind: Service
 metadata:
@@ -93,7 +93,6 @@ metadata:
     app.kubernetes.io/instance: odradek
     app.kubernetes.io/version: "0.1.0"
 spec:
-  publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
@@ -157,6 +156,10 @@ spec:
           image: odradek:0.1.0
           imagePullPolicy: IfNotPresent
           command: [sh, /etc/odradek/config/start.sh]
+          env:
+            # The V8 flag of the image's entry point, which `command` replaces. V8 accepts the image's
+            # code cache only with this flag.
+            - { name: NODE_OPTIONS, value: --max-semi-space-size=16 }
           ports:
             - { name: kafka, containerPort: 9092 }
             - { name: cluster, containerPort: 9093 }

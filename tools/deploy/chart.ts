@@ -60,7 +60,10 @@ export async function checkChart(report: Report): Promise<void> {
       const { code } = await run(helm, ['template', 'odradek', ...VERSION, CHART, '--set', value])
       if (code === 0) throw new Error(`${value} is taken`)
     }
-    return `${BAD_VALUES.length} of them`
+    const rounded = ['--set-json', 'config={"log.flush.interval.ms":9223372036854775807}']
+    const { stderr } = await run(helm, ['template', 'odradek', ...VERSION, CHART, ...rounded])
+    if (!stderr.includes('in quotes')) throw new Error('a number that Helm rounds is accepted')
+    return `${BAD_VALUES.length + 1} of them`
   })
   await report.check('kubernetes: the plain manifests match the chart', async () => {
     if (readFileSync(PLAIN, 'utf8') !== plainManifests(await render(helm, []))) {
@@ -79,6 +82,9 @@ export async function checkChart(report: Report): Promise<void> {
       return
     }
     const parseYaml: ParseYaml = parse
+    await report.check('chart: bootstrap service and V8 flags', async () =>
+      checkRouting(parseYaml(rendered.get('default-values.yaml') ?? '')),
+    )
     for (const [values, text] of rendered) {
       if (values === 'secure-values.yaml') {
         const where = { directory: join(directory, values), clusterId: CLUSTER_ID }
@@ -91,6 +97,21 @@ export async function checkChart(report: Report): Promise<void> {
     }
   })
   await report.check('chart: rack lookup', () => inTemporary(checkRack))
+}
+
+/** Checks that clients bootstrap from ready pods, which run with the V8 flags of the image. */
+function checkRouting(objects: readonly KubernetesObject[]): undefined {
+  const services = objects.filter(({ kind }) => kind === 'Service')
+  const bootstrap = services.find(({ spec }) => spec?.['clusterIP'] !== 'None')!
+  if (bootstrap.spec?.['publishNotReadyAddresses'] === true) {
+    throw new Error('the bootstrap service routes to pods that are not ready')
+  }
+  const dockerfile = readFileSync(join(ROOT, 'deploy/docker/Dockerfile'), 'utf8')
+  const flags = { name: 'NODE_OPTIONS', value: /NODE_OPTIONS=(\S+)/.exec(dockerfile)![1] }
+  const pods = objects.find(({ kind }) => kind === 'StatefulSet')
+  if (!JSON.stringify(pods).includes(JSON.stringify(flags))) {
+    throw new Error(`the pods do not run with ${flags.value}`)
+  }
 }
 
 /** Renders the chart as YAML, with the release name `odradek`. */

@@ -57,3 +57,16 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
       - { key: metrics-password, path: metrics-password }
       - { key: client.properties, path: client.properties }
 {{- end -}}
+
+{{/* The value of a setting, given its name and value. Helm reads every number in a values file as a
+float, which it would print as 6.048e+08, and which is not exact from 2^53 on. */}}
+{{- define "odradek.setting" -}}
+{{- $value := index . 1 -}}
+{{- if not (kindIs "float64" $value) -}}
+{{ $value }}
+{{- else if or (ge $value 9007199254740992.0) (le $value -9007199254740992.0) -}}
+{{ fail (printf "config: put the value of %s in quotes, because Helm rounds numbers of this size" (index . 0)) }}
+{{- else -}}
+{{ toJson $value }}
+{{- end -}}
+{{- end -}}

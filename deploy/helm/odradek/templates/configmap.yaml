@@ -32,7 +32,7 @@ data:
     http.login=true
     {{- end }}
     {{- range $name, $value := .Values.config }}
-    {{ $name }}={{ $value }}
+    {{ $name }}={{ include "odradek.setting" (list $name $value) }}
     {{- end }}
   start.sh: |
     # The node ID is the pod ordinal plus 1.

@@ -13,15 +13,14 @@ spec:
     - { name: cluster, port: {{ .Values.ports.cluster }} }
     - { name: http, port: {{ .Values.ports.http }} }
 ---
-# The bootstrap service. It includes unready pods, because a node that is catching up serves clients
-# and may lead partitions. Readiness only says when the next pod may be restarted.
+# The bootstrap service. It routes only to ready pods, because a starting pod refuses connections.
+# Clients then reach each node, ready or not, by its own name in the service above.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "odradek.name" . }}
   labels: {{- include "odradek.labels" . | nindent 4 }}
 spec:
-  publishNotReadyAddresses: true
   selector: {{- include "odradek.selector" . | nindent 4 }}
   ports:
     - { name: kafka, port: {{ .Values.ports.kafka }} }

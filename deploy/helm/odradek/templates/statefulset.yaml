@@ -94,8 +94,11 @@ spec:
           image: {{ include "odradek.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [sh, /etc/odradek/config/start.sh]
-          {{- if (.Values.login).enabled }}
           env:
+            # The V8 flag of the image's entry point, which `command` replaces. V8 accepts the image's
+            # code cache only with this flag.
+            - { name: NODE_OPTIONS, value: --max-semi-space-size=16 }
+          {{- if (.Values.login).enabled }}
             # Authenticates commands that are run with kubectl exec.
             - { name: ODRADEK_COMMAND_CONFIG, value: /etc/odradek/login/client.properties }
           {{- end }}
