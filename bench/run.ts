@@ -3,10 +3,18 @@
  * writes the results as JSON. To show how noisy the machine was, the output includes a calibration
  * before and after, and the CPU steal time of each run.
  */
+
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
+import {
+  checkedArgs,
+  exitWithUsage,
+  NOT_NEGATIVE,
+  oneOf,
+  POSITIVE,
+  whole,
+} from '../base/testing/flags.ts'
 import {
   type Peer,
   type ServerOptions,
@@ -58,32 +66,43 @@ const print = (line: string): void => {
 }
 
 function parseFlags() {
-  const { values, positionals } = parseArgs({
-    allowPositionals: true,
-    options: {
-      peer: { type: 'string' },
-      'only-peer': { type: 'boolean' },
-      seconds: { type: 'string', default: '4' },
-      runs: { type: 'string', default: '3' },
-      faults: { type: 'string' },
-      warm: { type: 'string', default: '30' },
-      'fresh-memory': { type: 'boolean' },
-      short: { type: 'boolean' },
-      output: { type: 'string' },
-      help: { type: 'boolean' },
+  const { values, positionals } = checkedArgs(
+    {
+      peer: oneOf(['kafka']),
+      seconds: POSITIVE,
+      runs: whole(1),
+      faults: whole(1),
+      warm: NOT_NEGATIVE,
     },
-  })
+    {
+      allowPositionals: true,
+      options: {
+        peer: { type: 'string' },
+        'only-peer': { type: 'boolean' },
+        seconds: { type: 'string', default: '4' },
+        runs: { type: 'string', default: '3' },
+        faults: { type: 'string' },
+        warm: { type: 'string', default: '30' },
+        'fresh-memory': { type: 'boolean' },
+        short: { type: 'boolean' },
+        output: { type: 'string' },
+        help: { type: 'boolean' },
+      },
+    },
+  )
   if (values.help === true) {
     print(HELP.replace('BENCHMARKS', BENCHMARKS.map(({ name, alias }) => alias ?? name).join(' ')))
     process.exit(0)
   }
   const isShort = values.short === true
+  const isNamed = (benchmark: Benchmark, name: string) =>
+    benchmark.name.startsWith(name) || benchmark.alias?.startsWith(name)
+  const unknown = positionals.find((name) => !BENCHMARKS.some((one) => isNamed(one, name)))
+  if (unknown !== undefined) exitWithUsage(`unknown benchmark '${unknown}'; see --help`)
   const isWanted = (benchmark: Benchmark) =>
     positionals.length === 0
       ? !isShort || benchmark.inShort
-      : positionals.some(
-          (name) => benchmark.name.startsWith(name) || benchmark.alias?.startsWith(name),
-        )
+      : positionals.some((name) => isNamed(benchmark, name))
   return {
     peers: peersOf(values.peer, values['only-peer'] === true),
     benchmarks: BENCHMARKS.filter(isWanted),
@@ -101,8 +120,8 @@ function parseFlags() {
 }
 
 function peersOf(peer: string | undefined, isAlone: boolean): Peer[] {
+  if (peer === undefined && isAlone) exitWithUsage('--only-peer requires --peer')
   if (peer === undefined) return ['odradek']
-  if (peer !== 'kafka') throw new Error(`unknown peer ${peer}; the only supported peer is kafka`)
   return isAlone ? ['kafka'] : ['odradek', 'kafka']
 }
 

@@ -3,14 +3,15 @@
  * client, runs their drivers a few at a time, and then has each client read what all the others
  * wrote. See `--help` for the flags.
  */
+
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { createWriteStream, existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { parseArgs } from 'node:util'
 import { forEachConcurrently } from '../base/concurrency.ts'
+import { checkedArgs, exitWithUsage, oneOf, whole } from '../base/testing/flags.ts'
 import { temporaryDirectory } from '../chaos-tests/cluster/processes.ts'
 import { ServerGroup } from '../chaos-tests/cluster/server-group.ts'
 import {
@@ -259,28 +260,42 @@ async function runClients(
 }
 
 function parseFlags() {
-  const { values } = parseArgs({
-    options: {
-      bootstrap: { type: 'string' },
-      data: { type: 'string' },
-      peer: { type: 'string' },
-      nodes: { type: 'string', default: '1' },
-      only: { type: 'string' },
-      fast: { type: 'boolean' },
-      secured: { type: 'boolean' },
-      transactions: { type: 'string' },
-      jobs: { type: 'string', default: '3' },
-      suite: { type: 'string' },
-      checkout: { type: 'string' },
-      differential: { type: 'boolean' },
-      filter: { type: 'string' },
-      help: { type: 'boolean' },
+  const { values } = checkedArgs(
+    {
+      peer: oneOf(['odradek', 'kafka']),
+      nodes: whole(1),
+      jobs: whole(1),
+      transactions: oneOf(['refused', 'supported']),
+      suite: oneOf(SUITES.map(({ name }) => name)),
     },
-  })
+    {
+      options: {
+        bootstrap: { type: 'string' },
+        data: { type: 'string' },
+        peer: { type: 'string' },
+        nodes: { type: 'string', default: '1' },
+        only: { type: 'string' },
+        fast: { type: 'boolean' },
+        secured: { type: 'boolean' },
+        transactions: { type: 'string' },
+        jobs: { type: 'string', default: '3' },
+        suite: { type: 'string' },
+        checkout: { type: 'string' },
+        differential: { type: 'boolean' },
+        filter: { type: 'string' },
+        help: { type: 'boolean' },
+      },
+    },
+  )
   if (values.help === true) {
     const help = HELP.replace('CLIENTS', CLIENTS.map((client) => client.name).join(','))
     print(help.replace('SUITES', SUITES.map((suite) => suite.name).join(', ')))
     process.exit(0)
+  }
+  const { suite, checkout, filter, differential } = values
+  if (checkout !== undefined && suite === undefined) exitWithUsage('--checkout requires --suite')
+  if (filter !== undefined && suite === undefined && differential !== true) {
+    exitWithUsage('--filter requires --suite or --differential; select clients with --only')
   }
   const names = values.only?.split(',')
   const unknown = names?.filter((name) => !CLIENTS.some((client) => client.name === name)) ?? []

@@ -7,10 +7,11 @@
  *   npm run chaos:cluster -- --preset mixes
  *   npm run chaos:cluster -- --help
  */
+
 import { spawn, spawnSync } from 'node:child_process'
 import { copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
+import { checkedArgs, exitWithUsage, POSITIVE, whole } from '../../base/testing/flags.ts'
 import { checkAll } from '../checkers/all.ts'
 import { entriesOf, serialize, type Violation } from '../checkers/history.ts'
 import { reportPage } from '../sim/runner/report.ts'
@@ -27,6 +28,8 @@ import type { ClusterFault } from './stage.ts'
 
 const DISK_MEGABYTES = 768
 const SHOWN = 20
+/** The longest time without a progress line. */
+const SILENCE_MS = 5000
 /** Check retention often, so that even a brief clock fault can trigger a deletion. */
 const RETENTION = {
   'log.retention.check.interval.ms': '500',
@@ -59,24 +62,35 @@ function help(): void {
 }
 
 function parseFlags(words: readonly string[]) {
-  const { values } = parseArgs({
-    args: [...words],
-    options: {
-      preset: { type: 'string' },
-      parallel: { type: 'string' },
-      only: { type: 'string' },
-      minutes: { type: 'string', default: '1' },
-      count: { type: 'string', default: '1000000' },
-      faults: { type: 'string', default: 'kill,pause,restart' },
-      targets: { type: 'string', default: TARGETS.join(',') },
-      nodes: { type: 'string', default: '3' },
-      groups: { type: 'string', default: '1' },
-      stranger: { type: 'boolean', default: false },
-      out: { type: 'string' },
-      seed: { type: 'string' },
-      help: { type: 'boolean', default: false },
+  const { values } = checkedArgs(
+    {
+      parallel: whole(0),
+      only: whole(1),
+      minutes: POSITIVE,
+      count: whole(1),
+      nodes: whole(1),
+      groups: whole(0),
+      seed: whole(0),
     },
-  })
+    {
+      args: [...words],
+      options: {
+        preset: { type: 'string' },
+        parallel: { type: 'string' },
+        only: { type: 'string' },
+        minutes: { type: 'string', default: '1' },
+        count: { type: 'string', default: '1000000' },
+        faults: { type: 'string', default: 'kill,pause,restart' },
+        targets: { type: 'string', default: TARGETS.join(',') },
+        nodes: { type: 'string', default: '3' },
+        groups: { type: 'string', default: '1' },
+        stranger: { type: 'boolean', default: false },
+        out: { type: 'string' },
+        seed: { type: 'string' },
+        help: { type: 'boolean', default: false },
+      },
+    },
+  )
   const { chosen, skipped } = choose(values.faults)
   const seed = Number(values.seed ?? Date.now() % 1_000_000)
   return {
@@ -102,9 +116,7 @@ type Flags = ReturnType<typeof parseFlags>
 
 function known<T extends string>(all: readonly T[], name: string, what: string): T {
   const found = all.find((one) => one === name)
-  if (found === undefined)
-    throw new Error(`unknown ${what} ${name}; expected one of: ${all.join()}`)
-  return found
+  return found ?? exitWithUsage(`unknown ${what} '${name}'; expected one of: ${all.join(', ')}`)
 }
 
 /** Resolves fault and tier names. Faults that this machine does not support are skipped. */
@@ -235,14 +247,24 @@ async function play(flags: Flags): Promise<Played> {
   const names = flags.faults.map(({ name }) => name).join(', ')
   print(`seed ${flags.seed}, ${flags.nodes} nodes, up to ${flags.minutes} min, faults: ${names}`)
   const violations: Violation[] = []
+  let heartbeat: NodeJS.Timeout | undefined
   try {
     const disks = makeDisks(group, flags)
     await group.start()
-    const onProgress = (line: string) => print(progressLine(run, line))
+    const onProgress = (line: string) => {
+      print(progressLine(run, line))
+      heartbeat?.refresh()
+    }
+    heartbeat = setInterval(() => onProgress('running'), SILENCE_MS)
     const run: ClusterRun = new ClusterRun(group, { ...flags, disks, onProgress })
     try {
       await run.play()
+      print('checking the history')
       violations.push(...checkAll(run.recorder.entries))
+      if (run.schedule.length === 0) {
+        const message = 'no fault was injected; raise --minutes, or check --nodes and --targets'
+        violations.push({ checker: 'run', message })
+      }
       const { summary: throughput, violations: late } = lagging(run.recorder.entries)
       if (throughput !== '') print(throughput)
       // The throughput ratio is only meaningful when no other kind of fault was injected.
@@ -260,6 +282,7 @@ async function play(flags: Flags): Promise<Played> {
     print(join(flags.folder, 'report.html'))
     return { violations, records: recordsOf(run).records, faults: run.schedule.length }
   } finally {
+    clearInterval(heartbeat)
     await Promise.all(group.nodes.map((node) => node.kill()))
     cleanUp()
     await group.remove()
@@ -347,6 +370,9 @@ const flags = parseFlags(process.argv.slice(2))
 if (flags.isHelp) help()
 else {
   const series = runs(flags)
+  if (flags.only !== undefined && flags.only > series.length) {
+    exitWithUsage(`--only must be from 1 to ${series.length}, not ${flags.only}`)
+  }
   if (flags.parallel > 0 && series.length > 1) process.exit(await mainOfMany(flags, series))
   const all = flags.only === undefined ? series : series.slice(flags.only - 1, flags.only)
   const needsNamespace = all.some(({ faults }) => faults.some(({ needs }) => needs === 'packets'))

@@ -10,9 +10,9 @@
 
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
-import { parseArgs } from 'node:util'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { checkedArgs, POSITIVE, whole } from '../../base/testing/flags.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { TOPIC_ALREADY_EXISTS } from '../../wire/errors.ts'
@@ -343,14 +343,17 @@ async function tryStart(node: ServerProcess): Promise<boolean> {
 }
 
 async function main(): Promise<void> {
-  const { values } = parseArgs({
-    options: {
-      flips: { type: 'string', default: '1000' },
-      seed: { type: 'string' },
-      minutes: { type: 'string', default: 'Infinity' },
-      'per-round': { type: 'string', default: '40' },
+  const { values } = checkedArgs(
+    { flips: whole(1), seed: whole(0), minutes: POSITIVE, 'per-round': whole(1) },
+    {
+      options: {
+        flips: { type: 'string', default: '1000' },
+        seed: { type: 'string' },
+        minutes: { type: 'string', default: 'Infinity' },
+        'per-round': { type: 'string', default: '40' },
+      },
     },
-  })
+  )
   const seed = Number(values.seed ?? Date.now() % 1_000_000)
   const endMs = performance.now() + Number(values.minutes) * 60_000
   const print = (line: string) => process.stdout.write(`${line}\n`)

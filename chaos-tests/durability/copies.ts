@@ -5,10 +5,11 @@
  *
  *   node dist/chaos-tests/durability/copies.js --kills 10 --records 100000 [--seed S]
  */
+
 import { spawn } from 'node:child_process'
 import { createWriteStream } from 'node:fs'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
+import { checkedArgs, oneOf, whole } from '../../base/testing/flags.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import type { Cluster } from '../../kafka/client/cluster.ts'
 import { Consumer } from '../../kafka/client/consumer.ts'
@@ -135,14 +136,22 @@ async function violationsOf(client: Cluster, partition: number, count: number): 
 }
 
 function parseFlags() {
-  const { values } = parseArgs({
-    options: {
-      kills: { type: 'string', default: '10' },
-      records: { type: 'string', default: '100000' },
-      seed: { type: 'string' },
-      peer: { type: 'string', default: 'odradek' },
+  const { values } = checkedArgs(
+    {
+      kills: whole(1),
+      records: whole(PARTITIONS),
+      seed: whole(0),
+      peer: oneOf(['odradek', 'kafka']),
     },
-  })
+    {
+      options: {
+        kills: { type: 'string', default: '10' },
+        records: { type: 'string', default: '100000' },
+        seed: { type: 'string' },
+        peer: { type: 'string', default: 'odradek' },
+      },
+    },
+  )
   const seed = Number(values.seed ?? Date.now() % 1_000_000)
   const kills = NODES * Number(values.kills)
   return { kills, ofEach: Number(values.records) / PARTITIONS, seed, peer: values.peer as Peer }

@@ -6,9 +6,10 @@
  *   node dist/chaos-tests/durability/flips.js --flips 1000 [--seed S]
  *     [--per-start 8] [--per-log 1]
  */
+
 import { cpSync, rmSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
-import { parseArgs } from 'node:util'
+import { checkedArgs, whole } from '../../base/testing/flags.ts'
 import { produceError, produceFrame, recordBatch } from '../cluster/frames.ts'
 import { prepareServer, type ServerProcess, sleep } from '../cluster/processes.ts'
 import { ask, makeTopic } from '../cluster/wire.ts'
@@ -241,14 +242,17 @@ async function round(deps: {
 }
 
 function parseFlags() {
-  const { values } = parseArgs({
-    options: {
-      flips: { type: 'string', default: '1000' },
-      seed: { type: 'string' },
-      'per-start': { type: 'string', default: '8' },
-      'per-log': { type: 'string', default: '1' },
+  const { values } = checkedArgs(
+    { flips: whole(1), seed: whole(0), 'per-start': whole(1), 'per-log': whole(1) },
+    {
+      options: {
+        flips: { type: 'string', default: '1000' },
+        seed: { type: 'string' },
+        'per-start': { type: 'string', default: '8' },
+        'per-log': { type: 'string', default: '1' },
+      },
     },
-  })
+  )
   const seed = Number(values.seed ?? Date.now() % 1_000_000)
   const [count, perLog] = [Number(values['per-start']), Number(values['per-log'])]
   return { flips: Number(values.flips), dose: { count, perLog }, seed }

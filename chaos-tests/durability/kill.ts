@@ -5,10 +5,11 @@
  *
  *   node dist/chaos-tests/durability/kill.js --kills 100 [--client raw|confluent] [--seed S]
  */
+
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
+import { checkedArgs, oneOf, whole } from '../../base/testing/flags.ts'
 import { fetchFrame, parseFetchResponse, recordValues } from '../cluster/frames.ts'
 import { IdempotentProducer } from '../cluster/idempotent-producer.ts'
 import {
@@ -124,14 +125,22 @@ function compare(partition: number, acked: number[], found: [number, string][]):
 }
 
 function parseFlags() {
-  const { values } = parseArgs({
-    options: {
-      kills: { type: 'string', default: '100' },
-      client: { type: 'string', default: 'raw' },
-      seed: { type: 'string' },
-      peer: { type: 'string', default: 'odradek' },
+  const { values } = checkedArgs(
+    {
+      kills: whole(1),
+      client: oneOf(['raw', 'confluent']),
+      seed: whole(0),
+      peer: oneOf(['odradek', 'kafka']),
     },
-  })
+    {
+      options: {
+        kills: { type: 'string', default: '100' },
+        client: { type: 'string', default: 'raw' },
+        seed: { type: 'string' },
+        peer: { type: 'string', default: 'odradek' },
+      },
+    },
+  )
   const seed = Number(values.seed ?? Date.now() % 1_000_000)
   return { ...values, kills: Number(values.kills), seed, peer: values.peer as Peer }
 }

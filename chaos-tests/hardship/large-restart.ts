@@ -6,10 +6,11 @@
  *
  *   node dist/chaos-tests/hardship/large-restart.js [--gigabytes 10] [--restarts 3]
  */
+
 import { readFileSync, rmSync } from 'node:fs'
-import { parseArgs } from 'node:util'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { checkedArgs, POSITIVE, whole } from '../../base/testing/flags.ts'
 import { until } from '../../base/testing/until.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
@@ -153,12 +154,15 @@ function removeAtTheEnd(group: ServerGroup): void {
 }
 
 async function main(): Promise<void> {
-  const { values } = parseArgs({
-    options: {
-      gigabytes: { type: 'string', default: '10' },
-      restarts: { type: 'string', default: '3' },
+  const { values } = checkedArgs(
+    { gigabytes: POSITIVE, restarts: whole(1) },
+    {
+      options: {
+        gigabytes: { type: 'string', default: '10' },
+        restarts: { type: 'string', default: '3' },
+      },
     },
-  })
+  )
   const gigabytes = Number(values.gigabytes)
   const group = await ServerGroup.start({ peer: 'odradek', count: 3 })
   removeAtTheEnd(group)

@@ -5,16 +5,17 @@
  * seeds until one fails that passes without the bug. Without `--pace`, the runs are short and
  * crowded. Prints the results as a Markdown table.
  */
+
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { parseArgs } from 'node:util'
 import { setFlagsFromString } from 'node:v8'
+import { checkedArgs, exitWithUsage, oneOf, whole } from '../../base/testing/flags.ts'
 import { BUGS, type Bug } from './bugs.ts'
 import { mutate, OutOfDate } from './mutations.ts'
-import { paceNamed } from './runner/paces.ts'
+import { PACE_NAMES, paceNamed } from './runner/paces.ts'
 import type { PlanOptions } from './runner/plan.ts'
 import { planOfSeed } from './runner/run-seed.ts'
 import { SimThread } from './runner/threads.ts'
@@ -27,14 +28,17 @@ const SAFETY_MS = 8000
  */
 const LIVENESS_MS = 2000
 
-const { values } = parseArgs({
-  options: {
-    seeds: { type: 'string', default: '200' },
-    from: { type: 'string', default: '1' },
-    bug: { type: 'string', default: '' },
-    pace: { type: 'string' },
+const { values } = checkedArgs(
+  { seeds: whole(1), from: whole(0), pace: oneOf(PACE_NAMES) },
+  {
+    options: {
+      seeds: { type: 'string', default: '200' },
+      from: { type: 'string', default: '1' },
+      bug: { type: 'string', default: '' },
+      pace: { type: 'string' },
+    },
   },
-})
+)
 const LENGTH: PlanOptions =
   values.pace === undefined
     ? { safetyMs: SAFETY_MS, livenessMs: LIVENESS_MS }
@@ -133,6 +137,10 @@ async function main(): Promise<number> {
   // Each bug runs only a few seeds on a new thread, so heavy inlining costs more than it saves.
   // This limit makes the first seeds of a thread 15 % cheaper.
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=100')
+  for (const part of values.bug.split(',')) {
+    if (BUGS.some(({ id, name }) => id.includes(part) || name.includes(part))) continue
+    exitWithUsage(`--bug '${part}' matches no bug in chaos-tests/sim/bugs.ts`)
+  }
   const copy = mkdtempSync(join(tmpdir(), 'odradek-bugs-'))
   const isSelected = ({ id, name }: Bug) =>
     values.bug.split(',').some((part) => id.includes(part) || name.includes(part))

@@ -5,10 +5,11 @@
  * directory with the plan, history and logs. `--seed S` runs one seed twice, compares the trace
  * hashes, shrinks the plan if it fails, and writes the directory even if it passes.
  */
+
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
+import { checkedArgs, NOT_NEGATIVE, POSITIVE, whole } from '../../base/testing/flags.ts'
 import { serialize } from '../checkers/history.ts'
 import { ACT_NAMES, type ActName } from './faults/operator-actions.ts'
 import { missedIn, reachedIn } from './observers/coverage-goals.ts'
@@ -23,8 +24,8 @@ import { SimThread } from './runner/threads.ts'
 
 const HOUR_MS = 3_600_000
 const DEFAULT_SEEDS = 20
-/** CPU time between two progress lines. */
-const LINE_CPU_MS = 30_000
+/** The time between two progress lines. */
+const PROGRESS_MS = 5000
 
 const USAGE = `Usage: npm run chaos -- [OPTION]...
 
@@ -70,13 +71,6 @@ function wrapNames(names: readonly string[]): string {
     .trimEnd()
 }
 
-/** The minimum value of each numeric flag. */
-const MINIMUMS = {
-  ...{ seeds: 1, seed: 0, from: 0, hours: 0, nodes: 1, seconds: 0 },
-  ...{ parallel: 1, failures: 1, shrink: 0 },
-}
-const TIMES: ReadonlySet<string> = new Set(['hours', 'seconds'])
-
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   // The pipe was closed, for example by `| head`.
   if (error.code === 'EPIPE') process.exit(0)
@@ -85,43 +79,48 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 
 const values = parseFlags()
 
-function isNumber(text: string, least: number, isWhole: boolean): boolean {
-  const value = text.trim() === '' ? Number.NaN : Number(text)
-  return value >= least && (isWhole ? Number.isSafeInteger(value) : Number.isFinite(value))
-}
-
 function parseFlags() {
   try {
-    const { values } = parseArgs({
-      options: {
-        seeds: { type: 'string' },
-        seed: { type: 'string' },
-        from: { type: 'string', default: '1' },
-        hours: { type: 'string' },
-        nodes: { type: 'string' },
-        seconds: { type: 'string' },
-        faults: { type: 'string' },
-        acts: { type: 'string' },
-        plan: { type: 'string' },
-        beside: { type: 'string' },
-        parallel: { type: 'string', default: '1' },
-        out: { type: 'string', default: 'dist/chaos' },
-        coverage: { type: 'boolean', default: false },
-        failures: { type: 'string', default: '20' },
-        ignore: { type: 'string', default: '' },
-        shrink: { type: 'string', default: '200' },
-        twice: { type: 'boolean', default: false },
-        pace: { type: 'string' },
-        verbose: { type: 'boolean', default: false },
-        help: { type: 'boolean', default: false },
+    const { values } = checkedArgs(
+      {
+        seeds: whole(1),
+        seed: whole(0),
+        from: whole(0),
+        hours: POSITIVE,
+        nodes: whole(1),
+        seconds: NOT_NEGATIVE,
+        parallel: whole(1),
+        failures: whole(1),
+        shrink: whole(0),
       },
-    })
-    for (const [name, least] of Object.entries(MINIMUMS)) {
-      const text = values[name as keyof typeof MINIMUMS]
-      const isWhole = !TIMES.has(name)
-      if (text === undefined || isNumber(text, least, isWhole)) continue
-      const what = isWhole ? `a whole number of at least ${least}` : 'a number'
-      throw new RangeError(`--${name} must be ${what}, not '${text}'`)
+      {
+        options: {
+          seeds: { type: 'string' },
+          seed: { type: 'string' },
+          from: { type: 'string', default: '1' },
+          hours: { type: 'string' },
+          nodes: { type: 'string' },
+          seconds: { type: 'string' },
+          faults: { type: 'string' },
+          acts: { type: 'string' },
+          plan: { type: 'string' },
+          beside: { type: 'string' },
+          parallel: { type: 'string', default: '1' },
+          out: { type: 'string', default: 'dist/chaos' },
+          coverage: { type: 'boolean', default: false },
+          failures: { type: 'string', default: '20' },
+          ignore: { type: 'string', default: '' },
+          shrink: { type: 'string', default: '200' },
+          twice: { type: 'boolean', default: false },
+          pace: { type: 'string' },
+          verbose: { type: 'boolean', default: false },
+          help: { type: 'boolean', default: false },
+        },
+      },
+    )
+    if (values.plan !== undefined) JSON.parse(readFileSync(values.plan, 'utf8'))
+    if (values.beside !== undefined && Number(values.parallel) > 1) {
+      throw new RangeError('--beside and --parallel cannot be used together')
     }
     if (values.faults !== undefined) namesIn(values.faults, FAULT_NAMES)
     if (values.acts !== undefined) actNames(values.acts)
@@ -274,7 +273,6 @@ class Tally {
 async function inParallel(work: (play: Play) => Promise<void>): Promise<void> {
   const lanes = Number(values.parallel)
   if (!(lanes > 1)) return work(playHere)
-  if (otherBuild !== undefined) throw new Error('--beside and --parallel cannot be used together')
   const threads = Array.from({ length: lanes }, () => new SimThread())
   try {
     await Promise.all(threads.map((thread) => work((plan) => thread.run(plan))))
@@ -308,7 +306,8 @@ async function runSeeds(): Promise<number> {
   const count = Number.isFinite(seeds) || Number.isFinite(hours) ? seeds : DEFAULT_SEEDS
   const tally = new Tally()
   let begun = 0
-  let lastProgressMs = cpuMs()
+  let lastProgressMs = performance.now()
+  process.stderr.write(`Simulating from seed ${from}\n`)
   const isOver = () =>
     begun >= count ||
     tally.virtualMs >= hours * HOUR_MS ||
@@ -328,9 +327,9 @@ async function runSeeds(): Promise<number> {
           print(describeNondeterminism(result, again))
         }
       }
-      if (cpuMs() - lastProgressMs < LINE_CPU_MS) continue
+      if (performance.now() - lastProgressMs < PROGRESS_MS) continue
       print(tally.line())
-      lastProgressMs = cpuMs()
+      lastProgressMs = performance.now()
     }
   })
   print(tally.line())
@@ -344,6 +343,7 @@ async function runSeeds(): Promise<number> {
 }
 
 async function runOne(plan: Plan): Promise<number> {
+  process.stderr.write(`Simulating seed ${plan.seed} twice\n`)
   const startedMs = cpuMs()
   const result = await runPlan(plan)
   const ratio = result.virtualMs / (cpuMs() - startedMs)

@@ -3,21 +3,24 @@
  * --from 0`. With `--store` it tests a whole store. Prints each failing seed, and with `--trace`
  * the end of its history.
  */
-import { parseArgs } from 'node:util'
+import { checkedArgs, whole } from '../../base/testing/flags.ts'
 import { ModelDriver } from './model-driver.ts'
 import { StoreModel } from './store-model.ts'
 
-const { values } = parseArgs({
-  options: {
-    seeds: { type: 'string', default: '1000' },
-    from: { type: 'string', default: '0' },
-    steps: { type: 'string', default: '80' },
-    lives: { type: 'string', default: '12' },
-    'snapshot-bytes': { type: 'string' },
-    store: { type: 'boolean', default: false },
-    trace: { type: 'boolean', default: false },
+const { values } = checkedArgs(
+  { seeds: whole(1), from: whole(0), steps: whole(1), lives: whole(1), 'snapshot-bytes': whole(0) },
+  {
+    options: {
+      seeds: { type: 'string', default: '1000' },
+      from: { type: 'string', default: '0' },
+      steps: { type: 'string', default: '80' },
+      lives: { type: 'string', default: '12' },
+      'snapshot-bytes': { type: 'string' },
+      store: { type: 'boolean', default: false },
+      trace: { type: 'boolean', default: false },
+    },
   },
-})
+)
 const from = Number(values.from)
 const to = from + Number(values.seeds)
 const often = values['snapshot-bytes']

@@ -1,11 +1,12 @@
 /** `npm test`: runs all tests, or the named ones, in several worker processes. */
+
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { availableParallelism, loadavg, tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { parseArgs } from 'node:util'
+import { checkedArgs, whole } from '../../base/testing/flags.ts'
 import { EMPTY_SUMMARY, printSummary, type Summary } from './reporter.ts'
 import type { Job } from './worker.ts'
 
@@ -116,15 +117,18 @@ function workOfChildren(): string {
 }
 
 async function main(): Promise<void> {
-  const { values, positionals } = parseArgs({
-    allowPositionals: true,
-    options: {
-      grep: { type: 'string', short: 'g' },
-      jobs: { type: 'string', short: 'j', default: `${availableParallelism() + 1}` },
-      timeout: { type: 'string' },
-      help: { type: 'boolean', short: 'h' },
+  const { values, positionals } = checkedArgs(
+    { jobs: whole(1) },
+    {
+      allowPositionals: true,
+      options: {
+        grep: { type: 'string', short: 'g' },
+        jobs: { type: 'string', short: 'j', default: `${availableParallelism() + 1}` },
+        timeout: { type: 'string' },
+        help: { type: 'boolean', short: 'h' },
+      },
     },
-  })
+  )
   if (values.help === true) {
     process.stdout.write(`${HELP}\n`)
     return

@@ -4,19 +4,22 @@
  *   node dist/chaos-tests/streams/compared/run.js [--cases N] [--seed N]
  *   node dist/chaos-tests/streams/compared/run.js --record     rewrites testdata/compared.json
  */
-import { parseArgs } from 'node:util'
+import { checkedArgs, whole } from '../../../base/testing/flags.ts'
 import { Unavailable } from '../../cluster/toolchains.ts'
 import { checkRandom } from './check.ts'
 import { JavaSide } from './java-side.ts'
 import { recordKept } from './kept.ts'
 
-const { values } = parseArgs({
-  options: {
-    cases: { type: 'string', default: '1000' },
-    seed: { type: 'string' },
-    record: { type: 'boolean', default: false },
+const { values } = checkedArgs(
+  { cases: whole(1), seed: whole(0) },
+  {
+    options: {
+      cases: { type: 'string', default: '1000' },
+      seed: { type: 'string' },
+      record: { type: 'boolean', default: false },
+    },
   },
-})
+)
 await using java = await JavaSide.start().catch((error: unknown) => {
   if (!(error instanceof Unavailable)) throw error
   process.stdout.write(`skipped, ${error.message}\n`)
