@@ -72,3 +72,11 @@ export class UserError extends Error {
     this.exitCode = exitCode
   }
 }
+
+/**
+ * Like `instanceof Error`, but also true for an error from another V8 context. Jest runs code in a
+ * context of its own, where errors from Node's built-in modules are not instances of `Error`.
+ */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]'
+}

@@ -13,11 +13,13 @@ const { readdirSync, readFileSync, statSync } = require('node:fs') as typeof imp
 const { createRequire } = require('node:module') as typeof import('node:module')
 const { join } = require('node:path') as typeof import('node:path')
 const { Script } = require('node:vm') as typeof import('node:vm')
+const { crc32 } = require('node:zlib') as typeof import('node:zlib')
 
 const PROGRAM = join(__dirname, 'program.cjs')
 const COMPILED = join(__dirname, 'program.v8')
 /** Length of the digest at the end of the bundle. */
 const SUM_LENGTH = 64
+const CRC_BYTES = 4
 
 process.env['UV_THREADPOOL_SIZE'] ??= '16'
 if (isNewest()) run()
@@ -46,13 +48,17 @@ function run(): void {
 /**
  * Returns the V8 code cache for the bundle with this digest. V8 itself checks the source length,
  * its own version and its flags, and recompiles on a mismatch, but it does not check the platform.
+ * Nor does it check the contents, and would execute a corrupt cache. The file holds the cache, its
+ * CRC-32 and the mark.
  */
 function compiled(sum: string): Buffer | undefined {
   const mark = `${sum} ${process.version} ${process.platform} ${process.arch}`
   try {
     const bytes = readFileSync(COMPILED)
     const isOfProgram = bytes.toString('latin1', bytes.length - mark.length) === mark
-    return isOfProgram ? bytes.subarray(0, -mark.length) : undefined
+    if (!isOfProgram) return undefined
+    const cache = bytes.subarray(0, -mark.length - CRC_BYTES)
+    return crc32(cache) === bytes.readUInt32BE(cache.length) ? cache : undefined
   } catch {
     return undefined
   }

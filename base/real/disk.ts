@@ -9,7 +9,7 @@ import { constants } from 'node:os'
 import { dirname } from 'node:path'
 import { assert } from '../assert.ts'
 import type { Disk, DiskEntry, DiskFile, DiskLock, DiskSpace, RemovalOptions } from '../disk.ts'
-import { type StorageCode, StorageError } from '../errors.ts'
+import { isError, type StorageCode, StorageError } from '../errors.ts'
 import { BoundedQueue } from '../queue.ts'
 import { lockFile } from './lock.ts'
 
@@ -350,5 +350,5 @@ export function asStorageError(error: unknown, path: string, action: string): un
 }
 
 function isErrno(error: unknown): error is NodeJS.ErrnoException {
-  return error instanceof Error && 'syscall' in error
+  return isError(error) && 'syscall' in error
 }

@@ -9,7 +9,7 @@ import { dirname } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Level } from 'level'
 import { crc32c } from '../crc32c.ts'
-import { CorruptionError, type StorageCode, StorageError } from '../errors.ts'
+import { CorruptionError, isError, type StorageCode, StorageError } from '../errors.ts'
 import type { Kv, KvRange, KvStores, KvWrite } from '../kv.ts'
 import { corruptionIn } from './level-files.ts'
 
@@ -214,7 +214,7 @@ function asBuffer(bytes: Uint8Array): Buffer {
 
 /** Converts an error from level, based on its code or that of its cause. */
 function translated(error: unknown, directory: string, action: string): unknown {
-  if (!(error instanceof Error)) return error
+  if (!isError(error)) return error
   const { cause } = error
   const found = `${codeOf(error)} ${codeOf(cause)}`
   if (found.includes('LEVEL_CORRUPTION')) {
@@ -223,7 +223,7 @@ function translated(error: unknown, directory: string, action: string): unknown 
     })
   }
   // These messages mean that the store's files refer to other files that do not exist.
-  const isUnreadable = cause instanceof Error && UNREADABLE.test(cause.message)
+  const isUnreadable = isError(cause) && UNREADABLE.test(cause.message)
   if (action === 'open' && isUnreadable) {
     return new CorruptionError(directory, 'LevelDB cannot read the store', { cause: error })
   }
@@ -256,5 +256,5 @@ function storageCode(text: string): StorageCode {
 }
 
 function codeOf(error: unknown): string {
-  return error instanceof Error && 'code' in error ? String(error.code) : ''
+  return isError(error) && 'code' in error ? String(error.code) : ''
 }

@@ -6,10 +6,12 @@
  * See LevelDB's doc/log_format.md, doc/table_format.md and db/version_edit.cc for the formats. Only
  * uncompressed stores can be verified, because the index of each table must be read.
  */
+
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { forEachConcurrently } from '../concurrency.ts'
 import { crc32c } from '../crc32c.ts'
+import { isError } from '../errors.ts'
 
 const LOG_BLOCK_BYTES = 32_768
 const LOG_HEADER_BYTES = 7
@@ -45,8 +47,9 @@ export async function corruptionIn(directory: string): Promise<string | undefine
     return undefined
   } catch (error) {
     // A corrupt length can point anywhere, so a RangeError also means corruption.
-    if (error instanceof Corruption || error instanceof RangeError) return error.message
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return error.message
+    if (error instanceof Corruption || (isError(error) && error.name === 'RangeError'))
+      return error.message
+    if (isError(error) && 'code' in error && error.code === 'ENOENT') return error.message
     throw error
   }
 }

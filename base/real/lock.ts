@@ -13,6 +13,7 @@
  * A full disk has no block for the file's content. The lock is then a symbolic link whose target
  * names the holder, because file systems store a short target in the inode itself.
  */
+
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import {
@@ -26,6 +27,7 @@ import {
 } from 'node:fs'
 import { constants } from 'node:os'
 import type { DiskLock } from '../disk.ts'
+import { isError } from '../errors.ts'
 
 const CORRUPT = 'damaged'
 /** The timeout for external programs that report on a process. */
@@ -111,7 +113,7 @@ function readTarget(path: string): Holder | typeof CORRUPT | undefined {
 
 function isDiskFull(error: unknown): boolean {
   if (hasCode(error, 'ENOSPC') || hasCode(error, 'EDQUOT')) return true
-  return error instanceof Error && 'errno' in error && error.errno === -constants.errno.EDQUOT
+  return isError(error) && 'errno' in error && error.errno === -constants.errno.EDQUOT
 }
 
 function link(create: () => void): boolean {
@@ -237,5 +239,5 @@ function bootId(): string {
 }
 
 function hasCode(error: unknown, code: string): boolean {
-  return error instanceof Error && 'code' in error && error.code === code
+  return isError(error) && 'code' in error && error.code === code
 }

@@ -1,7 +1,9 @@
 /** `Network` over TCP. Every socket has an error listener from the start, to prevent crashes. */
+
 import net from 'node:net'
 import { hostPort, listenError } from '../address.ts'
 import { assert } from '../assert.ts'
+import { isError } from '../errors.ts'
 import type { Connection, ConnectionHandler, Listener, ListenOptions, Network } from '../network.ts'
 import { realNames } from './names.ts'
 import { type OnBytes, onReadInto, type ReceiveMode, receiveFrom } from './receive.ts'
@@ -200,7 +202,8 @@ export const realNetwork: Network = new RealNetwork()
 
 /** Describes a connect error. If several addresses were tried, uses the first failure. */
 function reasonOf(error: Error): string {
-  const first: unknown = error instanceof AggregateError ? error.errors[0] : error
-  if (!(first instanceof Error)) return String(first)
+  const first: unknown =
+    error.name === 'AggregateError' ? (error as AggregateError).errors[0] : error
+  if (!isError(first)) return String(first)
   return 'code' in first ? String(first.code) : first.message
 }

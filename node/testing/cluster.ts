@@ -70,6 +70,10 @@ function checkOptions(options: TestClusterOptions): void {
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX) {
     throw new UserError(`startCluster takes one to ${NODES_MAX} nodes, not ${String(nodes)}`)
   }
+  const { directory } = options
+  if (directory !== undefined && (typeof directory !== 'string' || directory === '')) {
+    throw new UserError(`the directory of startCluster must be a path, not '${String(directory)}'`)
+  }
 }
 
 function isNew(directory: string | undefined): boolean {

@@ -21,6 +21,7 @@ import { publint } from 'publint'
 import { formatMessage } from 'publint/utils'
 import { modulesOf } from '../release/program.ts'
 import { type Report, Skip } from './report.ts'
+import { checkTestRunners } from './test-runners.ts'
 import { freeDevPort } from './tools.ts'
 
 const run = promisify(execFile)
@@ -60,6 +61,8 @@ export async function checkPackage(report: Report): Promise<void> {
     )
     if (!isInstalled) return
     await report.check('package: publint', () => lint(folder))
+    const tarball = join(folder, readdirSync(folder).find((name) => name.endsWith('.tgz'))!)
+    await checkTestRunners(report, join(folder, 'runners'), [...INSTALL_FLAGS, tarball])
     await report.check('package: installed from a repository', () => installFromGit(folder))
     for (const major of MAJORS) {
       await report.check(`package: odradek dev and odradek/testing on Node ${major}`, async () => {
@@ -165,7 +168,7 @@ async function importTesting(node: string, folder: string): Promise<void> {
 
 /** Starts three nodes, produces and consumes a record, and stops them. Reports the startup time. */
 async function dev(node: string, folder: string, port: number): Promise<string> {
-  const program = join(folder, 'node_modules/odradek/dist/node/odradek.cjs')
+  const program = join(folder, 'node_modules/odradek/cli/bin.cjs')
   const args = [program, 'dev', '--ephemeral', '--port', String(port)]
   const child = spawn(node, args, { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] })
   const gone = new Promise<number | null>((resolve) => child.once('exit', resolve))

@@ -8,9 +8,10 @@ import { isUpToDate } from './up-to-date.ts'
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 
 if (!isUpToDate(ROOT)) {
-  const { writeProgram, writeStreams } = await import('./program.ts')
+  const { writeProgram, writeStreams, writeTesting } = await import('./program.ts')
   await writeStreams(ROOT)
+  await writeTesting(ROOT)
   await writeProgram(ROOT) // must be last: its mtime marks the build as up to date
 }
-// npm sets the mode only when it links the command, not when `dist` is rebuilt.
+// Container images, and links that npm made for earlier versions, run this file directly.
 chmodSync(join(ROOT, 'dist/node/odradek.cjs'), 0o755)

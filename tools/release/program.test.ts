@@ -6,6 +6,7 @@ import {
   copyFileSync,
   mkdirSync,
   mkdtempSync,
+  readFileSync,
   rmSync,
   utimesSync,
   writeFileSync,
@@ -82,6 +83,26 @@ describe('tools/release/program', () => {
     assert.equal(output(), 'rejected: undefined, two')
   })
 
+  it('ignores a corrupt code cache', () => {
+    writeCompiled(folder, codeThatPrints('intact'))
+    const compiled = join(folder, 'program.v8')
+    const bytes = readFileSync(compiled)
+    bytes.write('broken', bytes.indexOf('intact'))
+    writeFileSync(compiled, bytes)
+    assert.equal(output(), 'rejected: undefined, intact')
+  })
+
+  it('has a bin entry that says what to do before the first build', () => {
+    const { bin } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+    const command = join(root, bin.odradek)
+    rmSync(join(root, 'dist'), { recursive: true })
+    mkdirSync(dirname(command), { recursive: true })
+    copyFileSync(join(ROOT, bin.odradek), command)
+    const { status, stderr } = spawnSync(process.execPath, [command], { encoding: 'utf8' })
+    assert.equal(status, 1)
+    assert.match(stderr, /npm run build/)
+  })
+
   it('is not used if the compiler has run since it was built', () => {
     assert.equal(output(), 'modules')
     writeCompiled(folder, codeThatPrints('one'))
@@ -128,7 +149,7 @@ describe('tools/release/program', () => {
   })
 
   it('can be run by its name, as npx does', () => {
-    const { status, error } = spawnSync(join(ROOT, 'dist/node/odradek.cjs'), ['--version'])
+    const { status, error } = spawnSync(join(ROOT, 'cli/bin.cjs'), ['--version'])
     assert.deepEqual({ status, error }, { status: 0, error: undefined })
   })
 

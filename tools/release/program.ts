@@ -7,16 +7,18 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { Script } from 'node:vm'
+import { crc32 } from 'node:zlib'
 import { build } from 'esbuild'
 
 const NATIVE = ['@node-rs/crc32', 'level', 'lz4-napi', 'snappy']
+const ESM_ONLY = ['jose']
 const PACKAGE = /^node_modules\/(@[^/]+\/)?[^/]+/
 const LICENCE = /^(licen[cs]e|notice)/i
 const RULE = `\n${'-'.repeat(80)}\n\n`
 
+const MODULE_URL = `const moduleUrl = require('node:url').pathToFileURL(__filename).href;`
 /** The wrapper function that `node/odradek.cts` calls with `require` and the bundle's path. */
-const HEAD = `(function (require, __filename) {
-const moduleUrl = require('node:url').pathToFileURL(__filename).href;`
+const HEAD = `(function (require, __filename) {\n${MODULE_URL}`
 
 /** Writes the bundle to `dist/node` under `root`. The compiler must have run first. */
 export async function writeProgram(root: string): Promise<void> {
@@ -74,6 +76,38 @@ export async function writeStreams(root: string): Promise<void> {
   })
 }
 
+/**
+ * Bundles `odradek/testing` as CommonJS, for Jest, whose default setup cannot load ES modules.
+ * npm packages stay external, except for those that exist only as ES modules.
+ */
+export async function writeTesting(root: string): Promise<void> {
+  const { dependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  await build({
+    entryPoints: ['dist/node/testing/cluster.js'],
+    absWorkingDir: root,
+    outfile: 'dist/node/testing.cjs', // next to the program, so that relative paths are the same
+    bundle: true,
+    platform: 'node',
+    format: 'cjs',
+    target: 'node20',
+    external: [...NATIVE, ...Object.keys(dependencies).filter((name) => !ESM_ONLY.includes(name))],
+    define: { 'import.meta.url': 'moduleUrl' },
+    supported: { 'dynamic-import': false },
+    legalComments: 'none',
+    minifyWhitespace: true,
+    lineLimit: 200,
+    banner: { js: `'use strict';\n${MODULE_URL}` },
+    logLevel: 'warning',
+  })
+  const source = `'./testing/cluster.js' with { 'resolution-mode': 'import' }`
+  const types = [
+    `import type * as testing from ${source}`,
+    `export type * from ${source}`,
+    'export declare const startCluster: typeof testing.startCluster',
+  ]
+  writeFileSync(join(root, 'dist/node/testing.d.cts'), `${types.join('\n')}\n`)
+}
+
 /** Returns the entries and all compiled modules that they load, as paths relative to `root`. */
 export async function modulesOf(root: string, entries: readonly string[]): Promise<Set<string>> {
   const { metafile } = await build({
@@ -96,7 +130,10 @@ export function writeCompiled(folder: string, code: string): void {
   const sum = createHash('sha256').update(code).digest('hex')
   const program = `${inAscii(code)}//${sum}`
   const mark = `${sum} ${process.version} ${process.platform} ${process.arch}`
-  writeFileSync(join(folder, 'program.v8'), Buffer.concat([compiled(program), Buffer.from(mark)]))
+  const cache = compiled(program)
+  const crc = Buffer.alloc(4)
+  crc.writeUInt32BE(crc32(cache))
+  writeFileSync(join(folder, 'program.v8'), Buffer.concat([cache, crc, Buffer.from(mark)]))
   writeFileSync(join(folder, 'program.cjs'), program)
 }
 
