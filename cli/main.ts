@@ -5,15 +5,12 @@ import { UserError } from '../base/errors.ts'
 import { KafkaError } from '../kafka/client/cluster.ts'
 import { ClientError } from '../kafka/client/connection.ts'
 import { exitCodeOf } from './client/session.ts'
+import { guardOutput } from './output.ts'
 import { makeProgram } from './program.ts'
 
 const LINGER_MS = 500
 
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  // The reader has closed the pipe, as `| head` does, so exit quietly.
-  if (error.code === 'EPIPE') process.exit(0)
-  throw error
-})
+guardOutput()
 
 makeProgram(process.argv[2])
   .then((program) => program.parseAsync())

@@ -2,6 +2,7 @@
  * Command output. Data goes to standard output and everything else to standard error. Color is used
  * only on terminals, and a closed pipe (`| head`) ends the program quietly.
  */
+import { fstatSync, writeFileSync } from 'node:fs'
 import colors from 'picocolors'
 import { UserError } from '../base/errors.ts'
 
@@ -25,6 +26,48 @@ export interface Column<T> {
 export function print(line: string): void {
   process.stdout.write(`${line}\n`)
 }
+
+/** Whether the command uses `writeData`, and so handles a failed write itself. */
+let isWriteAwaited = false
+
+/** Makes sure that a failure to write standard output is never taken for success. */
+export function guardOutput(): void {
+  if (fstatSync(1).isFile()) {
+    // Node ignores a short write to a file, which is how a disk that fills up first shows.
+    process.stdout._write = (chunk: Buffer, _encoding, done) => {
+      try {
+        writeFileSync(1, chunk)
+      } catch (error) {
+        return done(error as Error)
+      }
+      done()
+    }
+  }
+  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+    if (isWriteAwaited) return
+    // The reader has closed the pipe, as `| head` does, so exit quietly.
+    if (error.code === 'EPIPE') process.exit(0)
+    printStatus(`odradek: ${outputError(error).message}`)
+    process.exit(1)
+  })
+}
+
+/**
+ * Resolves to true once the operating system has accepted all of `data`, or to false if the reader
+ * has closed the pipe. Rejects with UserError on any other failure.
+ */
+export function writeData(data: Buffer): Promise<boolean> {
+  isWriteAwaited = true
+  return new Promise((resolve, reject) => {
+    process.stdout.write(data, (error?: NodeJS.ErrnoException | null) => {
+      if (error == null || error.code === 'EPIPE') resolve(error == null)
+      else reject(outputError(error))
+    })
+  })
+}
+
+const outputError = (cause: Error): UserError =>
+  new UserError(`cannot write to standard output: ${cause.message}`, 1, { cause })
 
 export function printStatus(line: string): void {
   process.stderr.write(`${line}\n`)

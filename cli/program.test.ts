@@ -4,7 +4,8 @@ import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
 import { UserError } from '../base/errors.ts'
 import { ClientError } from '../kafka/client/connection.ts'
-import { addressesOf, EXIT, withCluster } from './client/session.ts'
+import { addressesOf, DEFAULT_BOOTSTRAP, EXIT, withCluster } from './client/session.ts'
+import { planNodes } from './dev/dev-node.ts'
 import { makeProgram } from './program.ts'
 
 const MAIN = fileURLToPath(new URL('main.js', import.meta.url))
@@ -66,16 +67,34 @@ describe('cli/program', () => {
     const options = { output: 'text', timeout: '1000' }
     const nobody = () => Promise.reject(new ClientError('unreachable', 'no broker is reachable'))
     const asked = (bootstrap: string) => withCluster({ ...options, bootstrap }, nobody)
-    await assert.rejects(asked('127.0.0.1:9092'), /start a cluster with `odradek dev`/)
+    await assert.rejects(asked(DEFAULT_BOOTSTRAP), /start a cluster with `odradek dev`/)
     await assert.rejects(asked('127.0.0.1:9093'), { message: 'no broker is reachable' })
     const away = () => Promise.reject(new ClientError('unreachable', 'no connection to a:9092'))
     const leaderIsAway = withCluster({ ...options, bootstrap: '127.0.0.1:9092' }, away)
     await assert.rejects(leaderIsAway, /no connection to a:9092: a node of the cluster may be down/)
   })
 
+  it('rejects an option that is empty, repeated or lacks its value', async () => {
+    for (const words of [
+      ['consume', 't', '-g', ''],
+      ['consume', 't', '-p', '0', '-p', '1'],
+      ['consume', 't', '-g', '--from-beginning'],
+      ['topic', 'create', 't', '-r', '1', '-r', '3'],
+    ]) {
+      const program = await makeProgram(words[0])
+      program.hook('preAction', () => assert.fail(`accepted: ${words.join(' ')}`))
+      await assert.rejects(program.parseAsync(words, { from: 'user' }), { exitCode: EXIT.usage })
+    }
+  })
+
+  it('defaults to every node of `odradek dev`', () => {
+    const nodes = planNodes('', 3, 9092).map(({ kafka }) => kafka)
+    assert.deepEqual(addressesOf(DEFAULT_BOOTSTRAP), nodes)
+  })
+
   it('parses host names and IPv6 addresses with their ports', () => {
     assert.deepEqual(addressesOf('a:1, [::1]:9092'), ['a:1', '[::1]:9092'])
-    for (const odd of ['', 'a', 'a:', ':1', '::1', 'a:1,', 'http://a:1/']) {
+    for (const odd of ['', 'a', 'a:', ':1', '::1', 'a:1,', 'http://a:1/', 'a:0', 'a:65536']) {
       assert.throws(() => addressesOf(odd), UserError, odd)
     }
   })

@@ -2,6 +2,7 @@
 import { Command } from 'commander'
 import { VERSION } from '../node/version.ts'
 import { EXIT } from './client/session.ts'
+import { addOptionChecks } from './option-checks.ts'
 
 /** The commands by name. They are loaded lazily, because each needs different modules. */
 const COMMANDS: Readonly<Record<string, () => Promise<(program: Command) => void>>> = {
@@ -52,5 +53,6 @@ export async function makeProgram(name = ''): Promise<Command> {
     })
   const named = Object.hasOwn(COMMANDS, name) ? [COMMANDS[name]!] : Object.values(COMMANDS)
   for (const load of named) (await load())(program)
+  addOptionChecks(program)
   return program
 }

@@ -27,7 +27,12 @@ export const EXIT = {
   interrupted: 130,
 } as const
 
-const DEFAULT_BOOTSTRAP = '127.0.0.1:9092'
+/** The three nodes of `odradek dev`, so that commands keep working while one of them is down. */
+export const DEFAULT_BOOTSTRAP = '127.0.0.1:9092,127.0.0.1:9192,127.0.0.1:9292'
+const PORT_MAX = 65_535
+const INT32_MAX = 0x7fff_ffff
+/** About 12 days. Some waits last twice the timeout, and timers overflow at 2^31 ms. */
+const TIMEOUT_MS_MAX = 1_000_000_000
 const ADDRESS = /^(\[[0-9a-fA-F:]+\]|[^\s:]+):\d{1,5}$/
 const NOT_FOUND_ERRORS: ReadonlySet<number> = new Set([3, 69, 91, 100])
 const DENIED_ERRORS: ReadonlySet<number> = new Set([29, 30, 31, 53, 58])
@@ -38,16 +43,17 @@ export const commandConfigOption = () =>
     'Properties file with Kafka client settings for TLS and SASL',
   ).env('ODRADEK_COMMAND_CONFIG')
 
+export const bootstrapOption = () =>
+  new Option(
+    '-b, --bootstrap <addresses>',
+    'Bootstrap brokers, as a comma-separated list of HOST:PORT',
+  )
+    .env('ODRADEK_BOOTSTRAP')
+    .default(DEFAULT_BOOTSTRAP)
+
 export function withSharedOptions(command: Command): Command {
   return command
-    .addOption(
-      new Option(
-        '-b, --bootstrap <addresses>',
-        'Bootstrap brokers, as a comma-separated list of HOST:PORT',
-      )
-        .env('ODRADEK_BOOTSTRAP')
-        .default(DEFAULT_BOOTSTRAP),
-    )
+    .addOption(bootstrapOption())
     .addOption(commandConfigOption())
     .option('-o, --output <format>', 'Output format: text, wide, json, yaml or ndjson', 'text')
     .option('--timeout <ms>', 'Request timeout in milliseconds', '15000')
@@ -74,7 +80,7 @@ export async function withAnyCluster(options: SharedOptions, work: Work): Promis
       login,
       bootstrap: addressesOf(options.bootstrap),
       clientId: 'odradek-cli',
-      timeoutMs: wholeNumber(options.timeout, '--timeout'),
+      timeoutMs: timeoutOf(options.timeout),
     },
   )
   try {
@@ -87,10 +93,15 @@ export async function withAnyCluster(options: SharedOptions, work: Work): Promis
 /** Parses a comma-separated list of broker addresses. Throws UserError. */
 export function addressesOf(bootstrap: string): string[] {
   const addresses = bootstrap.split(',').map((address) => address.trim())
-  const odd = addresses.find((address) => !ADDRESS.test(address))
+  const odd = addresses.find((address) => !isAddress(address))
   if (odd === undefined) return addresses
   const message = `--bootstrap must be a comma-separated list of HOST:PORT, not '${odd}'`
   throw new UserError(message, EXIT.usage)
+}
+
+function isAddress(text: string): boolean {
+  const port = Number(text.slice(text.lastIndexOf(':') + 1))
+  return ADDRESS.test(text) && port >= 1 && port <= PORT_MAX
 }
 
 /** Adds advice to an error: the cluster may not exist yet, or one of its nodes may be down. */
@@ -145,6 +156,22 @@ export function wholeNumber(text: string, name: string): number {
   }
   return value
 }
+
+/** Parses an integer from `least` to `most`. Throws UserError. */
+export function numberIn(text: string, name: string, least: number, most: number): number {
+  const value = text.trim() === '' ? Number.NaN : Number(text)
+  if (Number.isInteger(value) && value >= least && value <= most) return value
+  const message = `${name} must be an integer from ${least} to ${most}, not '${text}'`
+  throw new UserError(message, EXIT.usage)
+}
+
+/** Parses a partition, a node ID or another number that has 32 bits in the Kafka protocol. */
+export function int32(text: string, name: string): number {
+  wholeNumber(text, name)
+  return numberIn(text, name, 0, INT32_MAX)
+}
+
+export const timeoutOf = (text: string): number => numberIn(text, '--timeout', 1, TIMEOUT_MS_MAX)
 
 export function exitCodeOf(error: unknown): number {
   if (error instanceof UserError) return error.exitCode

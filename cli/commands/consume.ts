@@ -1,17 +1,19 @@
 /** odradek consume TOPIC: prints records as lines of text or as JSON. */
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import type { Cluster } from '../../kafka/client/cluster.ts'
 import { type ConsumedRecord, Consumer, type ReadPosition } from '../../kafka/client/consumer.ts'
 import { GroupMember } from '../../kafka/client/group-member.ts'
 import {
   EXIT,
+  int32,
   type SharedOptions,
   wholeNumber,
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
-import { type Format, print } from '../output.ts'
+import { type Format, printStatus, writeData, yamlOf } from '../output.ts'
+import { jsonOf } from '../records/json-record.ts'
 
 interface ConsumeOptions extends SharedOptions {
   readonly group?: string
@@ -22,7 +24,14 @@ interface ConsumeOptions extends SharedOptions {
   readonly offset?: string
   readonly keys?: boolean
   readonly rack?: string
+  readonly raw?: boolean
+  readonly base64?: boolean
+  readonly nullMarker?: string
+  readonly isolationLevel: string
 }
+
+const TAB = Buffer.from('\t')
+const NEWLINE = Buffer.from('\n')
 
 export function addConsumeCommand(program: Command): void {
   withSharedOptions(
@@ -35,8 +44,27 @@ export function addConsumeCommand(program: Command): void {
     )
     .option('-n, --count <n>', 'Exit after this many records')
     .option('-e, --exit', 'Exit after reading up to the current end of each partition')
-    .option('-p, --partition <n>', 'Read only this partition (ignored with --group)')
-    .option('--offset <n>', 'Start at this offset (requires --partition)')
+    .addOption(new Option('-p, --partition <n>', 'Read only this partition').conflicts('group'))
+    .addOption(
+      new Option('--offset <n>', 'Start at this offset (requires --partition)').conflicts([
+        'group',
+        'fromBeginning',
+      ]),
+    )
+    .addOption(
+      new Option('--isolation-level <level>', 'read_committed omits aborted and open transactions')
+        .choices(['read_uncommitted', 'read_committed'])
+        .default('read_uncommitted'),
+    )
+    .option('--base64', 'Print keys and values in base64')
+    .option('--null-marker <text>', 'Print this text for a null key or value (default: nothing)')
+    .addOption(
+      new Option('--raw', 'Print only the values, without a newline after each').conflicts([
+        'keys',
+        'base64',
+        'nullMarker',
+      ]),
+    )
     .option('-k, --keys', 'Print each key before its value, separated by a tab')
     .option(
       '--rack <name>',
@@ -53,7 +81,11 @@ async function consume(
   options: ConsumeOptions,
   format: Format,
 ): Promise<void> {
+  if (options.raw === true && format !== 'text') {
+    throw new UserError(`--raw cannot be used with -o ${format}`, EXIT.usage)
+  }
   const consumer = new Consumer(cluster, {
+    isolation: options.isolationLevel === 'read_committed' ? 'committed' : 'uncommitted',
     startAt: options.fromBeginning === true ? 'earliest' : 'latest',
     ...(options.rack === undefined ? {} : { rack: options.rack }),
   })
@@ -77,13 +109,19 @@ async function consume(
   }
   try {
     if (member === undefined) await begin(await partitionsOf(cluster, topic, options))
+    else await cluster.refresh(topic) // a group would wait silently for a misspelled topic
     while (!isInterrupted && count < countMax) {
       if (member?.mustRejoin === true) await begin(await member.join())
       const records = await consumer.poll()
       const printed = records.slice(0, countMax - count)
-      for (const record of printed) printRecord(record, options, format)
+      const data = Buffer.concat(printed.flatMap((record) => partsOf(record, options, format)))
+      // Offsets are committed only for records that were written.
+      if (data.length > 0 && !(await writeData(data))) break
       count += printed.length
-      await member?.commit(positionsBefore(records.slice(printed.length), consumer.positions()))
+      const positions = positionsBefore(records.slice(printed.length), consumer.positions())
+      if ((await member?.commit(positions)) === false && printed.length > 0) {
+        printStatus('the group rebalanced before a commit, so some records may be printed again')
+      }
       if (options.exit === true && isAtEnd(consumer.positions(), ends)) break
     }
   } finally {
@@ -126,35 +164,35 @@ async function partitionsOf(cluster: Cluster, topic: string, options: ConsumeOpt
     throw new UserError('--offset requires --partition', EXIT.usage)
   }
   const count = (await cluster.leaders(topic)).length
-  if (options.partition !== undefined) {
-    const offset =
-      options.offset === undefined ? undefined : wholeNumber(options.offset, '--offset')
-    return [{ topic, partition: wholeNumber(options.partition, '--partition'), offset }]
+  if (options.partition === undefined) {
+    return Array.from({ length: count }, (_, partition) => ({ topic, partition }))
   }
-  return Array.from({ length: count }, (_, partition) => ({ topic, partition }))
+  const partition = int32(options.partition, '--partition')
+  if (options.offset === undefined) return [{ topic, partition }]
+  const offset = wholeNumber(options.offset, '--offset')
+  // The consumer would silently skip to the end from an offset that is out of range.
+  const lookup = new Consumer(cluster, { startAt: 'latest' })
+  const start = await lookup.offset(topic, partition, 'earliest')
+  const end = await lookup.offset(topic, partition, 'latest')
+  if (offset >= start && offset <= end) return [{ topic, partition, offset }]
+  const message = `--offset must be from ${start} to ${end} in this partition, not ${offset}`
+  throw new UserError(message, EXIT.notFound)
 }
 
-function printRecord(record: ConsumedRecord, options: ConsumeOptions, format: Format): void {
-  const value = record.value?.toString() ?? null
-  const key = record.key?.toString() ?? null
-  if (format === 'text') {
-    print(options.keys === true ? `${key ?? ''}\t${value ?? ''}` : (value ?? ''))
-    return
+/** Returns the bytes to print for a record. Keys and values never pass through a text decoder. */
+function partsOf(record: ConsumedRecord, options: ConsumeOptions, format: Format): Buffer[] {
+  const isBase64 = options.base64 === true
+  if (format !== 'text' && format !== 'wide') {
+    const json = jsonOf(record, isBase64)
+    const text = format === 'yaml' ? yamlOf([json], '').join('\n') : JSON.stringify(json)
+    return [Buffer.from(text), NEWLINE]
   }
-  if (format === 'wide') {
-    print(`${record.partition}:${record.offset}\t${key ?? ''}\t${value ?? ''}`)
-    return
+  const shown = (bytes: Buffer | null): Buffer => {
+    if (bytes === null) return Buffer.from(options.nullMarker ?? '')
+    return isBase64 ? Buffer.from(bytes.toString('base64')) : bytes
   }
-  const headers = record.headers.map((header) => [header.key, header.value?.toString() ?? null])
-  print(
-    JSON.stringify({
-      topic: record.topic,
-      partition: record.partition,
-      offset: record.offset,
-      timestamp: record.timestampMs,
-      key,
-      value,
-      headers,
-    }),
-  )
+  if (options.raw === true) return [shown(record.value)]
+  const place = format === 'wide' ? [Buffer.from(`${record.partition}:${record.offset}\t`)] : []
+  const key = format === 'wide' || options.keys === true ? [shown(record.key), TAB] : []
+  return [...place, ...key, shown(record.value), NEWLINE]
 }

@@ -3,6 +3,7 @@
  * configuration files and the tails of log files. Secrets are redacted from all of them, and topic
  * records are never included.
  */
+
 import { closeSync, fstatSync, openSync, readFileSync, readSync, writeFileSync } from 'node:fs'
 import { arch, cpus, freemem, loadavg, release, totalmem, uptime } from 'node:os'
 import { basename } from 'node:path'
@@ -11,6 +12,7 @@ import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { textOfFile } from '../../config/properties.ts'
 import { VERSION } from '../../node/version.ts'
+import { httpUrlOf } from '../client/http-address.ts'
 import { httpHeaders } from '../client/http-auth.ts'
 import { commandConfigOption, EXIT } from '../client/session.ts'
 import { print, printStatus } from '../output.ts'
@@ -66,10 +68,10 @@ export function addDebugCommands(program: Command): void {
 
 async function bundle(options: BundleOptions): Promise<void> {
   const nowMs = Date.now()
-  const addresses = options.http.split(',').map((address) => address.trim())
+  const addresses = options.http.split(',').map(httpUrlOf)
   const nodes = await Promise.all(
     addresses.map(async (address) =>
-      pagesOf(address, await httpHeaders(address, options.commandConfig)),
+      pagesOf(address, await httpHeaders(address.host, options.commandConfig)),
     ),
   )
   const entries = [
@@ -91,7 +93,7 @@ async function bundle(options: BundleOptions): Promise<void> {
     throw new UserError(`${file} ${why}; choose another --file`, EXIT.failure, { cause: error })
   }
   print(file)
-  const silent = addresses.filter((_, at) => nodes[at]!.length === 1)
+  const silent = addresses.filter((_, at) => nodes[at]!.length === 1).map(({ host }) => host)
   if (silent.length > 0) printStatus(`odradek: these nodes did not respond: ${silent.join(', ')}`)
   printStatus(`collected ${entries.length} files; review them before sharing the bundle`)
 }
@@ -111,13 +113,13 @@ function machine(nowMs: number) {
 }
 
 /** Fetches a node's endpoints. If it does not respond, returns one entry with the reason. */
-async function pagesOf(address: string, headers: Record<string, string>): Promise<TarEntry[]> {
-  const folder = `node-${address.replace(/[^\w.-]/g, '_').slice(0, 60)}`
+async function pagesOf(address: URL, headers: Record<string, string>): Promise<TarEntry[]> {
+  const folder = `node-${address.host.replace(/[^\w.-]/g, '_').slice(0, 60)}`
   const entries: TarEntry[] = []
   for (const [path, name] of PAGES) {
     try {
       const signal = AbortSignal.timeout(PAGE_TIMEOUT_MS)
-      const response = await fetch(`http://${address}${path}`, { headers, signal })
+      const response = await fetch(new URL(path, address), { headers, signal })
       entries.push(textEntry(`${folder}/${name}`, withoutSecrets(await response.text())))
     } catch (error) {
       const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error

@@ -3,7 +3,6 @@
  * the counts every second while the user kills nodes.
  */
 import type { Command } from 'commander'
-import { UserError } from '../../base/errors.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { type Cluster, check, KafkaError } from '../../kafka/client/cluster.ts'
@@ -13,7 +12,14 @@ import { GroupMember } from '../../kafka/client/group-member.ts'
 import { Producer } from '../../kafka/client/producer.ts'
 import { TOPIC_ALREADY_EXISTS } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
-import { commandConfigOption, EXIT, wholeNumber, withCluster } from '../client/session.ts'
+import {
+  bootstrapOption,
+  commandConfigOption,
+  EXIT,
+  exitCodeOf,
+  numberIn,
+  withCluster,
+} from '../client/session.ts'
 import { print, printStatus } from '../output.ts'
 import { Tally } from './demo-tally.ts'
 
@@ -28,7 +34,6 @@ interface DemoOptions {
 
 /** The topic that the examples in docs/streams.md read. */
 const TOPIC = 'orders'
-const DEFAULT_BOOTSTRAP = '127.0.0.1:9092,127.0.0.1:9192,127.0.0.1:9292'
 const PARTITIONS = 6
 const CONSUMERS = 3
 const HEADINGS = [
@@ -52,6 +57,15 @@ const HEARTBEAT_MS = 1000
 /** The request timeout, which bounds the delay that a stopped node can cause. */
 const TIMEOUT_MS = '5000'
 const RATE_MAX = 20_000
+const SECONDS_MAX = 1_000_000_000
+/** An order counts as failed after this time, which is longer than a failover takes. */
+const DELIVERY_TIMEOUT_MS = 15_000
+/** How long acknowledgements may be absent before the demo reports it. */
+const STALL_MS = 3000
+/** After Ctrl-C: the time to finish the orders in flight, and the time until the process exits. */
+const FINISH_WITHIN_MS = 1000
+const EXIT_WITHIN_MS = 3000
+const LEAVE_WITHIN_MS = 700
 const USERS = 50
 const AMOUNT_MAX = 100
 /** The header that distinguishes this run's orders from other records in the topic. */
@@ -64,11 +78,7 @@ export function addDemoCommand(program: Command): void {
       'Produce and consume sample orders, counting lost and duplicated records while you ' +
         'kill nodes',
     )
-    .option(
-      '-b, --bootstrap <addresses>',
-      'Bootstrap brokers, as a comma-separated list of HOST:PORT',
-      DEFAULT_BOOTSTRAP,
-    )
+    .addOption(bootstrapOption())
     .addOption(commandConfigOption())
     .option('--rate <n>', 'Orders to produce per second', '500')
     .option('--seconds <n>', 'Stop after this many seconds (default: run until Ctrl-C)')
@@ -81,16 +91,22 @@ export function addDemoCommand(program: Command): void {
 }
 
 async function demo(options: DemoOptions): Promise<void> {
-  const rate = wholeNumber(options.rate, '--rate')
-  if (rate < 10 || rate > RATE_MAX) {
-    throw new UserError(`--rate must be from 10 to ${RATE_MAX}`, EXIT.usage)
-  }
+  const rate = numberIn(options.rate, '--rate', 10, RATE_MAX)
   const seconds =
     options.seconds === undefined
       ? Number.POSITIVE_INFINITY
-      : wholeNumber(options.seconds, '--seconds')
+      : numberIn(options.seconds, '--seconds', 1, SECONDS_MAX)
   const end = new AbortController()
-  const interrupt = () => end.abort()
+  let leftover = ''
+  const interrupt = () => {
+    end.abort()
+    // Requests to nodes that are down must not delay the exit.
+    const exit = () => {
+      printStatus(`odradek: the cluster is not responding${leftover}`)
+      process.exit(EXIT.interrupted)
+    }
+    setTimeout(exit, EXIT_WITHIN_MS).unref()
+  }
   process.once('SIGINT', interrupt)
   process.once('SIGTERM', interrupt)
   const { bootstrap, commandConfig } = options
@@ -100,14 +116,26 @@ async function demo(options: DemoOptions): Promise<void> {
     const { topic } = options
     const run = new Demo(cluster, { rate, seconds, signal: end.signal, ...(topic && { topic }) })
     const { lost, duplicated, lag } = await run.run(shared)
-    if (options.keep !== true) await run.remove()
-    if (lost + duplicated + lag > 0) {
-      throw new UserError(
-        `${lost} orders were lost, ${duplicated} were duplicated, ` +
-          `and ${lag - lost} were not consumed in time`,
-        EXIT.unhealthy,
+    const { unacknowledged } = run
+    const isKept = options.keep === true || !run.isOwn
+    // After Ctrl-C, the consumers do not get the time to catch up.
+    const late = end.signal.aborted ? 0 : lag - lost
+    const isHealthy = lost + duplicated + late + unacknowledged === 0
+    if (!isHealthy) {
+      printStatus(
+        `${unacknowledged} orders were not acknowledged; of the others, ${lost} were lost, ` +
+          `${duplicated} were duplicated, and ${lag - lost} were not consumed in time`,
       )
+      process.exitCode = EXIT.unhealthy
     }
+    if (isKept) return
+    leftover = `; remove the demo's topic later with \`odradek topic delete ${run.topic}\``
+    await run.remove().catch((error: unknown) => {
+      if (!isExpected(error)) throw error
+      printStatus(`odradek: ${(error as Error).message}${leftover}`)
+      process.exitCode ??= exitCodeOf(error)
+    })
+    leftover = ''
   })
 }
 
@@ -131,17 +159,30 @@ export class Demo {
   readonly #cluster: Cluster
   readonly #run: DemoRun
   readonly #startedMs: number
+  /** The clients of the consumers. */
+  readonly #clients = new Set<Cluster>()
   #failed = 0
   #order = 0
   #sends = 0
   #isDone = false
   #nodes = 0
+  #lastAckMs = 0
+  #isStalled = false
 
   constructor(cluster: Cluster, run: DemoRun) {
     this.#cluster = cluster
     this.#run = run
     this.#startedMs = cluster.clock.monotonicMs()
     this.#name = `demo-orders-${cluster.clock.nowMs().toString(36)}`
+  }
+
+  get isOwn(): boolean {
+    return this.#isOwn
+  }
+
+  /** The number of orders that have failed or are still waiting for an acknowledgement. */
+  get unacknowledged(): number {
+    return this.#order - this.tally.acked
   }
 
   /** Runs until the time is up and everything has been consumed, then returns the totals. */
@@ -156,9 +197,14 @@ export class Demo {
     )
     const shown = this.#show()
     await this.#produce()
-    await this.#until(() => this.#sends === 0 && this.tally.lag === 0, READ_WITHIN_MS)
+    const { signal } = this.#run
+    const isFinished = () => this.#sends === 0 && this.tally.lag === 0
+    await this.#until(() => isFinished() || signal.aborted, READ_WITHIN_MS)
+    await this.#until(isFinished, FINISH_WITHIN_MS)
     this.#isDone = true
-    await Promise.all([...readers, shown])
+    // A consumer that is waiting for a node that is down is not awaited.
+    await Promise.race([Promise.all([...readers, shown]), this.#cluster.pause(LEAVE_WITHIN_MS)])
+    for (const client of this.#clients) void client.close()
     this.#print()
     const { lost, duplicated, lag } = this.tally
     return { lost, duplicated, lag }
@@ -203,7 +249,8 @@ export class Demo {
   }
 
   async #produce(): Promise<void> {
-    const producer = new Producer(this.#cluster)
+    const producer = new Producer(this.#cluster, { deliveryTimeoutMs: DELIVERY_TIMEOUT_MS })
+    this.#lastAckMs = this.#elapsedMs()
     while (!this.#isOver()) {
       const due = Math.floor((this.#elapsedMs() / 1000) * this.#run.rate)
       const count = Math.min(due - this.#order, this.#run.rate)
@@ -225,6 +272,7 @@ export class Demo {
       })
       const places = await producer.send(this.topic, records)
       for (const [at, place] of places.entries()) this.tally.ack(orders[at]!, place)
+      this.#lastAckMs = this.#elapsedMs()
     } catch (error) {
       if (!isExpected(error)) throw error
       this.#failed += count
@@ -234,6 +282,7 @@ export class Demo {
   }
 
   async #consume(cluster: Cluster): Promise<void> {
+    this.#clients.add(cluster)
     const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: PAUSE_MS })
     const member = new GroupMember(cluster, {
       group: this.#name,
@@ -268,8 +317,22 @@ export class Demo {
     for (let second = 1; !this.#isDone; second++) {
       await this.#until(() => this.#isDone || this.#elapsedMs() >= second * 1000, 1000)
       void this.#countNodes()
-      if (!this.#isDone) this.#print()
+      if (this.#isDone) return
+      this.#print()
+      this.#reportStall()
     }
+  }
+
+  #reportStall(): void {
+    const isStalled = this.#elapsedMs() - this.#lastAckMs >= STALL_MS
+    if (isStalled === this.#isStalled || this.#isOver()) return
+    this.#isStalled = isStalled
+    if (isStalled) {
+      printStatus(
+        `no order has been acknowledged for ${STALL_MS / 1000} s; orders fail after ` +
+          `${DELIVERY_TIMEOUT_MS / 1000} s, and \`odradek cluster health\` may show why`,
+      )
+    } else printStatus('orders are acknowledged again')
   }
 
   async #countNodes(): Promise<void> {

@@ -6,8 +6,8 @@ import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { errorName } from '../../wire/errors.ts'
 import {
   EXIT,
+  int32,
   type SharedOptions,
-  wholeNumber,
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
@@ -34,7 +34,7 @@ export function addEmptyCommand(group: Command): void {
     .option('--wait', 'Wait until the node has no replicas left')
     .option('--yes', 'Do not ask for confirmation')
     .action((text: string, options: SharedOptions & { wait?: boolean; yes?: boolean }) =>
-      withCluster(options, (cluster) => empty(cluster, wholeNumber(text, 'the node'), options)),
+      withCluster(options, (cluster) => empty(cluster, int32(text, 'the node'), options)),
     )
 }
 

@@ -9,8 +9,8 @@ import { SAFE_DOWNGRADE, UPGRADE, updateFeatures } from '../../kafka/api/57-upda
 import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import {
   EXIT,
+  numberIn,
   type SharedOptions,
-  wholeNumber,
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
@@ -102,7 +102,7 @@ export async function finalize(
 
 function levelOf(word: string): { feature: string; level: number } {
   const [, feature, level] = UPDATE_OF.exec(word) ?? []
-  if (feature !== undefined) return { feature, level: wholeNumber(level!, feature) }
+  if (feature !== undefined) return { feature, level: numberIn(level!, feature, 0, 0x7fff) }
   const message = `expected FEATURE=LEVEL, such as metadata.version=30, not '${word}'`
   throw new UserError(message, EXIT.usage)
 }

@@ -1,15 +1,17 @@
 /** odradek node status|drain|empty|unregister */
+
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { DRAIN_HEADER, DRAIN_PATH, DRAIN_TOKEN_HEADER } from '../../http/admin.ts'
 import { readDrainToken } from '../../http/drain-token.ts'
 import type { Cluster } from '../../kafka/client/cluster.ts'
+import { httpUrlOf } from '../client/http-address.ts'
 import { httpHeaders } from '../client/http-auth.ts'
 import {
   commandConfigOption,
   EXIT,
   type SharedOptions,
-  wholeNumber,
+  timeoutOf,
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
@@ -76,8 +78,8 @@ interface DrainOptions {
 }
 
 async function drain(options: DrainOptions): Promise<void> {
-  const timeoutMs = wholeNumber(options.timeout, '--timeout')
-  const url = `http://${options.http}${DRAIN_PATH}`
+  const timeoutMs = timeoutOf(options.timeout)
+  const url = new URL(DRAIN_PATH, httpUrlOf(options.http))
   const post = async (credentials: Record<string, string>) => {
     try {
       return await fetch(url, {
@@ -92,10 +94,10 @@ async function drain(options: DrainOptions): Promise<void> {
   }
   let response = await post({})
   if (response.status === 401) {
-    const token = await tokenFor(response, new URL(url))
+    const token = await tokenFor(response, url)
     response = await post(
       token === undefined
-        ? await httpHeaders(options.http, options.commandConfig)
+        ? await httpHeaders(url.host, options.commandConfig)
         : { [DRAIN_TOKEN_HEADER]: token },
     )
   }

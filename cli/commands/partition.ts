@@ -11,8 +11,8 @@ import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { ELECTION_NOT_NEEDED, errorName } from '../../wire/errors.ts'
 import {
   EXIT,
+  int32,
   type SharedOptions,
-  wholeNumber,
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
@@ -84,7 +84,7 @@ interface TopicPartition {
 function parsePartition(text: string): TopicPartition {
   const at = text.lastIndexOf(':')
   if (at < 1) throw new UserError(`expected TOPIC:INDEX, not '${text}'`, EXIT.usage)
-  return { topic: text.slice(0, at), index: wholeNumber(text.slice(at + 1), 'the partition index') }
+  return { topic: text.slice(0, at), index: int32(text.slice(at + 1), 'the partition index') }
 }
 
 async function move(
@@ -99,7 +99,7 @@ async function move(
   const replicas =
     options.cancel === true || nodes === undefined
       ? null
-      : nodes.split(',').map((text) => wholeNumber(text.trim(), 'a node ID'))
+      : nodes.split(',').map((text) => int32(text.trim(), 'a node ID'))
   const controller = await cluster.controller()
   const response = await controller.request(
     alterPartitionReassignments,
@@ -140,7 +140,7 @@ async function follow(
  * other offline node might have all the records and return shortly.
  */
 async function waitingFor(cluster: Cluster, text: string): Promise<TopicPartition[]> {
-  const lost = text.split(',').map((id) => wholeNumber(id.trim(), '--lost'))
+  const lost = text.split(',').map((id) => int32(id.trim(), '--lost'))
   const { brokers, controllerId } = await brokersOf(cluster)
   if (controllerId < 0) {
     throw new UserError(

@@ -1,30 +1,27 @@
-/** odradek produce TOPIC: produces each line of standard input as a record. */
-import { createInterface } from 'node:readline'
-import type { Command } from 'commander'
+/** odradek produce TOPIC: produces a value, a file, or each line of standard input. */
+import { createReadStream, fstatSync } from 'node:fs'
+import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, KafkaError } from '../../kafka/client/cluster.ts'
 import { Producer, type ProducerRecord } from '../../kafka/client/producer.ts'
-import {
-  EXIT,
-  type SharedOptions,
-  wholeNumber,
-  withCluster,
-  withSharedOptions,
-} from '../client/session.ts'
+import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { printStatus } from '../output.ts'
+import { checkCharset, linesOf, RECORD_BYTES_MAX } from '../records/input-lines.ts'
+import { LineParser, type RecordOptions } from '../records/line-parser.ts'
+import { type Line, LineSender } from '../records/line-sender.ts'
 
-interface ProduceOptions extends SharedOptions {
-  readonly key?: string
-  readonly keySeparator?: string
-  readonly partition?: string
-  readonly header?: string[]
-  readonly compression: string
+interface ProduceOptions extends SharedOptions, RecordOptions {
+  readonly compression: (typeof CODECS)[number]
+  readonly file?: string
+  readonly tombstone?: boolean
 }
 
-/** Backpressure: input is paused when this many lines are queued behind a request in flight. */
-const WAITING_RECORDS_MAX = 500
-/** How long to wait for an acknowledgement before printing a notice. */
-const SILENCE_MS = 3000
+const PROGRESS_MS = 3000
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
+/** The options that say how to read lines. */
+const OF_LINES = ['keySeparator', 'input', 'charset', 'nullMarker', 'repartition']
+/** A word that is meant as a header, unlike `hello` or `{"url":"/?a=b"}`. */
+const HEADER = /^[^\s"'{[<=]*=/
 
 export function addProduceCommand(program: Command): void {
   withSharedOptions(
@@ -39,92 +36,210 @@ export function addProduceCommand(program: Command): void {
     )
     .option('-p, --partition <n>', 'Produce to this partition')
     .option('-H, --header <name=value...>', 'Headers to add to every record')
-    .option('-z, --compression <codec>', `Compression codec: ${CODECS.join(', ')}`, 'none')
-    .action((topic: string, value: string | undefined, options: ProduceOptions) =>
-      withCluster(options, async (cluster) => {
-        const compression = CODECS.find((codec) => codec === options.compression)
-        if (compression === undefined) {
-          throw new UserError(`--compression must be one of ${CODECS.join(', ')}`, EXIT.usage)
-        }
-        const deliveryTimeoutMs = wholeNumber(options.timeout, '--timeout')
-        const producer = new Producer(cluster, { compression, deliveryTimeoutMs })
-        const send = (records: readonly ProducerRecord[]) => delivered(producer, topic, records)
-        const sent =
-          value === undefined
-            ? await sendLines(send, options)
-            : await send([recordOf(value, options)])
-        printStatus(`sent ${sent} ${sent === 1 ? 'record' : 'records'} to ${topic}`)
-      }),
+    .addOption(
+      new Option('-z, --compression <codec>', 'Compression codec').choices(CODECS).default('none'),
     )
+    .addOption(
+      new Option(
+        '-i, --input <format>',
+        'Format of the lines (default: json for the output of `consume -o json`, otherwise text)',
+      ).choices(['text', 'json']),
+    )
+    .addOption(
+      new Option('--repartition', 'Ignore the partitions in JSON input').conflicts('partition'),
+    )
+    .option(
+      '--charset <name>',
+      "Convert the lines from this charset to UTF-8; 'binary' keeps even a BOM and CR before LF",
+    )
+    .option('--base64', 'Decode keys and values from base64')
+    .option('--null-marker <text>', 'Send null for a key or value that equals this text')
+    .addOption(
+      new Option(
+        '-f, --file <path>',
+        "Send this whole file as one record; '-' is standard input",
+      ).conflicts([...OF_LINES, 'base64']),
+    )
+    .addOption(
+      new Option('--tombstone', 'Send one record with a null value for --key').conflicts([
+        ...OF_LINES,
+        'file',
+      ]),
+    )
+    .action(produce)
 }
 
-/** Sends records and returns the number acknowledged. Prints a notice if the wait is long. */
-async function delivered(
-  producer: Producer,
-  topic: string,
-  records: readonly ProducerRecord[],
-): Promise<number> {
-  const timer = setTimeout(() => {
-    printStatus(
-      `still waiting for ${topic} to accept records; \`odradek cluster health\` may show why`,
-    )
-  }, SILENCE_MS)
-  try {
-    return (await producer.send(topic, records)).length
-  } finally {
-    clearTimeout(timer)
+async function produce(topic: string, named: string | undefined, given: ProduceOptions) {
+  const { value, options } = withValueAfterHeaders(named, given)
+  const parser = new LineParser(options, printStatus)
+  if (options.charset !== undefined) checkCharset(options.charset)
+  const single = await singleRecord(value, options, parser)
+  await withCluster(options, async (cluster) => {
+    const deliveryTimeoutMs = cluster.options.timeoutMs
+    const producer = new Producer(cluster, { compression: options.compression, deliveryTimeoutMs })
+    const sender = new LineSender(producer, topic)
+    const stopReporting = reportProgress(sender, topic)
+    try {
+      if (single !== undefined) await sender.send([single])
+      else await sendInput({ cluster, topic, sender, parser }, options.charset)
+    } finally {
+      stopReporting()
+    }
+    const last = options.header?.at(-1)
+    if (sender.sent === 0 && (options.header?.length ?? 0) > 1) {
+      const advice = `if '${last}' is the value, put it before --header`
+      throw new UserError(`nothing was sent, because the input is empty; ${advice}`, EXIT.usage)
+    }
+    printStatus(sender.summary)
+  })
+}
+
+/** `--header` takes all the words after it, so in `-H a=b hello` it also takes the value. */
+function withValueAfterHeaders(value: string | undefined, options: ProduceOptions) {
+  const { header = [] } = options
+  const at = header.findIndex((word) => !HEADER.test(word))
+  // The word directly after a flag is always a header.
+  const isAfterFlag = (word: string) => /^(-H|--header)$/.test(wordBefore(word))
+  if (value !== undefined || at < 1 || isAfterFlag(header[at]!)) return { value, options }
+  return { value: header[at], options: { ...options, header: header.toSpliced(at, 1) } }
+}
+
+const wordBefore = (word: string): string =>
+  process.argv[process.argv.lastIndexOf(word) - 1] ?? '-H'
+
+/** Returns the record that the command line specifies, or undefined if lines are to be read. */
+async function singleRecord(
+  value: string | undefined,
+  options: ProduceOptions,
+  parser: LineParser,
+): Promise<ProducerRecord | undefined> {
+  const { file, tombstone, key, input, charset, repartition } = options
+  if (value !== undefined) {
+    if (file !== undefined || tombstone || charset !== undefined || repartition) {
+      const names = '--file, --tombstone, --charset or --repartition'
+      throw new UserError(`a value cannot be used together with ${names}`, EXIT.usage)
+    }
+    // Node has already replaced any bytes of an argument that are not UTF-8.
+    if (`${key}${value}`.includes('\uFFFD')) {
+      throw new UserError('the key or value is not valid UTF-8; use --base64 or --file', EXIT.usage)
+    }
+    const bytes = Buffer.from(value)
+    if (input !== 'json') return parser.ofText(bytes, 'the value')
+    const record = parser.ofLine(bytes, 1)
+    if (record === undefined) throw new UserError('the value is not a JSON record', EXIT.usage)
+    return record
   }
+  if (file !== undefined) return parser.ofValue(await readWhole(file))
+  if (tombstone !== true) return undefined
+  if (key === undefined) throw new UserError('--tombstone requires --key', EXIT.usage)
+  return parser.ofValue(null)
+}
+
+async function readWhole(file: string): Promise<Buffer> {
+  const chunks: Buffer[] = []
+  let bytes = 0
+  try {
+    for await (const chunk of file === '-' ? standardInput() : createReadStream(file)) {
+      bytes += chunk.length
+      if (bytes > RECORD_BYTES_MAX) throw new Error(`more than ${RECORD_BYTES_MAX} bytes`)
+      chunks.push(chunk)
+    }
+  } catch (error) {
+    const message = `cannot send --file ${file}: ${(error as Error).message}`
+    throw new UserError(message, EXIT.usage, { cause: error })
+  }
+  return Buffer.concat(chunks)
+}
+
+function standardInput(): AsyncIterable<Buffer> {
+  // Node presents a directory as an empty stream.
+  if (fstatSync(0).isDirectory()) throw new UserError('standard input is a directory', EXIT.usage)
+  if (process.stdin.isTTY) printStatus('reading from the terminal; press Ctrl-D to finish')
+  return process.stdin
+}
+
+interface Sending {
+  readonly cluster: Cluster
+  readonly topic: string
+  readonly sender: LineSender
+  readonly parser: LineParser
 }
 
 /**
- * Sends each line as soon as it is read, and batches the lines that arrive while a request is in
- * flight. A slow pipe therefore gets low latency, and a fast one gets large batches.
+ * Sends the lines as soon as they are read. Input accumulates while a request is in flight, so a
+ * slow pipe gets low latency and a fast one gets large batches. A bad line ends the command, after
+ * all lines before it have been sent.
  */
-async function sendLines(
-  send: (records: readonly ProducerRecord[]) => Promise<number>,
-  options: ProduceOptions,
-): Promise<number> {
-  let waiting: ProducerRecord[] = []
-  let sending: Promise<void> | undefined
-  let sent = 0
-  const sendWaiting = async () => {
-    while (waiting.length > 0) {
-      const records = waiting
-      waiting = []
-      sent += await send(records)
+async function sendInput(sending: Sending, charset: string | undefined): Promise<void> {
+  const { sender, parser } = sending
+  const input = linesOf(standardInput(), { charset, notify: printStatus })
+  let number = 1
+  let parsed: Line[] = []
+  let partitionCount = 0
+  let isSending = false
+  try {
+    for await (const lines of input) {
+      for (const line of lines) {
+        const record = parser.ofLine(line, number)
+        if (record?.partition !== undefined && record.partition >= partitionCount) {
+          partitionCount = await expectPartition(sending, record.partition)
+        }
+        if (record !== undefined) parsed.push({ number, record })
+        number++
+      }
+      isSending = true
+      await sender.sendLines(parsed)
+      isSending = false
+      parsed = []
     }
-    sending = undefined
-  }
-  const lines = createInterface({ input: process.stdin })
-  for await (const line of lines) {
-    waiting.push(recordOf(line, options))
-    if (sending === undefined) {
-      sending = sendWaiting()
-      // Stop reading input on failure. The error is thrown where `sending` is awaited.
-      sending.catch(() => lines.close())
-    }
-    if (waiting.length >= WAITING_RECORDS_MAX) await sending
-  }
-  await sending
-  return sent
-}
-
-function recordOf(line: string, options: ProduceOptions): ProducerRecord {
-  const at = options.keySeparator === undefined ? -1 : line.indexOf(options.keySeparator)
-  const key = at >= 0 ? line.slice(0, at) : options.key
-  const value = at >= 0 ? line.slice(at + options.keySeparator!.length) : line
-  return {
-    key: key === undefined ? null : Buffer.from(key),
-    value: Buffer.from(value),
-    headers: (options.header ?? []).map(headerOf),
-    ...(options.partition === undefined
-      ? {}
-      : { partition: wholeNumber(options.partition, '--partition') }),
+  } catch (error) {
+    if (isSending || !(error instanceof UserError)) throw error
+    await sender.sendLines(parsed)
+    const message = `line ${number}: ${error.message}; ${sender.summary} before that`
+    throw new UserError(message, error.exitCode, { cause: error })
   }
 }
 
-function headerOf(text: string): { key: string; value: Buffer } {
-  const at = text.indexOf('=')
-  if (at < 1) throw new UserError(`--header must be name=value, not '${text}'`, EXIT.usage)
-  return { key: text.slice(0, at), value: Buffer.from(text.slice(at + 1)) }
+/** Returns the topic's partition count. Throws UserError if `partition` does not exist. */
+async function expectPartition({ cluster, topic }: Sending, partition: number): Promise<number> {
+  let count: number
+  try {
+    count = (await cluster.refresh(topic, { allowAutoTopicCreation: true })).partitions.length
+  } catch (error) {
+    // The topic may be being created. The producer waits for that, or reports the error.
+    if (error instanceof KafkaError) return partition + 1
+    throw error
+  }
+  if (partition < count) return count
+  throw new UserError(
+    `topic ${topic} has no partition ${partition}; add partitions with \`odradek topic alter\`, ` +
+      'or pass --repartition with JSON input',
+    EXIT.notFound,
+  )
+}
+
+/** Prints the count during a long run and on Ctrl-C. Returns a function that stops doing so. */
+function reportProgress(sender: LineSender, topic: string): () => void {
+  let reported = 0
+  let wasWaiting = true
+  const timer = setInterval(() => {
+    if (sender.sent > reported && !process.stdin.isTTY) printStatus(`${sender.summary} so far`)
+    else if (sender.isWaiting && wasWaiting) {
+      printStatus(
+        `still waiting for ${topic} to accept records; \`odradek cluster health\` may show why`,
+      )
+    }
+    reported = sender.sent
+    wasWaiting = sender.isWaiting
+  }, PROGRESS_MS)
+  const interrupt = () => {
+    const more = sender.isWaiting ? ', and more were in flight' : ''
+    printStatus(`interrupted; ${sender.summary}${more}`)
+    process.exit(EXIT.interrupted)
+  }
+  process.once('SIGINT', interrupt)
+  return () => {
+    clearInterval(timer)
+    process.off('SIGINT', interrupt)
+  }
 }

@@ -22,7 +22,7 @@ import {
 } from '../../metadata/identity/metadata-location.ts'
 import { forceQuorum } from '../../metadata/quorum/forced-quorum.ts'
 import { formatRanges } from '../../metadata/quorum/repair/merge.ts'
-import { wholeNumber } from '../client/session.ts'
+import { int32 } from '../client/session.ts'
 import { printStatus } from '../output.ts'
 import { readSettingsFile } from '../server/settings-file.ts'
 import { withStorageHint } from '../server/storage-errors.ts'
@@ -137,5 +137,5 @@ const describeLost = (lost: Stored['lost']): string =>
   'their changes and the later changes that depend on them'
 
 function parseNodes(text: string): number[] {
-  return text.split(',').map((one) => wholeNumber(one.trim(), 'a node ID'))
+  return text.split(',').map((one) => int32(one.trim(), 'a node ID'))
 }

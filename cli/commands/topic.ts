@@ -9,8 +9,9 @@ import { type Cluster, check, KafkaError } from '../../kafka/client/cluster.ts'
 import { ClientError } from '../../kafka/client/connection.ts'
 import {
   EXIT,
+  int32,
+  numberIn,
   type SharedOptions,
-  wholeNumber,
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
@@ -99,8 +100,8 @@ function addCreate(topic: Command): void {
             {
               topics: names.map((name) => ({
                 name,
-                numPartitions: numberOr(options.partitions, '--partitions', -1),
-                replicationFactor: numberOr(options.replicas, '--replicas', -1),
+                numPartitions: countOr(options.partitions, '--partitions', 0x7fff_ffff),
+                replicationFactor: countOr(options.replicas, '--replicas', 0x7fff),
                 assignments: [],
                 configs,
               })),
@@ -229,7 +230,7 @@ function addAlter(topic: Command): void {
           ]
           if (changes.length > 0) await alterSettings(cluster, name, changes)
           if (options.partitions !== undefined) {
-            await grow(cluster, name, wholeNumber(options.partitions, '--partitions'))
+            await grow(cluster, name, int32(options.partitions, '--partitions'))
           }
           printStatus(`altered topic ${name}`)
         })
@@ -288,6 +289,7 @@ function splitSetting(text: string): { name: string; value: string } {
   return { name: text.slice(0, at), value: text.slice(at + 1) }
 }
 
-function numberOr(text: string | undefined, name: string, fallback: number): number {
-  return text === undefined ? fallback : wholeNumber(text, name)
+/** Returns -1, which selects the broker's default, if the option is absent. */
+function countOr(text: string | undefined, name: string, most: number): number {
+  return text === undefined ? -1 : numberIn(text, name, 0, most)
 }

@@ -6,8 +6,8 @@ import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { quorumOf } from '../client/quorum.ts'
 import {
   EXIT,
+  int32,
   type SharedOptions,
-  wholeNumber,
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
@@ -24,7 +24,7 @@ export function addUnregisterCommand(group: Command): void {
     .option('--yes', 'Do not ask for confirmation')
     .action((node: string, options: SharedOptions & { yes?: boolean }) =>
       withCluster(options, (cluster) =>
-        unregister(cluster, wholeNumber(node, 'node'), options.yes === true),
+        unregister(cluster, int32(node, 'node'), options.yes === true),
       ),
     )
 }

@@ -7,8 +7,8 @@ import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { quorumOf } from '../client/quorum.ts'
 import {
   EXIT,
+  int32,
   type SharedOptions,
-  wholeNumber,
   withCluster,
   withSharedOptions,
 } from '../client/session.ts'
@@ -20,14 +20,14 @@ export function addVoterCommands(group: Command): void {
       .command('add-voter <node>')
       .description('Promote an observer to a voter of the metadata quorum'),
   ).action((node: string, options: SharedOptions) =>
-    withCluster(options, (cluster) => addVoter(cluster, wholeNumber(node, 'node'))),
+    withCluster(options, (cluster) => addVoter(cluster, int32(node, 'node'))),
   )
   withSharedOptions(
     group
       .command('remove-voter <node>')
       .description('Remove a voter from the metadata quorum, for example to decommission it'),
   ).action((node: string, options: SharedOptions) =>
-    withCluster(options, (cluster) => removeVoter(cluster, wholeNumber(node, 'node'))),
+    withCluster(options, (cluster) => removeVoter(cluster, int32(node, 'node'))),
   )
 }
 

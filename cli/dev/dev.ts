@@ -3,14 +3,14 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import {
   rejectForeignDirectories,
   rejectForeignLocation,
 } from '../../metadata/identity/foreign-directories.ts'
-import { wholeNumber } from '../client/session.ts'
+import { numberIn, wholeNumber } from '../client/session.ts'
 import { print, printStatus } from '../output.ts'
 import { expectNodeJs } from '../server/runtime.ts'
 import { splitFlags } from '../server/settings-file.ts'
@@ -38,6 +38,7 @@ interface DevOptions {
 
 const READY_TIMEOUT_MS = 60_000
 const NODES_MAX = 9
+const PORT_MAX = 65_535
 const PARENT_POLL_MS = 500
 
 export function addDevCommand(program: Command): void {
@@ -52,7 +53,11 @@ export function addDevCommand(program: Command): void {
     )
     .option('--port <port>', 'Kafka port of the first node; each further node adds 100', '9092')
     .option('--set <key=value...>', 'Broker settings to apply to every node')
-    .option('--ephemeral', 'Use a temporary data directory and delete it on exit')
+    .addOption(
+      new Option('--ephemeral', 'Use a temporary data directory and delete it on exit').conflicts(
+        'data',
+      ),
+    )
     .option('--secure', 'Enable TLS and SASL authentication; see docs/security.md')
     .action(dev)
 }
@@ -68,7 +73,8 @@ async function dev(options: DevOptions): Promise<void> {
   try {
     expectNodes(root, count)
     expectIdle(root)
-    const open = planNodes(root, count, wholeNumber(options.port, '--port'))
+    const portMax = PORT_MAX - planNodes(root, count, 0).at(-1)!.httpPort
+    const open = planNodes(root, count, numberIn(options.port, '--port', 1, portMax))
     expectShared(Object.keys(flags), open)
     expectNotForeign(
       root,

@@ -79,9 +79,11 @@ export class Nodes {
   async any(exceptId?: number): Promise<BrokerConnection> {
     let last: unknown
     const candidates = this.#candidates(exceptId)
-    for (const address of candidates) {
+    const lastAt = candidates.length - 1
+    let slow: string | undefined
+    for (const [at, address] of candidates.entries()) {
       // There is no retry if no node has ever responded, so the last one gets the full timeout.
-      const isLastTry = !this.wasReached && address === candidates.at(-1)
+      const isLastTry = !this.wasReached && at >= lastAt
       try {
         const connection = await this.#connect(address, '', isLastTry)
         this.#lastAddress = address
@@ -89,7 +91,12 @@ export class Nodes {
       } catch (error) {
         // Other nodes would reject the credentials too, and count another failed attempt.
         if (error instanceof ClientError && error.code === 'denied') throw error
-        last = error
+        const code = error instanceof ClientError ? error.code : undefined
+        if (code === 'timeout') slow ??= address
+        // If the last one is down, a node that was merely slow gets the full timeout instead.
+        if (isLastTry && at === lastAt && code === 'unreachable' && slow) candidates.push(slow)
+        // The failure of a node that is listening says more than a refused connection.
+        if (last === undefined || code !== 'unreachable') last = error
       }
     }
     const where = this.#options.bootstrap.join(', ')

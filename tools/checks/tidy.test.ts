@@ -31,6 +31,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/ports.test.ts', 'node:os', 'temporary directories for the real implementations'],
   ['base/sim/scheduler.ts', 'setImmediate process', 'settles promises between events'],
   ['base/sim/world.test.ts', 'process.cpuUsage', 'compares virtual time with real time'],
+  ['base/testing/flags.ts', 'node:util process.stderr process.exit', 'parses a command line'],
   ['base/testing/driver.ts', 'setTimeout performance', 'waits in real time'],
   ['base/testing/until.ts', 'setTimeout performance', 'polls real processes'],
   ['base/testing/clock-suite.ts', 'Date', 'the reference for the clock under test'],

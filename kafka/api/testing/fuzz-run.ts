@@ -3,9 +3,11 @@
  * node dist/kafka/api/testing/fuzz-run.js [--minutes 10] [--seed text]
  * Exits with 1 if a request is mishandled or takes over a second of CPU time, or if memory grows.
  */
+
 import { realClock } from '../../../base/real/clock.ts'
 import { realRandom } from '../../../base/real/random.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { checkedArgs, POSITIVE } from '../../../base/testing/flags.ts'
 import { definitions } from '../definitions.ts'
 import { checkRequest, type FuzzedRequest, Fuzzer } from './fuzz.ts'
 
@@ -13,11 +15,6 @@ const BATCH = 5_000
 /** CPU time, because wall clock time is meaningless on a busy machine. */
 const SLOW_MICROSECONDS = 1_000_000
 const GROWTH_BYTES_MAX = 256 * 1024 * 1024
-
-function option(name: string, otherwise: string): string {
-  const at = process.argv.indexOf(`--${name}`)
-  return at < 0 ? otherwise : (process.argv[at + 1] ?? otherwise)
-}
 
 function fail(message: string, { api, version, frame }: FuzzedRequest, error?: unknown): never {
   const detail = error instanceof Error ? `\n${error.stack}` : ''
@@ -41,8 +38,12 @@ function check(request: FuzzedRequest, seed: string): boolean {
 }
 
 function run(): void {
-  const minutes = Number(option('minutes', '10'))
-  const seed = option('seed', String(realRandom.uint32()))
+  const { values } = checkedArgs(
+    { minutes: POSITIVE },
+    { options: { minutes: { type: 'string', default: '10' }, seed: { type: 'string' } } },
+  )
+  const minutes = Number(values.minutes)
+  const seed = values.seed ?? String(realRandom.uint32())
   const endMs = realClock.monotonicMs() + minutes * 60_000
   const fuzzer = new Fuzzer(new SimRandom(seed), definitions)
   let requests = 0

@@ -1,0 +1,107 @@
+/**
+ * The JSON form of a record, which `consume -o json` writes and `produce` reads. It is lossless:
+ * bytes that are not valid UTF-8 are written in base64 and marked as such.
+ */
+import { isUtf8 } from 'node:buffer'
+import { UserError } from '../../base/errors.ts'
+import type { ConsumedRecord } from '../../kafka/client/consumer.ts'
+import type { ProducerRecord } from '../../kafka/client/producer.ts'
+
+const FIELDS: readonly string[] = [
+  ...['topic', 'partition', 'offset', 'timestamp'],
+  ...['key', 'keyEncoding', 'value', 'valueEncoding', 'headers'],
+]
+const START = /^\{"topic":"[^"]+","partition":\d+,"offset":\d+,"timestamp":-?\d+,"key":/
+/** Enough for `START` with the longest topic name. */
+const START_BYTES = 400
+const LONE_SURROGATE = /\p{Surrogate}/u
+
+export function jsonOf(record: ConsumedRecord, isAllBase64: boolean): object {
+  const encode = (bytes: Buffer | null): [string | null] | [string, 'base64'] => {
+    if (bytes === null) return [null]
+    return isAllBase64 || !isUtf8(bytes) ? [bytes.toString('base64'), 'base64'] : [bytes.toString()]
+  }
+  const [key, keyEncoding] = encode(record.key)
+  const [value, valueEncoding] = encode(record.value)
+  return {
+    topic: record.topic,
+    partition: record.partition,
+    offset: record.offset,
+    timestamp: record.timestampMs,
+    key,
+    ...(keyEncoding && { keyEncoding }),
+    value,
+    ...(valueEncoding && { valueEncoding }),
+    headers: record.headers.map((header) => [header.key, ...encode(header.value)]),
+  }
+}
+
+/** Whether a line starts exactly as those of `consume -o json` do. */
+export function isFromConsume(line: Buffer): boolean {
+  return START.test(line.toString('latin1', 0, START_BYTES))
+}
+
+/** Only `value` is required, and `topic` and `offset` are ignored. Throws UserError. */
+export function recordOfJson(line: Buffer): ProducerRecord {
+  const fields = objectOf(line)
+  const unknown = Object.keys(fields).find((name) => !FIELDS.includes(name))
+  if (unknown !== undefined) {
+    throw new UserError(`unknown field '${unknown}'; the fields are ${FIELDS.join(', ')}`)
+  }
+  const { key = null, keyEncoding, value, valueEncoding, headers = [] } = fields
+  const { partition, timestamp } = fields
+  if (!Array.isArray(headers)) throw new UserError('headers must be an array')
+  return {
+    key: bytesOf(key, keyEncoding, 'key'),
+    value: bytesOf(value, valueEncoding, 'value'),
+    headers: headers.map(headerOf),
+    ...(partition !== undefined && { partition: integerOf(partition, 0, 'partition') }),
+    ...(timestamp !== undefined && { timestampMs: integerOf(timestamp, -1, 'timestamp') }),
+  }
+}
+
+/** Decodes base64 strictly, because `Buffer.from` skips invalid characters. Throws UserError. */
+export function fromBase64(text: string, what: string): Buffer {
+  const bytes = Buffer.from(text, 'base64')
+  const bare = text
+    .replace(/={1,2}$/, '')
+    .replaceAll('+', '-')
+    .replaceAll('/', '_')
+  if (bytes.toString('base64url') !== bare) throw new UserError(`the ${what} is not valid base64`)
+  return bytes
+}
+
+function objectOf(line: Buffer): Record<string, unknown> {
+  if (!isUtf8(line)) throw new UserError('not valid UTF-8; name the encoding with --charset')
+  let parsed: unknown
+  try {
+    parsed = JSON.parse(line.toString())
+  } catch (error) {
+    throw new UserError(`not valid JSON (${(error as Error).message})`, 1, { cause: error })
+  }
+  if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
+    throw new UserError('expected a JSON object such as {"key":"k","value":"v"}')
+  }
+  return parsed as Record<string, unknown>
+}
+
+function headerOf(header: unknown): { key: string; value: Buffer | null } {
+  if (!Array.isArray(header) || typeof header[0] !== 'string' || header.length > 3) {
+    throw new UserError('each header must be [name, value] or [name, value, "base64"]')
+  }
+  return { key: header[0], value: bytesOf(header[1], header[2], `header '${header[0]}'`) }
+}
+
+function bytesOf(text: unknown, encoding: unknown, what: string): Buffer | null {
+  if (text === null) return null
+  if (typeof text !== 'string') throw new UserError(`the ${what} must be a string or null`)
+  if (encoding === 'base64') return fromBase64(text, what)
+  if (encoding !== undefined) throw new UserError(`the encoding of the ${what} must be "base64"`)
+  if (LONE_SURROGATE.test(text)) throw new UserError(`the ${what} has an unpaired surrogate`)
+  return Buffer.from(text)
+}
+
+function integerOf(value: unknown, least: number, name: string): number {
+  if (typeof value === 'number' && Number.isSafeInteger(value) && value >= least) return value
+  throw new UserError(`${name} must be an integer of at least ${least}`)
+}

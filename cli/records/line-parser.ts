@@ -1,0 +1,119 @@
+/** Turns the lines and options of `produce` into records. */
+import { isUtf8 } from 'node:buffer'
+import { UserError } from '../../base/errors.ts'
+import type { ProducerRecord } from '../../kafka/client/producer.ts'
+import { EXIT, int32 } from '../client/session.ts'
+import { fromBase64, isFromConsume, recordOfJson } from './json-record.ts'
+
+export interface RecordOptions {
+  readonly key?: string
+  readonly keySeparator?: string
+  readonly partition?: string
+  readonly header?: readonly string[]
+  readonly input?: 'text' | 'json'
+  readonly charset?: string
+  readonly base64?: boolean
+  readonly nullMarker?: string
+  readonly repartition?: boolean
+}
+
+const CR = 0x0d
+
+export class LineParser {
+  readonly #options: RecordOptions
+  readonly #notify: (message: string) => void
+  readonly #key: Buffer | null
+  readonly #nullMarker: Buffer | undefined
+  readonly #headers: readonly { key: string; value: Buffer }[]
+  readonly #place: { readonly partition?: number }
+  readonly #warned = new Set<string>()
+  /** Undefined until the first line shows the format. */
+  #isJson: boolean | undefined
+
+  /** Throws UserError for an invalid option. */
+  constructor(options: RecordOptions, notify: (message: string) => void) {
+    const { key, keySeparator, nullMarker, partition, input, base64 } = options
+    this.#options = options
+    this.#notify = notify
+    this.#nullMarker = nullMarker === undefined ? undefined : Buffer.from(nullMarker)
+    this.#key = key === undefined ? null : this.#field(Buffer.from(key), 'key')
+    this.#headers = (options.header ?? []).map(headerOf)
+    this.#place = partition === undefined ? {} : { partition: int32(partition, '--partition') }
+    const isForText = keySeparator !== undefined || nullMarker !== undefined || base64 === true
+    if (isForText && input === 'json') {
+      const names = '--key-separator, --null-marker or --base64'
+      throw new UserError(`--input json cannot be used with ${names}`, EXIT.usage)
+    }
+    if (isForText || input !== undefined) this.#isJson = input === 'json'
+  }
+
+  /** Returns a record with this value, and everything else from the options. */
+  ofValue(value: Buffer | null, key = this.#key): ProducerRecord {
+    return { key, value, headers: this.#headers, ...this.#place }
+  }
+
+  /** Throws UserError. */
+  ofText(line: Buffer, where: string): ProducerRecord {
+    const { keySeparator } = this.#options
+    const at = keySeparator === undefined ? -1 : line.indexOf(keySeparator)
+    if (at < 0) {
+      if (keySeparator !== undefined && this.#key === null) {
+        this.#warn(where, `has no key, because it does not contain '${keySeparator}'`)
+      }
+      return this.ofValue(this.#field(line, 'value'))
+    }
+    const value = this.#field(line.subarray(at + Buffer.byteLength(keySeparator!)), 'value')
+    return this.ofValue(value, this.#field(line.subarray(0, at), 'key'))
+  }
+
+  /** Returns undefined for a blank line between JSON records. Throws UserError. */
+  ofLine(line: Buffer, number: number): ProducerRecord | undefined {
+    if (this.#isJson === undefined) {
+      this.#isJson = isFromConsume(line)
+      if (this.#isJson) {
+        this.#notify('copying the records of `consume -o json`; --input text sends each line as is')
+      }
+    }
+    if (this.#isJson) return this.#ofJson(line)
+    const where = `line ${number}`
+    if (this.#options.repartition === true) throw new UserError('--repartition needs JSON input')
+    if (this.#options.charset === undefined && !isUtf8(line)) {
+      this.#warn(where, 'is not UTF-8 and is sent unchanged; use --charset to convert text')
+    }
+    if (this.#options.charset === undefined && line.includes(CR)) {
+      this.#warn(where, 'contains a carriage return, which is kept; only LF and CRLF end a line')
+    }
+    return this.ofText(line, where)
+  }
+
+  #ofJson(line: Buffer): ProducerRecord | undefined {
+    if (line.every((byte) => byte <= 0x20)) return undefined
+    const { partition, key, headers = [], ...rest } = recordOfJson(line)
+    const isPlaced = partition !== undefined && this.#options.repartition !== true
+    return {
+      ...rest,
+      key: this.#key ?? key ?? null,
+      headers: [...headers, ...this.#headers],
+      ...(isPlaced && { partition }),
+      ...this.#place,
+    }
+  }
+
+  #field(bytes: Buffer, what: string): Buffer | null {
+    if (this.#nullMarker?.equals(bytes) === true) return null
+    return this.#options.base64 === true ? fromBase64(bytes.toString('latin1'), what) : bytes
+  }
+
+  /** Reports only the first line with each problem. */
+  #warn(where: string, problem: string): void {
+    if (this.#warned.has(problem)) return
+    this.#warned.add(problem)
+    this.#notify(`warning: ${where} ${problem}`)
+  }
+}
+
+function headerOf(text: string): { key: string; value: Buffer } {
+  const at = text.indexOf('=')
+  if (at < 1) throw new UserError(`--header must be name=value, not '${text}'`, EXIT.usage)
+  return { key: text.slice(0, at), value: Buffer.from(text.slice(at + 1)) }
+}
