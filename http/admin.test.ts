@@ -141,7 +141,7 @@ describe('http/admin', () => {
       pages.refusal = refusal
       assert.equal((await ask('GET /livez', headers)).status, 200)
       assert.equal((await ask('GET /readyz', headers)).status, 200)
-      for (const path of ['/metrics', '/metrics/kafka', '/api/v1/config', '/api/v1/x', '/']) {
+      for (const path of ['/metrics', '/metrics/kafka', '/api/v1/config', '/api/v1/x', '/x']) {
         const answer = await ask(`GET ${path}`, headers)
         assert.equal(answer.status, status, path)
         assert.equal(answer.headers.includes('www-authenticate: basic'), status === 401)

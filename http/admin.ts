@@ -20,6 +20,7 @@ import {
   type HttpPermissions,
   UNRESTRICTED,
 } from './access-control.ts'
+import { consoleAsset } from './console-assets.ts'
 import type { DrainToken } from './drain-token.ts'
 import type { ApiServer } from './server/api-server.ts'
 import { acceptTls } from './server/dual-protocol.ts'
@@ -277,7 +278,11 @@ export class AdminServer {
       return errorResponse(503, 'too many responses are waiting to be read; try again later')
     }
     const path = url.split('?', 1)[0]!
-    return this.#health(path) ?? this.#authorizedEndpoint(path, request)
+    return (
+      this.#health(path) ??
+      consoleAsset(path, request.headers) ??
+      this.#authorizedEndpoint(path, request)
+    )
   }
 
   /**

@@ -10,6 +10,9 @@ export const REVISION = readRevision()
 /** The script behind the `odradek` command, for starting another process. */
 export const PROGRAM = new URL('odradek.cjs', import.meta.url)
 
+/** The bundled files of the web console. */
+export const CONSOLE_FOLDER = new URL('console/', import.meta.url)
+
 function readRevision(): string {
   try {
     return readFileSync(new URL('revision', import.meta.url), 'utf8').trim()

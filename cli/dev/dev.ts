@@ -180,6 +180,7 @@ function printTable(nodes: readonly DevNode[], controller: number): void {
   const bootstrap = nodes.map((node) => node.plan.kafka).join(',')
   // performance.now() is the time since this process started.
   print(`  ready in ${(performance.now() / 1000).toFixed(1)} s · bootstrap ${bootstrap}`)
+  print(`  web console: http://127.0.0.1:${nodes[0]!.plan.httpPort}`)
   const security = nodes[0]!.plan.security
   if (security !== undefined) {
     for (const { client, lines } of clientLines(bootstrap, security)) {

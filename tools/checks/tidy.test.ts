@@ -82,6 +82,8 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['http/server/', 'node:http node:net', 'HTTP is not simulated'],
   ['http/cluster/offset-reset.ts', 'Date', 'formats a time that is passed in'],
   ['http/drain-token.ts', 'node:crypto node:fs node:path', 'HTTP is not simulated'],
+  ['http/console-assets.ts', '*', 'reads and compresses files from its own package'],
+  ['console/', '*', 'runs in a browser, which is not simulated'],
   ['cli/', '*', 'commands: each is an entry point'],
   ['streams/access.ts', 'node:fs', 'reads the token file of an application'],
   ['streams/codec.ts', 'Date', 'a type that JSON does not preserve'],
@@ -141,7 +143,13 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   picocolors: ['cli/'],
   'fast-check': ['.test.ts', 'testing/', 'chaos-tests/streams/compared/'],
   valibot: ['.test.ts', '.suite.ts'],
+  preact: ['console/'],
+  '@preact/signals': ['console/'],
+  uplot: ['console/ui/chart.tsx'],
+  'playwright-core': ['console/testing/', 'console/console.suite.ts'],
+  'axe-core': ['console/testing/'],
   kafkajs: [
+    'console/testing/',
     'chaos-tests/',
     'compat/',
     'cli/dev/dev-secure.test.ts',
@@ -194,6 +202,7 @@ const GRAPH: Readonly<Record<string, readonly string[]>> = {
     'coordinator',
     'node',
   ],
+  console: ['base', 'http'],
   cli: ['base', 'wire', 'proto', 'config', 'kafka', 'security', 'metadata', 'node', 'http'],
 }
 
@@ -220,7 +229,7 @@ const PURE_BUILTINS: ReadonlySet<string> = new Set(['node:assert', 'node:assert/
 /** The formatter keeps an import of one name on one line, however long it is. */
 const SINGLE_IMPORT = /^import (type )?\{ \w+ \} from /
 const LOG_CALL = /[lL]ogger\??\.(?:debug|info|warn|error)\(/g
-const FILE_NAME = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|suite))?\.ts$/
+const FILE_NAME = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|suite))?\.tsx?$/
 // The words are split so that this file does not violate the rule itself.
 const UNFINISHED = new RegExp(`\\b(${['TO' + 'DO', 'FIX' + 'ME', 'XX' + 'X'].join('|')})\\b`)
 const ONLY = new RegExp(`\\b(describe|it|context)\\.${'only'}\\(`)
@@ -236,7 +245,7 @@ interface SourceFile {
 
 function sources(): SourceFile[] {
   return trackedFiles()
-    .filter((path) => path.endsWith('.ts') && existsSync(join(ROOT, path)))
+    .filter((path) => /\.tsx?$/.test(path) && existsSync(join(ROOT, path)))
     .map((path) => {
       const text = readFileSync(join(ROOT, path), 'utf8')
       const uncommented = blanked(text, false)
@@ -408,7 +417,7 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
   it('writes relative imports with .ts', () => {
     findings((file) =>
       imports(file)
-        .filter(({ name }) => name.startsWith('.') && !/\.(ts|json)$/.test(name))
+        .filter(({ name }) => name.startsWith('.') && !/\.(tsx?|json)$/.test(name))
         .map(({ name, line }) => `${file.path}:${line}: ${name}`),
     )
   })

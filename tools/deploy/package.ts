@@ -112,6 +112,7 @@ async function installFromGit(folder: string): Promise<string> {
  * files. The Kafka client and the logger interface are exempt, because they are always packaged.
  */
 function isCode(path: string): boolean {
+  if (path.startsWith('dist/node/console/')) return false // loaded by browsers
   if (!path.endsWith('.js') || /^dist\/(kafka\/client\/|base\/logger\.js)/.test(path)) return false
   const text = readFileSync(join(ROOT, path), 'utf8')
   return text.replace(/\/\*[\s\S]*?\*\/|\/\/.*|export \{\};/g, '').trim() !== ''

@@ -8,7 +8,8 @@ import { isUpToDate } from './up-to-date.ts'
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 
 if (!isUpToDate(ROOT)) {
-  const { writeProgram, writeStreams, writeTesting } = await import('./program.ts')
+  const { writeConsole, writeProgram, writeStreams, writeTesting } = await import('./program.ts')
+  await writeConsole(ROOT)
   await writeStreams(ROOT)
   await writeTesting(ROOT)
   await writeProgram(ROOT) // must be last: its mtime marks the build as up to date

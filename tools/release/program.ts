@@ -3,7 +3,7 @@
  * and packages except native ones. Its V8 code cache and the licences are written next to it.
  */
 import { createHash } from 'node:crypto'
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { Script } from 'node:vm'
@@ -106,6 +106,30 @@ export async function writeTesting(root: string): Promise<void> {
     'export declare const startCluster: typeof testing.startCluster',
   ]
   writeFileSync(join(root, 'dist/node/testing.d.cts'), `${types.join('\n')}\n`)
+}
+
+/** Bundles the web console into the folder that `http/console-assets.ts` serves. */
+export async function writeConsole(
+  root: string,
+  outdir = join(root, 'dist/node/console'),
+): Promise<void> {
+  const { metafile } = await build({
+    entryPoints: [
+      { in: 'console/main.tsx', out: 'app' },
+      { in: 'console/styles/app.css', out: 'app' },
+    ],
+    absWorkingDir: root,
+    outdir,
+    bundle: true,
+    minify: true,
+    metafile: true,
+    format: 'esm',
+    target: ['chrome123', 'firefox120', 'safari17.5'],
+    legalComments: 'none',
+    logLevel: 'warning',
+  })
+  writeFileSync(join(outdir, 'licences.txt'), licences(root, Object.keys(metafile.inputs)))
+  cpSync(join(root, 'console/static'), outdir, { recursive: true })
 }
 
 /** Returns the entries and all compiled modules that they load, as paths relative to `root`. */

@@ -15,7 +15,9 @@ import { join } from 'node:path'
 
 /** The length of the digest at the end of the bundle. */
 const SUM_LENGTH = 64
-const SOURCE = /\.c?ts$|tsconfig\.json$/
+const SOURCE = /\.c?tsx?$|tsconfig\.json$/
+/** Folders whose files are bundled without passing through the compiler. */
+const UNCOMPILED = ['console/static', 'console/styles']
 
 /** Returns true if nothing was compiled or installed since the bundle was written. */
 export function isUpToDate(root: string): boolean {
@@ -28,6 +30,7 @@ export function isUpToDate(root: string): boolean {
   const sources = [
     ...folders.map(({ name }) => join(dist, name, '.tsbuildinfo')),
     join(root, 'node_modules/.package-lock.json'),
+    ...UNCOMPILED.flatMap((folder) => filesIn(join(root, folder))),
   ]
   const writtenMs = writtenAtMs(program)
   if (sources.some((path) => writtenAtMs(path) > writtenMs)) return false
@@ -46,6 +49,10 @@ export function isCompiled(root: string): boolean {
     const isOld = (name: string) => writtenAtMs(join(root, room, name)) <= compiledMs
     return optionsMs <= compiledMs && names.filter((name) => SOURCE.test(name)).every(isOld)
   })
+}
+
+function filesIn(folder: string): string[] {
+  return existsSync(folder) ? readdirSync(folder).map((name) => join(folder, name)) : []
 }
 
 function writtenAtMs(path: string): number {

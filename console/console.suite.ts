@@ -1,0 +1,436 @@
+/**
+ * Uses the console in Chromium, against real nodes and real clients. Each question that a page
+ * answers is a test. A console error, a CSP violation or a serious axe finding fails it.
+ *
+ * With UPDATE_SCREENSHOT=1, the suite also rewrites docs/console.png.
+ */
+import assert from 'node:assert/strict'
+import { readFileSync, writeFileSync } from 'node:fs'
+import type { Browser } from 'playwright-core'
+import { skip } from '../base/testing/skip.ts'
+import { until } from '../base/testing/until.ts'
+import { SECTIONS } from './sections.ts'
+import { CHROMIUM, launch, Tab } from './testing/browser.ts'
+import { DevCluster } from './testing/dev-cluster.ts'
+import { startProxy } from './testing/proxy.ts'
+import { Shop } from './testing/shop.ts'
+
+const SCREENSHOT = new URL('../../docs/console.png', import.meta.url)
+const SCREENSHOT_BYTES_MAX = 200_000
+const markup = (field: string) => `<img src=x onerror=alert(1)><b>${field}</b>"'/&amp;`
+
+describe('console', () => {
+  let browser: Browser
+  let cluster: DevCluster
+  let tab: Tab
+
+  before(async function () {
+    if (CHROMIUM === undefined) skip(this, 'Chromium is not installed; set CHROMIUM to its path')
+    browser = await launch()
+  })
+  after(() => browser?.close())
+
+  /** Gives each test a new tab. A failure in a hook would skip the remaining tests. */
+  const test = (title: string, body: () => Promise<void>) =>
+    it(title, async () => {
+      const first = await Tab.open(browser, cluster.nodes[0]!.url)
+      tab = first
+      try {
+        await body()
+      } catch (error) {
+        const text = await tab.textOf('body')
+        await tab.page.context().close()
+        throw new Error(`${(error as Error).stack}\nThe page shows:\n${text.slice(0, 2000)}`)
+      }
+      await tab.close()
+    })
+
+  const reopen = async (...args: [string, Parameters<typeof Tab.open>[2]?]) => {
+    await tab.close()
+    tab = await Tab.open(browser, ...args)
+  }
+
+  const search = async (filter: string) => {
+    await tab.fill('Search records', filter)
+    await tab.page.keyboard.press('Enter')
+  }
+
+  describe('with four nodes and three replicas', () => {
+    let shop: Shop
+
+    before(async () => {
+      cluster = new DevCluster()
+      await cluster.start('--nodes', '4')
+      shop = new Shop(cluster.brokers)
+      await shop.open()
+    })
+    after(async () => {
+      await shop?.close()
+      await cluster.stop()
+    })
+
+    test('Is anything wrong?', async () => {
+      assert.ok(cluster.output.includes(`web console: ${cluster.nodes[0]!.url.slice(0, -1)}`))
+      await tab.visit('')
+      await tab.sees('No problems found')
+      await tab.sees('4 of 4')
+      await tab.page.getByRole('img', { name: /^orders-11: Healthy/ }).waitFor()
+      await tab.seesRow('orders', /[1-9][\d.]*\/s/)
+      await tab.assertAccessible()
+    })
+
+    test('can be screenshotted for the README', async () => {
+      await tab.visit('')
+      await tab.sees('No problems found')
+      const isUpdated = process.env['UPDATE_SCREENSHOT'] === '1'
+      if (isUpdated) await tab.page.waitForTimeout(45_000) // fills the chart
+      const image = await tab.page.screenshot()
+      assert.ok(image.length < SCREENSHOT_BYTES_MAX, `${image.length} bytes`)
+      if (isUpdated) writeFileSync(SCREENSHOT, image)
+    })
+
+    test('What is in this topic?', async () => {
+      await tab.visit('topics')
+      await tab.fill('Filter topics', 'ord')
+      await tab.page.getByRole('link', { name: 'payments' }).waitFor({ state: 'detached' })
+      await tab.assertAccessible()
+      await tab.follow('orders')
+      await tab.sees('12 × 3')
+      await tab.seesRow('"customer"')
+      await tab.assertAccessible()
+      await tab.follow('Partitions')
+      await tab.seesRow('Partition 11', 'Healthy')
+      await tab.assertAccessible()
+      await tab.follow('Consumers')
+      await tab.seesRow('billing')
+    })
+
+    test('creates, configures and deletes a topic, with a preview of each change', async () => {
+      await tab.visit('topics')
+      await tab.press('Create topic')
+      await tab.fill('Name', 'drafts')
+      await tab.fill('Partitions', '2')
+      await tab.fill('Settings', 'retention.ms=3600000')
+      await tab.sees(/odradek topic create drafts.*retention/)
+      assert.ok(!(await shop.admin.listTopics()).includes('drafts'))
+      await tab.assertAccessible()
+      await tab.press('Create')
+      await tab.sees('No records here')
+      await tab.follow('Settings')
+      await tab.seesRow('retention.ms', 'Set on the topic', '1 h')
+      await tab.press('Edit')
+      await tab.fill('Value', '7200000')
+      await tab.press('Save')
+      await tab.seesRow('retention.ms', '2 h')
+      await tab.press('Delete')
+      await tab.sees('odradek topic delete drafts')
+      assert.ok(await tab.page.getByRole('button', { name: 'Delete topic' }).isDisabled())
+      await tab.fill('Type drafts to confirm', 'drafts')
+      tab.expect(/404.*topics\/drafts/)
+      await tab.press('Delete topic')
+      await until('it is deleted', async () => !(await shop.admin.listTopics()).includes('drafts'))
+    })
+
+    test('Did my record arrive?', async () => {
+      const value = '{"id":9007199254740993,"note":"needle"}'
+      const messages = [{ key: 'mine', value }]
+      const [sent] = await shop.producer.send({ topic: 'orders', messages })
+      await tab.visit('topics/orders')
+      await search('value.id = 9007199254740993')
+      await tab.sees(/^1 match\. .*Reached the end/)
+      await tab.page.locator('.row-link').click()
+      assert.ok(tab.page.url().includes(`/records/${sent!.partition}/${sent!.baseOffset}`))
+      await tab.page.reload()
+      await tab.sees('Stored on 3 of 3 replicas')
+      await tab.sees('Consumed by 1 of 1 group')
+      assert.match(await tab.textOf('dialog'), /"id": 9007199254740993,/)
+      await tab.assertAccessible()
+      await tab.page.keyboard.press('Escape')
+      await tab.press('Export')
+      const [download] = await Promise.all([
+        tab.page.waitForEvent('download'),
+        tab.follow('Download'),
+      ])
+      assert.equal(
+        readFileSync(await download.path(), 'utf8')
+          .trim()
+          .split('\n').length,
+        1,
+      )
+      await search('value.id = 9007199254740992')
+      await tab.sees('No matching records')
+      tab.expect(/400.*search/)
+      await search('value.id > > 1')
+      await tab.sees('Syntax error at column 12')
+    })
+
+    test('pages through a topic without losing or repeating a record', async () => {
+      await shop.createTopic('pages', 3)
+      const messages = Array.from({ length: 250 }, (_, at) => ({ value: `record ${at}` }))
+      await shop.producer.send({ topic: 'pages', messages })
+      await tab.visit('topics/pages')
+      await tab.press('Load more')
+      await tab.sees('200 records. More')
+      await tab.press('Load more')
+      await tab.sees('250 records. Reached the end.')
+      const values = await tab.page.locator('.records td:last-child').allInnerTexts()
+      assert.deepEqual(values.sort(), messages.map(({ value }) => value).sort())
+    })
+
+    test('tails a record that is produced in the console, and resends its bytes', async () => {
+      await shop.createTopic('notes')
+      await tab.visit('topics/notes')
+      await tab.press('Live tail')
+      await tab.sees('Tailing.')
+      await tab.press('Produce')
+      await tab.choose('Value encoding', 'hex')
+      await tab.fill('Value', '0096ff')
+      await tab.press('Produce')
+      await tab.seesRow('0 · 0', /00 ?96 ?ff/)
+      await tab.page.locator('.row-link').click()
+      await tab.sees('Stored on')
+      await tab.press('Resend')
+      await tab.press('Resend')
+      await tab.seesRow('0 · 1', /00 ?96 ?ff/)
+    })
+
+    test('Why is my consumer behind?', async () => {
+      await shop.createTopic('reports', 4)
+      const send = (length: number) => {
+        const messages = Array.from({ length }, (_, at) => ({ value: 'x', partition: at % 4 }))
+        return shop.producer.send({ topic: 'reports', messages })
+      }
+      await send(40)
+      const consumer = await shop.consume('nightly', 'reports', 'report-job')
+      await tab.visit('groups/nightly')
+      await tab.seesRow('reports · 3', 'report-job', /10\s*10\s*0/)
+      await consumer.disconnect()
+      await send(1200)
+      await tab.visit('groups?sort=lag&order=desc')
+      await tab.seesRow('nightly', 'Empty', '1,200')
+      await tab.assertAccessible()
+      await tab.follow('nightly')
+      await tab.sees('The group has no members')
+      await tab.assertAccessible()
+      await tab.follow('Rebalances')
+      await tab.seesRow('report-job')
+      await tab.press('Reset offsets')
+      await tab.seesRow('reports-0', 'Rereads 10')
+      await tab.choose('Reset to', 'latest')
+      await tab.seesRow('reports-0', 'Skips 300')
+      await tab.sees('odradek group reset nightly')
+      const committed = async () => {
+        const [topic] = await shop.admin.fetchOffsets({ groupId: 'nightly', topics: ['reports'] })
+        return topic!.partitions.map(({ offset }) => offset).join()
+      }
+      assert.equal(await committed(), '10,10,10,10')
+      await tab.press('Reset offsets')
+      await until('it is reset', async () => (await committed()) === '310,310,310,310')
+    })
+
+    test('What is blocking my consumers?', async () => {
+      await shop.createTopic('refunds')
+      await shop.producer.send({ topic: 'refunds', messages: [{ value: 'before' }] })
+      await shop.consume('accounting', 'refunds', 'accounting-1')
+      const transaction = await shop.newProducer(markup('transaction')).transaction()
+      await transaction.send({ topic: 'refunds', messages: [{ value: 'undecided' }] })
+      await tab.visit('transactions')
+      await tab.seesRow(markup('transaction'), 'refunds-0', 'accounting')
+      await tab.assertAccessible()
+      await tab.press('Abort')
+      await tab.press('Abort transaction')
+      await tab.sees('No open transactions')
+      await assert.rejects(transaction.commit())
+      await tab.visit('topics/refunds/records/0/1')
+      await tab.sees('Its transaction was aborted')
+    })
+
+    test('renders markup, invisible characters and invalid UTF-8 as text', async () => {
+      await shop.createTopic('hostile')
+      const headers = { [markup('name')]: markup('header') }
+      const messages = [
+        { key: markup('key'), value: markup('value'), headers },
+        { key: 'bidi', value: JSON.stringify({ [markup('field')]: 'a\u202eb\u2028c' }) },
+        { key: 'binary', value: Buffer.from([0xc3, 0x28, 0xff]) },
+        { key: 'tombstone', value: null },
+        { key: 'nothing', value: '' },
+      ]
+      await shop.producer.send({ topic: 'hostile', messages })
+      await shop.consume(markup('group'), 'hostile', markup('client'))
+      const assertInert = async () => {
+        assert.equal(await tab.page.locator('img[src=x], bdi b').count(), 0)
+      }
+      await tab.visit('topics/hostile')
+      await tab.seesRow(markup('key'), markup('value'))
+      await tab.seesRow('bidi', '<b>field</b>', 'aU+202EbU+2028c')
+      await tab.seesRow('binary', /c3 ?28 ?ff/)
+      await tab.seesRow('tombstone', 'null')
+      await tab.seesRow('nothing', 'empty')
+      await tab.visit('topics/hostile/records/0/0')
+      for (const field of ['name', 'header', 'group']) await tab.sees(markup(field))
+      await assertInert()
+      await tab.follow(markup('group'))
+      await tab.page.getByRole('heading', { name: markup('group') }).waitFor()
+      for (const name of ['Partitions', 'Members', 'Rebalances']) {
+        await tab.follow(name)
+        await tab.page.getByRole('table', { name }).getByText(markup('client')).first().waitFor()
+        await assertInert()
+      }
+      await tab.visit('timeline?category=rebalance')
+      await tab.sees(markup('group'))
+      await assertInert()
+    })
+
+    test('is operated with the keyboard alone', async () => {
+      const { keyboard } = tab.page
+      await tab.visit('')
+      await tab.sees('4 of 4')
+      await keyboard.type('gg')
+      await tab.seesRow('ledger')
+      await keyboard.type('/billing')
+      await tab.page.getByRole('link', { name: 'ledger' }).waitFor({ state: 'detached' })
+      for (const key of ['Escape', 'j', 'Enter']) await keyboard.press(key)
+      await tab.page.getByRole('heading', { name: 'billing' }).waitFor()
+      await keyboard.press('Control+k')
+      await tab.page.getByRole('combobox').waitFor()
+      await keyboard.type('paym')
+      await tab.page.getByRole('option', { name: /payments/ }).waitFor()
+      await tab.assertAccessible()
+      await keyboard.press('Enter')
+      await tab.page.getByRole('heading', { name: 'payments' }).waitFor()
+    })
+
+    test('is accessible in the dark theme, and fits a narrow screen', async () => {
+      const viewport = { width: 390, height: 800 }
+      await reopen(cluster.nodes[1]!.url, { colorScheme: 'dark', viewport })
+      for (const path of [...SECTIONS.map(({ path }) => path), 'topics/orders', 'groups/billing']) {
+        await tab.visit(path)
+        await tab.page.locator('main .card').first().waitFor()
+        await tab.page.locator('.skeleton').first().waitFor({ state: 'detached' })
+        assert.equal(await tab.page.evaluate('document.documentElement.scrollWidth'), 390, path)
+        await tab.assertAccessible()
+      }
+    })
+
+    test('works behind a proxy, under a sub-path', async () => {
+      const proxy = await startProxy(cluster.nodes[2]!.url)
+      try {
+        await reopen(proxy.url)
+        await tab.visit('')
+        await tab.sees('4 of 4')
+        await tab.follow('shipments')
+        await tab.press('Produce')
+        await tab.fill('Value', 'through the proxy')
+        await tab.press('Produce')
+        await tab.follow('View')
+        await tab.page.locator('dialog').getByText('through the proxy').waitFor()
+        await tab.page.goto('about:blank')
+      } finally {
+        await proxy.stop()
+      }
+    })
+
+    test('Can I restart this node?', async () => {
+      await tab.visit('nodes')
+      for (const { id } of cluster.nodes) await tab.seesRow(`Node ${id}`, /Safe to restart/)
+      await tab.assertAccessible()
+      await shop.createTopic('lonely', 1, 1)
+      const { topics } = await shop.admin.fetchTopicMetadata({ topics: ['lonely'] })
+      const name = `Node ${topics[0]!.partitions[0]!.leader}`
+      await tab.seesRow(name, 'Not safe to restart')
+      await tab.follow(name)
+      await tab.seesRow('lonely · 0', 'Offline')
+      await tab.assertAccessible()
+      await shop.admin.deleteTopics({ topics: ['lonely'] })
+    })
+
+    test('shows the failover when a node is killed. What happened at that time?', async () => {
+      await tab.visit('')
+      await tab.press('Kill node 3')
+      await tab.seesRow('Node 3', 'Down', 'Leads 0')
+      await tab.sees('3 of 4')
+      await tab.sees(/\d+ under-replicated/)
+      assert.equal(await tab.page.getByText('No problems found').count(), 0)
+      await tab.assertAccessible()
+      await tab.visit('topics/orders')
+      await tab.sees('100 records. More')
+      await tab.visit('timeline?category=node')
+      await tab.seesRow(/Node 3/)
+      await tab.follow('Elections')
+      await tab.seesRow(/lead/i)
+      await tab.assertAccessible()
+      await tab.visit('')
+      await tab.press('Restart node 3')
+      await tab.sees('4 of 4')
+    })
+  })
+
+  describe('with login and ACLs', () => {
+    const password = 'correct horse battery'
+    const logIn = async (username: string, secret: string) => {
+      await tab.fill('User name', username)
+      await tab.fill('Password', secret)
+      await tab.press('Log in')
+    }
+
+    before(async () => {
+      cluster = new DevCluster()
+      await cluster.start('--nodes', '1', '--secure')
+      await cluster.run(['topic', 'create', 'orders', 'salaries'])
+      await cluster.run(['produce', 'orders', 'an order'])
+      await cluster.run(['user', 'add', 'alice', '--password-stdin'], `${password}\n`)
+      await cluster.run(['acl', 'allow', 'read', '--user', 'alice', '--topic', 'orders'])
+    })
+    after(() => cluster.stop())
+
+    test('shows a restricted user only what their ACLs allow', async () => {
+      tab.expect(/status of 40[13]/)
+      await tab.visit('topics/orders')
+      await logIn('alice', 'wrong')
+      await tab.page.getByRole('alert').waitFor()
+      await tab.assertAccessible()
+      await logIn('alice', password)
+      await tab.seesRow('an order')
+      await tab.press('Produce')
+      await tab.sees('Your ACLs do not allow this operation.')
+      await tab.press('Close')
+      for (const path of ['', 'topics']) {
+        await tab.visit(path)
+        await tab.seesRow('orders')
+        assert.ok(!(await tab.textOf('main')).includes('salaries'))
+      }
+      await tab.visit('topics/salaries')
+      await tab.sees('Access denied')
+      await tab.press('Log out')
+      await tab.page.getByLabel('Password').waitFor()
+      await tab.page.reload()
+      await tab.page.getByLabel('Password').waitFor()
+    })
+
+    test('Why was my request denied?', async () => {
+      await tab.visit('access')
+      await logIn(cluster.credentials.username, cluster.credentials.password)
+      await tab.fill('Principal', 'alice')
+      await tab.fill('Resource name', 'orders')
+      await tab.press('Check')
+      await tab.seesRow('User:alice', 'allow', 'read', 'orders')
+      await tab.choose('Operation', 'write')
+      await tab.press('Check')
+      await tab.sees(/^Denied$/)
+      await tab.sees(/odradek acl allow write/)
+      await tab.assertAccessible()
+      await tab.follow('Users and roles')
+      await tab.follow('alice')
+      await tab.seesRow('User:alice', 'read', 'orders')
+    })
+
+    test('returns to the login form when the session ends', async () => {
+      tab.expect(/status of 401/)
+      await tab.visit('topics')
+      await logIn('alice', password)
+      await tab.seesRow('orders')
+      await tab.page.context().clearCookies()
+      await tab.page.getByLabel('Password').waitFor()
+    })
+  })
+})

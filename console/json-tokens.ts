@@ -1,0 +1,33 @@
+/** Splits JSON text for highlighting. It is never parsed, so every number keeps its digits. */
+export interface Token {
+  readonly kind: 'name' | 'string' | 'literal' | 'mark'
+  readonly text: string
+}
+
+/** The closing quotation mark is optional, because lists show only the start of a value. */
+const TOKEN = /"[^"\\]*(?:\\.?[^"\\]*)*"?|[{}[\],:]|[^\s"{}[\],:]+/gs
+const INDENT_LEVELS_MAX = 40
+
+/** Lays the text out on one line, or with one member per line if `isIndented`. */
+export function jsonTokens(json: string, isIndented: boolean): Token[] {
+  const texts = json.match(TOKEN) ?? []
+  const tokens: Token[] = []
+  let depth = 0
+  const newLine = () => `\n${'  '.repeat(Math.max(0, Math.min(depth, INDENT_LEVELS_MAX)))}`
+  const opens = (text?: string) => text === '{' || text === '['
+  const closes = (text?: string) => text === '}' || text === ']'
+  const layOut = (mark: string, at: number) => {
+    if (mark === ':') return ': '
+    if (mark === ',') return `,${isIndented ? newLine() : ' '}`
+    depth += opens(mark) ? 1 : -1
+    if (!isIndented) return mark
+    if (opens(mark)) return closes(texts[at + 1]) ? mark : `${mark}${newLine()}`
+    return opens(texts[at - 1]) ? mark : `${newLine()}${mark}`
+  }
+  texts.forEach((text, at) => {
+    if (/^[{}[\],:]$/.test(text)) tokens.push({ kind: 'mark', text: layOut(text, at) })
+    else if (!text.startsWith('"')) tokens.push({ kind: 'literal', text })
+    else tokens.push({ kind: texts[at + 1] === ':' ? 'name' : 'string', text })
+  })
+  return tokens
+}

@@ -1,0 +1,136 @@
+/** The jobs of a queue that ended in its dead-letter topic, and their replay. */
+import { useState } from 'preact/hooks'
+import type { FailedJob, GroupDetail, Replay } from '../../http/api/groups.ts'
+import { useResource } from '../api/hooks.ts'
+import { count, plural, UNKNOWN } from '../format.ts'
+import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
+import { Card, Empty } from '../ui/layout.tsx'
+import { PayloadLine } from '../ui/payload.tsx'
+import { Loaded } from '../ui/resource.tsx'
+import { type Column, PAGE_SIZE, Table } from '../ui/table.tsx'
+import { recordHref, Text, Time, TopicLink } from '../ui/text.tsx'
+
+const keyOf = ({ record }: FailedJob) => `${record.partition} ${record.offset}`
+
+export function FailedJobsTab({ group }: { group: GroupDetail }) {
+  if (group.deadLetterTopic !== null) {
+    return <FailedJobs group={group.group} topic={group.deadLetterTopic} />
+  }
+  return (
+    <Card isFlush>
+      <Empty icon="queues" title="Failed jobs are not kept">
+        <p>
+          Set <code>errors.deadletterqueue.topic.name</code> on this group to keep the jobs that are
+          rejected or that run out of attempts.
+        </p>
+      </Empty>
+    </Card>
+  )
+}
+
+function columnsOf(topic: string): Column<FailedJob>[] {
+  return [
+    {
+      label: 'Failed at',
+      cell: ({ record }) => (
+        <a href={recordHref(topic, record.partition, record.offset)}>
+          <Time ms={Number(record.timestampMs)} />
+        </a>
+      ),
+    },
+    {
+      label: 'Job',
+      cell: ({ source }) =>
+        source === null ? (
+          UNKNOWN
+        ) : (
+          <a href={recordHref(source.topic, source.partition, source.offset)}>
+            <Text value={`${source.topic}-${source.partition} · ${source.offset}`} />
+          </a>
+        ),
+    },
+    {
+      label: 'Value',
+      class: 'clipped minor',
+      cell: (job) => <PayloadLine payload={job.record.value} />,
+    },
+    { label: 'Reason', class: 'wide', cell: ({ message }) => <Text value={message ?? UNKNOWN} /> },
+    { label: 'Attempts', class: 'number minor', cell: (job) => count(job.deliveryCount) },
+    {
+      label: 'Action',
+      class: 'number',
+      cell: (job) => <ReplayButton topic={topic} jobs={[job]} />,
+    },
+  ]
+}
+
+function FailedJobs({ group, topic }: { group: string; topic: string }) {
+  const [cursor, setCursor] = useState<string | undefined>(undefined)
+  const resource = useResource('failedJobs', { topic, group, cursor, limit: PAGE_SIZE }, 5000)
+  return (
+    <Loaded resource={resource}>
+      {({ jobs, end }) => (
+        <Card
+          title="Failed jobs"
+          aside={
+            <>
+              <span>
+                Kept in <TopicLink name={topic} />
+              </span>
+              {jobs.length > 1 && <ReplayButton topic={topic} jobs={jobs} />}
+            </>
+          }
+          isFlush
+        >
+          <Table
+            label="Failed jobs"
+            columns={columnsOf(topic)}
+            rows={jobs}
+            keyOf={keyOf}
+            empty={
+              <Empty icon="good" title={end.cursor ? 'None found so far' : 'No failed jobs'} />
+            }
+          />
+          {(cursor !== undefined || end.cursor !== null) && (
+            <div class="pager">
+              <span>{end.failures.length > 0 && 'Some partitions could not be read.'}</span>
+              <button type="button" disabled={!cursor} onClick={() => setCursor(undefined)}>
+                Newest
+              </button>
+              <button type="button" disabled={!end.cursor} onClick={() => setCursor(end.cursor!)}>
+                Older
+              </button>
+            </div>
+          )}
+        </Card>
+      )}
+    </Loaded>
+  )
+}
+
+function problemOf({ jobs, isApplied }: Replay): string | undefined {
+  const failed = jobs.filter(({ error }) => error !== null)
+  if (failed.length === 0) return undefined
+  const outcome = isApplied ? 'were not replayed' : 'cannot be replayed'
+  return `${failed.length} of ${plural(jobs.length, 'job')} ${outcome}: ${failed[0]!.error}`
+}
+
+function ReplayButton({ topic, jobs }: { topic: string; jobs: readonly FailedJob[] }) {
+  const positions = jobs.map(({ record: { partition, offset } }) => ({ partition, offset }))
+  const dialog = (
+    <ChangeDialog
+      title={`Replay ${plural(jobs.length, 'job')}`}
+      verb="Replay"
+      route="replayJobs"
+      request={{ topic, jobs: positions }}
+      problemOf={problemOf}
+    >
+      <p>
+        Each job is produced to its original topic again, so every group that reads that topic
+        receives it. It also stays in the dead-letter topic.
+      </p>
+    </ChangeDialog>
+  )
+  const label = jobs.length === 1 ? 'Replay' : `Replay these ${jobs.length}`
+  return <ChangeButton label={label} class="small" dialog={dialog} />
+}

@@ -1,0 +1,328 @@
+/** Why is my consumer behind? The lag of a group, its trend, its members and its rebalances. */
+import type { LagTrend } from '../../http/api/diagnosis.ts'
+import type { GroupDetail, GroupMember, GroupPartition, Rebalance } from '../../http/api/groups.ts'
+import { type Resource, useResource } from '../api/hooks.ts'
+import { compact, count, duration, lagTime, UNKNOWN } from '../format.ts'
+import { navigate, route } from '../location.ts'
+import { href } from '../route.ts'
+import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
+import { Chart } from '../ui/chart.tsx'
+import { GroupState } from '../ui/cluster.tsx'
+import { FindingsAbout } from '../ui/findings.tsx'
+import { Card, Empty, Meter, Page, Stat, Stats, Tabs } from '../ui/layout.tsx'
+import { Freshness, Loaded, sentence } from '../ui/resource.tsx'
+import { type Column, currentOrder, PagedTable } from '../ui/table.tsx'
+import { Ago, NodeLink, Text, Time, type Tone, TopicLink } from '../ui/text.tsx'
+import { FailedJobsTab } from './failed-jobs.tsx'
+import { ResetOffsets } from './reset-offsets.tsx'
+
+const TREND_POLL_MS = 5000
+
+const TABS = {
+  partitions: ['Partitions', PartitionsTab],
+  members: ['Members', MembersTab],
+  rebalances: ['Rebalances', RebalancesTab],
+  failed: ['Failed jobs', FailedJobsTab],
+} as const
+
+export function GroupPage({ name }: { name: string }) {
+  const resource = useResource('group', { group: name })
+  const { data } = resource
+  const trend = useResource('lagTrend', data && { group: name }, TREND_POLL_MS)
+  const isQueue = data?.type === 'share'
+  const named = route.value.path[2] ?? ''
+  const current = Object.hasOwn(TABS, named) ? (named as keyof typeof TABS) : 'partitions'
+  const Tab = TABS[current][1]
+  const tabs = Object.entries(TABS)
+    .filter(([path]) => path !== 'failed' || isQueue)
+    .map(([path, [label]]) => {
+      return { label, href: href(['groups', name, path]), isCurrent: path === current }
+    })
+  const actions = data && (
+    <>
+      <Freshness of={resource} />
+      <ChangeButton
+        label="Delete"
+        isAllowed={data.allowed.delete}
+        dialog={<DeleteGroup name={name} />}
+      />
+      <ChangeButton
+        label="Reset offsets"
+        isAllowed={data.allowed.reset}
+        dialog={<ResetOffsets group={data} />}
+      />
+    </>
+  )
+  return (
+    <Page
+      title={name}
+      parents={[isQueue ? ['Queues', href(['queues'])] : ['Groups', href(['groups'])]]}
+      badges={data && <GroupState state={data.state} />}
+      actions={actions}
+    >
+      <Loaded resource={resource}>
+        {(group) => (
+          <>
+            <FindingsAbout matches={({ subject }) => subject.group === name} />
+            <Totals group={group} trend={trend.data} />
+            <LagChart trend={trend} />
+            <Tabs label="Group" tabs={tabs} />
+            <Tab group={group} />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+const VERDICTS: Readonly<Record<LagTrend['verdict'], readonly [Tone, string]>> = {
+  unknown: ['plain', 'Unknown'],
+  'caught-up': ['good', 'Caught up'],
+  'catching-up': ['good', 'Catching up'],
+  steady: ['plain', 'Steady'],
+  'falling-behind': ['warn', 'Falling behind'],
+  stuck: ['bad', 'Stuck'],
+  stopped: ['warn', 'Stopped'],
+}
+
+function trendNote({ verdict, catchUpSeconds }: LagTrend): string | undefined {
+  if (verdict === 'stopped') return 'The group has no members'
+  if (verdict === 'unknown') return 'Too little history'
+  return catchUpSeconds === null ? undefined : `Caught up in ${lagTime(catchUpSeconds)}`
+}
+
+function Totals({ group, trend }: { group: GroupDetail; trend: LagTrend | undefined }) {
+  const [tone, verdict] = VERDICTS[trend?.verdict ?? 'unknown']
+  const produced = `${compact(trend?.producedPerSecond)}/s produced`
+  return (
+    <Stats>
+      <Stat label="Lag" note="Unread records">
+        {count(group.lag)}
+      </Stat>
+      <Stat label="Behind by" note="Oldest unread record">
+        {lagTime(group.lagSeconds)}
+      </Stat>
+      <Stat label="Trend" tone={tone} note={trend && trendNote(trend)}>
+        {verdict}
+      </Stat>
+      <Stat label="Consumed" note={produced}>
+        {compact(trend?.consumedPerSecond)}/s
+      </Stat>
+      <Stat
+        label="Members"
+        note={
+          <>
+            Coordinator: <NodeLink id={group.coordinator} />
+          </>
+        }
+      >
+        {count(group.memberCount)}
+      </Stat>
+    </Stats>
+  )
+}
+
+function LagChart({ trend }: { trend: Resource<LagTrend> }) {
+  const samples = trend.data?.samples ?? []
+  if (samples.length < 2) return null
+  const values = samples.map(({ lag }) => (lag === null ? null : Number(lag)))
+  return (
+    <Card title="Lag over time">
+      <Chart
+        label="Lag over time"
+        timesMs={samples.map(({ atMs }) => atMs)}
+        series={[{ label: 'Unread records', colour: 'accent', values }]}
+        format={compact}
+        height={130}
+      />
+    </Card>
+  )
+}
+
+function Client({ clientId, host }: { clientId: string | null; host: string | null }) {
+  return (
+    <>
+      <Text value={clientId ?? UNKNOWN} />{' '}
+      <small>
+        <Text value={host ?? ''} />
+      </small>
+    </>
+  )
+}
+
+const PARTITION_ORDER = { sort: 'partition', order: 'asc' } as const
+
+function PartitionsTab({ group }: { group: GroupDetail }) {
+  const members = new Map(group.members.map((member) => [member.memberId, member]))
+  const lagMax = group.partitions.reduce((max, { lag }) => Math.max(max, Number(lag)), 1)
+  const owner = ({ owners }: GroupPartition) => {
+    if (owners.length > 1) return `${owners.length} members`
+    const member = members.get(owners[0] ?? '')
+    return member ? <Client {...member} /> : <span class="muted">Unassigned</span>
+  }
+  const next = ({ topic, partition, committedOffset: at }: GroupPartition) => {
+    const target = href(['topics', topic, 'records'], { partition, from: 'offset', at: at ?? 0 })
+    return at === null ? (
+      UNKNOWN
+    ) : (
+      <a href={target} title="Read from here">
+        {count(at)}
+      </a>
+    )
+  }
+  const columns: Column<GroupPartition>[] = [
+    {
+      label: 'Partition',
+      sort: 'partition',
+      cell: ({ topic, partition }) => (
+        <>
+          <TopicLink name={topic} /> <span class="muted">· {partition}</span>
+        </>
+      ),
+    },
+    { label: 'Owner', class: 'wide minor', cell: owner },
+    { label: 'Committed', class: 'number', cell: next },
+    { label: 'End', class: 'number minor', cell: ({ endOffset }) => count(endOffset) },
+    {
+      label: 'Lag',
+      sort: 'lag',
+      class: 'number',
+      cell: ({ lag }) => (
+        <span class="gauge">
+          {count(lag)}
+          <Meter fraction={Number(lag) / lagMax} />
+        </span>
+      ),
+    },
+    { label: 'Behind by', class: 'number minor', cell: ({ lagSeconds }) => lagTime(lagSeconds) },
+    {
+      label: 'Last commit',
+      class: 'number minor',
+      cell: ({ committedAtMs: ms }) => (ms === null ? UNKNOWN : <Ago ms={ms} />),
+    },
+  ]
+  return (
+    <Card isFlush>
+      <PagedTable
+        label="Partitions"
+        columns={columns}
+        rows={sorted(group.partitions)}
+        keyOf={({ topic, partition }) => `${topic} ${partition}`}
+        order={PARTITION_ORDER}
+        empty={<Empty icon="topics" title="This group has no assignments or offsets" />}
+      />
+    </Card>
+  )
+}
+
+function sorted(partitions: readonly GroupPartition[]): readonly GroupPartition[] {
+  const { sort, order } = currentOrder(PARTITION_ORDER)
+  const rows =
+    sort === 'lag' ? partitions.toSorted((a, b) => Number(a.lag) - Number(b.lag)) : partitions
+  return order === 'asc' ? rows : rows.toReversed()
+}
+
+const MEMBER_COLUMNS: readonly Column<GroupMember>[] = [
+  { label: 'Client', class: 'wide', cell: (member) => <Client {...member} /> },
+  {
+    label: 'Member ID',
+    class: 'wide minor mono',
+    cell: ({ memberId, instanceId }) => (
+      <Text value={instanceId === null ? memberId : `${memberId} (static: ${instanceId})`} />
+    ),
+  },
+  {
+    label: 'Assignment',
+    class: 'wide',
+    cell: ({ assignment }) =>
+      assignment.length === 0 ? (
+        <span class="muted">No partitions</span>
+      ) : (
+        assignment.map(({ topic, partitions }) => (
+          <p key={topic}>
+            <TopicLink name={topic} /> <span class="muted">· {partitions.join(', ')}</span>
+          </p>
+        ))
+      ),
+  },
+]
+
+function MembersTab({ group }: { group: GroupDetail }) {
+  const { type, assignor, generation } = group
+  const protocol = `Protocol: ${type} · Assignor: ${assignor || UNKNOWN} · Epoch ${generation}`
+  return (
+    <Card title="Members" aside={<Text value={protocol} />} isFlush>
+      <PagedTable
+        label="Members"
+        columns={MEMBER_COLUMNS}
+        rows={group.members}
+        keyOf={({ memberId }) => memberId}
+        empty={
+          <Empty icon="groups" title="No members">
+            <p>No consumer is running. The next one to join continues at the committed offsets.</p>
+          </Empty>
+        }
+      />
+    </Card>
+  )
+}
+
+const REBALANCE_COLUMNS: readonly Column<Rebalance>[] = [
+  { label: 'Time', cell: ({ atMs }) => <Time ms={atMs} /> },
+  {
+    label: 'Why',
+    class: 'wide',
+    cell: ({ reason, clientReason }) => (
+      <>
+        <Text value={sentence(reason)} />
+        {clientReason && (
+          <p class="muted">
+            The client said: <Text value={clientReason} />
+          </p>
+        )}
+      </>
+    ),
+  },
+  { label: 'Member', class: 'wide', cell: (one) => <Client {...one} /> },
+  { label: 'Generation', class: 'number minor', cell: ({ generation }) => generation },
+  {
+    label: 'Took',
+    class: 'number minor',
+    cell: ({ durationMs }) => (durationMs === null ? 'In progress' : duration(durationMs)),
+  },
+]
+
+function RebalancesTab({ group }: { group: GroupDetail }) {
+  const link = <a href={href(['timeline'])}>Compare with elections and restarts</a>
+  return (
+    <Card title="Why the group rebalanced" aside={link} isFlush>
+      <PagedTable
+        label="Rebalances"
+        columns={REBALANCE_COLUMNS}
+        rows={group.rebalances}
+        keyOf={({ atMs, generation }) => `${atMs} ${generation}`}
+        empty={
+          <Empty icon="timeline" title="No rebalances">
+            <p>
+              The group has not rebalanced since node {group.coordinator} became its coordinator.
+            </p>
+          </Empty>
+        }
+      />
+    </Card>
+  )
+}
+
+function DeleteGroup({ name }: { name: string }) {
+  return (
+    <ChangeDialog
+      title={`Delete group ${name}`}
+      verb="Delete group"
+      route="deleteGroup"
+      request={{ group: name }}
+      confirmName={name}
+      isDestructive
+      onDone={() => navigate(href(['groups']))}
+    />
+  )
+}

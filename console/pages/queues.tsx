@@ -1,0 +1,65 @@
+/** The list of queues, which are share groups. */
+import type { Queue } from '../../http/api/groups.ts'
+import { useResource } from '../api/hooks.ts'
+import { count, lagTime } from '../format.ts'
+import { href } from '../route.ts'
+import { GroupState } from '../ui/cluster.tsx'
+import { Card, Empty, Page } from '../ui/layout.tsx'
+import { EmptyList, Freshness, Loaded, paging } from '../ui/resource.tsx'
+import { type Column, FilterBox, Pager, Table } from '../ui/table.tsx'
+import { GroupLink } from '../ui/text.tsx'
+import { TopicLinks } from './groups.tsx'
+
+const COLUMNS: readonly Column<Queue>[] = [
+  { label: 'Queue', class: 'wide', cell: ({ group }) => <GroupLink name={group} /> },
+  { label: 'State', class: 'minor', cell: ({ state }) => <GroupState state={state} /> },
+  { label: 'Topics', class: 'wide minor', cell: ({ topics }) => <TopicLinks topics={topics} /> },
+  { label: 'Workers', class: 'number minor', cell: ({ memberCount }) => count(memberCount) },
+  { label: 'Waiting', class: 'number', cell: ({ lag }) => count(lag) },
+  { label: 'Oldest job', class: 'number minor', cell: ({ lagSeconds }) => lagTime(lagSeconds) },
+  {
+    label: 'Dead letters',
+    class: 'number',
+    cell: ({ group, deadLetterTopic, deadLetters }) =>
+      deadLetterTopic === null ? (
+        <span class="muted">Not kept</span>
+      ) : (
+        <a href={href(['groups', group, 'failed'])}>{count(deadLetters)}</a>
+      ),
+  },
+]
+
+export function QueuesPage() {
+  const queues = useResource('queues', paging())
+  const empty = (
+    <EmptyList what="queues">
+      <Empty icon="queues" title="No queues yet">
+        <p>
+          A queue is a share group: its workers take jobs from the same partitions and acknowledge
+          each one. It appears here when a share consumer joins it.
+        </p>
+      </Empty>
+    </EmptyList>
+  )
+  return (
+    <Page title="Queues" actions={<Freshness of={queues} />}>
+      <div class="toolbar">
+        <FilterBox label="Filter queues" />
+      </div>
+      <Loaded resource={queues}>
+        {({ items, total }) => (
+          <Card isFlush>
+            <Table
+              label="Queues"
+              columns={COLUMNS}
+              rows={items}
+              keyOf={({ group }) => group}
+              empty={empty}
+            />
+            <Pager total={total} />
+          </Card>
+        )}
+      </Loaded>
+    </Page>
+  )
+}

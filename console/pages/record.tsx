@@ -1,0 +1,193 @@
+/** One record in full, and its story: who wrote it, who holds it, who has read it, when it goes. */
+import type { ComponentChildren } from 'preact'
+import type { Decoder, Payload, RecordStory } from '../../http/api/records.ts'
+import { useResource } from '../api/hooks.ts'
+import { bytes, count, plural } from '../format.ts'
+import { navigate, route, setQuery } from '../location.ts'
+import { href } from '../route.ts'
+import { ChangeButton } from '../ui/change.tsx'
+import { Dialog } from '../ui/dialog.tsx'
+import { type Options, Select } from '../ui/form.tsx'
+import { Notice } from '../ui/layout.tsx'
+import { PayloadBlock } from '../ui/payload.tsx'
+import { Loaded } from '../ui/resource.tsx'
+import { Badge, CopyButton, GroupLink, NodeLink, Text, Time, type Tone } from '../ui/text.tsx'
+import { ResendDialog } from './produce.tsx'
+
+const STORY_POLL_MS = 5000
+const LIST_MAX = 100
+
+const DECODERS: Options<string> = [
+  ['', 'Automatic'],
+  ['json', 'JSON'],
+  ['text', 'Text'],
+  ['avro', 'Avro'],
+  ['protobuf', 'Protobuf'],
+  ['hex', 'Hex'],
+]
+
+export function DecoderSelect({ label, name }: { label: string; name: string }) {
+  const value = route.value.query[name] ?? ''
+  const choose = (decoder: string) => setQuery({ [name]: decoder })
+  return <Select label={label} value={value} options={DECODERS} onChange={choose} />
+}
+
+export function RecordDrawer(props: { topic: string; partition: number; offset: string }) {
+  const { topic, partition, offset } = props
+  const { query } = route.value
+  const keyDecoder = query['keyDecoder'] as Decoder | undefined
+  const valueDecoder = query['valueDecoder'] as Decoder | undefined
+  const request = { topic, partition, offset, keyDecoder, valueDecoder }
+  const story = useResource('recordStory', request, STORY_POLL_MS)
+  const close = () => navigate(href(['topics', topic, 'records'], query))
+  return (
+    <Dialog title={`${topic}-${partition} at offset ${offset}`} class="drawer" onClose={close}>
+      <div class="dialog-body">
+        <Loaded resource={story}>
+          {({ record }) => (
+            <>
+              <PayloadSection title="Key" payload={record.key} />
+              <PayloadSection title="Value" payload={record.value} />
+              {record.headers.length > 0 && <h3>Headers</h3>}
+              {record.headers.slice(0, LIST_MAX).map(({ name, value }) => (
+                <div class="header">
+                  <code>
+                    <Text value={name} />
+                  </code>
+                  <PayloadBlock payload={value} />
+                </div>
+              ))}
+              <Omitted total={record.headers.length} />
+              <div class="controls">
+                <DecoderSelect label="Key as" name="keyDecoder" />
+                <DecoderSelect label="Value as" name="valueDecoder" />
+                <ChangeButton
+                  label="Resend"
+                  dialog={<ResendDialog topic={topic} record={record} />}
+                />
+              </div>
+              <h3>The story of this record</h3>
+              <Story story={story.data!} />
+            </>
+          )}
+        </Loaded>
+      </div>
+    </Dialog>
+  )
+}
+
+function Omitted({ total }: { total: number }) {
+  return total > LIST_MAX ? <small>and {count(total - LIST_MAX)} more</small> : null
+}
+
+function PayloadSection({ title, payload }: { title: string; payload: Payload | null }) {
+  return (
+    <div class="payload-section">
+      <div class="row">
+        <h3>{title}</h3>
+        {payload && (
+          <>
+            <Badge>{payload.format}</Badge>
+            <small>
+              {bytes(payload.sizeBytes)} {payload.schema && <Text value={`· ${payload.schema}`} />}
+            </small>
+            <CopyButton text={payload.text} label={`Copy the ${title.toLowerCase()}`} />
+          </>
+        )}
+      </div>
+      {payload?.error && (
+        <Notice tone="warn">
+          <Text value={payload.error} />
+        </Notice>
+      )}
+      <PayloadBlock payload={payload} />
+    </div>
+  )
+}
+
+const TRANSACTIONS: Readonly<Record<string, readonly [Tone, string, string]>> = {
+  committed: ['good', 'Its transaction committed', 'All consumers can read it.'],
+  open: ['warn', 'Its transaction is still open', 'read_committed consumers wait for the outcome.'],
+  aborted: ['bad', 'Its transaction was aborted', 'read_committed consumers skip it.'],
+  unknown: ['plain', 'The outcome of its transaction is unknown', ''],
+}
+
+function Step(props: { tone: Tone; title: ComponentChildren; children?: ComponentChildren }) {
+  return (
+    <li class={props.tone}>
+      <strong>{props.title}</strong>
+      <div class="muted">{props.children}</div>
+    </li>
+  )
+}
+
+function Story({ story }: { story: RecordStory }) {
+  const { record, batch, replicas, groups, retention } = story
+  const holders = replicas.filter(({ hasRecord }) => hasRecord).length
+  const readers = groups.filter(({ hasConsumed }) => hasConsumed).length
+  const transaction = TRANSACTIONS[story.transaction]
+  const size = `${bytes(batch.sizeBytes)}, compression: ${batch.compression}`
+  const consumed = `Consumed by ${readers} of ${plural(groups.length, 'group')}`
+  return (
+    <ol class="steps">
+      <Step
+        tone="good"
+        title={
+          <>
+            Produced at <Time ms={Number(record.timestampMs)} isPrecise />
+          </>
+        }
+      >
+        In a batch of {plural(batch.recordCount, 'record')} ({size}) in leader epoch{' '}
+        {batch.leaderEpoch}
+        {batch.producerId !== null && `, by producer ${batch.producerId}`}.
+      </Step>
+      <Step
+        tone={holders === replicas.length ? 'good' : 'warn'}
+        title={`Stored on ${holders} of ${plural(replicas.length, 'replica')}`}
+      >
+        {replicas.map(({ node, isLeader, hasRecord }) => (
+          <p key={node}>
+            <NodeLink id={node} /> {isLeader && 'leads the partition and '}
+            {hasRecord === null ? 'did not respond' : hasRecord ? 'has it' : 'does not have it yet'}
+          </p>
+        ))}
+      </Step>
+      {transaction && (
+        <Step tone={transaction[0]} title={transaction[1]}>
+          {transaction[2]}
+        </Step>
+      )}
+      <Step
+        tone={groups.length === 0 ? 'plain' : readers === groups.length ? 'good' : 'warn'}
+        title={groups.length === 0 ? 'No group has an offset in this partition' : consumed}
+      >
+        {groups.slice(0, LIST_MAX).map(({ group, committedOffset, hasConsumed }) => (
+          <p key={group}>
+            <GroupLink name={group} /> {hasConsumed ? 'is past it' : 'has not reached it'}, at
+            offset {committedOffset}
+          </p>
+        ))}
+        <Omitted total={groups.length} />
+      </Step>
+      {retention && <RetentionStep retention={retention} />}
+    </ol>
+  )
+}
+
+function RetentionStep({ retention }: { retention: NonNullable<RecordStory['retention']> }) {
+  const { earliestDeletionMs: ms, explanation } = retention
+  const title =
+    ms === null ? (
+      'Not deleted by age'
+    ) : (
+      <>
+        Expires after <Time ms={ms} />
+      </>
+    )
+  return (
+    <Step tone="plain" title={title}>
+      {explanation}
+    </Step>
+  )
+}

@@ -1,0 +1,124 @@
+/** The dialogs that the keyboard opens: a search over the whole cluster, and the shortcuts. */
+import { useEffect, useState } from 'preact/hooks'
+import { useResource } from './api/hooks.ts'
+import { navigate } from './location.ts'
+import { href } from './route.ts'
+import { SECTIONS } from './sections.ts'
+import { closeDialog, Dialog } from './ui/dialog.tsx'
+import { Icon, type IconName } from './ui/icon.tsx'
+import { Facts } from './ui/layout.tsx'
+import { Text } from './ui/text.tsx'
+
+const MATCHES_PER_KIND = 6
+const TYPING_DELAY_MS = 100
+
+interface Destination {
+  readonly label: string
+  readonly kind: string
+  readonly icon: IconName
+  readonly href: string
+}
+
+function useDestinations(text: string): Destination[] {
+  const [search, setSearch] = useState('')
+  useEffect(() => {
+    const timer = setTimeout(() => setSearch(text), TYPING_DELAY_MS)
+    return () => clearTimeout(timer)
+  }, [text])
+  const request = search === '' ? undefined : { search, limit: MATCHES_PER_KIND }
+  const topics = useResource('topics', request, 0).data?.items ?? []
+  const groups = useResource('groups', request, 0).data?.items ?? []
+  const to = (kind: string, icon: IconName, label: string, ...path: string[]) => {
+    return { kind, icon, label, href: href(path) }
+  }
+  return [
+    ...SECTIONS.map(({ icon, label, path }) => to('Page', icon, label, path)),
+    ...topics.map(({ name }) => to('Topic', 'topics', name, 'topics', name)),
+    ...groups.map(({ group }) => to('Group', 'groups', group, 'groups', group)),
+  ].filter(({ label }) => label.toLowerCase().includes(text.toLowerCase()))
+}
+
+export function Palette() {
+  const [text, setText] = useState('')
+  const [chosen, setChosen] = useState(0)
+  const destinations = useDestinations(text.trim())
+  const { length } = destinations
+  const at = Math.min(chosen, length - 1)
+  const move = (event: KeyboardEvent) => {
+    if (event.key !== 'ArrowDown' && event.key !== 'ArrowUp') return
+    event.preventDefault()
+    if (length > 0) setChosen((at + length + (event.key === 'ArrowDown' ? 1 : -1)) % length)
+  }
+  const open = (event: Event) => {
+    event.preventDefault()
+    if (length === 0) return
+    closeDialog()
+    navigate(destinations[at]!.href)
+  }
+  return (
+    <Dialog title="Go to" class="palette">
+      <form onSubmit={open}>
+        <input
+          role="combobox"
+          aria-label="Go to a page, topic or group"
+          aria-expanded={length > 0}
+          aria-controls="destinations"
+          aria-activedescendant={length > 0 ? `destination-${at}` : undefined}
+          placeholder="Go to a page, topic or group…"
+          value={text}
+          onKeyDown={move}
+          onInput={(event) => {
+            setText(event.currentTarget.value)
+            setChosen(0)
+          }}
+        />
+      </form>
+      <div id="destinations" role="listbox" aria-label="Matches" hidden={length === 0}>
+        {destinations.map((one, index) => (
+          <a
+            key={one.href}
+            id={`destination-${index}`}
+            role="option"
+            aria-selected={index === at}
+            href={one.href}
+            onClick={closeDialog}
+          >
+            <Icon name={one.icon} />
+            <Text value={one.label} />
+            <small>{one.kind}</small>
+          </a>
+        ))}
+      </div>
+      {length === 0 && <p class="dialog-body muted">No page, topic or group has this name.</p>}
+    </Dialog>
+  )
+}
+
+export function Shortcuts() {
+  const keys = (...names: string[]) => (
+    <span class="row">
+      {names.map((name) => (
+        <kbd>{name}</kbd>
+      ))}
+    </span>
+  )
+  const sections = SECTIONS.map(({ label, key }) => [label, keys('g', key)])
+  return (
+    <Dialog title="Keyboard shortcuts">
+      <div class="dialog-body shortcuts">
+        <Facts
+          of={{
+            'Go to anything': keys('Ctrl K'),
+            'Filter or search': keys('/'),
+            'Next row': keys('j'),
+            'Previous row': keys('k'),
+            'Open the row': keys('Enter'),
+            Close: keys('Esc'),
+            'This list': keys('?'),
+          }}
+        />
+        <Facts of={Object.fromEntries(sections)} />
+      </div>
+    </Dialog>
+  )
+}

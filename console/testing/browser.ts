@@ -1,0 +1,115 @@
+/** Drives Chromium, and collects everything that must fail a test. */
+import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
+import axe from 'axe-core'
+import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+
+const TIMEOUT_MS = 45_000
+
+export const CHROMIUM = [
+  process.env['CHROMIUM'],
+  '/usr/bin/chromium',
+  '/usr/bin/chromium-browser',
+  '/usr/bin/google-chrome',
+  '/Applications/Google Chrome.app/Contents/MacOS/Google Chrome',
+].find((path) => path !== undefined && existsSync(path))
+
+export function launch(): Promise<Browser> {
+  return chromium.launch({ executablePath: CHROMIUM! })
+}
+
+export class Tab {
+  readonly page: Page
+  readonly #base: string
+  readonly #problems: string[] = []
+  readonly #expected: RegExp[] = []
+
+  constructor(page: Page, base: string) {
+    this.page = page
+    this.#base = base
+    page.setDefaultTimeout(TIMEOUT_MS)
+    // Chromium reports violations of the Content Security Policy as console errors.
+    page.on('console', (message) => {
+      if (message.type() !== 'error') return
+      this.#problems.push(`${message.text()} ${message.location().url}`)
+    })
+    page.on('pageerror', (error) => this.#problems.push(String(error.stack)))
+    page.on('dialog', (dialog) => {
+      this.#problems.push(`a ${dialog.type()} dialog opened`)
+      void dialog.dismiss()
+    })
+    page.on('request', (request) => {
+      if (!request.url().startsWith(base)) this.#problems.push(`a request to ${request.url()}`)
+    })
+  }
+
+  static async open(browser: Browser, base: string, options: BrowserContextOptions = {}) {
+    const context = await browser.newContext({
+      viewport: { width: 1360, height: 860 },
+      reducedMotion: 'reduce',
+      ...options,
+    })
+    return new Tab(await context.newPage(), base)
+  }
+
+  async visit(path: string): Promise<void> {
+    await this.page.goto(`${this.#base}#/${path}`)
+  }
+
+  async textOf(selector: string): Promise<string> {
+    return (await this.page.locator(selector).allInnerTexts()).join('\n')
+  }
+
+  /** Waits until the text is visible. */
+  async sees(text: string | RegExp): Promise<void> {
+    await this.page.getByText(text).filter({ visible: true }).first().waitFor()
+  }
+
+  /** Waits until a row contains all the texts. */
+  async seesRow(...texts: readonly (string | RegExp)[]): Promise<void> {
+    let rows = this.page.locator('[data-row]')
+    for (const hasText of texts) rows = rows.filter({ hasText })
+    await rows.first().waitFor()
+  }
+
+  /** Clicks a button, in the topmost dialog if one is open. */
+  async press(name: string): Promise<void> {
+    const dialogs = this.page.locator('dialog[open]')
+    const scope = (await dialogs.count()) > 0 ? dialogs.last() : this.page
+    await scope.getByRole('button', { name, exact: true }).first().click()
+  }
+
+  async follow(name: string | RegExp): Promise<void> {
+    await this.page.getByRole('link', { name, exact: true }).first().click()
+  }
+
+  async fill(label: string, text: string): Promise<void> {
+    await this.page.getByLabel(label, { exact: true }).last().fill(text)
+  }
+
+  async choose(label: string, option: string): Promise<void> {
+    await this.page.getByLabel(label, { exact: true }).last().selectOption(option)
+  }
+
+  /** Allows a console error. Chromium logs one for every response with an error status. */
+  expect(problem: RegExp): void {
+    this.#expected.push(problem)
+  }
+
+  /** Fails on any serious or critical finding of axe. */
+  async assertAccessible(): Promise<void> {
+    await this.page.evaluate(axe.source)
+    const { violations } = await this.page.evaluate<axe.AxeResults>('axe.run({ preload: false })')
+    const found = violations
+      .filter(({ impact }) => impact === 'serious' || impact === 'critical')
+      .map(({ id, nodes }) => `${id}: ${nodes[0]!.html} ${nodes[0]!.failureSummary}`)
+    assert.deepEqual(found, [], `${this.page.url()}\n${found.join('\n')}`)
+  }
+
+  /** Closes the tab, and fails if anything unexpected has happened in it. */
+  async close(): Promise<void> {
+    const problems = this.#problems.filter((text) => !this.#expected.some((one) => one.test(text)))
+    await this.page.context().close()
+    assert.deepEqual(problems, [])
+  }
+}

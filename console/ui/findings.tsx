@@ -1,0 +1,82 @@
+/** Findings, each with its evidence and advice. */
+import { signal } from '@preact/signals'
+import type { Finding, Findings, Severity } from '../../http/api/diagnosis.ts'
+import type { Resource } from '../api/hooks.ts'
+import { duration } from '../format.ts'
+import { SubjectLinks } from './cluster.tsx'
+import { Icon } from './icon.tsx'
+import { Facts } from './layout.tsx'
+import { Text } from './text.tsx'
+
+export const SEVERITY_TONES = {
+  critical: 'bad',
+  warning: 'warn',
+  info: 'info',
+} as const satisfies Record<Severity, string>
+
+/** The findings of the whole cluster. The shell polls them for all pages. */
+export const findings = signal<Resource<Findings>>({})
+
+/** Renders the parts of a sentence that are between backticks as code. */
+export function Prose({ text }: { text: string }) {
+  const parts = text.split(/`([^`]+)`/).map((part, at) => {
+    const content = <Text value={part} />
+    return at % 2 === 0 ? content : <code>{content}</code>
+  })
+  return <>{parts}</>
+}
+
+/** Shows the findings that concern one page. */
+export function FindingsAbout({ matches }: { matches: (finding: Finding) => boolean }) {
+  const found = findings.value.data?.findings.filter(matches) ?? []
+  return <FindingList list={found.slice(0, 5)} />
+}
+
+export function FindingList({ list }: { list: readonly Finding[] }) {
+  if (list.length === 0) return null
+  return (
+    <section class="card findings" aria-label="Findings">
+      {list.map((finding) => (
+        <FindingItem
+          key={`${finding.kind} ${finding.resource} ${JSON.stringify(finding.subject.group)}`}
+          finding={finding}
+        />
+      ))}
+    </section>
+  )
+}
+
+function FindingItem({ finding }: { finding: Finding }) {
+  const tone = SEVERITY_TONES[finding.severity]
+  const details = finding.details.map(({ label, value }) => [label, <Text key={0} value={value} />])
+  return (
+    <details class={`finding ${tone}`}>
+      <summary>
+        <span role="img" aria-label={finding.severity}>
+          <Icon name={tone} />
+        </span>
+        <span>
+          <strong>
+            <Text value={finding.title} />
+          </strong>
+          <span class="muted">
+            <Prose text={finding.evidence} />
+          </span>
+        </span>
+        {finding.durationMs >= 1000 && <small>for {duration(finding.durationMs)}</small>}
+      </summary>
+      <div class="stack">
+        <Facts
+          of={{
+            'What to do': <Prose text={finding.action} />,
+            ...Object.fromEntries(details),
+            Runbook: finding.runbook === null ? undefined : <code>docs/{finding.runbook}</code>,
+          }}
+        />
+        <div class="row">
+          <SubjectLinks subject={finding.subject} />
+        </div>
+      </div>
+    </details>
+  )
+}

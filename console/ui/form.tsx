@@ -1,0 +1,116 @@
+/** Labelled form fields, each bound to a signal. */
+import type { Signal } from '@preact/signals'
+import { useId } from 'preact/hooks'
+import { dateTime, parseDateTime, visible } from '../format.ts'
+import { isUtc } from '../preferences.ts'
+
+interface FieldProps {
+  readonly label: string
+  readonly value: Signal<string>
+  readonly type?: 'text' | 'password' | 'number' | 'datetime-local' | 'lines'
+  readonly hint?: string | undefined
+  readonly placeholder?: string
+  readonly isRequired?: boolean
+  readonly isDisabled?: boolean
+  readonly autocomplete?: string
+}
+
+export function Field({ label, value, type = 'text', hint, ...rest }: FieldProps) {
+  const id = useId()
+  const shared = {
+    id,
+    value: value.value,
+    placeholder: rest.placeholder,
+    required: rest.isRequired,
+    disabled: rest.isDisabled,
+    autocomplete: rest.autocomplete ?? 'off',
+    spellcheck: false,
+    'aria-describedby': hint === undefined ? undefined : `${id}-hint`,
+    onInput: (event: { currentTarget: { value: string } }) => {
+      value.value = event.currentTarget.value
+    },
+  }
+  return (
+    <div class="field">
+      <label for={id}>{label}</label>
+      {type === 'lines' ? (
+        <textarea {...shared} rows={4} />
+      ) : (
+        <input {...shared} type={type as 'text'} step={1} />
+      )}
+      {hint !== undefined && <small id={`${id}-hint`}>{hint}</small>}
+    </div>
+  )
+}
+
+export type Options<T extends string> = readonly (T | readonly [value: T, label: string])[]
+
+interface SelectProps<T extends string> {
+  readonly label: string
+  readonly value: T
+  readonly options: Options<T>
+  readonly onChange: (value: T) => void
+}
+
+export function Select<T extends string>({ label, value, options, onChange }: SelectProps<T>) {
+  const id = useId()
+  const pairs = options.map((one) => (typeof one === 'string' ? ([one, one] as const) : one))
+  return (
+    <div class="field">
+      <label for={id}>{label}</label>
+      <select id={id} value={value} onChange={(event) => onChange(event.currentTarget.value as T)}>
+        {pairs.map(([option, text]) => (
+          <option key={option} value={option}>
+            {visible(text)}
+          </option>
+        ))}
+      </select>
+    </div>
+  )
+}
+
+export function Choice<T extends string>(props: {
+  label: string
+  value: Signal<T>
+  options: Options<NoInfer<T>>
+}) {
+  const { label, value, options } = props
+  const choose = (chosen: T) => {
+    value.value = chosen
+  }
+  return <Select label={label} value={value.value} options={options} onChange={choose} />
+}
+
+/** Parses one `name=value` per line. The value of a line without `=` is null. */
+export function pairsOf(text: string): { name: string; value: string | null }[] {
+  const lines = text.split('\n').filter((line) => line.trim() !== '')
+  return lines.map((line) => {
+    const [name = '', ...rest] = line.split('=')
+    return { name: name.trim(), value: rest.length === 0 ? null : rest.join('=') }
+  })
+}
+
+interface TimeFieldProps {
+  readonly label: string
+  readonly ms: number | undefined
+  readonly onChange: (ms: number | undefined) => void
+}
+
+/** A date and time in the zone that the user has chosen. */
+export function TimeField({ label, ms, onChange }: TimeFieldProps) {
+  const text = Number.isFinite(ms) ? dateTime(ms!, isUtc()).slice(0, 19).replace(' ', 'T') : ''
+  return (
+    <label class="field">
+      <span>
+        {label} ({isUtc() ? 'UTC' : 'local'})
+      </span>
+      <input
+        key={isUtc()}
+        type="datetime-local"
+        step={1}
+        defaultValue={text}
+        onChange={(event) => onChange(parseDateTime(event.currentTarget.value, isUtc()))}
+      />
+    </label>
+  )
+}

@@ -1,0 +1,48 @@
+/** Keys, values and header values. Null and empty are shown as labels that no text can imitate. */
+import type { Payload } from '../../http/api/records.ts'
+import { jsonTokens } from '../json-tokens.ts'
+import { Text } from './text.tsx'
+
+/** More than fits into a table cell. */
+const LINE_LENGTH_MAX = 240
+/** Longer values are shown without highlighting, which takes an element per token. */
+const HIGHLIGHT_LENGTH_MAX = 60_000
+
+function Content({ payload, isFull }: { payload: Payload | null; isFull: boolean }) {
+  if (payload === null) return <span class="absent">null</span>
+  if (payload.sizeBytes === 0) return <span class="absent">empty</span>
+  const { format } = payload
+  // The pattern avoids ending with half of a surrogate pair.
+  const line = () => payload.text.slice(0, LINE_LENGTH_MAX).replace(/[\ud800-\udbff]$/, '')
+  const text = isFull ? payload.text : line()
+  const isJson = format !== 'text' && format !== 'hex' && text.length <= HIGHLIGHT_LENGTH_MAX
+  return (
+    <>
+      {!isFull && format !== 'text' && format !== 'json' && <span class="absent">{format}</span>}
+      {isJson ? (
+        jsonTokens(text, isFull).map(({ kind, text }) => (
+          <span class={`json-${kind}`}>{kind === 'mark' ? text : <Text value={text} />}</span>
+        ))
+      ) : (
+        <Text value={text} isMultiline={isFull} />
+      )}
+      {(payload.isTruncated || text.length < payload.text.length) && '…'}
+    </>
+  )
+}
+
+export function PayloadLine({ payload }: { payload: Payload | null }) {
+  return (
+    <code class="payload-line">
+      <Content payload={payload} isFull={false} />
+    </code>
+  )
+}
+
+export function PayloadBlock({ payload }: { payload: Payload | null }) {
+  return (
+    <pre class="payload">
+      <Content payload={payload} isFull />
+    </pre>
+  )
+}

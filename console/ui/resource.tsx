@@ -1,0 +1,120 @@
+/** The loading, error and stale states of data from the API. */
+import type { ComponentChildren } from 'preact'
+import { NO_RESPONSE, type RequestError } from '../api/client.ts'
+import type { Resource } from '../api/hooks.ts'
+import { duration } from '../format.ts'
+import { route } from '../location.ts'
+import { href } from '../route.ts'
+import { Card, Empty, Notice, Skeleton } from './layout.tsx'
+import { currentOrder, type Order, PAGE_SIZE, pageStart } from './table.tsx'
+import { nowMs, Text } from './text.tsx'
+
+const FRESH_MS = 6000
+
+export function sentence(text: string): string {
+  return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`
+}
+
+export function Failure({ error }: { error: RequestError }) {
+  const isDenied = error.status === 403
+  return (
+    <Notice tone={isDenied ? 'warn' : 'bad'}>
+      <Text value={sentence(error.message)} />{' '}
+      {error.code !== NO_RESPONSE && <code class="muted">{error.code}</code>}
+    </Notice>
+  )
+}
+
+function FailedPage({ error }: { error: RequestError }) {
+  const isDenied = error.status === 403
+  const titles: Record<number, string> = { 403: 'Access denied', 404: 'Not found' }
+  return (
+    <Card isFlush>
+      <Empty icon={isDenied ? 'access' : 'warn'} title={titles[error.status] ?? 'Failed to load'}>
+        <p>
+          <Text value={sentence(error.message)} />
+        </p>
+        {error.code !== NO_RESPONSE && <code>{error.code}</code>}
+        {isDenied && <a href={href(['access'])}>Find out which ACL decides this</a>}
+      </Empty>
+    </Card>
+  )
+}
+
+interface LoadedProps<T> {
+  readonly resource: Resource<T>
+  readonly children: (data: T) => ComponentChildren
+}
+
+/** Renders `children` once there is data, below a warning if the data is stale or incomplete. */
+export function Loaded<T extends object>({ resource, children }: LoadedProps<T>) {
+  const { data, error } = resource
+  if (data === undefined) {
+    if (error !== undefined) return <FailedPage error={error} />
+    return (
+      <Card isFlush>
+        <Skeleton />
+      </Card>
+    )
+  }
+  const { unreachableNodes = [] } = data as { unreachableNodes?: readonly number[] }
+  return (
+    <>
+      {error && (
+        <Notice tone="bad" title="This page is out of date">
+          <Text value={sentence(error.message)} /> Retrying automatically. Every node serves this
+          console.
+        </Notice>
+      )}
+      {!error && <Unreachable nodes={unreachableNodes} />}
+      {children(data)}
+    </>
+  )
+}
+
+function Unreachable({ nodes }: { nodes: readonly number[] }) {
+  if (nodes.length === 0) return null
+  const isOne = nodes.length === 1
+  return (
+    <Notice tone="warn" title={`${isOne ? 'Node' : 'Nodes'} ${nodes.join(', ')} did not respond`}>
+      {isOne ? 'Its' : 'Their'} data is missing from this page.
+    </Notice>
+  )
+}
+
+/** Shows the age of the data on a page. */
+export function Freshness({ of }: { of: Resource<unknown> }) {
+  if (of.receivedAtMs === undefined) return null
+  const ageMs = Math.max(1000, nowMs.value - of.receivedAtMs)
+  const isLive = of.error === undefined && ageMs < FRESH_MS
+  return (
+    <span class={`freshness ${isLive ? 'good' : 'warn'}`}>
+      {isLive ? 'Live · ' : 'Updated '}
+      {duration(ageMs)} ago
+    </span>
+  )
+}
+
+/** Returns the request fields for the filter and the page that the URL names. */
+export function paging() {
+  return { search: route.value.query['q'] || undefined, skip: pageStart(), limit: PAGE_SIZE }
+}
+
+/** The server validates `sort`, which the user can edit in the URL. */
+export function ordering<S extends string>(fallback: Order & { sort: S }) {
+  return currentOrder(fallback) as Order & { sort: S }
+}
+
+/** The empty state of a list. `children` apply only if no filter is set. */
+export function EmptyList({ what, children }: { what: string; children: ComponentChildren }) {
+  const filter = route.value.query['q']
+  if (!filter) return <>{children}</>
+  return (
+    <Empty icon="search" title={`No matching ${what}`}>
+      <p>
+        No name contains “<Text value={filter} />
+        ”.
+      </p>
+    </Empty>
+  )
+}
