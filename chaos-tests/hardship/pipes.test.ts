@@ -52,7 +52,7 @@ describe('hardship/pipes', () => {
     await until('the first line is in the log', async () => (await written()) === before + 1)
     const more = Array.from({ length: 3000 }, (_, i) => `line ${i}\n`).join('')
     producer.stdin!.end(`${more}without an end of line`)
-    assert.match(await ended, /^0: sent 3002 records to pipes\n$/)
+    assert.match(await ended, /^0: (.* so far\n)*sent 3002 records to pipes\n$/)
     assert.equal(await written(), before + 3002)
   })
 

@@ -63,6 +63,25 @@ describe('cli/commands/demo', () => {
     })
   })
 
+  it('reports unacknowledged orders and stops when interrupted without a quorum', async () => {
+    await using cluster = await startCluster({ nodes: 3 })
+    const shared = { bootstrap: cluster.bootstrap, output: 'text', timeout: '5000' }
+    await withCluster(shared, async (client) => {
+      const end = new AbortController()
+      const demo = new Demo(client, { rate: 50, seconds: 60, signal: end.signal })
+      const running = demo.run(shared)
+      while (demo.tally.acked === 0) await client.pause(20)
+      await cluster.nodes[0]!.kill()
+      await cluster.nodes[1]!.kill()
+      while (demo.unacknowledged < 20) await client.pause(20)
+      const interruptedMs = client.clock.monotonicMs()
+      end.abort()
+      await running
+      assert.ok(client.clock.monotonicMs() - interruptedMs < 10_000)
+      assert.ok(demo.unacknowledged >= 20)
+    })
+  })
+
   it('loses and duplicates nothing while a node is killed', async () => {
     await using cluster = await startCluster({ nodes: 3 })
     const shared = { bootstrap: cluster.bootstrap, output: 'text', timeout: '5000' }

@@ -58,7 +58,7 @@ const HEARTBEAT_MS = 1000
 const TIMEOUT_MS = '5000'
 const RATE_MAX = 20_000
 const SECONDS_MAX = 1_000_000_000
-/** An order counts as failed after this time, which is longer than a failover takes. */
+/** How long an order is retried, which is longer than a failover takes. */
 const DELIVERY_TIMEOUT_MS = 15_000
 /** How long acknowledgements may be absent before the demo reports it. */
 const STALL_MS = 3000
@@ -158,7 +158,7 @@ export class Demo {
   #isOwn = false
   readonly #cluster: Cluster
   readonly #run: DemoRun
-  readonly #startedMs: number
+  #startedMs = 0
   /** The clients of the consumers. */
   readonly #clients = new Set<Cluster>()
   #failed = 0
@@ -172,7 +172,6 @@ export class Demo {
   constructor(cluster: Cluster, run: DemoRun) {
     this.#cluster = cluster
     this.#run = run
-    this.#startedMs = cluster.clock.monotonicMs()
     this.#name = `demo-orders-${cluster.clock.nowMs().toString(36)}`
   }
 
@@ -188,6 +187,7 @@ export class Demo {
   /** Runs until the time is up and everything has been consumed, then returns the totals. */
   async run(shared: Shared): Promise<{ lost: number; duplicated: number; lag: number }> {
     await this.#makeTopic()
+    this.#startedMs = this.#cluster.clock.monotonicMs()
     printStatus(
       `producing ${this.#run.rate} orders per second to ${this.topic}; try killing a node`,
     )
@@ -329,7 +329,7 @@ export class Demo {
     this.#isStalled = isStalled
     if (isStalled) {
       printStatus(
-        `no order has been acknowledged for ${STALL_MS / 1000} s; orders fail after ` +
+        `no order has been acknowledged for ${STALL_MS / 1000} s; orders are retried for ` +
           `${DELIVERY_TIMEOUT_MS / 1000} s, and \`odradek cluster health\` may show why`,
       )
     } else printStatus('orders are acknowledged again')
@@ -337,7 +337,12 @@ export class Demo {
 
   async #countNodes(): Promise<void> {
     try {
-      this.#nodes = (await this.#cluster.metadata([])).brokers.length
+      const { brokers } = await this.#cluster.metadata([])
+      // Without a quorum, the metadata keeps listing nodes that are down.
+      const tried = await Promise.allSettled(
+        brokers.map(({ nodeId }) => this.#cluster.node(nodeId)),
+      )
+      this.#nodes = tried.filter(({ status }) => status === 'fulfilled').length
     } catch (error) {
       if (!isExpected(error)) throw error
       this.#nodes = 0

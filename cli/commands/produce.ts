@@ -223,7 +223,8 @@ function reportProgress(sender: LineSender, topic: string): () => void {
   let reported = 0
   let wasWaiting = true
   const timer = setInterval(() => {
-    if (sender.sent > reported && !process.stdin.isTTY) printStatus(`${sender.summary} so far`)
+    // A slow pipe, for which the sender is mostly idle, needs no progress report.
+    if (sender.isWaiting && sender.sent > reported) printStatus(`${sender.summary} so far`)
     else if (sender.isWaiting && wasWaiting) {
       printStatus(
         `still waiting for ${topic} to accept records; \`odradek cluster health\` may show why`,

@@ -74,7 +74,7 @@ export class LineSender {
           ? `line ${first.number} has ${sizeOf(first.record)} bytes, too many for max.message.bytes`
           : `line ${first.number} was not acknowledged`
       }
-      const text = `${message} (${error.message}); ${this.summary} before that`
+      const text = `${error.message}; ${message}; ${this.summary} before that`
       throw new UserError(text, exitCodeOf(error), { cause: error })
     }
   }
