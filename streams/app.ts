@@ -8,22 +8,51 @@
  */
 
 import { UserError } from '../base/errors.ts'
+import type { EachFunction, EachOptions, KeyOfTopics, Tagged, Topics } from './calls/each-types.ts'
+import { eachOfTopics } from './calls/each-wiring.ts'
 import type { ConnectionOptions } from './connection-options.ts'
+import type { Definition } from './definition.ts'
 import type { Duration } from './duration.ts'
 import { describe } from './flow/describe.ts'
-import { type Part, partsOf } from './flow/graph.ts'
+import { partsOf } from './flow/graph.ts'
 import type { StoresOf } from './flow/queries.ts'
-import { Flow, type Stream, type StreamOptions, type Table } from './flow/stream.ts'
+import {
+  checkSameTime,
+  type StreamOptions,
+  type TableOptions,
+  type TimeOptions,
+} from './flow/source-options.ts'
+import { Flow, type GlobalTable, type Stream, type Table } from './flow/stream.ts'
 import type { Log } from './log.ts'
-import type { Definition, EachFunction, EachOptions, Step } from './step.ts'
 import { checkTopicName, type Topic } from './topic.ts'
 
+export type { SinkRow } from './calls/async-operators.ts'
+export type {
+  EachFunction,
+  EachOptions,
+  KeyTimer,
+  RecordContext,
+  SendOptions,
+  State,
+  Tagged,
+  TimerContext,
+} from './calls/each-types.ts'
+export type { MapAsyncOptions, RetryOptions, SinkOptions } from './calls/options.ts'
 export type { Codec } from './codec.ts'
 export { json, string } from './codec.ts'
 export type { ConnectionOptions, Login, OAuthLogin, TlsOptions } from './connection-options.ts'
 export type { Duration } from './duration.ts'
 export type { Row, SessionRows, TableRows, WindowRows } from './flow/queries.ts'
 export type {
+  LookupByOptions,
+  LookupOptions,
+  RecordInfo,
+  StreamOptions,
+  TableOptions,
+  TimeOptions,
+} from './flow/source-options.ts'
+export type {
+  GlobalTable,
   GroupedTable,
   GroupSum,
   JoinedStream,
@@ -31,7 +60,6 @@ export type {
   SessionSum,
   SessionTable,
   Stream,
-  StreamOptions,
   Sum,
   Table,
   UpdatesOptions,
@@ -49,7 +77,6 @@ export type {
 } from './flow/windows.ts'
 export { hopping, session, sliding, tumbling } from './flow/windows.ts'
 export type { LogFields } from './log.ts'
-export type { EachFunction, EachOptions, RecordContext, State } from './step.ts'
 export type { Topic } from './topic.ts'
 export { topic } from './topic.ts'
 
@@ -62,13 +89,22 @@ export interface Builder {
   each<K, V, S = never>(
     name: string,
     from: Topic<K, V>,
-    options: EachOptions<S>,
+    options: EachOptions<S, NoInfer<K>> & TimeOptions<NoInfer<K>, NoInfer<V>>,
     run: EachFunction<K, V, S>,
   ): void
+  /** Reads several co-partitioned topics in timestamp order, with one state for each key. */
+  each<T extends Topics, S = never>(
+    name: string,
+    from: T,
+    options: EachOptions<S, KeyOfTopics<T>> & TimeOptions<KeyOfTopics<T>, Tagged<T>>,
+    run: EachFunction<KeyOfTopics<T>, Tagged<T>, S>,
+  ): void
   /** Reads a topic as a stream (a KStream). Records with a null value are dropped. */
-  stream<K, V>(from: Topic<K, V>, options?: StreamOptions): Stream<K, V>
+  stream<K, V>(from: Topic<K, V>, options?: StreamOptions<K, V>): Stream<K, V>
+  /** Reads all partitions of a topic into a table in every process (a GlobalKTable). */
+  table<K, V>(name: string, from: Topic<K, V>, options: { global: true }): GlobalTable<K, V>
   /** Reads a topic as a table of the latest value per key (a KTable). `name` names its store. */
-  table<K, V>(name: string, from: Topic<K, V>, options?: StreamOptions): Table<K, V>
+  table<K, V>(name: string, from: Topic<K, V>, options?: TableOptions<K, V>): Table<K, V>
 }
 
 /** Options for `App.start`. */
@@ -116,32 +152,27 @@ export interface App<R = unknown> extends Definition {
   start(options: StartOptions): Promise<Running<R>>
 }
 
-const CONCURRENCY = 16
-
 /**
  * Defines an application. `name` is also its consumer group ID, so instances with the same name
  * share the input partitions.
  */
 export function app<R>(name: string, build: (t: Builder) => R): App<R> {
   checkTopicName(name)
-  const steps: Step[] = []
   const flow = new Flow(name)
-  const made = build({
-    each: (stepName, from, options, run) => {
-      const step = { ...options, name: stepName, from: from as Topic<unknown, unknown> }
-      steps.push(stepOf(step as Given, run as Step['run']))
-      const isTwice = steps.filter((step) => step.name === stepName).length > 1
-      if (isTwice) throw new UserError(`${name} has two handlers named '${stepName}'`)
+  const builder = {
+    each: eachOfTopics.bind(undefined, flow.wiring),
+    stream: (from: Topic<unknown, unknown>, options = {}) => flow.stream(from, options),
+    table: (tableName: string, from: Topic<unknown, unknown>, options = {}) => {
+      return flow.table(tableName, from, options)
     },
-    stream: (from, options = {}) => flow.stream(from, options),
-    table: (tableName, from, options = {}) => flow.table(tableName, from, options),
-  })
+  }
+  const made = build(builder as Builder)
   const parts = partsOf(flow.nodes)
-  if (steps.length + parts.length === 0) {
+  if (parts.length === 0) {
     throw new UserError(`${name} has an empty topology; call t.each(...) or t.stream(...)`)
   }
-  checkReaders(name, steps, parts)
-  const definition = { name, steps, parts }
+  checkSameTime(flow.nodes)
+  const definition = { name, parts, globals: flow.globals, guards: flow.guards }
   return {
     ...definition,
     made,
@@ -152,39 +183,4 @@ export function app<R>(name: string, build: (t: Builder) => R): App<R> {
       return start(definition, made, options)
     },
   }
-}
-
-/**
- * Rejects a topic that is read by both `each` and operators. A handler may still be working on a
- * record that the operators passed long ago.
- */
-function checkReaders(app: string, steps: readonly Step[], parts: readonly Part[]): void {
-  const read = new Set(
-    parts.flatMap(({ sources }) => sources.map(({ source }) => source!.topic.name)),
-  )
-  const both = steps.find(({ from }) => read.has(from.name))
-  if (both === undefined) return
-  throw new UserError(
-    `${app} reads ${both.from.name} with both t.each and operators; ` +
-      `move ${both.name} to a separate application`,
-  )
-}
-
-type Given = EachOptions<unknown> & Pick<Step, 'name' | 'from'>
-
-function stepOf(given: Given, run: Step['run']): Step {
-  const { name, from, state, tries = 1, dead, concurrency = CONCURRENCY } = given
-  checkTopicName(name)
-  if (dead !== undefined) checkTopicName(dead)
-  for (const [what, count] of Object.entries({ tries, concurrency })) {
-    if (Number.isSafeInteger(count) && count > 0) continue
-    throw new UserError(`${what} of ${name} must be a positive integer, not ${count}`)
-  }
-  if (state !== undefined && from.key === undefined) {
-    throw new UserError(
-      `${name} has per-key state, but ${from.name} has no key codec; declare it as ` +
-        `topic('${from.name}', { key: string, ... })`,
-    )
-  }
-  return { name, from, state, tries, dead, concurrency, run }
 }

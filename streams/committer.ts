@@ -2,6 +2,7 @@
  * Commits output records and consumer offsets: in one transaction for exactly-once, or records
  * first and offsets last for at-least-once.
  */
+import { UserError } from '../base/errors.ts'
 import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
 import type { GroupMember } from '../kafka/client/group-member.ts'
 import { Producer, type ProducerRecord } from '../kafka/client/producer.ts'
@@ -19,9 +20,10 @@ import {
   UNKNOWN_MEMBER_ID,
   UNKNOWN_PRODUCER_ID,
 } from '../wire/errors.ts'
-import type { Place } from './engine.ts'
 import { unwritable } from './error-messages.ts'
-import type { Output } from './partition.ts'
+import type { Log } from './log.ts'
+import { metadataOf } from './offset-metadata.ts'
+import type { Output, Position } from './partition.ts'
 
 /**
  * The result of a commit. Two outcomes occur during a rebalance: 'refused' means that the records
@@ -29,8 +31,6 @@ import type { Output } from './partition.ts'
  * retried. 'undone' means that the result is unknown and must be read from the group's offsets.
  */
 export type Outcome = 'committed' | 'refused' | 'postponed' | 'undone'
-
-type Position = Place & { readonly offset: number }
 
 export interface Committer {
   open(): Promise<void>
@@ -53,6 +53,8 @@ export interface Committer {
 const DELIVERY_TIMEOUT_MS = 300_000
 /** Bounds how long the open transaction of a crashed instance can block its successor. */
 const TRANSACTION_TIMEOUT_MS = 10_000
+/** The timeout doubles whenever a commit exceeds it. A broker allows 15 minutes by default. */
+const TRANSACTION_TIMEOUT_MS_MAX = 320_000
 
 /** How long to wait for the member to learn of a new generation, and how often to check. */
 const GENERATION_WAIT_MS = 500
@@ -103,6 +105,12 @@ async function sendAll(
   for (const one of sent) if (one.status === 'rejected') throw one.reason
 }
 
+function withMetadata(positions: readonly Position[], transactionalId: string) {
+  return positions.map(({ topic, partition, offset, timeMs }) => {
+    return { topic, partition, offset, epoch: -1, metadata: metadataOf(transactionalId, timeMs) }
+  })
+}
+
 export class AtLeastOnce implements Committer {
   readonly #producer: Producer
   readonly #member: GroupMember
@@ -115,7 +123,7 @@ export class AtLeastOnce implements Committer {
   async open(): Promise<void> {}
 
   claim(positions: readonly Position[]): Promise<boolean> {
-    return this.#member.commit(positions)
+    return this.#member.commit(withMetadata(positions, ''))
   }
 
   async commit(
@@ -125,7 +133,8 @@ export class AtLeastOnce implements Committer {
   ): Promise<Outcome> {
     const { lossCount } = this.#member
     await sendAll(this.#producer, outputs, ends)
-    return (await this.#member.commit(positions, lossCount)) ? 'committed' : 'refused'
+    const isCommitted = await this.#member.commit(withMetadata(positions, ''), lossCount)
+    return isCommitted ? 'committed' : 'refused'
   }
 }
 
@@ -134,6 +143,8 @@ export class ExactlyOnce implements Committer {
   readonly #member: GroupMember
   readonly #group: string
   readonly #transactionalId: string
+  readonly #log: Log
+  #timeoutMs = TRANSACTION_TIMEOUT_MS
   #producer: TransactionalProducer
 
   /** `transactionalId` must be unique to this instance. */
@@ -141,7 +152,9 @@ export class ExactlyOnce implements Committer {
     cluster: Cluster,
     member: GroupMember,
     ids: { readonly group: string; readonly transactionalId: string },
+    log: Log,
   ) {
+    this.#log = log
     this.#cluster = cluster
     this.#member = member
     this.#group = ids.group
@@ -161,8 +174,7 @@ export class ExactlyOnce implements Committer {
    * Stores the transactional ID as offset metadata, so that a successor can fence this instance.
    */
   #commitOffsets(positions: readonly Position[]): Promise<boolean> {
-    const metadata = this.#transactionalId
-    return this.#member.commit(positions.map((position) => ({ ...position, metadata })))
+    return this.#member.commit(withMetadata(positions, this.#transactionalId))
   }
 
   async commit(
@@ -174,6 +186,7 @@ export class ExactlyOnce implements Committer {
     if (outputs.length === 0) {
       return (await this.#commitOffsets(positions)) ? 'committed' : 'refused'
     }
+    const startedMs = this.#cluster.clock.monotonicMs()
     let mayHaveCommitted = false
     try {
       this.#producer.begin()
@@ -184,16 +197,37 @@ export class ExactlyOnce implements Committer {
       return 'committed'
     } catch (error) {
       // A transaction that timed out while a handler blocked is retried without rerunning it.
+      const tookMs = this.#cluster.clock.monotonicMs() - startedMs
       const isAborted = (await this.#abort()) || !mayHaveCommitted
       const isPassing = error instanceof KafkaError && REBALANCE_OR_FENCING_ERRORS.has(error.code)
-      if (isPassing || isTransient(error)) return isAborted ? 'postponed' : 'undone'
-      throw error
+      if (!isPassing && !isTransient(error)) throw error
+      if (isPassing && tookMs >= this.#timeoutMs) await this.#extendTimeout(tookMs, error)
+      return isAborted ? 'postponed' : 'undone'
     }
   }
 
+  /** The same commit would time out again, so allow it more time, up to a limit. */
+  async #extendTimeout(tookMs: number, cause: unknown): Promise<void> {
+    const text =
+      `a commit of ${this.#group} took ${Math.round(tookMs / 1000)} s, which exceeds its ` +
+      `transaction timeout of ${this.#timeoutMs / 1000} s`
+    if (this.#timeoutMs >= TRANSACTION_TIMEOUT_MS_MAX) {
+      throw new UserError(`${text}; check the brokers and the network, and restart`, 1, { cause })
+    }
+    const timeoutMs = Math.min(2 * Math.max(this.#timeoutMs, tookMs), TRANSACTION_TIMEOUT_MS_MAX)
+    this.#timeoutMs = Math.ceil(timeoutMs / 1000) * 1000
+    this.#log(`${text}; retrying with a timeout of ${this.#timeoutMs / 1000} s`, {
+      event: 'streams.commit_timed_out',
+      durationMs: Math.round(tookMs),
+      timeoutMs: this.#timeoutMs,
+    })
+    this.#producer = this.#makeProducer()
+    await this.#producer.open()
+  }
+
   async #sendOffsets(positions: readonly Position[], lossCount: number): Promise<void> {
-    const offsets = positions.map((position) => ({ ...position, epoch: -1 }))
-    const group = { group: this.#group, metadata: this.#transactionalId }
+    const offsets = withMetadata(positions, this.#transactionalId)
+    const group = { group: this.#group }
     for (;;) {
       const { memberId, generation } = this.#member.identity
       if (lossCount !== this.#member.lossCount) {
@@ -237,7 +271,7 @@ export class ExactlyOnce implements Committer {
   #makeProducer(): TransactionalProducer {
     return new TransactionalProducer(this.#cluster, {
       transactionalId: this.#transactionalId,
-      transactionTimeoutMs: TRANSACTION_TIMEOUT_MS,
+      transactionTimeoutMs: this.#timeoutMs,
       deliveryTimeoutMs: DELIVERY_TIMEOUT_MS,
     })
   }

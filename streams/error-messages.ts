@@ -4,7 +4,7 @@ import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
 import { ClientError } from '../kafka/client/connection.ts'
 import { isTransient } from '../kafka/client/retry.ts'
 import { MESSAGE_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
-import type { Definition } from './step.ts'
+import type { Definition } from './definition.ts'
 
 export function isUnknownTopic(error: unknown): error is KafkaError {
   return error instanceof KafkaError && error.code === UNKNOWN_TOPIC_OR_PARTITION
@@ -98,10 +98,12 @@ function unreached(at: string, error: ClientError): UserError {
 }
 
 /** Lists the external input topics and the handler or application that reads each. */
-function readersOf({ name, steps, parts }: Definition): { reader: string; topic: string }[] {
+function readersOf({ name, globals, parts }: Definition): { reader: string; topic: string }[] {
   const sources = parts.flatMap((part) => part.sources.map(({ source }) => source!))
   return [
-    ...steps.map((step) => ({ reader: step.name, topic: step.from.name })),
-    ...sources.flatMap(({ isOwn, topic }) => (isOwn ? [] : [{ reader: name, topic: topic.name }])),
+    ...globals.map(({ changelog }) => ({ reader: name, topic: changelog })),
+    ...sources.flatMap(({ isOwn, topic, handler = name }) => {
+      return isOwn ? [] : [{ reader: handler, topic: topic.name }]
+    }),
   ]
 }

@@ -5,6 +5,7 @@
 import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
 import type { GroupMember } from '../kafka/client/group-member.ts'
 import { TransactionalProducer } from '../kafka/client/transactional-producer.ts'
+import { transactionalIdIn } from './offset-metadata.ts'
 import { processIdOf } from './task-assignor.ts'
 
 /** If the group's members are unknown, wait this long: a live instance ends its own sooner. */
@@ -25,10 +26,10 @@ export class Fence {
     this.#prefix = prefix
   }
 
-  /** Call this repeatedly while progress is blocked by one of these transactional IDs. */
-  async onHeldUp(transactionalIds: readonly string[]): Promise<void> {
+  /** Call this repeatedly while progress is blocked by whoever committed this metadata. */
+  async onHeldUp(metadata: readonly string[]): Promise<void> {
     const isOver = this.#isOver()
-    const own = transactionalIds.filter((id) => id.startsWith(this.#prefix))
+    const own = metadata.map(transactionalIdIn).filter((id) => id.startsWith(this.#prefix))
     if (own.length === 0) return
     const living = await this.#living()
     if (living === undefined && !isOver) return

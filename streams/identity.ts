@@ -6,7 +6,7 @@
 import type { Disk, DiskLock } from '../base/disk.ts'
 import { StorageError } from '../base/errors.ts'
 import type { Random } from '../base/random.ts'
-import type { Place } from './engine.ts'
+import type { Place } from './partition.ts'
 
 export interface IdentityDeps {
   readonly disk: Disk

@@ -9,12 +9,13 @@
 import type { Cluster } from '../kafka/client/cluster.ts'
 import { GroupMember } from '../kafka/client/group-member.ts'
 import { RANGE } from '../kafka/client/range-assignor.ts'
-import type { Place } from './engine.ts'
+import { type Definition, inputsOf } from './definition.ts'
 import { Fence } from './fence.ts'
+import { topicsOf } from './flow/graph.ts'
 import type { Identity } from './identity.ts'
 import type { Log } from './log.ts'
-import { type Definition, inputsOf, sourcesOf } from './step.ts'
-import { isPassing, processIdOf, TaskAssignor } from './task-assignor.ts'
+import type { Place } from './partition.ts'
+import { canReadWatermarks, isPassing, processIdOf, TaskAssignor } from './task-assignor.ts'
 
 export interface MembershipOptions {
   readonly identity: Identity
@@ -83,6 +84,11 @@ export class Membership {
   /** The partitions assigned to this instance. */
   get assignment(): readonly Place[] {
     return this.#assignment
+  }
+
+  /** Whether every member runs a version of the library that knows watermark records. */
+  get canReadWatermarks(): boolean {
+    return canReadWatermarks(this.member.userData)
   }
 
   /** Whether this instance has dropped out of the group, so that others may own its partitions. */
@@ -188,7 +194,7 @@ export class Membership {
 }
 
 function togetherIn({ parts }: Definition): string[][] {
-  return parts.map(sourcesOf).filter(({ length }) => length > 1)
+  return parts.map(topicsOf).filter(({ length }) => length > 1)
 }
 
 function isAmong(places: readonly Place[], { topic, partition }: Place): boolean {

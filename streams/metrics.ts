@@ -1,10 +1,10 @@
 /** The Prometheus metrics of an application. Recording a value costs only a field increment. */
 import { Histogram, type MetricFamily, SECONDS_BUCKETS } from '../base/metrics.ts'
+import type { SlowFunction } from './calls/calls.ts'
 import type { Outcome } from './committer.ts'
-import type { SlowFunction } from './engine.ts'
-import type { DropReason } from './flow/graph.ts'
+import type { Drops } from './flow/drops.ts'
+import type { Input } from './flow/input.ts'
 import type { Block } from './watchdog/monitor.ts'
-import type { OpenPartition } from './work.ts'
 
 /** A counter with one label. */
 class Tally<K extends string> {
@@ -18,8 +18,6 @@ class Tally<K extends string> {
 export class AppMetrics {
   readonly recordsIn = new Tally<string>()
   readonly recordsOut = new Tally<string>()
-  /** Dropped records, keyed by `operator reason`. */
-  readonly dropped = new Tally<`${string} ${DropReason}`>()
   readonly commits = new Tally<Outcome>()
   readonly commitSeconds = new Histogram(SECONDS_BUCKETS)
   rebalances = 0
@@ -27,14 +25,27 @@ export class AppMetrics {
 }
 
 export interface Shown {
-  readonly partitions: readonly OpenPartition[]
+  readonly partitions: readonly Input[]
   readonly slow: readonly SlowFunction[]
+  readonly drops: Drops
 }
 
 /** Returns the application's metric families. Every sample has an `app` label. */
 export function familiesOf(app: string, stats: AppMetrics, shown: () => Shown): MetricFamily[] {
   return [
     ...countersOf(app, stats),
+    {
+      name: 'odradek_streams_dropped_records_total',
+      type: 'counter',
+      help:
+        'Records dropped, by operator and reason: late, unmatched, retention, null_key, ' +
+        'null_value, or skipped for those sent to a dead-letter topic.',
+      collect: (emit) => {
+        for (const { operator, reason, count } of shown().drops.counts) {
+          emit({ app, operator, reason }, count)
+        }
+      },
+    },
     {
       name: 'odradek_streams_commit_seconds',
       type: 'histogram',
@@ -77,19 +88,9 @@ function countersOf(app: string, stats: AppMetrics): MetricFamily[] {
   })
   const topic = (name: string) => ({ topic: name })
   const result = (name: string) => ({ result: name })
-  const drop = (label: string) => {
-    const [operator = '', reason = ''] = label.split(' ')
-    return { operator, reason }
-  }
   return [
     counter('records_in', 'Records consumed, by topic.', stats.recordsIn, topic),
     counter('records_out', 'Records produced and committed, by topic.', stats.recordsOut, topic),
-    counter(
-      'dropped_records',
-      'Records dropped, by operator and reason: late or null_value.',
-      stats.dropped,
-      drop,
-    ),
     counter(
       'commits',
       'Commit attempts, by result. committed: succeeded; refused: the output was written, ' +
@@ -108,11 +109,7 @@ function countersOf(app: string, stats: AppMetrics): MetricFamily[] {
 }
 
 function gaugesOf(app: string, shown: () => Shown): MetricFamily[] {
-  const gauge = (
-    name: string,
-    help: string,
-    read: (partition: OpenPartition) => number,
-  ): MetricFamily => ({
+  const gauge = (name: string, help: string, read: (partition: Input) => number): MetricFamily => ({
     name: `odradek_streams_${name}`,
     type: 'gauge',
     help,
@@ -127,7 +124,7 @@ function gaugesOf(app: string, shown: () => Shown): MetricFamily[] {
       'input_lag_records',
       'Number of records not yet consumed from the input partition, as of the last fetch.',
       (one) => {
-        return Math.max(0, one.endOffset - one.readTo)
+        return Math.max(0, (one.endOffset ?? 0) - one.readTo)
       },
     ),
     gauge(

@@ -2,10 +2,11 @@
 import type { Cluster } from '../kafka/client/cluster.ts'
 import { CoordinatorLink, fetchCommitted } from '../kafka/client/coordinator.ts'
 import { isTransient } from '../kafka/client/retry.ts'
-import type { Definition } from './step.ts'
+import type { Definition } from './definition.ts'
+import { topicsOf } from './flow/graph.ts'
 
 /**
- * Returns the transactional IDs that last committed offsets for the inputs of a store partition, or
+ * Returns the metadata of the offsets that were last committed for the inputs of a store partition, or
  * an empty list if the coordinator is currently unavailable.
  */
 export async function committersOf(
@@ -27,9 +28,6 @@ export async function committersOf(
   }
 }
 
-function topicsBehind({ steps, parts }: Definition, store: string): string[] {
-  const step = steps.find(({ name }) => name === store)
-  if (step !== undefined) return [step.from.name]
-  const part = parts.find(({ stores }) => stores.some((node) => node.store!.name === store))
-  return part!.sources.map(({ source }) => source!.topic.name)
+function topicsBehind({ parts }: Definition, store: string): string[] {
+  return topicsOf(parts.find(({ stores }) => stores.some((node) => node.store!.name === store))!)
 }

@@ -4,8 +4,8 @@
  */
 import { deleteRecords } from '../kafka/api/21-delete-records.ts'
 import type { Cluster } from '../kafka/client/cluster.ts'
-import type { Place } from './engine.ts'
-import type { Definition } from './step.ts'
+import type { Definition } from './definition.ts'
+import type { Place } from './partition.ts'
 
 const PURGE_EVERY_MS = 30_000
 

@@ -2,8 +2,9 @@
 
 import { UserError } from '../base/errors.ts'
 import type { ConsumedRecord } from '../kafka/client/consumer.ts'
+import type { RecordHeader } from '../log/format/records.ts'
 import type { Log } from './log.ts'
-import type { Output } from './partition.ts'
+import { type Output, type Position, recordBytesOf } from './partition.ts'
 
 /** A deserialization error. It is not retried, because a retry would read the same bytes. */
 export class Unreadable extends Error {
@@ -16,73 +17,143 @@ export class BadTime extends Unreadable {}
 /** Stored state cannot be decoded. The current record is not at fault and is not dead-lettered. */
 export class UnreadableState extends UserError {}
 
-/** The handler or application that read the record. */
-interface Reader {
-  readonly name: string
-  readonly from: { readonly name: string }
+/** A result or a state value exceeds the size limit of the topic that it would be written to. */
+export class TooLarge extends Error {
+  override readonly name = 'RecordTooLarge'
+
+  constructor(topic: string, sizeBytes: number) {
+    super(`a record of ${sizeBytes} bytes for ${topic} exceeds the topic's max.message.bytes`)
+  }
+}
+
+/** Creates the error for a key or value that is missing or was written with another codec. */
+export function unreadable(what: string, codec?: string, error?: unknown): Unreadable {
+  if (codec === undefined) return new Unreadable(`the record has no ${what}`)
+  return new Unreadable(`the ${what} is not valid ${codec} (${reasonOf(error)})`, { cause: error })
+}
+
+/** An input record, a result or a timer that could not be processed. */
+export interface Failed {
+  /** The handler or operator, or the application for an input record of its operators. */
+  readonly operator: string
+  /** Identifies the failed item in a message. */
+  readonly what: string
+  /** The input record that the item comes from, if it comes from a single one. */
+  readonly position?: Position
+  readonly record: Pick<ConsumedRecord, 'key' | 'value' | 'timestampMs' | 'headers'>
+}
+
+export function failedRecord(operator: string, record: ConsumedRecord): Failed {
+  return { operator, what: nameOf(record), position: record, record }
+}
+
+const KEY_CHARACTERS_MAX = 200
+
+/** Describes a value that an operator has computed. It is dead-lettered as JSON. */
+export function failedResult(
+  operator: string,
+  row: { readonly key: unknown; readonly value: unknown; readonly timestampMs: number },
+  headers: readonly RecordHeader[],
+  position?: Position,
+): Failed {
+  const key = typeof row.key === 'string' ? Buffer.from(row.key) : jsonOf(row.key)
+  const record = { key, value: jsonOf(row.value), timestampMs: row.timestampMs, headers }
+  if (position !== undefined && position.offset >= 0) {
+    return { operator, what: nameOf(position), position, record }
+  }
+  return {
+    operator,
+    what: `its result for key ${String(key).slice(0, KEY_CHARACTERS_MAX)}`,
+    record,
+  }
+}
+
+function nameOf({ topic, partition, offset }: Position): string {
+  return `${topic}-${partition} offset ${offset}`
+}
+
+function jsonOf(value: unknown): Buffer | null {
+  if (value === null || value === undefined) return null
+  try {
+    const text = JSON.stringify(value, (_, one) => (typeof one === 'bigint' ? String(one) : one))
+    return Buffer.from(text)
+  } catch {
+    // The value is cyclic or is a function.
+    return Buffer.from(Object.prototype.toString.call(value))
+  }
+}
+
+export function reasonOf(cause: unknown): string {
+  return cause instanceof Error ? cause.message : String(cause)
 }
 
 export class RecordError extends Error {
   override readonly name = 'RecordError'
-  readonly step: Reader
+  readonly failed: Failed
 
-  constructor(step: Reader, record: ConsumedRecord, tries: number, cause: unknown) {
-    const place = `${record.topic}-${record.partition} offset ${record.offset}`
-    const reason = cause instanceof Error ? cause.message : String(cause)
-    const often = tries === 1 ? '' : ` ${tries} times`
-    const what =
-      cause instanceof Unreadable
-        ? `cannot read ${place}: ${reason}`
-        : `failed${often} at ${place}: ${reason}`
-    super(`${step.name} ${what}`, { cause })
-    this.step = step
+  constructor(failed: Failed, attempts: number, cause: unknown) {
+    const often = attempts === 1 ? '' : ` ${attempts} times`
+    const verb = cause instanceof Unreadable ? 'cannot read' : `failed${often} at`
+    super(`${failed.operator} ${verb} ${failed.what}: ${reasonOf(cause)}`, { cause })
+    this.failed = failed
   }
 }
 
-/** Returns advice for the user when a record fails and no dead-letter topic is configured. */
-export function whatToDo({ step, cause }: RecordError): string {
-  const orElse = `or set a dead-letter topic: { dead: '${step.from.name}-dead' }`
-  const status = 'The record had no effect and will be retried after a restart.'
-  if (cause instanceof BadTime) {
-    return `${status} Check the clocks of its producer and of this machine, ${orElse}`
-  }
-  return cause instanceof Unreadable
-    ? `${status} Read the topic with the codec that it was written with, ${orElse}`
-    : `${status} Fix the function that failed, ${orElse}`
+/** Returns the error that stops the application when there is no dead-letter topic. */
+export function withAdvice({ failed, cause, message }: RecordError, input: string): Error {
+  const name = failed.position?.topic.endsWith('-repartition') ? failed.operator : input
+  const orElse = `or set a dead-letter topic: { deadLetter: '${name}-dead' }`
+  let advice = 'Fix the function that failed'
+  if (cause instanceof TooLarge) advice = 'Write smaller values, raise max.message.bytes'
+  if (cause instanceof Unreadable) advice = 'Read the topic with the codec that it was written with'
+  if (cause instanceof BadTime) advice = 'Check the clocks of its producer and of this machine'
+  const status = 'It had no effect and will be retried after a restart.'
+  return new Error(`${message}. ${status} ${advice}, ${orElse}`, { cause })
 }
 
-/** Returns the original record with the error headers that Kafka Streams adds (KIP-1034). */
-export function deadLetter(topic: string, record: ConsumedRecord, error: RecordError): Output {
+const HEADER_CHARACTERS_MAX = 4000
+
+/**
+ * Returns the failed record with the error headers that Kafka Streams adds (KIP-1034). If that
+ * would exceed `maxBytes`, only the headers that describe the error are kept.
+ */
+export function deadLetter(topic: string, error: RecordError, maxBytes: number): Output {
   const cause = error.cause instanceof Error ? error.cause : new Error(String(error.cause))
+  const { position, record, operator } = error.failed
   const about = {
     exception: cause.name,
     message: cause.message,
     stacktrace: cause.stack ?? '',
-    topic: record.topic,
-    partition: String(record.partition),
-    offset: String(record.offset),
+    ...(position !== undefined && {
+      topic: position.topic,
+      partition: String(position.partition),
+      offset: String(position.offset),
+    }),
   }
   const headers = Object.entries(about).map(([name, text]) => {
-    return { key: `__streams.errors.${name}`, value: Buffer.from(text) }
+    const value = Buffer.from(text.slice(0, HEADER_CHARACTERS_MAX))
+    return { key: `__streams.errors.${name}`, value }
   })
+  headers.push({ key: 'odradek.operator', value: Buffer.from(operator) })
   const { key, value, timestampMs } = record
-  return { topic, record: { key, value, timestampMs, headers: [...record.headers, ...headers] } }
+  const whole = { key, value, timestampMs, headers: [...record.headers, ...headers] }
+  if (recordBytesOf(whole) <= maxBytes) return { topic, record: whole }
+  headers.push({ key: 'odradek.omitted.bytes', value: Buffer.from(String(recordBytesOf(record))) })
+  const short = { key, value: null, timestampMs, headers }
+  return { topic, record: recordBytesOf(short) <= maxBytes ? short : { ...short, key: null } }
 }
 
 /** Logs that a record is being sent to the dead-letter topic. */
-export function logDeadLetter(
-  log: Log,
-  deadLetterTopic: string,
-  record: ConsumedRecord,
-  error: RecordError,
-): void {
-  const { topic, partition, offset } = record
+export function logDeadLetter(log: Log, deadLetterTopic: string, error: RecordError): void {
+  const { operator, position } = error.failed
   log(`${error.message}; sending it to the dead-letter topic ${deadLetterTopic}`, {
     event: 'streams.dead_lettered',
-    handler: error.step.name,
-    topic,
-    partition,
-    offset,
+    handler: operator,
+    ...(position !== undefined && {
+      topic: position.topic,
+      partition: position.partition,
+      offset: position.offset,
+    }),
     deadLetterTopic,
   })
 }

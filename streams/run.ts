@@ -13,34 +13,33 @@ import type { Random } from '../base/random.ts'
 import { PrometheusMetrics } from '../base/real/exposition.ts'
 import { RepeatedLine } from '../base/repeated-line.ts'
 import type { Cluster } from '../kafka/client/cluster.ts'
-import { Consumer } from '../kafka/client/consumer.ts'
-import {
-  type ConsumedRecord,
-  type FetchedBatches,
-  recordsOf,
-} from '../kafka/client/fetched-batches.ts'
 import type { CommittedPosition } from '../kafka/client/group-member.ts'
 import { isTransient } from '../kafka/client/retry.ts'
 import { AtLeastOnce, type Committer, ExactlyOnce } from './committer.ts'
-import type { Place } from './engine.ts'
+import type { Definition } from './definition.ts'
 import { outageMessage, withExplanation } from './error-messages.ts'
+import { Fetcher } from './fetcher.ts'
 import type { Queries } from './flow/queries.ts'
+import type { Store } from './flow/store.ts'
+import { Tasks } from './flow/task-manager.ts'
+import { GlobalReader } from './global-reader.ts'
 import { Identity } from './identity.ts'
 import type { Log } from './log.ts'
 import { type Holder, Membership } from './membership.ts'
 import { AppMetrics, familiesOf } from './metrics.ts'
-import type { Output } from './partition.ts'
+import { timeIn } from './offset-metadata.ts'
+import type { Output, Place, Position } from './partition.ts'
 import { committersOf } from './predecessors.ts'
 import { Purge } from './purge.ts'
-import { TopicChangelog } from './state/changelog.ts'
+import { BackedChangelog } from './state/backed-changelog.ts'
+import { type Changelog, TopicChangelog } from './state/changelog.ts'
+import type { StoreSource } from './state/committed-store.ts'
 import { StateDirectories } from './state/state-directories.ts'
 import { StoreOpener } from './state/store-opener.ts'
-import type { Definition } from './step.ts'
-import { loadStores } from './topic-setup.ts'
+import { loadStores } from './task-stores.ts'
 import { TopicWatch } from './topic-watch.ts'
 import { blockMessage } from './watchdog/monitor.ts'
 import type { Watchdog } from './watchdog/watchdog.ts'
-import { type OpenPartition, type Stores, Work } from './work.ts'
 
 export interface RunOptions {
   readonly guarantee: 'exactly-once' | 'at-least-once'
@@ -68,8 +67,6 @@ interface Results {
   readonly positions: readonly Position[]
   /** The offset after the last record written to each partition, keyed by `topic/partition`. */
   readonly ends: Map<string, number>
-  /** Whether more results are ready, so that another commit should follow immediately. */
-  readonly hasMore: boolean
   readonly committed: () => void
 }
 
@@ -79,18 +76,7 @@ interface Commit {
   readonly after: ((isCommitted: boolean) => void)[]
 }
 
-type Position = Place & { readonly offset: number }
-
-/** Kept short, because a poll returns no records until every broker has responded. */
-const POLL_MS = 50
-/** Backpressure: with this many pending records, a partition is not fetched until a commit. */
-const PARTITION_RECORDS_MAX = 10_000
 const FULL_PAUSE_MS = 10
-/** The fetch size per partition: about 10,000 small records, which grow many times in memory. */
-const PARTITION_BYTES = 256 * 1024
-/** The processing time per turn of the event loop. Heartbeats and commits run between turns. */
-const TURN_MS = 10
-const RECORDS_BETWEEN_CLOCK_READS = 32
 /** The backoff before retrying a commit that was rejected during a rebalance. */
 const AGAIN_MS = 20
 /** How long running handlers may take to finish before their partitions are released. */
@@ -107,13 +93,15 @@ const QUIET_MS = 5000
 const OUTAGE_MS_MAX = 300_000
 /** The interval between checks for changes to the input topics. */
 const TOPICS_EVERY_MS = 30_000
+/** The interval between looks at a topic whose partitioner is needed but not yet known. */
+const PARTITIONER_EVERY_MS = 1000
 
 export class Run implements Holder {
   readonly #cluster: Cluster
   readonly #app: Definition
   readonly #options: RunOptions
-  readonly #work: Work
-  readonly #consumer: Consumer
+  readonly #tasks: Tasks
+  readonly #fetcher: Fetcher
   readonly #topics: TopicWatch
   readonly #identity: Identity
   readonly #membership: Membership
@@ -131,13 +119,11 @@ export class Run implements Holder {
   readonly #openings = new Map<string, Promise<void>>()
   /** Partitions that are open but for which this instance has not yet committed an offset. */
   #unclaimed: Position[] = []
-  /** Partitions that are being revoked and are no longer fetched. */
-  readonly #leaving = new Set<string>()
-  /** The partitions that the consumer is fetching. */
-  readonly #reading = new Map<string, OpenPartition>()
   /** Wakes the fetch loop when it is waiting for a partition to open. */
   #onOpened: (() => void) | undefined
   #commitTimer: Timer | undefined
+  /** Whether the commit timer is set to fire immediately. */
+  #isCommitUrgent = false
   #committing: Promise<void> = Promise.resolve()
   /** The commit queued after the one in progress, if one has been requested. */
   #nextCommit: Commit | undefined
@@ -159,29 +145,13 @@ export class Run implements Holder {
     this.#cluster = cluster
     this.#app = app
     this.#options = options
-    this.#work = new Work(app, {
-      clock: cluster.clock,
-      isEager: false,
-      onDrop: (node, reason) => {
-        this.#stats.dropped.add(`${node.name ?? node.kind} ${reason}`)
-      },
-      partitionCount: (topic) => cluster.known(topic)?.partitions.length ?? 0,
-      log: options.log,
-      onFinished: () => this.#scheduleCommit(),
-      onFailure: (error) => {
-        // During a reset, the failure may come from state that is being discarded.
-        if (!this.#isResetting) this.#fail(error)
-      },
-    })
-    this.#purge = new Purge(cluster, app)
     this.#topics = new TopicWatch(cluster, app)
-    this.#consumer = new Consumer(cluster, {
-      startAt: 'earliest',
-      isolation: 'committed',
-      maxWaitMs: POLL_MS,
+    this.#tasks = this.#makeTasks()
+    this.#purge = new Purge(cluster, app)
+    this.#fetcher = new Fetcher(cluster, this.#tasks, {
       retryTimeoutMs: QUIET_MS,
-      partitionBytes: PARTITION_BYTES,
-      lane: 'records',
+      log: options.log,
+      onRecords: (topic, count) => this.#stats.recordsIn.add(topic, count),
     })
     this.#identity = new Identity({ ...options.disk, app: app.name })
     const ids = { group: app.name, transactionalId: `${app.name}-${this.#identity.id}` }
@@ -203,33 +173,67 @@ export class Run implements Holder {
     this.#opener = this.#makeOpener()
     this.#committer =
       options.guarantee === 'exactly-once'
-        ? new ExactlyOnce(cluster, member, ids)
+        ? new ExactlyOnce(cluster, member, ids, options.log)
         : new AtLeastOnce(cluster, member)
     this.#finished = new Promise((resolve, reject) => {
       this.#settle = { resolve, reject }
     })
   }
 
+  #makeTasks(): Tasks {
+    return new Tasks(this.#app, {
+      clock: this.#cluster.clock,
+      topics: this.#topics.facts,
+      isEager: false,
+      hasWatermarks: true,
+      mayWriteWatermarks: () => this.#membership.canReadWatermarks,
+      commitEveryMs: this.#options.commitEveryMs,
+      log: this.#options.log,
+      onFinished: (isUrgent) => this.#scheduleCommit(isUrgent),
+      onFailure: (error) => {
+        // During a reset, the failure may come from state that is being discarded.
+        if (!this.#isResetting) this.#fail(error)
+      },
+      onReset: () => this.#reset(),
+    })
+  }
+
   #makeOpener(): StoreOpener {
     const { clock } = this.#cluster
     const { kv, ...disk } = this.#options.disk
+    const stores = this.#app.parts.flatMap((part) => part.stores.map(({ store }) => store!))
     return new StoreOpener({
       clock,
       kv,
       places: new StateDirectories({ ...disk, clock, app: this.#app.name }),
-      changelog: (source, partition) => {
-        const place = { store: source.name, partition }
-        return TopicChangelog.open(this.#cluster, source, partition, async () => {
-          await this.#membership.fence.onHeldUp(await committersOf(this.#cluster, this.#app, place))
-        })
+      changelog: async (source, partition) => {
+        const changelog = await this.#changelog(source, partition)
+        const backup = await this.#backup(
+          stores.find(({ name }) => name === source.name)!,
+          partition,
+        )
+        return backup === undefined ? changelog : new BackedChangelog(changelog, backup)
       },
       log: this.#options.log,
       onLost: () => this.#reset(),
     })
   }
 
+  #changelog(source: StoreSource, partition: number): Promise<Changelog> {
+    const place = { store: source.name, partition }
+    return TopicChangelog.open(this.#cluster, source, partition, async () => {
+      await this.#membership.fence.onHeldUp(await committersOf(this.#cluster, this.#app, place))
+    })
+  }
+
+  #backup(store: Store, partition: number): Promise<Changelog> | undefined {
+    const changelog = store.isCopy ? this.#topics.facts.backupOf(store) : undefined
+    if (changelog === undefined) return undefined
+    return this.#changelog({ name: store.name, changelog }, partition)
+  }
+
   get queries(): Queries {
-    return this.#work.queries
+    return this.#tasks.queries
   }
 
   /** Renders the metrics in the Prometheus text format. */
@@ -241,7 +245,7 @@ export class Run implements Holder {
 
   #makeMetrics(): PrometheusMetrics {
     const metrics = new PrometheusMetrics(this.#cluster.clock, { hasProcess: false })
-    for (const family of familiesOf(this.#app.name, this.#stats, () => this.#work)) {
+    for (const family of familiesOf(this.#app.name, this.#stats, () => this.#tasks)) {
       metrics.register(family)
     }
     return metrics
@@ -260,17 +264,48 @@ export class Run implements Holder {
   async start(): Promise<void> {
     await this.#topics.prepare()
     this.#startWatchdog()
+    await this.#readGlobals()
     await this.#committer.open()
+    this.#tasks.startTicking()
     this.#reader = this.#read()
     await this.#membership.start()
     await Promise.all(this.#openings.values())
     this.#isStarted = true
     void this.#watchTopics()
+    void this.#repeat(
+      () => this.#topics.facts.isUndecided,
+      async () => {
+        await this.#cluster.pause(PARTITIONER_EVERY_MS)
+        if (!this.#isClosed) await this.#topics.facts.readPartitioners()
+      },
+    )
+  }
+
+  /** Reads the global tables to their end, and then keeps them up to date in the background. */
+  async #readGlobals(): Promise<void> {
+    if (this.#app.globals.length === 0) return
+    const reader = new GlobalReader(this.#cluster, this.#tasks.globals, QUIET_MS)
+    await this.#withRetries(() => reader.catchUp())
+    void this.#repeat(
+      () => true,
+      async () => {
+        if (await reader.poll()) this.#tasks.wake()
+      },
+    )
+  }
+
+  /** Repeats an operation until the application closes. An error stops the application. */
+  async #repeat(isNeeded: () => boolean, operation: () => Promise<void>): Promise<void> {
+    try {
+      while (!this.#isClosed && isNeeded()) await this.#withRetries(operation)
+    } catch (error) {
+      if (!this.#isClosed) this.fail(error)
+    }
   }
 
   #startWatchdog(): void {
     if (this.#isClosed) return
-    this.#options.watchdog?.start(this.#work.activity, (block) => {
+    this.#options.watchdog?.start(this.#tasks.activity, (block) => {
       this.#stats.lastBlock = block
       this.#options.log(blockMessage(this.#app.name, block), {
         event: 'streams.event_loop_blocked',
@@ -289,18 +324,32 @@ export class Run implements Holder {
     this.#isClosed = true
     this.#onOpened?.()
     this.#membership.stop()
-    this.#work.pause()
-    await this.#atMost(DRAIN_MS, Promise.all([this.#reader, this.#work.idle()]))
+    await this.#atMost(DRAIN_MS, Promise.all([this.#reader, this.#drain(this.#openPlaces)]))
     // Do not wait long for unreachable brokers: uncommitted records are processed again.
     await this.#atMost(LAST_COMMIT_MS, this.#commitAll())
     await this.end()
+  }
+
+  get #openPlaces(): Place[] {
+    return this.#tasks.partitions.map(({ topic, index }) => ({ topic, partition: index }))
+  }
+
+  /** Stops processing partitions, and finishes their calls, including those that commits cause. */
+  async #drain(places: readonly Place[]): Promise<void> {
+    const untilMs = this.#cluster.clock.monotonicMs() + DRAIN_MS
+    await this.#tasks.finish(places)
+    if (!this.#tasks.hasLateCalls) return
+    do {
+      await this.#commitAll()
+      await this.#cluster.pause(AGAIN_MS)
+    } while (this.#tasks.isDraining(places) && this.#cluster.clock.monotonicMs() < untilMs)
   }
 
   /** Stops immediately, without committing anything more. */
   async end(): Promise<void> {
     this.#isClosed = true
     this.#commitTimer?.cancel()
-    this.#work.close()
+    this.#tasks.close()
     await Promise.all([
       this.#membership.leave(),
       this.#opener.close(),
@@ -340,8 +389,8 @@ export class Run implements Holder {
     while (!this.#isClosed) {
       try {
         await this.#withRetries(async () => {
-          if (this.#work.partitions.length === 0) await this.#untilOpened()
-          else if (await this.#point()) await this.#take(await this.#consumer.pollBatches())
+          if (this.#tasks.partitions.length === 0) await this.#untilOpened()
+          else if (await this.#fetcher.fetch()) this.#scheduleCommit()
           else await this.#cluster.pause(FULL_PAUSE_MS)
         })
       } catch (error) {
@@ -378,85 +427,6 @@ export class Run implements Holder {
     }
   }
 
-  /** Assigns the consumer the partitions that are not full. Returns false if there are none. */
-  async #point(): Promise<boolean> {
-    const open = this.#work.partitions.filter((one) => {
-      return one.size < PARTITION_RECORDS_MAX && !this.#leaving.has(nameOf(one))
-    })
-    const isSame =
-      open.length === this.#reading.size &&
-      open.every((one) => this.#reading.get(nameOf(one)) === one)
-    if (!isSame) {
-      const epochs = new Map(
-        this.#consumer.positions().map((one) => [`${one.topic}/${one.partition}`, one.epoch]),
-      )
-      await this.#consumer.assign(
-        open.map((one) => {
-          // A leader epoch seen before the partition was reopened no longer applies.
-          const isRead = this.#reading.get(nameOf(one)) === one
-          const epoch = isRead ? epochs.get(nameOf(one)) : undefined
-          return { topic: one.topic, partition: one.index, offset: one.readTo, epoch }
-        }),
-      )
-      this.#reading.clear()
-      for (const one of open) this.#reading.set(nameOf(one), one)
-    }
-    return open.length > 0
-  }
-
-  /** Queues fetched records, ignoring partitions dropped or reopened since the fetch was sent. */
-  async #take(fetched: readonly FetchedBatches[]): Promise<void> {
-    for (const batches of fetched) {
-      if (!this.#isRead(batches)) continue
-      this.#rewindBefore(batches)
-      if (this.#work.isFlowing(batches)) {
-        this.#stats.recordsIn.add(batches.topic, this.#work.addBatches(batches))
-      } else {
-        await this.#takeRecords(recordsOf(batches))
-      }
-    }
-    for (const position of this.#consumer.positions()) {
-      if (!this.#isRead(position)) continue
-      this.#work.partition(position)!.passTo(position.offset, position.endOffset)
-    }
-    this.#scheduleCommit()
-  }
-
-  #isRead(place: Place): boolean {
-    const known = this.#work.partition(place)
-    const isSame = known !== undefined && known === this.#reading.get(keyOf(place))
-    return isSame && !this.#leaving.has(keyOf(place))
-  }
-
-  /** Passes the records of one partition to the handlers, which start immediately. */
-  async #takeRecords(records: readonly ConsumedRecord[]): Promise<void> {
-    const { clock } = this.#cluster
-    let untilMs = clock.monotonicMs() + TURN_MS
-    for (const [at, record] of records.entries()) {
-      if (at % RECORDS_BETWEEN_CLOCK_READS === 0 && clock.monotonicMs() > untilMs) {
-        this.#scheduleCommit()
-        await new Promise<void>((resolve) => clock.soon(resolve))
-        untilMs = clock.monotonicMs() + TURN_MS
-      }
-      if (!this.#isRead(record)) return
-      this.#stats.recordsIn.add(record.topic)
-      this.#work.addRecord(record)
-    }
-  }
-
-  /** Rewinds a partition if its log diverged from what was fetched or the topic was recreated. */
-  #rewindBefore({ topic, partition, fromOffset: offset }: FetchedBatches): void {
-    const place = { topic, partition }
-    if (offset >= this.#work.partition(place)!.readTo) return
-    this.#options.log(
-      `${topic}-${partition} was truncated or recreated; ` +
-        `processing its new records from offset ${offset}`,
-      { event: 'streams.partition_rewound', topic, partition, offset },
-    )
-    this.#work.rewind(place, offset)
-    this.#reading.set(keyOf(place), this.#work.partition(place)!)
-  }
-
   /** Opens each partition once its state is restored, while the others continue to be processed. */
   take(places: readonly Place[]): void {
     const ticket = {}
@@ -480,11 +450,11 @@ export class Run implements Holder {
     if (!isWanted()) return
     const { position, stores } = await this.#withRetries(() => this.#load(found))
     if (!isWanted()) {
-      closeStores(stores)
+      for (const { committed } of stores.values()) void committed.close()
       return
     }
     this.#tickets.delete(keyOf(found))
-    this.#work.open(position, stores)
+    this.#tasks.open(position, stores)
     this.#know(position, found.offset)
     this.#unclaimed.push(position)
     this.#onOpened?.()
@@ -494,26 +464,26 @@ export class Run implements Holder {
   async release(places: readonly Place[]): Promise<void> {
     for (const place of places) {
       this.#tickets.delete(keyOf(place))
-      this.#leaving.add(keyOf(place))
+      this.#fetcher.leaving.add(keyOf(place))
     }
-    const open = places.filter((place) => this.#work.partition(place) !== undefined)
+    const open = places.filter((place) => this.#tasks.partition(place) !== undefined)
     if (open.length > 0) {
-      await this.#atMost(DRAIN_MS, this.#work.finish(open))
+      await this.#atMost(DRAIN_MS, this.#drain(open))
       await this.#commitAll(() => this.#drop(open))
     }
-    for (const place of places) this.#leaving.delete(keyOf(place))
+    for (const place of places) this.#fetcher.leaving.delete(keyOf(place))
   }
 
   lose(): void {
     this.#tickets.clear()
     this.#results = undefined
-    this.#drop(this.#work.partitions.map(({ topic, index }) => ({ topic, partition: index })))
+    this.#drop(this.#openPlaces)
   }
 
   #drop(places: readonly Place[]): void {
     for (const place of places) {
       // The partition may already have been dropped with another one of the same task.
-      if (this.#work.partition(place) !== undefined) this.#work.drop(place)
+      if (this.#tasks.partition(place) !== undefined) this.#tasks.drop(place)
       this.#groupOffsets.delete(keyOf(place))
     }
     const dropped = new Set(places.map(keyOf))
@@ -521,12 +491,13 @@ export class Run implements Holder {
   }
 
   /** Determines a partition's starting offset and restores its state stores. */
-  async #load({ topic, partition, offset }: CommittedPosition) {
+  async #load({ topic, partition, offset, metadata }: CommittedPosition) {
     // Another instance discovered this new partition first.
     if (!this.#topics.knows({ topic, partition })) await this.#topics.check()
-    const from = offset ?? (await this.#consumer.offset(topic, partition, 'earliest'))
-    const position = { topic, partition, offset: from }
-    return { position, stores: await loadStores(this.#opener, this.#app, position) }
+    const from = offset ?? (await this.#fetcher.startOf(topic, partition))
+    const position = { topic, partition, offset: from, timeMs: timeIn(metadata) }
+    const access = { open: this.#opener.open.bind(this.#opener), backup: this.#backup.bind(this) }
+    return { position, stores: await loadStores(access, this.#app, position) }
   }
 
   async #atMost(limitMs: number, done: Promise<unknown>): Promise<void> {
@@ -538,15 +509,18 @@ export class Run implements Holder {
     timer?.cancel()
   }
 
-  #scheduleCommit(): void {
-    if (this.#commitTimer === undefined) this.#commitAfter(this.#options.commitEveryMs)
+  #scheduleCommit(isUrgent = false): void {
+    if (isUrgent && !this.#isCommitUrgent) this.#commitAfter(0)
+    else if (this.#commitTimer === undefined) this.#commitAfter(this.#options.commitEveryMs)
   }
 
   #commitAfter(delayMs: number): void {
     this.#commitTimer?.cancel()
+    this.#isCommitUrgent = delayMs === 0
     if (this.#isClosed) return
     this.#commitTimer = this.#cluster.clock.after(delayMs, () => {
       this.#commitTimer = undefined
+      this.#isCommitUrgent = false
       void this.#commit()
     })
   }
@@ -585,19 +559,19 @@ export class Run implements Holder {
     }
     for (const one of after) one(isCommitted)
     if (!isCommitted) this.#commitAfter(AGAIN_MS)
-    if (!this.#isHolding || this.#results !== undefined || this.#isClosed) return
+    if (!this.#isHolding || this.#results !== undefined) return
     this.#isHolding = false
-    this.#work.resume()
+    this.#tasks.resume()
   }
 
   #holdFunctions(): void {
     if (this.#undisturbedLeft === 0 || this.#isHolding) return
     this.#undisturbedLeft--
     this.#isHolding = true
-    this.#work.pause()
+    this.#tasks.pause()
   }
 
-  /** Returns false if another commit is needed, because this one was rejected or work remains. */
+  /** Returns false if another commit is needed, because this one was rejected. */
   async #commitOnce(): Promise<boolean> {
     if (this.#membership.isLost || !(await this.#claim())) return false
     this.#results ??= this.#gather()
@@ -615,7 +589,9 @@ export class Run implements Holder {
     if (outcome === 'undone') this.#reset()
     if (outcome === 'refused') results.outputs = []
     if (outcome === 'refused' || outcome === 'committed') {
-      for (const { topic } of outputs) this.#stats.recordsOut.add(topic)
+      for (const { topic, isWatermark } of outputs) {
+        if (isWatermark !== true) this.#stats.recordsOut.add(topic)
+      }
     }
     if (outcome !== 'committed') return false
     this.#stats.commitSeconds.observe(tookMs / 1000)
@@ -624,7 +600,7 @@ export class Run implements Holder {
     for (const position of positions) this.#know(position, position.offset)
     this.#purge.onCommitted(positions)
     await this.#opener.whenWritable()
-    return !results.hasMore
+    return true
   }
 
   /** Claims partitions before their first transaction, so that a successor knows whom to fence. */
@@ -639,18 +615,17 @@ export class Run implements Holder {
   }
 
   #gather(): Results | undefined {
-    const batch = this.#work.take()
+    const batch = this.#tasks.take()
     const made = new Set(batch?.positions.map(keyOf))
-    const positions = this.#work.partitions
-      .map(({ topic, index, committedTo }) => ({ topic, partition: index, offset: committedTo }))
+    const positions = this.#tasks.partitions
+      .map(({ committed }) => committed)
       .filter((place) => {
         return made.has(keyOf(place)) || place.offset !== this.#groupOffsets.get(keyOf(place))
       })
     if (positions.length === 0) return undefined
     const ends = new Map<string, number>()
     const committed = () => batch?.committed((place) => ends.get(keyOf(place)))
-    const { outputs = [], hasMore = false } = batch ?? {}
-    return { outputs, positions, ends, hasMore, committed }
+    return { outputs: batch?.outputs ?? [], positions, ends, committed }
   }
 
   /**
@@ -674,12 +649,3 @@ export class Run implements Holder {
 }
 
 const keyOf = ({ topic, partition }: Place): string => `${topic}/${partition}`
-
-const nameOf = ({ topic, index }: OpenPartition): string => `${topic}/${index}`
-
-/** Closes the stores of a partition that is no longer assigned to this instance. */
-function closeStores(stores: Stores): void {
-  for (const store of stores.values()) {
-    void ('committed' in store ? store.committed : store).close()
-  }
-}

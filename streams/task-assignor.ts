@@ -27,7 +27,9 @@ export interface TaskAssignorOptions {
 }
 
 /** Later versions may append fields, such as racks or the state lag of each task. */
-const VERSION = 1
+const VERSION = 2
+/** Members of an earlier version would fail at a watermark record in a repartition topic. */
+const WATERMARKS_SINCE = 2
 const userData = compile(
   struct({
     version: int16(),
@@ -63,13 +65,15 @@ class Member {
   readonly together: readonly (readonly string[])[]
   readonly owned: readonly Assigned[]
   readonly generation: number
+  readonly version: number
   readonly tasks = new Set<Task>()
   readonly #had: ReadonlySet<string>
   readonly #kinds = new Map<number, number>()
 
   constructor({ memberId, metadata }: JoinedMember) {
     const { topics, userData: encoded, owned, generation } = decodeSubscription(metadata)
-    const { together, had } = userData.decodeRequest(encoded!)
+    const { version, together, had } = userData.decodeRequest(encoded!)
+    this.version = version
     this.memberId = memberId
     this.topics = new Set(topics)
     this.together = [...together].map((row) => [...row.topics].map((at) => topics[at]!))
@@ -154,10 +158,11 @@ export class TaskAssignor implements Assignor {
       return { member, own: new Set(own) }
     })
     const isPassing = shares.some(({ member, own }) => own.size < member.tasks.size)
+    const version = Math.min(VERSION, ...members.map((member) => member.version))
     return shares.map(({ member: { memberId }, own }) => ({
       memberId,
       assigned: tasks.filter((task) => own.has(task)).flatMap(({ places }) => places),
-      userData: assignmentData.encode({ version: VERSION, isPassing }),
+      userData: assignmentData.encode({ version, isPassing }),
     }))
   }
 }
@@ -165,6 +170,11 @@ export class TaskAssignor implements Assignor {
 /** Whether a member is revoking partitions that another will receive in the next generation. */
 export function isPassing(userData: Buffer | null): boolean {
   return userData !== null && assignmentData.decodeRequest(userData).isPassing
+}
+
+/** An assignment has the lowest version among the members. */
+export function canReadWatermarks(userData: Buffer | null): boolean {
+  return userData !== null && assignmentData.decodeRequest(userData).version >= WATERMARKS_SINCE
 }
 
 /** Returns the process ID in a subscription, or undefined if the subscription has no user data. */

@@ -1,10 +1,13 @@
 /** Detects input topics that gain partitions or are deleted while the application runs. */
 import type { Cluster } from '../kafka/client/cluster.ts'
-import type { Place } from './engine.ts'
-import { type Definition, inputsOf } from './step.ts'
+import { type Definition, inputsOf } from './definition.ts'
+import { withExplanation } from './error-messages.ts'
+import type { Place } from './partition.ts'
+import { ClusterTopics } from './topic-facts.ts'
 import { prepareTopics } from './topic-setup.ts'
 
 export class TopicWatch {
+  readonly facts: ClusterTopics
   readonly #cluster: Cluster
   readonly #app: Definition
   readonly #counts = new Map<string, number>()
@@ -12,19 +15,27 @@ export class TopicWatch {
   constructor(cluster: Cluster, app: Definition) {
     this.#cluster = cluster
     this.#app = app
+    this.facts = new ClusterTopics(cluster, app)
   }
 
   /** Checks and creates the topics. Throws a user-facing error if they are unusable. */
   async prepare(): Promise<void> {
-    await prepareTopics(this.#cluster, this.#app)
-    for (const topic of inputsOf(this.#app)) this.#counts.set(topic, await this.#countOf(topic))
+    try {
+      await this.facts.readRetention()
+      await this.#setUp()
+      await this.#readFacts()
+    } catch (error) {
+      throw await withExplanation(error, this.#cluster, this.#app)
+    }
   }
 
-  /** Returns true if a partition count has changed. Throws like `prepare`. */
+  /** Returns true if a partition count has changed. Throws UserError, KafkaError or ClientError. */
   async check(): Promise<boolean> {
+    for (const { changelog } of this.#app.globals) await this.#cluster.refresh(changelog)
+    await this.#readFacts()
     for (const topic of inputsOf(this.#app)) {
       if ((await this.#countOf(topic)) === this.#counts.get(topic)) continue
-      await this.prepare()
+      await this.#setUp()
       return true
     }
     return false
@@ -32,6 +43,15 @@ export class TopicWatch {
 
   knows({ topic, partition }: Place): boolean {
     return partition < (this.#counts.get(topic) ?? 0)
+  }
+
+  async #setUp(): Promise<void> {
+    await prepareTopics(this.#cluster, this.#app, (store) => this.facts.backupOf(store))
+    for (const topic of inputsOf(this.#app)) this.#counts.set(topic, await this.#countOf(topic))
+  }
+
+  async #readFacts(): Promise<void> {
+    await Promise.all([this.facts.readLimits(), this.facts.readPartitioners()])
   }
 
   async #countOf(topic: string): Promise<number> {

@@ -62,6 +62,10 @@ export interface ConsumerOptions {
    * leader's log diverges at `toOffset`, where consumption resumes.
    */
   readonly onTruncation?: (truncation: Truncation) => void
+  /** Called when a position is out of range, as after retention, and moves to `startAt`. */
+  readonly onReset?: (reset: Truncation) => void
+  /** Called when a fetch has reported a partition's end offset. */
+  readonly onEndOffset?: (topic: string, partition: number, endOffset: number) => void
 }
 
 export interface Truncation {
@@ -78,6 +82,8 @@ export interface ReadPosition {
   readonly partition: number
   readonly offset: number
   readonly epoch: number
+  /** A string to commit with the offset. */
+  readonly metadata?: string
 }
 
 /** `endOffset` is the partition's readable end offset as of the last fetch. */
@@ -482,7 +488,9 @@ export class Consumer {
     if (answer.errorCode === OFFSET_OUT_OF_RANGE) {
       found.isAnswered = true
       if (wasNear) return // the leader may have the offset even though this follower does not
+      const fromOffset = position.offset
       position.offset = await this.offset(topic, partition, this.#options.startAt)
+      this.#options.onReset?.({ topic, partition, fromOffset, toOffset: position.offset })
       position.epochs = new ReadEpochs(-1, position.offset)
       return
     }
@@ -497,6 +505,7 @@ export class Consumer {
     const { divergingEpoch, preferredReadReplica, records: bytes } = answer
     position.endOffset =
       this.#options.isolation === 'committed' ? answer.lastStableOffset : answer.highWatermark
+    this.#options.onEndOffset?.(topic, partition, position.endOffset)
     if (preferredReadReplica !== -1) {
       position.nearId = preferredReadReplica
       position.nearUntilMs = this.#cluster.clock.monotonicMs() + NEAR_MS

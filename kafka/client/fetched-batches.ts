@@ -44,6 +44,7 @@ export interface Budget {
   leftBytes: number
 }
 
+const NO_HEADERS: LogRecord['headers'] = []
 const RECORDS_BYTES_MAX = 256 * 1024 * 1024
 /** Roughly what a decoded record occupies on the heap, apart from its contents. */
 const RECORD_OBJECT_BYTES = 200
@@ -196,9 +197,34 @@ export class BatchReader {
     }
   }
 
+  get sizeBytes(): number {
+    return this.#cursor.end - this.#cursor.start
+  }
+
+  /** Decodes the current record's headers. */
+  headers(): LogRecord['headers'] {
+    const cursor = this.#cursor
+    if (cursor.headerCount === 0) return NO_HEADERS
+    cursor.firstHeader()
+    return Array.from({ length: cursor.headerCount }, () => {
+      cursor.nextHeader()
+      const { headerKeyStart: at, headerKeyLength } = cursor
+      const key = this.bytes.toString('utf8', at, at + headerKeyLength)
+      return { key, value: this.#slice(cursor.headerValueStart, cursor.headerValueLength) }
+    })
+  }
+
   /** Decodes the current record in full. */
   record(): ConsumedRecord {
-    return recordsOf(this.#batches).find(({ offset }) => offset === this.offset)!
+    const { topic, partition } = this.#batches
+    const { offset, timestampMs } = this
+    const key = this.#slice(this.keyStart, this.keyLength)
+    const value = this.#slice(this.valueStart, this.valueLength)
+    return { topic, partition, offset, timestampMs, key, value, headers: this.headers() }
+  }
+
+  #slice(start: number, length: number): Buffer | null {
+    return length === -1 ? null : this.bytes.subarray(start, start + length)
   }
 
   #nextBatch(): boolean {

@@ -44,6 +44,8 @@ export interface CommittedPosition {
   readonly offset: number | undefined
   /** The leader epoch of the record before the offset (KIP-320), or -1 if unknown. */
   readonly epoch: number
+  /** The string that was committed with the offset, unless it is empty. */
+  readonly metadata?: string
   /** Set if this member owned the partition throughout, so it can keep its current position. */
   readonly isKept?: true
 }
@@ -436,7 +438,7 @@ export class GroupMember {
       name,
       partitionIndexes: row.map(({ partition }) => partition),
     }))
-    const committed = new Map<string, { offset: number; epoch: number }>()
+    const committed = new Map<string, { offset: number; epoch: number; metadata?: string }>()
     try {
       const found = await fetchCommitted(connection, this.#options.group, topics, {
         requireStable: true,
@@ -446,7 +448,12 @@ export class GroupMember {
         for (const partition of partitions) {
           const { partitionIndex, committedOffset: offset, committedLeaderEpoch: epoch } = partition
           check(partition.errorCode, `committed offset of ${name}-${partitionIndex}`)
-          if (offset >= 0) committed.set(`${name}/${partitionIndex}`, { offset, epoch })
+          const position = {
+            offset,
+            epoch,
+            ...(partition.metadata && { metadata: partition.metadata }),
+          }
+          if (offset >= 0) committed.set(`${name}/${partitionIndex}`, position)
         }
       }
     } catch (error) {
@@ -457,8 +464,8 @@ export class GroupMember {
       throw error
     }
     return assigned.map(({ topic, partition }) => {
-      const { offset, epoch = -1 } = committed.get(`${topic}/${partition}`) ?? {}
-      return { topic, partition, offset, epoch }
+      const found = committed.get(`${topic}/${partition}`)
+      return { topic, partition, offset: undefined, epoch: -1, ...found }
     })
   }
 

@@ -175,11 +175,11 @@ export class TransactionalProducer {
         name,
         partitions: positions
           .filter(({ topic }) => topic === name)
-          .map(({ partition, offset, epoch }) => ({
+          .map(({ partition, offset, epoch, metadata }) => ({
             partitionIndex: partition,
             committedOffset: offset,
             committedLeaderEpoch: epoch,
-            committedMetadata: member.metadata ?? '',
+            committedMetadata: metadata ?? member.metadata ?? '',
           })),
       })),
     }

@@ -1,5 +1,5 @@
 /** Describes the topology of an application as text or as a Mermaid diagram. */
-import type { Definition } from '../step.ts'
+import type { Definition } from '../definition.ts'
 import type { Node } from './graph.ts'
 
 export type Format = 'text' | 'mermaid'
@@ -22,12 +22,9 @@ export function describe(app: Definition, format: Format = 'text'): string {
   return format === 'text' ? textOf(app) : mermaidOf(app)
 }
 
-function textOf({ name, steps, parts }: Definition): string {
+function textOf({ name, globals, parts }: Definition): string {
   const lines = [name]
-  for (const step of steps) {
-    const state = step.state === undefined ? '' : `, ${step.state.name} store`
-    lines.push(`  each ${step.name}: reads ${step.from.name}${state}`)
-  }
+  for (const table of globals) lines.push(`  global table ${table.name} of ${table.changelog}`)
   parts.forEach(({ nodes }, at) => {
     lines.push(`  sub-topology ${at + 1}`)
     const numbers = new Map(nodes.map((node, i) => [node, i + 1]))
@@ -50,7 +47,7 @@ function titleOf({ kind, name, source, store }: Node): string {
   return `${kind}${name === undefined ? '' : ` ${name}`}${topic}${kept}`
 }
 
-function mermaidOf({ steps, parts }: Definition): string {
+function mermaidOf({ globals, parts }: Definition): string {
   const topics = new Map<string, string>()
   const boxes: Box[] = []
   const arrows: Arrow[] = []
@@ -62,9 +59,9 @@ function mermaidOf({ steps, parts }: Definition): string {
     boxes.push({ id, label: name, isTopic: true })
     return id
   }
-  steps.forEach(({ name, from }, at) => {
-    boxes.push({ id: `e${at}`, label: `each ${name}`, isTopic: false })
-    arrows.push({ from: topicBox(from.name), to: `e${at}`, label: '' })
+  globals.forEach(({ name, changelog }, at) => {
+    boxes.push({ id: `g${at}`, label: `global table ${name}`, isTopic: false })
+    arrows.push({ from: topicBox(changelog), to: `g${at}`, label: '' })
   })
   const nodes = parts.flatMap((part) => part.nodes)
   const idOf = (node: Node): string => {
@@ -84,6 +81,8 @@ function mermaidOf({ steps, parts }: Definition): string {
       const label = edge.port === 'results' ? '' : edge.port
       arrows.push({ from: idOf(edge.node), to: id, label })
     }
+    const global = globals.findIndex(({ name }) => name === node.name && node.reads !== undefined)
+    if (global !== -1) arrows.push({ from: `g${global}`, to: id, label: 'row' })
     for (const table of node.reads ?? []) arrows.push({ from: idOf(table), to: id, label: 'row' })
   }
   const lines = boxes.map(({ id, label, isTopic }) => {

@@ -203,14 +203,6 @@ describe('operators', () => {
       twice,
     )
     assert.throws(
-      () =>
-        app('a', (t) => {
-          t.each('x', numbers, {}, () => {})
-          t.stream(numbers)
-        }),
-      /reads numbers with both t.each and operators/,
-    )
-    assert.throws(
       () => app('a', (t) => [t.table('t', numbers), t.stream(numbers)]),
       /reads numbers twice/,
     )

@@ -4,10 +4,13 @@
  */
 
 import type { ProducerRecord } from '../../kafka/client/producer.ts'
-import type { CommittedStore } from '../state/committed-store.ts'
+import type { RecordHeader } from '../../log/format/records.ts'
+import type { CallContext, CallPolicy } from '../calls/call.ts'
+import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import type { Topic } from '../topic.ts'
 import type { Change } from './cells.ts'
 import type { SortedKeys } from './sorted-keys.ts'
+import type { TimeOptions } from './source-options.ts'
 import type { Store } from './store.ts'
 import type { UndoLog } from './undo.ts'
 import type { LoadedWindows } from './window-clock.ts'
@@ -36,12 +39,14 @@ export interface Node {
   readonly store?: Store
   /** The topic that the node writes to. */
   readonly sink?: Sink
+  /** Set if the operator calls a user function asynchronously. */
+  readonly calls?: CallPolicy
   /** Whether the operator needs `Keeper.pass`. By default, those with a windowed store do. */
   readonly isTimed?: boolean
   /**
    * How far the timestamps of results that are emitted as time passes, such as final or unmatched
    * results, can be behind stream time. Watermarks are held back by this much downstream of every
-   * output except 'results' and 'late'. Default: the store's `openMs`.
+   * output that time causes. Default: the store's `lagMs`.
    */
   readonly lagMs?: number
   /** Instantiates the operator in a task and returns the function that receives its input. */
@@ -56,10 +61,14 @@ export interface Source {
   readonly dead: string | undefined
   /** A timestamp that is further ahead of the wall clock than this is treated as invalid. */
   readonly maxAheadMs: number
-  /**
-   * After this long without a record, stream time follows the wall clock. Undefined means never.
-   */
+  /** Returns a record's event time. If undefined, that is the record's timestamp. */
+  readonly time: TimeOptions['time']
+  /** After this long without a record, time follows the wall clock. Undefined means never. */
   readonly idleMs: number | undefined
+  /** How long a partition without records holds time back. Undefined means the default. */
+  readonly quietMs: number | undefined
+  /** The `each` handler that this source feeds with undecoded records, if any. */
+  readonly handler?: string
 }
 
 export interface Sink {
@@ -74,6 +83,8 @@ export interface LoadedStore {
   readonly windows?: LoadedWindows
   /** The index keys of the entries that are looked up by a range. */
   readonly index?: SortedKeys
+  /** All entries, if the task needs them once when it opens. It empties the list. */
+  readonly scanned?: (readonly [key: string, kept: Kept])[]
 }
 
 /** The state of a stateful operator in one task. */
@@ -113,6 +124,15 @@ export interface TaskContext {
   streamTime(timestampMs: number): number
   /** Produces a record as part of the next commit. */
   send(topic: string, record: ProducerRecord): void
+  readonly calls: CallContext
+  /** Returns the headers of the current record. Results that time or a commit causes have none. */
+  headers(): readonly RecordHeader[]
+  /**
+   * Called by a lookup that has found no row. Unless the current record has already waited this
+   * long, this throws, and the task undoes the record and tries it again later.
+   */
+  awaitRow(waitMs: number): void
+  global(store: Store): CommittedStore
   load(store: Store): LoadedStore
   /** Registers an operator's state. Called once, while the operator opens. */
   keep(node: Node, keeper: Keeper): void
@@ -129,12 +149,20 @@ export interface Part {
   readonly stores: readonly Node[]
 }
 
+/** Returns the topics that a sub-topology reads, in declaration order. */
+export function topicsOf({ sources }: Part): string[] {
+  return [...new Set(sources.map(({ source }) => source!.topic.name))]
+}
+
 /** Splits the topology into sub-topologies at its repartition topics. */
 export function partsOf(nodes: readonly Node[]): Part[] {
   const part = new Map<Node, Node[]>()
   for (const node of nodes) {
     let own: Node[] = [node]
-    for (const feeding of [...node.inputs.map((edge) => edge.node), ...(node.reads ?? [])]) {
+    const topic = node.source?.topic.name
+    const sameTopic = [...part.keys()].filter(({ source }) => topic && source?.topic.name === topic)
+    const inputs = node.inputs.map((edge) => edge.node)
+    for (const feeding of [...inputs, ...(node.reads ?? []), ...sameTopic]) {
       const other = part.get(feeding)!
       if (other === own) continue
       // Merge into the older group, so that sub-topologies are ordered by their first node.

@@ -2,6 +2,7 @@
 import { UserError } from '../../base/errors.ts'
 import type { Codec } from '../codec.ts'
 import type { Topic } from '../topic.ts'
+import type { Fold } from './cells.ts'
 import {
   type ForeignKeyJoin,
   NO_FOREIGN_KEY,
@@ -43,6 +44,8 @@ export interface Wiring {
   /** The codec of values that have none. */
   readonly json: AnyCodec
   add(node: Node): Node
+  /** Wraps an aggregation function, so that a result that cannot be stored fails its record. */
+  guarded(name: string, fold: Fold, codec: AnyCodec): Fold
   /** Reserves an operator's name. */
   claim(name: string): void
   /** Defines the store of a table, and reserves its name. */
@@ -129,7 +132,8 @@ export function tableOperators(wiring: Wiring, table: Node) {
     const from = resultsOf(wiring.repartition(resultsOf(changes), topic))
     const sum = (storeName: string, fold: GroupFold, codec = wiring.json) => {
       const store = wiring.store(storeName, key, codec)
-      return wiring.table(wiring.add(aggregate(from, store, foldOfChanges(fold))))
+      const guarded = wiring.guarded(storeName, foldOfChanges(fold), codec)
+      return wiring.table(wiring.add(aggregate(from, store, guarded)))
     }
     return {
       aggregate: sum,

@@ -6,6 +6,8 @@
 import { partitionForKey } from '../../kafka/client/partitioner.ts'
 import { textOf } from '../partition.ts'
 
+export type Partitioner = (key: Uint8Array, partitionCount: number) => number
+
 /** The number of distinct keys to sample, enough to make a chance match unlikely. */
 const KEYS = 12
 const RULES = [
@@ -29,6 +31,16 @@ export class KeyRules {
     return this.#keys.size >= KEYS
   }
 
+  /** Whether the keys so far have ruled out at least one of the two partitioners. */
+  get isDecided(): boolean {
+    return this.#rules.length < RULES.length
+  }
+
+  /** The inferred partitioner, if it is a known one other than murmur2. */
+  get other(): Partitioner | undefined {
+    return this.#rules[0] === RULES[0] ? undefined : this.#rules[0]?.partitionOf
+  }
+
   /** The inferred partitioner, or undefined for a custom one, which is assumed to be deliberate. */
   get name(): string | undefined {
     return this.#rules[0]?.name
@@ -44,12 +56,14 @@ export class KeyRules {
 
 const CRC32_POLYNOMIAL = 0xedb88320
 
-/** Computes CRC-32 without a lookup table, since only a few keys are hashed. */
+const CRC32_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? CRC32_POLYNOMIAL : 0)
+  return crc
+})
+
 function crc32(bytes: Uint8Array): number {
   let crc = -1
-  for (const byte of bytes) {
-    crc ^= byte
-    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? CRC32_POLYNOMIAL : 0)
-  }
+  for (const byte of bytes) crc = (crc >>> 8) ^ CRC32_TABLE[(crc ^ byte) & 0xff]!
   return ~crc >>> 0
 }

@@ -1,7 +1,9 @@
 /** Stateless operators. */
+import { UserError } from '../../base/errors.ts'
 import type { Codec } from '../codec.ts'
 import type { Topic } from '../topic.ts'
-import type { Edge, Forward, Node, Source } from './graph.ts'
+import type { Edge, Forward, Node, Source, TaskContext } from './graph.ts'
+import type { RecordInfo } from './source-options.ts'
 
 const discard: Forward = () => {}
 
@@ -23,40 +25,58 @@ export function source(from: Source): Node {
   return node
 }
 
-export function filter(input: Edge, keep: (value: unknown, key: unknown) => boolean): Node {
-  return plain('filter', input, (forward) => (key, value, timestampMs) => {
-    if (keep(value, key)) forward(key, value, timestampMs)
+/** A function that a program has passed to an operator. */
+export type RecordFunction<R> = (value: unknown, key: unknown, record: RecordInfo) => R
+
+/** Returns the result of a user function. Throws UserError if it is a promise. */
+export function synchronous<T>(result: T, what: string): T {
+  if (!(result instanceof Promise)) return result
+  result.catch(() => {})
+  throw new UserError(
+    `the function passed to ${what} returned a promise, but it must be synchronous; ` +
+      'use mapAsync for asynchronous work',
+  )
+}
+
+function infoOf(task: TaskContext, timestampMs: number): RecordInfo {
+  return { timestampMs, headers: task.headers() }
+}
+
+export function filter(input: Edge, keep: RecordFunction<boolean>): Node {
+  return plain('filter', input, (forward, task) => (key, value, timestampMs) => {
+    const isKept = synchronous(keep(value, key, infoOf(task, timestampMs)), 'filter')
+    if (isKept) forward(key, value, timestampMs)
   })
 }
 
-export function map(input: Edge, change: (value: unknown, key: unknown) => unknown): Node {
-  return plain('map', input, (forward) => (key, value, timestampMs) => {
-    forward(key, change(value, key), timestampMs)
+export function map(input: Edge, change: RecordFunction<unknown>): Node {
+  return plain('map', input, (forward, task) => (key, value, timestampMs) => {
+    forward(key, synchronous(change(value, key, infoOf(task, timestampMs)), 'map'), timestampMs)
   })
 }
 
-export function flatMap(
-  input: Edge,
-  change: (value: unknown, key: unknown) => Iterable<unknown>,
-): Node {
-  return plain('flatMap', input, (forward) => (key, value, timestampMs) => {
-    for (const one of change(value, key)) forward(key, one, timestampMs)
+export function flatMap(input: Edge, change: RecordFunction<Iterable<unknown>>): Node {
+  return plain('flatMap', input, (forward, task) => (key, value, timestampMs) => {
+    for (const one of synchronous(change(value, key, infoOf(task, timestampMs)), 'flatMap')) {
+      forward(key, synchronous(one, 'flatMap'), timestampMs)
+    }
   })
 }
 
 /** Routes each record to the first named branch whose predicate matches, or else to `rest`. */
 export function split(
   input: Edge,
-  branches: readonly (readonly [name: string, test: (value: unknown, key: unknown) => boolean])[],
+  branches: readonly (readonly [name: string, test: RecordFunction<boolean>])[],
 ): Node {
   return {
     kind: 'split',
     inputs: [input],
-    open(_, out) {
+    open(task, out) {
       const tests = branches.map(([name, test]) => ({ test, forward: out(name) ?? discard }))
       const rest = out('rest') ?? discard
       return (key, value, timestampMs) => {
-        const branch = tests.find(({ test }) => test(value, key))
+        const info = infoOf(task, timestampMs)
+        const branch = tests.find(({ test }) => synchronous(test(value, key, info), 'split'))
         ;(branch?.forward ?? rest)(key, value, timestampMs)
       }
     },
@@ -67,8 +87,12 @@ export function merge(inputs: readonly Edge[]): Node {
   return { ...plain('merge', inputs[0]!, (forward) => forward), inputs }
 }
 
-function plain(kind: string, input: Edge, make: (forward: Forward) => Forward): Node {
-  return { kind, inputs: [input], open: (_, out) => make(out('results') ?? discard) }
+function plain(
+  kind: string,
+  input: Edge,
+  make: (forward: Forward, task: TaskContext) => Forward,
+): Node {
+  return { kind, inputs: [input], open: (task, out) => make(out('results') ?? discard, task) }
 }
 
 /** Creates a node that writes to a topic. `keyOf`, if given, replaces the record key. */
@@ -76,23 +100,30 @@ export function sink(
   input: Edge,
   to: Topic<unknown, unknown>,
   isOwn: boolean,
-  keyOf?: (value: unknown, key: unknown) => unknown,
+  keyOf?: RecordFunction<unknown>,
 ): Node {
   const { name: topic, key: keyCodec, value: valueCodec } = to
-  return {
+  const node: Node = {
     kind: isOwn ? 'keyBy' : 'to',
     name: topic,
     inputs: [input],
     sink: { topic, isOwn },
     open: (task) => (key, value, timestampMs) => {
-      const newKey = keyOf === undefined ? key : keyOf(value, key)
+      const headers = task.headers()
+      const newKey =
+        keyOf === undefined
+          ? key
+          : synchronous(keyOf(value, key, { timestampMs, headers }), node.kind)
+      if (isOwn && (newKey === null || newKey === undefined)) return task.drop(node, 'null_key')
       task.send(topic, {
         key: encoded(keyCodec, newKey),
         value: encoded(valueCodec, value),
         timestampMs,
+        headers,
       })
     },
   }
+  return node
 }
 
 function encoded(codec: Codec<unknown> | undefined, value: unknown): Uint8Array | null {

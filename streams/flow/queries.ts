@@ -4,9 +4,17 @@ import { partitionForKey } from '../../kafka/client/partitioner.ts'
 import { bytesOf, textOf } from '../partition.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import { type Change, decoded } from './cells.ts'
+import type { Partitioner } from './key-rules.ts'
 import { CLOCK_KEY, PREFIX, timeText } from './layout.ts'
 import type { Store } from './store.ts'
-import { isTable, nodeOf, type SessionTable, type Table, type WindowedTable } from './stream.ts'
+import {
+  type GlobalTable,
+  isTable,
+  nodeOf,
+  type SessionTable,
+  type Table,
+  type WindowedTable,
+} from './stream.ts'
 import { windowedKey } from './windowed-state.ts'
 import type { Windowed } from './windows.ts'
 
@@ -56,7 +64,7 @@ type RowsOf<T> =
     ? WindowRows<K, A>
     : T extends SessionTable<infer K, infer _V, infer A>
       ? SessionRows<K, A>
-      : T extends Table<infer K, infer V>
+      : T extends Table<infer K, infer V> | GlobalTable<infer K, infer V>
         ? TableRows<K, V>
         : never
 
@@ -65,6 +73,8 @@ export interface StoreLocator {
   /** Returns the committed state of the partitions assigned to this instance. */
   committed(store: Store): readonly { readonly partition: number; readonly rows: CommittedStore }[]
   partitionCount(store: Store): number
+  /** Returns the partitioner of the store's keys, if it is known not to be the default one. */
+  partitionerOf(store: Store): Partitioner | undefined
 }
 
 const WINDOWS = { to: CLOCK_KEY }
@@ -143,8 +153,10 @@ export class Queries {
   /** Returns the local stores that may hold a key: one if its partition is known, otherwise all. */
   #homesOf(store: Store, key: string): readonly CommittedStore[] {
     const here = this.#places.committed(store)
-    if (!store.isPlaced) return here.map(({ rows }) => rows)
-    const partition = partitionForKey(bytesOf(key), this.#places.partitionCount(store))
+    const count = this.#places.partitionCount(store)
+    // With every partition at hand, it does not matter which partitioner placed the key.
+    if (!store.isPlaced || here.length === count) return here.map(({ rows }) => rows)
+    const partition = (this.#places.partitionerOf(store) ?? partitionForKey)(bytesOf(key), count)
     const home = here.find((one) => one.partition === partition)
     if (home !== undefined) return [home.rows]
     throw new UserError(

@@ -15,8 +15,6 @@ import type { Store } from './store.ts'
 
 export type StoreForm = Pick<Store, 'name' | 'changelog' | 'kind' | 'sizeMs' | 'isCopy'>
 
-/** The form of the state store of an `each` handler. */
-export const TABLE = { kind: 'table', sizeMs: 0, isCopy: false } as const
 const HEADER = 'odradek.form'
 
 /** These strings are stored in changelogs and must not change. */

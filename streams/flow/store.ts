@@ -22,4 +22,6 @@ export interface Store {
   readonly isPlaced: boolean
   /** Whether the changelog is an input topic, which this application reads but does not write. */
   readonly isCopy: boolean
+  /** Whether the operator needs all entries when it opens. */
+  readonly isScanned?: boolean
 }

@@ -3,19 +3,50 @@
  * invalid combinations do not compile.
  */
 import { UserError } from '../../base/errors.ts'
+import {
+  type AsyncChange,
+  batchedSink,
+  mapAsync,
+  type SinkRow,
+  type Write,
+} from '../calls/async-operators.ts'
+import type { EachSpec } from '../calls/each.ts'
+import type { EachFunction, EachOptions } from '../calls/each-types.ts'
+import { addEach } from '../calls/each-wiring.ts'
+import type { MapAsyncOptions, SinkOptions } from '../calls/options.ts'
 import { type Codec, type Jsonable, json, type NeedsCodec } from '../codec.ts'
-import { type Duration, durationMs } from '../duration.ts'
-import { changelogOf } from '../step.ts'
+import { changelogOf } from '../definition.ts'
 import { checkTopicName, type Target, type Topic } from '../topic.ts'
-import type { Edge, Node, Source } from './graph.ts'
+import type { Fold } from './cells.ts'
+import type { Edge, Node } from './graph.ts'
 import { streamJoins, type Typed, tableOperators, type Wiring } from './join-wiring.ts'
-import { filter, flatMap, map, merge, sink, source, split } from './operators.ts'
+import { globalTableOf, isGlobal, type Lookup, lookup } from './lookup.ts'
+import {
+  filter,
+  flatMap,
+  map,
+  merge,
+  type RecordFunction,
+  sink,
+  source,
+  split,
+} from './operators.ts'
 import { aggregateSessions, type SessionFold } from './session-windows.ts'
 import { aggregateSlidingWindows } from './sliding-windows.ts'
+import {
+  checkSameOptions,
+  type LookupByOptions,
+  type LookupOptions,
+  type RecordInfo,
+  type StreamOptions,
+  sourceOf,
+  type TableOptions,
+} from './source-options.ts'
 import type { Store, StoreKind } from './store.ts'
-import { aggregate, lookup, tableOf } from './table.ts'
+import { aggregate, tableOf } from './table.ts'
 import { aggregateTimeWindows } from './time-windows.ts'
 import { EVERY_UPDATE } from './updates.ts'
+import { ValueGuard } from './value-guard.ts'
 import {
   type Windows as AnyWindows,
   type JoinWindow,
@@ -47,12 +78,12 @@ type Keyed<K, T> = [K] extends [null] ? never : T
 /** A stream of records, like a KStream. */
 export interface Stream<K, V> {
   /** Keeps only the records for which `keep` returns true. */
-  filter<W extends V>(keep: (value: V, key: K) => value is W): Stream<K, W>
-  filter(keep: (value: V, key: K) => boolean): Stream<K, V>
+  filter<W extends V>(keep: (value: V, key: K, record: RecordInfo) => value is W): Stream<K, W>
+  filter(keep: (value: V, key: K, record: RecordInfo) => boolean): Stream<K, V>
   /** Transforms each value and keeps its key, like `mapValues` in Kafka Streams. */
-  map<W>(change: (value: V, key: K) => W): Stream<K, W>
+  map<W>(change: (value: V, key: K, record: RecordInfo) => W): Stream<K, W>
   /** Transforms each value into zero or more values with the same key, like `flatMapValues`. */
-  flatMap<W>(change: (value: V, key: K) => Iterable<W>): Stream<K, W>
+  flatMap<W>(change: (value: V, key: K, record: RecordInfo) => Iterable<W>): Stream<K, W>
   /** Routes each record to the first branch whose predicate matches, or else to `rest`. */
   split<const B extends Branches<K, V>>(
     branches: B,
@@ -65,23 +96,69 @@ export interface Stream<K, V> {
    */
   keyBy<K2>(
     name: string,
-    keyOf: (value: V, key: K) => K2,
+    keyOf: (value: V, key: K, record: RecordInfo) => K2 | null | undefined,
     key: Codec<K2>,
     ...value: NeedsCodec<V>
   ): Stream<K2, V>
   /** Writes to a topic, with the key from `keyOf` if given. A null value is a tombstone. */
   to(topic: Target<K, Exclude<V, null>> | Target<null, Exclude<V, null>>): void
-  to<K2>(topic: Target<K2, Exclude<V, null>>, keyOf: (value: V, key: K) => K2): void
+  to<K2>(
+    topic: Target<K2, Exclude<V, null>>,
+    keyOf: (value: V, key: K, record: RecordInfo) => K2,
+  ): void
+  /**
+   * Transforms each value with an asynchronous function. Calls run concurrently, and their results
+   * keep the order of their records.
+   */
+  mapAsync<W>(
+    name: string,
+    change: (value: V, key: K, signal: AbortSignal) => W | PromiseLike<W>,
+    options?: MapAsyncOptions,
+  ): Stream<K, W>
+  /** Passes batches of records to a function. A record is committed only after it is written. */
+  sink(
+    name: string,
+    write: (rows: SinkRow<K, V>[], signal: AbortSignal) => unknown,
+    options?: SinkOptions,
+  ): void
+  /** Calls a handler for each record, like `t.each`. */
+  each<S = never>(
+    name: string,
+    options: EachOptions<S, K>,
+    run: EachFunction<K, Exclude<V, null>, S>,
+  ): void
   /** An inner stream-table join on the record's key. Records with no matching row are dropped. */
   lookup<W, R>(
     this: Keyed<K, Stream<K, V>>,
-    table: Table<K, W>,
+    table: Table<K, W> | GlobalTable<K, W>,
+    join: (value: V, row: W, key: K) => R,
+  ): Stream<K, R>
+  lookup<K2, W, R>(
+    table: GlobalTable<K2, W>,
+    options: LookupByOptions<K, V, NoInfer<K2>>,
+    join: (value: V, row: W, key: K) => R,
+  ): Stream<K, R>
+  lookup<W, R>(
+    this: Keyed<K, Stream<K, V>>,
+    table: Table<K, W> | GlobalTable<K, W>,
+    options: LookupOptions,
     join: (value: V, row: W, key: K) => R,
   ): Stream<K, R>
   /** A left stream-table join on the record's key. `row` is undefined if there is no match. */
   leftLookup<W, R>(
     this: Keyed<K, Stream<K, V>>,
-    table: Table<K, W>,
+    table: Table<K, W> | GlobalTable<K, W>,
+    join: (value: V, row: W | undefined, key: K) => R,
+  ): Stream<K, R>
+  leftLookup<K2, W, R>(
+    table: GlobalTable<K2, W>,
+    options: LookupByOptions<K, V, NoInfer<K2>>,
+    join: (value: V, row: W | undefined, key: K) => R,
+  ): Stream<K, R>
+  leftLookup<W, R>(
+    this: Keyed<K, Stream<K, V>>,
+    table: Table<K, W> | GlobalTable<K, W>,
+    options: LookupOptions,
     join: (value: V, row: W | undefined, key: K) => R,
   ): Stream<K, R>
   /**
@@ -114,7 +191,7 @@ export interface Stream<K, V> {
   window(this: Keyed<K, Stream<K, V>>, windows: SessionWindows): SessionStream<K, V>
 }
 
-type Branches<K, V> = { readonly [name: string]: (value: V, key: K) => boolean }
+type Branches<K, V> = { readonly [name: string]: (value: V, key: K, record: RecordInfo) => boolean }
 
 /** `NoLeft` and `NoRight` are `undefined` if that side can be missing from a result. */
 type StreamJoin<K, V, NoLeft, NoRight> = <W, R>(
@@ -245,68 +322,70 @@ export interface SessionTable<K, V, A> extends Windows<K, V, A, A | null> {
   readonly kind?: 'session'
 }
 
-export interface StreamOptions {
-  /**
-   * The dead-letter topic for records that cannot be decoded or processed. Without one, such a
-   * record stops the application.
-   */
-  readonly dead?: string
-  /**
-   * After this long without a record, stream time follows the wall clock, lagging by this duration,
-   * so that the last windows close. By default, they stay open until the next record arrives.
-   */
-  readonly idle?: Duration
+/** A table of which every process has a whole copy, like a GlobalKTable. */
+export interface GlobalTable<K, V> {
+  readonly name: string
+  readonly isGlobal: true
+  /** Exists only for type inference and is undefined at run time. */
+  readonly row?: (key: K) => V
 }
 
-const HOUR_MS = 3_600_000
 const FOR_EVER = { sizeMs: 0, lagMs: 0, reachMs: 0, retentionMs: undefined }
 
 type AnyStream = Stream<unknown, unknown>
 type AnyCodec = Codec<unknown>
+type AnyTopic = Topic<unknown, unknown>
 
 /** Builds the topology from the operators that a program declares. */
 export class Flow {
   readonly #app: string
-  readonly #wiring: Wiring
+  readonly wiring: Wiring
   readonly nodes: Node[] = []
+  readonly globals: Store[] = []
+  readonly guards = new Map<string, ValueGuard>()
   readonly #names = new Set<string>()
   readonly #streams = new Map<string, { topic: Topic<unknown, unknown>; stream: AnyStream }>()
 
   constructor(app: string) {
     this.#app = app
-    this.#wiring = {
+    this.wiring = {
       app,
       json: plainJson,
       add: (node) => this.#add(node),
+      guarded: (name, fold, codec) => this.#guarded(name, fold, codec),
       claim: (name) => this.#claim(name),
       store: (name, key, value) => this.#store('table', name, key, value),
       repartition: (from, topic) => this.#repartition(from, topic),
       feedback: (topic) => this.#add(source(sourceOf(topic, true, {}))),
       stream: ({ edge, key, value }) => this.#streamOf(edge.node, key, value, edge.port),
       table: (node) => this.#tableOf(node, node.store!.key, node.store!.value),
-      typed: (made) => ({
-        key: undefined,
-        value: undefined,
-        ...codecs.get(made),
-        edge: edgeOf(made),
-      }),
+      typed: (made) => {
+        const edge = edgeOf(made)
+        if (!isGlobal(edge.node))
+          return { key: undefined, value: undefined, ...codecs.get(made), edge }
+        throw new UserError(`${edge.node.name} is a global table, which only lookups can use`)
+      },
     }
   }
 
   stream<K, V>(topic: Topic<K, V>, options: StreamOptions): Stream<K, V> {
     const known = this.#streams.get(topic.name)
     if (known !== undefined && known.topic !== topic) throw readTwice(this.#app, topic.name)
-    if (known !== undefined) return known.stream as Stream<K, V>
+    if (known !== undefined) {
+      checkSameOptions(edgeOf(known.stream).node.source!, options)
+      return known.stream as Stream<K, V>
+    }
     const from = this.#add(source(sourceOf(topic as Topic<unknown, unknown>, false, options)))
     const stream = this.#streamOf(from, topic.key as AnyCodec | undefined, topic.value as AnyCodec)
     this.#streams.set(topic.name, { topic: topic as Topic<unknown, unknown>, stream })
     return stream as Stream<K, V>
   }
 
-  table<K, V>(name: string, topic: Topic<K, V>, options: StreamOptions): Table<K, V> {
+  table<K, V>(name: string, topic: Topic<K, V>, options: TableOptions): Table<K, V> {
     const { key, value } = topic as Topic<unknown, unknown>
     if (key === undefined)
       throw new UserError(`cannot read ${topic.name} as a table: it has no key codec`)
+    if (options.global === true) return this.#global(name, topic as AnyTopic, options) as never
     if (this.#streams.has(topic.name)) throw readTwice(this.#app, topic.name)
     const node = this.#add(
       tableOf(sourceOf(topic as Topic<unknown, unknown>, false, options), {
@@ -320,6 +399,18 @@ export class Flow {
     return table as Table<K, V>
   }
 
+  #global(name: string, topic: AnyTopic, options: TableOptions): GlobalTable<unknown, unknown> {
+    const other = Object.keys(options).find((option) => option !== 'global')
+    if (other !== undefined) throw new UserError(`${other} does not apply to global table ${name}`)
+    const own = this.#store('table', name, topic.key!, topic.value)
+    const store = { ...own, changelog: topic.name, isCopy: true, isPlaced: false }
+    const table = { name, isGlobal: true } as const
+    this.globals.push(store)
+    edges.set(table, { node: globalTableOf(store), port: 'results' })
+    kept.add(table)
+    return table
+  }
+
   #add<T extends Node>(node: T): T {
     this.nodes.push(node)
     return node
@@ -328,7 +419,7 @@ export class Flow {
   /** Writes to a repartition topic and returns the node that reads it. */
   #repartition(from: Edge, topic: Topic<unknown, unknown>, keyOf?: Change): Node {
     this.#add(sink(from, topic, true, keyOf))
-    return this.#add(source({ ...sourceOf(topic, true, {}), idleMs: idleOf(from.node) }))
+    return this.#add(source(sourceOf(topic, true, {})))
   }
 
   /** `value` is undefined for values computed by a user function, which are written as JSON. */
@@ -340,15 +431,21 @@ export class Flow {
       if (key !== undefined) return key
       throw new UserError(`${what} aggregates by key, but its input topic has no key codec`)
     }
-    const joinWith = (isLeft: boolean) => (table: Table<unknown, unknown>, join: Join) => {
-      return next(lookup(from, nodeOf(table), join, isLeft))
-    }
+    const joinWith =
+      (isLeft: boolean) =>
+      (table: object, ...rest: [Join] | [object, Join]) => {
+        const options: Lookup = {
+          ...(rest.length > 1 && rest[0]),
+          isLeft,
+          join: rest.at(-1) as Join,
+        }
+        return next(lookup(from, nodeOf(table), options))
+      }
     const stream = {
       filter: (keep: Test) => same(filter(from, keep)),
       map: (change: Change) => next(map(from, change)),
-      flatMap: (change: (value: unknown, key: unknown) => Iterable<unknown>) => {
-        return next(flatMap(from, change))
-      },
+      flatMap: (change: RecordFunction<Iterable<unknown>>) => next(flatMap(from, change)),
+      ...this.#callers(from, key),
       split: (branches: Record<string, Test>) => {
         const made = this.#add(split(from, Object.entries(branches)))
         return Object.fromEntries(
@@ -369,7 +466,7 @@ export class Flow {
       },
       lookup: joinWith(false),
       leftLookup: joinWith(true),
-      ...streamJoins(this.#wiring, { edge: from, key, value }),
+      ...streamJoins(this.wiring, { edge: from, key, value }),
       ...this.#sums((name, fold, codec) => {
         const store = this.#store('table', name, keyed(name), codec)
         return this.#tableOf(this.#add(aggregate(from, store, fold)), store.key, codec)
@@ -392,22 +489,51 @@ export class Flow {
     return stream as unknown as AnyStream
   }
 
+  /** Builds the operators that call a function asynchronously. */
+  #callers(from: Edge, key: AnyCodec | undefined) {
+    return {
+      mapAsync: (name: string, change: AsyncChange, options: MapAsyncOptions = {}) => {
+        this.#claim(name)
+        return this.#streamOf(this.#add(mapAsync(from, name, change, options)), key)
+      },
+      sink: (name: string, write: Write, options: SinkOptions = {}) => {
+        this.#claim(name)
+        this.#add(batchedSink(from, name, write, options))
+      },
+      each: (name: string, options: EachOptions<unknown>, run: EachSpec['run']) => {
+        const inputs = { edges: [from], key, isUndecoded: false, keyless: 'its input topic' }
+        addEach(this.wiring, name, inputs, options, run)
+      },
+    }
+  }
+
+  /** Wraps an aggregation function, so that a result that cannot be stored fails its record. */
+  #guarded<F extends Fold>(name: string, fold: F, codec: AnyCodec): F {
+    const guard = new ValueGuard(codec)
+    this.guards.set(name, guard)
+    const add: Join = (sum, value, key) => guard.check(fold.add(sum, value, key), key)
+    return Object.create(fold, { add: { value: add } }) as F
+  }
+
   /** Builds `count`, `reduce` and `aggregate`, which differ in their initial value. */
   #sums<T>(make: (name: string, fold: SessionFold, codec: AnyCodec) => T, value?: AnyCodec) {
     return {
       count: (name: string) => make(name, COUNT, plainJson),
       reduce: (name: string, add: Join, codec = value ?? plainJson) => {
         const join: Join = (a, b, key) => (a === undefined ? b : add(a, b, key))
-        return make(name, { init: () => undefined, add: join, merge: join }, codec)
+        const fold = { init: () => undefined, add: join, merge: join }
+        return make(name, this.#guarded(name, fold, codec), codec)
       },
-      aggregate: (name: string, sum: SessionFold, codec = plainJson) => make(name, sum, codec),
+      aggregate: (name: string, sum: SessionFold, codec = plainJson) => {
+        return make(name, this.#guarded(name, sum, codec), codec)
+      },
     }
   }
 
   #tableOf(node: Node, key: AnyCodec, value: AnyCodec): Table<unknown, unknown> {
     const table = {
       name: node.store!.name,
-      ...tableOperators(this.#wiring, node),
+      ...tableOperators(this.wiring, node),
       updates: (options?: UpdatesOptions) => this.#streamOf(node, key, value, portOf(options)),
     }
     edges.set(table, { node, port: 'results' })
@@ -442,8 +568,8 @@ export class Flow {
   }
 }
 
-type Test = (value: unknown, key: unknown) => boolean
-type Change = (value: unknown, key: unknown) => unknown
+type Test = RecordFunction<boolean>
+type Change = RecordFunction<unknown>
 type Join = (a: unknown, b: unknown, key: unknown) => unknown
 
 const plainJson: AnyCodec = json<unknown>()
@@ -472,18 +598,6 @@ export function nodeOf(table: object): Node {
 /** Whether a value is a queryable table, windowed or not. */
 export function isTable(made: unknown): made is { readonly name: string } {
   return typeof made === 'object' && made !== null && kept.has(made)
-}
-
-function sourceOf(topic: Topic<unknown, unknown>, isOwn: boolean, options: StreamOptions): Source {
-  if (options.dead !== undefined) checkTopicName(options.dead)
-  const idleMs = options.idle === undefined ? undefined : durationMs(options.idle)
-  return { topic, isOwn, dead: options.dead, maxAheadMs: HOUR_MS, idleMs }
-}
-
-/** Returns the `idle` setting of the source topic that feeds a node. */
-function idleOf({ source: from, inputs }: Node): number | undefined {
-  if (from !== undefined) return from.idleMs
-  return inputs.map(({ node }) => idleOf(node)).find((idleMs) => idleMs !== undefined)
 }
 
 function portOf({ every = 'commit' }: UpdatesOptions = {}): string {

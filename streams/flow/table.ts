@@ -1,4 +1,4 @@
-/** Table operators: tables read from a topic, aggregations by key, and stream-table joins. */
+/** Table operators: tables read from a topic, and aggregations by key. */
 import { type Cell, Cells, type Change, type Fold } from './cells.ts'
 import type { Edge, Forward, Keeper, Node, Outputs, Source, TaskContext } from './graph.ts'
 import type { Store } from './store.ts'
@@ -94,29 +94,6 @@ export function tableOf(source: Source, store: Store): Node {
       const rows = new Rows(task, store, out)
       task.keep(node, rows)
       return (key, value, timestampMs) => rows.set(key, value ?? undefined, timestampMs)
-    },
-  }
-  return node
-}
-
-/** Creates a stream-table join. With `isLeft`, records with no matching row are also forwarded. */
-export function lookup(
-  input: Edge,
-  table: Node,
-  join: (value: unknown, row: unknown, key: unknown) => unknown,
-  isLeft: boolean,
-): Node {
-  const node: Node = {
-    kind: isLeft ? 'leftLookup' : 'lookup',
-    inputs: [input],
-    reads: [table],
-    open(task, out) {
-      const forward = out('results')
-      return (key, value, timestampMs) => {
-        if (value === null) return task.drop(node, 'null_value')
-        const row = task.keeperOf(table).find(key)
-        if (row !== undefined || isLeft) forward?.(key, join(value, row, key), timestampMs)
-      }
     },
   }
   return node

@@ -4,106 +4,189 @@
  */
 
 import type { Clock, Timer } from '../../base/clock.ts'
-import { UserError } from '../../base/errors.ts'
 import type { FetchedBatches } from '../../kafka/client/fetched-batches.ts'
-import type { Batch, Place } from '../engine.ts'
+import { Calls, type SlowFunction } from '../calls/calls.ts'
+import { allReadersOf, type Definition } from '../definition.ts'
 import type { Log } from '../log.ts'
-import type { Output } from '../partition.ts'
+import type { Output, Place, Position } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
-import { deadLetter, logDeadLetter, RecordError, whatToDo } from '../record-error.ts'
+import { reasonOf } from '../record-error.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
-import type { Activity } from '../watchdog/activity.ts'
-import type { Change } from './cells.ts'
-import type { DropReason, LoadedStore, Node, Part } from './graph.ts'
+import { Activity } from '../watchdog/activity.ts'
+import { Drops } from './drops.ts'
+import { GlobalTables } from './global-tables.ts'
+import { type LoadedStore, topicsOf } from './graph.ts'
 import { Input } from './input.ts'
+import type { Partitioner } from './key-rules.ts'
+import { type Plan, plansOf } from './plan.ts'
+import { Queries } from './queries.ts'
 import type { Store } from './store.ts'
-import { type Failure, type Taken, Task } from './task.ts'
+import { type TakenStore, Task, type TaskDeps } from './task.ts'
+import { type Report, watermarkRecords } from './watermarks.ts'
+
+/** What the tasks need to know about the topics of a cluster. */
+export interface TopicFacts {
+  partitionCount(topic: string): number
+  /** Returns the largest size of a record's key, value and headers that a topic accepts. */
+  maxBytes(topic: string): number
+  /** Returns the partitioner of a topic, if it is known not to be the default one. */
+  partitionerOf(topic: string): Partitioner | undefined
+  /** Returns the changelog of a table whose own topic may lose rows to retention. */
+  backupOf(store: Store): string | undefined
+}
 
 export interface TasksDeps {
   readonly clock: Clock
-  readonly activity: Activity
+  readonly topics: TopicFacts
   /** Emit every update of a row, instead of only the last one before each commit. */
   readonly isEager: boolean
-  /** Logs a message for the user. */
+  /** If false, each operator keeps its own stream time, as in Kafka Streams. */
+  readonly hasWatermarks: boolean
+  /** Whether every instance in the group can read watermark records. */
+  readonly mayWriteWatermarks: () => boolean
+  /** Replaces the default for sources that do not set `quiet`. */
+  readonly quietMs?: number
+  /** How often a task waits for all its calls in order to commit. */
+  readonly commitEveryMs: number
   readonly log: Log
-  /** Called when results may be ready to commit. */
-  readonly onFinished: () => void
+  /** Called when results may be ready to commit. If `isUrgent`, processing waits for the commit. */
+  readonly onFinished: (isUrgent: boolean) => void
   /** Called when a record can be neither processed nor dead-lettered. The application must stop. */
   readonly onFailure: (error: Error) => void
-  readonly onDrop: (node: Node, reason: DropReason) => void
-  readonly partitionCount: (topic: string) => number
-  /** Reports the changes of the last commit to `watch()` queries. */
-  readonly onChange: (store: Store, changes: readonly Change[]) => void
+  /** Called when all partitions must be reopened at their committed offsets. */
+  readonly onReset: () => void
 }
 
-/** The interval between checks for idle partitions. */
-const POLL_EVERY_MS = 1000
+/** Output records and offsets to commit, either atomically or with the offsets last. */
+export interface Batch {
+  readonly outputs: readonly Output[]
+  readonly positions: readonly Position[]
+  /** Call after the commit. `endOf` returns the offset after the last record written there. */
+  readonly committed: (endOf: (place: Place) => number | undefined) => void
+}
+
+/** The interval at which tasks account for inputs without records and report their time. */
+const TICK_MS = 1000
 /** The processing time allowed in one turn of the event loop. */
 const TURN_MS = 10
 const RECORDS_BETWEEN_CLOCK_READS = 32
+/** Uncommitted results of this size are committed early. At twice the size, processing waits. */
+const COMMIT_BYTES = 8 * 1024 * 1024
 
 /** A sub-topology's input partitions with the same number. They form a task once all are open. */
 interface Slot {
-  readonly part: Part
+  readonly plan: Plan
   readonly inputs: Input[]
   readonly loaded: Map<string, LoadedStore>
   task: Task | undefined
-  /** When 'stopped', results so far are still committed. When 'broken', nothing more is. */
-  state: 'running' | 'stopped' | 'broken'
+  /** The monotonic time at which the task's results were last taken. */
+  takenMs: number
 }
 
-const hasMoved = ({ nextOffset, committedTo }: Input): boolean => nextOffset !== committedTo
-
 export class Tasks {
-  readonly #app: string
-  readonly #graph: readonly Part[]
+  readonly activity: Activity
+  readonly queries: Queries
+  readonly globals: GlobalTables
+  readonly drops: Drops
+  /** Increases whenever a record has been processed or a call has ended. */
+  progressCount = 0
+  readonly #app: Definition
+  readonly #plans: readonly Plan[]
   readonly #deps: TasksDeps
+  readonly #taskDeps: TaskDeps
+  readonly #calls: Calls
   readonly #slots = new Map<string, Slot>()
   readonly #inputs = new PartitionMap<Input>()
-  #watch: Timer | undefined
-  /** The number of records processed. */
-  #stepCount = 0
+  #ticker: Timer | undefined
+  #openedCount = 0
+  /** The position among the tasks at which the next turn begins. */
+  #firstTask = 0
   #isPaused = false
   #isScheduled = false
+  #isInTurn = false
   #isClosed = false
-  #idle: (() => void)[] = []
+  #mustReset = false
+  /** Whether the uncommitted results are large enough to be committed early. */
+  #isFull = false
 
-  constructor(app: string, graph: readonly Part[], deps: TasksDeps) {
+  constructor(app: Definition, deps: TasksDeps) {
+    const { clock, log, topics } = deps
     this.#app = app
-    this.#graph = graph
+    this.#plans = plansOf(app.parts, deps.hasWatermarks)
     this.#deps = deps
-    const sources = graph.flatMap((part) => part.sources)
-    if (sources.some(({ source }) => source!.idleMs !== undefined)) this.#advanceIdleTasks()
+    this.activity = new Activity(allReadersOf(app))
+    this.drops = new Drops(app.name, clock, log)
+    const policies = app.parts.flatMap(({ nodes }) => nodes.flatMap(({ calls }) => calls ?? []))
+    this.#calls = new Calls(policies, { clock, log, activity: this.activity })
+    this.queries = new Queries({
+      committed: (store) => this.committed(store),
+      partitionCount: (store) => topics.partitionCount(store.changelog),
+      partitionerOf: (store) => topics.partitionerOf(store.changelog),
+    })
+    this.globals = new GlobalTables(app.globals, this.queries, this.drops)
+    this.#taskDeps = {
+      ...deps,
+      app: app.name,
+      activity: this.activity,
+      calls: this.#calls,
+      partitionCount: (topic) => topics.partitionCount(topic),
+      maxBytes: (topic) => topics.maxBytes(topic),
+      partitionerOf: (topic) => topics.partitionerOf(topic),
+      backupOf: (store) => topics.backupOf(store),
+      global: (store) => this.globals.rowsOf(store)!,
+      onDrop: (node, reason) => this.drops.add(node.name ?? node.kind, reason),
+      onProgress: (task) => this.#onProgress(task),
+      onUnwritable: (store) => this.#onUnwritable(store),
+    }
   }
 
   get partitions(): readonly Input[] {
     return [...this.#slots.values()].flatMap(({ inputs }) => inputs)
   }
 
+  get slow(): readonly SlowFunction[] {
+    return this.#calls.slow
+  }
+
+  /** Whether a call is running or waiting for a retry. */
+  get hasCalls(): boolean {
+    return this.#calls.isBusy
+  }
+
+  /** Whether a commit can start calls, such as for a batch that is not full. */
+  get hasLateCalls(): boolean {
+    return this.#plans.some(({ mustDrain, part }) => {
+      return mustDrain || part.nodes.some(({ kind }) => kind === 'sink')
+    })
+  }
+
+  /** Whether any operator follows watermarks. */
+  get hasClocks(): boolean {
+    return this.#plans.some(({ clocks }) => clocks.length > 0)
+  }
+
   partition({ topic, partition }: Place): Input | undefined {
     return this.#inputs.get(topic, partition)
   }
 
-  open(place: Place & { readonly offset: number }, loaded: ReadonlyMap<string, LoadedStore>): void {
-    const { slot, node } = this.#slotOf(place)
-    const reader = this.#deps.activity.numberOf({ name: this.#app, topic: place.topic })
-    const input = new Input(node, place, reader)
-    this.#inputs.set(place.topic, place.partition, input)
+  open(position: Position, loaded: ReadonlyMap<string, LoadedStore>): void {
+    const { topic, partition } = position
+    const { slot } = this.#slotOf(position)
+    const { part } = slot.plan
+    // The stream or table comes first, because only its record can be undone and tried again.
+    const nodes = part.sources
+      .filter(({ source }) => source!.topic.name === topic)
+      .sort((a, b) => Number(!!a.source!.handler) - Number(!!b.source!.handler))
+    const reader = this.activity.numberOf({ name: this.#app.name, topic })
+    const input = new Input(nodes, position, reader, this.#deps.clock.monotonicMs())
+    this.#inputs.set(topic, partition, input)
     slot.inputs.push(input)
     for (const [name, store] of loaded) slot.loaded.set(name, store)
-    if (slot.inputs.length < slot.part.sources.length) return
+    const topics = topicsOf(part)
+    if (slot.inputs.length < topics.length) return
     // Sort by declaration order, which breaks ties between records with equal timestamps.
-    slot.inputs.sort(
-      (a, b) => slot.part.sources.indexOf(a.node) - slot.part.sources.indexOf(b.node),
-    )
-    slot.task = new Task(slot.part, slot.inputs, slot.loaded, {
-      activity: this.#deps.activity,
-      isEager: this.#deps.isEager,
-      nowMs: () => this.#deps.clock.nowMs(),
-      monotonicMs: () => this.#deps.clock.monotonicMs(),
-      onDrop: this.#deps.onDrop,
-      partitionCount: this.#deps.partitionCount,
-    })
+    slot.inputs.sort((a, b) => topics.indexOf(a.topic) - topics.indexOf(b.topic))
+    slot.task = new Task(slot.plan, slot, this.#openedCount++, this.#taskDeps)
   }
 
   /** Drops the whole task that a partition belongs to, since its inputs are processed together. */
@@ -111,137 +194,187 @@ export class Tasks {
     const { slot, key } = this.#slotOf(place)
     for (const input of slot.inputs) this.#inputs.set(input.topic, input.index, undefined)
     this.#slots.delete(key)
+    if (slot.task !== undefined) slot.task.isDropped = true
+    this.#calls.abortDropped()
     for (const { committed } of slot.loaded.values()) void committed.close()
   }
 
   /** Returns the partitions of a store that this instance hosts. */
-  committed({ name }: Store): { partition: number; rows: CommittedStore }[] {
+  committed(store: Store): { partition: number; rows: CommittedStore }[] {
+    const rows = this.globals.rowsOf(store)
+    if (rows !== undefined) return [{ partition: 0, rows }]
     return [...this.#slots.values()].flatMap(({ task, loaded }) => {
-      const store = loaded.get(name)
-      if (store === undefined || task === undefined) return []
-      return [{ partition: task.partition, rows: store.committed }]
+      const found = loaded.get(store.name)
+      if (found === undefined || task === undefined) return []
+      return [{ partition: task.partition, rows: found.committed }]
     })
-  }
-
-  /** Handles log truncation: the records from `offset` on differ from those fetched earlier. */
-  rewind(place: Place, offset: number): void {
-    this.partition(place)!.rewind(offset)
   }
 
   /** Queues fetched batches and returns their number of records. Throws CorruptionError. */
   add(batches: FetchedBatches): number {
-    const count = this.partition(batches)?.add(batches) ?? 0
-    this.#schedule()
-    return count
+    return this.partition(batches)?.add(batches, this.#deps.clock.monotonicMs()) ?? 0
   }
 
   /** Takes the results of all tasks, or returns undefined if there are none. */
   take(): Batch | undefined {
     const outputs: Output[] = []
-    const positions: (Place & { offset: number })[] = []
-    const taken: { readonly slot: Slot; readonly stores: readonly Taken[] }[] = []
+    const positions: Position[] = []
+    const taken: { readonly slot: Slot; readonly stores: readonly TakenStore[] }[] = []
+    const reports = new Map<string, Report[]>()
+    const nowMs = this.#deps.clock.monotonicMs()
     for (const slot of this.#slots.values()) {
-      const { task, inputs, state } = slot
-      if (task === undefined || state === 'broken') continue
-      if (!inputs.some(hasMoved) && !task.hasOutputs) continue
-      const moved = inputs.filter(hasMoved)
-      try {
-        const made = task.take()
-        for (const output of made.outputs) outputs.push(output)
-        taken.push({ slot, stores: made.stores })
-      } catch (cause) {
-        this.#break(slot, cause)
-        continue
+      const { task, inputs } = slot
+      if (task === undefined || task.state === 'broken') continue
+      const isDue = nowMs - slot.takenMs >= this.#deps.commitEveryMs
+      const mayDrain = isDue || task.state === 'stopped' || this.#isFull
+      const made = this.#guarded(task, () => task.take(mayDrain))
+      if (made === undefined) continue
+      slot.takenMs = nowMs
+      for (const output of made.outputs) outputs.push(output)
+      taken.push({ slot, stores: made.stores })
+      for (const { topic, report } of made.reports) {
+        if (!reports.has(topic)) reports.set(topic, [])
+        reports.get(topic)!.push(report)
       }
       // Commit offsets even if no input moved, so that the output is fenced if we lose the task.
-      for (const { topic, index, committedTo } of moved.length === 0 ? inputs : moved) {
-        positions.push({ topic, partition: index, offset: committedTo })
-      }
+      for (const input of inputs) positions.push(input.committed)
+    }
+    this.wake()
+    if (this.#mustReset) {
+      this.#mustReset = false
+      this.#deps.onReset()
+      return undefined
     }
     if (positions.length === 0) return undefined
-    return {
-      outputs,
-      positions,
-      hasMore: false,
-      committed: (endOf) => this.#onCommitted(taken, endOf),
+    this.#addWatermarks(reports, outputs)
+    return { outputs, positions, committed: (endOf) => this.#onCommitted(taken, endOf) }
+  }
+
+  /** Appends the watermarks, which must follow the records that they cover. */
+  #addWatermarks(reports: ReadonlyMap<string, readonly Report[]>, outputs: Output[]): void {
+    const { clock, topics, mayWriteWatermarks } = this.#deps
+    if (!mayWriteWatermarks()) return
+    for (const [topic, tasks] of reports) {
+      const all = { atMs: Math.floor(clock.nowMs()), tasks }
+      for (const record of watermarkRecords(all, topics.partitionCount(topic))) {
+        outputs.push({ topic, record, isWatermark: true })
+      }
     }
   }
 
+  /**
+   * Aggregates are encoded only at a commit, when the record at fault is no longer known. So the
+   * uncommitted records are processed again, this time with a check after each one.
+   */
+  #onUnwritable({ name, changelog }: Store): boolean {
+    const guard = this.#app.guards.get(name)
+    if (guard === undefined || (guard.isOn && !this.#mustReset)) return false
+    guard.turnOn(changelog, this.#deps.topics.maxBytes(changelog))
+    this.#mustReset = true
+    return true
+  }
+
+  /** Stops starting new work. Running calls continue. */
   pause(): void {
     this.#isPaused = true
+    this.#calls.pause()
   }
 
   resume(): void {
     this.#isPaused = false
-    this.#schedule()
+    this.#calls.resume()
+    this.wake()
   }
 
-  /** Stops processing a partition that is about to be dropped. */
-  finish(place: Place): void {
-    const { slot } = this.#slotOf(place)
-    if (slot.state === 'running') slot.state = 'stopped'
+  /**
+   * Stops processing records of partitions that are about to be dropped. Resolves when their calls
+   * have finished or are waiting for a retry.
+   */
+  async finish(places: readonly Place[]): Promise<void> {
+    const tasks = this.#tasksOf(places)
+    for (const task of tasks) if (task.state === 'running') task.state = 'stopped'
+    await this.#calls.idle(tasks)
+  }
+
+  /** Whether any of these partitions has calls running whose results another commit would take. */
+  isDraining(places: readonly Place[]): boolean {
+    return this.#tasksOf(places).some((task) => {
+      return task.isFlushing || (task.hasUnfinished && !task.isHalted)
+    })
+  }
+
+  #tasksOf(places: readonly Place[]): Task[] {
+    return places.flatMap((place) => {
+      return this.partition(place) === undefined ? [] : (this.#slotOf(place).slot.task ?? [])
+    })
   }
 
   /** Synchronously processes every available record, without yielding to the event loop. */
-  finishAll(): void {
+  processAll(): void {
     while (!this.#isClosed && !this.#turn());
   }
 
-  /** Resolves when every record that can be processed has been processed. */
+  /** Resolves when no call is running. Some may be waiting for a retry. */
   idle(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#idle.push(resolve)
-      this.#schedule()
-    })
+    return this.#calls.idle()
   }
 
   close(): void {
     this.#isClosed = true
-    this.#watch?.cancel()
+    this.#ticker?.cancel()
     for (const { topic, index } of this.partitions) {
       const place = { topic, partition: index }
       if (this.partition(place) !== undefined) this.drop(place)
     }
-    this.#notifyIdle()
+    this.#calls.close()
+    this.drops.close()
+    this.queries.close()
   }
 
-  /** Periodically advances the stream time of idle tasks. */
-  #advanceIdleTasks(): void {
-    this.#watch = this.#deps.clock.after(POLL_EVERY_MS, () => this.#advanceIdleTasks())
-    const { clock, onFinished } = this.#deps
-    for (const slot of this.#slots.values()) {
-      if (slot.task === undefined || slot.state !== 'running' || this.#isPaused) continue
-      try {
-        slot.task.passTime(clock.monotonicMs(), clock.nowMs())
-        if (slot.task.hasOutputs) onFinished()
-      } catch (cause) {
-        this.#break(slot, cause)
-      }
-    }
-  }
-
-  #slotOf({ topic, partition }: Place): { slot: Slot; node: Node; key: string } {
-    const at = this.#graph.findIndex(({ sources }) => {
-      return sources.some(({ source }) => source!.topic.name === topic)
+  /** Calls `tick` periodically from now on. */
+  startTicking(): void {
+    if (this.#isClosed || !this.hasClocks) return
+    this.#ticker = this.#deps.clock.after(TICK_MS, () => {
+      this.startTicking()
+      this.tick()
     })
-    const part = this.#graph[at]!
+  }
+
+  /** Lets each task account for its inputs without records, and report its time downstream. */
+  tick(): void {
+    if (this.#isPaused) return
+    for (const { task } of this.#slots.values()) {
+      if (task?.state === 'running') this.#guarded(task, () => task.tick())
+    }
+    this.#deps.onFinished(false)
+  }
+
+  #slotOf({ topic, partition }: Place): { slot: Slot; key: string } {
+    const at = this.#plans.findIndex(({ part }) => topicsOf(part).includes(topic))
     const key = `${at}/${partition}`
     let slot = this.#slots.get(key)
     if (slot === undefined) {
-      slot = { part, inputs: [], loaded: new Map(), task: undefined, state: 'running' }
+      const takenMs = Number.NEGATIVE_INFINITY
+      slot = { plan: this.#plans[at]!, inputs: [], loaded: new Map(), task: undefined, takenMs }
       this.#slots.set(key, slot)
     }
-    const node = part.sources.find(({ source }) => source!.topic.name === topic)!
-    return { slot, node, key }
+    return { slot, key }
   }
 
-  #schedule(): void {
-    if (this.#isScheduled) return
+  #onProgress(task: Task): void {
+    this.progressCount++
+    if (this.#isInTurn) return
+    this.#deps.onFinished(task.isFlushing && !task.hasUnfinished)
+    this.wake()
+  }
+
+  /** Schedules processing, because records may have become available. */
+  wake(): void {
+    if (this.#isScheduled || this.#isClosed) return
     this.#isScheduled = true
     this.#deps.clock.soon(() => {
       this.#isScheduled = false
-      if (this.#isClosed || this.#turn()) this.#notifyIdle()
-      else this.#schedule()
+      if (!this.#isClosed && !this.#turn()) this.wake()
     })
   }
 
@@ -249,64 +382,51 @@ export class Tasks {
   #turn(): boolean {
     if (this.#isPaused) return true
     const untilMs = this.#deps.clock.monotonicMs() + TURN_MS
-    const before = this.#stepCount
+    const before = this.progressCount
+    const tasks = [...this.#slots.values()].flatMap(({ task }) => task ?? [])
+    let sizeBytes = 0
+    for (const task of tasks) if (task.state !== 'broken') sizeBytes += task.uncommittedBytes
     let isDone = true
-    for (const slot of this.#slots.values()) {
-      try {
-        isDone = this.#work(slot, untilMs)
-      } catch (cause) {
-        // The fetched batch is malformed although its checksum is valid.
-        this.#break(slot, cause)
-      }
-      if (!isDone) break
+    this.#isInTurn = true
+    // Begin after the task that ran last, so that one backlog does not delay the other tasks.
+    for (let i = 0; i < tasks.length && isDone && sizeBytes < 2 * COMMIT_BYTES; i++) {
+      const task = tasks[this.#firstTask++ % tasks.length]!
+      const otherBytes = sizeBytes - task.uncommittedBytes
+      const roomBytes = 2 * COMMIT_BYTES - otherBytes
+      isDone = this.#guarded(task, () => this.#work(task, untilMs, roomBytes)) ?? true
+      sizeBytes = otherBytes + task.uncommittedBytes
     }
-    if (this.#stepCount > before) this.#deps.onFinished()
+    this.#isInTurn = false
+    const wasFull = this.#isFull
+    this.#isFull = sizeBytes >= COMMIT_BYTES
+    if (this.progressCount > before) this.#deps.onFinished(this.#isFull)
+    else if (this.#isFull && !wasFull) this.#deps.onFinished(true)
     return isDone
   }
 
   /** Runs one task. Returns false if the time slice ran out. */
-  #work(slot: Slot, untilMs: number): boolean {
-    while (slot.task !== undefined && slot.state === 'running') {
-      const done = slot.task.step()
-      if (done === false) break
-      if (done !== true) this.#giveUp(slot, done)
-      this.#stepCount++
-      if (this.#stepCount % RECORDS_BETWEEN_CLOCK_READS > 0) continue
+  #work(task: Task, untilMs: number, roomBytes: number): boolean {
+    for (let count = 1; task.state === 'running' && !task.isDropped && task.step(); count++) {
+      this.progressCount++
+      if (count % RECORDS_BETWEEN_CLOCK_READS > 0) continue
+      if (task.uncommittedBytes >= roomBytes) return true
       if (this.#deps.clock.monotonicMs() > untilMs) return false
     }
     return true
   }
 
-  #giveUp(slot: Slot, { input, record, cause }: Failure): void {
-    const { topic: from, dead } = input.source
-    const error = new RecordError({ name: this.#app, from }, record, 1, cause)
-    if (cause instanceof UserError) {
-      slot.state = 'stopped'
-      this.#deps.onFailure(new UserError(`${this.#app}: ${cause.message}`, 1, { cause }))
-      return
+  /** Stops the application on an error that no record is to blame for, such as a corrupt batch. */
+  #guarded<T>(task: Task, run: () => T): T | undefined {
+    try {
+      return run()
+    } catch (cause) {
+      task.stop(new Error(`${this.#app.name} failed: ${reasonOf(cause)}`, { cause }), false)
+      return undefined
     }
-    if (dead === undefined) {
-      slot.state = 'stopped'
-      const text = `${error.message}. ${whatToDo(error)}`
-      this.#deps.onFailure(new Error(text, { cause }))
-      return
-    }
-    logDeadLetter(this.#deps.log, dead, record, error)
-    const { topic, record: letter } = deadLetter(dead, record, error)
-    slot.task!.send(topic, letter)
-    input.shift()
-  }
-
-  #break(slot: Slot, cause: unknown): void {
-    slot.state = 'broken'
-    const reason = cause instanceof Error ? cause.message : String(cause)
-    this.#deps.onFailure(
-      new Error(`${this.#app} failed while preparing a commit: ${reason}`, { cause }),
-    )
   }
 
   #onCommitted(
-    taken: readonly { readonly slot: Slot; readonly stores: readonly Taken[] }[],
+    taken: readonly { readonly slot: Slot; readonly stores: readonly TakenStore[] }[],
     endOf: (place: Place) => number | undefined,
   ): void {
     for (const { slot, stores } of taken) {
@@ -317,15 +437,9 @@ export class Tasks {
         const rows = new Map<string, Kept | null>()
         for (const { storeKey, kept } of changes) rows.set(storeKey, kept)
         slot.loaded.get(store.name)!.committed.write(rows, end)
-        if (changes.length > 0) this.#deps.onChange(store, changes)
+        if (changes.length > 0) this.queries.onChange(store, changes)
       }
       slot.task!.onCommitted()
     }
-  }
-
-  #notifyIdle(): void {
-    const told = this.#idle
-    this.#idle = []
-    for (const resolve of told) resolve()
   }
 }

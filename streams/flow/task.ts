@@ -1,201 +1,432 @@
 /**
  * A task runs one partition of a sub-topology. It processes records in timestamp order and buffers
  * their results until the next commit.
- *
- * Invariant: a record that fails partway leaves no state changes and no output.
  */
+import type { Clock } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
-import type { ConsumedRecord } from '../../kafka/client/consumer.ts'
 import type { ProducerRecord } from '../../kafka/client/producer.ts'
 import { bytesOf, type Output } from '../partition.ts'
-import { BadTime } from '../record-error.ts'
+import { BadTime, failedRecord, reasonOf } from '../record-error.ts'
+import type { CommittedStore } from '../state/committed-store.ts'
 import type { Activity } from '../watchdog/activity.ts'
 import type { Change } from './cells.ts'
-import type { DropReason, Forward, Keeper, LoadedStore, Node, Part, TaskContext } from './graph.ts'
+import type { Forward, Keeper, LoadedStore, Node, TaskContext } from './graph.ts'
 import type { Input } from './input.ts'
+import type { Partitioner } from './key-rules.ts'
 import { changelogKey } from './layout.ts'
+import type { Plan } from './plan.ts'
+import { NO_HEADERS } from './results.ts'
+import { Steps, type StepsDeps, type StepsOwner } from './steps.ts'
 import type { Store } from './store.ts'
 import { formHeaders } from './store-form.ts'
-import { UndoLog } from './undo.ts'
+import { type OperatorClock, TaskTime, type TimeDeps } from './task-time.ts'
+import { type Report, reportsOf } from './watermarks.ts'
 
 const HOUR_MS = 3_600_000
-const NO_HEADERS: ConsumedRecord['headers'] = []
+/** The limit on the records of one task whose calls have not finished. */
+const UNFINISHED_BYTES_MAX = 4 * 1024 * 1024
+/** State changes are not encoded before a commit, so their size is estimated from the input. */
+const STATE_BYTES_PER_INPUT_BYTE = 0.25
 
-export interface TaskDeps {
+export interface TaskDeps extends StepsDeps, TimeDeps {
+  readonly clock: Clock
   readonly activity: Activity
   readonly isEager: boolean
-  readonly nowMs: () => number
-  readonly monotonicMs: () => number
-  readonly onDrop: (node: Node, reason: DropReason) => void
-  readonly partitionCount: (topic: string) => number
+  /** Returns the partitioner of a topic, if it is known not to be the default one. */
+  readonly partitionerOf: (topic: string) => Partitioner | undefined
+  /** Returns the changelog of a table whose own topic may lose rows to retention. */
+  readonly backupOf: (store: Store) => string | undefined
+  readonly global: (store: Store) => CommittedStore
+  /** Called when asynchronous work has finished. */
+  readonly onProgress: (task: Task) => void
+  readonly onFailure: (error: Error) => void
+  /** Called when a store's changes cannot be written. Returns true if the task will be redone. */
+  readonly onUnwritable: (store: Store) => boolean
 }
 
-/** A record that failed, with its input partition and the cause. */
-export interface Failure {
-  readonly input: Input
-  readonly record: ConsumedRecord
-  readonly cause: unknown
-}
-
-export interface Taken {
+export interface TakenStore {
   readonly store: Store
   readonly changes: readonly Change[]
   /** For a table read from a topic, the offset up to which the store reflects that topic. */
   readonly copiedTo: number | undefined
 }
 
-export class Task implements TaskContext {
+export interface Taken {
+  readonly outputs: readonly Output[]
+  readonly stores: readonly TakenStore[]
+  readonly reports: readonly { readonly topic: string; readonly report: Report }[]
+}
+
+/** Thrown by a lookup that has found no row yet, to undo the record and try it again later. */
+const ROW_MISSING = Symbol('row missing')
+
+export class Task implements StepsOwner {
   readonly partition: number
+  readonly serial: number
   readonly inputs: readonly Input[]
-  readonly undo = new UndoLog()
-  readonly isEager: boolean
+  readonly plan: Plan
+  /** When 'stopped', results so far are still committed. When 'broken', nothing more is. */
+  state: 'running' | 'stopped' | 'broken' = 'running'
+  isDropped = false
   readonly #deps: TaskDeps
   readonly #loaded: ReadonlyMap<string, LoadedStore>
-  readonly #storing: readonly Node[]
+  readonly #steps: Steps
+  readonly #time: TaskTime
   readonly #keepers = new Map<Node, Keeper>()
-  readonly #entrances = new Map<Node, Forward>()
-  readonly #formHeaders: ReadonlyMap<Store, ConsumedRecord['headers']>
-  #outputs: Output[] = []
-  #hasResumed = false
-  /** The monotonic time since which there has been no record to process. */
-  #restingSinceMs: number | undefined
+  /** For each input, the step of each of its source nodes. */
+  readonly #entrances: readonly (readonly (readonly [Node, () => void])[])[]
+  /** The operators that may have a backlog of results. */
+  readonly #timed: readonly Keeper[]
+  readonly #aheadMax: number
+  /** Whether time has advanced since the last commit, or must be reported downstream. */
+  #hasTimePassed = false
+  #inputBytes = 0
+  /** The commit that is being prepared, while it waits for calls. No record is started meanwhile. */
+  #flush: { at: number; readonly stores: TakenStore[] } | undefined
   /** The cached wall-clock time, which suffices to validate timestamps that are not ahead of it. */
   #nowMs = Number.NEGATIVE_INFINITY
 
   constructor(
-    part: Part,
-    inputs: readonly Input[],
-    loaded: ReadonlyMap<string, LoadedStore>,
+    plan: Plan,
+    parts: { readonly inputs: readonly Input[]; readonly loaded: ReadonlyMap<string, LoadedStore> },
+    serial: number,
     deps: TaskDeps,
   ) {
-    this.partition = inputs[0]!.index
-    this.inputs = inputs
-    this.isEager = deps.isEager
+    this.plan = plan
+    this.inputs = parts.inputs
+    this.partition = this.inputs[0]!.index
+    this.serial = serial
     this.#deps = deps
-    this.#restingSinceMs = deps.monotonicMs()
-    this.#loaded = loaded
-    this.#storing = part.stores
-    this.#formHeaders = new Map(part.stores.map(({ store }) => [store!, formHeaders(store!)]))
-    this.#open(part)
+    this.#loaded = parts.loaded
+    this.#steps = new Steps(plan, this, deps)
+    this.#time = new TaskTime(plan, this.inputs, deps)
+    const limits = plan.part.nodes.map(({ calls }) => calls?.aheadMax ?? 0)
+    const isOnlyEach = plan.part.nodes.every(({ calls, kind }) => !calls || kind === 'each')
+    this.#aheadMax = isOnlyEach && !plan.mustDrain ? Infinity : Math.max(...limits)
+    const opened = this.#open()
+    this.#timed = [...this.#keepers.values()].filter(({ resume }) => resume !== undefined)
+    this.#entrances = this.inputs.map((input) => {
+      return input.nodes.map((node) => {
+        const forward = opened.get(node)!
+        return [node, () => this.#process(input, node, forward)] as const
+      })
+    })
+    this.#seedBackups()
+  }
+
+  /** Whether no more calls start. Calls that a commit has to wait for continue after a stop. */
+  get isHalted(): boolean {
+    if (this.isDropped || this.state === 'broken') return true
+    return this.state === 'stopped' && this.#aheadMax === Infinity
+  }
+
+  /** An estimate of the memory that the next commit will release. */
+  get uncommittedBytes(): number {
+    const weight = this.plan.part.stores.length === 0 ? 0 : STATE_BYTES_PER_INPUT_BYTE
+    return this.#steps.results.releasedBytes + this.#inputBytes * weight
+  }
+
+  get hasUnfinished(): boolean {
+    return this.#steps.results.unfinishedCount > 0
+  }
+
+  /** Whether a commit is being prepared, and `take` must be called again when calls have ended. */
+  get isFlushing(): boolean {
+    return this.#flush !== undefined && this.state !== 'broken'
+  }
+
+  onProgress(): void {
+    this.#deps.onProgress(this)
+  }
+
+  stop(error: Error, isConsistent: boolean): void {
+    if (this.state === 'broken') return
+    this.state = isConsistent ? 'stopped' : 'broken'
+    this.#deps.onFailure(error)
   }
 
   /** Opens downstream operators first, so that no record is emitted into a closed one. */
-  #open({ nodes }: Part): void {
+  #open(): Map<Node, Forward> {
+    const { nodes } = this.plan.part
+    const opened = new Map<Node, Forward>()
     const open = (node: Node): Forward => {
-      const known = this.#entrances.get(node)
+      const known = opened.get(node)
       if (known !== undefined) return known
-      const forward = node.open(this, (port) => {
+      const forward = node.open(this.#contextOf(node), (port) => {
         // Merging two `updates()` streams of one table delivers each record twice.
         const takers = nodes.flatMap((taker) => {
           const edges = taker.inputs.filter((edge) => edge.node === node && edge.port === port)
           return edges.map(() => taker)
         })
-        return joined(takers.map(open))
+        const all = joined(takers.map(open))
+        const emitsLater = node.store !== undefined || node.calls !== undefined || node.isTimed
+        return all !== undefined && emitsLater ? this.#steps.isolated(node, port, all) : all
       })
-      this.#entrances.set(node, forward)
+      opened.set(node, forward)
       return forward
     }
     for (const node of nodes) open(node)
+    return opened
   }
 
-  load(store: Store): LoadedStore {
-    return this.#loaded.get(store.name)!
-  }
-
-  keep(node: Node, keeper: Keeper): void {
-    this.#keepers.set(node, keeper)
-  }
-
-  keeperOf(node: Node): Keeper {
-    return this.#keepers.get(node)!
-  }
-
-  drop(node: Node, reason: DropReason): void {
-    this.#deps.onDrop(node, reason)
-  }
-
-  streamTime(timestampMs: number): number {
-    return timestampMs
-  }
-
-  send(topic: string, record: ProducerRecord): void {
-    this.#outputs.push({ topic, record })
-  }
-
-  /** Processes the next record. Returns false if there is none or an earlier one may yet arrive. */
-  step(): boolean | Failure {
-    if (this.#resume()) return true
-    const input = this.#next()
-    if (input === undefined) {
-      this.#restingSinceMs ??= this.#deps.monotonicMs()
-      return false
+  #contextOf(node: Node): TaskContext {
+    const steps = this.#steps
+    const clock = this.#time.clockOf(node)
+    return {
+      partition: this.partition,
+      undo: steps.undo,
+      isEager: this.#deps.isEager,
+      calls: steps.callsOf(node),
+      streamTime: clock === undefined ? (ms) => ms : (ms) => Math.min(ms, clock.passedMs),
+      headers: () => steps.headers,
+      send: (topic, record) =>
+        steps.send(topic, node.sink?.isOwn ? this.#placed(topic, record) : record),
+      load: (store) => this.#loaded.get(store.name)!,
+      global: this.#deps.global,
+      keep: (owner, keeper) => this.#keepers.set(owner, keeper),
+      keeperOf: (owner) => this.#keepers.get(owner)!,
+      drop: (owner, reason) => steps.drop(owner, reason),
+      awaitRow: (waitMs) => this.#awaitRow(waitMs),
     }
-    this.#restingSinceMs = undefined
-    const written = this.#outputs.length
-    this.undo.begin()
+  }
+
+  /** Partitions a record of a repartition topic like the topics that it will be joined with. */
+  #placed(topic: string, record: ProducerRecord): ProducerRecord {
+    const partitioner = this.#deps.partitionerOf(topic)
+    if (partitioner === undefined || record.key == null) return record
+    return { ...record, partition: partitioner(record.key, this.#deps.partitionCount(topic)) }
+  }
+
+  /** Copies the rows that a table had before it got a changelog of its own. */
+  #seedBackups(): void {
+    for (const { store } of this.plan.part.stores) {
+      const topic = store!.isCopy ? this.#deps.backupOf(store!) : undefined
+      if (topic === undefined) continue
+      for (const [key, kept] of this.#loaded.get(store!.name)!.scanned?.splice(0) ?? []) {
+        const { timestampMs } = kept
+        const record = { key: bytesOf(key), value: bytesOf(kept.value), timestampMs }
+        this.#steps.results.released.push({
+          topic,
+          record: { ...record, partition: this.partition },
+        })
+      }
+    }
+  }
+
+  /** Processes the next record. Returns false if there is none or it cannot be processed yet. */
+  step(): boolean {
+    if (this.plan.hasCalls && !this.#hasRoom()) return false
+    if (this.#timed.length > 0 && this.#resume()) return true
+    const at = this.#next()
+    if (at === -1) return false
+    const input = this.inputs[at]!
+    const steps = this.#steps
     this.#deps.activity.enter(input.reader, this.partition, input.offset)
+    steps.open(input)
     try {
-      this.#process(input)
-    } catch (cause) {
-      this.undo.undo()
-      this.#outputs.length = written
-      return { input, record: input.record(), cause }
+      if (input.isOwn && this.#isControl(input)) input.shift()
+      else if (this.#run(input, this.#entrances[at]!)) this.#shift(input)
+      else return input.waitMs > 0 && this.#next() !== at && this.#next() !== -1
+      return true
     } finally {
+      steps.close()
       this.#deps.activity.leave()
     }
-    input.shift()
+  }
+
+  /** Emits more results of closed windows, if any are waiting. */
+  #resume(): boolean {
+    const keeper = this.#withBacklog()
+    if (keeper === undefined) return false
+    this.#hasTimePassed = true
+    this.#steps.open(undefined)
+    this.#steps.undo.begin()
+    keeper.resume!()
+    this.#passTime()
+    this.#steps.close()
     return true
   }
 
-  /** Emits more results of closed windows, if any are waiting. Operator errors propagate. */
-  #resume(): boolean {
-    for (const keeper of this.#keepers.values()) {
-      if (keeper.hasBacklog !== true) continue
-      this.undo.begin()
-      this.#hasResumed = true
-      keeper.resume!()
-      return true
-    }
+  #withBacklog(): Keeper | undefined {
+    for (const keeper of this.#timed) if (keeper.hasBacklog === true) return keeper
+    return undefined
+  }
+
+  #hasRoom(): boolean {
+    if (this.#flush !== undefined) return false
+    const { unfinishedCount, unfinishedBytes } = this.#steps.results
+    if (unfinishedCount < this.#aheadMax && unfinishedBytes < UNFINISHED_BYTES_MAX) return true
+    this.#steps.flush()
     return false
   }
 
-  /** Whether there is output that has not been taken yet. */
-  get hasOutputs(): boolean {
-    return this.#outputs.length > 0 || this.#hasResumed
+  /** Handles a record of a repartition topic that is not meant for the operators. */
+  #isControl(input: Input): boolean {
+    if (input.hasKey) return this.#isRerouted(input)
+    if (!input.isWatermark) {
+      this.#steps.drop(input.nodes[0]!, 'null_key')
+      return true
+    }
+    this.#time.onReports(input, reportsOf(input.record().value!))
+    this.#passTime()
+    return true
   }
 
-  /** Advances stream time if the inputs have been idle long enough. Operator errors propagate. */
-  passTime(nowMs: number, wallMs: number): void {
-    const { idleMs } = this.inputs.find(({ source }) => source.idleMs !== undefined)?.source ?? {}
-    if (idleMs === undefined || nowMs - (this.#restingSinceMs ?? nowMs) < idleMs) return
-    const isCaughtUp = this.inputs.every(({ hasRecord, readTo, endOffset }) => {
-      return !hasRecord && readTo >= endOffset
-    })
-    if (!isCaughtUp) return
-    this.undo.begin()
-    for (const node of this.#storing) this.keeperOf(node).pass?.(wallMs - idleMs)
+  /** Passes on a record that was repartitioned before the right partitioner was known. */
+  #isRerouted(input: Input): boolean {
+    const partitioner = this.#deps.partitionerOf(input.topic)
+    const partition = partitioner?.(input.keyBytes!, this.#deps.partitionCount(input.topic))
+    if (partition === undefined || partition === this.partition) return false
+    this.#steps.send(input.topic, { ...input.record(), partition })
+    return true
   }
 
-  /** Takes the output and changes since the last call. Errors from flushed operators propagate. */
-  take(): { readonly outputs: readonly Output[]; readonly stores: readonly Taken[] } {
-    this.undo.begin()
-    const stores: Taken[] = []
+  /** Passes the current record to its source nodes. Returns false if it remains unprocessed. */
+  #run(input: Input, entrances: readonly (readonly [Node, () => void])[]): boolean {
+    let isValid = true
+    for (const [node, process] of entrances) {
+      const failure = this.#steps.attempt(process)
+      if (failure === undefined) continue
+      if (failure.cause === ROW_MISSING) return false
+      isValid = false
+      const failed = failedRecord(node.source!.handler ?? this.#deps.app, input.record())
+      const error = this.#steps.giveUp(node, failed, failure.cause)
+      if (error === undefined) continue
+      this.stop(error, node === entrances[0]![0])
+      return false
+    }
+    if (!isValid || this.#time.clocks.length === 0 || !input.hasTime) return true
+    if (this.#time.onRecord(input, input.timestampMs)) this.#passTime()
+    return true
+  }
+
+  #shift(input: Input): void {
+    this.#inputBytes += input.sizeBytes
+    input.shift()
+    // The record may have brought the row for which another input is waiting.
+    if (this.inputs.length > 1) for (const other of this.inputs) other.waitMs = 0
+  }
+
+  #awaitRow(waitMs: number): void {
+    const { input } = this.#steps
+    if (input === undefined) return
+    const { clock } = this.#deps
+    const heldMs = clock.monotonicMs() - input.receivedMs
+    if (Math.max(heldMs, clock.nowMs() - input.writtenMs) >= waitMs) {
+      // The time is up, but a backlog of the table may still have the row.
+      const isBehind = (other: Input) => other !== input && !other.isCaughtUp
+      if (!this.inputs.some(isBehind)) return
+    }
+    const untilMs = input.timestampMs + waitMs
+    const others = this.inputs.filter((other) => other !== input && !other.isCaughtUp)
+    const isPast = (other: Input) => other.hasRecord && other.timestampMs + other.waitMs >= untilMs
+    if (others.length > 0 && others.every(isPast)) return
+    input.waitMs = waitMs
+    throw ROW_MISSING
+  }
+
+  /** Accounts for inputs without records, and makes the next commit report the time downstream. */
+  tick(): void {
+    if (this.#time.clocks.length === 0 || this.#flush !== undefined) return
+    const { clock } = this.#deps
+    this.#time.onTick(clock.monotonicMs(), clock.nowMs())
+    this.#hasTimePassed ||= this.#time.clocks.some(({ plan }) => plan.node.sink !== undefined)
+    this.#steps.open(undefined)
+    this.#passTime()
+    this.#steps.close()
+  }
+
+  #passTime(): void {
+    for (const clock of this.#time.clocks) {
+      if (!clock.plan.isDeferred) this.#pass(clock)
+      else this.#hasTimePassed ||= clock.watermark.timeMs > clock.passedMs
+    }
+  }
+
+  #pass(clock: OperatorClock): void {
+    const { timeMs } = clock.watermark
+    // Results that are still waiting to be emitted would be late downstream.
+    if (timeMs <= clock.passedMs || this.#withBacklog() !== undefined) return
+    clock.passedMs = timeMs
+    this.#hasTimePassed = true
+    this.#steps.undo.begin()
+    this.#keepers.get(clock.plan.node)?.pass?.(timeMs)
+  }
+
+  /**
+   * Takes the output and changes since the last call. Returns undefined if there are none, or if
+   * calls must finish first. Unless `mayDrain`, it does not begin to wait for calls.
+   */
+  take(mayDrain: boolean): Taken | undefined {
+    const { results } = this.#steps
+    const { mustDrain } = this.plan
+    if (mayDrain || this.#flush !== undefined) this.#steps.flush()
+    if (this.#flush === undefined) {
+      if (mustDrain && this.hasUnfinished && !mayDrain) return undefined
+      if (!this.#hasNews() && !(mustDrain && this.hasUnfinished)) return undefined
+      this.#flush = { at: 0, stores: [] }
+    }
     // Flush upstream stores first, so that the updates they forward are part of this commit.
-    for (const node of this.#storing) {
-      const store = node.store!
-      const changes = this.keeperOf(node).take()
-      if (!store.isCopy) this.#log(store, changes)
+    const flush = this.#flush
+    const { nodes } = this.plan.part
+    for (; flush.at < 2 * nodes.length; flush.at++) {
+      if (this.state === 'broken' || (mustDrain && this.hasUnfinished)) return undefined
+      const node = nodes[flush.at >> 1]!
+      if (flush.at % 2 === 0) this.#passDeferred(node)
+      else if (node.store !== undefined && !isHandlers(node)) this.#takeStore(node, flush.stores)
+    }
+    if (mustDrain && this.hasUnfinished) return undefined
+    for (const node of this.plan.part.stores) {
+      if (isHandlers(node)) this.#takeStore(node, flush.stores)
+    }
+    if (this.state === 'broken') return undefined
+    this.#flush = undefined
+    this.#hasTimePassed = false
+    this.#inputBytes = 0
+    for (const input of this.inputs) {
+      const oldest = results.oldestOf(input)
+      input.committedTo = oldest?.offset ?? input.nextOffset
+      input.committedTimeMs = oldest?.timeMs ?? input.feed.timeMs
+      input.doneCount = oldest === undefined ? 0 : input.nextOffset - oldest.offset
+    }
+    const reports = this.#time.reports(this.partition)
+    return { outputs: results.take(), stores: flush.stores, reports }
+  }
+
+  #hasNews(): boolean {
+    const { results } = this.#steps
+    if (this.#hasTimePassed || results.released.length > 0 || results.hasFinished) return true
+    return this.inputs.some((input) => {
+      return (results.oldestOf(input)?.offset ?? input.nextOffset) !== input.committedTo
+    })
+  }
+
+  #passDeferred(node: Node): void {
+    const clock = this.#time.clockOf(node)
+    if (clock?.plan.isDeferred !== true) return
+    this.#steps.open(undefined)
+    this.#pass(clock)
+    this.#steps.close()
+    this.#steps.flush()
+  }
+
+  #takeStore(node: Node, stores: TakenStore[]): void {
+    const store = node.store!
+    const steps = this.#steps
+    steps.open(undefined)
+    try {
+      steps.undo.begin()
+      const changes = this.#keepers.get(node)!.take()
+      this.#log(store, changes)
       const input = this.inputs.find((one) => store.isCopy && one.topic === store.changelog)
       stores.push({ store, changes, copiedTo: input?.nextOffset })
+    } catch (cause) {
+      const text = `${this.#deps.app} cannot write the state of ${store.name}: ${reasonOf(cause)}`
+      if (this.#deps.onUnwritable(store)) this.state = 'broken'
+      else this.stop(new Error(text, { cause }), false)
     }
-    const outputs = this.#outputs
-    this.#outputs = []
-    this.#hasResumed = false
-    for (const input of this.inputs) {
-      input.doneCount = 0
-      input.committedTo = input.nextOffset
-    }
-    return { outputs, stores }
+    steps.close()
+    steps.flush()
   }
 
   onCommitted(): void {
@@ -203,58 +434,80 @@ export class Task implements TaskContext {
   }
 
   #log(store: Store, changes: readonly Change[]): void {
-    let headers = this.#formHeaders.get(store)!
+    const topic = store.isCopy ? this.#deps.backupOf(store) : store.changelog
+    if (topic === undefined || changes.length === 0) return
+    let headers = formHeaders(store)
     for (const { storeKey, kept, timestampMs } of changes) {
-      this.send(store.changelog, {
+      const record = {
         key: bytesOf(changelogKey(store.kind, storeKey)),
         value: kept === null ? null : bytesOf(kept.value),
         partition: this.partition,
         timestampMs,
         headers,
-      })
+      }
+      const output = { topic, record }
+      this.#steps.checkSize(output)
+      this.#steps.results.released.push(output)
       headers = NO_HEADERS
     }
   }
 
   /**
-   * Picks the input with the earliest record. Picks none while an empty input is lagging.
+   * Returns the index of the input with the earliest record, or -1. An input without records may
+   * have an earlier one, unless it was found to be caught up after that record had arrived.
    */
-  #next(): Input | undefined {
-    let next: Input | undefined
+  #next(): number {
+    const { inputs } = this
+    if (inputs.length === 1) return inputs[0]!.hasRecord ? 0 : -1
+    let next = -1
     let nextMs = Number.POSITIVE_INFINITY
-    for (const input of this.inputs) {
+    let fetchedMs = Number.POSITIVE_INFINITY
+    for (let at = 0; at < inputs.length; at++) {
+      const input = inputs[at]!
       if (!input.hasRecord) {
-        if (input.readTo < input.endOffset) return undefined
-      } else if (input.timestampMs < nextMs) {
-        next = input
-        nextMs = input.timestampMs
+        if (!input.isCaughtUp) return -1
+        fetchedMs = Math.min(fetchedMs, input.fetchedMs)
+      } else if (input.timestampMs + input.waitMs < nextMs) {
+        next = at
+        nextMs = input.timestampMs + input.waitMs
       }
     }
-    return next
+    return next !== -1 && inputs[next]!.receivedMs <= fetchedMs ? next : -1
   }
 
-  #process(input: Input): void {
-    const { node, timestampMs } = input
-    const { topic, maxAheadMs } = input.source
-    if (!input.rules.isKnown) this.#checkRules(input)
-    const key = topic.key === undefined ? null : input.key(topic.key)
-    const value = input.value(topic.value)
-    if (timestampMs < 0) throw new BadTime('the record has no timestamp')
-    if (timestampMs > this.#nowMs + maxAheadMs) {
-      this.#nowMs = this.#deps.nowMs()
-      const aheadMs = timestampMs - this.#nowMs
-      if (aheadMs > maxAheadMs) {
-        const hours = Math.floor(aheadMs / HOUR_MS)
-        throw new BadTime(`the timestamp is ${hours} h ahead of this machine's clock`)
-      }
+  #process(input: Input, node: Node, forward: Forward): void {
+    const { timestampMs } = input
+    const { topic, maxAheadMs, handler } = node.source!
+    if (this.inputs.length > 1 && !input.rules.isKnown) this.#checkRules(input)
+    input.checkTime()
+    if (handler !== undefined) {
+      if (maxAheadMs !== Infinity) this.#checkTimestamp(timestampMs, maxAheadMs)
+      forward(null, input.record(), timestampMs)
+    } else if (node.store !== undefined && !input.hasKey) {
+      this.#steps.drop(node, 'null_key')
+    } else {
+      const key = topic.key === undefined ? null : input.key(topic.key)
+      const value = input.value(topic.value)
+      this.#checkTimestamp(timestampMs, maxAheadMs)
+      forward(key, value, timestampMs)
     }
-    this.#entrances.get(node)!(key, value, timestampMs)
+  }
+
+  #checkTimestamp(timestampMs: number, maxAheadMs: number): void {
+    if (timestampMs < 0) throw new BadTime('the record has no timestamp')
+    if (timestampMs <= this.#nowMs + maxAheadMs) return
+    this.#nowMs = this.#deps.clock.nowMs()
+    const aheadMs = timestampMs - this.#nowMs
+    if (aheadMs <= maxAheadMs) return
+    const ahead =
+      aheadMs >= HOUR_MS ? `${Math.floor(aheadMs / HOUR_MS)} h` : `${Math.ceil(aheadMs / 1000)} s`
+    throw new BadTime(`the timestamp is ${ahead} ahead of this machine's clock`)
   }
 
   /** Throws UserError if the input topics were written with different partitioners. */
   #checkRules(input: Input): void {
     const key = input.keyBytes
-    if (input.source.isOwn || key === null) return
+    if (input.isOwn || key === null) return
     input.rules.sample(key, this.partition, this.#deps.partitionCount(input.topic))
     const other = this.inputs.find((one) => !one.rules.agreesWith(input.rules))
     if (other === undefined) return
@@ -266,6 +519,11 @@ export class Task implements TaskContext {
         'repartition one with keyBy, or set partitioner=murmur2_random in its producer',
     )
   }
+}
+
+/** Whether a store belongs to a handler. It emits nothing, and changes until its calls end. */
+function isHandlers({ kind }: Node): boolean {
+  return kind === 'each' || kind === 'timers'
 }
 
 function joined(takers: readonly Forward[]): Forward | undefined {

@@ -11,7 +11,9 @@ describe('streams/flow/topics', () => {
       const once = t.stream(words).keyBy('once', (word) => word, string)
       once.merge(once.keyBy('again', (word) => word.slice(1), string)).count('counts')
     })
-    const partitions = ownTopics(circle, () => 4).map(({ name, partitions }) => [name, partitions])
+    const partitions = ownTopics(circle, (name) => (name === 'words' ? 4 : undefined)).map(
+      ({ name, partitions }) => [name, partitions],
+    )
     assert.deepEqual(partitions, [
       ['circle-counts-changelog', 4],
       ['circle-once-repartition', 4],

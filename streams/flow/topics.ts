@@ -3,7 +3,7 @@
  * repartition topics) that the operators need.
  */
 import { UserError } from '../../base/errors.ts'
-import type { Definition } from '../step.ts'
+import type { Definition } from '../definition.ts'
 import type { Part } from './graph.ts'
 import type { Store } from './store.ts'
 
@@ -19,16 +19,21 @@ const DAY_MS = 86_400_000
 const BETWEEN = { 'cleanup.policy': 'delete', 'retention.ms': '-1' }
 
 /**
- * Lists the internal topics. `countOf` returns the partition count of an external topic. Throws if
+ * Lists the internal topics. `countOf` returns the partition count of a topic, which is undefined
+ * for a repartition topic that does not exist yet. Throws if
  * the inputs of a sub-topology are not co-partitioned.
  */
-export function ownTopics(app: Definition, countOf: (topic: string) => number): OwnTopic[] {
+export function ownTopics(
+  app: Definition,
+  countOf: (topic: string) => number | undefined,
+  backupOf: (store: Store) => string | undefined = () => undefined,
+): OwnTopic[] {
   return app.parts.flatMap((part) => {
     const partitions = partitionsOf(app, part, countOf)
     checkCounts(app.name, part, countOf, partitions)
     const stores = part.stores.flatMap(({ store }) => {
-      if (store!.isCopy) return []
-      return [{ name: store!.changelog, partitions, configs: configsOf(store!) }]
+      const name = store!.isCopy ? backupOf(store!) : store!.changelog
+      return name === undefined ? [] : [{ name, partitions, configs: configsOf(store!) }]
     })
     const between = part.sources.flatMap(({ source }) => {
       return source!.isOwn ? [{ name: source!.topic.name, partitions, configs: BETWEEN }] : []
@@ -38,19 +43,23 @@ export function ownTopics(app: Definition, countOf: (topic: string) => number): 
 }
 
 /**
- * Returns the partition count of a part's external input, or else the maximum among upstream parts.
+ * Returns the partition count of a part's inputs. If it reads only repartition topics and they do
+ * not exist yet, that is the maximum among upstream parts.
  */
 function partitionsOf(
   app: Definition,
   part: Part,
-  countOf: (topic: string) => number,
+  countOf: (topic: string) => number | undefined,
   /** The sub-topologies already visited, since the topology may contain cycles. */
   passed: readonly Part[] = [],
 ): number {
   const topics = part.sources.map(({ source }) => source!)
   const outer = topics.find(({ isOwn }) => !isOwn)
-  if (outer !== undefined) return countOf(outer.topic.name)
+  if (outer !== undefined) return countOf(outer.topic.name)!
   const names = topics.map(({ topic }) => topic.name)
+  // A repartition topic keeps its partitions when an upstream topic gains some.
+  const existing = names.map(countOf).find((count) => count !== undefined)
+  if (existing !== undefined) return existing
   const feeding = app.parts.filter((one) => {
     const feeds = one.nodes.some(({ sink }) => sink !== undefined && names.includes(sink.topic))
     return feeds && one !== part && !passed.includes(one)
@@ -61,7 +70,7 @@ function partitionsOf(
 function checkCounts(
   app: string,
   { sources }: Part,
-  countOf: (topic: string) => number,
+  countOf: (topic: string) => number | undefined,
   partitions: number,
 ): void {
   const names = sources.flatMap(({ source }) => (source!.isOwn ? [] : [source!.topic.name]))

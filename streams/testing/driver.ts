@@ -15,18 +15,17 @@ import { partitionForKey } from '../../kafka/client/partitioner.ts'
 import type { ProducerRecord } from '../../kafka/client/producer.ts'
 import { encodeBatch } from '../../log/format/records.ts'
 import type { App } from '../app.ts'
+import { inputsOf } from '../definition.ts'
 import { type Duration, durationMs } from '../duration.ts'
-import type { Part } from '../flow/graph.ts'
-import { loadStore } from '../flow/load.ts'
 import type { StoresOf } from '../flow/queries.ts'
-import { type StoreForm, sourceOf, TABLE } from '../flow/store-form.ts'
+import { Tasks } from '../flow/task-manager.ts'
 import type { LogFields } from '../log.ts'
-import { bytesOf, textOf } from '../partition.ts'
+import { bytesOf, type Position, textOf } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
+import type { StoreSource } from '../state/committed-store.ts'
 import { MemoryStore } from '../state/memory-store.ts'
-import { changelogOf, type Step } from '../step.ts'
+import { loadStores } from '../task-stores.ts'
 import type { Topic } from '../topic.ts'
-import { type Stores, Work } from '../work.ts'
 import { VirtualClock } from './virtual-clock.ts'
 
 export interface DriverOptions {
@@ -46,11 +45,15 @@ export interface KeyValue<K, V> {
 export interface WrittenRecord<K, V> extends KeyValue<K, V> {
   readonly timestampMs: number
   readonly partition: number
+  /** Absent if the record has no headers. */
+  readonly headers?: ConsumedRecord['headers']
 }
 
 const PARTITIONS = 3
 /** Microtasks to wait for a handler before falling back to a slower turn of the event loop. */
 const MICROTASKS_MAX = 8
+/** Kafka's default limit on the size of a record, less the overhead of its batch. */
+const MAX_BYTES = 1_048_488
 const NO_HEADERS: ConsumedRecord['headers'] = []
 
 /** Creates a test driver that runs `app` on in-memory topics, in virtual time. */
@@ -72,11 +75,12 @@ export class Driver<R = unknown> {
   /** The end offset of each partition. */
   readonly #ends = new PartitionMap<number>()
   readonly #read = new Map<string, number>()
-  readonly #committed = new PartitionMap<number>()
-  #work: Work
+  readonly #committed = new PartitionMap<Position>()
+  #tasks: Tasks
   /** Resolves when all partitions are open. */
   #ready: Promise<void>
   #failure: Error | undefined
+  #mustReopen = false
 
   /** Call `driver()` instead of this constructor. */
   constructor(app: App<R>, options: DriverOptions) {
@@ -84,13 +88,13 @@ export class Driver<R = unknown> {
     this.#isEager = options.everyUpdate ?? false
     this.#partitions = options.partitions ?? PARTITIONS
     this.#clock = new VirtualClock(options.startMs ?? 0)
-    this.#work = this.#makeWork()
+    this.#tasks = this.#makeTasks()
     this.#ready = this.#open()
   }
 
   /** Interactive queries on the tables that the `build` function returned. */
   get stores(): StoresOf<R> {
-    return this.#work.queries.storesOf(this.#app.made)
+    return this.#tasks.queries.storesOf(this.#app.made)
   }
 
   /**
@@ -101,7 +105,7 @@ export class Driver<R = unknown> {
     topic: Topic<K, V>,
     key: K,
     value: V | null,
-    options: { readonly timestampMs?: number; readonly partition?: number } = {},
+    options: Pick<ProducerRecord, 'timestampMs' | 'partition' | 'headers'> = {},
   ): Promise<void> {
     await this.#ready
     this.#append(topic.name, {
@@ -109,6 +113,7 @@ export class Driver<R = unknown> {
       value: value === null ? null : topic.value.encode(value),
       timestampMs: options.timestampMs ?? this.#clock.nowMs(),
       ...(options.partition !== undefined && { partition: options.partition }),
+      ...(options.headers !== undefined && { headers: options.headers }),
     })
     await this.#settle()
   }
@@ -127,11 +132,12 @@ export class Driver<R = unknown> {
     const records = this.#topics.get(name) ?? []
     const fresh = records.slice(this.#read.get(name) ?? 0)
     this.#read.set(name, records.length)
-    return fresh.map(({ key, value, timestampMs, partition }) => ({
-      key: keyCodec === undefined ? (null as K) : keyCodec.decode(key!),
+    return fresh.map(({ key, value, timestampMs, partition, headers }) => ({
+      key: keyCodec === undefined || key === null ? (null as K) : keyCodec.decode(key),
       value: value === null ? (null as V) : valueCodec.decode(value),
       timestampMs,
       partition,
+      ...(headers.length > 0 && { headers }),
     }))
   }
 
@@ -141,20 +147,23 @@ export class Driver<R = unknown> {
     const untilMs = this.#clock.monotonicMs() + durationMs(duration)
     do await this.#settle()
     while (this.#clock.step(untilMs))
+    await this.#settle()
   }
 
   /** Returns the current state of an `each` handler, by key. */
   store<S = unknown, K = string>(name: string): ReadonlyMap<K, S> {
-    const step = this.#app.steps.find((one) => one.name === name)
-    const { state } = step ?? {}
-    if (step === undefined || state === undefined) {
-      const names = this.#app.steps.filter((one) => one.state !== undefined).map((one) => one.name)
-      throw new UserError(`unknown store '${name}'; available: ${names.join(', ') || 'none'}`)
+    const nodes = this.#app.parts.flatMap(({ stores }) => stores)
+    const stores = nodes.flatMap(({ kind, store }) => (kind === 'each' ? [store!] : []))
+    const store = stores.find((one) => one.name === name)
+    if (store === undefined) {
+      const names = stores.map((one) => one.name).join(', ')
+      throw new UserError(`unknown store '${name}'; available: ${names || 'none'}`)
     }
     const found = new Map<K, S>()
-    for (const [key, value] of this.#work.stateOf(name)) {
-      const decoded = step.from.key!.decode(bytesOf(key))
-      found.set(decoded as K, state.decode(bytesOf(value)) as S)
+    for (let partition = 0; partition < this.#partitions; partition++) {
+      for (const [key, { value }] of this.#rowsOf(store, partition).rows) {
+        found.set(store.key.decode(bytesOf(key)) as K, store.value.decode(bytesOf(value)) as S)
+      }
     }
     return found
   }
@@ -179,18 +188,39 @@ export class Driver<R = unknown> {
   /** Simulates `kill -9` and a restart. Unfinished records are processed again. */
   async crash(): Promise<void> {
     await this.#ready
-    this.#work.close()
     this.#failure = undefined
-    this.#work = this.#makeWork()
-    this.#ready = this.#open()
-    await this.#ready
+    await this.#reopen()
     await this.#settle()
   }
 
-  #makeWork(): Work {
-    return new Work(this.#app, {
+  #reopen(): Promise<void> {
+    this.#tasks.close()
+    this.#mustReopen = false
+    this.#tasks = this.#makeTasks()
+    this.#ready = this.#open()
+    return this.#ready
+  }
+
+  #makeTasks(): Tasks {
+    const nodes = this.#app.parts.flatMap((part) => part.nodes)
+    const followsClock = nodes.some(
+      ({ source }) => (source?.idleMs ?? source?.quietMs) !== undefined,
+    )
+    const hasTimers = nodes.some(({ calls, isTimed }) => calls !== undefined && isTimed === true)
+    const tasks = new Tasks(this.#app, {
       clock: this.#clock,
+      topics: {
+        partitionCount: () => this.#partitions,
+        maxBytes: () => MAX_BYTES,
+        partitionerOf: () => undefined,
+        backupOf: () => undefined,
+      },
       isEager: this.#isEager,
+      // With a single partition, the results are those of the test driver of Kafka Streams.
+      hasWatermarks: this.#partitions > 1 || followsClock || hasTimers,
+      mayWriteWatermarks: () => true,
+      quietMs: 0,
+      commitEveryMs: 0,
       log: (line, fields) => {
         this.log.push(line)
         this.logFields.push(fields)
@@ -199,68 +229,54 @@ export class Driver<R = unknown> {
       onFailure: (error) => {
         this.#failure ??= error
       },
-      partitionCount: () => this.#partitions,
-      onDrop: () => {},
+      onReset: () => {
+        this.#mustReopen = true
+      },
     })
+    if (followsClock) tasks.startTicking()
+    return tasks
   }
 
-  /** Opens handler partitions synchronously, so that their state can be queried immediately. */
   async #open(): Promise<void> {
-    const { steps, parts } = this.#app
-    for (const topic of new Set(steps.map(({ from }) => from.name))) {
-      const own = steps.filter(({ from, state }) => from.name === topic && state !== undefined)
-      this.#openAll(topic, (partition) => {
-        return new Map(own.map((step) => [step.name, this.#restore(step, partition)] as const))
-      })
+    const tasks = this.#tasks
+    const access = {
+      open: async (source: StoreSource, partition: number, end?: number) => {
+        return this.#rowsOf(source, partition, end)
+      },
+      backup: () => undefined,
     }
-    for (const part of parts) {
-      const loaded = await this.#load(part)
-      for (const { source } of part.sources) {
-        this.#openAll(source!.topic.name, (partition) => loaded[partition]!)
+    for (const topic of tasks.globals.topics) {
+      for (const record of this.#topics.get(topic) ?? []) tasks.globals.apply(record)
+    }
+    const opened = inputsOf(this.#app).flatMap((topic) => {
+      return Array.from({ length: this.#partitions }, async (_, partition) => {
+        const position = this.#committed.get(topic, partition) ?? { topic, partition, offset: 0 }
+        return { position, stores: await loadStores(access, this.#app, position) }
+      })
+    })
+    for (const { position, stores } of await Promise.all(opened)) {
+      tasks.open(position, stores)
+      // Every record is added as soon as it is written, so an input without any is caught up.
+      tasks.partition(position)!.onFetched(position.offset, 0, Number.POSITIVE_INFINITY)
+      for (const record of this.#written(position.topic, position.partition)) {
+        if (record.offset >= position.offset) tasks.add(batchOf(record))
       }
     }
   }
 
-  #openAll(topic: string, storesOf: (partition: number) => Stores): void {
-    for (let partition = 0; partition < this.#partitions; partition++) {
-      const offset = this.#committed.get(topic, partition) ?? 0
-      this.#work.open({ topic, partition, offset }, storesOf(partition))
-    }
-    for (const record of this.#topics.get(topic) ?? []) {
-      if (record.offset >= this.#work.partition(record)!.readTo) this.#add(record)
-    }
-  }
-
-  #load({ stores }: Part): Promise<Stores[]> {
-    return Promise.all(
-      Array.from({ length: this.#partitions }, async (_, partition) => {
-        const loaded = stores.map(async ({ store }) => {
-          return [store!.name, await loadStore(store!, this.#rowsOf(store!, partition))] as const
-        })
-        return new Map(await Promise.all(loaded))
-      }),
-    )
-  }
-
-  #rowsOf(store: StoreForm, partition: number): MemoryStore {
-    const { changelog, isCopy } = store
-    const { storeKey } = sourceOf(store)
+  #rowsOf(source: StoreSource, partition: number, end = Number.POSITIVE_INFINITY): MemoryStore {
+    const { changelog, storeKey = (key: string) => key } = source
     const rows = new MemoryStore()
-    const to = isCopy ? (this.#committed.get(changelog, partition) ?? 0) : undefined
     for (const { key, value, timestampMs, headers, offset } of this.#written(
       changelog,
       partition,
     )) {
-      if (offset >= (to ?? offset + 1)) break
+      if (offset >= end) break
+      if (key === null) continue
       const kept = value === null ? null : { value: textOf(value), timestampMs }
-      rows.write(new Map([[storeKey(textOf(key!), headers), kept]]))
+      rows.write(new Map([[storeKey(textOf(key), headers), kept]]))
     }
     return rows
-  }
-
-  #restore(step: Step, partition: number): MemoryStore {
-    const changelog = changelogOf(this.#app.name, step.name)
-    return this.#rowsOf({ ...TABLE, name: step.name, changelog }, partition)
   }
 
   #written(topic: string, partition: number): ConsumedRecord[] {
@@ -286,30 +302,44 @@ export class Driver<R = unknown> {
       headers: headers?.map((one) => ({ key: one.key, value: bufferOf(one.value) })) ?? NO_HEADERS,
     }
     records.push(record)
-    this.#add(record)
+    this.#tasks.globals.apply(record)
+    if (this.#tasks.partition(record) !== undefined) this.#tasks.add(batchOf(record))
   }
 
-  #add(record: ConsumedRecord): void {
-    if (this.#work.isFlowing(record)) this.#work.addBatches(batchOf(record))
-    else this.#work.addRecord(record)
+  /** Processes everything, and then lets the partitions without records follow the others. */
+  async #settle(): Promise<void> {
+    await this.#drain()
+    // Each round carries the time through one more repartition topic.
+    for (let round = 0; this.#tasks.hasClocks && round < this.#app.parts.length; round++) {
+      this.#tasks.tick()
+      await this.#drain()
+    }
+    if (this.#failure !== undefined) throw this.#failure
   }
 
   /** Processes and commits until nothing is running and no written record remains unread. */
-  async #settle(): Promise<void> {
+  async #drain(): Promise<void> {
     for (;;) {
-      const work = this.#work
-      work.finishOperators()
-      for (let i = 0; i < MICROTASKS_MAX && work.hasCalls; i++) await undefined
-      if (work.hasCalls) await work.idle()
-      const batch = work === this.#work ? work.take() : undefined
-      if (batch === undefined) break
-      for (const { topic, partition, offset } of batch.positions) {
-        this.#committed.set(topic, partition, offset)
+      if (this.#mustReopen) await this.#reopen()
+      const tasks = this.#tasks
+      const { progressCount } = tasks
+      tasks.processAll()
+      for (let i = 0; i < MICROTASKS_MAX && tasks.hasCalls; i++) await undefined
+      if (tasks.hasCalls) await tasks.idle()
+      if (tasks !== this.#tasks) return
+      const hadCalls = tasks.hasCalls
+      const batch = tasks.take()
+      if (batch === undefined) {
+        const hasChanged = tasks.progressCount !== progressCount || tasks.hasCalls !== hadCalls
+        if (hasChanged || this.#mustReopen) continue
+        return
+      }
+      for (const position of batch.positions) {
+        this.#committed.set(position.topic, position.partition, position)
       }
       for (const { topic, record } of batch.outputs) this.#append(topic, record)
       batch.committed(({ topic, partition }) => this.#ends.get(topic, partition))
     }
-    if (this.#failure !== undefined) throw this.#failure
   }
 }
 

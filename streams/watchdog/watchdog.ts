@@ -5,8 +5,8 @@
 
 import { Worker } from 'node:worker_threads'
 import type { Access } from '../access.ts'
+import type { Reader } from '../definition.ts'
 import type { Log } from '../log.ts'
-import type { Reader } from '../step.ts'
 import type { Activity } from './activity.ts'
 import { type Block, PULSE_MS } from './monitor.ts'
 

@@ -88,7 +88,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['streams/access.ts', 'node:fs', 'reads the token file of an application'],
   ['streams/codec.ts', 'Date', 'a type that JSON does not preserve'],
   ['streams/flow/flow.test.ts', 'Date', 'a type that JSON does not preserve'],
-  ['streams/each.test.ts', 'Date', 'a type that JSON does not preserve'],
+  ['streams/calls/each.test.ts', 'Date', 'a type that JSON does not preserve'],
   ['streams/task-assignor.test.ts', 'process.cpuUsage', 'measures the CPU time of a large group'],
   ['streams/process.ts', '*', 'handles process signals and messages'],
   ['streams/watchdog/watchdog.ts', 'node:worker_threads setInterval', 'threads are not simulated'],

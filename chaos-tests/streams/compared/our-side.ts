@@ -120,7 +120,8 @@ class Interpreter {
       case 'lookup':
       case 'leftLookup': {
         const table = this.#made[operator.with] as AnyTable
-        return [stream[operator.kind](table, pair)]
+        const isLeft = operator.kind === 'leftLookup'
+        return [isLeft ? stream.leftLookup(table, pair) : stream.lookup(table, pair)]
       }
       case 'join':
       case 'leftJoin':

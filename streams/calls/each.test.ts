@@ -1,7 +1,7 @@
 /** Tests the guarantees of `each` through the test driver. */
 import assert from 'node:assert/strict'
-import { app, type Codec, json, string, topic } from './app.ts'
-import { driver } from './testing/driver.ts'
+import { app, type Codec, json, string, topic } from '../app.ts'
+import { driver } from '../testing/driver.ts'
 
 interface Order {
   user: string
@@ -151,7 +151,7 @@ describe('streams/each', () => {
     assert.deepEqual(d.read(dead), [{ key: 'k', value: 'no json' }])
     assert.equal(d.logFields[0]!.event, 'streams.dead_lettered')
     assert.match(d.log[0]!, /orders-0 offset 0.* json .*JSON/)
-    const message = /not valid json .* { dead: 'orders-dead' }/
+    const message = /not valid json .* { deadLetter: 'orders-dead' }/
     await assert.rejects(driver(strict({})).send(text, 'k', 'no json'), message)
   })
 
@@ -210,7 +210,7 @@ describe('streams/app', () => {
         t.each('a', names, {}, nothing)
         t.each('a', orders, {}, nothing)
       })
-    assert.throws(twice, /two handlers named 'a'/)
+    assert.throws(twice, /two operators named 'a'/)
     const unkeyed = topic('names', { value: string })
     const state = { state: json<number>() }
     assert.throws(

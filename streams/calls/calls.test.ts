@@ -1,38 +1,51 @@
 import assert from 'node:assert/strict'
-import type { ConsumedRecord } from '../kafka/client/consumer.ts'
-import { app, string, topic } from './app.ts'
-import { Engine } from './engine.ts'
-import type { EachFunction } from './step.ts'
-import { VirtualClock } from './testing/virtual-clock.ts'
-import { Activity } from './watchdog/activity.ts'
+import { encodeBatch } from '../../log/format/records.ts'
+import { app, string, topic } from '../app.ts'
+import { Tasks } from '../flow/task-manager.ts'
+import { VirtualClock } from '../testing/virtual-clock.ts'
+import type { EachFunction } from './each-types.ts'
 
 const names = topic('names', { key: string, value: string })
+const place = { topic: 'names', partition: 0, offset: 0 }
 
 class Bench {
   readonly clock = new VirtualClock(0)
   readonly lines: string[] = []
-  readonly activity = new Activity([{ name: 'work', topic: 'names' }])
-  readonly engine: Engine
+  readonly tasks: Tasks
+  isUrgent = false
 
   constructor(run: EachFunction<string, string, never>) {
-    this.engine = new Engine(
+    this.tasks = new Tasks(
       app('test', (t) => t.each('work', names, {}, run)),
       {
         clock: this.clock,
-        activity: this.activity,
+        topics: {
+          partitionCount: () => 2,
+          maxBytes: () => Infinity,
+          partitionerOf: () => undefined,
+          backupOf: () => undefined,
+        },
+        isEager: false,
+        hasWatermarks: true,
+        mayWriteWatermarks: () => true,
+        commitEveryMs: 100,
         log: (line, { event }) => this.lines.push(`${event} ${line}`),
-        onFinished: () => {},
+        onFinished: (isUrgent) => {
+          this.isUrgent ||= isUrgent
+        },
         onFailure: (error) => assert.fail(error),
+        onReset: () => assert.fail('reset'),
       },
     )
-    this.engine.open({ topic: 'names', partition: 0, offset: 0 }, new Map())
+    this.tasks.open(place, new Map())
   }
 
-  add(offset: number, key: string): void {
-    const [keyBytes, value] = [Buffer.from(key), Buffer.from('v')]
-    const place = { topic: 'names', partition: 0, offset, timestampMs: 0 }
-    const record: ConsumedRecord = { ...place, key: keyBytes, value, headers: [] }
-    this.engine.add(record)
+  add(offset: number, key: string, partition = 0): void {
+    const record = { key: Buffer.from(key), value: Buffer.from('v'), timestampMs: 0 }
+    const source = encodeBatch([record], { baseOffset: offset })
+    const range = { source, start: 0, end: source.length, fromOffset: offset }
+    this.tasks.add({ topic: 'names', partition, ...range })
+    this.tasks.wake()
   }
 
   pass(ms: number): void {
@@ -45,7 +58,7 @@ class Bench {
 
 const turn = () => new Promise<void>((resolve) => setImmediate(resolve))
 
-describe('streams/engine', () => {
+describe('streams/calls', () => {
   it('reports a slow handler once, and continues with other keys', async () => {
     const done: number[] = []
     const forever = new Promise<void>(() => {})
@@ -65,8 +78,8 @@ describe('streams/engine', () => {
     assert.equal(bench.lines.length, 1)
     assert.match(bench.lines[0]!, /^streams\.handler_slow work .* names-0 offset 1 .*3\d s/)
     assert.deepEqual(done, [0, 2])
-    assert.deepEqual(bench.engine.take()?.positions, [{ topic: 'names', partition: 0, offset: 1 }])
-    bench.engine.close()
+    assert.deepEqual(bench.tasks.take()?.positions, [{ ...place, offset: 1, timeMs: -1 }])
+    bench.tasks.close()
   })
 
   it('does not wait for a handler that hung before its partition was reopened', async () => {
@@ -80,14 +93,13 @@ describe('streams/engine', () => {
     bench.add(1, 'k')
     await turn()
     assert.deepEqual(offsets, [0])
-    const place = { topic: 'names', partition: 0, offset: 0 }
-    bench.engine.drop(bench.engine.partition(place)!)
-    bench.engine.open(place, new Map())
+    bench.tasks.drop(place)
+    bench.tasks.open(place, new Map())
     bench.add(0, 'k')
     bench.add(1, 'k')
     await turn()
     assert.deepEqual(offsets, [0, 0, 1])
-    bench.engine.close()
+    bench.tasks.close()
   })
 
   it('finishes the running calls of a revoked partition, and starts no new ones', async () => {
@@ -100,7 +112,7 @@ describe('streams/engine', () => {
     for (const [offset, key] of ['a', 'b', 'a'].entries()) bench.add(offset, key)
     await turn()
     let isFinished = false
-    const finished = bench.engine.finish(bench.engine.partitions).then(() => {
+    const finished = bench.tasks.finish([place]).then(() => {
       isFinished = true
     })
     open[1]!()
@@ -109,35 +121,48 @@ describe('streams/engine', () => {
     open[0]!()
     await finished
     assert.deepEqual(begun, [0, 1])
-    assert.equal(bench.engine.take()?.positions[0]?.offset, 2)
-    bench.engine.close()
+    assert.equal(bench.tasks.take()?.positions[0]?.offset, 2)
+    bench.tasks.close()
   })
 
-  it('commits ten thousand records of a partition at a time, and then the rest', async () => {
-    const bench = new Bench(() => {})
-    for (let offset = 0; offset < 10_500; offset++) bench.add(offset, 'k')
+  it('asks for an early commit when its results are large, and waits for it', async () => {
+    const page = 'x'.repeat(100_000)
+    const bench = new Bench((_, { key, send }) => send(names, key, page))
+    for (let offset = 0; offset < 300; offset++) bench.add(offset, 'k')
     await turn()
-    const first = bench.engine.take()
-    assert.equal(first?.hasMore, true)
-    assert.equal(first.positions[0]?.offset, 10_000)
-    const second = bench.engine.take()
-    assert.equal(second?.hasMore, false)
-    assert.equal(second.positions[0]?.offset, 10_500)
-    assert.equal(bench.engine.take(), undefined)
-    bench.engine.close()
+    assert.equal(bench.isUrgent, true)
+    assert.equal(bench.tasks.take()?.positions[0]?.offset, 192)
+    await turn()
+    assert.equal(bench.tasks.take()?.positions[0]?.offset, 300)
+    bench.tasks.close()
+  })
+
+  it('takes turns between partitions when one has a backlog', async () => {
+    const partitions: number[] = []
+    const bench: Bench = new Bench((_, { partition }) => {
+      partitions.push(partition)
+      bench.pass(1)
+    })
+    bench.tasks.open({ ...place, partition: 1 }, new Map())
+    for (let offset = 0; offset < 500; offset++) bench.add(offset, 'k')
+    bench.add(0, 'k', 1)
+    while (!partitions.includes(1)) await turn()
+    assert.ok(partitions.indexOf(1) < 100, `after ${partitions.indexOf(1)} records`)
+    bench.tasks.close()
   })
 
   it('exposes the current record, and yields to the event loop after a slow call', async () => {
     const offsets: unknown[] = []
     const bench: Bench = new Bench(() => {
-      offsets.push(bench.activity.running?.offset)
+      offsets.push(bench.tasks.activity.running?.offset)
       bench.pass(2500)
     })
     for (const offset of [0, 1, 2]) bench.add(offset, 'k')
+    await turn()
     assert.deepEqual(offsets, [0])
     await turn()
     assert.deepEqual(offsets, [0, 1])
-    assert.equal(bench.activity.running, undefined)
-    bench.engine.close()
+    assert.equal(bench.tasks.activity.running, undefined)
+    bench.tasks.close()
   })
 })

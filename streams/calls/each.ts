@@ -1,0 +1,321 @@
+/**
+ * The `each` operator: calls a handler for each record, with per-key state, timers and expiry.
+ *
+ * Invariant: a key's records, its timer and its expiry are handled one at a time, and whatever is
+ * due by the time of a record comes before that record.
+ */
+import { Heap } from '../../base/heap.ts'
+import type { ConsumedRecord } from '../../kafka/client/fetched-batches.ts'
+import { type Codec, decodeAt } from '../codec.ts'
+import type { Edge, Forward, Node, TaskContext } from '../flow/graph.ts'
+import type { Store } from '../flow/store.ts'
+import { bytesOf, type Output, textOf } from '../partition.ts'
+import { type Failed, failedRecord, failedResult, unreadable } from '../record-error.ts'
+import type { Topic } from '../topic.ts'
+import { Attempt, type Handler } from './attempt.ts'
+import type { CallPolicy, Job, Ticket } from './call.ts'
+import type { EachFunction, SendOptions, TimerContext } from './each-types.ts'
+import { HandlerStore } from './handler-store.ts'
+
+export interface EachSpec {
+  readonly policy: CallPolicy
+  readonly key: Codec<unknown> | undefined
+  readonly state: Store | undefined
+  readonly timers: Node | undefined
+  readonly ttlMs: number | undefined
+  /** Whether the inputs are topics, whose records arrive as `Undecoded`, rather than a stream. */
+  readonly isUndecoded: boolean
+  readonly onTimer: ((context: TimerContext<unknown, unknown>) => unknown) | undefined
+  readonly run: EachFunction<unknown, unknown, unknown>
+}
+
+/** A record that is decoded anew for each attempt, because a handler may modify its value. */
+export interface Undecoded {
+  readonly record: ConsumedRecord
+  readonly topic: Topic<unknown, unknown>
+  /** The name of the topic, if the handler reads several. */
+  readonly from: string | undefined
+}
+
+interface Arrival {
+  readonly key: unknown
+  readonly value: unknown
+  readonly timestampMs: number
+}
+
+/** The state and timers of one handler in one task. */
+class Keys implements Handler {
+  readonly name: string
+  readonly codec: Codec<unknown> | undefined
+  readonly hasTimers: boolean
+  readonly spec: EachSpec
+  readonly isTimed: boolean
+  readonly #task: TaskContext
+  readonly #state: HandlerStore | undefined
+  readonly #timers: HandlerStore | undefined
+  /** When to check each key next, which is no later than its timer or its expiry. */
+  readonly #checksMs = new Map<string, number>()
+  readonly #checks = new Heap<readonly [dueMs: number, id: string]>((a, b) => a[0] < b[0])
+  timeMs = -1
+
+  constructor(node: Node, spec: EachSpec, task: TaskContext) {
+    const { state, timers, ttlMs } = spec
+    this.name = spec.policy.name
+    this.codec = state?.value
+    this.hasTimers = timers !== undefined
+    this.isTimed = node.isTimed === true
+    this.spec = spec
+    this.#task = task
+    this.#state = state && this.#open(node, state, (kept) => kept.timestampMs + ttlMs!)
+    this.#timers = timers && this.#open(timers, timers.store!, (kept) => Number(kept.value))
+    const pass = (toMs: number) => this.#pass(toMs)
+    if (this.#state !== undefined) this.#state.pass = pass
+    else task.keep(node, { take: () => [], onCommitted() {}, find: () => undefined, pass })
+  }
+
+  #open(
+    node: Node,
+    store: Store,
+    dueMsOf: (kept: { readonly value: string; readonly timestampMs: number }) => number,
+  ): HandlerStore {
+    const { committed, scanned } = this.#task.load(store)
+    for (const [id, kept] of scanned?.splice(0) ?? []) this.#checkAt(id, dueMsOf(kept))
+    const opened = new HandlerStore(committed)
+    this.#task.keep(node, opened)
+    return opened
+  }
+
+  stateOf(id: string): string | undefined {
+    return this.#state?.find(id)?.value
+  }
+
+  dueMsOf(id: string): number | undefined {
+    const kept = this.#timers?.find(id)
+    return kept === undefined ? undefined : Number(kept.value)
+  }
+
+  expiryMsOf(id: string): number | undefined {
+    const { ttlMs } = this.spec
+    const kept = ttlMs === undefined ? undefined : this.#state!.find(id)
+    return kept === undefined ? undefined : kept.timestampMs + ttlMs!
+  }
+
+  checkState(id: string, value: Uint8Array): void {
+    this.checkOutput({ topic: this.spec.state!.changelog, record: { key: bytesOf(id), value } })
+  }
+
+  checkOutput(output: Output): void {
+    this.#task.calls.checkSize(output)
+  }
+
+  /** Keeps the output and the changes of a successful attempt. */
+  keep(id: string, { outputs, change, dueMs, timestampMs }: Attempt, ticket: Ticket): void {
+    for (const output of outputs) ticket.send(output)
+    if (change !== undefined) {
+      // A record that is out of order must not bring the expiry forward.
+      const beforeMs = (this.expiryMsOf(id) ?? -1) - (this.spec.ttlMs ?? 0)
+      const value = change === null ? null : textOf(change)
+      this.#state!.set(id, value, Math.max(timestampMs, beforeMs), ticket)
+    }
+    if (dueMs === undefined || (dueMs === null && this.dueMsOf(id) === undefined)) return
+    this.#timers!.set(id, dueMs === null ? null : String(dueMs), timestampMs, ticket)
+  }
+
+  /** Schedules the next check of a key, after a job that may have changed its timer or state. */
+  schedule(id: string): void {
+    const dueMs = Math.min(this.dueMsOf(id) ?? Infinity, this.expiryMsOf(id) ?? Infinity)
+    if (dueMs <= this.timeMs) this.#check(id)
+    else this.#checkAt(id, dueMs)
+  }
+
+  #checkAt(id: string, dueMs: number): void {
+    if (dueMs >= (this.#checksMs.get(id) ?? Infinity)) return
+    this.#checksMs.set(id, dueMs)
+    this.#checks.push([dueMs, id])
+  }
+
+  #pass(toMs: number): void {
+    this.timeMs = Math.max(this.timeMs, toMs)
+    while ((this.#checks.peek()?.[0] ?? Infinity) <= toMs) {
+      const [dueMs, id] = this.#checks.pop()!
+      if (this.#checksMs.get(id) !== dueMs) continue
+      this.#checksMs.delete(id)
+      this.#check(id)
+    }
+  }
+
+  #check(id: string): void {
+    const { timeMs } = this
+    this.#task.calls.begin((ticket) => ticket.call(new KeyJob(this, id, timeMs, undefined, ticket)))
+  }
+}
+
+/** Handles whatever is due for a key by `timeMs`, and then the record, if there is one. */
+class KeyJob implements Job {
+  readonly lane: string | undefined
+  readonly #keys: Keys
+  readonly #id: string
+  readonly #timeMs: number
+  readonly #arrival: Arrival | undefined
+  readonly #ticket: Ticket
+  #attempt: Attempt | undefined
+  #isForRecord = false
+
+  constructor(
+    keys: Keys,
+    id: string | undefined,
+    timeMs: number,
+    arrival: Arrival | undefined,
+    ticket: Ticket,
+  ) {
+    this.lane = id
+    this.#keys = keys
+    this.#id = id ?? ''
+    this.#timeMs = timeMs
+    this.#arrival = arrival
+    this.#ticket = ticket
+  }
+
+  run(): unknown {
+    this.#attempt = undefined
+    if (this.#keys.isTimed) {
+      const dueMs = this.#keys.dueMsOf(this.#id) ?? Infinity
+      const expiryMs = this.#keys.expiryMsOf(this.#id) ?? Infinity
+      if (dueMs <= Math.min(expiryMs, this.#timeMs)) return this.#fire(dueMs)
+      if (expiryMs <= this.#timeMs) {
+        this.#attempt = new Attempt(this.#keys, this.#id, expiryMs, [])
+        this.#attempt.change = null
+        return undefined
+      }
+    }
+    return this.#arrival === undefined ? undefined : this.#handle(this.#arrival)
+  }
+
+  end(): void {
+    this.#attempt?.end()
+  }
+
+  onSuccess(): boolean {
+    if (this.#attempt !== undefined) this.#keys.keep(this.#id, this.#attempt, this.#ticket)
+    return this.#goOn()
+  }
+
+  onFailure(cause: unknown, attempts: number): boolean {
+    if (!this.#ticket.fail(this.#failed(), cause, attempts)) return false
+    if (!this.#isForRecord) {
+      // Remove the timer, and nothing else.
+      const { timestampMs } = this.#attempt!
+      const empty = new Attempt(this.#keys, this.#id, timestampMs, undefined)
+      this.#keys.keep(this.#id, empty, this.#ticket)
+    }
+    return this.#goOn()
+  }
+
+  #goOn(): boolean {
+    if (!this.#isForRecord && this.#attempt !== undefined) return true
+    if (this.#keys.isTimed) this.#keys.schedule(this.#id)
+    this.#ticket.done()
+    return false
+  }
+
+  #failed(): Failed {
+    const { name, spec } = this.#keys
+    if (!this.#isForRecord) {
+      const state = this.#keys.stateOf(this.#id)
+      const [key, value] = [bytesOf(this.#id), state === undefined ? null : bytesOf(state)]
+      const record = { key, value, timestampMs: this.#attempt!.timestampMs, headers: [] }
+      return { operator: name, what: `the timer of key ${key.toString()}`, record }
+    }
+    if (spec.isUndecoded) return failedRecord(name, (this.#arrival!.value as Undecoded).record)
+    return failedResult(name, this.#arrival!, this.#ticket.headers, this.#ticket)
+  }
+
+  #fire(timestampMs: number): unknown {
+    const attempt = new Attempt(this.#keys, this.#id, timestampMs, undefined)
+    this.#attempt = attempt
+    return this.#keys.spec.onTimer!({
+      key: decodedPart(bytesOf(this.#id), this.#keys.spec.key!, 'key'),
+      timestampMs,
+      state: attempt.state(),
+      timer: attempt.timer(),
+      send: senderOf(attempt),
+    })
+  }
+
+  #handle(arrival: Arrival): unknown {
+    const { topic, partition, offset, headers } = this.#ticket
+    const { timestampMs } = arrival
+    const attempt = new Attempt(this.#keys, this.#id, timestampMs, headers)
+    this.#isForRecord = true
+    this.#attempt = attempt
+    const { spec } = this.#keys
+    const { key, value } = spec.isUndecoded ? decodedRecord(arrival.value as Undecoded) : arrival
+    return spec.run(value, {
+      key,
+      topic,
+      partition,
+      offset,
+      timestampMs,
+      headers,
+      state: attempt.state(),
+      timer: attempt.timer(),
+      send: senderOf(attempt),
+    })
+  }
+}
+
+function senderOf(attempt: Attempt): TimerContext<unknown, unknown>['send'] {
+  return (to: unknown, key: unknown, value: unknown, options?: SendOptions) => {
+    attempt.send(to as Topic<unknown, unknown>, key, value, options)
+  }
+}
+
+function decodedRecord({ record, topic, from }: Undecoded): { key: unknown; value: unknown } {
+  const key = topic.key === undefined ? null : decodedPart(record.key, topic.key, 'key')
+  const value = decodedPart(record.value, topic.value, 'value')
+  return { key, value: from === undefined ? value : { from, value } }
+}
+
+/** Decodes a key or value. Throws Unreadable if it is missing or invalid. */
+function decodedPart(bytes: Buffer | null, codec: Codec<unknown>, what: string): unknown {
+  if (bytes === null) throw unreadable(what)
+  try {
+    return decodeAt(codec, bytes, 0, bytes.length)
+  } catch (error) {
+    throw unreadable(what, codec.name, error)
+  }
+}
+
+/** Creates the node that owns a handler's timers. The handler's own node operates it. */
+export function timersOf(store: Store): Node {
+  return { kind: 'timers', name: store.name, inputs: [], store, open: () => () => {} }
+}
+
+export function each(inputs: readonly Edge[], spec: EachSpec): Node {
+  const { policy, state, timers, ttlMs } = spec
+  const node: Node = {
+    kind: 'each',
+    name: policy.name,
+    inputs,
+    calls: policy,
+    isTimed: timers !== undefined || ttlMs !== undefined,
+    ...(state !== undefined && { store: state }),
+    ...(timers !== undefined && { reads: [timers] }),
+    open(task): Forward {
+      const keys = new Keys(node, spec, task)
+      return (key, value, timestampMs) => {
+        const record = spec.isUndecoded ? (value as Undecoded).record : undefined
+        if ((record === undefined ? value : record.value) === null) {
+          return task.drop(node, 'null_value')
+        }
+        const bytes = record === undefined ? spec.key?.encode(key) : record.key
+        const id = bytes === undefined || bytes === null ? undefined : textOf(bytes)
+        // Topics are read in timestamp order, but after keyBy an earlier record may yet arrive.
+        const timeMs = Math.max(keys.timeMs, spec.isUndecoded ? timestampMs : -1)
+        const arrival = { key, value, timestampMs }
+        task.calls.defer((ticket) => ticket.call(new KeyJob(keys, id, timeMs, arrival, ticket)))
+      }
+    },
+  }
+  return node
+}

@@ -1,0 +1,57 @@
+/**
+ * A store of an `each` handler. Handlers finish out of order, so a change is visible to its key at
+ * once, but is committed only when its record and all earlier ones have finished.
+ */
+import type { Change } from '../flow/cells.ts'
+import type { Keeper } from '../flow/graph.ts'
+import type { CommittedStore, Kept } from '../state/committed-store.ts'
+import type { Ticket } from './call.ts'
+
+interface Version {
+  readonly serial: number
+  readonly kept: Kept | null
+  readonly timestampMs: number
+}
+
+export class HandlerStore implements Keeper {
+  readonly #committed: CommittedStore
+  /** The latest uncommitted version of each key. */
+  readonly #latest = new Map<string, Version>()
+  #finished = new Map<string, Version>()
+  #taken: ReadonlyMap<string, Version> = new Map()
+  #serial = 0
+  pass?: (toMs: number) => void
+
+  constructor(committed: CommittedStore) {
+    this.#committed = committed
+  }
+
+  find(id: unknown): Kept | undefined {
+    const version = this.#latest.get(id as string)
+    return version === undefined ? this.#committed.get(id as string) : (version.kept ?? undefined)
+  }
+
+  set(id: string, value: string | null, timestampMs: number, ticket: Ticket): void {
+    const kept = value === null ? null : { value, timestampMs }
+    const version = { serial: this.#serial++, kept, timestampMs }
+    this.#latest.set(id, version)
+    ticket.onFinished(() => {
+      if (version.serial > (this.#finished.get(id)?.serial ?? -1)) this.#finished.set(id, version)
+    })
+  }
+
+  take(): readonly Change[] {
+    this.#taken = this.#finished
+    this.#finished = new Map()
+    return Array.from(this.#taken, ([storeKey, { kept, timestampMs }]) => {
+      return { key: undefined, value: undefined, timestampMs, storeKey, kept }
+    })
+  }
+
+  onCommitted(): void {
+    for (const [id, version] of this.#taken) {
+      if (this.#latest.get(id) === version) this.#latest.delete(id)
+    }
+    this.#taken = new Map()
+  }
+}

@@ -1,0 +1,129 @@
+/** Fetches the open partitions of an instance, as far as their buffers have room. */
+import type { Cluster } from '../kafka/client/cluster.ts'
+import { Consumer, type Truncation } from '../kafka/client/consumer.ts'
+import type { FetchedBatches } from '../kafka/client/fetched-batches.ts'
+import type { Input } from './flow/input.ts'
+import type { Tasks } from './flow/task-manager.ts'
+import type { Log } from './log.ts'
+import type { Place } from './partition.ts'
+
+export interface FetcherOptions {
+  readonly retryTimeoutMs: number
+  readonly log: Log
+  readonly onRecords: (topic: string, count: number) => void
+}
+
+/** Kept short, because a poll returns no records until every broker has responded. */
+const POLL_MS = 50
+const PARTITION_BYTES = 512 * 1024
+/**
+ * Backpressure: a partition is not fetched while its unprocessed batches exceed its share of the
+ * first limit, or the second. One without any is always fetched, as its task may be waiting for it.
+ */
+const QUEUED_BYTES_MAX = 32 * 1024 * 1024
+const PARTITION_QUEUED_BYTES_MAX = 4 * 1024 * 1024
+
+export class Fetcher {
+  /** The partitions that are being revoked and are no longer fetched, as `topic/partition`. */
+  readonly leaving = new Set<string>()
+  readonly #cluster: Cluster
+  readonly #tasks: Tasks
+  readonly #options: FetcherOptions
+  readonly #consumer: Consumer
+  /** The partitions that the consumer is fetching. */
+  readonly #reading = new Map<string, Input>()
+  /** The end offsets that the current poll has reported. A broker that failed reports none. */
+  readonly #ends = new Map<string, number>()
+
+  constructor(cluster: Cluster, tasks: Tasks, options: FetcherOptions) {
+    this.#cluster = cluster
+    this.#tasks = tasks
+    this.#options = options
+    this.#consumer = new Consumer(cluster, {
+      startAt: 'earliest',
+      isolation: 'committed',
+      maxWaitMs: POLL_MS,
+      retryTimeoutMs: options.retryTimeoutMs,
+      partitionBytes: PARTITION_BYTES,
+      lane: 'records',
+      onEndOffset: (topic, partition, end) => this.#ends.set(keyOf({ topic, partition }), end),
+      onReset: (reset) => this.#onReset(reset),
+    })
+  }
+
+  startOf(topic: string, partition: number): Promise<number> {
+    return this.#consumer.offset(topic, partition, 'earliest')
+  }
+
+  /** Polls once and queues the records. Returns false if no partition has room. */
+  async fetch(): Promise<boolean> {
+    if (!(await this.#assign())) return false
+    const sentMs = this.#cluster.clock.monotonicMs()
+    this.#ends.clear()
+    for (const batches of await this.#consumer.pollBatches()) {
+      const input = this.#inputOf(batches)
+      if (input === undefined) continue
+      this.#rewindBefore(input, batches)
+      this.#options.onRecords(batches.topic, this.#tasks.add(batches))
+    }
+    for (const position of this.#consumer.positions()) {
+      const end = this.#ends.get(keyOf(position))
+      if (end !== undefined) this.#inputOf(position)?.onFetched(position.offset, end, sentMs)
+    }
+    this.#tasks.wake()
+    return true
+  }
+
+  /** Assigns the consumer the partitions that have room. Returns false if there are none. */
+  async #assign(): Promise<boolean> {
+    const { partitions } = this.#tasks
+    const maxBytes = Math.min(QUEUED_BYTES_MAX / partitions.length, PARTITION_QUEUED_BYTES_MAX)
+    const open = partitions.filter((one) => {
+      return one.queuedBytes < maxBytes && !this.leaving.has(nameOf(one))
+    })
+    const isRead = (one: Input) => this.#reading.get(nameOf(one)) === one
+    if (open.length !== this.#reading.size || !open.every(isRead)) {
+      const positions = new Map(this.#consumer.positions().map((one) => [keyOf(one), one]))
+      await this.#consumer.assign(
+        open.map((one) => {
+          // A position from before the partition was reopened no longer applies.
+          const known = isRead(one) ? positions.get(nameOf(one)) : undefined
+          const offset = known?.offset ?? one.readTo
+          return { topic: one.topic, partition: one.index, offset, epoch: known?.epoch }
+        }),
+      )
+      this.#reading.clear()
+      for (const one of open) this.#reading.set(nameOf(one), one)
+    }
+    return open.length > 0
+  }
+
+  /** Returns undefined for a partition that was dropped or reopened since the fetch was sent. */
+  #inputOf(place: Place): Input | undefined {
+    const input = this.#tasks.partition(place)
+    const isSame = input === this.#reading.get(keyOf(place))
+    return isSame && !this.leaving.has(keyOf(place)) ? input : undefined
+  }
+
+  #onReset(reset: Truncation): void {
+    const input = this.#inputOf(reset)
+    if (input === undefined || reset.toOffset <= input.readTo) return
+    this.#tasks.drops.add(reset.topic, 'retention', reset.toOffset - input.readTo)
+    input.readTo = reset.toOffset
+  }
+
+  /** Rewinds a partition if its log diverged from what was fetched or the topic was recreated. */
+  #rewindBefore(input: Input, { topic, partition, fromOffset: offset }: FetchedBatches): void {
+    if (offset >= input.readTo) return
+    this.#options.log(
+      `${topic}-${partition} was truncated or recreated; ` +
+        `processing its new records from offset ${offset}`,
+      { event: 'streams.partition_rewound', topic, partition, offset },
+    )
+    input.rewind(offset)
+  }
+}
+
+const keyOf = ({ topic, partition }: Place): string => `${topic}/${partition}`
+
+const nameOf = ({ topic, index }: Input): string => `${topic}/${index}`

@@ -1,0 +1,62 @@
+/** Stream-table joins. */
+import { UserError } from '../../base/errors.ts'
+import { durationMs } from '../duration.ts'
+import { textOf } from '../partition.ts'
+import { decoded } from './cells.ts'
+import type { Edge, Node, TaskContext } from './graph.ts'
+import { synchronous } from './operators.ts'
+import type { LookupByOptions } from './source-options.ts'
+import type { Store } from './store.ts'
+
+const GLOBAL = 'global table'
+
+/** Creates the node of a global table. It belongs to no task, and only lookups refer to it. */
+export function globalTableOf(store: Store): Node {
+  return { kind: GLOBAL, name: store.name, inputs: [], store, open: () => () => {} }
+}
+
+export function isGlobal({ kind }: Node): boolean {
+  return kind === GLOBAL
+}
+
+export interface Lookup extends Partial<LookupByOptions<unknown, unknown, unknown>> {
+  /** Whether records with no matching row are also forwarded. */
+  readonly isLeft: boolean
+  readonly join: (value: unknown, row: unknown, key: unknown) => unknown
+}
+
+export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Lookup): Node {
+  if (by !== undefined && !isGlobal(table)) {
+    throw new UserError(
+      `a lookup with by needs every row of ${table.name} in every process; declare the table ` +
+        'with { global: true }, or use keyBy before the lookup',
+    )
+  }
+  const waitMs = wait === undefined ? 0 : durationMs(wait)
+  const node: Node = {
+    kind: isLeft ? 'leftLookup' : 'lookup',
+    name: table.name!,
+    inputs: [input],
+    reads: isGlobal(table) ? [] : [table],
+    open(task, out) {
+      const forward = out('results')
+      return (key, value, timestampMs) => {
+        if (value === null) return task.drop(node, 'null_value')
+        const rowKey = by === undefined ? key : synchronous(by(value, key), 'by')
+        const hasKey = rowKey !== null && rowKey !== undefined
+        const row = hasKey ? find(task, table, rowKey) : undefined
+        if (row === undefined && hasKey && waitMs > 0) task.awaitRow(waitMs)
+        if (row === undefined && !isLeft) return task.drop(node, hasKey ? 'unmatched' : 'null_key')
+        forward?.(key, synchronous(join(value, row, key), node.kind), timestampMs)
+      }
+    },
+  }
+  return node
+}
+
+function find(task: TaskContext, table: Node, key: unknown): unknown {
+  if (!isGlobal(table)) return task.keeperOf(table).find(key)
+  const store = table.store!
+  const kept = task.global(store).get(textOf(store.key.encode(key)))
+  return kept === undefined ? undefined : decoded(store, kept.value)
+}

@@ -1,0 +1,138 @@
+/**
+ * What a task must know about its sub-topology beyond the operators themselves: which of them follow
+ * watermarks, where failed records go, and how asynchronous calls relate to commits.
+ */
+import { type Node, type Part, topicsOf } from './graph.ts'
+import { ROW_CHANGES } from './table.ts'
+import { EVERY_UPDATE } from './updates.ts'
+
+/** An operator or repartition sink that follows the watermarks of the topics that feed it. */
+export interface ClockPlan {
+  readonly node: Node
+  /** For each topic upstream of the node, how far its records can lag by the time they arrive. */
+  readonly lagsMs: ReadonlyMap<string, number>
+  /**
+   * Whether an upstream operator holds records until the next commit, so that the node's time must
+   * not advance before then.
+   */
+  readonly isDeferred: boolean
+}
+
+export interface Plan {
+  readonly part: Part
+  /** Empty if the operators take their time from the timestamps of their records. */
+  readonly clocks: readonly ClockPlan[]
+  /** The sinks that write to each repartition topic of the application, with their parts. */
+  readonly writers: ReadonlyMap<string, readonly Writer[]>
+  /** The dead-letter topic of each node, which is inherited from upstream. */
+  readonly deadLetters: ReadonlyMap<Node, string | undefined>
+  readonly hasCalls: boolean
+  /**
+   * Whether every call must finish before a commit. Otherwise the results of the records before the
+   * oldest unfinished call are committed.
+   */
+  readonly mustDrain: boolean
+}
+
+export interface Writer {
+  readonly node: Node
+  readonly part: Part
+}
+
+/** Without `hasWatermarks`, each operator keeps its own stream time, as in Kafka Streams. */
+export function plansOf(parts: readonly Part[], hasWatermarks: boolean): Plan[] {
+  const writers = writersOf(parts)
+  const feeding = (node: Node): readonly Node[] => {
+    const before = node.source?.isOwn === true ? writers.get(node.source.topic.name) : undefined
+    return before?.map((one) => one.node) ?? node.inputs.map((edge) => edge.node)
+  }
+  const beforeTimed = upstreamOf(parts.flatMap(({ nodes }) => nodes).filter(isTimed), feeding)
+  return parts.map((part) => {
+    const clocked = part.nodes.filter((node) => {
+      return isTimed(node) || (node.sink?.isOwn === true && beforeTimed.has(node))
+    })
+    const all = hasWatermarks ? clocked.map(clockOf) : []
+    const clocks = all.every((clock) => isPlain(clock, part)) ? [] : all
+    const deadLetters = new Map(
+      part.nodes.map((node) => {
+        const found = [...upstreamOf([node], feeding)].find(({ source }) => source?.dead)
+        return [node, found?.source?.dead] as const
+      }),
+    )
+    const hasCalls = part.nodes.some(({ calls }) => calls !== undefined)
+    const isOnlyHandlers = part.nodes.every(({ kind, calls, store }) => {
+      return (calls === undefined && store === undefined) || kind === 'each' || kind === 'timers'
+    })
+    const mustDrain =
+      hasCalls &&
+      (clocks.some(({ node }) => node.sink !== undefined) ||
+        (part.stores.length > 0 && !isOnlyHandlers))
+    return { part, clocks, writers, deadLetters, hasCalls, mustDrain }
+  })
+}
+
+/** Returns the number of tasks of a sub-topology. */
+export function taskCountOf(part: Part, partitionCount: (topic: string) => number): number {
+  return Math.max(...topicsOf(part).map(partitionCount))
+}
+
+function isTimed({ isTimed, store }: Node): boolean {
+  return isTimed ?? (store !== undefined && store.kind !== 'table')
+}
+
+function writersOf(parts: readonly Part[]): Map<string, Writer[]> {
+  const writers = new Map<string, Writer[]>()
+  for (const part of parts) {
+    for (const node of part.nodes) {
+      if (node.sink?.isOwn !== true) continue
+      writers.set(node.sink.topic, [...(writers.get(node.sink.topic) ?? []), { node, part }])
+    }
+  }
+  return writers
+}
+
+/** Returns the nodes and everything that feeds them, nearest first. */
+function upstreamOf(nodes: readonly Node[], feeding: (node: Node) => readonly Node[]): Set<Node> {
+  const found = new Set(nodes)
+  for (const node of found) for (const other of feeding(node)) found.add(other)
+  return found
+}
+
+function clockOf(node: Node): ClockPlan {
+  const lagsMs = new Map<string, number>()
+  const visited = new Map<Node, number>()
+  let isDeferred = false
+  const visit = (at: Node, lagMs: number): void => {
+    if ((visited.get(at) ?? -1) >= lagMs) return
+    visited.set(at, lagMs)
+    const topic = at.source?.topic.name
+    if (topic !== undefined) lagsMs.set(topic, Math.max(lagMs, lagsMs.get(topic) ?? 0))
+    for (const { node: from, port } of at.inputs) {
+      isDeferred ||= from.calls !== undefined || (hasUpdates(from) && port === 'results')
+      const ownMs = isCausedByRecord(port) ? 0 : (from.lagMs ?? from.store?.lagMs ?? 0)
+      visit(from, lagMs + ownMs)
+    }
+  }
+  visit(node, 0)
+  return { node, lagsMs, isDeferred }
+}
+
+/** Whether an output carries the effects of the current record, rather than of passing time. */
+export function isCausedByRecord(port: string): boolean {
+  return ['results', 'late', EVERY_UPDATE, ROW_CHANGES].includes(port)
+}
+
+/** Whether an operator holds its results until the next commit. */
+function hasUpdates({ store }: Node): boolean {
+  return store !== undefined && store.kind !== 'join' && store.kind !== 'subscriptions'
+}
+
+/** Whether a node reads one external topic directly, so that its records alone tell the time. */
+function isPlain({ node, lagsMs, isDeferred }: ClockPlan, { sources }: Part): boolean {
+  if (node.sink !== undefined || node.calls !== undefined || isDeferred) return false
+  if (lagsMs.size !== 1) return false
+  return sources.every(({ source }) => {
+    const lagMs = lagsMs.get(source!.topic.name)
+    return lagMs === undefined || (lagMs === 0 && !source!.isOwn && source!.idleMs === undefined)
+  })
+}

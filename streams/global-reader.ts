@@ -1,0 +1,61 @@
+/** Reads all partitions of the topics of global tables, outside the consumer group. */
+import type { Cluster } from '../kafka/client/cluster.ts'
+import { Consumer } from '../kafka/client/consumer.ts'
+import type { GlobalTables } from './flow/global-tables.ts'
+
+const POLL_MS = 200
+
+export class GlobalReader {
+  readonly #cluster: Cluster
+  readonly #tables: GlobalTables
+  readonly #consumer: Consumer
+
+  constructor(cluster: Cluster, tables: GlobalTables, retryTimeoutMs: number) {
+    this.#cluster = cluster
+    this.#tables = tables
+    this.#consumer = new Consumer(cluster, {
+      startAt: 'earliest',
+      isolation: 'committed',
+      maxWaitMs: POLL_MS,
+      retryTimeoutMs,
+      lane: 'global',
+    })
+  }
+
+  /** Reads the rows that the topics have now. Like `poll`, throws KafkaError or ClientError. */
+  async catchUp(): Promise<void> {
+    await this.#assign()
+    const ends = await Promise.all(
+      this.#consumer.positions().map(({ topic, partition }) => {
+        return this.#consumer.offset(topic, partition, 'latest')
+      }),
+    )
+    while (this.#consumer.positions().some(({ offset }, at) => offset < ends[at]!)) {
+      await this.#read()
+    }
+  }
+
+  /** Waits briefly for changes and applies them. Returns false if there were none. */
+  async poll(): Promise<boolean> {
+    await this.#assign()
+    return this.#read()
+  }
+
+  async #read(): Promise<boolean> {
+    const records = await this.#consumer.poll()
+    for (const record of records) this.#tables.apply(record)
+    return records.length > 0
+  }
+
+  /** Adds the partitions that are not being read yet. */
+  async #assign(): Promise<void> {
+    const known = this.#consumer.positions()
+    const added: { topic: string; partition: number }[] = []
+    for (const topic of this.#tables.topics) {
+      const { length } = (await this.#cluster.topic(topic)).partitions
+      const from = known.filter((one) => one.topic === topic).length
+      for (let partition = from; partition < length; partition++) added.push({ topic, partition })
+    }
+    if (added.length > 0) await this.#consumer.assign([...known, ...added])
+  }
+}
