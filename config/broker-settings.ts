@@ -1,5 +1,6 @@
 /** All broker settings: Kafka's, which are defined by subject in `broker/`, and Odradek's own. */
 import { CLUSTER_SETTINGS } from './broker/cluster.ts'
+import { CONSUMER_GROUPS_SETTINGS } from './broker/consumer-groups.ts'
 import { GROUPS_SETTINGS } from './broker/groups.ts'
 import { LOG_SETTINGS } from './broker/log.ts'
 import { NETWORK_SETTINGS } from './broker/network.ts'
@@ -19,6 +20,7 @@ const byName = (one: Setting, other: Setting) => (one.name < other.name ? -1 : 1
 export const BROKER_SETTINGS: readonly Setting[] = [
   ...CLUSTER_SETTINGS,
   ...GROUPS_SETTINGS,
+  ...CONSUMER_GROUPS_SETTINGS,
   ...LOG_SETTINGS,
   ...NETWORK_SETTINGS,
   ...OWN_SETTINGS,

@@ -3,16 +3,16 @@ import { bool, CLUSTER, int, MEDIUM, type Setting, text } from './definition.ts'
 import { atLeast, deadLetterTopic, oneOf, shareOffsetReset } from './validators.ts'
 
 export const GROUP_SETTINGS: readonly Setting[] = [
-  int('consumer.assignment.interval.ms', 1000, atLeast(0), MEDIUM, CLUSTER).hasNoEffect(
-    'the consumer group protocol of KIP-848 is not supported.',
+  int('consumer.assignment.interval.ms', 1000, atLeast(0), MEDIUM, CLUSTER).is(
+    'The minimum time between two runs of the assignor of a consumer group.',
     { synonyms: ['group.consumer.assignment.interval.ms'] },
   ),
-  int('consumer.heartbeat.interval.ms', 5000, atLeast(1), MEDIUM, CLUSTER).hasNoEffect(
-    'the consumer group protocol of KIP-848 is not supported.',
+  int('consumer.heartbeat.interval.ms', 5000, atLeast(1), MEDIUM, CLUSTER).is(
+    'The heartbeat interval of the members of a stable consumer group.',
     { synonyms: ['group.consumer.heartbeat.interval.ms'] },
   ),
-  int('consumer.session.timeout.ms', 45_000, atLeast(1), MEDIUM, CLUSTER).hasNoEffect(
-    'the consumer group protocol of KIP-848 is not supported.',
+  int('consumer.session.timeout.ms', 45_000, atLeast(1), MEDIUM, CLUSTER).is(
+    'How long a member of a consumer group can go without a heartbeat before it is removed.',
     { synonyms: ['group.consumer.session.timeout.ms'] },
   ),
   bool('errors.deadletterqueue.copy.record.enable', false, null, MEDIUM, CLUSTER).is(

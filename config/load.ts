@@ -46,6 +46,8 @@ export function profileSettings(profile: Profile, nodes: number): Readonly<Recor
   const replicas = String(Math.min(3, nodes))
   return {
     'group.initial.rebalance.delay.ms': '0',
+    'group.consumer.heartbeat.interval.ms': '500',
+    'group.consumer.min.heartbeat.interval.ms': '500',
     'offsets.topic.num.partitions': FEW_PARTITIONS,
     'transaction.state.log.num.partitions': FEW_PARTITIONS,
     'share.coordinator.state.topic.num.partitions': FEW_PARTITIONS,

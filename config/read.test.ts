@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { BROKER_SETTINGS } from './broker-settings.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
+import { boundOf } from './group-values.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
@@ -37,8 +38,11 @@ describe('config/read', () => {
   it('reads every broker setting that is not marked as having no effect', () => {
     const text = sources(/^$/)
     // A broker setting that is the default of a topic setting is read under that name.
+    // The names of the bounds of group settings are derived from the settings' own names.
+    const bounds = GROUP_SETTINGS.flatMap((one) => [boundOf(one, 'min'), boundOf(one, 'max')])
     const unread = BROKER_SETTINGS.filter(
-      ({ name, noEffect }) => noEffect === undefined && !text.includes(`'${name}'`),
+      ({ name, noEffect }) =>
+        noEffect === undefined && !text.includes(`'${name}'`) && !bounds.includes(name),
     )
     assert.deepEqual(
       unread.map(({ name }) => name),

@@ -1,7 +1,7 @@
 /** Coordinator metrics, read by the metrics endpoint and the admin endpoints. */
 import { Histogram, SECONDS_BUCKETS } from '../base/metrics.ts'
 
-/** The reasons for which a classic group starts a rebalance. */
+/** The reasons for which a group starts a rebalance. */
 const REBALANCE_REASONS = [
   'member-joined',
   'member-rejoined',
@@ -11,6 +11,11 @@ const REBALANCE_REASONS = [
   'static-member-replaced',
   'assignment-lost',
   'over-capacity',
+  'subscription-changed',
+  'topics-changed',
+  'rebalance-expired',
+  'group-converted',
+  'coordinator-changed',
 ] as const
 export type RebalanceReason = (typeof REBALANCE_REASONS)[number]
 

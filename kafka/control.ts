@@ -76,6 +76,14 @@ import type {
   ListTransactionsResponse,
 } from './api/messages/66-list-transactions.ts'
 import type {
+  ConsumerGroupHeartbeatRequest,
+  ConsumerGroupHeartbeatResponse,
+} from './api/messages/68-consumer-group-heartbeat.ts'
+import type {
+  ConsumerGroupDescribeRequest,
+  ConsumerGroupDescribeResponse,
+} from './api/messages/69-consumer-group-describe.ts'
+import type {
   ListConfigResourcesRequest,
   ListConfigResourcesResponse,
 } from './api/messages/74-list-config-resources.ts'
@@ -219,6 +227,16 @@ export interface GroupsPort {
   joinGroup(context: RequestContext, request: JoinGroupRequest): Promise<JoinGroupResponse>
   syncGroup(context: RequestContext, request: SyncGroupRequest): Promise<SyncGroupResponse>
   heartbeat(context: RequestContext, request: HeartbeatRequest): Promise<HeartbeatResponse>
+  /** `mayDescribe` tells which topics the client's regular expression may match. */
+  consumerGroupHeartbeat(
+    context: RequestContext,
+    request: ConsumerGroupHeartbeatRequest,
+    mayDescribe: (topic: string) => boolean,
+  ): Promise<ConsumerGroupHeartbeatResponse>
+  consumerGroupDescribe(
+    context: RequestContext,
+    request: ConsumerGroupDescribeRequest,
+  ): Promise<ConsumerGroupDescribeResponse>
   /** Members are always in `members`, including the single member of older versions. */
   leaveGroup(context: RequestContext, request: LeaveGroupRequest): Promise<LeaveGroupResponse>
   /**

@@ -178,7 +178,22 @@ describe('every version of every API', () => {
   const acl = () => prepare('CreateAcls', {}).then(() => ({}))
 
   /** Prepares the node for a request that succeeds, and returns the fields of that request. */
+  const consumerJoin = (): Values => ({
+    groupId: newName(),
+    memberId: 'member',
+    memberEpoch: 0,
+    rebalanceTimeoutMs: 10_000,
+    subscribedTopicNames: [COMMON['name']],
+    topicPartitions: [],
+  })
+
   const CASES: Readonly<Record<string, (version: number) => Values | Promise<Values>>> = {
+    ConsumerGroupHeartbeat: async () => consumerJoin(),
+    ConsumerGroupDescribe: async () => {
+      const join = consumerJoin()
+      await prepare('ConsumerGroupHeartbeat', join)
+      return { groupIds: join['groupId'] }
+    },
     Produce: () => ({ records }),
     Fetch: () => ({ forgottenTopicsData: [] }),
     Metadata: () => ({ topicId: ZERO_UUID }),

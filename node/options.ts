@@ -2,7 +2,12 @@
 import { overrideName } from '../config/listener-overrides.ts'
 import type { Settings } from '../config/settings.ts'
 import { countsByAddress } from '../config/validators.ts'
-import { DEFAULT_GROUP_OPTIONS, type GroupOptions } from '../coordinator/group/options.ts'
+import { ASSIGNORS } from '../coordinator/group/consumer/assignors.ts'
+import {
+  type ConsumerGroupOptions,
+  DEFAULT_GROUP_OPTIONS,
+  type GroupOptions,
+} from '../coordinator/group/options.ts'
 import {
   DEFAULT_TRANSACTION_OPTIONS,
   type TransactionOptions,
@@ -61,6 +66,24 @@ export function groupOptions(settings: Settings): GroupOptions {
     offsetsRetentionMs: settings.number('offsets.retention.minutes') * MINUTE_MS,
     offsetsRetentionCheckMs: settings.number('offsets.retention.check.interval.ms'),
     commitTimeoutMs: settings.number('offsets.commit.timeout.ms'),
+    consumer: consumerGroupOptions(settings),
+  }
+}
+
+function consumerGroupOptions(settings: Settings): ConsumerGroupOptions {
+  // Kafka also accepts the class names of its own assignors.
+  const assignors = settings
+    .list('group.consumer.assignors')
+    .map((name) => name.replace(/^org\.apache\.kafka\..*\.(\w+)Assignor$/, '$1').toLowerCase())
+    .filter((name) => ASSIGNORS.has(name))
+  const policy = settings.text('group.consumer.migration.policy').toLowerCase()
+  return {
+    isEnabled: settings.list('group.coordinator.rebalance.protocols').includes('consumer'),
+    assignors: assignors.length > 0 ? assignors : DEFAULT_GROUP_OPTIONS.consumer.assignors,
+    sizeMax: settings.number('group.consumer.max.size'),
+    canUpgrade: policy === 'upgrade' || policy === 'bidirectional',
+    canDowngrade: policy === 'downgrade' || policy === 'bidirectional',
+    regexRefreshMs: settings.number('group.consumer.regex.refresh.interval.ms'),
   }
 }
 

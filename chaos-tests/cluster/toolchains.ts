@@ -147,6 +147,7 @@ const JAVA_SOURCES = [
   'ToolChecks.java',
   'ClusterToolChecks.java',
   'StreamsChecks.java',
+  'ConsumerProtocolChecks.java',
   'Copier.java',
   'Suite.java',
   'Topologies.java',

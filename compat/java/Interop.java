@@ -12,6 +12,7 @@ public final class Interop {
     Exit.setShutdownHookAdder((name, hook) -> ToolChecks.HOOKS.add(hook));
     ClientChecks clients = new ClientChecks();
     clients.run();
+    new ConsumerProtocolChecks().run();
     new ToolChecks().run();
     new ClusterToolChecks().run();
     clients.cross();

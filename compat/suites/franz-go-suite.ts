@@ -11,7 +11,6 @@ export const franzGoSuite: Suite = {
   exclusions: [
     { reason: 'transactions', match: /Txn|Transaction|ETL/ },
     { reason: 'share groups', match: /Share/ },
-    { reason: 'the protocol of KIP-848', match: /848/ },
     { reason: 'SCRAM', match: /Scram|SCRAM/ },
   ],
   command({ checkout, bootstrap, filter }) {

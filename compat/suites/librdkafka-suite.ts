@@ -36,7 +36,7 @@ export const librdkafkaSuite: Suite = {
         LD_LIBRARY_PATH: `${join(checkout, 'src')}:${join(checkout, 'src-cpp')}`,
         // From version 4.2 on, the suite would use share groups.
         TEST_KAFKA_VERSION: '4.1.0',
-        TEST_CONSUMER_GROUP_PROTOCOL: 'classic',
+        TEST_CONSUMER_GROUP_PROTOCOL: process.env['TEST_CONSUMER_GROUP_PROTOCOL'] ?? 'classic',
         TEST_REPORT: reportFile,
         TEST_LEVEL: '1',
         TESTS_SKIP: LEFT_OUT.join(','),

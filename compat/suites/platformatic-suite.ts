@@ -20,7 +20,6 @@ export const platformaticSuite: Suite = {
     { reason: 'SASL', match: /network\/connection\.test\.ts/ },
     { reason: 'quotas', match: /quota/i },
     { reason: 'a schema registry', match: /registry/i },
-    { reason: 'the protocol of KIP-848', match: /groupProtocol|ConsumerGroupHeartbeat/ },
     { reason: 'transactions', match: /transaction|AddPartitionsToTxn|EndTxn/i },
     {
       reason: 'transactions',

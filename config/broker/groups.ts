@@ -3,15 +3,6 @@ import { FIXED, HIGH, int, LOW, long, MEDIUM, type Setting, short, text } from '
 import { atLeast } from '../validators.ts'
 
 export const GROUPS_SETTINGS: readonly Setting[] = [
-  int(
-    'group.consumer.regex.refresh.interval.ms',
-    600_000,
-    atLeast(10_000),
-    MEDIUM,
-    FIXED,
-  ).hasNoEffect('the consumer group protocol of KIP-848 is not supported.', {
-    isInternal: true,
-  }),
   int('group.initial.rebalance.delay.ms', 3000, null, MEDIUM, FIXED).is(
     'How long the first rebalance of an empty group waits for more members to join.',
   ),
@@ -19,7 +10,7 @@ export const GROUPS_SETTINGS: readonly Setting[] = [
     'The maximum session timeout that a group member can request.',
   ),
   int('group.max.size', 2_147_483_647, atLeast(1), MEDIUM, FIXED).is(
-    'The maximum number of members in a group.',
+    'The maximum number of members in a classic group.',
   ),
   int('group.min.session.timeout.ms', 6000, null, MEDIUM, FIXED).is(
     'The minimum session timeout that a group member can request.',

@@ -12,15 +12,7 @@ import {
   type Setting,
   type SettingType,
 } from '../definition.ts'
-import {
-  anyList,
-  atLeast,
-  between,
-  listOf,
-  nonEmptyText,
-  oneOf,
-  oneOfAnyCase,
-} from '../validators.ts'
+import { anyList, atLeast, between, nonEmptyText, oneOf, oneOfAnyCase } from '../validators.ts'
 
 const TABLE = `
 records that arrive during an fsync are batched into the next one.
@@ -66,20 +58,6 @@ the metadata log has a fixed segment size and is trimmed after snapshots.
 the quorum uses heartbeats instead of no-op records when it is idle.
   metadata.max.idle.interval.ms int 500 low fixed >=0
 
-the consumer group protocol of KIP-848 is not supported.
-  group.consumer.assignment.interval.ms int 1000 medium cluster >=0
-  group.consumer.assignors list uniform,range medium fixed
-  group.consumer.heartbeat.interval.ms int 5000 medium fixed >=1
-  group.consumer.max.assignment.interval.ms int 15000 medium fixed >=0
-  group.consumer.max.heartbeat.interval.ms int 15000 medium fixed >=1
-  group.consumer.max.session.timeout.ms int 60000 medium fixed >=1
-  group.consumer.max.size int 2147483647 medium fixed >=1
-  group.consumer.migration.policy string bidirectional medium fixed
-  group.consumer.min.assignment.interval.ms int 0 medium fixed >=0
-  group.consumer.min.heartbeat.interval.ms int 5000 medium fixed >=1
-  group.consumer.min.session.timeout.ms int 45000 medium fixed >=1
-  group.consumer.session.timeout.ms int 45000 medium fixed >=1
-
 a coordinator batches the records of one event loop turn.
   group.coordinator.append.linger.ms int -1 medium fixed >=-1
 
@@ -97,9 +75,6 @@ a node is one process with one event loop; run more nodes to use more cores.
 
 a coordinator sizes its write buffer itself.
   group.coordinator.cached.buffer.max.bytes int 1048588 medium cluster >=524288
-
-only the classic group protocol is supported.
-  group.coordinator.rebalance.protocols list classic,consumer,streams medium fixed
 
 share groups have one built-in assignor.
   group.share.assignors list simple medium fixed
@@ -321,19 +296,6 @@ client telemetry is not collected.
 
 /** Validators for settings whose valid values cannot be expressed in the table. */
 const CHECKS: Readonly<Record<string, Validator>> = {
-  'group.consumer.assignors': anyList('null', 'empty', 'duplicates'),
-  'group.consumer.migration.policy': oneOfAnyCase(
-    'DISABLED',
-    'DOWNGRADE',
-    'UPGRADE',
-    'BIDIRECTIONAL',
-  ),
-  'group.coordinator.rebalance.protocols': listOf(
-    ['consumer', 'classic', 'share', 'streams'],
-    'null',
-    'empty',
-    'duplicates',
-  ),
   'group.share.assignors': anyList('null', 'empty', 'duplicates'),
   'compression.gzip.level': between(1, 9, -1),
   'cordoned.log.dirs': anyList('duplicates'),

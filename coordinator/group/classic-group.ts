@@ -141,6 +141,10 @@ export class ClassicGroup implements Group {
   /** True if the join phase must last until its deadline even when all members have joined. */
   isPaused = false
   syncDeadline: ScheduledTask | undefined
+  /** True if the group was converted from a consumer group, and no leader has assigned it since. */
+  isConverted = false
+  /** True once the group has been deleted or converted. A write may still be in flight then. */
+  isDropped = false
   #awaitingJoin = 0
   readonly #instances = new Map<string, string>()
   readonly #supported = new Map<string, number>()
@@ -178,6 +182,7 @@ export class ClassicGroup implements Group {
     if (!group.members.has(group.leaderId ?? '')) {
       group.leaderId = group.members.keys().next().value
     }
+    group.isConverted = value.leader === null && group.members.size > 0
     if (group.members.size > 0) group.state = 'Stable'
     group.#learnTopics()
     return group

@@ -29,6 +29,7 @@ export class ClassicStore implements GroupStore<ClassicGroup> {
   readonly #rebalance: Rebalance
   readonly #join: Join
   readonly #membership: Membership
+  #isActive = false
 
   constructor(deps: GroupDeps, port: ShardPort<GroupRecord>) {
     this.#deps = deps
@@ -60,6 +61,7 @@ export class ClassicStore implements GroupStore<ClassicGroup> {
     const group = this.#groups.get(groupId)
     if (group === undefined) return
     this.#rebalance.forget(group)
+    group.isDropped = true
     this.#groups.delete(groupId)
     failPending(group, REBALANCE_IN_PROGRESS)
   }
@@ -71,9 +73,11 @@ export class ClassicStore implements GroupStore<ClassicGroup> {
       this.#rebalance.makeMember(made, options),
     )
     this.#groups.set(groupId, group)
+    if (this.#isActive) this.#rebalance.activate(group)
   }
 
   activate(): void {
+    this.#isActive = true
     for (const group of this.#groups.values()) this.#rebalance.activate(group)
   }
 

@@ -71,7 +71,8 @@ describe('the group coordinator', () => {
     await w.complete(w.commit(5, { memberId: one!.memberId, generationIdOrMemberEpoch: 1 }))
     const shown = [...w.coordinator.snapshot()]
     assert.equal(shown.length, 1)
-    const { members, offsets, ...group } = shown[0]!
+    const { members, offsets, rebalances, ...group } = shown[0]!
+    assert.equal(rebalances[0]!.memberId, one!.memberId)
     assert.deepEqual(group, {
       groupId: 'group',
       kind: 'classic',

@@ -32,6 +32,14 @@ import type {
 } from '../../kafka/api/28-txn-offset-commit.ts'
 import type { DeleteGroupsRequest, DeleteGroupsResponse } from '../../kafka/api/42-delete-groups.ts'
 import type { OffsetDeleteRequest, OffsetDeleteResponse } from '../../kafka/api/47-offset-delete.ts'
+import type {
+  ConsumerGroupHeartbeatRequest,
+  ConsumerGroupHeartbeatResponse,
+} from '../../kafka/api/68-consumer-group-heartbeat.ts'
+import type {
+  ConsumerGroupDescribeRequest,
+  ConsumerGroupDescribeResponse,
+} from '../../kafka/api/69-consumer-group-describe.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
 import type { Admission, GroupsPort } from '../../kafka/control.ts'
 import type { Marker } from '../../log/producers/transaction-index.ts'
@@ -51,6 +59,8 @@ import { CoordinatorProbe } from '../probe.ts'
 import { CoordinatorRuntime, partitionOf } from '../runtime.ts'
 import type { Shard } from '../shard.ts'
 import type { ClusterChange, ClusterView } from './cluster-view.ts'
+import { ConsumerApis } from './consumer/consumer-apis.ts'
+import { Patterns } from './consumer/patterns.ts'
 import {
   describe,
   describeError,
@@ -65,8 +75,9 @@ import {
 import { Groups } from './groups.ts'
 import { type FetchedGroup, fetchOffsets } from './offset-fetch.ts'
 import type { PartitionError } from './offset-rules.ts'
-import type { Client, GroupOptions } from './options.ts'
+import { clientOf, type GroupOptions } from './options.ts'
 import { joinError, syncError } from './rebalance.ts'
+import { RebalanceHistory } from './rebalance-history.ts'
 import { type GroupRecord, groupRecords, OFFSETS_TOPIC } from './records.ts'
 
 export interface GroupCoordinatorDeps {
@@ -101,6 +112,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly #places: CoordinatorPlaces
   readonly #admit: (admission: Admission) => Promise<number>
   readonly #runtime: CoordinatorRuntime<Groups, GroupRecord>
+  readonly #consumerApis: ConsumerApis
 
   constructor(deps: GroupCoordinatorDeps) {
     const { clock, turn, random, logger, options, cluster } = deps
@@ -109,7 +121,11 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#admit = deps.admit
     this.lateRequests = new LateRequestGuard(clock)
     const { expiryMs = () => clock.nowMs() } = deps
-    const groupDeps = { clock, expiryMs, random, logger, probe: this.probe, options, cluster }
+    const patterns = new Patterns()
+    const shardOf = (groupId: string) => this.#shardOf(groupId)
+    this.#consumerApis = new ConsumerApis({ random, options, patterns, shardOf })
+    const { probe } = this
+    const groupDeps = { clock, expiryMs, random, logger, probe, options, cluster, patterns }
     this.#runtime = new CoordinatorRuntime<Groups, GroupRecord>({
       clock,
       turn,
@@ -118,7 +134,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       codec: groupRecords,
       appendTimeoutMs: options.commitTimeoutMs,
       ...(deps.maybe && { maybe: deps.maybe }),
-      makeState: (port) => new Groups(groupDeps, port),
+      makeState: (port) => new Groups({ ...groupDeps, history: new RebalanceHistory(clock) }, port),
       onActivated: (partition, groups, log) => {
         this.lateRequests.onActivated(partition, (id) => progressOf(Number(id), groups, log))
       },
@@ -207,6 +223,14 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       const shard = this.#shardOf(groupId)
       if (shard === undefined) return reject(NOT_COORDINATOR)
       const client = clientOf(context)
+      const group = shard.state?.consumer.live(groupId)
+      if (group !== undefined) {
+        const joined = shard.perform(
+          ({ consumer }) => consumer.classicMembers.join(group, request, client),
+          (error) => joinError(request.memberId, error),
+        )
+        return void Promise.resolve(joined).then(reply)
+      }
       return shard.change((groups) => groups.join(request, client, reply), reject)
     })
   }
@@ -217,6 +241,12 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       if (request.groupId === '') return reject(INVALID_GROUP_ID)
       const shard = this.#shardOf(request.groupId)
       if (shard === undefined) return reject(NOT_COORDINATOR)
+      const group = shard.state?.consumer.live(request.groupId)
+      if (group !== undefined) {
+        return resolve(
+          shard.perform(({ consumer }) => consumer.classicMembers.sync(group, request), syncError),
+        )
+      }
       return shard.change((groups) => groups.sync(request, resolve), reject)
     })
   }
@@ -229,6 +259,21 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     if (shard.errorCode === COORDINATOR_LOAD_IN_PROGRESS) return { errorCode: NONE }
     if (shard.errorCode !== NONE) return { errorCode: shard.errorCode }
     return { errorCode: shard.state!.heartbeat(request) }
+  }
+
+  consumerGroupHeartbeat(
+    context: RequestContext,
+    request: ConsumerGroupHeartbeatRequest,
+    mayDescribe: (topic: string) => boolean,
+  ): Promise<ConsumerGroupHeartbeatResponse> {
+    return this.#consumerApis.heartbeat(context, request, mayDescribe)
+  }
+
+  async consumerGroupDescribe(
+    _context: RequestContext,
+    { groupIds }: ConsumerGroupDescribeRequest,
+  ): Promise<ConsumerGroupDescribeResponse> {
+    return { groups: await Promise.all(groupIds.map((id) => this.#consumerApis.describe(id))) }
   }
 
   async leaveGroup(
@@ -472,13 +517,4 @@ const NULL_PROTOCOL_SINCE = 7
 function shapeJoin(response: JoinGroupResponse, apiVersion: number): JoinGroupResponse {
   if (response.protocolName !== null || apiVersion >= NULL_PROTOCOL_SINCE) return response
   return { ...response, protocolName: '' }
-}
-
-/** Prefixes the host with a slash, as Kafka does because Java prints addresses that way. */
-function clientOf({ clientId, clientHost, apiVersion }: RequestContext): Client {
-  return {
-    clientId,
-    clientHost: clientHost.startsWith('/') ? clientHost : `/${clientHost}`,
-    apiVersion,
-  }
 }

@@ -6,6 +6,9 @@ import { EMPTY_BYTES } from '../../wire/reader.ts'
 import type { Group, GroupDetails } from './group.ts'
 import type { Groups } from './groups.ts'
 import type { GroupOffsets } from './offsets.ts'
+import type { RebalanceEntry } from './rebalance-history.ts'
+
+export type { RebalanceEntry }
 
 export type DescribedGroup = DescribeGroupsResponse['groups'][number]
 export type ListedGroup = ListGroupsResponse['groups'][number]
@@ -94,6 +97,8 @@ export interface GroupSnapshot extends GroupDetails {
   /** The group's partition of `__consumer_offsets`. */
   readonly coordinatorPartition: number
   readonly offsets: readonly OffsetSnapshot[]
+  /** The causes of the most recent rebalances under this coordinator, oldest first. */
+  readonly rebalances: readonly RebalanceEntry[]
 }
 
 /** A group's values for metrics. The offsets are referenced, not copied. */
@@ -104,6 +109,8 @@ export interface GroupStats {
   readonly memberCount: number
   /** Number of members with a pending JoinGroup request. */
   readonly waitingJoins: number
+  /** How long the group has been rebalancing, or undefined if it is not. */
+  readonly rebalancingMs: number | undefined
   readonly offsets: GroupOffsets
 }
 
@@ -114,6 +121,7 @@ export function stats(groups: Groups, group: Group): GroupStats {
     state: group.state,
     memberCount: group.members.size,
     waitingJoins: group.awaitingJoin,
+    rebalancingMs: groups.history.runningMs(group.groupId),
     offsets: groups.committed(group.groupId),
   }
 }
@@ -140,5 +148,6 @@ export function snapshot(groups: Groups, group: Group, partition: number): Group
     ...group.details(groups.cluster),
     coordinatorPartition: partition,
     offsets,
+    rebalances: groups.history.of(group.groupId),
   }
 }

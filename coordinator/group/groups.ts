@@ -16,6 +16,7 @@ import {
   INCONSISTENT_GROUP_PROTOCOL,
   NON_EMPTY_GROUP,
   NONE,
+  UNKNOWN_MEMBER_ID,
 } from '../../wire/errors.ts'
 import {
   type Change,
@@ -28,6 +29,7 @@ import type { ShardPort, StateMachine } from '../shard.ts'
 import { ScheduledTask } from '../timers.ts'
 import { ClassicStore } from './classic-store.ts'
 import type { ClusterChange, ClusterView } from './cluster-view.ts'
+import { ConsumerStore } from './consumer/consumer-store.ts'
 import type {
   CommitTopic,
   Group,
@@ -42,6 +44,7 @@ import { type GroupOffsets, Offsets } from './offsets.ts'
 import type { Client, GroupDeps } from './options.ts'
 import { PendingOffsets } from './pending-offsets.ts'
 import { joinError } from './rebalance.ts'
+import type { RebalanceHistory } from './rebalance-history.ts'
 import { type GroupRecord, kindOfRecord } from './records.ts'
 
 type GroupChange = Change<GroupRecord>
@@ -63,7 +66,9 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
    */
   readonly asked = new Set<OpenTransaction>()
   readonly cluster: ClusterView
+  readonly history: RebalanceHistory
   readonly classic: ClassicStore
+  readonly consumer: ConsumerStore
   /** The classic store comes last, because any other kind takes precedence over it. */
   readonly #stores: readonly GroupStore[]
   readonly #deps: GroupDeps
@@ -76,7 +81,9 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     this.#port = port
     this.cluster = deps.cluster
     this.classic = new ClassicStore(deps, port)
-    this.#stores = [this.classic]
+    this.history = deps.history
+    this.consumer = new ConsumerStore(deps, port, this)
+    this.#stores = [this.consumer, this.classic]
     this.#offsetRules = new OffsetRules(deps, this.offsets, this.pending)
   }
 
@@ -158,12 +165,23 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     for (const store of this.#stores) store.onClusterChanged?.(change)
   }
 
-  /** `reply` is called exactly once, immediately or later. */
+  /** Not for consumer groups with members. `reply` is called exactly once, now or later. */
   join(request: JoinGroupRequest, client: Client, reply: JoinReply): GroupChange {
-    const kind = this.get(request.groupId)?.kind ?? 'classic'
-    if (kind === 'classic') return this.classic.join(request, client, reply)
-    reply(joinError(request.memberId, INCONSISTENT_GROUP_PROTOCOL))
+    const error = this.#makeClassic(request)
+    if (error === NONE) return this.classic.join(request, client, reply)
+    reply(joinError(request.memberId, error))
     return UNCHANGED
+  }
+
+  /** Replaces an empty consumer group with a classic group, which keeps its offsets. */
+  #makeClassic({ groupId, memberId }: JoinGroupRequest): number {
+    const group = this.consumer.get(groupId)
+    if (group === undefined) {
+      return this.get(groupId)?.kind === 'share' ? INCONSISTENT_GROUP_PROTOCOL : NONE
+    }
+    const error = memberId === '' ? this.consumer.delete(group) : UNKNOWN_MEMBER_ID
+    if (error === NONE) this.#ensureGroup(groupId)
+    return error
   }
 
   sync(request: SyncGroupRequest, reply: (response: SyncGroupResponse) => void): GroupChange {
@@ -172,11 +190,15 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
 
   /** Returns the response's error code. */
   heartbeat(request: HeartbeatRequest): number {
+    const group = this.consumer.live(request.groupId)
+    if (group !== undefined) return this.consumer.classicMembers.heartbeat(group, request)
     return this.classic.heartbeat(request)
   }
 
   /** Responds with an error code for each leaving member. */
   leave(groupId: string, leavers: LeaveGroupRequest['members']): Decision<number[], GroupRecord> {
+    const group = this.consumer.live(groupId)
+    if (group !== undefined) return this.consumer.leave(group, leavers)
     return this.classic.leave(groupId, leavers)
   }
 
@@ -254,6 +276,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     if (group === undefined) return response(GROUP_ID_NOT_FOUND)
     if (group.state !== 'Empty') return response(NON_EMPTY_GROUP)
     const records = this.#offsetRules.deleteAll(groupId).concat(this.tombstones(group))
+    this.history.forget(groupId)
     return { records, response: NONE }
   }
 
@@ -268,6 +291,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
       const expired = this.#offsetRules.expire(group)
       for (const record of expired.records) records.push(record)
       if (!expired.isAll || !group.canExpire) continue
+      this.history.forget(group.groupId)
       for (const record of this.tombstones(group)) records.push(record)
     }
     return { records, response: undefined }

@@ -3,6 +3,7 @@
  * replacing static members (KIP-345) without a rebalance (KIP-814).
  */
 import { assert } from '../../base/assert.ts'
+import type { Random } from '../../base/random.ts'
 import type { JoinGroupRequest, JoinGroupResponse } from '../../kafka/api/11-join-group.ts'
 import {
   FENCED_INSTANCE_ID,
@@ -14,7 +15,7 @@ import {
 import { type Change, UNCHANGED } from '../decision.ts'
 import type { ClassicGroup, ClassicMember, MemberOptions } from './classic-group.ts'
 import type { Client, GroupDeps } from './options.ts'
-import { joinError, joined, type Rebalance, syncError } from './rebalance.ts'
+import { type Initiator, joinError, joined, type Rebalance, syncError } from './rebalance.ts'
 import type { GroupRecord } from './records.ts'
 
 type GroupChange = Change<GroupRecord>
@@ -28,8 +29,10 @@ interface Attempt {
   readonly reply: JoinReply
 }
 
-const ID_REQUIRED_SINCE = 4
+export const ID_REQUIRED_SINCE = 4
 const SKIPS_ASSIGNMENT_SINCE = 9
+/** Keeps a member ID within the length of a string in a record. */
+const ID_PREFIX_MAX = 1024
 
 export class Join {
   readonly #deps: GroupDeps
@@ -81,7 +84,7 @@ export class Join {
   #joinAsNew(group: ClassicGroup, attempt: Attempt): GroupChange {
     const { request, client, reply } = attempt
     const instanceId = request.groupInstanceId
-    const memberId = this.#makeMemberId(instanceId ?? client.clientId ?? '')
+    const memberId = newMemberId(this.#deps.random, instanceId ?? client.clientId ?? '')
     if (instanceId !== null) {
       const holder = group.instanceMember(instanceId)
       if (holder !== undefined) return this.#replace(group, holder, memberId, attempt)
@@ -104,8 +107,8 @@ export class Join {
     if (error !== NONE) return reject(reply, memberId, error)
     const member = group.members.get(memberId)!
     if (this.#mustRebalance(group, member, request)) {
-      group.update(member, news(request), reply)
-      return this.#rebalance.prepareOrComplete(group, 'member-rejoined')
+      group.update(member, joinOptions(request), reply)
+      return this.#rebalance.prepareOrComplete(group, 'member-rejoined', initiator(member, request))
     }
     // The member may have missed its JoinGroup response, so repeat it for the same generation.
     reply(joined(group, member))
@@ -142,7 +145,7 @@ export class Join {
     )
     group.add(member)
     this.#rebalance.resetSession(member, this.#deps.options.newMemberTimeoutMs)
-    return this.#rebalance.prepareOrComplete(group, 'member-joined')
+    return this.#rebalance.prepareOrComplete(group, 'member-joined', initiator(member, request))
   }
 
   /** Replaces a static member that has rejoined without its member ID. */
@@ -155,11 +158,15 @@ export class Join {
     old.respondToSync(syncError(FENCED_INSTANCE_ID))
     const member = this.#makeMember(group, memberId, request, client)
     this.#replaceStaticMember(group, old, member)
-    group.update(member, news(request), reply)
+    group.update(member, joinOptions(request), reply)
     switch (group.state) {
       case 'Stable':
         if (group.selectProtocol() !== group.protocol) {
-          return this.#rebalance.prepare(group, 'static-member-replaced')
+          return this.#rebalance.prepare(
+            group,
+            'static-member-replaced',
+            initiator(member, request),
+          )
         }
         return this.#persistReplacement(group, old, member, {
           oldLeader,
@@ -167,7 +174,7 @@ export class Join {
         })
       case 'CompletingRebalance':
         // The leader may be computing an assignment for the old member ID.
-        return this.#rebalance.prepare(group, 'static-member-replaced')
+        return this.#rebalance.prepare(group, 'static-member-replaced', initiator(member, request))
       default:
         return this.#rebalance.completeJoinPhase(group)
     }
@@ -191,7 +198,7 @@ export class Join {
       response: undefined,
       isReplayed: false,
       settled: (error) => {
-        if (group.members.get(member.memberId) !== member) return undefined
+        if (group.isDropped || group.members.get(member.memberId) !== member) return undefined
         if (error !== NONE) {
           group.respondToJoin(member, joinError('', error))
           this.#replaceStaticMember(group, member, old)
@@ -228,20 +235,24 @@ export class Join {
       instanceId: request.groupInstanceId,
       clientId: client.clientId ?? '',
       clientHost: client.clientHost,
-      ...news(request),
+      ...joinOptions(request),
     })
   }
+}
 
-  /** Generates a member ID in Kafka's format: the instance or client ID, then a random UUID. */
-  #makeMemberId(prefix: string): string {
-    const bytes = this.#deps.random.bytes(16)
-    assert(bytes.length === 16, 'a UUID must have 16 bytes')
-    bytes[6] = (bytes[6]! & 0x0f) | 0x40
-    bytes[8] = (bytes[8]! & 0x3f) | 0x80
-    const hex = bytes.toString('hex')
-    const parts = [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20)]
-    return `${prefix}-${parts.join('-')}-${hex.slice(20)}`
-  }
+/** Generates a member ID in Kafka's format: the instance or client ID, then a random UUID. */
+export function newMemberId(random: Random, prefix: string): string {
+  const bytes = random.bytes(16)
+  assert(bytes.length === 16, 'a UUID must have 16 bytes')
+  bytes[6] = (bytes[6]! & 0x0f) | 0x40
+  bytes[8] = (bytes[8]! & 0x3f) | 0x80
+  const hex = bytes.toString('hex')
+  const parts = [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20)]
+  return `${prefix.slice(0, ID_PREFIX_MAX)}-${parts.join('-')}-${hex.slice(20)}`
+}
+
+function initiator({ memberId, clientId }: ClassicMember, { reason }: JoinGroupRequest): Initiator {
+  return { memberId, clientId, clientReason: reason }
 }
 
 function reject(reply: JoinReply, memberId: string, error: number): GroupChange {
@@ -250,7 +261,7 @@ function reject(reply: JoinReply, memberId: string, error: number): GroupChange 
 }
 
 /** Copies the fields that outlive the request buffer. Version 0 has no rebalance timeout. */
-function news(
+export function joinOptions(
   request: JoinGroupRequest,
 ): Pick<MemberOptions, 'protocols' | 'rebalanceTimeoutMs' | 'sessionTimeoutMs'> {
   const { rebalanceTimeoutMs, sessionTimeoutMs } = request

@@ -74,14 +74,19 @@ export class Membership {
     group: ClassicGroup,
     leavers: LeaveGroupRequest['members'],
   ): { errors: number[]; change: GroupChange } {
+    const initiators = leavers.map(({ memberId: id, groupInstanceId, reason: clientReason }) => {
+      const memberId = id || (group.instanceMember(groupInstanceId ?? '') ?? '')
+      return { memberId, clientId: group.members.get(memberId)?.clientId ?? null, clientReason }
+    })
     const errors = leavers.map((leaver) => this.#leave(group, leaver))
-    if (!errors.includes(NONE)) return { errors, change: UNCHANGED }
+    const by = initiators[errors.indexOf(NONE)]
+    if (by === undefined) return { errors, change: UNCHANGED }
     const change =
       group.state === 'PreparingRebalance'
         ? this.#rebalance.completeJoinPhase(group)
         : group.state === 'Empty'
           ? UNCHANGED
-          : this.#rebalance.prepare(group, 'member-left')
+          : this.#rebalance.prepare(group, 'member-left', by)
     return { errors, change }
   }
 

@@ -2,8 +2,26 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Random } from '../../base/random.ts'
+import type { RequestContext } from '../../kafka/api/define.ts'
 import type { CoordinatorProbe } from '../probe.ts'
 import type { ClusterView } from './cluster-view.ts'
+import type { Patterns } from './consumer/patterns.ts'
+import type { RebalanceHistory } from './rebalance-history.ts'
+
+/** The broker's settings for consumer groups. Group settings come from `ClusterView`. */
+export interface ConsumerGroupOptions {
+  /** group.coordinator.rebalance.protocols */
+  readonly isEnabled: boolean
+  /** group.consumer.assignors. There is at least one, and the first is the default. */
+  readonly assignors: readonly string[]
+  /** group.consumer.max.size */
+  readonly sizeMax: number
+  /** group.consumer.migration.policy */
+  readonly canUpgrade: boolean
+  readonly canDowngrade: boolean
+  /** group.consumer.regex.refresh.interval.ms */
+  readonly regexRefreshMs: number
+}
 
 export interface GroupOptions {
   /** group.min.session.timeout.ms, group.max.session.timeout.ms */
@@ -23,6 +41,7 @@ export interface GroupOptions {
   readonly offsetsRetentionCheckMs: number
   /** offsets.commit.timeout.ms */
   readonly commitTimeoutMs: number
+  readonly consumer: ConsumerGroupOptions
 }
 
 /** Kafka's defaults. */
@@ -36,6 +55,14 @@ export const DEFAULT_GROUP_OPTIONS: GroupOptions = {
   offsetsRetentionMs: 10_080 * 60_000,
   offsetsRetentionCheckMs: 600_000,
   commitTimeoutMs: 5000,
+  consumer: {
+    isEnabled: true,
+    assignors: ['uniform', 'range'],
+    sizeMax: 2_147_483_647,
+    canUpgrade: true,
+    canDowngrade: true,
+    regexRefreshMs: 600_000,
+  },
 }
 
 export interface GroupDeps {
@@ -47,6 +74,9 @@ export interface GroupDeps {
   readonly probe: CoordinatorProbe
   readonly options: GroupOptions
   readonly cluster: ClusterView
+  readonly patterns: Patterns
+  /** Belongs to one term of one shard. */
+  readonly history: RebalanceHistory
 }
 
 /** The client details that a group needs. */
@@ -54,4 +84,13 @@ export interface Client {
   readonly clientId: string | null
   readonly clientHost: string
   readonly apiVersion: number
+}
+
+/** Prefixes the host with a slash, as Kafka does because Java prints addresses that way. */
+export function clientOf({ clientId, clientHost, apiVersion }: RequestContext): Client {
+  return {
+    clientId,
+    clientHost: clientHost.startsWith('/') ? clientHost : `/${clientHost}`,
+    apiVersion,
+  }
 }

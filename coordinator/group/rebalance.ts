@@ -16,9 +16,13 @@ import type { ShardPort } from '../shard.ts'
 import { ScheduledTask } from '../timers.ts'
 import { type ClassicGroup, ClassicMember, type MemberOptions } from './classic-group.ts'
 import type { GroupDeps } from './options.ts'
+import type { RebalanceCause } from './rebalance-history.ts'
 import { type GroupRecord, OFFSETS_TOPIC } from './records.ts'
 
 type GroupChange = Change<GroupRecord>
+
+/** The member that causes a rebalance. */
+export type Initiator = Omit<RebalanceCause, 'reason'>
 
 /**
  * The minimum delay before repeating a join phase in which no member rejoined. It applies even if
@@ -93,18 +97,18 @@ export class Rebalance {
     for (const member of group.members.values()) this.resetSession(member)
     if (group.members.size > this.#deps.options.sizeMax) {
       this.#port.apply(this.prepare(group, 'over-capacity'))
-    }
+    } else if (group.isConverted) this.#port.apply(this.prepare(group, 'group-converted'))
   }
 
   /** Starts a rebalance, or tries to complete the join phase if one is in progress. */
-  prepareOrComplete(group: ClassicGroup, reason: RebalanceReason): GroupChange {
+  prepareOrComplete(group: ClassicGroup, reason: RebalanceReason, by: Initiator): GroupChange {
     return group.state === 'PreparingRebalance'
       ? this.completeJoinPhase(group)
-      : this.prepare(group, reason)
+      : this.prepare(group, reason, by)
   }
 
   /** Starts the join phase. Members learn of it from their heartbeats and rejoin. */
-  prepare(group: ClassicGroup, reason: RebalanceReason): GroupChange {
+  prepare(group: ClassicGroup, reason: RebalanceReason, by: Initiator = {}): GroupChange {
     const { clock, options, probe, logger } = this.#deps
     if (group.state === 'CompletingRebalance') {
       this.#assign(group, new Map(), REBALANCE_IN_PROGRESS)
@@ -117,6 +121,7 @@ export class Rebalance {
     group.hasNewMember = false
     group.rebalanceStartedMs = clock.monotonicMs()
     probe.rebalances[reason]++
+    this.#deps.history.start(group.groupId, { ...by, reason })
     logger.info('Preparing to rebalance group', {
       event: 'group.rebalance_started',
       group: group.groupId,
@@ -182,6 +187,7 @@ export class Rebalance {
       'the group must be empty and have no leader',
     )
     const { groupId, generation } = group
+    this.#deps.history.finish(groupId)
     return {
       records: [{ type: 'group-metadata', group: groupId, value: group.toRecord() }],
       response: undefined,
@@ -229,6 +235,7 @@ export class Rebalance {
       response: undefined,
       isReplayed: false,
       settled: (error, excess) => {
+        if (group.isDropped) return undefined
         if (group.state !== 'CompletingRebalance' || group.generation !== generation) {
           return undefined
         }
@@ -237,6 +244,7 @@ export class Rebalance {
         if (error !== NONE) return this.prepare(group, 'assignment-lost')
         group.transition('Stable', this.#deps.clock.nowMs())
         assert(group.awaitingJoin === 0, 'a stable group must have no pending JoinGroup')
+        this.#deps.history.finish(group.groupId)
         const tookMs = this.#deps.clock.monotonicMs() - group.rebalanceStartedMs
         this.#deps.probe.rebalanceSeconds.observe(tookMs / 1000)
         return undefined
@@ -292,8 +300,9 @@ export class Rebalance {
       group.state === 'CompletingRebalance' || group.state === 'Stable',
       'the join phase must be over',
     )
-    for (const memberId of [...group.pendingSync]) this.remove(group, memberId)
-    return this.prepare(group, 'sync-expired')
+    const late = [...group.pendingSync]
+    for (const memberId of late) this.remove(group, memberId)
+    return this.prepare(group, 'sync-expired', { memberId: late[0]! })
   }
 
   #expireSession(group: ClassicGroup, memberId: string): GroupChange {
@@ -308,7 +317,7 @@ export class Rebalance {
       member: memberId,
     })
     this.removeMember(group, member)
-    return this.afterRemoval(group, 'member-expired')
+    return this.afterRemoval(group, 'member-expired', member)
   }
 
   /** Removes a member, first failing any pending JoinGroup request. */
@@ -318,9 +327,9 @@ export class Rebalance {
   }
 
   /** Starts or advances a rebalance after members have been removed. */
-  afterRemoval(group: ClassicGroup, reason: RebalanceReason): GroupChange {
+  afterRemoval(group: ClassicGroup, reason: RebalanceReason, by: Initiator): GroupChange {
     if (group.state === 'Stable' || group.state === 'CompletingRebalance') {
-      return this.prepare(group, reason)
+      return this.prepare(group, reason, by)
     }
     return this.#completeIfAllJoined(group)
   }

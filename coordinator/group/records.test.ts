@@ -130,7 +130,7 @@ describe('records of __consumer_offsets', () => {
 
   it('of other types and later versions are skipped', () => {
     const key = Buffer.from(KEYS['GroupMetadata']!, 'hex')
-    assert.equal(groupRecords.decode(Buffer.from('0003000161', 'hex'), null), undefined)
+    assert.equal(groupRecords.decode(Buffer.from('0011000161', 'hex'), null), undefined)
     assert.equal(groupRecords.decode(key, Buffer.from('0005ff', 'hex')), undefined)
     assert.equal(groupRecords.decode(Buffer.alloc(1), null), undefined)
     assert.throws(() => groupRecords.decode(key, Buffer.from('0003ff', 'hex')), WireError)

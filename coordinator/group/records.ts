@@ -20,6 +20,12 @@ import {
 } from '../../wire/schema.ts'
 import type { InternalTopic } from '../coordinator.ts'
 import type { RecordBytes, RecordCodec } from '../shard.ts'
+import {
+  type ConsumerRecord,
+  decodeConsumerRecord,
+  encodeConsumerRecord,
+  isConsumerRecord,
+} from './consumer/records.ts'
 
 const LEGACY_OFFSET_COMMIT_TYPE = 0
 const OFFSET_COMMIT_TYPE = 1
@@ -75,7 +81,7 @@ export interface GroupMetadataRecord {
   readonly value: GroupMetadataValue | null
 }
 
-export type GroupRecord = OffsetCommitRecord | GroupMetadataRecord
+export type GroupRecord = OffsetCommitRecord | GroupMetadataRecord | ConsumerRecord
 
 /** Returns the kind of group that a record describes. Newer kinds prefix their record types. */
 export function kindOfRecord({ type }: GroupRecord): 'classic' | 'consumer' | 'share' {
@@ -167,6 +173,7 @@ export const OFFSETS_TOPIC: InternalTopic = {
 /** Decoding throws WireError if the bytes do not match their type and version. */
 export const groupRecords: RecordCodec<GroupRecord> = {
   encode(record) {
+    if (isConsumerRecord(record)) return encodeConsumerRecord(record)
     return record.type === 'offset-commit'
       ? encodeOffsetCommit(record)
       : encodeGroupMetadata(record)
@@ -180,7 +187,7 @@ export const groupRecords: RecordCodec<GroupRecord> = {
       case GROUP_METADATA_TYPE:
         return decodeGroupMetadata(key, value)
       default:
-        return undefined
+        return decodeConsumerRecord(key, value)
     }
   },
 }

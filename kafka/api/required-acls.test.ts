@@ -64,6 +64,8 @@ const KAFKA: Readonly<Record<string, string>> = {
   WriteTxnMarkers: 'alter cluster, clusterAction cluster',
   TxnOffsetCommit: 'read group, read topic, write transactionalId',
   DescribeAcls: 'describe cluster',
+  ConsumerGroupDescribe: 'describe group, describe topic',
+  ConsumerGroupHeartbeat: 'describe topic, read group',
   CreateAcls: 'alter cluster',
   DeleteAcls: 'alter cluster',
   DescribeConfigs: 'describeConfigs cluster, describeConfigs group, describeConfigs topic',

@@ -21,6 +21,10 @@ const ELR_VERSION = 1
 const TRANSACTION_FEATURE = 'transaction.version'
 const TRANSACTION_VERSION = 2
 
+/** Level 1 enables the consumer group protocol (KIP-848), whose records earlier releases skip. */
+const GROUP_FEATURE = 'group.version'
+const GROUP_VERSION = 1
+
 /**
  * Gates the record types that earlier releases cannot read. `RECORD_LEVELS` gives the level that
  * each type requires. A new type takes the next level, which it shares with any other types that
@@ -50,6 +54,7 @@ const RECORDS_VERSION = Math.max(SEALED_LEVEL, SUCCESSOR_LEVEL, ...Object.values
 export const SUPPORTED_FEATURES: readonly FeatureRange[] = [
   { name: 'metadata.version', minVersion: METADATA_VERSION_MIN, maxVersion: METADATA_VERSION },
   { name: ELR_FEATURE, minVersion: 0, maxVersion: ELR_VERSION },
+  { name: GROUP_FEATURE, minVersion: 0, maxVersion: GROUP_VERSION },
   { name: TRANSACTION_FEATURE, minVersion: 0, maxVersion: TRANSACTION_VERSION },
   { name: RECORDS_FEATURE, minVersion: 0, maxVersion: RECORDS_VERSION },
 ]
@@ -61,6 +66,7 @@ export const SUPPORTED_FEATURES: readonly FeatureRange[] = [
 export const FIRST_FEATURES: ReadonlyMap<string, number> = new Map([
   ['metadata.version', METADATA_VERSION],
   [ELR_FEATURE, ELR_VERSION],
+  [GROUP_FEATURE, GROUP_VERSION],
   [TRANSACTION_FEATURE, TRANSACTION_VERSION],
 ])
 

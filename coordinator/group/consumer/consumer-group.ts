@@ -1,0 +1,227 @@
+/**
+ * The durable state of a consumer group (KIP-848). Only `replay` changes it.
+ *
+ * Each record is stored under its key, and everything derived from the records is a count. The
+ * result is therefore the same in whatever order the records are loaded, and whichever of the
+ * superseded ones compaction has removed.
+ */
+import type { ClusterView } from '../cluster-view.ts'
+import { type AssignedTopic, CONSUMER_PROTOCOL_TYPE } from '../consumer-protocol.ts'
+import type { ExpiryBasis, Group, GroupDetails } from '../group.ts'
+import { listOf, NO_PARTITIONS, PartitionSet, type Partitions } from './partitions.ts'
+import { assignmentFromValue, type CurrentAssignment, STABLE, UNASSIGNED } from './reconcile.ts'
+import type { ConsumerRecord, MemberMetadata } from './records.ts'
+
+export type ConsumerState = 'Empty' | 'Assigning' | 'Reconciling' | 'Stable'
+
+class Counts<K> extends Map<K, number> {
+  add(key: K, by: number): void {
+    const count = (this.get(key) ?? 0) + by
+    if (count === 0) this.delete(key)
+    else this.set(key, count)
+  }
+}
+
+export class ConsumerGroup implements Group {
+  readonly kind = 'consumer'
+  readonly protocolType = CONSUMER_PROTOCOL_TYPE
+  readonly awaitingJoin = 0
+  readonly groupId: string
+  /** Bumped by every change that needs a new target assignment. 0 if there is no group record. */
+  epoch = 0
+  /** A hash of the subscribed topics for which the target assignment was computed. */
+  metadataHash = 0
+  /** The group epoch for which the target assignment was computed. */
+  targetEpoch = 0
+  /** When the assignor last ran, or 0 if it may run again immediately. */
+  targetTimestampMs = 0
+  readonly members = new Map<string, MemberMetadata>()
+  /** The names of the topics that each regular expression has been resolved to. */
+  readonly resolved = new Map<string, ReadonlySet<string>>()
+  /** The number of members that use each regular expression, and each classic protocol. */
+  readonly regexes = new Counts<string>()
+  readonly classicProtocols = new Counts<string>()
+  classicMemberCount = 0
+  /** The `ConsumerSteps.topicsVersion` at which `metadataHash` was last checked. Volatile. */
+  checkedTopicsVersion = -1
+  readonly #defaultAssignors: readonly string[]
+  readonly #targets = new Map<string, Partitions>()
+  readonly #assignments = new Map<string, CurrentAssignment>()
+  readonly #instances = new Map<string, string>()
+  readonly #topicNames = new Counts<string>()
+  readonly #assignorVotes = new Counts<string>()
+  readonly #stableByEpoch = new Counts<number>()
+  readonly #owners = new Map<string, Counts<number>>()
+
+  /** `assignors` are the names of the enabled assignors, with the default first. */
+  constructor(groupId: string, assignors: readonly string[]) {
+    this.groupId = groupId
+    this.#defaultAssignors = assignors
+  }
+
+  get state(): ConsumerState {
+    if (this.members.size === 0) return 'Empty'
+    if (this.epoch > this.targetEpoch) return 'Assigning'
+    const isStable = this.#stableByEpoch.get(this.targetEpoch) === this.members.size
+    return isStable ? 'Stable' : 'Reconciling'
+  }
+
+  get canExpire(): boolean {
+    return this.members.size === 0
+  }
+
+  /** True once every record of the group has been deleted. */
+  get isDeleted(): boolean {
+    const tables = [this.members, this.#targets, this.#assignments, this.resolved]
+    return this.epoch === 0 && this.targetEpoch === 0 && tables.every(({ size }) => size === 0)
+  }
+
+  /** The enabled assignor that most members ask for. */
+  get assignor(): string {
+    const votes = (name: string) => this.#assignorVotes.get(name) ?? 0
+    return this.#defaultAssignors.reduce((best, name) => (votes(name) > votes(best) ? name : best))
+  }
+
+  assignmentOf(memberId: string): CurrentAssignment {
+    return this.#assignments.get(memberId) ?? UNASSIGNED
+  }
+
+  targetOf(memberId: string): Partitions {
+    return this.#targets.get(memberId) ?? NO_PARTITIONS
+  }
+
+  instanceMember(instanceId: string): string | undefined {
+    return this.#instances.get(instanceId)
+  }
+
+  hasOwner(topicId: string, partition: number): boolean {
+    return this.#owners.get(topicId)?.has(partition) === true
+  }
+
+  isSubscribedTo(topic: string): boolean {
+    if (this.#topicNames.has(topic)) return true
+    for (const regex of this.regexes.keys()) if (this.resolved.get(regex)?.has(topic)) return true
+    return false
+  }
+
+  /** Returns the names of the topics that a member subscribes to, or that any member does. */
+  subscribedTopics(member?: MemberMetadata): Set<string> {
+    const names = new Set(member?.subscribedTopicNames ?? this.#topicNames.keys())
+    const regexes = member === undefined ? this.regexes.keys() : [member.subscribedTopicRegex ?? '']
+    for (const regex of regexes) for (const name of this.resolved.get(regex) ?? []) names.add(name)
+    return names
+  }
+
+  /** As in Kafka, retention runs from the commit, for the topics that no member subscribes to. */
+  expiryBasis(): ExpiryBasis {
+    return (committed) => committed.commitTimestampMs
+  }
+
+  details(cluster: ClusterView): GroupDetails {
+    return {
+      protocol: this.assignor,
+      generation: this.epoch,
+      leaderId: null,
+      members: Array.from(this.members, ([memberId, { instanceId, clientId, clientHost }]) => {
+        const assignment = named(this.assignmentOf(memberId).assigned, cluster)
+        return { memberId, instanceId, clientId, clientHost, assignment }
+      }),
+    }
+  }
+
+  memberTombstones(memberId: string): ConsumerRecord[] {
+    const key = { group: this.groupId, memberId, value: null }
+    return [
+      { type: 'consumer-assignment', ...key },
+      { type: 'consumer-target', ...key },
+      { type: 'consumer-member', ...key },
+    ]
+  }
+
+  /** Returns the records that delete the group and its members. */
+  tombstones(): ConsumerRecord[] {
+    const key = { group: this.groupId, value: null }
+    const ids = [...this.members.keys(), ...this.#targets.keys(), ...this.#assignments.keys()]
+    const records = [...new Set(ids)].flatMap((memberId) => this.memberTombstones(memberId))
+    for (const regex of this.resolved.keys())
+      records.push({ type: 'consumer-regex', regex, ...key })
+    records.push({ type: 'consumer-target-epoch', ...key }, { type: 'consumer-group', ...key })
+    return records
+  }
+
+  replay(record: ConsumerRecord): void {
+    switch (record.type) {
+      case 'consumer-group':
+        this.epoch = record.value?.epoch ?? 0
+        this.metadataHash = record.value?.metadataHash ?? 0
+        break
+      case 'consumer-target-epoch':
+        this.targetEpoch = record.value?.assignmentEpoch ?? 0
+        this.targetTimestampMs = record.value?.assignmentTimestamp ?? 0
+        break
+      case 'consumer-regex':
+        store(this.resolved, record.regex, record.value && new Set(record.value.topics))
+        break
+      case 'consumer-target': {
+        const target = record.value && PartitionSet.of(record.value.topicPartitions)
+        store(this.#targets, record.memberId, target)
+        break
+      }
+      case 'consumer-member':
+        this.#countMember(record.memberId, -1)
+        store(this.members, record.memberId, record.value)
+        this.#countMember(record.memberId, 1)
+        break
+      case 'consumer-assignment':
+        this.#countAssignment(record.memberId, -1)
+        store(this.#assignments, record.memberId, record.value && assignmentFromValue(record.value))
+        this.#countAssignment(record.memberId, 1)
+    }
+  }
+
+  #countMember(memberId: string, by: 1 | -1): void {
+    const member = this.members.get(memberId)
+    if (member === undefined) return
+    const { instanceId, subscribedTopicRegex, serverAssignor, classicMemberMetadata } = member
+    for (const name of member.subscribedTopicNames) this.#topicNames.add(name, by)
+    if (subscribedTopicRegex) this.regexes.add(subscribedTopicRegex, by)
+    if (serverAssignor !== null) this.#assignorVotes.add(serverAssignor, by)
+    if (classicMemberMetadata !== null) {
+      this.classicMemberCount += by
+      const names = new Set(classicMemberMetadata.supportedProtocols.map(({ name }) => name))
+      for (const name of names) this.classicProtocols.add(name, by)
+    }
+    if (instanceId === null) return
+    if (by === 1) this.#instances.set(instanceId, memberId)
+    else if (this.#instances.get(instanceId) === memberId) this.#instances.delete(instanceId)
+  }
+
+  #countAssignment(memberId: string, by: 1 | -1): void {
+    const current = this.#assignments.get(memberId)
+    if (current === undefined) return
+    if (current.state === STABLE) this.#stableByEpoch.add(current.epoch, by)
+    for (const [topicId, partitions] of [...current.assigned, ...current.revoking]) {
+      const owners = this.#owners.get(topicId) ?? new Counts<number>()
+      for (const partition of partitions.keys()) owners.add(partition, by)
+      store(this.#owners, topicId, owners.size === 0 ? null : owners)
+    }
+  }
+}
+
+function store<V>(table: Map<string, V>, key: string, value: V | null): void {
+  if (value === null) table.delete(key)
+  else table.set(key, value)
+}
+
+/** Adds the topic names, and omits the topics that have been deleted. */
+export function withNames(set: Partitions, cluster: ClusterView) {
+  return listOf(set).flatMap(({ topicId, partitions }) => {
+    const topicName = cluster.topicById(topicId)?.name
+    return topicName === undefined ? [] : [{ topicId, topicName, partitions }]
+  })
+}
+
+/** Like `withNames`, in the form that the classic protocol uses. */
+export function named(set: Partitions, cluster: ClusterView): AssignedTopic[] {
+  return withNames(set, cluster).map(({ topicName: topic, partitions }) => ({ topic, partitions }))
+}
