@@ -72,7 +72,7 @@ export class Cell implements Undoable {
 /** The cached entries that share a key prefix, by the rest of their store key. */
 interface Group {
   readonly prefix: string
-  readonly cells: Map<string, Cell>
+  cells: Map<string, Cell>
   /** Whether all of the group's entries are cached, so that a miss needs no read. */
   isWhole: boolean
 }
@@ -212,6 +212,16 @@ export class Cells {
     }
   }
 
+  /** Evicts all clean entries that are not in a time window. */
+  clear(): void {
+    const { cells } = this.#others
+    this.#others.cells = new Map()
+    for (const cell of cells.values()) {
+      if (cell.isChanged) this.#others.cells.set(cell.storeKey, cell)
+      else this.#bytes -= bytesOfCell(cell)
+    }
+  }
+
   /** Evicts clean entries until the cache has `toBytes`. Returns whether the group is empty. */
   #shrink(group: Group, toBytes: number): boolean {
     for (const [id, cell] of group.cells) {
@@ -224,7 +234,7 @@ export class Cells {
   #evict(group: Group, id: string, cell: Cell): void {
     group.cells.delete(id)
     group.isWhole = false
-    this.#bytes -= CELL_BYTES + DECODED_FACTOR * (cell.storeKey.length + cell.storedBytes)
+    this.#bytes -= bytesOfCell(cell)
   }
 
   #forget(startMs: number): void {
@@ -252,10 +262,14 @@ export class Cells {
     const value = kept === undefined ? undefined : decoded(this.#store, kept.value)
     const cell = new Cell(storeKey, key, value, kept?.timestampMs ?? -1)
     group.cells.set(id, cell)
-    this.#bytes += CELL_BYTES + DECODED_FACTOR * (storeKey.length + cell.storedBytes)
+    this.#bytes += bytesOfCell(cell)
     this.#setStored(cell, kept)
     return cell
   }
+}
+
+function bytesOfCell({ storeKey, storedBytes }: Cell): number {
+  return CELL_BYTES + DECODED_FACTOR * (storeKey.length + storedBytes)
 }
 
 export function decoded(store: { name: string; value: Codec<unknown> }, text: string): unknown {

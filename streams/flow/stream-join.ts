@@ -21,7 +21,6 @@ import {
   uint32Text,
 } from './layout.ts'
 import type { Store } from './store.ts'
-import { OperatorTime } from './undo.ts'
 import { Expiry, RESULTS_PER_STEP, WindowClock } from './window-clock.ts'
 import type { JoinBounds, Span } from './windows.ts'
 
@@ -56,8 +55,6 @@ class JoinBuffer {
   readonly aheadMs: number
   readonly #retentionMs: number
   readonly #index: KeyIndex
-  /** The stream time at this side's last record. As in Kafka Streams, it governs retention. */
-  readonly #ownTime: OperatorTime
   readonly #expiry: Expiry
   #keptFromMs: number
 
@@ -70,14 +67,14 @@ class JoinBuffer {
     this.aheadMs = aheadMs
     this.#retentionMs = store.retentionMs!
     this.#index = new KeyIndex(task.undo, index!)
-    this.#ownTime = new OperatorTime(task.undo, clock.ownTimeMs ?? -1)
     this.#keptFromMs = clock.keptFromMs ?? 0
     this.#expiry = new Expiry(committed, Math.max(DROP_STEP_MS_MIN, this.#retentionMs * DROP_STEP))
   }
 
-  /** Records before this time take part in no more matches. */
+  /** Earlier records match no more. As in Kafka Streams, only this side's records expire them. */
   get retainedFromMs(): number {
-    return Math.max(this.#keptFromMs, this.#ownTime.nowMs - this.#retentionMs)
+    const { nowMs, latestMs } = this.clock
+    return Math.max(this.#keptFromMs, Math.min(nowMs, latestMs) - this.#retentionMs)
   }
 
   /** Buffers a record and returns its store key, or undefined if it has already expired. */
@@ -107,25 +104,18 @@ class JoinBuffer {
     return this.cells.at(time + keyText + indexKey.slice(-UINT32_BYTES), key, false)
   }
 
-  onRecord(timestampMs: number, streamTimeMs: number): void {
-    this.clock.onRecord(timestampMs)
-    this.#ownTime.advance(streamTimeMs)
-  }
-
   /** Records are kept until `other` no longer needs them to tell whether its own are unmatched. */
   take(other: JoinBuffer): Change[] {
     const neededMs = Math.min(this.clock.emittedToMs, other.clock.emittedToMs - other.backMs)
     this.#keptFromMs = Math.max(this.#keptFromMs, Math.min(this.retainedFromMs, neededMs))
     const changes = this.cells.take(({ key }) => key)
-    return this.clock.take(changes, {
-      ownTimeMs: this.#ownTime.nowMs,
-      keptFromMs: this.#keptFromMs,
-    })
+    return this.clock.take(changes, { keptFromMs: this.#keptFromMs })
   }
 
   onCommitted(): void {
     const fromMs = this.#keptFromMs
-    this.cells.trim(fromMs)
+    // Most records are read again once at most, and the store has its own cache of encoded ones.
+    this.cells.clear()
     this.#expiry.dropBefore(fromMs)
     this.#index.sweep(function* (keys) {
       for (const key of keys) if (indexedTimeMs(key) >= fromMs) yield key
@@ -178,12 +168,11 @@ class Join implements Keeper {
   }
 
   add(own: Half, key: unknown, value: unknown, timestampMs: number): void {
-    const streamTimeMs = this.#task.streamTime(timestampMs)
-    this.#advance(streamTimeMs)
+    this.pass(this.#task.streamTime(timestampMs))
     const { buffer } = own
     const other = this.#otherOf(own).buffer
     const keyText = buffer.cells.textOf(key)
-    buffer.onRecord(timestampMs, streamTimeMs)
+    buffer.clock.onRecord(timestampMs)
     const storeKey = buffer.put(key, keyText, value, timestampMs)
     const fromMs = Math.max(timestampMs - buffer.backMs, other.retainedFromMs)
     const partners = other.between(keyText, fromMs, timestampMs + buffer.aheadMs)
@@ -202,9 +191,9 @@ class Join implements Keeper {
   }
 
   pass(toMs: number): void {
-    const isDue =
-      this.left.buffer.clock.wouldClose(toMs) || this.right.buffer.clock.wouldClose(toMs)
-    if (isDue) this.#advance(toMs)
+    this.left.buffer.clock.advance(toMs)
+    this.right.buffer.clock.advance(toMs)
+    this.resume()
   }
 
   get hasBacklog(): boolean {
@@ -229,12 +218,6 @@ class Join implements Keeper {
 
   find(): undefined {
     return undefined
-  }
-
-  #advance(toMs: number): void {
-    this.left.buffer.clock.advance(toMs)
-    this.right.buffer.clock.advance(toMs)
-    this.resume()
   }
 
   #otherOf(half: Half): Half {

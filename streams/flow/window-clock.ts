@@ -28,8 +28,6 @@ export interface ClockState {
   readonly emittedTo: string
   /** The highest timestamp of any record, which can be ahead of stream time. */
   readonly latestMs: number
-  /** For a join buffer, the stream time at its last record. */
-  readonly ownTimeMs?: number
   /** For a join buffer, the time before which no record is needed any more. */
   readonly keptFromMs?: number
 }
@@ -82,6 +80,10 @@ export class WindowClock {
     return this.#time.nowMs
   }
 
+  get latestMs(): number {
+    return this.#latest.nowMs
+  }
+
   get closedMs(): number {
     return this.#closed.nowMs
   }
@@ -101,11 +103,6 @@ export class WindowClock {
     this.#closed.advance(this.#time.nowMs - this.#lagMs)
   }
 
-  /** Whether a result would be due if stream time advanced to `toMs`. */
-  wouldClose(toMs: number): boolean {
-    return this.#firstBefore(Math.max(this.closedMs, toMs - this.#lagMs)) !== undefined
-  }
-
   /** Registers an open window, whose result is due when it closes. */
   watch(storeKey: string): void {
     if (this.#due?.add(storeKey) !== true) return
@@ -123,7 +120,10 @@ export class WindowClock {
 
   /** Returns the first closed window whose result has not been emitted. */
   nextClosed(): string | undefined {
-    return this.#firstBefore(this.closedMs)
+    if (this.#due === undefined || this.#firstDueMs >= this.closedMs) return undefined
+    const first = this.#due.keys.first()
+    this.#firstDueMs = first === undefined ? Number.POSITIVE_INFINITY : timeAt(first, 0)
+    return this.#firstDueMs < this.closedMs ? first : undefined
   }
 
   /** Passes closed windows to `emit` in the order of their store keys, up to the limit per step. */
@@ -137,10 +137,9 @@ export class WindowClock {
   }
 
   /** Appends the change that persists the clock, if it has moved since the last call. */
-  take(changes: Change[], join?: Pick<ClockState, 'ownTimeMs' | 'keptFromMs'>): Change[] {
-    const { nowMs: timeMs, closedMs } = this
+  take(changes: Change[], join?: Pick<ClockState, 'keptFromMs'>): Change[] {
+    const { nowMs: timeMs, closedMs, latestMs } = this
     const emittedTo = this.nextClosed() ?? timeText(closedMs)
-    const latestMs = this.#latest.nowMs
     const value = encodeClock({ timeMs, closedMs, emittedTo, latestMs, ...join })
     const timestampMs = Math.max(timeMs, latestMs)
     if (timestampMs < 0 || value === this.#taken) return changes
@@ -149,13 +148,6 @@ export class WindowClock {
     const storeKey = CLOCK_KEY
     changes.push({ key: undefined, value: undefined, timestampMs, storeKey, kept })
     return changes
-  }
-
-  #firstBefore(limitMs: number): string | undefined {
-    if (this.#due === undefined || this.#firstDueMs >= limitMs) return undefined
-    const first = this.#due.keys.first()
-    this.#firstDueMs = first === undefined ? Number.POSITIVE_INFINITY : timeAt(first, 0)
-    return this.#firstDueMs < limitMs ? first : undefined
   }
 }
 

@@ -61,7 +61,6 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
   }
 
   pass(toMs: number): void {
-    if (!this.clock.wouldClose(toMs)) return
     this.clock.advance(toMs)
     this.resume()
   }
