@@ -1,7 +1,14 @@
 /** Compiles the examples of docs/streams.md. They take the brokers as their first argument. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -34,9 +41,27 @@ export function compileExamples(): string {
   examples.forEach((text, i) => {
     writeFileSync(files[i]!, text.replace("'localhost:9092'", 'process.argv[2]!'))
   })
+  compile(files)
+  return folder
+}
+
+/** Returns a new folder with an `.mjs` file for each program in docs/examples/streams. */
+export function compileExampleFiles(): string {
+  mkdirSync(PLACE, { recursive: true })
+  const folder = mkdtempSync(join(PLACE, 'streams-'))
+  const source = join(REPOSITORY, 'docs/examples/streams')
+  const files = readdirSync(source).map((name) => {
+    const file = join(folder, name.replace(/\.ts$/, '.mts'))
+    copyFileSync(join(source, name), file)
+    return file
+  })
+  compile(files)
+  return folder
+}
+
+function compile(files: readonly string[]): void {
   const tsc = join(REPOSITORY, 'node_modules/typescript/bin/tsc')
   const args = [tsc, ...OPTIONS, ...files]
   const { status, stdout } = spawnSync(process.execPath, args, { encoding: 'utf8' })
   assert.equal(status, 0, stdout)
-  return folder
 }

@@ -17,8 +17,8 @@ export class Programs {
     this.#args = args
   }
 
-  start(): ChildProcess {
-    const child = spawn(process.execPath, [this.#program, ...this.#args], {
+  start(...nodeFlags: string[]): ChildProcess {
+    const child = spawn(process.execPath, [...nodeFlags, this.#program, ...this.#args], {
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     createInterface(child.stdout!).on('line', (line) => this.printed.push(line))

@@ -1,0 +1,90 @@
+/**
+ * Checks that a million open windows or buffered join records fit in a heap of 256 MB, also when
+ * they are loaded after a kill and when they all close at once. KEYS sets another number.
+ */
+import assert from 'node:assert/strict'
+import { rmSync } from 'node:fs'
+import { until } from '../../base/testing/until.ts'
+import { Consumer } from '../../kafka/client/consumer.ts'
+import { CoordinatorLink, fetchCommitted } from '../../kafka/client/coordinator.ts'
+import { Producer } from '../../kafka/client/producer.ts'
+import { startCluster } from '../../node/testing/cluster.ts'
+import { temporaryDirectory } from '../cluster/processes.ts'
+import { Client } from './client.ts'
+import { Programs } from './programs.ts'
+
+const KEYS = Number(process.env['KEYS'] ?? 1_000_000)
+const HEAP = '--max-old-space-size=256'
+const RECORDS_PER_SEND = 10_000
+const HOUR_MS = 3_600_000
+const TIMEOUT_MS = 600_000
+const ONE = Buffer.from('1')
+
+async function committed({ cluster }: Client): Promise<number> {
+  const link = new CoordinatorLink(cluster, 'crowd')
+  const options = { requireStable: false, timeoutMs: TIMEOUT_MS }
+  const topics = await fetchCommitted(await link.connection(), 'crowd', null, options)
+  return topics.find(({ name }) => name === 'events')?.partitions[0]?.committedOffset ?? 0
+}
+
+async function check(client: Client, programs: Programs): Promise<void> {
+  const producer = new Producer(client.cluster)
+  const timestampMs = Date.now() - HOUR_MS
+  for (let from = 0; from < KEYS; from += RECORDS_PER_SEND) {
+    const records = Array.from({ length: RECORDS_PER_SEND }, (_, i) => {
+      return { key: Buffer.from(`key-${from + i}`), value: ONE, timestampMs }
+    })
+    await producer.send('events', records)
+  }
+  let child = programs.start(HEAP)
+  const wait = (what: string, isDone: () => Promise<boolean>) => {
+    const isAliveAndDone = () => {
+      assert.equal(child.exitCode ?? child.signalCode, null, programs.lines.join(''))
+      return isDone()
+    }
+    return until(what, isAliveAndDone, { timeoutMs: TIMEOUT_MS })
+  }
+  await wait('all windows are open', async () => (await committed(client).catch(() => 0)) === KEYS)
+  await programs.end(child, 'SIGKILL')
+  child = programs.start(HEAP)
+  await client.send('events', [['end', 1]])
+  await client.send('replies', [['end', 1]])
+
+  const consumer = new Consumer(client.cluster, { startAt: 'earliest', isolation: 'committed' })
+  await consumer.assign([{ topic: 'results', partition: 0 }])
+  const seen = new Set<string>()
+  const readUntil = (count: number) => {
+    return wait(`${count} results have arrived`, async () => {
+      for (const { key, value } of await consumer.poll()) {
+        assert.ok(!seen.has(String(key)) && ONE.equals(value!), `${key}: ${value}`)
+        seen.add(String(key))
+      }
+      return seen.size >= count
+    })
+  }
+  await readUntil(KEYS / 10)
+  await programs.end(child, 'SIGKILL')
+  child = programs.start(HEAP)
+  await readUntil(KEYS)
+  assert.ok(!seen.has('end'))
+}
+
+describe(`${KEYS} open windows in a heap of 256 MB`, () => {
+  for (const kind of ['tumbling', 'sliding', 'session', 'join']) {
+    it(`emit each result once across kills: ${kind}`, async function () {
+      this.timeout('30m')
+      await using nodes = await startCluster()
+      const client = new Client(nodes.brokers)
+      const state = temporaryDirectory('open-windows')
+      const programs = new Programs('open-windows.js', nodes.bootstrap, kind, state)
+      try {
+        for (const topic of ['events', 'replies', 'results']) await client.make(topic)
+        await check(client, programs)
+      } finally {
+        await programs.endAll()
+        await client.close()
+        rmSync(state, { recursive: true, force: true })
+      }
+    })
+  }
+})
