@@ -198,6 +198,13 @@ export const BUGS: readonly Bug[] = [
     faults: ['client-pause'],
   },
   {
+    id: 'reassign-before-revocation',
+    name: 'a partition is reassigned before its owner has revoked it',
+    file: 'coordinator/group/consumer/reconcile.js',
+    mutation: never,
+    test: 'coordinator/group/consumer/simulation.test.js',
+  },
+  {
     id: 'ignore-fsync-error',
     name: 'a failed fsync is ignored',
     file: 'log/syncer.js',

@@ -56,7 +56,9 @@ export class ClassicMembers {
       return response(joinError(memberId, MEMBER_ID_REQUIRED))
     }
     const replaces = isNew && instanceId !== null ? group.instanceMember(instanceId) : undefined
-    if (!isNew && (instanceId !== null || group.members.has(memberId))) {
+    // An unknown ID comes from MEMBER_ID_REQUIRED, unless the member still claims partitions.
+    const isKnown = instanceId !== null || group.members.has(memberId) || adopted.owned.length > 0
+    if (!isNew && isKnown) {
       const error = checkClassicMember(group, request)
       if (error !== NONE) return reject(error)
     } else if (replaces === undefined && group.members.size >= options.consumer.sizeMax) {

@@ -33,7 +33,7 @@ export class ConsumerGroup implements Group {
   metadataHash = 0
   /** The group epoch for which the target assignment was computed. */
   targetEpoch = 0
-  /** When the assignor last ran, or 0 if it may run again immediately. */
+  /** When the assignor last ran, or 0 if it has not run yet. */
   targetTimestampMs = 0
   readonly members = new Map<string, MemberMetadata>()
   /** The names of the topics that each regular expression has been resolved to. */
@@ -64,6 +64,11 @@ export class ConsumerGroup implements Group {
     if (this.epoch > this.targetEpoch) return 'Assigning'
     const isStable = this.#stableByEpoch.get(this.targetEpoch) === this.members.size
     return isStable ? 'Stable' : 'Reconciling'
+  }
+
+  /** True if no member has been assigned a partition by the current target. */
+  get isUnassigned(): boolean {
+    return this.#targets.size === 0
   }
 
   get canExpire(): boolean {
@@ -112,9 +117,14 @@ export class ConsumerGroup implements Group {
     return names
   }
 
-  /** As in Kafka, retention runs from the commit, for the topics that no member subscribes to. */
+  /**
+   * Retention runs from the commit, for the topics that no member subscribes to, but not from
+   * before the group became empty. Kafka counts only from the commit, so that a group loses the offsets of a
+   * quiet partition if all of its members restart.
+   */
   expiryBasis(): ExpiryBasis {
-    return (committed) => committed.commitTimestampMs
+    const emptySinceMs = this.members.size === 0 ? this.targetTimestampMs : 0
+    return (committed) => Math.max(committed.commitTimestampMs, emptySinceMs)
   }
 
   details(cluster: ClusterView): GroupDetails {

@@ -135,7 +135,8 @@ export class ConsumerSteps {
     const intervalMs = cluster.groupSetting(group.groupId, 'consumer.assignment.interval.ms')
     // The elapsed time is negative if the clock has been set back.
     const isTooEarly = group.targetTimestampMs > 0 && sinceMs >= 0 && sinceMs < Number(intervalMs)
-    if (isTooEarly && group.members.size > 0) return NONE
+    // The first member of a group does not have to wait.
+    if (isTooEarly && group.members.size > (group.isUnassigned ? 1 : 0)) return NONE
     const error = this.write(targetRecords(group, cluster, nowMs))
     this.#noteProgress(group)
     return error

@@ -27,9 +27,7 @@ export function targetRecords(
   if (metadataHash !== group.metadataHash) {
     records.push({ type: 'consumer-group', group: groupId, value: { epoch, metadataHash } })
   }
-  // The first member of an empty group does not have to wait for the assignment interval.
-  const assignmentTimestamp = group.members.size === 0 ? 0 : nowMs
-  const value = { assignmentEpoch: epoch, assignmentTimestamp }
+  const value = { assignmentEpoch: epoch, assignmentTimestamp: nowMs }
   records.push({ type: 'consumer-target-epoch', group: groupId, value })
   return records
 }
