@@ -9,10 +9,22 @@ export interface Pattern {
 
 /** Compiles a pattern, or returns undefined if it is invalid. Loads the library on first use. */
 export async function patternOf(text: string): Promise<Pattern | undefined> {
+  const pattern = await compile(text)
+  return pattern && { matches: (whole) => pattern.matches(whole) }
+}
+
+/** Like `patternOf`, but returns a test for whether the pattern occurs anywhere in a text. */
+export async function searchPatternOf(
+  text: string,
+): Promise<((whole: string) => boolean) | undefined> {
+  const pattern = await compile(text)
+  return pattern && ((whole) => pattern.matcher(whole).find())
+}
+
+async function compile(text: string) {
   const { RE2JS, RE2JSSyntaxException } = await import('re2js')
   try {
-    const pattern = RE2JS.compile(text)
-    return { matches: (whole) => pattern.matches(whole) }
+    return RE2JS.compile(text)
   } catch (error) {
     if (error instanceof RE2JSSyntaxException) return undefined
     throw error

@@ -18,6 +18,13 @@ import {
   OPEN_RANGES,
 } from './cluster/transactions.ts'
 import { serveQueries, UserCluster } from './cluster/user-cluster.ts'
+import { DecoderProcess } from './decoder/decoder-process.ts'
+import { browseHandlers } from './records/browse.ts'
+import { produceHandler } from './records/produce.ts'
+import { queueHandlers } from './records/queues.ts'
+import { RecordReader } from './records/record-reader.ts'
+import { storyHandler } from './records/story.ts'
+import { tailHandler } from './records/tail.ts'
 import { ApiServer } from './server/api-server.ts'
 import { Gatekeeper } from './server/gatekeeper.ts'
 import type { Handlers } from './server/handlers.ts'
@@ -41,7 +48,18 @@ export function clusterApi(
     OPEN_RANGES,
     COORDINATED_TRANSACTIONS,
   ])
+  const sources = {
+    directory: settings.optionalText('http.schemas.directory'),
+    registryUrl: settings.optionalText('http.schema.registry.url'),
+  }
+  const decoder = new DecoderProcess({ clock, logger, sources })
+  const reader = new RecordReader(decoder, world.random)
   const handlers: Handlers = {
+    ...browseHandlers(reader),
+    ...queueHandlers(reader),
+    tail: tailHandler(reader),
+    recordStory: storyHandler(reader),
+    produce: produceHandler,
     ...overviewHandlers(rates),
     ...topicHandlers(rates),
     ...nodeHandlers(rates, nodeStatus),
@@ -67,6 +85,6 @@ export function clusterApi(
     gatekeeper,
     handlers,
     clusterFor: (user) => new UserCluster({ node, clock, throttles }, user),
-    close: () => {},
+    close: () => decoder.close(),
   })
 }

@@ -4,6 +4,7 @@ import { UserError } from '../../base/errors.ts'
 import type { Cluster } from '../../kafka/client/cluster.ts'
 import { type ConsumedRecord, Consumer, type ReadPosition } from '../../kafka/client/consumer.ts'
 import { GroupMember } from '../../kafka/client/group-member.ts'
+import { jsonOf } from '../../kafka/client/record-json.ts'
 import {
   EXIT,
   int32,
@@ -13,7 +14,6 @@ import {
   withSharedOptions,
 } from '../client/session.ts'
 import { type Format, printStatus, writeData, yamlOf } from '../output.ts'
-import { jsonOf } from '../records/json-record.ts'
 
 interface ConsumeOptions extends SharedOptions {
   readonly group?: string

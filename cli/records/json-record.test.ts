@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { UserError } from '../../base/errors.ts'
-import { isFromConsume, jsonOf, recordOfJson } from './json-record.ts'
+import { jsonOf } from '../../kafka/client/record-json.ts'
+import { isFromConsume, recordOfJson } from './json-record.ts'
 
 describe('cli/records/json-record', () => {
   it('reads back exactly what it writes', () => {

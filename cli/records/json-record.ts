@@ -1,10 +1,8 @@
 /**
- * The JSON form of a record, which `consume -o json` writes and `produce` reads. It is lossless:
- * bytes that are not valid UTF-8 are written in base64 and marked as such.
+ * Reads the JSON form of a record for `produce`. `kafka/client/record-json.ts` writes that form.
  */
 import { isUtf8 } from 'node:buffer'
 import { UserError } from '../../base/errors.ts'
-import type { ConsumedRecord } from '../../kafka/client/consumer.ts'
 import type { ProducerRecord } from '../../kafka/client/producer.ts'
 
 const FIELDS: readonly string[] = [
@@ -15,26 +13,6 @@ const START = /^\{"topic":"[^"]+","partition":\d+,"offset":\d+,"timestamp":-?\d+
 /** Enough for `START` with the longest topic name. */
 const START_BYTES = 400
 const LONE_SURROGATE = /\p{Surrogate}/u
-
-export function jsonOf(record: ConsumedRecord, isAllBase64: boolean): object {
-  const encode = (bytes: Buffer | null): [string | null] | [string, 'base64'] => {
-    if (bytes === null) return [null]
-    return isAllBase64 || !isUtf8(bytes) ? [bytes.toString('base64'), 'base64'] : [bytes.toString()]
-  }
-  const [key, keyEncoding] = encode(record.key)
-  const [value, valueEncoding] = encode(record.value)
-  return {
-    topic: record.topic,
-    partition: record.partition,
-    offset: record.offset,
-    timestamp: record.timestampMs,
-    key,
-    ...(keyEncoding && { keyEncoding }),
-    value,
-    ...(valueEncoding && { valueEncoding }),
-    headers: record.headers.map((header) => [header.key, ...encode(header.value)]),
-  }
-}
 
 /** Whether a line starts exactly as those of `consume -o json` do. */
 export function isFromConsume(line: Buffer): boolean {

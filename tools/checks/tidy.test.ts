@@ -79,6 +79,9 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['kafka/api/testing/fuzz-run.ts', '*', 'the entry point of a long run'],
   ['node/version.ts', 'node:fs', 'reads files from its own package'],
   ['http/admin.ts', 'node:http node:net', 'HTTP is not simulated'],
+  ['http/decoder/', '*', 'a child process, and the code that starts it'],
+  ['kafka/client/record-json.ts', 'node:buffer', 'isUtf8: pure'],
+  ['http/testing/', '*', 'runs real nodes and sends them HTTP requests'],
   ['http/server/', 'node:http node:net', 'HTTP is not simulated'],
   ['http/cluster/offset-reset.ts', 'Date', 'formats a time that is passed in'],
   ['http/drain-token.ts', 'node:crypto node:fs node:path', 'HTTP is not simulated'],
@@ -122,6 +125,10 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   level: ['base/real/kv.ts'],
   'node-gyp-build': ['base/real/kv.ts'], // of level
   pino: ['base/real/logger.ts'],
+  avsc: ['http/decoder/'],
+  protobufjs: ['http/decoder/'],
+  'lossless-json': ['http/decoder/'],
+  '@seriousme/openapi-schema-validator': ['http/server/openapi.test.ts'],
   re2js: ['base/pattern.ts'],
   '@node-rs/crc32': ['base/crc32c.ts'],
   '@grpc/grpc-js': [

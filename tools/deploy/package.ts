@@ -45,6 +45,7 @@ const TESTING = 'odradek/testing'
 /** The entry points of the `odradek` command and of the package's exports. */
 const ENTRIES = [
   'dist/cli/main.js',
+  'dist/http/decoder/main.js',
   'dist/node/testing/cluster.js',
   'dist/streams/bundle/app.js',
   'dist/streams/bundle/testing/driver.js',

@@ -43,8 +43,34 @@ export async function writeProgram(root: string): Promise<void> {
     footer: { js: '})' },
     logLevel: 'warning',
   })
-  writeFileSync(join(folder, 'program.licences.txt'), licences(root, Object.keys(metafile.inputs)))
+  const inputs = [...Object.keys(metafile.inputs), ...(await writeDecoder(root))]
+  writeFileSync(join(folder, 'program.licences.txt'), licences(root, inputs))
   writeCompiled(folder, outputFiles[0]!.text)
+}
+
+/**
+ * Bundles the process that decodes records for the HTTP API, and returns its input files. It is
+ * separate so that its libraries do not slow down the start of every command.
+ */
+async function writeDecoder(root: string): Promise<string[]> {
+  const { metafile } = await build({
+    entryPoints: ['dist/http/decoder/main.js'],
+    absWorkingDir: root,
+    outfile: 'dist/node/decoder.cjs',
+    bundle: true,
+    metafile: true,
+    platform: 'node',
+    format: 'cjs',
+    target: 'node20',
+    external: NATIVE,
+    define: { 'import.meta.url': 'moduleUrl' },
+    banner: { js: MODULE_URL },
+    legalComments: 'none',
+    minifyWhitespace: true,
+    lineLimit: 200,
+    logLevel: 'warning',
+  })
+  return Object.keys(metafile.inputs)
 }
 
 /**

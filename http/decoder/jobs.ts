@@ -1,0 +1,69 @@
+/** The messages between a node and its decoder process. */
+import type { AbortedTransaction } from '../../kafka/client/aborted-batches.ts'
+import type { LogRecord } from '../../log/format/records.ts'
+import type { Decoder, TopicRecord } from '../api/records.ts'
+
+/** Where schemas come from. Both are set by the operator, never by a request. */
+export interface SchemaSources {
+  readonly directory: string | null
+  readonly registryUrl: string | null
+}
+
+/** The batches of one Fetch response. The last one may be incomplete. */
+export interface Fetched {
+  readonly bytes: Buffer
+  readonly aborted: readonly AbortedTransaction[]
+}
+
+/** How records are selected and presented. */
+export interface View {
+  readonly topic: string
+  readonly filter: string
+  readonly keyDecoder: Decoder
+  readonly valueDecoder: Decoder
+  /** `list` truncates, `full` adds the original bytes, and `raw` has only those. */
+  readonly form: 'list' | 'full' | 'raw'
+}
+
+export interface Job extends View {
+  readonly sources: SchemaSources
+  readonly partition: number
+  /** Consecutive responses that together cover the offsets from `fromOffset` to `toOffset`. */
+  readonly fetched: readonly Fetched[]
+  readonly fromOffset: number
+  /** Exclusive. */
+  readonly toOffset: number
+  readonly isBackward: boolean
+  readonly matchesMax: number
+}
+
+export interface Match {
+  readonly partition: number
+  readonly offset: number
+  readonly timestampMs: number
+  /** The approximate size in memory. */
+  readonly sizeBytes: number
+  /** Set unless the form is `raw`. */
+  readonly shown?: TopicRecord
+  /** Set if the form is `raw`. */
+  readonly raw?: LogRecord
+}
+
+export interface JobResult {
+  /** In the order of the scan. */
+  readonly matches: readonly Match[]
+  /** The boundary between the scanned offsets and the rest. A job may stop before its end. */
+  readonly reachedOffset: number
+  /** The timestamp of the last scanned record, or undefined if there was none. */
+  readonly reachedTimestampMs: number | undefined
+  readonly scannedRecords: number
+  readonly scannedBytes: number
+}
+
+export interface JobFailure {
+  readonly code: 'INVALID_FILTER' | 'CORRUPT_MESSAGE'
+  readonly message: string
+  readonly column?: number
+}
+
+export type JobReply = { readonly result: JobResult } | { readonly failure: JobFailure }

@@ -1,0 +1,169 @@
+/** Scans a range of one partition in steps, forwards or backwards, and buffers the matches. */
+import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../../log/format/batch-layout.ts'
+import { OFFSET_NOT_AVAILABLE } from '../../wire/errors.ts'
+import { EARLIEST, lookUpOffsets } from '../cluster/offsets.ts'
+import type { UserCluster } from '../cluster/user-cluster.ts'
+import type { DecoderProcess } from '../decoder/decoder-process.ts'
+import type { Fetched, JobResult, Match, View } from '../decoder/jobs.ts'
+import { HttpError, kafkaError } from '../server/errors.ts'
+import { fetchBatches } from './fetching.ts'
+
+/** Small enough that copying one response does not hold up the node's producers. */
+const FETCH_BYTES_MAX = 512 * 1024
+const FETCH_BYTES_MIN = 32 * 1024
+/** A backward step that would need more than this starts again with fewer offsets. */
+const WINDOW_BYTES_MAX = 4 * FETCH_BYTES_MAX
+const MATCHES_MAX = 1000
+const GROWTH = 4
+
+export interface OffsetRange {
+  readonly partition: number
+  readonly fromOffset: number
+  /** Exclusive. */
+  readonly toOffset: number
+}
+
+export interface ScanContext {
+  readonly cluster: UserCluster
+  readonly decoder: DecoderProcess
+  readonly signal: AbortSignal
+  readonly view: View
+  readonly isReadCommitted: boolean
+  readonly isBackward: boolean
+}
+
+interface Window {
+  readonly fetched: readonly Fetched[]
+  readonly fromOffset: number
+  readonly toOffset: number
+}
+
+export class PartitionScan {
+  readonly whole: OffsetRange
+  /** The matches that have not been delivered yet, in the order of the scan. */
+  readonly matches: Match[] = []
+  /** The timestamp of the last scanned record. */
+  reachedTimestampMs: number | undefined
+  failure: HttpError | undefined
+  readonly #context: ScanContext
+  /** The offsets that have not been scanned. */
+  #fromOffset: number
+  #toOffset: number
+  /** Steps start small, because a page needs only a few records from each partition. */
+  #matchesMax: number
+  #fetchBytes = FETCH_BYTES_MIN
+  /** The number of offsets in the next backward step. */
+  #span: number
+
+  constructor(context: ScanContext, range: OffsetRange, expectedMatches: number) {
+    this.#context = context
+    this.whole = range
+    this.#fromOffset = range.fromOffset
+    this.#toOffset = range.toOffset
+    this.#matchesMax = Math.min(expectedMatches, MATCHES_MAX)
+    this.#span = this.#matchesMax
+  }
+
+  get canAdvance(): boolean {
+    return this.failure === undefined && this.#fromOffset < this.#toOffset
+  }
+
+  /** The offsets that a later request must scan, including those of undelivered matches. */
+  get rest(): OffsetRange {
+    const next = this.matches[0]?.offset
+    const { partition } = this.whole
+    const range = { partition, fromOffset: this.#fromOffset, toOffset: this.#toOffset }
+    if (next === undefined) return range
+    return this.#context.isBackward
+      ? { ...range, toOffset: next + 1 }
+      : { ...range, fromOffset: next }
+  }
+
+  /** Scans one step. An error that concerns only this partition is kept in `failure`. */
+  async advance(): Promise<JobResult | undefined> {
+    try {
+      return await this.#step()
+    } catch (error) {
+      // A missing permission or an invalid filter ends the whole scan.
+      const isGeneral = error instanceof HttpError && /AUTH|LOGIN|FILTER/.test(error.code)
+      if (!(error instanceof HttpError) || isGeneral) throw error
+      if (error.code === 'OFFSET_OUT_OF_RANGE') await this.#skipDeleted(error)
+      else this.failure = error
+      return undefined
+    }
+  }
+
+  /** Retention or DeleteRecords may remove the start of the range during the scan. */
+  async #skipDeleted(error: HttpError): Promise<void> {
+    const { cluster, view } = this.#context
+    const { partition } = this.whole
+    const lookup = { topic: view.topic, partitions: [partition], isReadCommitted: false }
+    const start = (await lookUpOffsets(cluster, { ...lookup, timestamp: EARLIEST })).get(partition)
+    if (typeof start !== 'number' || start <= this.#fromOffset) this.failure = error
+    else this.#fromOffset = Math.min(start, this.#toOffset)
+  }
+
+  async #step(): Promise<JobResult | undefined> {
+    const { decoder, signal, view, isBackward } = this.#context
+    const window = await (isBackward ? this.#lastWindow() : this.#firstWindow())
+    if (window === undefined) return undefined
+    const { partition } = this.whole
+    const job = { ...view, ...window, partition, isBackward, matchesMax: this.#matchesMax }
+    const result = await decoder.run(job, signal)
+    if (isBackward) this.#toOffset = result.reachedOffset
+    else this.#fromOffset = result.reachedOffset
+    this.matches.push(...result.matches)
+    this.reachedTimestampMs = result.reachedTimestampMs ?? this.reachedTimestampMs
+    this.#matchesMax = Math.min(2 * this.#matchesMax, MATCHES_MAX)
+    this.#fetchBytes = Math.min(GROWTH * this.#fetchBytes, FETCH_BYTES_MAX)
+    return result
+  }
+
+  async #firstWindow(): Promise<Window> {
+    const fromOffset = this.#fromOffset
+    const { nextOffset, ...fetched } = await this.#fetch(fromOffset)
+    return { fetched: [fetched], fromOffset, toOffset: Math.min(nextOffset, this.#toOffset) }
+  }
+
+  /** A log can be read only forwards, so this guesses where a window of the right size starts. */
+  async #lastWindow(): Promise<Window | undefined> {
+    const toOffset = this.#toOffset
+    const fromOffset = Math.max(this.#fromOffset, toOffset - this.#span)
+    const fetched: Fetched[] = []
+    let sizeBytes = 0
+    let offset = fromOffset
+    while (offset < toOffset) {
+      if (sizeBytes > WINDOW_BYTES_MAX) {
+        this.#span = Math.max(1, Math.floor((offset - fromOffset) / GROWTH))
+        return undefined
+      }
+      const { nextOffset, ...one } = await this.#fetch(offset)
+      fetched.push(one)
+      sizeBytes += one.bytes.length
+      offset = nextOffset
+    }
+    // Aim a little below one full response, but never at less than a batch, which is read whole.
+    const head = fetched[0]!.bytes
+    const isEmpty = head.length < RECORDS_AT
+    const offsets = offset - (isEmpty ? fromOffset : baseOffsetAt(head, 0))
+    const fitting = (0.8 * FETCH_BYTES_MAX * offsets) / Math.max(1, sizeBytes)
+    const batchSpan = isEmpty ? 1 : lastOffsetDeltaAt(head, 0) + 1
+    this.#span = Math.floor(Math.min(Math.max(fitting, batchSpan), GROWTH * this.#span, toOffset))
+    return { fetched, fromOffset, toOffset }
+  }
+
+  async #fetch(offset: number): Promise<Fetched & { readonly nextOffset: number }> {
+    const { cluster, signal, view, isReadCommitted } = this.#context
+    const { topic } = view
+    const { partition } = this.whole
+    signal.throwIfAborted()
+    const from = { topic, partition, offset, maxBytes: this.#fetchBytes, isReadCommitted }
+    const { bytes, aborted, nextOffset } = await fetchBatches(cluster, from)
+    // Just after an election, the new leader's high watermark can be below the end of the range.
+    if (nextOffset <= offset) {
+      const message = `The leader of ${topic}-${partition} returned nothing at offset ${offset}`
+      throw kafkaError(OFFSET_NOT_AVAILABLE, message)
+    }
+    return { bytes, aborted, nextOffset }
+  }
+}

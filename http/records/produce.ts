@@ -1,0 +1,118 @@
+/** Produces single records as the user. */
+import { produce } from '../../kafka/api/00-produce.ts'
+import { partitionForKey } from '../../kafka/client/partitioner.ts'
+import { encodeBatch, type LogRecord } from '../../log/format/records.ts'
+import { leaderOf, type TopicImage } from '../../metadata/image/image.ts'
+import { INTERNAL_TOPICS } from '../../metadata/topics/topic-names.ts'
+import type { NewPayload, NewRecord } from '../api/records.ts'
+import type { RequestOf, ResponseOf } from '../api/routes.ts'
+import { CHANGE_TIMEOUT_MS, type UserCluster } from '../cluster/user-cluster.ts'
+import { commandOf, counted } from '../cluster/wording.ts'
+import { expectSuccess, invalidRequest } from '../server/errors.ts'
+import type { ApiContext } from '../server/handlers.ts'
+
+const ACKS_ALL = -1
+/** A longer value is not worth showing as a command. */
+const COMMAND_LENGTH_MAX = 4096
+
+export type RecordContent = Pick<LogRecord, 'key' | 'value' | 'headers'>
+
+/** Checks that the user may write to the topic. Throws HttpError. */
+export function writableTopic(cluster: UserCluster, name: string): TopicImage {
+  const topic = cluster.topic(name, 'write')
+  if (INTERNAL_TOPICS.has(name)) throw invalidRequest(`Topic ${name} is internal`)
+  return topic
+}
+
+/** Returns the record's offset. It is sent once, because a retry could duplicate it. */
+export async function produceRecord(
+  cluster: UserCluster,
+  { topic, partition }: { readonly topic: string; readonly partition: number },
+  { key, value, headers }: RecordContent,
+): Promise<number> {
+  const records = encodeBatch([{ timestampMs: cluster.clock.nowMs(), key, value, headers }])
+  const { responses } = await cluster.change(cluster.leader(topic, partition), produce, 9, {
+    acks: ACKS_ALL,
+    timeoutMs: CHANGE_TIMEOUT_MS,
+    topicData: [{ name: topic, partitionData: [{ index: partition, records }] }],
+  })
+  const result = responses[0]?.partitionResponses[0]
+  expectSuccess(result, `produce to ${topic}-${partition}`)
+  return result!.baseOffset
+}
+
+export async function produceHandler(
+  { topic: name, record, dryRun = false }: RequestOf<'produce'>,
+  { cluster }: ApiContext,
+): Promise<ResponseOf<'produce'>> {
+  const topic = writableTopic(cluster, name)
+  const content: RecordContent = {
+    key: bytesOf(record.key ?? null, 'record.key'),
+    value: bytesOf(record.value, 'record.value'),
+    headers: (record.headers ?? []).map((header, at) => {
+      return { key: header.name, value: bytesOf(header.value, `record.headers[${at}].value`) }
+    }),
+  }
+  const partition = record.partition ?? partitionFor(cluster, topic, content.key)
+  cluster.leader(name, partition)
+  const offset = dryRun ? null : await produceRecord(cluster, { topic: name, partition }, content)
+  const what =
+    content.value === null ? 'a tombstone' : `a value of ${counted(content.value.length, 'byte')}`
+  return {
+    isApplied: !dryRun,
+    summary: `Produce ${what} to ${name}-${partition}.`,
+    command: commandFor(name, record),
+    partition,
+    offset: offset === null ? null : String(offset),
+  }
+}
+
+/** A record without a key may go to any partition that has a leader. */
+function partitionFor(
+  { image, clock }: UserCluster,
+  topic: TopicImage,
+  key: Buffer | null,
+): number {
+  if (key !== null) return partitionForKey(key, topic.partitions.length)
+  const online = topic.partitions.filter((partition) => leaderOf(image, partition) >= 0)
+  return online[clock.nowMs() % online.length]?.index ?? 0
+}
+
+/** Decodes strictly, because `Buffer.from` skips or replaces whatever it cannot convert. */
+function bytesOf(payload: NewPayload | null, field: string): Buffer | null {
+  if (payload === null) return null
+  const { encoding, data } = payload
+  const invalid = (reason: string) => invalidRequest(`\`${field}\` is not valid ${reason}`)
+  if (encoding === 'hex' || encoding === 'base64') {
+    const compact = data.replace(/\s/g, '')
+    const bytes = Buffer.from(compact, encoding)
+    const normal = (text: string) =>
+      encoding === 'hex' ? text.toLowerCase() : text.replace(/={1,2}$/, '')
+    if (normal(bytes.toString(encoding)) !== normal(compact)) throw invalid(encoding)
+    return bytes
+  }
+  if (/\p{Cs}/u.test(data)) throw invalid('Unicode')
+  try {
+    if (encoding === 'json') JSON.parse(data)
+  } catch (error) {
+    throw invalid(`JSON: ${(error as Error).message}`)
+  }
+  return Buffer.from(data)
+}
+
+/** Returns an empty string unless the whole record can be written as text arguments. */
+function commandFor(topic: string, { key, value, headers = [], partition }: NewRecord): string {
+  const isText = (payload: NewPayload | null) => ['text', 'json'].includes(payload?.encoding ?? '')
+  const payloads = [value, ...(key ? [key] : []), ...headers.map((header) => header.value)]
+  if (!payloads.every(isText) || headers.some(({ name }) => name.includes('='))) return ''
+  const command = commandOf(
+    'produce',
+    [topic, value!.data],
+    [
+      ...(key ? [`--key=${key.data}`] : []),
+      ...(partition === undefined ? [] : [`--partition=${partition}`]),
+      ...headers.map((header) => `--header=${header.name}=${header.value!.data}`),
+    ],
+  )
+  return command.length > COMMAND_LENGTH_MAX ? '' : command
+}

@@ -1,0 +1,146 @@
+/** Lists queues, and reads and replays the failed jobs in their dead-letter topics (KIP-1191). */
+import type { LogRecord } from '../../log/format/records.ts'
+import type { FailedJob, Replay } from '../api/groups.ts'
+import type { TopicRecord } from '../api/records.ts'
+import type { RequestOf, ResponseOf } from '../api/routes.ts'
+import { deadLetterTopicOf } from '../cluster/group-queries.ts'
+import { listGroups } from '../cluster/groups.ts'
+import { groupBy, int64Of, sumOf } from '../cluster/lists.ts'
+import { logSizes } from '../cluster/log-sizes.ts'
+import { settled } from '../cluster/offsets.ts'
+import { nodeUnion } from '../cluster/user-cluster.ts'
+import { counted } from '../cluster/wording.ts'
+import { HttpError, invalidRequest } from '../server/errors.ts'
+import type { ApiContext, Handlers } from '../server/handlers.ts'
+import { readPage } from './browse.ts'
+import { produceRecord, type RecordContent, writableTopic } from './produce.ts'
+import type { RecordReader } from './record-reader.ts'
+
+const HEADER_PREFIX = '__dlq.errors.'
+
+export function queueHandlers(reader: RecordReader): Handlers {
+  return {
+    queues: listQueues,
+
+    async failedJobs({ group, ...request }, context) {
+      const filter =
+        group === undefined ? '' : `header.${HEADER_PREFIX}group = ${JSON.stringify(group)}`
+      const { records, end } = await readPage(reader, { ...request, filter }, context)
+      return { jobs: records.map(jobOf), end }
+    },
+
+    async replayJobs({ topic, jobs, dryRun = false }, context) {
+      context.cluster.topic(topic, 'read')
+      const distinct = groupBy(jobs, ({ partition, offset }) => `${partition}/${BigInt(offset)}`)
+      const results: Replay['jobs'][number][] = []
+      // One at a time, so that jobs with the same key keep their order.
+      for (const [job] of distinct.values()) {
+        const target = await settled(replay(reader, { topic, ...job! }, context, dryRun))
+        const hasFailed = target instanceof HttpError
+        results.push({
+          ...job!,
+          target: hasFailed ? null : target,
+          error: hasFailed ? target.message : null,
+        })
+      }
+      const replayed = results.filter(({ error }) => error === null).length
+      return {
+        isApplied: !dryRun && replayed > 0,
+        summary:
+          `Produce ${replayed} of ${counted(results.length, 'job')} from ${topic} to the original ` +
+          'topics again, where every group that reads those topics receives them.',
+        command: '',
+        jobs: results,
+      }
+    },
+  }
+}
+
+async function listQueues(
+  request: RequestOf<'queues'>,
+  context: ApiContext,
+): Promise<ResponseOf<'queues'>> {
+  const { cluster } = context
+  const [groups, sizes] = await Promise.all([
+    listGroups({ ...request, type: 'share' }, context),
+    logSizes(cluster, null),
+  ])
+  const items = groups.items.map((summary) => {
+    const deadLetterTopic = deadLetterTopicOf(cluster.node, summary.group, cluster.permissions)
+    const logs = cluster.image.topics
+      .get(deadLetterTopic ?? '')
+      ?.partitions.map(({ index }) => sizes.of(deadLetterTopic!, index))
+    const count = logs && sumOf(logs.map((log) => log && log.endOffset - log.startOffset))
+    return { ...summary, deadLetterTopic, deadLetters: int64Of(count) }
+  })
+  const unreachableNodes = nodeUnion(groups.unreachableNodes, sizes.unreachableNodes)
+  return { items, total: groups.total, unreachableNodes }
+}
+
+type HeaderLookup = (name: string) => string | undefined
+
+const integerIn = (text: string | undefined): number | null =>
+  text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : null
+
+function sourceOf(header: HeaderLookup): FailedJob['source'] {
+  const topic = header('topic')
+  const partition = integerIn(header('partition'))
+  const offset = integerIn(header('offset'))
+  if (topic === undefined || partition === null || offset === null) return null
+  return { topic, partition, offset: String(offset) }
+}
+
+function jobOf(record: TopicRecord): FailedJob {
+  const header: HeaderLookup = (name) =>
+    record.headers.findLast((one) => one.name === HEADER_PREFIX + name)?.value?.text
+  return {
+    record,
+    group: header('group') ?? null,
+    source: sourceOf(header),
+    deliveryCount: integerIn(header('delivery.count')),
+    message: header('message') ?? null,
+  }
+}
+
+async function replay(
+  reader: RecordReader,
+  address: { readonly topic: string; readonly partition: number; readonly offset: string },
+  context: ApiContext,
+  dryRun: boolean,
+): Promise<Replay['jobs'][number]['target']> {
+  const letter = (await reader.readOne(address, context, 'raw')).match.raw!
+  const source = sourceOf((name) =>
+    letter.headers.findLast(({ key }) => key === HEADER_PREFIX + name)?.value?.toString(),
+  )
+  if (source === null) throw invalidRequest(`The record has no ${HEADER_PREFIX}* headers`)
+  const { topic, partition } = source
+  writableTopic(context.cluster, topic)
+  context.cluster.leader(topic, partition)
+  const original = await settled(reader.readOne(source, context, 'raw'))
+  const content = contentOf(letter, original instanceof HttpError ? original : original.match.raw!)
+  const offset = dryRun ? null : await produceRecord(context.cluster, source, content)
+  return { topic, partition, offset: int64Of(offset) }
+}
+
+/** A dead-letter record has the job's key and value only if its group asked for a copy. */
+function contentOf(letter: LogRecord, original: LogRecord | HttpError): RecordContent {
+  const hasCopy = letter.key !== null || letter.value !== null
+  if (!(original instanceof HttpError)) {
+    // If the topic was recreated, the offset now holds another record.
+    const isSame = hasCopy
+      ? isEqual(letter.key, original.key) && isEqual(letter.value, original.value)
+      : original.timestampMs <= letter.timestampMs
+    if (isSame) return original
+  }
+  if (hasCopy) {
+    return {
+      ...letter,
+      headers: letter.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)),
+    }
+  }
+  const reason = original instanceof HttpError ? original.message : 'another record has its offset'
+  throw invalidRequest(`The job was not copied, and the original cannot be read: ${reason}`)
+}
+
+const isEqual = (a: Buffer | null, b: Buffer | null): boolean =>
+  a === null || b === null ? a === b : a.equals(b)

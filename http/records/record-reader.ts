@@ -1,0 +1,160 @@
+/** Reads records for the routes: a page, a search or an export, and single records. */
+import type { Random } from '../../base/random.ts'
+import { partitionForKey } from '../../kafka/client/partitioner.ts'
+import type { ScanEnd, ScanProgress } from '../api/records.ts'
+import { settled } from '../cluster/offsets.ts'
+import type { DecoderProcess } from '../decoder/decoder-process.ts'
+import {
+  FILTER_BYTES_MAX,
+  FilterError,
+  parseFilter,
+  requiredKey,
+} from '../decoder/filter-syntax.ts'
+import type { Match, View } from '../decoder/jobs.ts'
+import { HttpError, invalidRequest } from '../server/errors.ts'
+import type { ApiContext } from '../server/handlers.ts'
+import { Cursors } from './cursors.ts'
+import { type FetchResult, fetchBatches } from './fetching.ts'
+import type { ScanContext } from './partition-scan.ts'
+import {
+  checkStart,
+  isReadCommitted,
+  partitionsOf,
+  type ReadRequest,
+  rangesOf,
+  type Selection,
+} from './ranges.ts'
+import { Scan, type ScanLimits } from './scan.ts'
+
+const SEARCHES_MAX = 2
+const MATCHES_DEFAULT = 100
+
+/** The limits of a page or a search. */
+export const pageLimits = (matchesMax = MATCHES_DEFAULT): ScanLimits => ({
+  matchesMax,
+  bytesMax: 256 * 1024 * 1024,
+  durationMsMax: 30_000,
+})
+
+export interface Reading extends ScanLimits {
+  readonly form: View['form']
+  deliver(matches: Match[], progress: () => ScanProgress): Promise<void>
+}
+
+export interface RecordAddress extends Pick<Selection, 'topic' | 'keyDecoder' | 'valueDecoder'> {
+  readonly partition: number
+  readonly offset: string
+}
+
+export class RecordReader {
+  readonly #decoder: DecoderProcess
+  readonly #cursors: Cursors
+  /** A cancelled search no longer counts, even while it is still winding down. */
+  readonly #searches = new Set<AbortSignal>()
+
+  constructor(decoder: DecoderProcess, random: Pick<Random, 'bytes'>) {
+    this.#decoder = decoder
+    this.#cursors = new Cursors(random)
+  }
+
+  /** Checks the permission and the filter. Throws HttpError. */
+  async contextOf(
+    selection: Selection,
+    { cluster, signal }: ApiContext,
+    form: View['form'],
+  ): Promise<ScanContext> {
+    const { topic, filter = '', keyDecoder = 'auto', valueDecoder = 'auto' } = selection
+    cluster.topic(topic, 'read')
+    if (Buffer.byteLength(filter) > FILTER_BYTES_MAX) {
+      throw invalidRequest(`\`filter\` must be at most ${FILTER_BYTES_MAX} bytes long`)
+    }
+    try {
+      parseFilter(filter)
+    } catch (error) {
+      if (!(error instanceof FilterError)) throw error
+      throw new HttpError(400, 'INVALID_FILTER', error.message, error.column)
+    }
+    const view = { topic, filter, keyDecoder, valueDecoder, form }
+    const decoder = this.#decoder
+    // Compiling a regular expression can be slow, so an empty job has the decoder check it.
+    const nothing = { partition: 0, fetched: [], fromOffset: 0, toOffset: 0, matchesMax: 0 }
+    if (filter.includes('~')) await decoder.run({ ...view, ...nothing, isBackward: false }, signal)
+    const isolation = { isReadCommitted: isReadCommitted(selection) }
+    return { cluster, decoder, signal, view, ...isolation, isBackward: false }
+  }
+
+  async read(request: ReadRequest, context: ApiContext, reading: Reading): Promise<ScanEnd> {
+    checkStart(request)
+    const scanning = await this.contextOf(request, context, reading.form)
+    const isSearch = scanning.view.filter.trim() !== '' || reading.form === 'raw'
+    if (isSearch) this.#admit(context.signal)
+    try {
+      const isBackward = (request.from ?? 'newest') === 'newest'
+      return await this.#read(request, { ...scanning, isBackward }, reading)
+    } finally {
+      this.#searches.delete(context.signal)
+    }
+  }
+
+  #admit(signal: AbortSignal): void {
+    if ([...this.#searches].filter(({ aborted }) => !aborted).length >= SEARCHES_MAX) {
+      const message = `This node is already running ${SEARCHES_MAX} searches or exports`
+      throw new HttpError(429, 'TOO_MANY_REQUESTS', `${message}; try again, or use another node`)
+    }
+    this.#searches.add(signal)
+  }
+
+  async #read(request: ReadRequest, context: ScanContext, reading: Reading): Promise<ScanEnd> {
+    const { cluster, view } = context
+    const topic = cluster.topic(view.topic, 'read')
+    const cursor =
+      request.cursor === undefined
+        ? { topicId: topic.id, ranges: [], unresolved: partitionsOf(topic, request.partitions) }
+        : this.#cursors.decode(request.cursor)
+    if (cursor.topicId !== topic.id) {
+      throw new HttpError(410, 'CURSOR_EXPIRED', 'The cursor belongs to another or a deleted topic')
+    }
+    const resolved = await rangesOf(cluster, request, cursor.unresolved)
+    const key = requiredKey(parseFilter(view.filter))
+    const scan = new Scan(context, {
+      ...reading,
+      ranges: [...cursor.ranges, ...resolved.ranges],
+      firstPartition:
+        key === undefined ? undefined : partitionForKey(Buffer.from(key), topic.partitions.length),
+    })
+    const end = await scan.run((matches) => reading.deliver(matches, () => scan.progress))
+    const unresolved = resolved.failures.map(({ partition }) => partition)
+    return {
+      ...end,
+      failures: [...resolved.failures, ...end.failures],
+      cursor: this.#cursors.encode({ topicId: topic.id, ranges: scan.rest, unresolved }),
+    }
+  }
+
+  /** Reads a record even if its transaction is open or aborted. `fetched` starts with its batch. */
+  async readOne(
+    address: RecordAddress,
+    context: ApiContext,
+    form: 'full' | 'raw',
+  ): Promise<{ match: Match; fetched: FetchResult }> {
+    const { topic, partition } = address
+    const { cluster, decoder, signal, view } = await this.contextOf(address, context, form)
+    const offset = Number(address.offset)
+    const notFound = new HttpError(
+      404,
+      'RECORD_NOT_FOUND',
+      `${topic}-${partition} has no record at offset ${address.offset}; it may have been deleted ` +
+        'or compacted, or the offset may hold a transaction marker',
+    )
+    if (offset < 0 || !Number.isSafeInteger(offset + 1)) throw notFound
+    const from = { topic, partition, offset, maxBytes: 1, isReadCommitted: false }
+    const fetched = await settled(fetchBatches(cluster, from))
+    if (fetched instanceof HttpError)
+      throw fetched.code === 'OFFSET_OUT_OF_RANGE' ? notFound : fetched
+    const range = { partition, fromOffset: offset, toOffset: offset + 1, isBackward: false }
+    const job = { ...view, ...range, fetched: [fetched], matchesMax: 1 }
+    const [match] = (await decoder.run(job, signal)).matches
+    if (match === undefined) throw notFound
+    return { match, fetched }
+  }
+}

@@ -1,0 +1,222 @@
+import assert from 'node:assert/strict'
+import { text } from 'node:stream/consumers'
+import { deleteRecords } from '../../kafka/api/21-delete-records.ts'
+import type { Cluster } from '../../kafka/client/cluster.ts'
+import { GroupMember } from '../../kafka/client/group-member.ts'
+import { Producer } from '../../kafka/client/producer.ts'
+import { TransactionalProducer } from '../../kafka/client/transactional-producer.ts'
+import type { TopicRecord } from '../api/records.ts'
+import type { RequestOf } from '../api/routes.ts'
+import type { ApiClient } from '../testing/api-client.ts'
+import { type ApiCluster, startApiCluster } from '../testing/api-cluster.ts'
+
+const COUNT = 900
+const FIRST_MS = 1_700_000_000_000
+const numbers = (records: readonly TopicRecord[]) =>
+  records.map(({ value }) => JSON.parse(value!.text).n as number)
+const range = (from: number, to: number) => Array.from({ length: to - from }, (_, at) => from + at)
+
+describe('http/records', () => {
+  let cluster: ApiCluster
+  let api: ApiClient
+  let client: Cluster
+
+  before(async () => {
+    cluster = await startApiCluster(1)
+    api = cluster.nodes[0]!.api
+    client = cluster.client()
+    await create('orders', 3)
+    // The partitions are uneven, and the batches have different sizes and codecs.
+    const records = range(0, COUNT).map((n) => ({
+      key: Buffer.from(`u-${n % 50}`),
+      value: Buffer.from(JSON.stringify({ n, pad: 'x'.repeat(n % 7 === 0 ? 1500 : 5) })),
+      partition: n % 11 === 0 ? 2 : n % 2,
+      timestampMs: FIRST_MS + n,
+    }))
+    await new Producer(client, { compression: 'gzip' }).send('orders', records.slice(0, 500))
+    const producer = new Producer(client)
+    for (let n = 500; n < COUNT; n += 80) await producer.send('orders', records.slice(n, n + 80))
+  })
+  after(() => cluster.stop())
+
+  const create = (topic: string, partitionCount = 1) =>
+    api.call('createTopic', {
+      topic,
+      partitionCount,
+      settings: [{ name: 'retention.ms', value: '-1' }],
+    })
+
+  async function allPages(request: RequestOf<'records'>): Promise<TopicRecord[]> {
+    const records: TopicRecord[] = []
+    for (let cursor: string | undefined; ; ) {
+      const page = await api.call('records', { ...request, cursor })
+      assert.deepEqual(page.end.failures, [])
+      records.push(...page.records)
+      if (page.end.cursor === null) return records
+      cursor = page.end.cursor
+    }
+  }
+
+  it('pages through all partitions in time order, without gaps or repeats', async () => {
+    const topic = 'orders'
+    assert.deepEqual(numbers(await allPages({ topic, limit: 130 })), range(0, COUNT).reverse())
+    assert.deepEqual(
+      numbers(await allPages({ topic, limit: 170, from: 'oldest' })),
+      range(0, COUNT),
+    )
+    const timestampMs = String(FIRST_MS + 850)
+    assert.deepEqual(
+      numbers(await allPages({ topic, from: 'timestamp', timestampMs })),
+      range(850, COUNT),
+    )
+    const filtered = await allPages({ topic, limit: 7, filter: 'key = "u-17" and value.n > 100' })
+    const expected = range(101, COUNT).filter((n) => n % 50 === 17)
+    assert.deepEqual(numbers(filtered).sort(), expected.sort())
+  })
+
+  it("starts at a group's position", async () => {
+    const member = new GroupMember(client, { group: 'g', topics: ['orders'] })
+    await member.join()
+    await member.commit([{ topic: 'orders', partition: 2, offset: 80 }])
+    await member.close()
+    const records = await allPages({ topic: 'orders', partitions: [2], from: 'group', group: 'g' })
+    assert.deepEqual(numbers(records), [880, 891])
+    const story = await api.call('recordStory', { topic: 'orders', partition: 2, offset: '79' })
+    assert.deepEqual(story.groups, [{ group: 'g', committedOffset: '80', hasConsumed: true }])
+    assert.deepEqual(story.replicas, [{ node: 1, isLeader: true, isInSync: true, hasRecord: true }])
+  })
+
+  it('streams a search with its progress, and reports where a filter is invalid', async () => {
+    const seen: string[] = []
+    const request = { topic: 'orders', filter: 'key ~ "^u-4\\d$" and value.n < 50' }
+    for await (const { event, data } of api.events('search', request)) {
+      if (event === 'records') seen.push(...data.map(({ key }) => key!.text))
+      if (event === 'end') seen.push(`${data.reason} ${data.scannedRecords} ${data.coveredOffsets}`)
+    }
+    assert.deepEqual(seen, [
+      ...range(40, 50)
+        .map((n) => `u-${n}`)
+        .reverse(),
+      `end 900 900`,
+    ])
+    for (const [filter, column] of [
+      ['value.n >', 10],
+      ['key ~ "("', 7],
+    ] as const) {
+      const expected = { status: 400, code: 'INVALID_FILTER', column }
+      await assert.rejects(api.call('records', { topic: 'orders', filter }), expected)
+    }
+  })
+
+  it('keeps bytes and 64-bit numbers exact from produce to export', async () => {
+    await create('exact')
+    const value = { encoding: 'json', data: '{"id":9007199254740993}' } as const
+    const key = { encoding: 'hex', data: '0096ff' } as const
+    const headers = [{ name: 'null', value: null }]
+    await api.call('produce', { topic: 'exact', record: { key, value, headers }, dryRun: true })
+    const { offset } = await api.call('produce', {
+      topic: 'exact',
+      record: { key, value, headers },
+    })
+    assert.equal(offset, '0')
+    const count = async (filter: string) => (await allPages({ topic: 'exact', filter })).length
+    assert.equal(await count('value.id = 9007199254740993'), 1)
+    assert.equal(await count('value.id = 9007199254740992'), 0)
+    const record = await api.call('record', { topic: 'exact', partition: 0, offset: '0' })
+    assert.deepEqual([record.key?.text, record.key?.bytes], ['0096ff', 'AJb/'])
+    assert.deepEqual([record.value?.text, record.headers], [value.data, headers])
+    const download = await api.open('exportRecords', { topic: 'exact' })
+    assert.match(download.headers['content-disposition']!, /^attachment/)
+    const line = JSON.parse(await text(download))
+    assert.deepEqual([line.key, line.keyEncoding, line.value], ['AJb/', 'base64', value.data])
+    const invalid = { value: { encoding: 'base64', data: 'a!b' } } as const
+    await assert.rejects(api.call('produce', { topic: 'exact', record: invalid }), { status: 400 })
+    await assert.rejects(api.call('record', { topic: 'exact', partition: 0, offset: '1' }), {
+      status: 404,
+    })
+  })
+
+  it('hides aborted and open transactions, and can abort an open one', async () => {
+    await create('tx')
+    const producer = new TransactionalProducer(client, { transactionalId: 'tx-1' })
+    await producer.open()
+    for (const [n, end] of [
+      [0, 'commit'],
+      [1, 'abort'],
+      [2, undefined],
+    ] as const) {
+      producer.begin()
+      await producer.send('tx', [{ value: Buffer.from(`{"n":${n}}`) }])
+      if (end !== undefined) await producer[end]()
+    }
+    assert.deepEqual(numbers(await allPages({ topic: 'tx' })), [0])
+    assert.deepEqual(
+      numbers(await allPages({ topic: 'tx', isolation: 'read_uncommitted' })),
+      [2, 1, 0],
+    )
+    const outcome = async (offset: string) =>
+      (await api.call('recordStory', { topic: 'tx', partition: 0, offset })).transaction
+    assert.deepEqual(await Promise.all(['0', '2', '4'].map(outcome)), [
+      'committed',
+      'aborted',
+      'open',
+    ])
+    const [open] = (await api.call('transactions', {})).items
+    assert.deepEqual([open?.transactionalId, open?.partitions[0]?.firstOffset], ['tx-1', '4'])
+    await api.call('abortTransaction', { producerId: open!.producerId })
+    assert.equal(await outcome('4'), 'aborted')
+  })
+
+  it('continues a cursor whose records were deleted in the meantime', async () => {
+    await create('trimmed')
+    const values = range(0, 10).map((n) => ({ value: Buffer.from(`{"n":${n}}`) }))
+    await new Producer(client).send('trimmed', values)
+    const request = { topic: 'trimmed', from: 'oldest', limit: 3 } as const
+    const { end } = await api.call('records', request)
+    const topics = [{ name: 'trimmed', partitions: [{ partitionIndex: 0, offset: 8 }] }]
+    await client.request(1, deleteRecords, { topics, timeoutMs: 5000 })
+    const { records } = await api.call('records', { ...request, cursor: end.cursor! })
+    assert.deepEqual(numbers(records), [8, 9])
+  })
+
+  it('tails new records, and reports how many it skips', async () => {
+    const producer = new Producer(client)
+    const batch = range(0, 2000).map((n) => ({ value: Buffer.from(`{"n":${n}}`), partition: 0 }))
+    let [skipped, next] = [0, 0]
+    for await (const { event, data } of api.events('tail', { topic: 'trimmed' })) {
+      if (event === 'ready') await producer.send('trimmed', batch)
+      if (event === 'skipped') next = skipped += Number(data.offsets)
+      if (event === 'records') for (const n of numbers(data)) assert.equal(n, next++)
+      if (next === batch.length) break
+    }
+    assert.equal(skipped, 1500)
+  })
+
+  it('replays a failed job from its copy or from its original topic', async () => {
+    await create('dlq.jobs')
+    const letter = (offset: number, value: string | null) => ({
+      value: value === null ? null : Buffer.from(value),
+      headers: Object.entries({ topic: 'trimmed', partition: 0, offset, group: `g${offset}` }).map(
+        ([name, one]) => ({ key: `__dlq.errors.${name}`, value: Buffer.from(String(one)) }),
+      ),
+    })
+    await new Producer(client).send('dlq.jobs', [
+      letter(9, null),
+      letter(1, '{"n":1}'),
+      letter(2, null),
+    ])
+    const listed = await api.call('failedJobs', { topic: 'dlq.jobs', group: 'g9' })
+    assert.deepEqual(
+      listed.jobs.map(({ source }) => source?.offset),
+      ['9'],
+    )
+    const jobs = ['0', '1', '2'].map((offset) => ({ partition: 0, offset }))
+    const replay = await api.call('replayJobs', { topic: 'dlq.jobs', jobs })
+    assert.deepEqual(
+      replay.jobs.map(({ error }) => error !== null),
+      [false, false, true],
+    )
+    const { records } = await api.call('records', { topic: 'trimmed', limit: 2 })
+    assert.deepEqual([numbers(records), records[0]?.headers], [[1, 9], []])
+  })
+})

@@ -1,0 +1,132 @@
+/** The story of one record: its batch, its replicas, its transaction, its readers and its end. */
+import { describeProducers } from '../../kafka/api/61-describe-producers.ts'
+import { AbortedBatches } from '../../kafka/client/aborted-batches.ts'
+import { type BatchHeader, readBatchHeader } from '../../log/format/records.ts'
+import type { RecordStory } from '../api/records.ts'
+import { COMMITTED_OFFSETS } from '../cluster/group-queries.ts'
+import { compare } from '../cluster/lists.ts'
+import { topicValue } from '../cluster/placement.ts'
+import { nodeUnion, type UserCluster } from '../cluster/user-cluster.ts'
+import type { Handler } from '../server/handlers.ts'
+import { fetchBatches } from './fetching.ts'
+import type { RecordReader } from './record-reader.ts'
+
+interface Place {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+}
+
+export function storyHandler(reader: RecordReader): Handler<'recordStory'> {
+  return async (request, context) => {
+    const { cluster } = context
+    const { match, fetched } = await reader.readOne(request, context, 'full')
+    const { topic, partition } = request
+    const place = { topic, partition, offset: match.offset }
+    const header = readBatchHeader(fetched.bytes, 0)
+    const [replicas, transaction, committed] = await Promise.all([
+      replicasOf(cluster, place, header),
+      transactionOf(cluster, place, header),
+      cluster.askAll(COMMITTED_OFFSETS, { partitions: [{ topic, partition }] }),
+    ])
+    const groups = [...committed.results.values()].flat().map(({ group, offset }) => {
+      return { group, committedOffset: String(offset), hasConsumed: offset > place.offset }
+    })
+    const isIdempotent = header.producerId >= 0
+    const silent = replicas.filter(({ hasRecord }) => hasRecord === null).map(({ node }) => node)
+    return {
+      record: match.shown!,
+      batch: {
+        baseOffset: String(header.baseOffset),
+        recordCount: header.recordCount,
+        sizeBytes: header.sizeBytes,
+        compression: header.compression,
+        timestampType: header.timestampType,
+        leaderEpoch: header.leaderEpoch,
+        producerId: isIdempotent ? String(header.producerId) : null,
+        producerEpoch: isIdempotent ? header.producerEpoch : null,
+        // Sequence numbers wrap around after the largest int32.
+        sequence: isIdempotent
+          ? (header.baseSequence + place.offset - header.baseOffset) % 2 ** 31
+          : null,
+      },
+      replicas,
+      transaction,
+      groups: groups.sort((a, b) => compare(a.group, b.group)),
+      retention: retentionOf(cluster, topic, match.timestampMs),
+      unreachableNodes: nodeUnion(silent, committed.unreachableNodes),
+    }
+  }
+}
+
+/** A replica has the record if its log, within the batch's leader epoch, extends past the offset. */
+function replicasOf(
+  { image, node, liveNodes }: UserCluster,
+  { topic, partition, offset }: Place,
+  { leaderEpoch: epoch }: BatchHeader,
+): Promise<RecordStory['replicas']> {
+  const { id: topicId = '', partitions = [] } = image.topics.get(topic) ?? {}
+  const { replicas = [], isr = [], leader } = partitions[partition] ?? {}
+  return Promise.all(
+    replicas.map(async (id) => {
+      const question = { topicId, partition, epoch }
+      const [end] =
+        (liveNodes.includes(id) && (await node.member.logEnds.ask(id, [question]))) || []
+      const isKnown = end !== undefined && end.state !== 'UNREADABLE'
+      const hasRecord = isKnown ? end.epoch === epoch && end.endOffset > offset : null
+      return { node: id, isLeader: id === leader, isInSync: isr.includes(id), hasRecord }
+    }),
+  )
+}
+
+async function transactionOf(
+  cluster: UserCluster,
+  place: Place,
+  { isTransactional, producerId }: BatchHeader,
+): Promise<RecordStory['transaction']> {
+  if (!isTransactional) return 'none'
+  const { topic, partition, offset } = place
+  const stable = await fetchBatches(cluster, { ...place, maxBytes: 1, isReadCommitted: true })
+  if (stable.bytes.length > 0) {
+    return new AbortedBatches(stable.aborted).has(stable.bytes, 0) ? 'aborted' : 'committed'
+  }
+  const { topics } = await cluster.read(cluster.leader(topic, partition), describeProducers, 0, {
+    topics: [{ name: topic, partitionIndexes: [partition] }],
+  })
+  const producers = topics[0]?.partitions[0]?.activeProducers ?? []
+  const start = producers.find((one) => one.producerId === producerId)?.currentTxnStartOffset ?? -1
+  // Otherwise it has ended, but an older open transaction keeps the leader from saying how.
+  return start >= 0 && start <= offset ? 'open' : 'unknown'
+}
+
+function retentionOf(
+  cluster: UserCluster,
+  topic: string,
+  timestampMs: number,
+): RecordStory['retention'] {
+  if (!cluster.permissions.allows('describeConfigs', 'topic', topic)) return null
+  const value = (name: string) => topicValue(cluster, topic, name)
+  const cleanupPolicy = value('cleanup.policy')
+  const deletes = cleanupPolicy.includes('delete')
+  const retentionMs = Number(value('retention.ms'))
+  const dueMs = timestampMs + retentionMs
+  const expires = deletes && retentionMs >= 0 && timestampMs >= 0 && Number.isSafeInteger(dueMs)
+  const rules: [applies: boolean, sentence: string][] = [
+    [expires, 'Its segment is deleted once the newest record in it is older than retention.ms.'],
+    [
+      deletes && Number(value('retention.bytes')) >= 0,
+      `Its segment may be deleted when the partition exceeds ${value('retention.bytes')} bytes.`,
+    ],
+    [
+      cleanupPolicy.includes('compact'),
+      'Compaction removes it after a newer record has the same key, or, if it is a tombstone, ' +
+        'after delete.retention.ms.',
+    ],
+  ]
+  const sentences = rules.filter(([applies]) => applies).map(([, sentence]) => sentence)
+  return {
+    cleanupPolicy,
+    earliestDeletionMs: expires ? dueMs : null,
+    explanation: sentences.join(' ') || 'No retention limit applies, so the record is kept.',
+  }
+}

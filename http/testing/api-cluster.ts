@@ -1,0 +1,116 @@
+/** Real nodes in this process, each with its HTTP server, for tests of the cluster-wide API. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type Logger, SILENT } from '../../base/logger.ts'
+import { realClock } from '../../base/real/clock.ts'
+import { PrometheusMetrics } from '../../base/real/exposition.ts'
+import { realWorld } from '../../base/real/world.ts'
+import type { World } from '../../base/world.ts'
+import { nodeSettings } from '../../config/testing/node-settings.ts'
+import { Cluster } from '../../kafka/client/cluster.ts'
+import { Node } from '../../node/node.ts'
+import { GrpcRpc } from '../../proto/rpc.ts'
+import { AdminServer } from '../admin.ts'
+import { NodeAdmin } from '../admin-source.ts'
+import { ApiClient } from './api-client.ts'
+
+const VOTERS_MAX = 3
+
+export interface ApiNode {
+  readonly node: Node
+  readonly api: ApiClient
+  stop(): Promise<void>
+}
+
+export interface ApiCluster {
+  readonly nodes: readonly ApiNode[]
+  /** The fields of the log lines of all nodes, at the level info and above. */
+  readonly log: readonly Readonly<Record<string, unknown>>[]
+  /** Returns a Kafka client that is closed with the cluster. */
+  client(login?: { user: string; password: string }): Cluster
+  stop(): Promise<void>
+}
+
+function freePort(): Promise<number> {
+  const server = createServer()
+  return new Promise((resolve) => {
+    server.listen(0, '127.0.0.1', () => {
+      const { port } = server.address() as AddressInfo
+      server.close(() => resolve(port))
+    })
+  })
+}
+
+export async function startApiCluster(
+  count: number,
+  settings: Readonly<Record<string, string>> = {},
+): Promise<ApiCluster> {
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-api-'))
+  const log: Record<string, unknown>[] = []
+  const keep = (_message: string, fields = {}) => void log.push(fields)
+  const logger: Logger = { ...SILENT, info: keep, warn: keep, error: keep, child: () => logger }
+  const ports = await Promise.all(Array.from({ length: count }, freePort))
+  const voters = ports.slice(0, VOTERS_MAX).map((port, at) => `${at + 1}@127.0.0.1:${port}`)
+  const worldOf = (metrics: PrometheusMetrics) =>
+    realWorld({ logger, metrics, rpc: new GrpcRpc({ clock: realClock }) })
+  const nodes = await Promise.all(
+    ports.map((port, at) =>
+      startNode(worldOf, {
+        'node.id': String(at + 1),
+        'process.roles': at < VOTERS_MAX ? 'broker,controller' : 'broker',
+        listeners: `PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:${port}`,
+        'controller.quorum.voters': voters.join(),
+        'log.dirs': join(directory, String(at + 1)),
+        'flush.policy': 'none',
+        'controlled.shutdown.max.wait.ms': '500',
+        ...settings,
+      }),
+    ),
+  )
+  const clients: Cluster[] = []
+  const world = worldOf(new PrometheusMetrics(realClock, { hasProcess: false }))
+  return {
+    nodes,
+    log,
+    client(login) {
+      const client = new Cluster(world, {
+        bootstrap: nodes.map(({ node }) => `127.0.0.1:${node.endpoints[0]!.port}`),
+        clientId: 'test',
+        timeoutMs: 20_000,
+        login: login && { ...login, mechanism: 'SCRAM-SHA-512', random: world.random },
+      })
+      clients.push(client)
+      return client
+    },
+    async stop() {
+      await Promise.all(clients.map((client) => client.close()))
+      await Promise.all(nodes.map((node) => node.stop()))
+      rmSync(directory, { recursive: true, force: true })
+    },
+  }
+}
+
+async function startNode(
+  worldOf: (metrics: PrometheusMetrics) => World,
+  flags: Readonly<Record<string, string>>,
+): Promise<ApiNode> {
+  const metrics = new PrometheusMetrics(realClock, { hasProcess: false })
+  const world = worldOf(metrics)
+  const node = await Node.start(world, nodeSettings(flags), (error) => {
+    throw error
+  })
+  const server = new AdminServer(world.logger, [])
+  await server.listen('127.0.0.1', 0)
+  server.show(new NodeAdmin(node, world, metrics))
+  return {
+    node,
+    api: new ApiClient(`http://127.0.0.1:${server.port}`),
+    async stop() {
+      await server.close()
+      await node.stop()
+      metrics.close()
+    },
+  }
+}
