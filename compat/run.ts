@@ -113,6 +113,14 @@ const CLIENTS: readonly Client[] = [
     },
     hasCross: false,
   },
+  {
+    name: 'java-share',
+    prepare: async () => {
+      const flags = [...JAVA_FLAGS, '-Dlog4j2.level=OFF', '-Dinterop.client=java-share']
+      return ['java', ...flags, '-cp', await prepareJava(), 'ShareChecks']
+    },
+    hasCross: false,
+  },
   kafkaProgram('word-count'),
   kafkaProgram('connect'),
   kafkaProgram('mirror-maker'),

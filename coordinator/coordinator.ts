@@ -25,6 +25,8 @@ export interface InternalTopic {
   }
   /** Higher than the limit for clients, because a large group is stored as a single record. */
   readonly maxMessageBytes: number
+  /** If true, the topic is not compacted, and its coordinator deletes old records itself. */
+  readonly isPruned?: boolean
   /** Normalizes a record key, so that different encodings of the same key compare equal. */
   keyOf(recordKey: Buffer): Buffer
 }

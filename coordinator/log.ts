@@ -78,6 +78,8 @@ export interface CoordinatorLog {
   isEmptyFrom(offset: number): boolean
   /** The offset of the producer's last transaction marker, or -1 if there is none. */
   lastMarkerOffset?(producerId: number): number
+  /** Deletes the records before `offset`, which must be replicated. */
+  deleteBefore?(offset: number): void
   /** A table from which a load may start. */
   readonly table?: LogTable
 }

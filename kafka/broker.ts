@@ -17,6 +17,7 @@ import type {
   UsersPort,
 } from './control.ts'
 import type { NodeEndpoint } from './node-endpoint.ts'
+import type { ShareFetchesPort, ShareGroupsPort } from './share-ports.ts'
 
 export type { NodeEndpoint }
 
@@ -188,6 +189,8 @@ export interface Broker {
   readonly topics: TopicsPort
   readonly configs: ConfigsPort
   readonly groups: GroupsPort
+  readonly shareGroups: ShareGroupsPort
+  readonly shareFetches: ShareFetchesPort
   readonly transactions: TransactionsPort
   readonly producers: ProducersPort
   readonly controller: ControllerPort

@@ -8,6 +8,7 @@ import type {
   GroupsPort,
   TransactionsPort,
 } from '../kafka/control.ts'
+import type { ShareFetchesPort, ShareGroupsPort } from '../kafka/share-ports.ts'
 import type { LogStore } from '../log/store/store.ts'
 import type { MetadataQuorum } from '../metadata/quorum/quorum.ts'
 import { NodeCluster } from './adapters/cluster.ts'
@@ -26,6 +27,8 @@ export class NodeBroker implements Broker {
   readonly topics: NodeTopics
   readonly configs: NodeConfigs
   readonly groups: GroupsPort
+  readonly shareGroups: ShareGroupsPort
+  readonly shareFetches: ShareFetchesPort
   readonly transactions: TransactionsPort
   readonly producers: NodeProducers
   readonly controller: ControllerPort
@@ -42,6 +45,8 @@ export class NodeBroker implements Broker {
     controller: ControllerPort
     topics: NodeTopics
     groups: GroupsPort
+    shareGroups: ShareGroupsPort
+    shareFetches: ShareFetchesPort
     transactions: TransactionsPort
     producerIds: ProducerIds
     store: LogStore
@@ -55,6 +60,8 @@ export class NodeBroker implements Broker {
     this.topics = deps.topics
     this.configs = new NodeConfigs(deps)
     this.groups = deps.groups
+    this.shareGroups = deps.shareGroups
+    this.shareFetches = deps.shareFetches
     this.transactions = deps.transactions
     this.controller = deps.controller
     this.quotas = new NodeQuotas(deps.quorum)

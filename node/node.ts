@@ -52,6 +52,7 @@ import {
   CLUSTER_LAG,
   CLUSTER_OWNERS,
   CLUSTER_RELAY,
+  CLUSTER_SHARE,
   CLUSTER_THROUGHPUT,
   CLUSTER_TRANSACT,
 } from '../proto/methods.ts'
@@ -199,7 +200,7 @@ export class Node {
       writtenBytes: () => store.probe.appendedBytes,
     })
     const common = { world, turn, settings, logger, partitions, topics, producerIds, member }
-    this.coordinators = new Coordinators(common)
+    this.coordinators = new Coordinators({ ...common, controller, lags: this.lags })
     this.health = new HealthMonitor({
       ...{ clock: world.clock, disk: world.disk, coordinators: this.coordinators },
       ...{ settings, store, partitions, member },
@@ -215,6 +216,8 @@ export class Node {
       controller,
       topics,
       groups: this.groups,
+      shareGroups: this.groups.share,
+      shareFetches: this.coordinators.shares.fetches,
       transactions: this.coordinators.transactions,
       producerIds,
       store,
@@ -391,6 +394,9 @@ export class Node {
     )
     member.mesh.server.routeCall(CLUSTER_TRANSACT, (request, identity) =>
       this.coordinators.transactionCalls.answer(request, identity),
+    )
+    member.mesh.server.routeCall(CLUSTER_SHARE, (request, identity) =>
+      this.coordinators.shares.calls.answer(request, identity),
     )
     member.mesh.server.routeCall(CLUSTER_OWNERS, (request, identity) =>
       this.health.openTransactions.answer(request, identity),

@@ -61,6 +61,7 @@ export function groupOptions(settings: Settings): GroupOptions {
     minSessionTimeoutMs: settings.number('group.min.session.timeout.ms'),
     maxSessionTimeoutMs: settings.number('group.max.session.timeout.ms'),
     sizeMax: settings.number('group.max.size'),
+    shareSizeMax: settings.number('group.share.max.size'),
     initialRebalanceDelayMs: settings.number('group.initial.rebalance.delay.ms'),
     offsetMetadataMax: settings.number('offset.metadata.max.bytes'),
     offsetsRetentionMs: settings.number('offsets.retention.minutes') * MINUTE_MS,

@@ -21,6 +21,8 @@ import type {
   RelayResponse,
   SessionRequest,
   SessionResponse,
+  ShareRequest,
+  ShareResponse,
   StatusRequest,
   StatusResponse,
   ThroughputRequest,
@@ -64,6 +66,8 @@ export const readRangeRequest = codec<ReadRangeRequest>('ReadRangeRequest')
 export const readRangeResponse = codec<ReadRangeResponse>('ReadRangeResponse')
 export const metadataFilesRequest = codec<MetadataFilesRequest>('MetadataFilesRequest')
 export const metadataFilesResponse = codec<MetadataFilesResponse>('MetadataFilesResponse')
+export const shareRequest = codec<ShareRequest>('ShareRequest')
+export const shareResponse = codec<ShareResponse>('ShareResponse')
 export const transactRequest = codec<TransactRequest>('TransactRequest')
 export const transactResponse = codec<TransactResponse>('TransactResponse')
 

@@ -13,6 +13,7 @@ export const CLUSTER_OWNERS = 'cluster/owners'
 export const CLUSTER_RANGE = 'cluster/range'
 export const CLUSTER_METADATA = 'cluster/metadata'
 export const CLUSTER_RELAY = 'cluster/relay'
+export const CLUSTER_SHARE = 'cluster/share'
 export const CLUSTER_TRANSACT = 'cluster/transact'
 
 export interface RpcMethod {
@@ -38,6 +39,7 @@ export const METHODS: readonly RpcMethod[] = [
   { name: CLUSTER_RELAY, isStream: false },
   { name: CLUSTER_OWNERS, isStream: false },
   { name: CLUSTER_TRANSACT, isStream: false },
+  { name: CLUSTER_SHARE, isStream: false },
 ]
 
 /** Maps a name such as 'raft/exchange' to '/odradek.Raft/Exchange'. */

@@ -16,7 +16,7 @@ export const GROUPS_SETTINGS: readonly Setting[] = [
     'The minimum session timeout that a group member can request.',
   ),
   int('group.share.initialize.retry.interval.ms', 30_000, atLeast(1), LOW, FIXED).hasNoEffect(
-    'the state of a share-partition is initialized by its first fetch.',
+    'every heartbeat retries a failed initialization.',
     { isInternal: true },
   ),
   text(

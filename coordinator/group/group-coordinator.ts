@@ -79,6 +79,7 @@ import { clientOf, type GroupOptions } from './options.ts'
 import { joinError, syncError } from './rebalance.ts'
 import { RebalanceHistory } from './rebalance-history.ts'
 import { type GroupRecord, groupRecords, OFFSETS_TOPIC } from './records.ts'
+import { ShareGroups, type ShareGroupsDeps } from './share/share-groups.ts'
 
 export interface GroupCoordinatorDeps {
   readonly clock: Clock
@@ -90,6 +91,7 @@ export interface GroupCoordinatorDeps {
   readonly options: GroupOptions
   readonly cluster: ClusterView
   readonly places: CoordinatorPlaces
+  readonly share: Pick<ShareGroupsDeps, 'states' | 'measure'>
   /** Verifies or adds a partition with the transaction's coordinator; see TransactionsPort. */
   admit(admission: Admission): Promise<number>
   /** Fault injection hook for simulations; see `World`. */
@@ -108,6 +110,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly topic = OFFSETS_TOPIC
   readonly probe = new CoordinatorProbe()
   readonly lateRequests: LateRequestGuard
+  readonly share: ShareGroups
   readonly #options: GroupOptions
   readonly #places: CoordinatorPlaces
   readonly #admit: (admission: Admission) => Promise<number>
@@ -120,6 +123,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     this.#places = deps.places
     this.#admit = deps.admit
     this.lateRequests = new LateRequestGuard(clock)
+    this.share = new ShareGroups({ ...deps.share, cluster, shardOf: (id) => this.#shardOf(id) })
     const { expiryMs = () => clock.nowMs() } = deps
     const patterns = new Patterns()
     const shardOf = (groupId: string) => this.#shardOf(groupId)
@@ -458,13 +462,13 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   ): Promise<DeleteGroupsResponse> {
     const results = [...new Set(request.groupsNames)].map(async (groupId) => {
       const shard = this.#shardOf(groupId)
-      const errorCode =
-        shard === undefined
-          ? NOT_COORDINATOR
-          : await shard.perform(
-              (groups) => groups.deleteGroup(groupId),
-              (error) => error,
-            )
+      if (shard === undefined) return { groupId, errorCode: NOT_COORDINATOR }
+      const isShare = shard.state?.get(groupId)?.kind === 'share'
+      let errorCode = isShare ? await this.share.prepareDeletion(shard, groupId) : NONE
+      errorCode ||= await shard.perform(
+        (groups) => groups.deleteGroup(groupId),
+        (error) => error,
+      )
       return { groupId, errorCode }
     })
     return { results: await Promise.all(results) }

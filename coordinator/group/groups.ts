@@ -46,6 +46,7 @@ import { PendingOffsets } from './pending-offsets.ts'
 import { joinError } from './rebalance.ts'
 import type { RebalanceHistory } from './rebalance-history.ts'
 import { type GroupRecord, kindOfRecord } from './records.ts'
+import { ShareStore } from './share/share-store.ts'
 
 type GroupChange = Change<GroupRecord>
 
@@ -69,6 +70,7 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
   readonly history: RebalanceHistory
   readonly classic: ClassicStore
   readonly consumer: ConsumerStore
+  readonly share: ShareStore
   /** The classic store comes last, because any other kind takes precedence over it. */
   readonly #stores: readonly GroupStore[]
   readonly #deps: GroupDeps
@@ -83,7 +85,8 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     this.classic = new ClassicStore(deps, port)
     this.history = deps.history
     this.consumer = new ConsumerStore(deps, port, this)
-    this.#stores = [this.consumer, this.classic]
+    this.share = new ShareStore(deps, port, this)
+    this.#stores = [this.consumer, this.share, this.classic]
     this.#offsetRules = new OffsetRules(deps, this.offsets, this.pending)
   }
 

@@ -29,6 +29,8 @@ export interface GroupOptions {
   readonly maxSessionTimeoutMs: number
   /** group.max.size */
   readonly sizeMax: number
+  /** group.share.max.size */
+  readonly shareSizeMax: number
   /** group.initial.rebalance.delay.ms */
   readonly initialRebalanceDelayMs: number
   /** A new member is removed if its first join has not completed within this time. */
@@ -49,6 +51,7 @@ export const DEFAULT_GROUP_OPTIONS: GroupOptions = {
   minSessionTimeoutMs: 6000,
   maxSessionTimeoutMs: 1_800_000,
   sizeMax: 2_147_483_647,
+  shareSizeMax: 200,
   initialRebalanceDelayMs: 3000,
   newMemberTimeoutMs: 300_000,
   offsetMetadataMax: 4096,

@@ -26,6 +26,7 @@ import {
   encodeConsumerRecord,
   isConsumerRecord,
 } from './consumer/records.ts'
+import { isShareGroupRecord, type ShareGroupRecord, shareGroupRecords } from './share/records.ts'
 
 const LEGACY_OFFSET_COMMIT_TYPE = 0
 const OFFSET_COMMIT_TYPE = 1
@@ -81,7 +82,7 @@ export interface GroupMetadataRecord {
   readonly value: GroupMetadataValue | null
 }
 
-export type GroupRecord = OffsetCommitRecord | GroupMetadataRecord | ConsumerRecord
+export type GroupRecord = OffsetCommitRecord | GroupMetadataRecord | ConsumerRecord | ShareGroupRecord
 
 /** Returns the kind of group that a record describes. Newer kinds prefix their record types. */
 export function kindOfRecord({ type }: GroupRecord): 'classic' | 'consumer' | 'share' {
@@ -174,6 +175,7 @@ export const OFFSETS_TOPIC: InternalTopic = {
 export const groupRecords: RecordCodec<GroupRecord> = {
   encode(record) {
     if (isConsumerRecord(record)) return encodeConsumerRecord(record)
+    if (isShareGroupRecord(record)) return shareGroupRecords.encode(record)
     return record.type === 'offset-commit'
       ? encodeOffsetCommit(record)
       : encodeGroupMetadata(record)
@@ -187,7 +189,7 @@ export const groupRecords: RecordCodec<GroupRecord> = {
       case GROUP_METADATA_TYPE:
         return decodeGroupMetadata(key, value)
       default:
-        return decodeConsumerRecord(key, value)
+        return decodeConsumerRecord(key, value) ?? shareGroupRecords.decode(key, value)
     }
   },
 }

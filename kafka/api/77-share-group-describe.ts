@@ -1,9 +1,18 @@
 // ShareGroupDescribe, v1
 // KIP-932
-import { defineApi } from './define.ts'
+import { TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+import { type DescribedShareGroup, isFailure, SHARE_GROUPS_DISABLED } from '../share-ports.ts'
+import { operationsOn } from './authorized-operations.ts'
+import { defineApi, type Failure } from './define.ts'
 import { request, response } from './messages/77-share-group-describe.ts'
+import { excessRepeats } from './request-limits.ts'
 
 export type * from './messages/77-share-group-describe.ts'
+
+const HIDDEN_TOPICS: Failure = {
+  errorCode: TOPIC_AUTHORIZATION_FAILED,
+  message: 'The group uses topics that the client is not authorized to describe.',
+}
 
 export const shareGroupDescribe = defineApi({
   key: 77,
@@ -12,5 +21,38 @@ export const shareGroupDescribe = defineApi({
   flexibleSince: 1,
   request,
   response,
-  requiredAcls: 'nodes',
+  requiredAcls: {
+    parts: [
+      {
+        list: 'groupIds',
+        answers: 'groups',
+        needs: [{ to: 'describe', on: 'group', name: (groupId) => groupId }],
+      },
+    ],
+    within: [{ to: 'describe', on: 'topic' }],
+  },
+  async handle({ broker: { shareGroups }, permissions }, request) {
+    const groups = request.groupIds.map(async (groupId) => {
+      const group = shareGroups.isEnabled
+        ? await shareGroups.describe(groupId)
+        : SHARE_GROUPS_DISABLED
+      if (isFailure(group)) return failed(groupId, group)
+      const topics = group.members.flatMap(({ assignment }) => assignment.topicPartitions)
+      if (topics.some(({ topicName }) => !permissions.allows('describe', 'topic', topicName))) {
+        return failed(groupId, HIDDEN_TOPICS)
+      }
+      if (!request.includeAuthorizedOperations) return group
+      return { ...group, authorizedOperations: operationsOn(permissions, 'group', groupId) }
+    })
+    return { groups: await Promise.all(groups) }
+  },
+  excess: ({ groupIds }) => excessRepeats('groups', groupIds),
+  errorResponse: (_context, { groupIds }, failure) => ({
+    groups: groupIds.map((groupId) => failed(groupId, failure)),
+  }),
 })
+
+function failed(groupId: string, { errorCode, message }: Failure): DescribedShareGroup {
+  const empty = { groupState: '', groupEpoch: 0, assignmentEpoch: 0, assignorName: '', members: [] }
+  return { errorCode, errorMessage: message, groupId, ...empty }
+}

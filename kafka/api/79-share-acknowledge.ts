@@ -1,7 +1,9 @@
 // ShareAcknowledge, v1-2
-// KIP-932
-import { defineApi } from './define.ts'
+// KIP-932; v2 lock renewal (KIP-1222)
+import { isFailure } from '../share-ports.ts'
+import { defineApi, type Failure } from './define.ts'
 import { request, response } from './messages/79-share-acknowledge.ts'
+import { checkMember, readerOf } from './share-requests.ts'
 
 export type * from './messages/79-share-acknowledge.ts'
 
@@ -12,5 +14,19 @@ export const shareAcknowledge = defineApi({
   flexibleSince: 1,
   request,
   response,
-  requiredAcls: 'nodes',
+  requiredAcls: {
+    whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId ?? '' }],
+    within: [{ to: 'read', on: 'topic' }],
+  },
+  async handle(context, request) {
+    const result =
+      checkMember(context, request) ??
+      (await context.broker.shareFetches.acknowledge(context, request, readerOf(context)))
+    return isFailure(result) ? failed(result) : result
+  },
+  errorResponse: (_context, _request, failure) => failed(failure),
 })
+
+function failed({ errorCode, message }: Failure) {
+  return { errorCode, errorMessage: message, responses: [], nodeEndpoints: [] }
+}

@@ -1,7 +1,12 @@
 // AlterShareGroupOffsets, v0
 // KIP-932
-import { defineApi } from './define.ts'
+import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
+import { isFailure } from '../share-ports.ts'
+import { defineApi, type Failure } from './define.ts'
 import { request, response } from './messages/91-alter-share-group-offsets.ts'
+import { excessRepeats, partitionKeys } from './request-limits.ts'
+import { checkGroup } from './share-requests.ts'
 
 export type * from './messages/91-alter-share-group-offsets.ts'
 
@@ -12,5 +17,44 @@ export const alterShareGroupOffsets = defineApi({
   flexibleSince: 0,
   request,
   response,
-  requiredAcls: 'nodes',
+  requiredAcls: {
+    whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }],
+    parts: [
+      {
+        list: 'topics',
+        answers: 'responses',
+        needs: [{ to: 'read', on: 'topic', name: ({ topicName }) => topicName }],
+      },
+    ],
+  },
+  async handle(context, request) {
+    const result =
+      checkGroup(context, request.groupId) ??
+      (await context.broker.shareGroups.alterOffsets(request))
+    return isFailure(result) ? failed(result) : result
+  },
+  excess({ topics }) {
+    const named = topics.map(({ topicName: name, partitions }) => {
+      return { name, partitionIndexes: partitions.map(({ partitionIndex }) => partitionIndex) }
+    })
+    return excessRepeats('partitions', partitionKeys(named))
+  },
+  errorResponse(_context, { topics }, failure) {
+    const { errorCode, message: errorMessage } = failure
+    if (errorCode !== TOPIC_AUTHORIZATION_FAILED) return failed(failure)
+    const responses = topics.map(({ topicName, partitions }) => ({
+      topicName,
+      topicId: ZERO_UUID,
+      partitions: partitions.map(({ partitionIndex }) => ({
+        partitionIndex,
+        errorCode,
+        errorMessage,
+      })),
+    }))
+    return { errorCode: NONE, responses }
+  },
 })
+
+function failed({ errorCode, message }: Failure) {
+  return { errorCode, errorMessage: message, responses: [] }
+}

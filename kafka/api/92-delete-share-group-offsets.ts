@@ -1,7 +1,11 @@
 // DeleteShareGroupOffsets, v0
 // KIP-932
-import { defineApi } from './define.ts'
+import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
+import { isFailure } from '../share-ports.ts'
+import { defineApi, type Failure } from './define.ts'
 import { request, response } from './messages/92-delete-share-group-offsets.ts'
+import { checkGroup } from './share-requests.ts'
 
 export type * from './messages/92-delete-share-group-offsets.ts'
 
@@ -12,5 +16,32 @@ export const deleteShareGroupOffsets = defineApi({
   flexibleSince: 0,
   request,
   response,
-  requiredAcls: 'nodes',
+  requiredAcls: {
+    whole: [{ to: 'delete', on: 'group', name: ({ groupId }) => groupId }],
+    parts: [
+      {
+        list: 'topics',
+        answers: 'responses',
+        needs: [{ to: 'read', on: 'topic', name: ({ topicName }) => topicName }],
+      },
+    ],
+  },
+  async handle(context, request) {
+    const result =
+      checkGroup(context, request.groupId) ??
+      (await context.broker.shareGroups.deleteOffsets(request))
+    return isFailure(result) ? failed(result) : result
+  },
+  errorResponse(_context, { topics }, failure) {
+    const { errorCode, message: errorMessage } = failure
+    if (errorCode !== TOPIC_AUTHORIZATION_FAILED) return failed(failure)
+    const responses = topics.map(({ topicName }) => {
+      return { topicName, topicId: ZERO_UUID, errorCode, errorMessage }
+    })
+    return { errorCode: NONE, responses }
+  },
 })
+
+function failed({ errorCode, message }: Failure) {
+  return { errorCode, errorMessage: message, responses: [] }
+}

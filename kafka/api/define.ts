@@ -17,6 +17,13 @@ import type { ApiDefinition, ApiSpec } from './spec.ts'
 export type { RequestConnection, RequestContext } from './request-context.ts'
 export type { Failure } from './spec.ts'
 
+/** A client's `consumer_byte_rate`, for the handler of ShareFetch. */
+export interface FetchQuota {
+  readonly fetchBytesMax: number
+  /** Charges the bytes of a response, and returns its throttle time. */
+  shareFetch(bytes: number): number
+}
+
 /** The request context, plus the broker and the APIs that the listener serves. */
 export interface HandlerContext extends RequestContext {
   readonly broker: Broker
@@ -25,6 +32,8 @@ export interface HandlerContext extends RequestContext {
   readonly permissions: ClientPermissions
   /** SASL re-authentication; undefined if the connection did not authenticate with SASL. */
   readonly reauthentication?: Reauthentication | undefined
+  /** Undefined while no client has a quota. */
+  readonly fetchQuota?: FetchQuota | undefined
 }
 
 interface ApiHandler<Q extends Struct, S extends Struct> {

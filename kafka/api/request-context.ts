@@ -8,6 +8,11 @@ export interface RequestConnection {
   readonly firstUsedMs: number
   /** Stops reading, and closes the connection once the pending responses are sent. */
   closeAfterLateRequest(): void
+  /**
+   * Calls `listener` with false when the connection starts to drain, and with true when it has
+   * closed. Returns a function that removes the listener.
+   */
+  watch?(listener: (isClosed: boolean) => void): () => void
 }
 
 /** Describes the client and its request. There is one object per request. */

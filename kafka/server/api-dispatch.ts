@@ -7,7 +7,7 @@ import type { Clock } from '../../base/clock.ts'
 import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
 import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../wire/frame.ts'
 import { Writer } from '../../wire/writer.ts'
-import type { Api, HandlerContext, RequestConnection } from '../api/define.ts'
+import type { Api, FetchQuota, HandlerContext, RequestConnection } from '../api/define.ts'
 import type { Reauthentication } from '../api/reauthentication.ts'
 import { registry } from '../api/registry.ts'
 import { checkNameWork } from '../api/request-limits.ts'
@@ -33,6 +33,8 @@ export interface Peer {
   readonly permissions: ClientPermissions
   /** Undefined if the connection has no SASL session to re-authenticate. */
   readonly reauthentication?: Reauthentication | undefined
+  /** The quota of the client whose request is being dispatched. */
+  readonly fetchQuota?: FetchQuota | undefined
   /** Reports the client's software name and version (KIP-511). */
   onSoftware(name: string, version: string): void
 }
@@ -91,6 +93,7 @@ export class SlowRequests {
       apis: this.#registered,
       permissions: peer.permissions,
       reauthentication: peer.reauthentication,
+      fetchQuota: peer.fetchQuota,
     }
     const give = (value: unknown) => encode(api, ticket, value)
     const handle = (allowed: unknown) => {

@@ -45,6 +45,7 @@ class ConnectionHandle implements RequestConnection {
   readonly openedMs: number
   firstUsedMs = Number.POSITIVE_INFINITY
   target: KafkaConnection | undefined
+  #listeners: Set<(isClosed: boolean) => void> | undefined
 
   constructor(target: KafkaConnection, openedMs: number) {
     this.target = target
@@ -53,6 +54,16 @@ class ConnectionHandle implements RequestConnection {
 
   closeAfterLateRequest(): void {
     this.target?.closeAfterLateRequest()
+  }
+
+  watch(listener: (isClosed: boolean) => void): () => void {
+    this.#listeners ??= new Set()
+    this.#listeners.add(listener)
+    return () => this.#listeners?.delete(listener)
+  }
+
+  notify(isClosed: boolean): void {
+    for (const listener of [...(this.#listeners ?? [])]) listener(isClosed)
   }
 }
 
@@ -124,6 +135,10 @@ export class KafkaConnection
     return this.#closeReason !== undefined
   }
 
+  get fetchQuota(): ClientAccount | undefined {
+    return this.#deps.hot.account
+  }
+
   // Socket events
 
   onBytes(slab: Buffer, start: number, end: number): void {
@@ -144,6 +159,7 @@ export class KafkaConnection
   onClose(error: Error | undefined): void {
     this.#isGone = true
     this.requestConnection.target = undefined
+    this.requestConnection.notify(true)
     this.#throttle?.cancel()
     this.#closeReason ??= error === undefined ? 'client' : 'broken'
     this.#frames.close()
@@ -484,6 +500,7 @@ export class KafkaConnection
     this.#throttle?.cancel()
     this.#throttle = undefined
     this.#responses.hurry()
+    this.requestConnection.notify(false)
     if (!this.queued) this.#deps.turn.connections(this)
   }
 

@@ -82,6 +82,11 @@ export class ClientAccount {
     return this.#report('fetch', this.#fetch?.tryToUse(bytes, this.#clock.monotonicMs()) ?? 0)
   }
 
+  /** Unlike `fetch`, always charges the bytes, because their records are already acquired. */
+  shareFetch(bytes: number): number {
+    return this.#report('fetch', this.#fetch?.use(bytes, this.#clock.monotonicMs()) ?? 0)
+  }
+
   #requestWaitMs(): number {
     return this.#request?.waitMs(this.#clock.monotonicMs()) ?? 0
   }

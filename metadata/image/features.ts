@@ -25,6 +25,10 @@ const TRANSACTION_VERSION = 2
 const GROUP_FEATURE = 'group.version'
 const GROUP_VERSION = 1
 
+/** Level 1 enables share groups (KIP-932), and level 2 their dead-letter topics (KIP-1191). */
+const SHARE_FEATURE = 'share.version'
+const SHARE_VERSION = 2
+
 /**
  * Gates the record types that earlier releases cannot read. `RECORD_LEVELS` gives the level that
  * each type requires. A new type takes the next level, which it shares with any other types that
@@ -56,6 +60,7 @@ export const SUPPORTED_FEATURES: readonly FeatureRange[] = [
   { name: ELR_FEATURE, minVersion: 0, maxVersion: ELR_VERSION },
   { name: GROUP_FEATURE, minVersion: 0, maxVersion: GROUP_VERSION },
   { name: TRANSACTION_FEATURE, minVersion: 0, maxVersion: TRANSACTION_VERSION },
+  { name: SHARE_FEATURE, minVersion: 0, maxVersion: SHARE_VERSION },
   { name: RECORDS_FEATURE, minVersion: 0, maxVersion: RECORDS_VERSION },
 ]
 
@@ -68,6 +73,7 @@ export const FIRST_FEATURES: ReadonlyMap<string, number> = new Map([
   [ELR_FEATURE, ELR_VERSION],
   [GROUP_FEATURE, GROUP_VERSION],
   [TRANSACTION_FEATURE, TRANSACTION_VERSION],
+  [SHARE_FEATURE, SHARE_VERSION],
 ])
 
 /** Returns a broker's supported levels. A feature that it does not list has only level 0. */

@@ -92,6 +92,10 @@ export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
     return readBatches(log, offset, limitBytes, log.writtenOffset)
   }
 
+  deleteBefore(offset: number): void {
+    if (this.appendError() === 0) this.#partition.deleteRecordsBefore(offset)
+  }
+
   lastMarkerOffset(producerId: number): number {
     return this.#partition.lastMarkerOffset(producerId)
   }

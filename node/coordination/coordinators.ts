@@ -1,6 +1,6 @@
 /**
- * The group and transaction coordinators of this node. Each is active for the partitions of its
- * internal topic that this node leads, and all receive the same leadership and metadata events.
+ * The group, transaction and share coordinators of this node. Each is active for the partitions of
+ * its internal topic that this node leads, and all receive the same leadership and metadata events.
  */
 
 import type { Logger } from '../../base/logger.ts'
@@ -11,12 +11,13 @@ import type { Coordinator, InternalTopic } from '../../coordinator/coordinator.t
 import { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts'
 import { OFFSETS_TOPIC } from '../../coordinator/group/records.ts'
 import { partitionOf } from '../../coordinator/runtime.ts'
+import { SHARE_STATE_TOPIC } from '../../coordinator/share/records.ts'
 import type { Tables } from '../../coordinator/snapshots/table-store.ts'
 import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
 import { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts'
 import { addPartitionsToTxn } from '../../kafka/api/24-add-partitions-to-txn.ts'
 import type { Failure } from '../../kafka/api/define.ts'
-import type { Admission } from '../../kafka/control.ts'
+import type { Admission, ControllerPort } from '../../kafka/control.ts'
 import type { MetadataDelta } from '../../metadata/image/apply.ts'
 import { allowsTransactions } from '../../metadata/image/features.ts'
 import type { MetadataImage } from '../../metadata/image/image.ts'
@@ -27,8 +28,10 @@ import {
 } from '../../wire/errors.ts'
 import type { NodeTopics } from '../adapters/topics.ts'
 import type { ClusterMember } from '../cluster-member.ts'
+import type { ClusterLags } from '../monitoring/cluster-lags.ts'
 import { groupOptions, transactionOptions } from '../options.ts'
 import type { Partitions } from '../replicas/partitions.ts'
+import { Shares } from '../share/shares.ts'
 import { ImageClusterView } from './cluster-view.ts'
 import { PartitionCoordinatorLog } from './coordinator-log.ts'
 import { coordinatorTables, tableLog } from './coordinator-tables.ts'
@@ -45,6 +48,8 @@ export interface CoordinatorsDeps {
   readonly partitions: Partitions
   readonly topics: NodeTopics
   readonly producerIds: ProducerIds
+  readonly controller: ControllerPort
+  readonly lags: Pick<ClusterLags, 'measure'>
   readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'brokerEpoch' | 'settings'>
 }
 
@@ -78,6 +83,7 @@ export class Coordinators {
   readonly transactions: TransactionCoordinator
   readonly transactionCalls: TransactionCalls
   readonly tables: Tables
+  readonly shares: Shares
   readonly cluster: ImageClusterView
   readonly #byTopic: ReadonlyMap<string, Coordinator>
 
@@ -102,8 +108,11 @@ export class Coordinators {
       () => partitions.image,
       () => member.settings(),
     )
+    const sharePlaces = places(SHARE_STATE_TOPIC)
+    this.shares = new Shares({ ...deps, ...common, cluster: this.cluster, places: sharePlaces })
     this.groups = new GroupCoordinator({
       ...common,
+      share: { states: this.shares.calls, measure: (positions) => deps.lags.measure(positions) },
       options: groupOptions(settings),
       cluster: this.cluster,
       places: groupPlaces,
@@ -134,9 +143,9 @@ export class Coordinators {
       producerId: () => deps.producerIds.take(),
       disabled: () => transactionsDisabled(partitions.image, member),
     })
-    const all: readonly Coordinator[] = [this.groups, this.transactions]
+    const all: readonly Coordinator[] = [this.groups, this.transactions, this.shares.coordinator]
     this.#byTopic = new Map(all.map((one) => [one.topic.name, one]))
-    const internalTopics = all.map(({ topic }) => topic)
+    const internalTopics = all.map(({ topic }) => topic).filter(({ isPruned }) => !isPruned)
     this.tables = coordinatorTables({ world, settings, logger, partitions, internalTopics })
   }
 
@@ -156,7 +165,8 @@ export class Coordinators {
       onLeading: (partition) => {
         const coordinator = this.#byTopic.get(partition.topic)
         if (coordinator === undefined) return
-        const table = this.tables.of(tableLog(partition, coordinator.topic))
+        const { topic } = coordinator
+        const table = topic.isPruned ? undefined : this.tables.of(tableLog(partition, topic))
         coordinator.onLeadership(partition.index, new PartitionCoordinatorLog(partition, table))
       },
       onResigned: (topic, index) => this.#byTopic.get(topic)?.onResignation(index),
@@ -175,6 +185,7 @@ export class Coordinators {
   async close(): Promise<void> {
     for (const coordinator of this.#byTopic.values()) coordinator.close()
     this.transactionCalls.close()
+    this.shares.close()
     await this.tables.close()
   }
 }

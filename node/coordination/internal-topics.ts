@@ -4,6 +4,12 @@ import type { CoordinatorPlaces, InternalTopic } from '../../coordinator/coordin
 import type { AutoCreation, NodeTopics } from '../adapters/topics.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
+const NEVER_CLEANED = [
+  { name: 'cleanup.policy', value: 'delete' },
+  { name: 'retention.ms', value: '-1' },
+  { name: 'retention.bytes', value: '-1' },
+]
+
 /** Returns the sizes and configs for automatically created topics. */
 export function autoCreation(
   settings: Settings,
@@ -45,7 +51,7 @@ function configsOf(
   brokerCount: number,
 ): { name: string; value: string }[] {
   const configs = [
-    { name: 'cleanup.policy', value: 'compact' },
+    ...(topic.isPruned === true ? NEVER_CLEANED : [{ name: 'cleanup.policy', value: 'compact' }]),
     { name: 'compression.type', value: 'producer' },
     { name: 'segment.bytes', value: String(settings.number(topic.settings.segmentBytes)) },
     { name: 'max.message.bytes', value: String(topic.maxMessageBytes) },

@@ -288,6 +288,16 @@ export interface PartitionLag {
   readonly oldestTimestampMs: number
 }
 
+export interface ShareRequest {
+  readonly hello: Hello | null
+  readonly call: Buffer
+}
+
+export interface ShareResponse {
+  readonly hello: Hello | null
+  readonly reply: Buffer
+}
+
 export interface TransactRequest {
   readonly hello: Hello | null
   readonly request: Buffer

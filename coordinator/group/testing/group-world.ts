@@ -11,6 +11,7 @@ import type { RequestContext } from '../../../kafka/api/define.ts'
 import type { Admission } from '../../../kafka/control.ts'
 import { ZERO_UUID } from '../../../wire/schema.ts'
 import { Writer } from '../../../wire/writer.ts'
+import { emptyResult } from '../../share/operations.ts'
 import { MemoryLog, MemoryPartition } from '../../testing/memory-log.ts'
 import { GroupCoordinator } from '../group-coordinator.ts'
 import { DEFAULT_GROUP_OPTIONS, type GroupOptions } from '../options.ts'
@@ -64,6 +65,7 @@ export class GroupWorld {
     this.partitions = Array.from({ length: partitionCount }, () => new MemoryPartition())
     this.logs = []
     this.coordinator = new GroupCoordinator({
+      share: { states: { perform: async () => emptyResult() }, measure: async () => [] },
       clock: this.clock,
       turn: new Turn(this.clock),
       random: new SimRandom(seed),

@@ -40,6 +40,7 @@ export interface FakeDeps {
   topics?: Partial<TopicsPort>
   configs?: Partial<ConfigsPort>
   groups?: Partial<GroupsPort>
+  shareGroups?: Partial<Broker['shareGroups']>
   transactions?: Partial<TransactionsPort>
   producers?: Partial<ProducersPort>
   controller?: ControllerPort
@@ -54,6 +55,8 @@ export function fakeBroker(parts: FakeDeps): Broker {
     topics: only('topics', parts.topics),
     configs: only('configs', parts.configs),
     groups: only('groups', parts.groups),
+    shareGroups: only('shareGroups', parts.shareGroups ?? { isEnabled: false }),
+    shareFetches: only('shareFetches'),
     transactions: only('transactions', parts.transactions),
     producers: only('producers', parts.producers),
     controller: parts.controller ?? new FakeController(),

@@ -1,0 +1,52 @@
+/** Validates the acknowledgements of a request, and converts them to ranges of one type each. */
+import type { Failure } from '../../../kafka/api/spec.ts'
+import { INVALID_REQUEST } from '../../../wire/errors.ts'
+import { areOrdered, sizeOf } from '../state-batches.ts'
+
+/** Indexed by the type's code in requests. A gap is an offset for which there is no record. */
+const TYPES = ['gap', 'accept', 'release', 'reject', 'renew'] as const
+
+export interface Acknowledgement {
+  readonly firstOffset: number
+  lastOffset: number
+  readonly type: (typeof TYPES)[number]
+}
+
+export interface AcknowledgementBatch {
+  readonly firstOffset: number
+  readonly lastOffset: number
+  /** One type for the whole batch, or one for each offset. */
+  readonly acknowledgeTypes: readonly number[]
+}
+
+/** `allowsRenewal` is the request's `isRenewAck` (KIP-1222). */
+export function parseAcknowledgements(
+  batches: readonly AcknowledgementBatch[],
+  allowsRenewal: boolean,
+): Acknowledgement[] | Failure {
+  const invalid = (message: string) => ({ errorCode: INVALID_REQUEST, message })
+  if (!areOrdered(batches)) {
+    return invalid('Acknowledgement batches must be in ascending order and must not overlap.')
+  }
+  const parsed: Acknowledgement[] = []
+  for (const batch of batches) {
+    const count = batch.acknowledgeTypes.length
+    if (count !== 1 && count !== sizeOf(batch)) {
+      return invalid('An acknowledgement batch must have one type, or one type for each offset.')
+    }
+    let firstOffset = batch.firstOffset
+    for (const code of batch.acknowledgeTypes) {
+      const type = TYPES[code]
+      if (type === undefined) return invalid(`Unknown acknowledgement type ${code}.`)
+      if (type === 'renew' && !allowsRenewal) {
+        return invalid('A request that renews locks must set IsRenewAck.')
+      }
+      const lastOffset = count === 1 ? batch.lastOffset : firstOffset
+      const last = parsed.at(-1)
+      if (last?.type === type && last.lastOffset === firstOffset - 1) last.lastOffset = lastOffset
+      else parsed.push({ firstOffset, lastOffset, type })
+      firstOffset++
+    }
+  }
+  return parsed
+}

@@ -1,0 +1,182 @@
+/**
+ * The records of a share-partition between its start offset and the highest offset examined so far,
+ * as a list of offset ranges whose records are in the same state.
+ *
+ * Invariants: the ranges cover [startOffset, endOffset) without gaps, and the first one is
+ * unfinished. Adjacent finished ranges are merged, so there are at most two ranges for each
+ * unfinished record, however far apart those records are.
+ */
+import { assert } from '../../../base/assert.ts'
+import {
+  ACQUIRED,
+  ARCHIVING,
+  AVAILABLE,
+  areAlike,
+  isFinished,
+  NO_CAUSE,
+  type StateBatch,
+  sizeOf,
+} from '../state-batches.ts'
+
+export interface Range {
+  firstOffset: number
+  lastOffset: number
+  deliveryState: number
+  deliveryCount: number
+  dueMs: number
+  cause: number
+  /** The member that holds the lock, and its monotonic expiry time. Set only while acquired. */
+  holder: string
+  lockedUntilMs: number
+  /** True if the range has changes that `takeChanges` has not returned yet. */
+  isDirty: boolean
+}
+
+export class InFlight {
+  #startOffset: number
+  #endOffset: number
+  readonly #ranges: Range[] = []
+  /** The number of records in each unfinished state. */
+  readonly #counts = [0, 0, 0, 0, 0]
+  readonly #onFinished: (firstOffset: number, lastOffset: number) => void
+
+  constructor(
+    startOffset: number,
+    batches: readonly StateBatch[],
+    onFinished: (firstOffset: number, lastOffset: number) => void,
+  ) {
+    assert(startOffset >= 0, 'the start offset must be known')
+    this.#startOffset = startOffset
+    this.#endOffset = startOffset
+    this.#onFinished = onFinished
+    for (const batch of batches) {
+      // Acquisitions are not stored, so a gap holds records whose first delivery never ended.
+      this.extend(batch.firstOffset - 1, AVAILABLE)
+      this.#push({ ...batch, holder: '', lockedUntilMs: 0, isDirty: false })
+    }
+  }
+
+  get startOffset(): number {
+    return this.#startOffset
+  }
+
+  get endOffset(): number {
+    return this.#endOffset
+  }
+
+  get ranges(): readonly Readonly<Range>[] {
+    return this.#ranges
+  }
+
+  get unfinished(): number {
+    return this.count(AVAILABLE) + this.count(ACQUIRED) + this.count(ARCHIVING)
+  }
+
+  /** Returns the number of records in an unfinished state. */
+  count(deliveryState: number): number {
+    return this.#counts[deliveryState]!
+  }
+
+  /** Returns the index of the first range that ends at or after `offset`. */
+  indexOf(offset: number): number {
+    let low = 0
+    for (let high = this.#ranges.length; low < high; ) {
+      const middle = (low + high) >>> 1
+      if (this.#ranges[middle]!.lastOffset < offset) low = middle + 1
+      else high = middle
+    }
+    return low
+  }
+
+  /** Adds the offsets from `endOffset` to `lastOffset`, if there are any. */
+  extend(lastOffset: number, deliveryState: number): void {
+    if (lastOffset < this.#endOffset) return
+    this.#push({
+      firstOffset: this.#endOffset,
+      lastOffset,
+      deliveryState,
+      deliveryCount: 0,
+      dueMs: 0,
+      cause: NO_CAUSE,
+      holder: '',
+      lockedUntilMs: 0,
+      isDirty: isFinished(deliveryState),
+    })
+  }
+
+  #push(range: Range): void {
+    assert(range.firstOffset === this.#endOffset, 'the ranges must be contiguous')
+    this.#ranges.push(range)
+    this.#endOffset = range.lastOffset + 1
+    this.#tally(range, 1)
+    this.#merge(this.#ranges.length - 2, this.#ranges.length - 1)
+  }
+
+  /** Calls `change` for each part of [firstOffset, lastOffset] that is in `deliveryState`. */
+  update(
+    firstOffset: number,
+    lastOffset: number,
+    deliveryState: number,
+    change: (range: Range) => void,
+  ): void {
+    if (lastOffset < firstOffset) return
+    const from = this.#split(firstOffset)
+    const to = this.#split(lastOffset + 1)
+    for (let i = from; i < to; i++) {
+      const range = this.#ranges[i]!
+      if (range.deliveryState !== deliveryState) continue
+      this.#tally(range, -1)
+      change(range)
+      this.#tally(range, 1)
+      if (isFinished(range.deliveryState)) this.#onFinished(range.firstOffset, range.lastOffset)
+    }
+    this.#merge(from - 1, to)
+  }
+
+  /** Returns the changed ranges in their stored form, and marks them as clean. */
+  takeChanges(): StateBatch[] {
+    const batches: StateBatch[] = []
+    for (const range of this.#ranges) {
+      if (!range.isDirty) continue
+      range.isDirty = false
+      const { firstOffset, lastOffset, dueMs, cause } = range
+      // A record that was acquired again is stored as it was before, because locks are not stored.
+      const isHeld = range.deliveryState === ACQUIRED
+      const deliveryState = isHeld ? AVAILABLE : range.deliveryState
+      const deliveryCount = range.deliveryCount - Number(isHeld)
+      batches.push({ firstOffset, lastOffset, deliveryState, deliveryCount, dueMs, cause })
+    }
+    return batches
+  }
+
+  #tally(range: Range, sign: 1 | -1): void {
+    if (!isFinished(range.deliveryState)) this.#counts[range.deliveryState]! += sign * sizeOf(range)
+  }
+
+  /** Ensures that no range crosses `offset`, and returns the index of the first one after it. */
+  #split(offset: number): number {
+    const index = this.indexOf(offset)
+    const range = this.#ranges[index]
+    if (range === undefined || range.firstOffset >= offset) return index
+    this.#ranges.splice(index + 1, 0, { ...range, firstOffset: offset })
+    range.lastOffset = offset - 1
+    return index + 1
+  }
+
+  /** Merges alike neighbours between two indexes, and advances the start offset. */
+  #merge(from: number, to: number): void {
+    const ranges = this.#ranges
+    for (let i = Math.min(to, ranges.length - 1); i > Math.max(from, 0); i--) {
+      const left = ranges[i - 1]!
+      const right = ranges[i]!
+      if (!areAlike(left, right)) continue
+      if (left.holder !== right.holder || left.lockedUntilMs !== right.lockedUntilMs) continue
+      left.lastOffset = right.lastOffset
+      left.isDirty ||= right.isDirty
+      ranges.splice(i, 1)
+    }
+    while (ranges.length > 0 && isFinished(ranges[0]!.deliveryState)) {
+      this.#startOffset = ranges.shift()!.lastOffset + 1
+    }
+  }
+}

@@ -1,0 +1,224 @@
+/** Reads a partition's log for share groups, and classifies the batches that it finds. */
+import { CorruptionError, StorageError } from '../../../base/errors.ts'
+import type { Isolation, PartitionPort } from '../../../kafka/broker.ts'
+import {
+  baseOffsetAt,
+  batchSizeAt,
+  isControlAt,
+  isTransactionalAt,
+  lastOffsetAt,
+  maxTimestampAt,
+  producerIdAt,
+  recordCountAt,
+} from '../../../log/format/batch-layout.ts'
+import { decodeBatch, type LogRecord } from '../../../log/format/records.ts'
+import { type PartitionLog, ReadPlan } from '../../../log/partition-log.ts'
+import { KAFKA_STORAGE_ERROR, NONE, OFFSET_OUT_OF_RANGE } from '../../../wire/errors.ts'
+import type { BatchSource, LogBatch } from './delivery.ts'
+
+/** The replica from which a share-partition is served. */
+export interface ShareReplica extends PartitionPort {
+  readonly holdsLease: boolean
+  /** `check` returns true while a former leader may still serve requests. */
+  readonly hold: { check(): boolean }
+  readonly log: Pick<PartitionLog, 'abortedRanges' | 'compactions'>
+}
+
+const READ_BYTES = 128 * 1024
+/** Limits the time for which one request blocks the event loop while it skips batches. */
+const READS_PER_FETCH_MAX = 32
+
+class StoredBatch implements LogBatch {
+  readonly firstOffset: number
+  readonly lastOffset: number
+  readonly bytes: Buffer
+  readonly maxTimestampMs: number
+  readonly hasHoles: boolean
+  #records: readonly LogRecord[] | undefined
+
+  constructor(bytes: Buffer) {
+    this.bytes = bytes
+    this.firstOffset = baseOffsetAt(bytes, 0)
+    this.lastOffset = lastOffsetAt(bytes, 0)
+    this.maxTimestampMs = maxTimestampAt(bytes, 0)
+    this.hasHoles = recordCountAt(bytes, 0) <= this.lastOffset - this.firstOffset
+  }
+
+  records(): readonly LogRecord[] | undefined {
+    try {
+      this.#records ??= decodeBatch(this.bytes)
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error
+    }
+    return this.#records
+  }
+}
+
+function gap(firstOffset: number, lastOffset: number): LogBatch {
+  const empty = { bytes: undefined, maxTimestampMs: -1, hasHoles: true, records: () => [] }
+  return { firstOffset, lastOffset, ...empty }
+}
+
+/** Contiguous batches, or a Kafka error code. The list is empty if the read must be repeated. */
+export type ReadResult = readonly LogBatch[] | number
+
+/** Reads from `offset`. Returns a promise only if the data is not in the page cache. */
+export function readBatches(
+  replica: ShareReplica,
+  offset: number,
+  isolation: Isolation,
+): ReadResult | Promise<ReadResult> {
+  const upTo = replica.readLimit(isolation)
+  if (offset >= upTo) return []
+  const plan = new ReadPlan()
+  replica.locate(offset, upTo, plan)
+  if (plan.error !== NONE) return plan.error === OFFSET_OUT_OF_RANGE ? [] : KAFKA_STORAGE_ERROR
+  // Compaction can remove even the last records of a log.
+  if (plan.segment === undefined && !plan.isInTail) return [gap(offset, upTo - 1)]
+  const sizeBytes = Math.max(plan.firstBatchBytes, Math.min(READ_BYTES, plan.availableBytes))
+  const target = Buffer.allocUnsafe(sizeBytes)
+  const { compactions } = replica.log
+  const parse = (readBytes: number) => {
+    // Compaction forgets aborted transactions, so records read before it would look committed.
+    if (replica.log.compactions !== compactions || replica.checkReader(-1) !== NONE) return []
+    return classify(replica, target.subarray(0, readBytes), offset, isolation)
+  }
+  const fail = (error: unknown) => {
+    if (!(error instanceof CorruptionError || error instanceof StorageError)) throw error
+    replica.onCorruption(error)
+    return KAFKA_STORAGE_ERROR
+  }
+  if (plan.isCold)
+    return replica.copyAsync(plan, upTo, target, 0, sizeBytes).then(parse).catch(fail)
+  try {
+    return parse(replica.copy(plan, upTo, target, 0, sizeBytes))
+  } catch (error) {
+    return fail(error)
+  }
+}
+
+function classify(replica: ShareReplica, bytes: Buffer, offset: number, isolation: Isolation) {
+  const stored: StoredBatch[] = []
+  for (let at = 0; at < bytes.length; at += batchSizeAt(bytes, at)) {
+    stored.push(new StoredBatch(bytes.subarray(at, at + batchSizeAt(bytes, at))))
+  }
+  const aborted =
+    isolation === 'committed' && stored.length > 0
+      ? replica.log.abortedRanges(offset, stored.at(-1)!.lastOffset + 1)
+      : []
+  const isAborted = ({ bytes: batch, firstOffset }: StoredBatch) =>
+    isTransactionalAt(batch, 0) &&
+    aborted.some(
+      (one) =>
+        one.producerId === producerIdAt(batch, 0) &&
+        one.firstOffset <= firstOffset &&
+        firstOffset <= one.lastOffset,
+    )
+  const batches: LogBatch[] = []
+  let next = offset
+  for (const batch of stored) {
+    const { firstOffset, lastOffset } = batch
+    if (firstOffset > next) batches.push(gap(next, firstOffset - 1))
+    const isSkipped = isControlAt(batch.bytes, 0) || isAborted(batch)
+    batches.push(isSkipped ? gap(firstOffset, lastOffset) : batch)
+    next = lastOffset + 1
+  }
+  return batches
+}
+
+/** Serves the state machine from the last chunk read, which all members of the group share. */
+export class LogReader implements BatchSource {
+  /** The error of the last read, if it failed since `begin`. */
+  errorCode = NONE
+  /** True if a batch could not be returned yet, and `onReadable` will be called. */
+  isPending = false
+  readonly #replica: ShareReplica
+  readonly #onReadable: () => void
+  #isolation: Isolation = 'uncommitted'
+  #chunk: readonly LogBatch[] = []
+  /** The index of the batch last returned. */
+  #at = 0
+  #reads = 0
+  #isReading = false
+  #lateError = NONE
+
+  constructor(replica: ShareReplica, onReadable: () => void) {
+    this.#replica = replica
+    this.#onReadable = onReadable
+  }
+
+  get startOffset(): number {
+    return this.#replica.logStartOffset
+  }
+
+  /** Must be called before each acquisition. */
+  begin(isolation: Isolation): void {
+    if (isolation !== this.#isolation) this.forget()
+    this.#isolation = isolation
+    this.#reads = 0
+    this.isPending = false
+    this.errorCode = NONE
+  }
+
+  /** Frees the chunk. */
+  forget(): void {
+    this.#chunk = []
+    this.#at = 0
+  }
+
+  batchAt(offset: number): LogBatch | undefined {
+    const found = this.#find(offset)
+    if (found !== undefined || offset >= this.#replica.readLimit(this.#isolation)) return found
+    if (this.#lateError !== NONE) {
+      this.errorCode = this.#lateError
+      this.#lateError = NONE
+    } else if (this.#isReading) this.isPending = true
+    else if (++this.#reads > READS_PER_FETCH_MAX) {
+      this.isPending = true
+      this.#onReadable()
+    } else this.#read(offset)
+    return this.#find(offset)
+  }
+
+  /** Estimates the bytes from `offset` on, for a request's `minBytes`. */
+  bytesFrom(offset: number): number {
+    const upTo = this.#replica.readLimit(this.#isolation)
+    const from = Math.max(offset, this.startOffset)
+    if (from >= upTo) return 0
+    const plan = new ReadPlan()
+    this.#replica.locate(from, upTo, plan)
+    return plan.availableBytes
+  }
+
+  #find(offset: number): LogBatch | undefined {
+    const chunk = this.#chunk
+    if (chunk.length === 0 || offset < chunk[0]!.firstOffset) return undefined
+    if (offset > chunk.at(-1)!.lastOffset) return undefined
+    if (offset < chunk[this.#at]!.firstOffset) this.#at = 0
+    while (chunk[this.#at]!.lastOffset < offset) this.#at++
+    return chunk[this.#at]
+  }
+
+  #read(offset: number): void {
+    const isolation = this.#isolation
+    const result = readBatches(this.#replica, offset, isolation)
+    if (!(result instanceof Promise)) {
+      this.errorCode = this.#keep(result)
+      return
+    }
+    this.#isReading = true
+    this.isPending = true
+    void result.then((late) => {
+      this.#isReading = false
+      if (isolation === this.#isolation) this.#lateError = this.#keep(late)
+      this.#onReadable()
+    })
+  }
+
+  #keep(result: ReadResult): number {
+    if (typeof result === 'number') return result
+    this.#chunk = result
+    this.#at = 0
+    return NONE
+  }
+}

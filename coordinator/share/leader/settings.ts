@@ -1,0 +1,25 @@
+/** The group settings that govern delivery. config/group-settings.ts describes them. */
+
+export interface DeliverySettings {
+  readonly lockDurationMs: number
+  readonly deliveryLimit: number
+  /** The maximum number of unfinished records per share-partition. */
+  readonly inFlightMax: number
+  readonly isRenewalEnabled: boolean
+  readonly isolation: 'uncommitted' | 'committed'
+  /** A number is the age in milliseconds of the first record to deliver. */
+  readonly offsetReset: 'earliest' | 'latest' | number
+  readonly retryBackoffMs: number
+  readonly retryBackoffMaxMs: number
+  readonly deliveryDelayMs: number
+  readonly isOrderedByKey: boolean
+  /** Empty if the group has no dead-letter topic. */
+  readonly deadLetterTopic: string
+  readonly copiesDeadLetters: boolean
+}
+
+/** Returns how long a record waits after its `deliveryCount`th delivery has failed. */
+export function backoffMs(settings: DeliverySettings, deliveryCount: number): number {
+  const { retryBackoffMs: firstMs, retryBackoffMaxMs: maxMs } = settings
+  return Math.max(firstMs, Math.min(firstMs * 2 ** (deliveryCount - 1), maxMs))
+}

@@ -1,0 +1,381 @@
+/**
+ * The delivery state machine of one share-partition (KIP-932). It is synchronous and does no I/O.
+ *
+ *   available -> acquired -> acknowledged
+ *       ^-----------|-> archiving -> archived
+ *
+ * A record is first scanned, which admits it to the in-flight window, and then acquired. The window
+ * is limited by the number of unfinished records, not by the distance between their offsets, so a
+ * record that takes long does not hold up the ones after it.
+ *
+ * Invariants: a record has at most one holder, and a finished record stays finished.
+ */
+import type { Clock } from '../../../base/clock.ts'
+import type { Failure } from '../../../kafka/api/spec.ts'
+import { INVALID_RECORD_STATE } from '../../../wire/errors.ts'
+import {
+  ABANDONED,
+  ACKNOWLEDGED,
+  ACQUIRED,
+  ARCHIVED,
+  ARCHIVING,
+  AVAILABLE,
+  isFinished,
+  REJECTED,
+  RELEASED,
+  type StateBatch,
+  sizeOf,
+} from '../state-batches.ts'
+import type { Acknowledgement } from './acknowledgements.ts'
+import { type BatchSource, Delivery, type FetchBudget, type LogBatch } from './delivery.ts'
+import { InFlight, type Range } from './in-flight.ts'
+import { KeyOrder } from './key-order.ts'
+import type { ShareProbe } from './probe.ts'
+import { backoffMs, type DeliverySettings } from './settings.ts'
+
+export interface SharePartitionDeps {
+  readonly clock: Pick<Clock, 'nowMs' | 'monotonicMs'>
+  readonly probe: ShareProbe
+  settings(): DeliverySettings
+}
+
+export interface StoredState {
+  readonly startOffset: number
+  readonly batches: readonly StateBatch[]
+}
+
+export class SharePartition {
+  readonly #deps: SharePartitionDeps
+  readonly #flight: InFlight
+  #keys = new KeyOrder()
+  /** The unfinished records below this offset have been scanned with `#settings`. */
+  #scannedTo: number
+  #settings: DeliverySettings
+  #deadlineMs = Number.POSITIVE_INFINITY
+  #hasChanges = false
+
+  constructor(deps: SharePartitionDeps, { startOffset, batches }: StoredState) {
+    this.#deps = deps
+    this.#flight = new InFlight(startOffset, batches, (...range) => this.#keys.finish(...range))
+    this.#scannedTo = this.#flight.startOffset
+    this.#settings = deps.settings()
+  }
+
+  get inFlight(): Pick<InFlight, 'startOffset' | 'endOffset' | 'ranges' | 'unfinished' | 'count'> {
+    return this.#flight
+  }
+
+  /** The monotonic time at which `expire` must be called. It may be earlier than necessary. */
+  get deadlineMs(): number {
+    return this.#deadlineMs
+  }
+
+  get hasChanges(): boolean {
+    return this.#hasChanges
+  }
+
+  /** Returns the changes since the last call, for the share coordinator. */
+  takeChanges(): StoredState {
+    this.#hasChanges = false
+    return { startOffset: this.#flight.startOffset, batches: this.#flight.takeChanges() }
+  }
+
+  /** Acquires records in offset order until the budget or the deliverable records run out. */
+  acquire(log: BatchSource, budget: FetchBudget): Delivery {
+    this.#refreshSettings()
+    const flight = this.#flight
+    if (flight.startOffset < log.startOffset) this.#archiveMissing(0, log.startOffset - 1)
+    const delivery = new Delivery(budget)
+    const nowMs = this.#deps.clock.nowMs()
+    const lockedUntilMs = this.#deps.clock.monotonicMs() + this.#settings.lockDurationMs
+    for (let offset = flight.startOffset; budget.records > 0; ) {
+      const range = this.#nextDeliverable(offset, nowMs, budget)
+      if (range === undefined) {
+        offset = this.#scannedTo
+        if (this.#scan(log, budget)) continue
+        break
+      }
+      const { firstOffset, deliveryCount } = range
+      const batch = log.batchAt(firstOffset)
+      if (batch === undefined) break
+      // Compaction may have removed the records since they were scanned.
+      if (this.#archiveHoles(batch, firstOffset, Math.min(batch.lastOffset, range.lastOffset))) {
+        continue
+      }
+      const count = delivery.fits(batch) ? this.#countToDeliver(range, batch, budget) : 0
+      if (count === 0) break
+      offset = firstOffset + count
+      this.#lock(firstOffset, offset - 1, budget.memberId, lockedUntilMs)
+      delivery.add(batch, firstOffset, offset - 1, deliveryCount + 1)
+      if (this.#isNearLimit(deliveryCount)) budget.records = 0
+    }
+    return delivery
+  }
+
+  #lock(firstOffset: number, lastOffset: number, memberId: string, untilMs: number): void {
+    const { probe } = this.#deps
+    this.#flight.update(firstOffset, lastOffset, AVAILABLE, (range) => {
+      probe.delivered += sizeOf(range)
+      if (range.deliveryCount > 0) probe.redelivered += sizeOf(range)
+      range.deliveryState = ACQUIRED
+      range.deliveryCount++
+      range.holder = memberId
+      range.lockedUntilMs = untilMs
+    })
+    this.#deadlineMs = Math.min(this.#deadlineMs, untilMs)
+  }
+
+  /** Returns the first scanned records from `offset` on that the member may acquire now. */
+  #nextDeliverable(offset: number, nowMs: number, budget: FetchBudget): Range | undefined {
+    const flight = this.#flight
+    if (flight.count(AVAILABLE) === 0) return undefined
+    const { ranges } = flight
+    for (let i = flight.indexOf(offset); i < ranges.length; i++) {
+      const range = ranges[i]!
+      if (range.deliveryState !== AVAILABLE) continue
+      if (range.dueMs > nowMs) {
+        const dueAtMs = this.#deps.clock.monotonicMs() + range.dueMs - nowMs
+        this.#deadlineMs = Math.min(this.#deadlineMs, dueAtMs)
+        continue
+      }
+      // Two suspects in one process would both be blamed if one of them crashed it.
+      if (this.#isSuspect(range, range.deliveryCount + 1) && budget.holdsSuspect()) continue
+      let firstOffset = Math.max(offset, range.firstOffset)
+      let lastOffset = Math.min(range.lastOffset, this.#scannedTo - 1)
+      if (this.#keys.blockedCount > 0) {
+        const endOffset = lastOffset + 1
+        while (firstOffset < endOffset && this.#keys.isBlocked(firstOffset)) firstOffset++
+        lastOffset = firstOffset - 1
+        while (lastOffset + 1 < endOffset && !this.#keys.isBlocked(lastOffset + 1)) lastOffset++
+      }
+      if (firstOffset <= lastOffset) return { ...range, firstOffset, lastOffset }
+    }
+    return undefined
+  }
+
+  /**
+   * Records that have failed several times are delivered apart from all others: half of them at a
+   * time, and one at a time on the last attempt. This isolates a record that crashes its consumer.
+   */
+  #countToDeliver(range: Range, batch: LogBatch, budget: FetchBudget): number {
+    const count = Math.min(range.lastOffset, batch.lastOffset) - range.firstOffset + 1
+    if (!this.#isNearLimit(range.deliveryCount)) {
+      return budget.isStrict ? Math.min(count, budget.records) : count
+    }
+    if (!budget.isUnused) return 0
+    if (range.deliveryCount + 1 >= this.#settings.deliveryLimit) return 1
+    return Math.min(Math.ceil(count / 2), budget.records)
+  }
+
+  #isNearLimit(deliveryCount: number): boolean {
+    return deliveryCount >= Math.ceil(this.#settings.deliveryLimit / 2)
+  }
+
+  #isSuspect({ cause }: Range, attempt: number): boolean {
+    return cause === ABANDONED && attempt >= this.#settings.deliveryLimit
+  }
+
+  /** Whether the member holds the last attempt of a record whose previous holder disappeared. */
+  holdsSuspect(memberId: string): boolean {
+    return this.#flight.ranges.some(
+      (range) => range.holder === memberId && this.#isSuspect(range, range.deliveryCount),
+    )
+  }
+
+  /** Returns the offset of the next record to scan. Only available and held records need it. */
+  #nextToScan(): number {
+    const flight = this.#flight
+    const offset = Math.max(this.#scannedTo, flight.startOffset)
+    const range = flight.ranges[flight.indexOf(offset)]
+    return range !== undefined && isFinished(range.deliveryState) ? range.lastOffset + 1 : offset
+  }
+
+  /** Scans one batch, or as much of it as fits in the window. Returns false if nothing was done. */
+  #scan(log: BatchSource, budget: FetchBudget): boolean {
+    const flight = this.#flight
+    const firstOffset = Math.max(this.#nextToScan(), log.startOffset)
+    const room = this.#settings.inFlightMax - flight.unfinished
+    const isNew = firstOffset >= flight.endOffset
+    if (isNew && room <= 0) return false
+    const batch = log.batchAt(firstOffset)
+    if (batch === undefined) return false
+    let { lastOffset } = batch
+    if (batch.bytes !== undefined) {
+      const limit = isNew ? firstOffset + room - 1 : flight.endOffset - 1
+      // Part of a batch costs as many bytes as all of it, so leave the batch to a later request.
+      if (isNew && lastOffset > limit && !budget.isUnused && !budget.isStrict) return false
+      lastOffset = Math.min(lastOffset, limit)
+      flight.extend(lastOffset, AVAILABLE)
+    }
+    this.#scannedTo = lastOffset + 1
+    this.#archiveHoles(batch, firstOffset, lastOffset)
+    if (batch.bytes !== undefined) this.#applyRules(batch, firstOffset, lastOffset)
+    return true
+  }
+
+  /** Applies the delivery delay and the ordering by key to records that were just scanned. */
+  #applyRules(batch: LogBatch, firstOffset: number, lastOffset: number): void {
+    const flight = this.#flight
+    const { deliveryDelayMs, isOrderedByKey } = this.#settings
+    const dueMs = deliveryDelayMs > 0 ? batch.maxTimestampMs + deliveryDelayMs : 0
+    flight.update(firstOffset, lastOffset, AVAILABLE, (range) => {
+      if (range.deliveryCount === 0) range.dueMs = Math.min(dueMs, Number.MAX_SAFE_INTEGER)
+    })
+    if (!isOrderedByKey) return
+    for (const { offset, key } of batch.records() ?? []) {
+      if (offset < Math.max(firstOffset, flight.startOffset) || offset > lastOffset) continue
+      const { deliveryState } = flight.ranges[flight.indexOf(offset)]!
+      if (!isFinished(deliveryState)) this.#keys.add(offset, key)
+    }
+  }
+
+  /** Archives the offsets that have no record to deliver. Returns true if there were any. */
+  #archiveHoles(batch: LogBatch, firstOffset: number, lastOffset: number): boolean {
+    if (batch.bytes !== undefined && !batch.hasHoles) return false
+    const records = batch.bytes === undefined ? [] : batch.records()
+    if (records === undefined) return false
+    const available = this.#flight.count(AVAILABLE)
+    let next = firstOffset
+    for (const { offset } of records) {
+      if (offset < next || offset > lastOffset) continue
+      this.#archiveMissing(next, offset - 1)
+      next = offset + 1
+    }
+    this.#archiveMissing(next, lastOffset)
+    return this.#flight.count(AVAILABLE) < available
+  }
+
+  /** Archives offsets that are not in the log. A record that is held stays with its holder. */
+  #archiveMissing(firstOffset: number, lastOffset: number): void {
+    if (lastOffset < firstOffset) return
+    this.#flight.update(firstOffset, lastOffset, AVAILABLE, (one) => this.#settle(one, ARCHIVED))
+    if (lastOffset < this.#flight.endOffset) return
+    this.#flight.extend(lastOffset, ARCHIVED)
+    this.#hasChanges = true
+  }
+
+  /** Applies all acknowledgements, or none of them if one names a record that is not held. */
+  acknowledge(memberId: string, all: readonly Acknowledgement[]): Failure | undefined {
+    this.#refreshSettings()
+    for (const acknowledgement of all) {
+      const message = this.#whyInvalid(memberId, acknowledgement)
+      if (message !== undefined) return { errorCode: INVALID_RECORD_STATE, message }
+    }
+    const lockedUntilMs = this.#deps.clock.monotonicMs() + this.#settings.lockDurationMs
+    for (const { firstOffset, lastOffset, type } of all) {
+      this.#flight.update(firstOffset, lastOffset, ACQUIRED, (range) => {
+        this.#deps.probe.acknowledged[type] += sizeOf(range)
+        if (type === 'accept') this.#settle(range, ACKNOWLEDGED)
+        else if (type === 'gap') this.#settle(range, ARCHIVED)
+        else if (type === 'reject') this.#giveUp(range, REJECTED)
+        else if (type === 'release') this.#retry(range, RELEASED)
+        else range.lockedUntilMs = lockedUntilMs
+      })
+    }
+    // The lock duration may have been shortened.
+    this.#deadlineMs = Math.min(this.#deadlineMs, lockedUntilMs)
+    return undefined
+  }
+
+  #whyInvalid(memberId: string, acknowledgement: Acknowledgement): string | undefined {
+    const { firstOffset, lastOffset, type } = acknowledgement
+    const flight = this.#flight
+    const notHeld = (offset: number) =>
+      `The member does not hold the record at offset ${offset}. Its lock may have expired.`
+    if (type === 'renew' && !this.#settings.isRenewalEnabled) {
+      return 'Locks cannot be renewed, because share.renew.acknowledge.enable is false.'
+    }
+    // Other acknowledgements are ignored below the start offset, but a renewal promises a lock.
+    if (type === 'renew' && firstOffset < flight.startOffset) return notHeld(firstOffset)
+    if (lastOffset >= flight.endOffset) return notHeld(Math.max(firstOffset, flight.endOffset))
+    for (let i = flight.indexOf(firstOffset); i < flight.ranges.length; i++) {
+      const range = flight.ranges[i]!
+      if (range.firstOffset > lastOffset) break
+      if (range.holder !== memberId) return notHeld(Math.max(firstOffset, range.firstOffset))
+    }
+    return undefined
+  }
+
+  /**
+   * Releases the records of a member whose session has ended. After an orderly close they have not
+   * failed, so they are available again without a backoff.
+   */
+  releaseAll(memberId: string, isOrderly: boolean): void {
+    this.#updateHeld((range) => {
+      if (range.holder !== memberId) return
+      this.#retry(range, isOrderly ? RELEASED : ABANDONED)
+      if (isOrderly) range.dueMs = 0
+    })
+  }
+
+  /** Releases the records whose locks have expired. */
+  expire(): void {
+    const nowMs = this.#deps.clock.monotonicMs()
+    this.#deadlineMs = Number.POSITIVE_INFINITY
+    this.#updateHeld((range) => {
+      // Mutation test: share-lock-expires-early
+      if (range.lockedUntilMs <= nowMs) this.#retry(range, ABANDONED)
+      else this.#deadlineMs = Math.min(this.#deadlineMs, range.lockedUntilMs)
+    })
+  }
+
+  #updateHeld(change: (range: Range) => void): void {
+    this.#refreshSettings()
+    this.#flight.update(0, this.#flight.endOffset - 1, ACQUIRED, change)
+  }
+
+  /** Returns the records that are stored as archiving, provided that no write is in flight. */
+  deadLetters(): StateBatch[] {
+    if (this.#flight.count(ARCHIVING) === 0) return []
+    return this.#flight.ranges
+      .filter(({ deliveryState, isDirty }) => deliveryState === ARCHIVING && !isDirty)
+      .map((range) => ({ ...range }))
+  }
+
+  /** Called once the dead-letter records for these offsets are replicated. */
+  archive(firstOffset: number, lastOffset: number): void {
+    this.#flight.update(firstOffset, lastOffset, ARCHIVING, (one) => this.#settle(one, ARCHIVED))
+  }
+
+  #retry(range: Range, cause: number): void {
+    const { probe, clock } = this.#deps
+    if (cause === ABANDONED) probe.abandoned += sizeOf(range)
+    if (range.deliveryCount >= this.#settings.deliveryLimit) {
+      probe.exhausted += sizeOf(range)
+      this.#giveUp(range, cause)
+      return
+    }
+    // Mutation test: share-release-keeps-lock
+    this.#settle(range, AVAILABLE)
+    const waitMs = backoffMs(this.#settings, range.deliveryCount)
+    range.cause = cause
+    range.dueMs = waitMs > 0 ? clock.nowMs() + waitMs : 0
+  }
+
+  #giveUp(range: Range, cause: number): void {
+    this.#settle(range, this.#settings.deadLetterTopic === '' ? ARCHIVED : ARCHIVING)
+    range.cause = cause
+  }
+
+  /** Ends the lock, if there is one, and marks the range for the next write. */
+  #settle(range: Range, deliveryState: number): void {
+    range.deliveryState = deliveryState
+    range.holder = ''
+    range.lockedUntilMs = 0
+    range.dueMs = 0
+    range.isDirty = true
+    this.#hasChanges = true
+  }
+
+  /** Scans the window again if a setting has changed on which the scan depends. */
+  #refreshSettings(): void {
+    const before = this.#settings
+    this.#settings = this.#deps.settings()
+    const { deliveryDelayMs, isOrderedByKey } = this.#settings
+    if (deliveryDelayMs === before.deliveryDelayMs && isOrderedByKey === before.isOrderedByKey) {
+      return
+    }
+    this.#keys = new KeyOrder()
+    this.#scannedTo = this.#flight.startOffset
+  }
+}

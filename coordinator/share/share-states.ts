@@ -1,0 +1,222 @@
+/**
+ * The state of one shard of the share coordinator: the durable state of its share-partitions.
+ *
+ * Invariants: a share-partition never has the same state epoch twice, even across a deletion. Once
+ * a leader has read the state, no earlier leader can change it.
+ */
+import type { Clock } from '../../base/clock.ts'
+import {
+  FENCED_LEADER_EPOCH,
+  FENCED_STATE_EPOCH,
+  GROUP_ID_NOT_FOUND,
+  INVALID_REQUEST,
+  NONE,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../wire/errors.ts'
+import { type Change, confirm, type Decision, response } from '../decision.ts'
+import type { CoordinatorLog } from '../log.ts'
+import type { ShardPort, StateMachine } from '../shard.ts'
+import { ScheduledTask } from '../timers.ts'
+import {
+  DELETE,
+  emptyResult,
+  INITIALIZE,
+  READ,
+  RESET,
+  type StateOperation,
+  type StateResult,
+  SUMMARIZE,
+  WRITE,
+} from './operations.ts'
+import { keyText, type ShareKey, type ShareStateRecord, type SnapshotValue } from './records.ts'
+import { areOrdered, finishedCount, mergeBatches, truncateBatches } from './state-batches.ts'
+
+export interface ShareStateOptions {
+  readonly updatesPerSnapshot: number
+  readonly pruneIntervalMs: number
+  readonly writeTimeoutMs: number
+}
+
+export interface ShareStatesDeps {
+  readonly clock: Clock
+  readonly options: ShareStateOptions
+  hasTopic(topicId: string): boolean
+}
+
+interface Stored {
+  readonly key: ShareKey
+  /** The latest snapshot with the later updates merged in. */
+  value: SnapshotValue
+  updates: number
+}
+
+type StateDecision = Decision<StateResult, ShareStateRecord>
+
+const INT32_MAX = 0x7fffffff
+/** A busy shard is pruned early, so that a failover never has to replay many more records. */
+const PRUNE_AFTER_RECORDS = 20_000
+const PRUNE_AFTER_RECORDS_PER_STATE = 4
+
+export class ShareStates implements StateMachine<ShareStateRecord> {
+  readonly #deps: ShareStatesDeps
+  readonly #port: ShardPort<ShareStateRecord>
+  readonly #stored = new Map<string, Stored>()
+  readonly #pruning = new ScheduledTask(() => this.#prune())
+  #log: CoordinatorLog | undefined
+  /** Records that the next pruning will delete. */
+  #prunable = 0
+
+  constructor(deps: ShareStatesDeps, port: ShardPort<ShareStateRecord>) {
+    this.#deps = deps
+    this.#port = port
+  }
+
+  /** Must be called before `activate`. */
+  attach(log: CoordinatorLog): void {
+    this.#log = log
+  }
+
+  replay({ type, key, value }: ShareStateRecord): void {
+    const text = keyText(key)
+    this.#prunable++
+    if (type === 'snapshot') {
+      if (value === null) this.#stored.delete(text)
+      else this.#stored.set(text, { key, value, updates: 0 })
+      return
+    }
+    // An update without a state belongs to a pruned snapshot, and a newer snapshot follows.
+    const stored = this.#stored.get(text)
+    if (stored === undefined) return
+    stored.value = updated(stored.value, value)
+    stored.updates++
+  }
+
+  activate(): void {
+    this.#port.timers.set(this.#pruning, this.#deps.options.pruneIntervalMs)
+    this.#port.apply(this.deleteOrphans())
+  }
+
+  deactivate(): void {}
+
+  /**
+   * Deletes the state of deleted topics. An unknown topic cannot be a new one, because the node
+   * that initialized the state knew the topic before this node became the leader.
+   */
+  deleteOrphans(): Change<ShareStateRecord> {
+    const orphans = [...this.#stored.values()].filter(
+      ({ key }) => !this.#deps.hasTopic(key.topicId),
+    )
+    return { records: orphans.map(({ key }) => tombstone(key)), response: undefined }
+  }
+
+  decide(operation: StateOperation): StateDecision {
+    const stored = this.#stored.get(keyText(operation))
+    if (operation.kind === INITIALIZE && stored === undefined) return this.#create(operation)
+    if (stored === undefined) return confirm(emptyResult(GROUP_ID_NOT_FOUND))
+    const { kind, stateEpoch, leaderEpoch } = operation
+    if (kind === INITIALIZE || kind === SUMMARIZE) return confirm(summaryOf(stored.value))
+    if (stateEpoch !== stored.value.stateEpoch) return confirm(emptyResult(FENCED_STATE_EPOCH))
+    if (kind === RESET) return this.#create(operation, stored)
+    if (kind === DELETE) return { records: [tombstone(stored.key)], response: emptyResult() }
+    // Mutation test: share-write-by-former-leader
+    if (leaderEpoch < stored.value.leaderEpoch) return confirm(emptyResult(FENCED_LEADER_EPOCH))
+    if (kind === READ) return this.#read(stored, operation)
+    if (kind === WRITE && areOrdered(operation.batches)) return this.#write(stored, operation)
+    return response(emptyResult(INVALID_REQUEST))
+  }
+
+  #create(operation: StateOperation, replaced?: Stored): StateDecision {
+    const { groupId, topicId, partition, startOffset } = operation
+    if (!this.#deps.hasTopic(topicId)) return response(emptyResult(UNKNOWN_TOPIC_OR_PARTITION))
+    // The log end offset outlives deleted states, and grows before anyone learns of this epoch.
+    const stateEpoch = this.#log!.logEndOffset % INT32_MAX
+    const nowMs = this.#deps.clock.nowMs()
+    const value: SnapshotValue = {
+      snapshotEpoch: replaced?.value.snapshotEpoch ?? -1,
+      stateEpoch,
+      leaderEpoch: -1,
+      startOffset,
+      deliveryCompleteCount: 0,
+      createTimestamp: nowMs,
+      writeTimestamp: nowMs,
+      stateBatches: [],
+    }
+    const records = [this.#snapshot({ groupId, topicId, partition }, value)]
+    return { records, response: summaryOf(value) }
+  }
+
+  #read({ key, value }: Stored, operation: StateOperation): StateDecision {
+    const { leaderEpoch, previousLeaderEpoch, endOffset } = operation
+    const resultOf = (read: SnapshotValue) => ({ ...summaryOf(read), batches: read.stateBatches })
+    if (leaderEpoch === value.leaderEpoch) return confirm(resultOf(value))
+    if (previousLeaderEpoch !== value.leaderEpoch) return confirm(emptyResult(FENCED_LEADER_EPOCH))
+    const next = {
+      ...value,
+      leaderEpoch,
+      startOffset: Math.min(value.startOffset, endOffset),
+      stateBatches: truncateBatches(value.stateBatches, endOffset),
+    }
+    return { records: [this.#snapshot(key, next)], response: resultOf(next) }
+  }
+
+  #write({ key, value, updates }: Stored, operation: StateOperation): StateDecision {
+    const { leaderEpoch, startOffset, batches } = operation
+    if (batches.length === 0 && startOffset <= value.startOffset) return confirm(emptyResult())
+    const limit = PRUNE_AFTER_RECORDS + PRUNE_AFTER_RECORDS_PER_STATE * this.#stored.size
+    if (this.#prunable > limit) this.#port.timers.set(this.#pruning, 0)
+    const update = {
+      snapshotEpoch: value.snapshotEpoch,
+      leaderEpoch,
+      startOffset,
+      deliveryCompleteCount: -1,
+      stateBatches: batches,
+    }
+    const record: ShareStateRecord =
+      updates < this.#deps.options.updatesPerSnapshot
+        ? { type: 'update', key, value: update }
+        : this.#snapshot(key, updated(value, update))
+    return { records: [record], response: emptyResult() }
+  }
+
+  #snapshot(key: ShareKey, value: SnapshotValue): ShareStateRecord {
+    const fields = {
+      snapshotEpoch: (value.snapshotEpoch + 1) % INT32_MAX,
+      deliveryCompleteCount: Math.min(finishedCount(value.stateBatches), INT32_MAX),
+      writeTimestamp: this.#deps.clock.nowMs(),
+    }
+    return { type: 'snapshot', key, value: { ...value, ...fields } }
+  }
+
+  /** Writes a snapshot of every state, and then deletes the records before those snapshots. */
+  #prune(): void {
+    this.#port.timers.set(this.#pruning, this.#deps.options.pruneIntervalMs)
+    if (this.#prunable === 0) return
+    const log = this.#log!
+    const offset = log.logEndOffset
+    this.#port.apply({
+      records: [...this.#stored.values()].map(({ key, value }) => this.#snapshot(key, value)),
+      response: undefined,
+      replicated: () => log.deleteBefore?.(offset),
+    })
+    this.#prunable = 0
+  }
+}
+
+function updated(
+  value: SnapshotValue,
+  update: Pick<SnapshotValue, 'startOffset' | 'stateBatches'>,
+): SnapshotValue {
+  const startOffset = Math.max(value.startOffset, update.startOffset)
+  const stateBatches = mergeBatches(value.stateBatches, update.stateBatches, startOffset)
+  return { ...value, startOffset, stateBatches }
+}
+
+function summaryOf(value: SnapshotValue): StateResult {
+  const { stateEpoch, leaderEpoch, startOffset, stateBatches } = value
+  const finished = { finishedCount: finishedCount(stateBatches), batches: [] }
+  return { errorCode: NONE, stateEpoch, leaderEpoch, startOffset, ...finished }
+}
+
+function tombstone(key: ShareKey): ShareStateRecord {
+  return { type: 'snapshot', key, value: null }
+}

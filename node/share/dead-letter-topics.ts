@@ -1,0 +1,82 @@
+/**
+ * Decides whether a topic may receive dead-letter records, and creates it if that is enabled. The
+ * broker writes with its own authority, so a topic must opt in (KIP-1191). Otherwise, anyone who
+ * can configure a group could write to any topic.
+ */
+import type { Settings } from '../../config/settings.ts'
+import type { DeadLetterTopics } from '../../coordinator/share/leader/dead-letters.ts'
+import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import type { Failure } from '../../kafka/api/spec.ts'
+import type { ControllerPort } from '../../kafka/control.ts'
+import { Unavailable } from '../../kafka/unavailable.ts'
+import { type MetadataImage, overridesOf, RESOURCE } from '../../metadata/image/image.ts'
+import {
+  errorName,
+  MESSAGE_TOO_LARGE,
+  NONE,
+  POLICY_VIOLATION,
+  TOPIC_ALREADY_EXISTS,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../wire/errors.ts'
+import type { ShareCalls } from './share-calls.ts'
+
+const OPT_IN = 'errors.deadletterqueue.group.enable'
+const PREFIX = 'errors.deadletterqueue.topic.name.prefix'
+const AUTO_CREATION = 'errors.deadletterqueue.auto.create.topics.enable'
+const CREATION_TIMEOUT_MS = 10_000
+
+export interface DeadLetterTopicsDeps {
+  readonly calls: Pick<ShareCalls, 'append'>
+  readonly controller: ControllerPort
+  image(): MetadataImage
+  settings(): Settings
+}
+
+export class NodeDeadLetterTopics implements DeadLetterTopics {
+  readonly #deps: DeadLetterTopicsDeps
+
+  constructor(deps: DeadLetterTopicsDeps) {
+    this.#deps = deps
+  }
+
+  async append(name: string, sourcePartition: number, batch: Buffer): Promise<Failure | undefined> {
+    const { image, settings, calls } = this.#deps
+    const prefix = settings().text(PREFIX)
+    if (!name.startsWith(prefix)) {
+      const message = `The name of topic ${name} does not start with '${prefix}' (${PREFIX}).`
+      return { errorCode: POLICY_VIOLATION, message }
+    }
+    if (!image().topics.has(name) && settings().boolean(AUTO_CREATION)) {
+      const errorCode = await this.#create(name)
+      if (errorCode !== NONE && errorCode !== TOPIC_ALREADY_EXISTS) {
+        return { errorCode, message: `Topic ${name} cannot be created (${errorName(errorCode)}).` }
+      }
+    }
+    const topic = image().topics.get(name)
+    if (topic === undefined) {
+      const message = `Topic ${name} does not exist. Create it with ${OPT_IN}=true.`
+      return { errorCode: UNKNOWN_TOPIC_OR_PARTITION, message }
+    }
+    if (overridesOf(image(), RESOURCE.topic, name).get(OPT_IN)?.trim().toLowerCase() !== 'true') {
+      const message = `Topic ${name} does not accept dead letters. Set ${OPT_IN}=true on it.`
+      return { errorCode: POLICY_VIOLATION, message }
+    }
+    const partition = sourcePartition % topic.partitions.length
+    const errorCode = await calls.append({ topicId: topic.id, partition, batch })
+    if (errorCode === NONE) return undefined
+    const advice = errorCode === MESSAGE_TOO_LARGE ? ' Raise its max.message.bytes.' : ''
+    return { errorCode, message: `Topic ${name} returned ${errorName(errorCode)}.${advice}` }
+  }
+
+  async #create(name: string): Promise<number> {
+    const configs = [{ name: OPT_IN, value: 'true' }]
+    const topics = [{ name, numPartitions: -1, replicationFactor: -1, assignments: [], configs }]
+    try {
+      const request = { topics, timeoutMs: CREATION_TIMEOUT_MS, validateOnly: false }
+      return (await this.#deps.controller.ask(createTopics, request)).topics[0]!.errorCode
+    } catch (error) {
+      if (!(error instanceof Unavailable)) throw error
+      return error.errorCode
+    }
+  }
+}

@@ -1,0 +1,52 @@
+/** Reads the delivery settings of share groups, and caches them until the metadata changes. */
+import { resetDurationMs } from '../../config/validators.ts'
+import type { ClusterView } from '../../coordinator/group/cluster-view.ts'
+import type { DeliverySettings } from '../../coordinator/share/leader/settings.ts'
+import type { MetadataImage } from '../../metadata/image/image.ts'
+
+/** The level of `share.version` that enables dead-letter topics (KIP-1191). */
+const DEAD_LETTERS_LEVEL = 2
+const CACHED_MAX = 10_000
+
+export function cachedDeliverySettings(
+  cluster: ClusterView,
+  image: () => MetadataImage,
+): (groupId: string) => DeliverySettings {
+  const cache = new Map<string, DeliverySettings>()
+  let seen: Pick<MetadataImage, 'configs' | 'features'> | undefined
+  return (groupId) => {
+    const { configs, features } = image()
+    if (configs !== seen?.configs || features !== seen.features || cache.size > CACHED_MAX) {
+      cache.clear()
+      seen = { configs, features }
+    }
+    let settings = cache.get(groupId)
+    if (settings === undefined) {
+      settings = deliverySettings(cluster, groupId)
+      cache.set(groupId, settings)
+    }
+    return settings
+  }
+}
+
+function deliverySettings(cluster: ClusterView, groupId: string): DeliverySettings {
+  const text = (name: string) => cluster.groupSetting(groupId, name)
+  const number = (name: string) => Number(text(name))
+  const isOn = (name: string) => text(name).toLowerCase() === 'true'
+  const reset = text('share.auto.offset.reset')
+  const hasDeadLetters = cluster.featureLevel('share.version') >= DEAD_LETTERS_LEVEL
+  return {
+    lockDurationMs: number('share.record.lock.duration.ms'),
+    deliveryLimit: number('share.delivery.count.limit'),
+    inFlightMax: number('share.partition.max.record.locks'),
+    isRenewalEnabled: isOn('share.renew.acknowledge.enable'),
+    isolation: text('share.isolation.level') === 'read_committed' ? 'committed' : 'uncommitted',
+    offsetReset: reset === 'latest' ? reset : (resetDurationMs(reset) ?? 'earliest'),
+    retryBackoffMs: number('share.retry.backoff.ms'),
+    retryBackoffMaxMs: number('share.retry.backoff.max.ms'),
+    deliveryDelayMs: number('share.delivery.delay.ms'),
+    isOrderedByKey: text('share.ordering') === 'key',
+    deadLetterTopic: hasDeadLetters ? text('errors.deadletterqueue.topic.name') : '',
+    copiesDeadLetters: isOn('errors.deadletterqueue.copy.record.enable'),
+  }
+}

@@ -1,0 +1,73 @@
+/** Assembles a node's parts of share groups, apart from membership (see docs/share-groups.md). */
+import type { Clock } from '../../base/clock.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Turn } from '../../base/turn.ts'
+import type { CoordinatorPlaces } from '../../coordinator/coordinator.ts'
+import type { ClusterView } from '../../coordinator/group/cluster-view.ts'
+import { ShareFetches } from '../../coordinator/share/leader/share-fetches.ts'
+import { ShareCoordinator } from '../../coordinator/share/share-coordinator.ts'
+import type { ControllerPort } from '../../kafka/control.ts'
+import type { ClusterMember } from '../cluster-member.ts'
+import type { Partitions } from '../replicas/partitions.ts'
+import { NodeDeadLetterTopics } from './dead-letter-topics.ts'
+import { cachedDeliverySettings } from './delivery-settings.ts'
+import { ShareCalls } from './share-calls.ts'
+
+export interface SharesDeps {
+  readonly clock: Clock
+  readonly turn: Turn
+  readonly logger: Logger
+  readonly maybe: (name: string) => boolean
+  readonly partitions: Partitions
+  readonly cluster: ClusterView
+  readonly controller: ControllerPort
+  /** The places of `__share_group_state`. */
+  readonly places: CoordinatorPlaces
+  readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'settings'>
+}
+
+export class Shares {
+  readonly coordinator: ShareCoordinator
+  readonly calls: ShareCalls
+  readonly fetches: ShareFetches
+
+  constructor(deps: SharesDeps) {
+    const { clock, turn, logger, partitions, member, controller } = deps
+    const image = () => partitions.image
+    const settings = () => member.settings()
+    const number = (name: string) => settings().number(name)
+    this.coordinator = new ShareCoordinator({
+      ...deps,
+      hasTopic: (topicId) => deps.cluster.topicById(topicId) !== undefined,
+      options: {
+        updatesPerSnapshot: number('share.coordinator.snapshot.update.records.per.snapshot'),
+        pruneIntervalMs: number('share.coordinator.state.topic.prune.interval.ms'),
+        writeTimeoutMs: number('share.coordinator.write.timeout.ms'),
+      },
+    })
+    const calls = new ShareCalls({
+      ...deps,
+      self: member.self,
+      peer: (id) => member.mesh.peer(id),
+      perform: (operation) => this.coordinator.perform(operation),
+    })
+    this.calls = calls
+    this.fetches = new ShareFetches({
+      clock,
+      turn,
+      logger,
+      data: partitions,
+      replica: (topic, index) => partitions.find(topic, index),
+      states: calls,
+      deadLetterTopics: new NodeDeadLetterTopics({ calls, controller, image, settings }),
+      settingsOf: cachedDeliverySettings(deps.cluster, image),
+      sessionsMax: number('group.share.max.share.sessions'),
+      fetchBytesMax: number('fetch.max.bytes'),
+    })
+  }
+
+  close(): void {
+    this.fetches.close()
+    this.calls.close()
+  }
+}
