@@ -146,6 +146,7 @@ const JAVA_SOURCES = [
   'ClientChecks.java',
   'ToolChecks.java',
   'ClusterToolChecks.java',
+  'ShareChecks.java',
   'StreamsChecks.java',
   'ConsumerProtocolChecks.java',
   'Copier.java',

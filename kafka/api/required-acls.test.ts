@@ -99,6 +99,13 @@ const KAFKA: Readonly<Record<string, string>> = {
   DescribeTopicPartitions: 'describe topic',
   AddRaftVoter: 'alter cluster',
   RemoveRaftVoter: 'alter cluster',
+  ShareGroupHeartbeat: 'describe topic, read group',
+  ShareGroupDescribe: 'describe group, describe topic',
+  ShareFetch: 'read group, read topic',
+  ShareAcknowledge: 'read group, read topic',
+  DescribeShareGroupOffsets: 'describe group, describe topic',
+  AlterShareGroupOffsets: 'read group, read topic',
+  DeleteShareGroupOffsets: 'delete group, read topic',
 }
 
 /** Kafka's golden requests contain resource types and names that do not exist. */
@@ -114,6 +121,10 @@ const MEANT: Readonly<Record<string, object>> = {
 
 function allRequestsOf(api: Api, version: number): unknown[] {
   const requests = requestsOf(api, version)
+  if (api.name === 'AlterShareGroupOffsets') {
+    const partitions = [{ partitionIndex: 0, startOffset: 0 }]
+    return [...requests, { groupId: 'one', topics: [{ topicName: 'one', partitions }] }]
+  }
   const list = api.name.endsWith('Configs') ? 'resources' : 'topics'
   if (list === 'topics' && api.name !== 'DescribeProducers') return requests
   return [...requests, { ...(requests[0] as object), [list]: MEANT[list] }]
@@ -653,7 +664,7 @@ describe('changes for the audit log', () => {
         `${api.name} says what it is about`,
       )
     }
-    assert.equal(administrative, 22)
+    assert.equal(administrative, 23)
     const settings = [{ name: 'ssl.key.password', value: 'a secret', configOperation: 0 }]
     const resources = [{ resourceType: 4, resourceName: '1', configs: settings }]
     const upsertion = { name: 'al', mechanism: 2, iterations: 1, salt: secret }
