@@ -232,7 +232,7 @@ describe('console', () => {
       await shop.createTopic('refunds')
       await shop.producer.send({ topic: 'refunds', messages: [{ value: 'before' }] })
       await shop.consume('accounting', 'refunds', 'accounting-1')
-      const transaction = await shop.newProducer(markup('transaction')).transaction()
+      const transaction = await shop.beginTransaction(markup('transaction'))
       await transaction.send({ topic: 'refunds', messages: [{ value: 'undecided' }] })
       await tab.visit('transactions')
       await tab.seesRow(markup('transaction'), 'refunds-0', 'accounting')

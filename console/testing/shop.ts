@@ -1,5 +1,5 @@
 /** The traffic of a small web shop, produced and consumed with a real Kafka client. */
-import type { Admin, Consumer, Kafka, Producer } from 'kafkajs'
+import type { Admin, Consumer, Kafka, Producer, Transaction } from 'kafkajs'
 import kafkajs from 'kafkajs'
 
 const TOPICS = { orders: 12, payments: 6, 'page-views': 18, inventory: 4, shipments: 3 }
@@ -30,7 +30,7 @@ export class Shop {
   constructor(brokers: string[]) {
     this.#brokers = brokers
     this.admin = this.#kafka('admin').admin()
-    this.producer = this.newProducer()
+    this.producer = this.#newProducer()
     this.#clients.push(this.admin)
   }
 
@@ -40,13 +40,19 @@ export class Shop {
     return new kafkajs.Kafka({ brokers: this.#brokers, clientId, logLevel, retry })
   }
 
-  newProducer(transactionalId?: string): Producer {
+  #newProducer(transactionalId?: string): Producer {
     const producer = this.#kafka('checkout').producer({
       createPartitioner: kafkajs.Partitioners.DefaultPartitioner,
       ...(transactionalId && { transactionalId, transactionTimeout: 600_000 }),
     })
     this.#clients.push(producer)
     return producer
+  }
+
+  async beginTransaction(transactionalId: string): Promise<Transaction> {
+    const producer = this.#newProducer(transactionalId)
+    await producer.connect()
+    return producer.transaction()
   }
 
   async createTopic(topic: string, numPartitions = 1, replicationFactor = 3): Promise<void> {
