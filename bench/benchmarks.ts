@@ -15,6 +15,7 @@ import { anyRequestsBenchmark } from './broker/any-requests.ts'
 import { authenticationBenchmark } from './broker/authentication.ts'
 import { authorizationBenchmark } from './broker/authorization.ts'
 import { connectionsBenchmark, tlsConnectionsBenchmark } from './broker/connections.ts'
+import { consoleBenchmark } from './broker/console.ts'
 import { coordinatorLoadBenchmark } from './broker/coordinator-load.ts'
 import { countingBenchmark } from './broker/counting.ts'
 import { deletionsBenchmark } from './broker/deletions.ts'
@@ -594,6 +595,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
     inShort: false,
     run: anyRequestsBenchmark,
   },
+  { name: 'console-10000', startsOwnServers: true, runs: 1, inShort: false, run: consoleBenchmark },
   { name: 'scrape-2000', startsOwnServers: true, runs: 1, inShort: false, run: scrapeBenchmark },
   manyBenchmark('topics-1000', thousand, false),
   manyBenchmark('partitions-10000', tenThousand, false),

@@ -330,6 +330,35 @@ describe('console', () => {
       }
     })
 
+    test('explains why records are hidden behind a proxy without login', async () => {
+      const proxy = await startProxy(cluster.nodes[0]!.url, { 'x-forwarded-for': '192.0.2.1' })
+      try {
+        await reopen(proxy.url)
+        await tab.visit('topics/orders')
+        await tab.sees(/Records are hidden because.*http\.login=true/)
+        await tab.press('Produce')
+        await tab.sees(/Changes are disabled because/)
+        await tab.page.goto('about:blank')
+      } finally {
+        await proxy.stop()
+      }
+    })
+
+    test('says so when its node stops responding, and keeps the last data', async () => {
+      const proxy = await startProxy(cluster.nodes[0]!.url)
+      try {
+        await reopen(proxy.url)
+        await tab.visit('')
+        await tab.sees('No problems found')
+        tab.expect(/net::ERR_/)
+      } finally {
+        await proxy.stop()
+      }
+      await tab.sees('This page is out of date')
+      await tab.seesRow('orders')
+      assert.ok(!(await tab.textOf('main')).includes('No problems found'))
+    })
+
     test('Can I restart this node?', async () => {
       await tab.visit('nodes')
       for (const { id } of cluster.nodes) await tab.seesRow(`Node ${id}`, /Safe to restart/)

@@ -18,6 +18,10 @@ export function compact(value: Maybe<number | string>): string {
   return number > 0 && number < 0.1 ? '<0.1' : COMPACT.format(Math.round(number * 10) / 10)
 }
 
+export function rate(value: Maybe<number>): string {
+  return value === null || value === undefined ? UNKNOWN : `${compact(value)}/s`
+}
+
 export function plural(value: number | string, one: string, many = `${one}s`): string {
   return `${count(value)} ${Number(value) === 1 ? one : many}`
 }

@@ -304,6 +304,14 @@ describe('http/admin', () => {
     await impatient.close()
   })
 
+  it('closes an unused connection without a response', async () => {
+    const impatient = new AdminServer(SILENT, [], 200)
+    await impatient.listen('127.0.0.1', 0)
+    const received = await connect(impatient.port, '127.0.0.1').toArray()
+    await impatient.close()
+    assert.deepEqual(received, [])
+  })
+
   it('applies backpressure while responses are unread', async () => {
     pages.metricsBytes = 16 * 1024 * 1024
     const sockets: Socket[] = []

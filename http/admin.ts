@@ -7,7 +7,7 @@
  * bounded resources and are disconnected.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import { isIP } from 'node:net'
+import { isIP, type Socket } from 'node:net'
 import { listenError, TakenPortError } from '../base/address.ts'
 import { UserError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
@@ -161,7 +161,10 @@ export class AdminServer {
     this.#server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
       const isTooLarge = error.code === 'HPE_HEADER_OVERFLOW'
       const status = isTooLarge ? '431 Request Header Fields Too Large' : '400 Bad Request'
-      if (socket.writable) socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\n\r\n`)
+      // Browsers open connections in advance, and would read this as their first response.
+      const isUnused = (socket as Socket).bytesRead === 0
+      if (socket.writable && !isUnused)
+        socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\n\r\n`)
       else socket.destroy()
     })
   }

@@ -33,7 +33,8 @@ export function FaultButtons({ faults, node }: { faults: Faults | undefined; nod
     }
     setBusy(true)
     try {
-      toast((await call('injectFault', { node, action })).summary)
+      const { summary } = await call('injectFault', { node, action })
+      toast(`Done: ${summary}`)
     } catch (error) {
       toast(requestErrorOf(error).message, { isFailure: true })
     }

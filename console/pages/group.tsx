@@ -2,7 +2,7 @@
 import type { LagTrend } from '../../http/api/diagnosis.ts'
 import type { GroupDetail, GroupMember, GroupPartition, Rebalance } from '../../http/api/groups.ts'
 import { type Resource, useResource } from '../api/hooks.ts'
-import { compact, count, duration, lagTime, UNKNOWN } from '../format.ts'
+import { compact, count, duration, lagTime, rate, UNKNOWN } from '../format.ts'
 import { navigate, route } from '../location.ts'
 import { href } from '../route.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
@@ -93,7 +93,7 @@ function trendNote({ verdict, catchUpSeconds }: LagTrend): string | undefined {
 
 function Totals({ group, trend }: { group: GroupDetail; trend: LagTrend | undefined }) {
   const [tone, verdict] = VERDICTS[trend?.verdict ?? 'unknown']
-  const produced = `${compact(trend?.producedPerSecond)}/s produced`
+  const produced = `Produced: ${rate(trend?.producedPerSecond)}`
   return (
     <Stats>
       <Stat label="Lag" note="Unread records">
@@ -106,7 +106,7 @@ function Totals({ group, trend }: { group: GroupDetail; trend: LagTrend | undefi
         {verdict}
       </Stat>
       <Stat label="Consumed" note={produced}>
-        {compact(trend?.consumedPerSecond)}/s
+        {rate(trend?.consumedPerSecond)}
       </Stat>
       <Stat
         label="Members"

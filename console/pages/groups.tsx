@@ -3,6 +3,7 @@ import type { GroupSummary } from '../../http/api/groups.ts'
 import { useResource } from '../api/hooks.ts'
 import { count, lagTime } from '../format.ts'
 import { GroupState } from '../ui/cluster.tsx'
+import { FindingBadge } from '../ui/findings.tsx'
 import { Card, Empty, Page } from '../ui/layout.tsx'
 import { EmptyList, Freshness, Loaded, ordering, paging } from '../ui/resource.tsx'
 import { type Column, FilterBox, Pager, Table } from '../ui/table.tsx'
@@ -31,6 +32,7 @@ const COLUMNS: readonly Column<GroupSummary>[] = [
       <span class="row">
         <GroupLink name={group} />
         {type === 'share' && <Badge>Queue</Badge>}
+        <FindingBadge matches={({ subject }) => subject.group === group} />
       </span>
     ),
   },

@@ -1,14 +1,14 @@
 /** Can I restart this node? The nodes, their disks and latency, the quorum and reassignments. */
 import type { NodeDetail, Nodes, RestartCheck } from '../../http/api/cluster.ts'
 import { useResource } from '../api/hooks.ts'
-import { byteRate, bytes, compact, count, duration, plural, UNKNOWN } from '../format.ts'
+import { byteRate, bytes, count, duration, plural, rate, UNKNOWN } from '../format.ts'
 import { href } from '../route.ts'
 import { HealthBadge, NodeBadges } from '../ui/cluster.tsx'
 import { FindingsAbout, Prose } from '../ui/findings.tsx'
 import { Card, Empty, Facts, Meter, Notice, Page, Stat, Stats } from '../ui/layout.tsx'
 import { Freshness, Loaded } from '../ui/resource.tsx'
 import { PagedTable, Table } from '../ui/table.tsx'
-import { Ago, NodeLink, nodeColour, Text, TopicLink } from '../ui/text.tsx'
+import { Ago, NodeLink, Text, TopicLink } from '../ui/text.tsx'
 import { FaultButtons, useFaults } from './faults.tsx'
 
 /** The fraction of used disk space above which the meter warns. */
@@ -32,7 +32,7 @@ export function NodesPage() {
               {nodes.map((node) => (
                 <section
                   key={node.id}
-                  class={`card card-body stack ${nodeColour(node.id)}`}
+                  class="card card-body stack"
                   aria-label={`Node ${node.id}`}
                   data-row
                 >
@@ -83,7 +83,7 @@ function NodeFacts({ node }: { node: NodeDetail }) {
         Address: <Text value={node.address ?? UNKNOWN} />,
         Roles: roles.join(', '),
         Rack: node.rack === null ? undefined : <Text value={node.rack} />,
-        Leads: `${count(node.leaders)} of ${plural(node.replicas, 'replica')}`,
+        Leads: `${count(node.leaders)} of ${plural(node.replicas, 'partition')}`,
         Started: node.startedAtMs === null ? UNKNOWN : <Ago ms={node.startedAtMs} />,
         Version: node.version ?? UNKNOWN,
       }}
@@ -206,7 +206,7 @@ function NodeDetails({ node }: { node: NodeDetail }) {
       <Restart check={node.restart} />
       <Stats>
         <Stat label="Partitions led">{count(node.leaders)}</Stat>
-        <Stat label="Records in">{compact(node.recordsPerSecond)}/s</Stat>
+        <Stat label="Records in">{rate(node.recordsPerSecond)}</Stat>
         <Stat label="Bytes in">{byteRate(node.bytesPerSecond)}</Stat>
         <Stat label="Round trip">{duration(node.roundTripMs)}</Stat>
       </Stats>

@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks'
 import type { Overview } from '../../http/api/cluster.ts'
 import { type Resource, useStream } from '../api/hooks.ts'
-import { byteRate, compact, count, plural } from '../format.ts'
+import { byteRate, compact, count, plural, rate } from '../format.ts'
 import { href } from '../route.ts'
 import { Chart } from '../ui/chart.tsx'
 import { NodeBadges } from '../ui/cluster.tsx'
@@ -79,7 +79,7 @@ export function OverviewPage() {
                           <NodeBadges node={node} />
                         </div>
                         <small>
-                          Leads {count(node.leaders)} of {plural(node.replicas, 'replica')}
+                          Leads {count(node.leaders)} of its {plural(node.replicas, 'partition')}
                           {node.state === 'up' && ` · ${compact(node.recordsPerSecond)} records/s`}
                         </small>
                       </div>
@@ -172,7 +172,7 @@ function Totals({ overview }: { overview: Overview }) {
         {count(counts.partitions)}
       </Stat>
       <Stat label="Records in" note={rateNote}>
-        {compact(throughput.recordsPerSecond)}/s
+        {rate(throughput.recordsPerSecond)}
       </Stat>
       <Stat label="Bytes in" note={rateNote}>
         {byteRate(throughput.bytesPerSecond)}

@@ -1,7 +1,7 @@
-/** Draws each partition as a tile in its leader's colour, above one thread for each replica. */
+/** Draws each partition as a tile in its leader's colour, above one bar for each replica. */
 import { useState } from 'preact/hooks'
 import type { Overview, OverviewPartition } from '../../http/api/cluster.ts'
-import { compact, count, plural } from '../format.ts'
+import { count, plural, rate } from '../format.ts'
 import { href } from '../route.ts'
 import { HEALTH } from '../ui/cluster.tsx'
 import { Card, Empty } from '../ui/layout.tsx'
@@ -36,7 +36,7 @@ export function PartitionMap({ overview }: { overview: Overview }) {
                 <Tile key={partition.partition} partition={partition} />
               ))}
             </div>
-            <span class="number muted">{compact(rateOf(list))}/s</span>
+            <span class="number muted">{rate(rateOf(list))}</span>
           </li>
         ))}
       </ul>
@@ -67,7 +67,7 @@ function rateOf(partitions: readonly OverviewPartition[]): number | null {
 function Legend({ nodes }: Pick<Overview, 'nodes'>) {
   return (
     <>
-      Tile: leader · Threads: replicas
+      Coloured by leader, with a bar for each replica
       {nodes.map(({ id }) => (
         <span key={id} class={`legend ${nodeColour(id)}`}>
           Node {id}

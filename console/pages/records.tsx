@@ -218,6 +218,7 @@ const EXAMPLES = {
   'A field': 'value.amount > 100',
   'A substring': 'value.customer.email contains "@example"',
   'A pattern': 'header.source ~ "^web"',
+  'A present field': 'value.items[0].coupon exists',
   'Several conditions': 'value.status = "paid" and not (value.amount < 5 or key = "test")',
 }
 
@@ -231,8 +232,9 @@ function Syntax() {
       <div class="dialog-body">
         <Facts of={Object.fromEntries(examples)} />
         <p class="muted">
-          The operators are =, !=, &lt;, &lt;=, &gt;, &gt;=, contains, exists and ~ (a regular
-          expression). A missing field does not match. Searching never joins a consumer group.
+          A path starts with key, value, header, partition, offset or timestamp. The operators are
+          =, !=, &lt;, &lt;=, &gt;, &gt;=, contains, exists and ~ (a regular expression). A missing
+          field does not match. Searching never joins a consumer group.
         </p>
       </div>
     </Dialog>

@@ -2,7 +2,7 @@
 import { useSignal } from '@preact/signals'
 import type { PartitionDetail, Setting, TopicDetail } from '../../http/api/cluster.ts'
 import { useResource } from '../api/hooks.ts'
-import { byteRate, bytes, compact, count, duration, plural, UNKNOWN } from '../format.ts'
+import { byteRate, bytes, compact, count, duration, plural, rate, UNKNOWN } from '../format.ts'
 import { navigate, route } from '../location.ts'
 import { href } from '../route.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
@@ -86,7 +86,7 @@ function Totals({ topic }: { topic: TopicDetail }) {
     <Stats>
       <Stat label="Records">{count(topic.records)}</Stat>
       <Stat label="Size">{bytes(topic.sizeBytes)}</Stat>
-      <Stat label="Records in">{compact(topic.recordsPerSecond)}/s</Stat>
+      <Stat label="Records in">{rate(topic.recordsPerSecond)}</Stat>
       <Stat label="Bytes in">{byteRate(topic.bytesPerSecond)}</Stat>
       <Stat label="Partitions × replicas">
         {count(topic.partitionCount)} × {topic.replicationFactor}

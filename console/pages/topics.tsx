@@ -7,6 +7,7 @@ import { navigate, route } from '../location.ts'
 import { href } from '../route.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { HealthBadge } from '../ui/cluster.tsx'
+import { FindingBadge } from '../ui/findings.tsx'
 import { Field, pairsOf } from '../ui/form.tsx'
 import { Card, Empty, Page } from '../ui/layout.tsx'
 import { EmptyList, Freshness, Loaded, ordering, paging } from '../ui/resource.tsx'
@@ -25,6 +26,7 @@ const COLUMNS: readonly Column<TopicSummary>[] = [
         <TopicLink name={name} />
         {isInternal && <Badge>Internal</Badge>}
         {cleanupPolicy?.includes('compact') && <Badge>Compacted</Badge>}
+        <FindingBadge matches={({ subject }) => subject.topic === name && !subject.group} />
       </span>
     ),
   },

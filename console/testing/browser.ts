@@ -72,6 +72,17 @@ export class Tab {
     await rows.first().waitFor()
   }
 
+  /** Waits for the first row, and returns the time since the page began to load. */
+  firstRowMs(): Promise<number> {
+    return this.page.evaluate(async (timeoutMs) => {
+      while (document.querySelector('[data-row]') === null) {
+        if (performance.now() > timeoutMs) throw new Error(`${location.hash} shows no row`)
+        await new Promise(requestAnimationFrame)
+      }
+      return performance.now()
+    }, TIMEOUT_MS)
+  }
+
   /** Clicks a button, in the topmost dialog if one is open. */
   async press(name: string): Promise<void> {
     const dialogs = this.page.locator('dialog[open]')

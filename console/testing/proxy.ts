@@ -5,11 +5,14 @@ import type { AddressInfo } from 'node:net'
 
 const PREFIX = '/tools/kafka/'
 
-export async function startProxy(target: string): Promise<{ url: string; stop(): Promise<void> }> {
+export async function startProxy(
+  target: string,
+  addedHeaders: Readonly<Record<string, string>> = {},
+): Promise<{ url: string; stop(): Promise<void> }> {
   const server = createServer((incoming, outgoing) => {
     const { method, headers, url = '' } = incoming
     if (!url.startsWith(PREFIX)) return void outgoing.writeHead(404).end()
-    const options = { method, headers, agent: false }
+    const options = { method, headers: { ...headers, ...addedHeaders }, agent: false }
     const upstream = request(`${target}${url.slice(PREFIX.length)}`, options, (response) => {
       outgoing.writeHead(response.statusCode!, response.headers).flushHeaders()
       response.pipe(outgoing)

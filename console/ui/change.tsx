@@ -75,7 +75,7 @@ function useChange<N extends ChangeRoute>(props: ChangeDialogProps<N>) {
       return setOutcome({ ...next, wasSubmitted: true })
     }
     closeDialog()
-    toast(next.result.summary)
+    toast(`Done: ${next.result.summary}`)
     props.onDone?.(next.result as ResponseOf<N>)
   }
   return { outcome, isReady: !isBusy && outcome?.key === key, apply }

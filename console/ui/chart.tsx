@@ -93,7 +93,7 @@ function plotOptions(
       },
       {
         ...axis,
-        size: 66,
+        size: 48,
         space: 36,
         grid: { stroke: colour('line'), width: 1 },
         values: (_, ticks) => ticks.map(format),

@@ -6,7 +6,7 @@ import { duration } from '../format.ts'
 import { SubjectLinks } from './cluster.tsx'
 import { Icon } from './icon.tsx'
 import { Facts } from './layout.tsx'
-import { Text } from './text.tsx'
+import { Badge, Text } from './text.tsx'
 
 export const SEVERITY_TONES = {
   critical: 'bad',
@@ -30,6 +30,13 @@ export function Prose({ text }: { text: string }) {
 export function FindingsAbout({ matches }: { matches: (finding: Finding) => boolean }) {
   const found = findings.value.data?.findings.filter(matches) ?? []
   return <FindingList list={found.slice(0, 5)} />
+}
+
+/** Marks a row of a list with the most severe finding that concerns it. */
+export function FindingBadge({ matches }: { matches: (finding: Finding) => boolean }) {
+  const finding = findings.value.data?.findings.find(matches)
+  if (finding === undefined) return null
+  return <Badge tone={SEVERITY_TONES[finding.severity]}>{finding.kind.replaceAll('-', ' ')}</Badge>
 }
 
 export function FindingList({ list }: { list: readonly Finding[] }) {

@@ -4,7 +4,9 @@ const CIRCLE = 'M8 1.8a6.2 6.2 0 1 0 0 12.4A6.2 6.2 0 0 0 8 1.8z'
 const PATHS = {
   overview: 'M1.5 8.5h3l2-5.5 3 10 2-4.5h3',
   topics: 'M2 3.5h12M2 8h8M2 12.5h10',
-  groups: 'M6 3a2.2 2.2 0 1 0 0 4.4A2.2 2.2 0 0 0 6 3zM1.8 13a4.2 3.4 0 0 1 8.4 0M11 3.2v4M13 10v3',
+  groups:
+    'M6 3a2.2 2.2 0 1 0 0 4.4A2.2 2.2 0 0 0 6 3zM1.5 13a4 3.4 0 0 1 9 0M11 3.3a2 2 0 0 1 0 4' +
+    'M12 10a3 3 0 0 1 2.5 3',
   queues: 'M2 9.5 4 3h8l2 6.5V13H2zM2 9.5h3.5l1 1.5h3l1-1.5H14',
   transactions: 'M2.5 5h11L11 2.5M13.5 11h-11L5 13.5',
   nodes: 'M2 2.5h12V7H2zM2 9h12v4.5H2zM4.5 4.75h.1M4.5 11.25h.1',
@@ -22,11 +24,12 @@ const PATHS = {
   play: 'M4.5 3v10l8-5z',
   pause: 'M5.5 3v10M10.5 3v10',
   download: 'M8 2v8.5L4.5 7M8 10.5 11.5 7M2.5 13.5h11',
-  sun: 'M8 5.3a2.7 2.7 0 1 0 0 5.4 2.7 2.7 0 0 0 0-5.4zM8 1.5v1M8 13.5v1M1.5 8h1M13.5 8h1',
+  sun:
+    'M8 5a3 3 0 1 0 0 6 3 3 0 0 0 0-6zM8 1v1.5M8 13.5V15M1 8h1.5M13.5 8H15' +
+    'M3 3l1 1M12 12l1 1M3 13l1-1M12 4l1-1',
   moon: 'M13.5 9.5a5.8 5.8 0 1 1-7-7 5 5 0 0 0 7 7z',
   keyboard: 'M1.5 4h13v8h-13zM4.5 6.7h.1M8 6.7h.1M11.5 6.7h.1M5 9.5h6',
   leave: 'M6.5 2.5h-4v11h4M6.5 8H14l-2.5-2.5M14 8l-2.5 2.5',
-  bolt: 'M9 1.5 3 9h4.5L7 14.5 13 7H8.5z',
 }
 
 export type IconName = keyof typeof PATHS

@@ -150,7 +150,7 @@ export async function writeConsole(
     minify: true,
     metafile: true,
     format: 'esm',
-    target: ['chrome123', 'firefox120', 'safari17.5'],
+    target: ['chrome123', 'firefox124', 'safari17.5'],
     legalComments: 'none',
     logLevel: 'warning',
   })
