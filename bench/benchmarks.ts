@@ -19,6 +19,7 @@ import { consoleBenchmark } from './broker/console.ts'
 import { coordinatorLoadBenchmark } from './broker/coordinator-load.ts'
 import { countingBenchmark } from './broker/counting.ts'
 import { deletionsBenchmark } from './broker/deletions.ts'
+import { manyGroupsBenchmark } from './broker/many-groups.ts'
 import { scrapeBenchmark } from './broker/scrape.ts'
 import type { LoadJob } from './clients/load-job.ts'
 import { backlogBenchmark, catchUpBenchmark } from './cluster/backlog.ts'
@@ -30,6 +31,7 @@ import {
   groupStartBenchmark,
   makeReplicatedTopic,
 } from './cluster/failover.ts'
+import { groupJoinBenchmark } from './cluster/group-join.ts'
 import { idleBenchmark } from './cluster/idle.ts'
 import { KEYED_BENCHMARKS } from './cluster/keyed.ts'
 import { manyReplicasBenchmark, type Shape } from './cluster/many-replicas.ts'
@@ -547,6 +549,14 @@ export const BENCHMARKS: readonly Benchmark[] = [
     runs: 3,
     inShort: false,
     run: transactionsBenchmark,
+  },
+  { name: 'group-join', startsOwnServers: true, runs: 1, inShort: false, run: groupJoinBenchmark },
+  {
+    name: 'many-groups',
+    startsOwnServers: true,
+    runs: 1,
+    inShort: false,
+    run: manyGroupsBenchmark,
   },
   streams('streams-json', { work: 'json', guarantee: 'at-least-once' }),
   streams('streams-json-once', { work: 'json', guarantee: 'exactly-once' }),

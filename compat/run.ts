@@ -343,6 +343,10 @@ async function main(): Promise<void> {
       ...(kafkaLibs === undefined ? {} : { kafkaLibs }),
       properties: {
         'group.initial.rebalance.delay.ms': '0',
+        'group.consumer.heartbeat.interval.ms': '500',
+        'group.consumer.min.heartbeat.interval.ms': '500',
+        'group.consumer.session.timeout.ms': '6000',
+        'group.consumer.min.session.timeout.ms': '6000',
         'offsets.topic.num.partitions': '8',
         'transaction.state.log.num.partitions': '8',
       },

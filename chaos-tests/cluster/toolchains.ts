@@ -150,6 +150,7 @@ const JAVA_SOURCES = [
   'StreamsChecks.java',
   'ConsumerProtocolChecks.java',
   'Copier.java',
+  'JoinLatency.java',
   'Suite.java',
   'Topologies.java',
   'StreamsLoad.java',

@@ -1,19 +1,18 @@
 /** odradek group list|describe|reset|delete */
 import type { Command } from 'commander'
-import { describeGroups } from '../../kafka/api/15-describe-groups.ts'
 import { listGroups } from '../../kafka/api/16-list-groups.ts'
 import { deleteGroups } from '../../kafka/api/42-delete-groups.ts'
 import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { Consumer } from '../../kafka/client/consumer.ts'
-import { decodeAssignment } from '../../kafka/client/consumer-protocol.ts'
 import { fetchCommitted } from '../../kafka/client/coordinator.ts'
 import { coordinatorOf } from '../client/coordinator.ts'
 import { fromEachNode } from '../client/each-node.ts'
+import { type DescribedMember, describeGroup } from '../client/group-description.ts'
 import { countUnread } from '../client/lag.ts'
 import { type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { forEach } from '../outcomes.ts'
-import { print, printRows, printStatus } from '../output.ts'
+import { type Format, print, printRows, printStatus } from '../output.ts'
 import { addResetCommand } from './group-reset.ts'
 
 /** Number of partitions whose lag is measured at the same time. */
@@ -37,8 +36,9 @@ function addList(group: Command): void {
           const filters = { statesFilter: [], typesFilter: [] }
           const response = await cluster.request(node, listGroups, filters)
           check(response.errorCode, `groups of node ${node}`)
-          return [...response.groups].map(({ groupId: group, groupState: state, protocolType }) => {
-            return { group, state, protocol: protocolType, node }
+          return [...response.groups].map((listed) => {
+            const { groupId: group, groupState: state, protocolType, groupType } = listed
+            return { group, state, protocol: protocolType, node, type: groupType || 'classic' }
           })
         })
         printRows(
@@ -48,6 +48,7 @@ function addList(group: Command): void {
             { title: 'STATE', value: (row) => row.state },
             { title: 'PROTOCOL', value: (row) => row.protocol, isWide: true },
             { title: 'COORDINATOR', value: (row) => row.node },
+            { title: 'TYPE', value: (row) => row.type },
           ],
           format,
         )
@@ -60,31 +61,30 @@ function addDescribe(group: Command): void {
   withSharedOptions(
     group
       .command('describe <name>')
-      .description('Show the state, assignments, committed offsets and lag of a group'),
-  ).action((name: string, options: SharedOptions) =>
+      .description('Show the state, assignments, committed offsets and lag of a group')
+      .option('--members', 'Show the members instead of the partitions'),
+  ).action((name: string, options: SharedOptions & { members?: boolean }) =>
     withCluster(options, async (cluster, format) => {
-      const coordinator = await coordinatorOf(cluster, name)
-      const response = await coordinator.request(
-        describeGroups,
-        { groups: [name], includeAuthorizedOperations: false },
-        cluster.options.timeoutMs,
-      )
-      const found = response.groups[0]
-      check(found?.errorCode ?? -1, found?.errorMessage ?? name)
-      const readers = readersOf(found!.protocolType, found!.members)
+      const found = await describeGroup(cluster, name)
+      const { type, state, assignor, members } = found
+      const status =
+        `group ${name}  state ${state}  members ${members.length}  type ${type}` +
+        (assignor === '' ? '' : `  assignor ${assignor}`)
+      const isJson = format === 'json' || format === 'ndjson'
+      if (options.members === true) {
+        if (!isJson) printStatus(status)
+        printMembers(members, format)
+        return
+      }
+      const readers = readersOf(members)
       const offsets = (await committedOffsets(cluster, name, readers.keys())).map((row) => {
         return { ...row, reader: readers.get(`${row.topic}:${row.partition}`) ?? null }
       })
-      if (format === 'json' || format === 'ndjson') {
-        const members = found!.members.map(({ memberId, clientId, clientHost }) => ({
-          memberId,
-          clientId,
-          clientHost,
-        }))
-        print(JSON.stringify({ name, state: found!.groupState, members, offsets }, null, 2))
+      if (isJson) {
+        print(JSON.stringify({ name, ...found, offsets }, null, 2))
         return
       }
-      printStatus(`group ${name}  state ${found!.groupState}  members ${found!.members.length}`)
+      printStatus(status)
       printRows(
         offsets,
         [
@@ -101,24 +101,29 @@ function addDescribe(group: Command): void {
   )
 }
 
+function printMembers(members: readonly DescribedMember[], format: Format): void {
+  printRows(
+    members,
+    [
+      { title: 'MEMBER', value: (row) => row.memberId },
+      { title: 'INSTANCE', value: (row) => row.instanceId ?? '-' },
+      { title: 'CONSUMER', value: (row) => `${row.clientId} ${row.clientHost}` },
+      { title: 'PROTOCOL', value: (row) => row.protocol },
+      { title: 'EPOCH', value: (row) => row.epoch ?? '-' },
+      { title: 'PARTITIONS', value: (row) => row.assignment.length },
+      { title: 'TARGET', value: (row) => row.target?.length ?? '-' },
+    ],
+    format,
+  )
+}
+
 /** Maps each `TOPIC:PARTITION` to the client ID and host of its consumer. */
-function readersOf(
-  protocolType: string,
-  members: Iterable<{
-    readonly clientId: string
-    readonly clientHost: string
-    readonly memberAssignment: Uint8Array
-  }>,
-): Map<string, string> {
-  const readers = new Map<string, string>()
-  if (protocolType !== 'consumer') return readers
-  for (const { clientId, clientHost, memberAssignment } of members) {
-    if (memberAssignment.length === 0) continue
-    for (const { topic, partition } of decodeAssignment(Buffer.from(memberAssignment))) {
-      readers.set(`${topic}:${partition}`, `${clientId} ${clientHost}`)
-    }
-  }
-  return readers
+function readersOf(members: readonly DescribedMember[]): Map<string, string> {
+  return new Map(
+    members.flatMap(({ clientId, clientHost, assignment }) =>
+      assignment.map((partition) => [partition, `${clientId} ${clientHost}`] as const),
+    ),
+  )
 }
 
 /** Returns committed offsets and lag. Partitions in `read` with no commit have offset -1. */

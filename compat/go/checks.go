@@ -201,9 +201,9 @@ func timestamps() error {
 	return nil
 }
 
-func take(topic string, count int) ([]*kgo.Record, error) {
-	client := newClient(kgo.ConsumeTopics(topic), kgo.ConsumerGroup(topic), kgo.DisableAutoCommit(),
-		kgo.SessionTimeout(6*time.Second))
+func take(topic string, count int, options ...kgo.Opt) ([]*kgo.Record, error) {
+	client := newClient(append(options, kgo.ConsumeTopics(topic), kgo.ConsumerGroup(topic),
+		kgo.DisableAutoCommit(), kgo.SessionTimeout(6*time.Second))...)
 	defer client.Close()
 	ctx, cancel := limited()
 	defer cancel()
@@ -216,6 +216,33 @@ func take(topic string, count int) ([]*kgo.Record, error) {
 		records = append(records, fetches.Records()...)
 	}
 	return records, client.CommitRecords(ctx, records...)
+}
+
+// consumerProtocol commits and resumes with the consumer protocol of KIP-848.
+func consumerProtocol() error {
+	topic, err := create("848", 1)
+	if err != nil {
+		return err
+	}
+	if err := send(topic, numbers(0, 20)); err != nil {
+		return err
+	}
+	for _, from := range []int{0, 10} {
+		records, err := take(topic, 10, kgo.ServerSideBalancer())
+		if err != nil {
+			return err
+		}
+		if err := expectNumbers(records, from, from+10); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := limited()
+	defer cancel()
+	groups, err := admin.DescribeConsumerGroups(ctx, topic)
+	if err != nil {
+		return err
+	}
+	return groups[topic].Err
 }
 
 func commitResume() error {
@@ -514,6 +541,7 @@ func runChecks() {
 		groupStory(topic, prefix+"-group")
 	}
 	check("commit, resume, reset", commitResume)
+	check("consumer protocol: commit, resume", consumerProtocol)
 	check("admin: topics and configs", adminTopics)
 	check("admin: delete records", adminRecords)
 	check("admin: groups", adminGroups)

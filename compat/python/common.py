@@ -126,7 +126,7 @@ class Member:
         return len(self.assigned or [])
 
 
-def group_story(script, topic, group):
+def group_story(script, topic, group, prefix='', session_s=6):
     """Three members share 12 partitions. One leaves and one is killed; the last must own all."""
     members = [Member(script, topic, group) for _ in range(3)]
 
@@ -137,14 +137,14 @@ def group_story(script, topic, group):
         return owned(alive) == list(range(12)) and all(m.count() == each for m in alive)
 
     try:
-        check('group of three shares 12 partitions', lambda: wait_for(
+        check(prefix + 'group of three shares 12 partitions', lambda: wait_for(
             lambda: shared(members, 4), 30, lambda: [m.assigned for m in members]))
         members[0].process.terminate()
-        check('group: a member leaves', lambda: wait_for(
+        check(prefix + 'group: a member leaves', lambda: wait_for(
             lambda: shared(members[1:], 6), 20, lambda: [m.assigned for m in members]))
         members[1].process.kill()
-        check('group: a member dies', lambda: wait_for(
-            lambda: shared(members[2:], 12), 25, lambda: [m.assigned for m in members]))
+        check(prefix + 'group: a member dies', lambda: wait_for(
+            lambda: shared(members[2:], 12), session_s + 19, lambda: [m.assigned for m in members]))
     finally:
         for member in members:
             member.process.kill()

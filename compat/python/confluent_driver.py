@@ -264,10 +264,30 @@ def cross_read(topic, count):
             for m in read(topic, count)]
 
 
+def consumer_protocol():
+    """Subscribes by pattern with KIP-848, commits, and resumes as the same static member."""
+    topic = create('848-resume')
+    send(producer(), topic, [{'value': str(i)} for i in range(4)])
+    for expected in [b'0', b'1']:
+        with_close = consumer(topic, group_protocol='consumer', group_instance_id='one')
+        try:
+            with_close.subscribe([f'^{PREFIX}-848-res.*'])
+            message = with_close.poll(30)
+            expect_equal(message and message.value(), expected, 'the next record')
+            with_close.commit(message, asynchronous=False)
+            described = one(admin.describe_consumer_groups([topic]))
+            expect_equal((described.type.name, len(described.members)), ('CONSUMER', 1), 'the group')
+        finally:
+            with_close.close()
+
+
 def member(topic, group):
     stopped = []
     signal.signal(signal.SIGTERM, lambda *_: stopped.append(1))
-    with_close = consumer(group, session_timeout_ms=6000, heartbeat_interval_ms=500)
+    if group.endswith('-848'):
+        with_close = consumer(group, group_protocol='consumer')
+    else:
+        with_close = consumer(group, session_timeout_ms=6000, heartbeat_interval_ms=500)
     with_close.subscribe([topic])
     last = None
     while not stopped:
@@ -290,6 +310,8 @@ else:
     check('timestamps and offsets for times', timestamps)
     if not common.IS_FAST:
         common.group_story(__file__, create('group', 12), f'{PREFIX}-group')
+        common.group_story(__file__, create('group-848', 12), f'{PREFIX}-848', 'consumer protocol: ', 45)
+    check('consumer protocol: pattern, commit, static member', consumer_protocol)
     check('commit, resume, reset', commit_resume)
     check('admin: topics and configs', admin_topics)
     check('admin: delete records', admin_records)

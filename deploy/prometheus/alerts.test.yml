@@ -834,6 +834,24 @@ tests:
       - expr: count(ALERTS{alertname="GroupEmptyWithLag", alertstate="firing"}) > bool 0
         eval_time: 115m
         exp_samples: []
+  - name: GroupRebalanceStuck fires
+    interval: 1m
+    input_series:
+      - series: 'odradek_group_rebalancing_seconds{job="odradek",instance="n1",group="g"}'
+        values: '0+60x20'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="GroupRebalanceStuck", alertstate="firing"}) > bool 0
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: GroupRebalanceStuck stays quiet
+    interval: 1m
+    input_series:
+      - series: 'odradek_group_rebalancing_seconds{job="odradek",instance="n1",group="g"}'
+        values: '0+60x9 0+60x9'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="GroupRebalanceStuck", alertstate="firing"}) > bool 0
+        eval_time: 15m
+        exp_samples: []
   - name: NoTraffic fires
     interval: 10s
     input_series:

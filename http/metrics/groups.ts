@@ -52,6 +52,16 @@ const GROUPS: readonly Family[] = [
     collect: ({ node }, emit) => emit({}, node.groups.probe.rebalanceSeconds),
   },
   {
+    name: 'odradek_group_rebalancing_seconds',
+    type: 'gauge',
+    help: 'How long the group has been rebalancing. Stable and empty groups have no series.',
+    collect({ node }, emit) {
+      for (const { groupId: group, rebalancingMs } of node.groups.stats()) {
+        if (rebalancingMs !== undefined) emit({ group }, rebalancingMs / 1000)
+      }
+    },
+  },
+  {
     name: 'odradek_offset_commits_total',
     type: 'counter',
     help: 'Partition offset commits, by result: ok or the name of the error.',

@@ -63,6 +63,15 @@ export const GROUPS: DashboardPlan = {
       queries: [query('sum by (reason) (rate(odradek_group_rebalances_total[5m]))', '{{reason}}')],
     },
     {
+      title: 'Rebalances in progress',
+      kind: 'timeseries',
+      unit: 's',
+      description: 'How long each group has been rebalancing. Empty if all groups are stable.',
+      queries: [
+        query('max by (group) (odradek_group_rebalancing_seconds{group=~"$group"})', '{{group}}'),
+      ],
+    },
+    {
       title: 'Groups by state',
       kind: 'table',
       unit: 'none',

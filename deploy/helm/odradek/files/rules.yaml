@@ -373,6 +373,14 @@ groups:
           summary: 'Group {{ $labels.group }} has lag but no members.'
           description: 'No consumer is processing its records, and retention may delete them before they are read.'
           runbook_url: docs/operating.md#groupemptywithlag
+      - alert: GroupRebalanceStuck
+        expr: 'odradek_group_rebalancing_seconds > 600'
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Group {{ $labels.group }} has been rebalancing for {{ $value | humanizeDuration }}.'
+          description: 'Some of its partitions may have no consumer, because members keep joining and leaving or do not give partitions up.'
+          runbook_url: docs/operating.md#grouprebalancestuck
       - alert: TransactionOpenForLong
         expr: 'odradek_transaction_oldest_open_seconds > 900'
         for: 5m
