@@ -74,9 +74,9 @@ class RealKv implements Kv {
         for (let i = 0; i < writes.length; i++) {
           // Yield regularly, because each write takes a few microseconds of event loop time.
           if (i % KEYS_AT_ONCE === KEYS_AT_ONCE - 1) await nextTurn()
-          const { key, ...write } = writes[i]!
-          if (write.type === 'delete') batch.del(asBuffer(key))
-          else batch.put(asBuffer(key), pack(key, write.value))
+          const write = writes[i]!
+          if (write.type === 'delete') batch.del(asBuffer(write.key))
+          else batch.put(asBuffer(write.key), pack(write.key, write.value))
         }
       } catch (error) {
         await batch.close()
@@ -209,6 +209,7 @@ function bounds({ from, to }: KvRange) {
 }
 
 function asBuffer(bytes: Uint8Array): Buffer {
+  if (Buffer.isBuffer(bytes)) return bytes
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
