@@ -72,7 +72,7 @@ export class Cell implements Undoable {
 /** The cached entries that share a key prefix, by the rest of their store key. */
 interface Group {
   readonly prefix: string
-  cells: Map<string, Cell>
+  readonly cells: Map<string, Cell>
   /** Whether all of the group's entries are cached, so that a miss needs no read. */
   isWhole: boolean
 }
@@ -105,10 +105,8 @@ export class Cells {
     this.#isText = store.key === string
   }
 
-  /** Encodes a record key, with one character per byte. */
   textOf(key: unknown): string {
-    if (this.#isText && typeof key === 'string' && !NOT_ASCII.test(key)) return key
-    return encodeText(this.#store.key, key)
+    return keyTextOf(this.#store.key, key)
   }
 
   /** Returns the row of a table. */
@@ -212,16 +210,6 @@ export class Cells {
     }
   }
 
-  /** Evicts all clean entries that are not in a time window. */
-  clear(): void {
-    const { cells } = this.#others
-    this.#others.cells = new Map()
-    for (const cell of cells.values()) {
-      if (cell.isChanged) this.#others.cells.set(cell.storeKey, cell)
-      else this.#bytes -= bytesOfCell(cell)
-    }
-  }
-
   /** Evicts clean entries until the cache has `toBytes`. Returns whether the group is empty. */
   #shrink(group: Group, toBytes: number): boolean {
     for (const [id, cell] of group.cells) {
@@ -266,6 +254,12 @@ export class Cells {
     this.#setStored(cell, kept)
     return cell
   }
+}
+
+/** Encodes a record key, with one character per byte. An ASCII string is its own encoding. */
+export function keyTextOf(codec: Codec<unknown>, key: unknown): string {
+  if (codec === string && typeof key === 'string' && !NOT_ASCII.test(key)) return key
+  return encodeText(codec, key)
 }
 
 function bytesOfCell({ storeKey, storedBytes }: Cell): number {

@@ -62,6 +62,12 @@ export interface Wiring {
 
 const resultsOf = (node: Node): Edge => ({ node, port: 'results' })
 
+/** Returns a function that passes a value through, or throws if the store cannot hold it. */
+function checkOf(wiring: Wiring, { name, value: codec }: Store): KeyOf {
+  const { add } = wiring.guarded(name, { init: () => undefined, add: (_, value) => value }, codec)
+  return (value, key) => add(undefined, value, key)
+}
+
 /** Returns the join methods of a stream. */
 export function streamJoins(wiring: Wiring, left: Typed) {
   const method = (kind: JoinKind) => {
@@ -85,7 +91,8 @@ export function streamJoins(wiring: Wiring, left: Typed) {
       }
       const stores = { left: bufferOf('left', left), right: bufferOf('right', right) }
       const inputs = { left: left.edge, right: right.edge }
-      const [leftBuffer, node] = streamJoin({ kind, name, bounds, inputs, stores })
+      const checks = { left: checkOf(wiring, stores.left), right: checkOf(wiring, stores.right) }
+      const [leftBuffer, node] = streamJoin({ kind, name, bounds, inputs, stores, checks })
       wiring.add(leftBuffer)
       wiring.add(node)
       const combined = (port: string) => {
@@ -168,5 +175,8 @@ function foreignKeyJoin(wiring: Wiring, name: string, spec: ForeignKeyJoin, code
     respond(spec.right, resultsOf(subscriptions), { ...stored, kind: 'subscriptions' }, topic),
   )
   const responses = [resultsOf(wiring.feedback(topic)), { node: subscriber, port: NO_FOREIGN_KEY }]
-  return wiring.table(wiring.add(resolve(spec, responses, { ...store, isPlaced: left.isPlaced })))
+  const check = checkOf(wiring, store)
+  const join: Combine = (value, row, key) => check(spec.join(value, row, key), key)
+  const result = resolve({ ...spec, join }, responses, { ...store, isPlaced: left.isPlaced })
+  return wiring.table(wiring.add(result))
 }

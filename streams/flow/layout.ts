@@ -5,10 +5,11 @@
  * |-----------------|----------------------|----------------------|------------------------|
  * | window, sliding | key start 0(4)       | start key            | length key start       |
  * | session         | key end start        | end start key        | length key end start   |
- * | join            | key time sequence(4) | time key sequence(4) | length key time seq(4) |
+ * | join            | time sequence(4)     | time sequence(4)     | length key time block  |
  *
- * Changelogs use the layout of Kafka Streams. Local stores put the time first, so that one range
- * deletion removes expired windows. Indexes put the key first, to find the windows of one key.
+ * The changelogs of aggregates use the layout of Kafka Streams. Local stores put the time first, so
+ * that one range deletion removes expired windows. Indexes put the key first, to find the windows
+ * of one key.
  */
 import type { StoreKind } from './store.ts'
 
@@ -81,10 +82,8 @@ export const PREFIX: Readonly<Record<StoreKind, number>> = {
 export function changelogKey(kind: StoreKind, storeKey: string): string {
   if (PREFIX[kind] === 0) return storeKey
   if (storeKey === CLOCK_KEY) return CLOCK_IN_CHANGELOG
+  if (kind === 'join') return storeKey
   const window = storeKey.slice(0, PREFIX[kind])
-  if (kind === 'join') {
-    return storeKey.slice(TIME_BYTES, -UINT32_BYTES) + window + storeKey.slice(-UINT32_BYTES)
-  }
   const key = storeKey.slice(PREFIX[kind])
   return kind === 'session' ? key + window : key + window + SEQUENCE
 }
@@ -106,8 +105,5 @@ export function storeKey(kind: StoreKind, inChangelog: string): string | undefin
 
 /** Converts a store key to an index key. */
 export function indexKey(kind: StoreKind, storeKey: string): string {
-  const window = storeKey.slice(0, PREFIX[kind])
-  if (kind !== 'join') return indexPrefix(storeKey.slice(PREFIX[kind])) + window
-  const key = storeKey.slice(TIME_BYTES, -UINT32_BYTES)
-  return indexPrefix(key) + window + storeKey.slice(-UINT32_BYTES)
+  return indexPrefix(storeKey.slice(PREFIX[kind])) + storeKey.slice(0, PREFIX[kind])
 }

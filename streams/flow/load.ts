@@ -4,7 +4,8 @@
  */
 import type { CommittedStore } from '../state/committed-store.ts'
 import type { LoadedStore } from './graph.ts'
-import { CLOCK_KEY, indexKey, TIME_BYTES, timeAt, timeText } from './layout.ts'
+import { recordsOfBlock } from './join-blocks.ts'
+import { CLOCK_KEY, indexKey, indexPrefix, TIME_BYTES, timeAt, timeText } from './layout.ts'
 import { SortedKeys } from './sorted-keys.ts'
 import type { Store } from './store.ts'
 import { type ClockState, decodeClock } from './window-clock.ts'
@@ -21,7 +22,15 @@ export async function loadStore(store: Store, committed: CommittedStore): Promis
   const clock = await loadClock(store, committed, newestMs)
   const due = new SortedKeys()
   const fromMs = clock.keptFromMs ?? timeAt(clock.emittedTo, 0) - store.reachMs
-  for await (const [key] of committed.entries({ from: timeText(fromMs), to: CLOCK_KEY })) {
+  for await (const [key, kept] of committed.entries({ from: timeText(fromMs), to: CLOCK_KEY })) {
+    if (store.kind === 'join') {
+      for (const { timestampMs, keyText, address } of recordsOfBlock(key, kept.value)) {
+        const time = timeText(timestampMs)
+        if (time + keyText + address >= clock.emittedTo) due.add(time + keyText + address)
+        index.add(indexPrefix(keyText) + time + address)
+      }
+      continue
+    }
     if (key >= clock.emittedTo) due.add(key)
     if (store.kind !== 'window') index.add(indexKey(store.kind, key))
   }

@@ -32,7 +32,7 @@ class Page {
     let to = this.count
     while (from < to) {
       const middle = (from + to) >> 1
-      const order = this.#compare(middle, key)
+      const order = this.compare(middle, key)
       if (order === 0) return middle
       if (order < 0) from = middle + 1
       else to = middle
@@ -68,7 +68,8 @@ class Page {
     return upper
   }
 
-  #compare(at: number, key: string): number {
+  /** Returns a negative number if the key at a position is less than `key`, and 0 if equal. */
+  compare(at: number, key: string): number {
     const bytes = this.#bytes
     const start = this.#bounds[2 * at]!
     const length = this.#bounds[2 * at + 1]! - start
@@ -162,11 +163,9 @@ export class SortedKeys {
     const first = this.#pageOf(from)
     for (let index = first; index < this.#pages.length; index++) {
       const page = this.#pages[index]!
-      const end = placeOf(page, to)
-      for (let at = index === first ? placeOf(page, from) : 0; at < end; at++) {
-        if (keys.push(page.keyAt(at)) >= limit) return keys
+      for (let at = index === first ? placeOf(page, from) : 0; at < page.count; at++) {
+        if (page.compare(at, to) >= 0 || keys.push(page.keyAt(at)) >= limit) return keys
       }
-      if (end < page.count) break
     }
     return keys
   }

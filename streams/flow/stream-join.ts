@@ -5,21 +5,13 @@
  * A record is unmatched if the other side has no partner for it when its window closes (KIP-633).
  * That follows from the two buffers, so a match does not have to be recorded.
  */
-import { Cells, type Change } from './cells.ts'
+import { encodeText } from '../codec.ts'
+import { bytesOf } from '../partition.ts'
+import { type Change, decoded, keyTextOf } from './cells.ts'
 import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from './graph.ts'
+import { ADDRESS_BYTES, JoinBlocks } from './join-blocks.ts'
 import { KeyIndex } from './key-index.ts'
-import {
-  CLOCK_KEY,
-  FIRST_SEQUENCE,
-  indexedTimeMs,
-  indexPrefix,
-  TIME_BYTES,
-  timeAt,
-  timeText,
-  UINT32_BYTES,
-  uint32At,
-  uint32Text,
-} from './layout.ts'
+import { indexedTimeMs, indexPrefix, TIME_BYTES, timeAt, timeText } from './layout.ts'
 import type { Store } from './store.ts'
 import { Expiry, RESULTS_PER_STEP, WindowClock } from './window-clock.ts'
 import type { JoinBounds, Span } from './windows.ts'
@@ -38,7 +30,6 @@ export const unmatchedPort = (side: Side): string => `unmatched ${side}`
 /** Expired records are deleted in steps of this fraction of the retention period. */
 const DROP_STEP = 1 / 4
 const DROP_STEP_MS_MIN = 1000
-const FIRST = uint32Text(FIRST_SEQUENCE)
 
 /** Returns the properties of one side's store that follow from the join window. */
 export function bufferSpanOf({ beforeMs, afterMs, graceMs }: JoinBounds, side: Side): Span {
@@ -46,14 +37,16 @@ export function bufferSpanOf({ beforeMs, afterMs, graceMs }: JoinBounds, side: S
   return { kind: 'join', sizeMs: 0, lagMs, reachMs: 0, retentionMs: beforeMs + afterMs + graceMs }
 }
 
-/** The buffered records of one side. */
+/** The records of one side. Its clock watches `time key address`, while they have no match. */
 class JoinBuffer {
-  readonly cells: Cells
+  readonly store: Store
   readonly clock: WindowClock
   /** A record at time `t` matches the other side's records in [t - backMs, t + aheadMs]. */
   readonly backMs: number
   readonly aheadMs: number
   readonly #retentionMs: number
+  readonly #blocks: JoinBlocks
+  /** Holds `length key time address` for each record. */
   readonly #index: KeyIndex
   readonly #expiry: Expiry
   #keptFromMs: number
@@ -61,7 +54,8 @@ class JoinBuffer {
   constructor(task: TaskContext, store: Store, backMs: number, aheadMs: number) {
     const { committed, windows, index } = task.load(store)
     const { clock, due } = windows!
-    this.cells = new Cells(store, committed, task.undo)
+    this.store = store
+    this.#blocks = new JoinBlocks(committed, task.undo, clock.nextSequence)
     this.clock = new WindowClock(task.undo, store.lagMs, clock, due)
     this.backMs = backMs
     this.aheadMs = aheadMs
@@ -77,45 +71,35 @@ class JoinBuffer {
     return Math.max(this.#keptFromMs, Math.min(nowMs, latestMs) - this.#retentionMs)
   }
 
-  /** Buffers a record and returns its store key, or undefined if it has already expired. */
-  put(key: unknown, keyText: string, value: unknown, timestampMs: number): string | undefined {
+  /** Buffers a record and returns its address, or undefined if it has already expired. */
+  put(prefix: string, keyText: string, value: unknown, timestampMs: number): string | undefined {
     if (timestampMs < this.retainedFromMs) return undefined
-    const time = timeText(timestampMs)
-    const prefix = indexPrefix(keyText) + time
-    let sequence = FIRST
-    if (!this.#index.add(prefix + sequence)) {
-      const last = this.#index.keys.before(prefix + CLOCK_KEY)!
-      sequence = uint32Text(uint32At(last, prefix.length) + 1)
-      this.#index.add(prefix + sequence)
-    }
-    const storeKey = time + keyText + sequence
-    this.cells.set(this.cells.at(storeKey, key, true), value, timestampMs)
-    return storeKey
+    const address = this.#blocks.append(keyText, encodeText(this.store.value, value), timestampMs)
+    this.#index.add(prefix + timeText(timestampMs) + address)
+    return address
   }
 
   /** Returns the index keys of a key's records in [fromMs, toMs], in time order. */
-  between(keyText: string, fromMs: number, toMs: number, limit?: number): string[] {
-    const prefix = indexPrefix(keyText)
+  between(prefix: string, fromMs: number, toMs: number, limit?: number): string[] {
     return this.#index.keys.between(prefix + timeText(fromMs), prefix + timeText(toMs + 1), limit)
   }
 
-  read(indexKey: string, key: unknown, keyText: string) {
-    const time = indexKey.slice(-TIME_BYTES - UINT32_BYTES, -UINT32_BYTES)
-    return this.cells.at(time + keyText + indexKey.slice(-UINT32_BYTES), key, false)
+  /** Returns the value of the record whose address is at the end of `key`. */
+  read(key: string, timestampMs: number): unknown {
+    return decoded(this.store, this.#blocks.read(key, timestampMs))
   }
 
   /** Records are kept until `other` no longer needs them to tell whether its own are unmatched. */
   take(other: JoinBuffer): Change[] {
     const neededMs = Math.min(this.clock.emittedToMs, other.clock.emittedToMs - other.backMs)
     this.#keptFromMs = Math.max(this.#keptFromMs, Math.min(this.retainedFromMs, neededMs))
-    const changes = this.cells.take(({ key }) => key)
-    return this.clock.take(changes, { keptFromMs: this.#keptFromMs })
+    const { nextSequence } = this.#blocks
+    return this.clock.take(this.#blocks.take(), { keptFromMs: this.#keptFromMs, nextSequence })
   }
 
   onCommitted(): void {
     const fromMs = this.#keptFromMs
-    // Most records are read again once at most, and the store has its own cache of encoded ones.
-    this.cells.clear()
+    this.#blocks.onCommitted()
     this.#expiry.dropBefore(fromMs)
     this.#index.sweep(function* (keys) {
       for (const key of keys) if (indexedTimeMs(key) >= fromMs) yield key
@@ -137,6 +121,8 @@ export interface JoinSpec {
   readonly bounds: JoinBounds
   readonly inputs: Readonly<Record<Side, Edge>>
   readonly stores: Readonly<Record<Side, Store>>
+  /** Each throws if a value cannot be stored. */
+  readonly checks: Readonly<Record<Side, (value: unknown, key: unknown) => unknown>>
 }
 
 class Join implements Keeper {
@@ -171,21 +157,24 @@ class Join implements Keeper {
     this.pass(this.#task.streamTime(timestampMs))
     const { buffer } = own
     const other = this.#otherOf(own).buffer
-    const keyText = buffer.cells.textOf(key)
+    const keyText = keyTextOf(buffer.store.key, key)
+    const prefix = indexPrefix(keyText)
     buffer.clock.onRecord(timestampMs)
-    const storeKey = buffer.put(key, keyText, value, timestampMs)
+    const address = buffer.put(prefix, keyText, value, timestampMs)
     const fromMs = Math.max(timestampMs - buffer.backMs, other.retainedFromMs)
-    const partners = other.between(keyText, fromMs, timestampMs + buffer.aheadMs)
+    const partners = other.between(prefix, fromMs, timestampMs + buffer.aheadMs)
     for (const indexKey of partners) {
-      const partner = other.read(indexKey, key, keyText)
-      const pair: Pair = own === this.left ? [value, partner.value] : [partner.value, value]
-      const latestMs = Math.max(timestampMs, partner.timestampMs)
-      other.clock.unwatch(partner.storeKey)
+      const partnerMs = timeAt(indexKey, prefix.length)
+      const partner = other.read(indexKey, partnerMs)
+      const pair: Pair = own === this.left ? [value, partner] : [partner, value]
+      const latestMs = Math.max(timestampMs, partnerMs)
+      other.clock.unwatch(timeText(partnerMs) + keyText + indexKey.slice(-ADDRESS_BYTES))
       this.#matched?.(key, pair, latestMs)
       this.#withOuter?.(key, pair, latestMs)
     }
     if (partners.length > 0) return
-    if (storeKey !== undefined && timestampMs >= buffer.clock.closedMs) buffer.clock.watch(storeKey)
+    const isOpen = address !== undefined && timestampMs >= buffer.clock.closedMs
+    if (isOpen) buffer.clock.watch(timeText(timestampMs) + keyText + address)
     else if (isHeard(own)) this.#emitUnmatched(own, key, value, timestampMs)
     else this.#task.drop(this.#node, 'late')
   }
@@ -232,17 +221,18 @@ class Join implements Keeper {
     return left !== undefined && timeAt(left, 0) < timeAt(right, 0) ? this.left : this.right
   }
 
-  #close(own: Half, storeKey: string): void {
+  #close(own: Half, dueKey: string): void {
     const { buffer } = own
-    buffer.clock.unwatch(storeKey)
-    const atMs = timeAt(storeKey, 0)
-    const keyText = storeKey.slice(TIME_BYTES, -UINT32_BYTES)
+    buffer.clock.unwatch(dueKey)
+    const atMs = timeAt(dueKey, 0)
+    const keyText = dueKey.slice(TIME_BYTES, -ADDRESS_BYTES)
     // After a restart, matched records are watched too.
     const other = this.#otherOf(own).buffer
-    if (other.between(keyText, atMs - buffer.backMs, atMs + buffer.aheadMs, 1).length > 0) return
+    const prefix = indexPrefix(keyText)
+    if (other.between(prefix, atMs - buffer.backMs, atMs + buffer.aheadMs, 1).length > 0) return
     if (isHeard(own)) {
-      const { key, value } = buffer.cells.peek(storeKey, keyText)!
-      this.#emitUnmatched(own, key, value, atMs)
+      const key = buffer.store.key.decode(bytesOf(keyText))
+      this.#emitUnmatched(own, key, buffer.read(dueKey, atMs), atMs)
     } else {
       this.#task.drop(this.#node, 'unmatched')
     }
@@ -269,12 +259,13 @@ class FromLeft {
 
 /** Creates a join. A node has one store, so the left buffer gets a node in front of the join. */
 export function streamJoin(spec: JoinSpec): readonly [leftBuffer: Node, join: Node] {
-  const { kind, name, inputs, stores } = spec
+  const { kind, name, inputs, stores, checks } = spec
   const leftBuffer: Node = {
     kind: 'buffer',
     name: stores.left.name,
     inputs: [inputs.left],
     store: stores.left,
+    isTimed: false,
     open(_, out) {
       const forward = out('results')!
       return (key, value, timestampMs) => forward(key, new FromLeft(value), timestampMs)
@@ -299,8 +290,9 @@ export function streamJoin(spec: JoinSpec): readonly [leftBuffer: Node, join: No
       return (key, given, timestampMs) => {
         const isLeft = given instanceof FromLeft
         const value = isLeft ? given.value : given
-        if (value === null || value === undefined) task.drop(node, 'null_value')
-        else join.add(isLeft ? left : right, key, value, timestampMs)
+        if (value === null || value === undefined) return task.drop(node, 'null_value')
+        checks[isLeft ? 'left' : 'right'](value, key)
+        join.add(isLeft ? left : right, key, value, timestampMs)
       }
     },
   }

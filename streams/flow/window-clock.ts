@@ -30,6 +30,8 @@ export interface ClockState {
   readonly latestMs: number
   /** For a join buffer, the time before which no record is needed any more. */
   readonly keptFromMs?: number
+  /** For a join buffer, the sequence number of its next block. */
+  readonly nextSequence?: number
 }
 
 /** What a windowed operator needs from its store when it opens. */
@@ -137,7 +139,7 @@ export class WindowClock {
   }
 
   /** Appends the change that persists the clock, if it has moved since the last call. */
-  take(changes: Change[], join?: Pick<ClockState, 'keptFromMs'>): Change[] {
+  take(changes: Change[], join?: Pick<ClockState, 'keptFromMs' | 'nextSequence'>): Change[] {
     const { nowMs: timeMs, closedMs, latestMs } = this
     const emittedTo = this.nextClosed() ?? timeText(closedMs)
     const value = encodeClock({ timeMs, closedMs, emittedTo, latestMs, ...join })
