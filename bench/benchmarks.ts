@@ -54,6 +54,7 @@ import {
 import { peakResidentBytes, type Run, residentBytes, runLoadProcess } from './harness/measure.ts'
 import { dropPageCache } from './harness/page-cache.ts'
 import { startSecured } from './harness/tls-server.ts'
+import { queueBenchmark } from './queue/queue.ts'
 import { type StreamsWork, streamsBenchmark } from './streams/streams.ts'
 import { streamsDriverBenchmark } from './streams/streams-driver.ts'
 import { streamsStateBenchmark } from './streams/streams-state.ts'
@@ -571,6 +572,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
     inShort: false,
     run: streamsDriverBenchmark,
   },
+  { name: 'queue', startsOwnServers: true, runs: 3, inShort: false, run: queueBenchmark },
   transactionCost('transaction-cost-1kb', { batches: 10, valueBytes: 1000 }),
   transactionCost('transaction-cost-100b', { batches: 1, valueBytes: 100 }),
   {

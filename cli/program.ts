@@ -18,6 +18,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<(program: Command) => void
   certs: async () => (await import('./commands/certs.ts')).addCertsCommands,
   quota: async () => (await import('./commands/quota.ts')).addQuotaCommands,
   streams: async () => (await import('./commands/streams.ts')).addStreamsCommands,
+  queue: async () => (await import('./commands/queue.ts')).addQueueCommands,
   transaction: async () => (await import('./commands/transaction.ts')).addTransactionCommands,
   cluster: async () => (await import('./commands/cluster.ts')).addClusterCommands,
   node: async () => (await import('./commands/node.ts')).addNodeCommands,

@@ -1,9 +1,9 @@
 /** User-facing error messages for missing topics, denied access and unreachable brokers. */
 import { UserError } from '../base/errors.ts'
 import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
-import { ClientError } from '../kafka/client/connection.ts'
 import { isTransient } from '../kafka/client/retry.ts'
 import { MESSAGE_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
+import { explainConnection } from './connection-errors.ts'
 import type { Definition } from './definition.ts'
 
 export function isUnknownTopic(error: unknown): error is KafkaError {
@@ -46,15 +46,8 @@ export async function withExplanation(
   app: Definition,
 ): Promise<unknown> {
   const at = cluster.options.bootstrap.join(',')
-  if (error instanceof ClientError && error.code === 'denied') {
-    const { login } = cluster.options
-    if (login?.mechanism === 'OAUTHBEARER') {
-      return new UserError(`authentication with an OAuth token failed at ${at} (${error.message})`)
-    }
-    const text = `authentication as ${login?.user} failed at ${at}`
-    return new UserError(`${text} (${error.message}); check the user, password and mechanism`)
-  }
-  if (error instanceof ClientError && !cluster.hasServed) return unreached(at, error)
+  const explained = explainConnection(error, cluster)
+  if (explained !== undefined) return explained
   if (isUnknownTopic(error)) {
     for (const { reader, topic } of readersOf(app)) {
       try {
@@ -70,31 +63,6 @@ export async function withExplanation(
   return new UserError(`${text}; no data is lost, so restart when they are back`, 1, {
     cause: error,
   })
-}
-
-/** Explains a failure before any broker has responded, which suggests wrong `start` options. */
-function unreached(at: string, error: ClientError): UserError {
-  let reason: Error = error
-  let isHungUp = false
-  for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
-    reason = cause
-    isHungUp ||= cause instanceof ClientError && ['closed', 'malformed'].includes(cause.code)
-  }
-  if (isHungUp) {
-    return new UserError(
-      `the brokers at ${at} closed the connection; if they require TLS or SASL, ` +
-        'start with { tls: true, sasl: { user, password } }; if they require a client ' +
-        'certificate, pass one that they trust in { tls: { cert, key } }',
-    )
-  }
-  if (/certificate|TLS|SSL/.test(reason.message)) {
-    return new UserError(
-      `the TLS handshake with ${at} failed (${reason.message}); check that the brokers serve ` +
-        "TLS for this host name, and pass their CA, as in { tls: { ca: readFileSync('ca.pem') } }",
-    )
-  }
-  const text = `cannot reach a broker at ${at}; start a cluster with \`npx odradek dev\`, `
-  return new UserError(`${text}or specify yours with { brokers: 'HOST:PORT' }`)
 }
 
 /** Lists the external input topics and the handler or application that reads each. */

@@ -8,7 +8,7 @@ import {
   topicExists,
   writeConfigs,
 } from '../kafka/client/admin.ts'
-import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
+import { type Cluster, hasCode } from '../kafka/client/cluster.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   INVALID_CONFIG,
@@ -116,8 +116,4 @@ function flagsOf(configs: Configs): string {
   return Object.entries(configs)
     .map(([setting, value]) => `--config ${setting}=${value}`)
     .join(' ')
-}
-
-function hasCode(error: unknown, codes: readonly number[]): error is KafkaError {
-  return error instanceof KafkaError && codes.includes(error.code)
 }

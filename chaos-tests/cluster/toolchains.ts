@@ -239,6 +239,13 @@ export async function prepareConfluentJs(): Promise<string> {
   return join(directory, installed)
 }
 
+/** Returns the directory that has BullMQ, and checks that Redis is installed. */
+export async function prepareBullMq(): Promise<string> {
+  requireCommands('redis-server')
+  const files = ['bullmq/package.json', 'bullmq/package-lock.json']
+  return await cached('bullmq', files, (target) => installPackages(files, target))
+}
+
 /** Copies the files, which include a lock file, and runs `npm ci`. */
 async function installPackages(files: readonly string[], target: string): Promise<void> {
   for (const file of files) copyFileSync(join(COMPAT_SOURCES, file), join(target, basename(file)))

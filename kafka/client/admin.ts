@@ -4,6 +4,7 @@ import {
   UNKNOWN_SERVER_ERROR,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import type { Infer } from '../../wire/schema.ts'
 import { createTopics } from '../api/19-create-topics.ts'
 import { describeConfigs } from '../api/32-describe-configs.ts'
 import { incrementalAlterConfigs } from '../api/44-incremental-alter-configs.ts'
@@ -61,22 +62,25 @@ export function createTopic(
   })
 }
 
-/** Returns all the settings that the broker has for a topic or group. */
+/** Returns all the settings of a topic or group, as known to the given node or to any node. */
 export function readConfigs(
   cluster: Cluster,
   { type, name }: ConfigResource,
+  nodeId?: number,
 ): Promise<Map<string, ConfigValue>> {
   const resource = { resourceType: RESOURCE_TYPES[type], resourceName: name }
   const body = { resources: [{ ...resource, configurationKeys: null }], includeSynonyms: false }
-  return retried(cluster, async () => {
-    const result = (await cluster.askAny(describeConfigs, () => body)).results[0]
+  const read = async (response: Promise<Infer<typeof describeConfigs.response>>) => {
+    const result = (await response).results[0]
     check(result?.errorCode ?? UNKNOWN_SERVER_ERROR, result?.errorMessage || `${type} ${name}`)
     return new Map(
       result!.configs.map(({ name: setting, value, configSource }) => {
         return [setting, { value, isOwn: OWN_SOURCES.includes(configSource) }]
       }),
     )
-  })
+  }
+  if (nodeId !== undefined) return read(cluster.request(nodeId, describeConfigs, body))
+  return retried(cluster, () => read(cluster.askAny(describeConfigs, () => body)))
 }
 
 /** Sets some settings of a topic or group, and leaves the others unchanged. */

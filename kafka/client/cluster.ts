@@ -32,6 +32,10 @@ export class KafkaError extends Error {
   }
 }
 
+export function hasCode(error: unknown, codes: readonly number[]): error is KafkaError {
+  return error instanceof KafkaError && codes.includes(error.code)
+}
+
 /** Throws KafkaError unless `code` is 0. */
 export function check(code: number, context: string): void {
   if (code !== 0) throw new KafkaError(code, context)

@@ -22,6 +22,7 @@ import {
   verifyBatch,
 } from '../../log/format/records.ts'
 import { AbortedBatches, type AbortedTransaction } from './aborted-batches.ts'
+import { sizeOf } from './producer.ts'
 
 export interface ConsumedRecord extends LogRecord {
   readonly topic: string
@@ -45,7 +46,7 @@ export interface Budget {
 }
 
 const NO_HEADERS: LogRecord['headers'] = []
-const RECORDS_BYTES_MAX = 256 * 1024 * 1024
+export const RECORDS_BYTES_MAX = 256 * 1024 * 1024
 /** Roughly what a decoded record occupies on the heap, apart from its contents. */
 const RECORD_OBJECT_BYTES = 200
 
@@ -82,13 +83,6 @@ export function recordsWithin(
     start = end
   }
   return { results }
-}
-
-/** Returns the total length of a record's key, value and headers. */
-export function sizeOf({ key, value, headers }: LogRecord): number {
-  let sizeBytes = (key?.length ?? 0) + (value?.length ?? 0)
-  for (const header of headers) sizeBytes += header.key.length + (header.value?.length ?? 0)
-  return sizeBytes
 }
 
 /** Returns the contiguous ranges of batches that are not part of an aborted transaction. */

@@ -5,7 +5,7 @@
 import { encodeBatch, type NewRecord } from '../../log/format/records.ts'
 import { MESSAGE_TOO_LARGE, NOT_LEADER_OR_FOLLOWER } from '../../wire/errors.ts'
 import { initProducerId } from '../api/22-init-producer-id.ts'
-import { type Cluster, check, KafkaError } from './cluster.ts'
+import { type Cluster, check, KafkaError, type TopicOptions } from './cluster.ts'
 import { partitionForKey } from './partitioner.ts'
 import { ProduceRequests } from './produce-requests.ts'
 import { persist } from './retry.ts'
@@ -25,6 +25,10 @@ export interface ProducerOptions {
   readonly compression?: 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
   /** How long a send may be retried, measured from the call. */
   readonly deliveryTimeoutMs?: number
+  /** Whether a batch that is too large for its topic is split and sent again. Default: true. */
+  readonly splitsBatches?: boolean
+  /** Whether the broker may create a missing topic. Default: true. */
+  readonly createsTopics?: boolean
   /** Set when records are written in transactions; see TransactionalProducer. */
   readonly transaction?: Transaction
 }
@@ -56,7 +60,6 @@ interface Batch {
 }
 
 const NO_PRODUCER_ID = { producerId: -1, producerEpoch: -1 }
-const ANY_TOPIC = { allowAutoTopicCreation: true }
 /** Limit on attempts that follow leader hints without a backoff, to avoid looping. */
 const HOPS_MAX = 3
 /** Half of the default `max.message.bytes`. Larger sends are split into several batches. */
@@ -70,7 +73,8 @@ interface Run {
 
 export class Producer {
   readonly #cluster: Cluster
-  readonly #options: Required<Omit<ProducerOptions, 'transaction'>>
+  readonly #options: Required<Omit<ProducerOptions, 'transaction' | 'createsTopics'>>
+  readonly #topicOptions: TopicOptions
   readonly #transaction: Transaction | undefined
   readonly #requests: ProduceRequests
   /** The last queued batch of each partition. */
@@ -81,10 +85,12 @@ export class Producer {
   constructor(cluster: Cluster, options: ProducerOptions = {}) {
     this.#cluster = cluster
     this.#transaction = options.transaction
+    this.#topicOptions = { allowAutoTopicCreation: options.createsTopics ?? true }
     this.#options = {
       acks: options.acks ?? -1,
       compression: options.compression ?? 'none',
       deliveryTimeoutMs: options.deliveryTimeoutMs ?? 120_000,
+      splitsBatches: options.splitsBatches ?? true,
     }
     this.#requests = new ProduceRequests(cluster, {
       acks: this.#options.acks,
@@ -124,7 +130,7 @@ export class Producer {
   ): Promise<Map<number, Run[]>> {
     const deadlineMs = this.#cluster.clock.monotonicMs() + this.#options.deliveryTimeoutMs
     const { partitions } = await persist(this.#cluster, deadlineMs, () =>
-      this.#cluster.topic(topic, ANY_TOPIC),
+      this.#cluster.topic(topic, this.#topicOptions),
     )
     const groups = new Map<number, ProducerRecord[]>()
     for (const record of records) {
@@ -176,7 +182,7 @@ export class Producer {
       return [{ first: await this.#deliverWhole(batch), count: records.length }]
     } catch (error) {
       const isTooLarge = error instanceof KafkaError && error.code === MESSAGE_TOO_LARGE
-      if (!isTooLarge || records.length === 1) throw error
+      if (!isTooLarge || records.length === 1 || !this.#options.splitsBatches) throw error
       // The topic has a lower size limit, so split the batch.
       const middle = records.length >> 1
       const before = await this.#deliver({ ...batch, records: records.slice(0, middle) })
@@ -225,7 +231,11 @@ export class Producer {
   async #attempt(batch: Batch, bytes: Buffer): Promise<number> {
     try {
       for (let hops = 1; ; hops++) {
-        const { leaderId } = await this.#cluster.leader(batch.topic, batch.partition, ANY_TOPIC)
+        const { leaderId } = await this.#cluster.leader(
+          batch.topic,
+          batch.partition,
+          this.#topicOptions,
+        )
         const { isHinted, ...result } = await this.#ask(leaderId, batch, bytes)
         if (result.errorCode === 0) return result.baseOffset
         if (isHinted && hops < HOPS_MAX) continue
@@ -281,17 +291,21 @@ function completed(records: readonly ProducerRecord[], nowMs: number): readonly 
   })
 }
 
+/** Returns the total length of a record's key, value and headers. */
+export function sizeOf({ key, value, headers }: ProducerRecord): number {
+  let sizeBytes = (key?.length ?? 0) + (value?.length ?? 0)
+  if (headers === undefined) return sizeBytes
+  for (const header of headers) sizeBytes += header.key.length + (header.value?.length ?? 0)
+  return sizeBytes
+}
+
 /** Splits records into batches of up to BATCH_BYTES, each with at least one record. */
 function inBatches(records: readonly ProducerRecord[]): (readonly ProducerRecord[])[] {
   const batches: (readonly ProducerRecord[])[] = []
   let bytes = 0
   let start = 0
   for (let at = 0; at < records.length; at++) {
-    const { key, value, headers } = records[at]!
-    let size = (key?.length ?? 0) + (value?.length ?? 0)
-    if (headers !== undefined) {
-      for (const header of headers) size += header.key.length + (header.value?.length ?? 0)
-    }
+    const size = sizeOf(records[at]!)
     if (bytes + size > BATCH_BYTES && at > start) {
       batches.push(records.slice(start, at))
       start = at

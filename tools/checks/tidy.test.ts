@@ -181,6 +181,7 @@ const GRAPH: Readonly<Record<string, readonly string[]>> = {
   replication: ['base', 'wire', 'log'],
   kafka: ['base', 'wire', 'log', 'security'],
   streams: ['base', 'wire', 'log', 'security', 'kafka'],
+  queue: ['base', 'wire', 'log', 'security', 'kafka', 'streams'],
   metadata: ['base', 'wire', 'log', 'raft', 'config', 'kafka', 'security'],
   coordinator: ['base', 'wire', 'log', 'kafka'],
   node: [

@@ -47,6 +47,7 @@ const ENTRIES = [
   'dist/cli/main.js',
   'dist/http/decoder/main.js',
   'dist/node/testing/cluster.js',
+  'dist/queue/bundle/queue.js',
   'dist/streams/bundle/app.js',
   'dist/streams/bundle/testing/driver.js',
   'dist/streams/bundle/watchdog-thread.js',

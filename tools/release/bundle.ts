@@ -8,10 +8,13 @@ import { isUpToDate } from './up-to-date.ts'
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 
 if (!isUpToDate(ROOT)) {
-  const { writeConsole, writeProgram, writeStreams, writeTesting } = await import('./program.ts')
+  const { writeConsole, writeProgram, writeQueue, writeStreams, writeTesting } = await import(
+    './program.ts'
+  )
   await writeConsole(ROOT)
   await writeStreams(ROOT)
   await writeTesting(ROOT)
+  await writeQueue(ROOT)
   await writeProgram(ROOT) // must be last: its mtime marks the build as up to date
 }
 // Container images, and links that npm made for earlier versions, run this file directly.

@@ -158,6 +158,22 @@ export async function writeConsole(
   cpSync(join(root, 'console/static'), outdir, { recursive: true })
 }
 
+/** Bundles `odradek/queue` into one file. npm packages stay external. */
+export async function writeQueue(root: string): Promise<void> {
+  await build({
+    entryPoints: ['dist/queue/queue.js'],
+    absWorkingDir: root,
+    outfile: 'dist/queue/bundle/queue.js',
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    target: 'node20',
+    packages: 'external',
+    legalComments: 'none',
+    logLevel: 'warning',
+  })
+}
+
 /** Returns the entries and all compiled modules that they load, as paths relative to `root`. */
 export async function modulesOf(root: string, entries: readonly string[]): Promise<Set<string>> {
   const { metafile } = await build({

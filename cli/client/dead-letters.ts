@@ -1,0 +1,126 @@
+/**
+ * Reads the dead letters of one queue and share group from a topic that others may use too. The
+ * offsets of the consumer group `GROUP.replay.QUEUE` record which have been replayed.
+ */
+import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
+import { type Cluster, check, hasCode } from '../../kafka/client/cluster.ts'
+import { type ConsumedRecord, Consumer } from '../../kafka/client/consumer.ts'
+import { CoordinatorLink, fetchCommitted } from '../../kafka/client/coordinator.ts'
+import { persist } from '../../kafka/client/retry.ts'
+import { type Origin, originOf } from '../../kafka/client/share/dead-letters.ts'
+import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
+
+export interface DeadLetter {
+  readonly record: ConsumedRecord
+  readonly origin: Origin
+}
+
+export interface Page {
+  readonly letters: readonly DeadLetter[]
+  /** Records that the letters up to the end of this page have been replayed. */
+  markReplayed(): Promise<void>
+}
+
+/** The last version of OffsetCommit that uses topic names. */
+const BY_NAME = 9
+const WAIT_MS = 100
+
+export class DeadLetters {
+  readonly topic: string
+  readonly #cluster: Cluster
+  readonly #source: { readonly queue: string; readonly group: string }
+  readonly #replayGroup: string
+
+  constructor(cluster: Cluster, topic: string, source: { queue: string; group: string }) {
+    this.topic = topic
+    this.#cluster = cluster
+    this.#source = source
+    this.#replayGroup = `${source.group}.replay.${source.queue}`
+  }
+
+  /**
+   * Yields the letters that have not been replayed. Letters that are written meanwhile are left
+   * out, because a replayed job may fail again immediately.
+   */
+  async *pages(limit = Number.POSITIVE_INFINITY): AsyncGenerator<Page> {
+    const { topic } = this
+    const consumer = new Consumer(this.#cluster, { startAt: 'earliest', maxWaitMs: WAIT_MS })
+    const indexes = (await this.#cluster.topic(topic)).partitions.map((_, index) => index)
+    const ends = await Promise.all(indexes.map((index) => consumer.offset(topic, index, 'latest')))
+    const replayed = await this.#replayedOffsets(indexes)
+    let left = limit
+    for (const [partition, end] of ends.entries()) {
+      const offset = replayed.get(partition) ?? -1
+      const isValid = offset >= 0 && offset <= end
+      await consumer.assign([{ topic, partition, offset: isValid ? offset : undefined }])
+      while (left > 0 && consumer.positions()[0]!.offset < end) {
+        const records = (await consumer.poll()).filter((record) => record.offset < end)
+        const letters = records.flatMap((record) => this.#letterOf(record) ?? []).slice(0, left)
+        left -= letters.length
+        const polledTo = Math.min(end, consumer.positions()[0]!.offset)
+        const next = left === 0 ? letters.at(-1)!.record.offset + 1 : polledTo
+        yield { letters, markReplayed: () => this.#commit(partition, next) }
+      }
+    }
+  }
+
+  /** Reads the job of a letter that has no copy of it. Returns undefined if it has been deleted. */
+  async original({ origin }: DeadLetter): Promise<ConsumedRecord | undefined> {
+    const { topic, partition, offset } = origin
+    const options = { startAt: 'earliest', maxWaitMs: WAIT_MS, partitionBytes: 1 } as const
+    const consumer = new Consumer(this.#cluster, options)
+    await consumer.assign([{ topic, partition, offset }])
+    return (await consumer.poll()).find((record) => record.offset === offset)
+  }
+
+  #letterOf(record: ConsumedRecord): DeadLetter | undefined {
+    const origin = originOf(record)
+    const { queue, group } = this.#source
+    return origin?.topic === queue && origin.group === group ? { record, origin } : undefined
+  }
+
+  #replayedOffsets(partitionIndexes: readonly number[]): Promise<Map<number, number>> {
+    const options = { requireStable: false, timeoutMs: this.#cluster.options.timeoutMs }
+    const topics = [{ name: this.topic, partitionIndexes }]
+    return this.#withCoordinator(async (link) => {
+      try {
+        const [found] = await fetchCommitted(
+          await link.connection(),
+          this.#replayGroup,
+          topics,
+          options,
+        )
+        return new Map(
+          found?.partitions.map(({ partitionIndex, committedOffset, errorCode }) => {
+            check(errorCode, `offsets of group ${this.#replayGroup}`)
+            return [partitionIndex, committedOffset]
+          }),
+        )
+      } catch (error) {
+        if (!hasCode(error, [GROUP_ID_NOT_FOUND])) throw error
+        return new Map()
+      }
+    })
+  }
+
+  #commit(partitionIndex: number, committedOffset: number): Promise<void> {
+    const partitions = [{ partitionIndex, committedOffset, committedMetadata: '' }]
+    const body = {
+      groupId: this.#replayGroup,
+      generationIdOrMemberEpoch: -1,
+      memberId: '',
+      topics: [{ name: this.topic, partitions }],
+    }
+    const options = { timeoutMs: this.#cluster.options.timeoutMs, newestVersion: BY_NAME }
+    return this.#withCoordinator(async (link) => {
+      const { topics } = await link.ask(offsetCommit, () => body, options)
+      check(topics[0]?.partitions[0]?.errorCode ?? -1, `offsets of group ${this.#replayGroup}`)
+    })
+  }
+
+  #withCoordinator<T>(ask: (link: CoordinatorLink) => Promise<T>): Promise<T> {
+    const cluster = this.#cluster
+    const deadlineMs = cluster.clock.monotonicMs() + cluster.options.timeoutMs
+    return persist(cluster, deadlineMs, () => ask(new CoordinatorLink(cluster, this.#replayGroup)))
+  }
+}

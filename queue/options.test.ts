@@ -1,0 +1,48 @@
+import assert from 'node:assert/strict'
+import { json, queue, type WorkOptions } from './queue.ts'
+
+describe('queue/options', () => {
+  // Invalid options are rejected before the queue connects.
+  const options = { brokers: '127.0.0.1:0' }
+  const mails = queue('mails', json<string>(), options)
+
+  it('rejects invalid options of a worker', async () => {
+    const invalid: [object, RegExp][] = [
+      [{ attempts: 1 }, /attempts must be an integer from 2 to 10, not 1/],
+      [{ attempts: 11 }, /attempts/],
+      [{ concurrency: 0 }, /concurrency/],
+      [{ concurrency: 1.5 }, /concurrency/],
+      [{ backoff: 'soon' }, /invalid duration/],
+      [{ backoff: '30d' }, /backoff must be at most/],
+      [{ deadLetter: 'mails' }, /its own deadLetter/],
+      [{ deadLetter: 'a b' }, /invalid name/],
+      [{ ordering: true }, /ordering/],
+      [{ retries: 3 }, /no option retries/],
+    ]
+    for (const [given, message] of invalid) {
+      await assert.rejects(
+        mails.work(given as WorkOptions, () => {}),
+        { name: 'UserError', message },
+      )
+    }
+  })
+
+  it('rejects invalid options of a queue and of a job', async () => {
+    assert.throws(() => queue('mails', json(), {} as never), /needs the option brokers/)
+    assert.throws(() => queue('mails', options as never, options), /needs a codec/)
+    assert.throws(() => queue('mails', json(), { ...options, partitions: 0 }), /partitions/)
+    await assert.rejects(mails.add('a', { delay: 5 } as never), /no option delay/)
+    await assert.rejects(mails.add('a', { key: 5 } as never), /key of a job/)
+    await assert.rejects(mails.add(undefined as never), /cannot encode/)
+  })
+
+  it('takes no more work once it is closed', async () => {
+    const closed = queue('mails', json<string>(), options)
+    await closed.close()
+    await assert.rejects(closed.add('a'), /is closed/)
+    await assert.rejects(
+      closed.work({}, () => {}),
+      /is closed/,
+    )
+  })
+})

@@ -1,0 +1,287 @@
+/**
+ * Runs a handler for each job that a share consumer acquires, and acknowledges the result.
+ *
+ * Invariant: at most `concurrency` handlers run, including those whose locks have been lost.
+ */
+import type { Timer } from '../base/clock.ts'
+import type { Random } from '../base/random.ts'
+import { RepeatedLine } from '../base/repeated-line.ts'
+import { type Cluster, hasCode } from '../kafka/client/cluster.ts'
+import { ShareConsumer } from '../kafka/client/share/consumer.ts'
+import type { Delivery, Lock, Outcome } from '../kafka/client/share/locks.ts'
+import type { Codec } from '../streams/codec.ts'
+import type { Log } from '../streams/log.ts'
+import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
+import { Context } from './context.ts'
+import { CrashGuard } from './crash-guard.ts'
+import { DeadLetterWriter } from './dead-letter-writer.ts'
+import { explained, messageOf } from './error-messages.ts'
+import { Reject } from './job.ts'
+import type { Plan } from './options.ts'
+import type { BrokerSupport } from './setup.ts'
+
+export interface WorkerDeps<T> {
+  readonly cluster: Cluster
+  readonly random: Random
+  readonly log: Log
+  readonly codec: Codec<T>
+}
+
+/** The end of an attempt. `outcome` is undefined if there is nothing to acknowledge now. */
+type Result<T> =
+  | { readonly isCompleted: true; readonly outcome: 'accept'; readonly job: T }
+  | { readonly isCompleted: false; readonly outcome: Outcome | undefined }
+
+/** Failures are logged only once they have lasted this long, which a failover does not. */
+const QUIET_MS = 3000
+/** Failures that are further apart belong to different outages. */
+const OUTAGE_GAP_MS = 20_000
+/** How long `close` waits for the last acknowledgements. */
+const SETTLE_MS = 5000
+
+export class QueueWorker<T> {
+  /** Resolves when the worker is closed, and rejects if it stops because of an error. */
+  readonly finished: Promise<void>
+  readonly #deps: WorkerDeps<T>
+  readonly #plan: Plan<T>
+  readonly #support: BrokerSupport
+  readonly #consumer: ShareConsumer
+  readonly #guard: CrashGuard
+  readonly #deadLetters: DeadLetterWriter
+  readonly #running = new Set<Context>()
+  /** Jobs that a broker delivered beyond the number that was asked for. */
+  readonly #waiting: Delivery[] = []
+  /** The locks that are held until their backoff ends, on a broker that has no backoff. */
+  readonly #backoffs = new Map<Lock, Timer>()
+  readonly #outageLine = new RepeatedLine()
+  readonly #missingLine = new RepeatedLine()
+  #outage = { sinceMs: 0, lastMs: Number.NEGATIVE_INFINITY }
+  /** The number of acknowledgements that the broker has yet to confirm. */
+  #unconfirmed = 0
+  #onProgress: (() => void) | undefined
+  #closing: Promise<void> | undefined
+  #isAbandoned = false
+  #failure: { readonly error: unknown } | undefined
+  #settle: { resolve: () => void; reject: (error: unknown) => void } | undefined
+
+  constructor(deps: WorkerDeps<T>, plan: Plan<T>, support: BrokerSupport) {
+    this.#deps = deps
+    this.#plan = plan
+    this.#support = support
+    this.#guard = new CrashGuard(deps.cluster.clock, plan.attempts)
+    this.#deadLetters = new DeadLetterWriter(deps, plan, support)
+    this.#consumer = new ShareConsumer(deps.cluster, {
+      group: plan.group,
+      topic: plan.topic,
+      random: deps.random,
+      capacity: () => Math.min(plan.concurrency - this.#running.size, this.#guard.limit),
+      onDeliveries: (deliveries) => {
+        for (const delivery of deliveries) this.#waiting.push(delivery)
+        this.#startJobs()
+      },
+      onRetry: (error) => this.#onRetry(error),
+      onFailure: (error) => this.#fail(explained(error, deps.cluster, plan.topic, plan.group)),
+    })
+    this.finished = new Promise((resolve, reject) => {
+      this.#settle = { resolve, reject }
+    })
+  }
+
+  start(): Promise<void> {
+    return this.#consumer.start()
+  }
+
+  /** Never rejects. The worker closes its client. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  async #close(): Promise<void> {
+    // Jobs from a fetch in flight are run too, because releasing them would use up an attempt.
+    let isFetching = true
+    void this.#consumer.stopFetching().then(() => {
+      isFetching = false
+      this.#onProgress?.()
+    })
+    await this.#until(() => !isFetching && this.#running.size === 0, this.#plan.closeTimeoutMs)
+    this.#abandon()
+    await this.#until(() => this.#unconfirmed === 0, SETTLE_MS)
+    await this.#consumer.close()
+    await this.#deps.cluster.close()
+    if (this.#failure === undefined) this.#settle!.resolve()
+    else this.#settle!.reject(this.#failure.error)
+  }
+
+  /** Stops the jobs that are left. Closing the consumer releases them. */
+  #abandon(): void {
+    this.#isAbandoned = true
+    for (const timer of this.#backoffs.values()) timer.cancel()
+    if (this.#running.size === 0) return
+    const { topic, closeTimeoutMs } = this.#plan
+    const jobs = this.#running.size
+    this.#deps.log(`aborting ${jobs} jobs of ${topic} that did not end in ${closeTimeoutMs} ms`, {
+      event: 'queue.jobs_aborted',
+      queue: topic,
+      jobs,
+    })
+    for (const context of this.#running) context.abort('the worker is closed')
+  }
+
+  async #until(isDone: () => boolean, limitMs: number): Promise<void> {
+    if (isDone()) return
+    let timer: Timer | undefined
+    await new Promise<void>((resolve) => {
+      timer = this.#deps.cluster.clock.after(limitMs, resolve)
+      this.#onProgress = () => isDone() && resolve()
+    })
+    timer?.cancel()
+    this.#onProgress = undefined
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= { error }
+    void this.close()
+  }
+
+  #startJobs(): void {
+    const free = this.#isAbandoned ? 0 : this.#plan.concurrency - this.#running.size
+    for (const delivery of this.#waiting.splice(0, free)) {
+      if (!delivery.lock.isLost) this.#run(delivery).catch((error) => this.#fail(error))
+    }
+  }
+
+  async #run(delivery: Delivery): Promise<void> {
+    const { lock } = delivery
+    const context = new Context(delivery)
+    const isSuspect = this.#guard.onDelivery(lock.deliveryCount)
+    this.#running.add(context)
+    lock.onLost = () => this.#onLost(context)
+    let result: Result<T>
+    let confirmed: Promise<boolean> | undefined
+    try {
+      result = await this.#attempt(delivery, context)
+      if (result.outcome !== undefined) confirmed = this.#acknowledge(lock, result.outcome)
+    } finally {
+      this.#running.delete(context)
+      if (this.#waiting.length > 0) this.#startJobs()
+      this.#consumer.wake()
+      this.#onProgress?.()
+    }
+    const wasLost = lock.isLost
+    const isConfirmed = await confirmed
+    if (isSuspect) {
+      this.#guard.onSuspectSettled()
+      this.#consumer.wake()
+    }
+    if (isConfirmed === false && !wasLost) this.#logLost(context)
+    if (isConfirmed && result.isCompleted) this.#plan.onCompleted?.(result.job, context)
+  }
+
+  async #attempt(delivery: Delivery, context: Context): Promise<Result<T>> {
+    const { attempts, handler } = this.#plan
+    if (context.attempt > attempts) {
+      return this.#giveUp(delivery, 'the last attempt was interrupted, possibly by a crash')
+    }
+    let job: T
+    try {
+      if (delivery.record.value === null) throw new Error('the record has no value')
+      job = this.#deps.codec.decode(delivery.record.value)
+    } catch (error) {
+      return this.#giveUp(delivery, `cannot decode the job: ${messageOf(error)}`)
+    }
+    try {
+      await handler(job, context)
+      return { isCompleted: true, outcome: 'accept', job }
+    } catch (error) {
+      if (delivery.lock.isLost || this.#isAbandoned)
+        return { isCompleted: false, outcome: undefined }
+      if (error instanceof Reject) return this.#giveUp(delivery, messageOf(error))
+      this.#guard.onHandlerError()
+      if (context.attempt >= attempts) return this.#giveUp(delivery, messageOf(error))
+      return { isCompleted: false, outcome: this.#retry(delivery.lock, context, error) }
+    }
+  }
+
+  async #giveUp(delivery: Delivery, reason: string): Promise<Result<T>> {
+    return { isCompleted: false, outcome: await this.#deadLetters.finish(delivery, reason) }
+  }
+
+  /** Returns 'release' if the broker applies the backoff. Otherwise the job is released later. */
+  #retry(lock: Lock, context: Context, error: unknown): Outcome | undefined {
+    const { backoffMs, maxBackoffMs, attempts } = this.#plan
+    const { attempt } = context
+    const waitMs = Math.min(backoffMs * 2 ** (attempt - 1), maxBackoffMs)
+    this.#deps.log(
+      `${this.#nameOf(context)} failed on attempt ${attempt} of ${attempts} ` +
+        `(${messageOf(error)}); retrying in ${waitMs} ms`,
+      { event: 'queue.job_failed', ...this.#fieldsOf(context), error },
+    )
+    if (this.#support.hasBackoff || waitMs === 0) return 'release'
+    this.#releaseAfter(lock, waitMs)
+    return undefined
+  }
+
+  #releaseAfter(lock: Lock, waitMs: number): void {
+    const timer = this.#deps.cluster.clock.after(waitMs, () => {
+      this.#backoffs.delete(lock)
+      void this.#acknowledge(lock, 'release')
+    })
+    this.#backoffs.set(lock, timer)
+    lock.onLost = () => {
+      timer.cancel()
+      this.#backoffs.delete(lock)
+    }
+  }
+
+  async #acknowledge(lock: Lock, outcome: Outcome): Promise<boolean> {
+    this.#unconfirmed++
+    const isConfirmed = await lock.acknowledge(outcome)
+    this.#unconfirmed--
+    this.#onProgress?.()
+    return isConfirmed
+  }
+
+  #onLost(context: Context): void {
+    if (this.#isAbandoned) return
+    context.abort('the lock on the job was lost')
+    this.#logLost(context)
+  }
+
+  #logLost(context: Context): void {
+    this.#deps.log(`lost the lock on ${this.#nameOf(context)}; it may be delivered again`, {
+      event: 'queue.lock_lost',
+      ...this.#fieldsOf(context),
+    })
+  }
+
+  #onRetry(error: unknown): void {
+    const { cluster, log } = this.#deps
+    const { topic } = this.#plan
+    // Only a metadata lookup reports this error as final. A single broker may just be behind.
+    if (hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION]) && error.isFinal) {
+      this.#missingLine.write(cluster.clock, () => {
+        const text = `topic ${topic} has been deleted; waiting for it to be created again`
+        log(text, { event: 'queue.topic_missing', queue: topic })
+      })
+      return
+    }
+    if (hasCode(error, [UNKNOWN_TOPIC_ID])) return
+    const nowMs = cluster.clock.monotonicMs()
+    if (nowMs - this.#outage.lastMs > OUTAGE_GAP_MS) this.#outage.sinceMs = nowMs
+    this.#outage.lastMs = nowMs
+    if (nowMs - this.#outage.sinceMs < QUIET_MS) return
+    this.#outageLine.write(cluster.clock, () => {
+      const text = `cannot fetch jobs of ${topic} (${messageOf(error)}); retrying`
+      log(text, { event: 'queue.brokers_unavailable', queue: topic })
+    })
+  }
+
+  #nameOf({ partition, offset }: Context): string {
+    return `job ${this.#plan.topic}-${partition}@${offset}`
+  }
+
+  #fieldsOf({ partition, offset, attempt }: Context) {
+    return { queue: this.#plan.topic, partition, offset, attempt }
+  }
+}
