@@ -58,9 +58,9 @@ export const sleep = (delayMs: number): Promise<void> =>
 
 /**
  * Ports are chosen below the ephemeral range, because an outgoing connection could take a port in
- * that range at any time. ODRADEK_TEST_PORTS=FIRST-LAST narrows the range on a shared machine.
+ * that range at any time. TEST_PORTS=FIRST-LAST narrows the range on a shared machine.
  */
-const PORT_RANGE = process.env['ODRADEK_TEST_PORTS']?.split('-').map(Number) ?? []
+const PORT_RANGE = process.env['TEST_PORTS']?.split('-').map(Number) ?? []
 const [PORT_MIN = 10_000, PORT_MAX = 32_000] = PORT_RANGE
 const PORT_ATTEMPTS_MAX = 100
 
