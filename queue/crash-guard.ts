@@ -1,5 +1,5 @@
 /**
- * Protects other jobs from one that crashes its worker. A crash uses up an attempt of every job that
+ * Protects other jobs from one that crashes its worker. A crash costs an attempt of every job that
  * the worker holds, so jobs that were fetched together would run out of attempts together. When a
  * job arrives on one of its last two attempts and no recent handler error explains that, the worker
  * takes one job at a time for a moment.

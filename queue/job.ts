@@ -44,7 +44,7 @@ export interface JobContext extends JobId {
   readonly timestampMs: number
 }
 
-/** Completes the job by returning. Throwing `Reject` fails it for good, and any other error retries. */
+/** Returning completes the job. Throwing `Reject` fails it, and any other error retries it. */
 export type Handler<T> = (job: T, context: JobContext) => unknown
 
 export interface WorkOptions<T = unknown> {
@@ -68,7 +68,7 @@ export interface WorkOptions<T = unknown> {
   readonly lockDuration?: Duration
   /** How long `close` waits for running jobs before it aborts them. Default: 30 s. */
   readonly closeTimeout?: Duration
-  /** Called when the broker has confirmed that a job is complete and will not be delivered again. */
+  /** Called when the broker has confirmed a job's completion. It is not delivered again. */
   readonly onCompleted?: (job: T, context: JobContext) => void
 }
 

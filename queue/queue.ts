@@ -37,7 +37,7 @@ export type {
 } from './job.ts'
 export { Reject } from './job.ts'
 
-/** Declares a queue whose jobs are stored in the topic `name`. It connects when it is first used. */
+/** Declares a queue whose jobs are stored in the topic `name`. It connects on first use. */
 export function queue<T>(name: string, codec: Codec<T>, options: QueueOptions): Queue<T> {
   checkTopicName(name)
   if (typeof codec?.encode !== 'function') {

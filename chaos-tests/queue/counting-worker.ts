@@ -1,6 +1,6 @@
 /**
- * The worker of kills.suite.ts. Arguments: BROKERS QUEUE FILE. Appends `run JOB` to the file for each
- * attempt, `done JOB` when its handler returns, and `accepted JOB` when the broker confirms.
+ * The worker of kills.suite.ts. Arguments: BROKERS QUEUE FILE. Appends `run JOB` to the file for
+ * each attempt, `done JOB` when its handler returns, and `accepted JOB` when the broker confirms.
  */
 import { openSync, writeSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'

@@ -50,6 +50,7 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
 
     describe('jobs', jobTests)
     describe('failures', failureTests)
+    describe('rejections', rejectionTests)
     describe('locks', lockTests)
     describe('processes', processTests)
     describe('topics', topicTests)
@@ -124,7 +125,7 @@ function jobTests(): void {
 }
 
 function failureTests(): void {
-  it('backs off without blocking other jobs, then writes a dead letter and replays it', async () => {
+  it('backs off without blocking other jobs, then writes and replays a dead letter', async () => {
     await using q = fixture()
     await q.jobs.add('bad', { key: 'k', headers: { trace: 't' } })
     await q.add('good')
@@ -160,7 +161,9 @@ function failureTests(): void {
     const listed = JSON.parse(await q.cli('list', '-o', 'json'))
     assert.equal(listed.find(({ queue }: { queue: string }) => queue === q.name).workers, 1)
   })
+}
 
+function rejectionTests(): void {
   it('does not retry a job that is rejected or cannot be decoded', async () => {
     await using q = fixture()
     await q.add('rejected')

@@ -108,7 +108,8 @@ async function describe(
   }
   const deadText = letters === undefined ? '' : `  dead letters ${deadLetters} in ${letters.topic}`
   printStatus(
-    `queue ${queue}  group ${group}  workers ${workers.length}  unfinished ${unfinished}${deadText}`,
+    `queue ${queue}  group ${group}  workers ${workers.length}  ` +
+      `unfinished ${unfinished}${deadText}`,
   )
   printRows(
     partitions,
@@ -174,7 +175,8 @@ async function replay(cluster: Cluster, queue: string, options: QueueOptions): P
       else {
         const { partition, offset } = letter.origin
         printStatus(
-          `skipping job ${queue}-${partition}@${offset}: its dead letter has no copy, and the queue no longer has it`,
+          `skipping job ${queue}-${partition}@${offset}: its dead letter has no copy, ` +
+            'and the queue no longer has it',
         )
       }
     }
