@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { closedAddress } from '../base/testing/closed-address.ts'
 import { spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import type { Command } from 'commander'
@@ -47,12 +48,12 @@ describe('cli/program', () => {
     assert.ok(!help.includes('\u001b'), 'no colours where there is no terminal')
   })
 
-  it('reports a bad command or address without a stack trace', () => {
+  it('reports a bad command or address without a stack trace', async () => {
     for (const [words, code, pattern] of [
       [['bogus'], EXIT.usage, /unknown command 'bogus'/],
       [['topic', 'lst'], EXIT.usage, /Did you mean list\?/],
       [['topic', 'list', '-b', 'nowhere'], EXIT.usage, /HOST:PORT, not 'nowhere'/],
-      [['topic', 'list', '-b', '127.0.0.1:1'], EXIT.unreachable, /no broker is reachable/],
+      [['topic', 'list', '-b', await closedAddress()], EXIT.unreachable, /no broker is reachable/],
       [['start', 'no-such-file'], EXIT.usage, /no-such-file: no such file/],
     ] as const) {
       const { status, stdout, stderr } = odradek(...words)

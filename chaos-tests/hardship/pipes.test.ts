@@ -1,5 +1,6 @@
 /** Tests the CLI in pipes: `odradek produce` sends each line without waiting for more input. */
 import assert from 'node:assert/strict'
+import { closedAddress } from '../../base/testing/closed-address.ts'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { until } from '../../base/testing/until.ts'
@@ -78,7 +79,7 @@ describe('hardship/pipes', () => {
       assert.match(stderr, new RegExp(`^all partitions: ${Math.round(busiest.recordsPerSecond)} `))
       return true
     })
-    const nobody = top('--http', '127.0.0.1:9')
+    const nobody = top('--http', await closedAddress())
     assert.equal(nobody.status, 3)
     assert.match(nobody.stderr, /^odradek: cannot reach a node at [^\n]+--http\n$/)
   })

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { closedAddress } from '../../base/testing/closed-address.ts'
 import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
 import { withCluster } from '../client/session.ts'
 import { healthOf } from './cluster.ts'
@@ -22,7 +23,8 @@ describe('cli/commands/cluster', () => {
     const [one, other] = clusters.map(({ bootstrap }) => bootstrap)
     assert.deepEqual(await health(one!), [])
     assert.deepEqual(await health(`${one},${one}`), [])
-    assert.deepEqual(await health(`127.0.0.1:1,${other}`), [], 'a dead address is ignored')
+    const closed = await closedAddress()
+    assert.deepEqual(await health(`${closed},${other}`), [], 'a dead address is ignored')
     const output = await health(`${one},${other}`)
     assert.equal(output.length, 1)
     const id = '[A-Za-z0-9_-]{22}'

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { closedAddress } from '../../base/testing/closed-address.ts'
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type Server } from 'node:http'
@@ -148,7 +149,8 @@ describe('cli/commands/debug', () => {
     writeFileSync(log, `${'x'.repeat(99)}\n`.repeat(30_000))
     const program = new Command()
     addDebugCommands(program)
-    const http = `127.0.0.1:${port},127.0.0.1:1`
+    const closed = await closedAddress()
+    const http = `127.0.0.1:${port},${closed}`
     const words = ['debug', 'bundle', '--http', http, '--file', file]
     words.push('--settings', settings, '--log', log)
     await program.parseAsync(words, { from: 'user' })
@@ -158,7 +160,7 @@ describe('cli/commands/debug', () => {
     const all = [...entries.values()].join('\n')
     assert.ok(!all.includes('hunter2'))
     assert.match(entries.get(`node-127.0.0.1_${port}/quorum.json`)!, /"\/api\/v1\/quorum"/)
-    assert.match(entries.get('node-127.0.0.1_1/no-answer.txt')!, /ECONNREFUSED|bad port/)
+    assert.match(entries.get(`node-${closed.replace(':', '_')}/no-answer.txt`)!, /ECONNREFUSED/)
     assert.equal(
       entries.get('settings-1-node.properties'),
       'node.id=1\nssl.key.password=(hidden)\n',

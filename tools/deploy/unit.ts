@@ -109,7 +109,8 @@ async function checkService(
   })
   await report.check('systemd: the first of three nodes starts on its own', async () => {
     await machine.run(['systemctl', 'stop', 'odradek'])
-    const voters = `1@127.0.0.1:${ports.cluster},2@127.0.0.1:1,3@127.0.0.1:2`
+    const [second, third] = await freePorts(2)
+    const voters = `1@127.0.0.1:${ports.cluster},2@127.0.0.1:${second},3@127.0.0.1:${third}`
     const flags = `--set log.dirs=/var/lib/odradek/new --set controller.quorum.voters=${voters}`
     const edit = `s#^ExecStart=.*#& ${flags}#`
     await machine.run(['sed', '-i', edit, '/etc/systemd/system/odradek.service'])
