@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { consumerGroupHeartbeat } from '../kafka/api/68-consumer-group-heartbeat.ts'
 import { GroupMember } from '../kafka/client/group-member.ts'
 import { TransactionalProducer } from '../kafka/client/transactional-producer.ts'
 import { startCluster, type TestCluster } from '../node/testing/cluster.ts'
+import { coordinatorOf } from './client/coordinator.ts'
 import { withCluster } from './client/session.ts'
 import { isAtEnd } from './commands/consume.ts'
 import { withoutNode } from './commands/empty-node.ts'
@@ -94,6 +96,20 @@ describe('cli/commands', () => {
     const read = await run('consume orders -g shop --exit')
     assert.equal(read.out, 'b\nc\n')
     assert.match((await run('group reset shop --to noon')).err, /--to .*'noon'/)
+  })
+
+  it('group list and describe show a group that uses the consumer protocol', async () => {
+    await run('produce invoices -p 0', 'a\n')
+    const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
+    await withCluster(options, async (cluster) => {
+      const member = { groupId: 'billing', memberId: 'one', memberEpoch: 0, topicPartitions: [] }
+      const join = { ...member, rebalanceTimeoutMs: 9000, subscribedTopicNames: ['invoices'] }
+      const coordinator = await coordinatorOf(cluster, 'billing')
+      assert.equal((await coordinator.request(consumerGroupHeartbeat, join, 20_000)).errorCode, 0)
+    })
+    assert.match((await run('group list')).out, /billing +Stable +\d +consumer/)
+    assert.match((await run('group describe billing')).out, /invoices +0 +- +1 +1 +odradek/)
+    assert.match((await run('group describe billing --members')).out, /one .* consumer +2 /)
   })
 
   it('commands that take several names report the outcome for each', async () => {

@@ -80,6 +80,7 @@ import { joinError, syncError } from './rebalance.ts'
 import { RebalanceHistory } from './rebalance-history.ts'
 import { type GroupRecord, groupRecords, OFFSETS_TOPIC } from './records.ts'
 import { ShareGroups, type ShareGroupsDeps } from './share/share-groups.ts'
+import { TurnBudget } from './turn-budget.ts'
 
 export interface GroupCoordinatorDeps {
   readonly clock: Clock
@@ -105,6 +106,7 @@ const GROUP_KEY = 0
 const ADDS_GROUP_SINCE = 5
 const KNOWS_ABORTABLE_SINCE = 4
 const ADMISSIONS_MAX = 5
+const EXPIRIES_PER_TURN = 100
 
 export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly topic = OFFSETS_TOPIC
@@ -129,6 +131,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const shardOf = (groupId: string) => this.#shardOf(groupId)
     this.#consumerApis = new ConsumerApis({ random, options, patterns, shardOf })
     const { probe } = this
+    const expiries = new TurnBudget(clock, EXPIRIES_PER_TURN)
     const groupDeps = { clock, expiryMs, random, logger, probe, options, cluster, patterns }
     this.#runtime = new CoordinatorRuntime<Groups, GroupRecord>({
       clock,
@@ -138,7 +141,8 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       codec: groupRecords,
       appendTimeoutMs: options.commitTimeoutMs,
       ...(deps.maybe && { maybe: deps.maybe }),
-      makeState: (port) => new Groups({ ...groupDeps, history: new RebalanceHistory(clock) }, port),
+      makeState: (port) =>
+        new Groups({ ...groupDeps, expiries, history: new RebalanceHistory(clock) }, port),
       onActivated: (partition, groups, log) => {
         this.lateRequests.onActivated(partition, (id) => progressOf(Number(id), groups, log))
       },

@@ -52,6 +52,7 @@ type GroupChange = Change<GroupRecord>
 
 /** From OffsetCommit v9, an unknown group gets GROUP_ID_NOT_FOUND. */
 const NOT_FOUND_SINCE = 9
+const SWEEP_PAUSE_MS = 10
 
 export interface CommitRequest extends MemberClaim {
   readonly groupId: string
@@ -152,12 +153,19 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     for (const store of this.#stores) store.activate()
     for (const groupId of this.offsets.groupIds()) this.#ensureGroup(groupId)
     for (const { group } of this.pending.all()) this.#ensureGroup(group)
-    const everyMs = this.#deps.options.offsetsRetentionCheckMs
-    const sweep = new ScheduledTask(() => {
-      this.#port.timers.set(sweep, everyMs)
-      this.#port.apply(this.expire())
-    })
-    this.#port.timers.set(sweep, everyMs)
+    this.#scheduleSweep(this.#deps.options.offsetsRetentionCheckMs)
+  }
+
+  /** `groups` is given to continue a sweep that has used up the turn's budget. */
+  #scheduleSweep(delayMs: number, groups?: Iterator<Group>): void {
+    const sweep = () => {
+      const rest = groups ?? this.all()
+      const { records, isDone } = this.#expire(rest)
+      if (isDone) this.#scheduleSweep(this.#deps.options.offsetsRetentionCheckMs)
+      else this.#scheduleSweep(SWEEP_PAUSE_MS, rest)
+      this.#port.apply({ records, response: undefined })
+    }
+    this.#port.timers.set(new ScheduledTask(sweep), delayMs)
   }
 
   deactivate(error: number): void {
@@ -288,15 +296,19 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
   }
 
   /** Returns tombstones for expired offsets, and for empty groups that have no offsets left. */
-  expire(): GroupChange {
+  #expire(groups: Iterator<Group>): { records: GroupRecord[]; isDone: boolean } {
     const records: GroupRecord[] = []
-    for (const group of this.all()) {
+    for (let next = groups.next(); next.done !== true; next = groups.next()) {
+      const group = next.value
       const expired = this.#offsetRules.expire(group)
+      if (expired.isAll && group.canExpire) {
+        this.history.forget(group.groupId)
+        for (const record of this.tombstones(group)) expired.records.push(record)
+      }
+      if (expired.records.length === 0) continue
       for (const record of expired.records) records.push(record)
-      if (!expired.isAll || !group.canExpire) continue
-      this.history.forget(group.groupId)
-      for (const record of this.tombstones(group)) records.push(record)
+      if (!this.#deps.expiries.take()) return { records, isDone: false }
     }
-    return { records, response: undefined }
+    return { records, isDone: true }
   }
 }

@@ -7,6 +7,7 @@ import type { CoordinatorProbe } from '../probe.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { Patterns } from './consumer/patterns.ts'
 import type { RebalanceHistory } from './rebalance-history.ts'
+import type { TurnBudget } from './turn-budget.ts'
 
 /** The broker's settings for consumer groups. Group settings come from `ClusterView`. */
 export interface ConsumerGroupOptions {
@@ -78,6 +79,8 @@ export interface GroupDeps {
   readonly options: GroupOptions
   readonly cluster: ClusterView
   readonly patterns: Patterns
+  /** Spreads out the removal of members and groups that expire together. */
+  readonly expiries: TurnBudget
   /** Belongs to one term of one shard. */
   readonly history: RebalanceHistory
 }

@@ -82,7 +82,11 @@ export interface GroupMetadataRecord {
   readonly value: GroupMetadataValue | null
 }
 
-export type GroupRecord = OffsetCommitRecord | GroupMetadataRecord | ConsumerRecord | ShareGroupRecord
+export type GroupRecord =
+  | OffsetCommitRecord
+  | GroupMetadataRecord
+  | ConsumerRecord
+  | ShareGroupRecord
 
 /** Returns the kind of group that a record describes. Newer kinds prefix their record types. */
 export function kindOfRecord({ type }: GroupRecord): 'classic' | 'consumer' | 'share' {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import * as errors from '../../../wire/errors.ts'
 import { assignedTopics, encodeAssignment } from '../consumer-protocol.ts'
-import { DEFAULT_GROUP_OPTIONS, type ConsumerGroupOptions } from '../options.ts'
+import { type ConsumerGroupOptions, DEFAULT_GROUP_OPTIONS } from '../options.ts'
 import { ConsumerWorld } from '../testing/consumer-world.ts'
 import { context, type JoinOptions, subscription } from '../testing/group-world.ts'
 
@@ -117,6 +117,7 @@ describe('conversion between classic and consumer groups', () => {
       metadata: subscription('orders'),
     }))
     assert.equal((await w.join({ protocols })).errorCode, errors.INCONSISTENT_GROUP_PROTOCOL)
+    assert.equal((await w.join({ memberId: 'm'.repeat(40_000) })).errorCode, errors.INVALID_REQUEST)
   })
 
   it('lets either protocol take over an empty group and its offsets', async () => {

@@ -10,8 +10,8 @@ type Request = ConsumerGroupHeartbeatRequest
 
 /** From version 1, a member generates its own ID (KIP-1082). */
 const OWN_ID_SINCE = 1
-/** The strings in a record key have an int16 length. */
-const KEY_BYTES_MAX = 32_767
+/** The strings in record keys and in the records of classic groups have an int16 length. */
+export const KEY_BYTES_MAX = 32_767
 /** The value of `rebalanceTimeoutMs` in a request that does not change it. */
 const UNCHANGED_TIMEOUT = -1
 

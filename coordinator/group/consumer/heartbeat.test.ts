@@ -1,8 +1,12 @@
 import assert from 'node:assert/strict'
 import { patternOf } from '../../../base/pattern.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { consumerGroupHeartbeat } from '../../../kafka/api/68-consumer-group-heartbeat.ts'
+import { consumerGroupDescribe } from '../../../kafka/api/69-consumer-group-describe.ts'
+import { DENY_ALL } from '../../../kafka/client-permissions.ts'
+import { recordCountAt } from '../../../log/format/batch-layout.ts'
 import * as errors from '../../../wire/errors.ts'
-import { DEFAULT_GROUP_OPTIONS, type ConsumerGroupOptions } from '../options.ts'
+import { type ConsumerGroupOptions, DEFAULT_GROUP_OPTIONS } from '../options.ts'
 import { type Beat, ConsumerWorld } from '../testing/consumer-world.ts'
 import { context } from '../testing/group-world.ts'
 import { PATTERN_COST_MAX, patternCost } from './patterns.ts'
@@ -169,6 +173,33 @@ describe('ConsumerGroupHeartbeat', () => {
     for (const [code, ...request] of cases) {
       assert.equal((await w.beat(...request)).errorCode, code, JSON.stringify(request).slice(0, 80))
     }
+  })
+
+  it('spreads out the expiry of many members, and then of their groups', async () => {
+    const w = new ConsumerWorld({ offsetsRetentionCheckMs: 60_000 })
+    await w.lead()
+    const joins = Array.from({ length: 300 }, (_, i) => w.send('a', 0, { groupId: `${i}` }))
+    await w.complete(Promise.all(joins))
+    const { batches } = w.partitions[0]!
+    const joined = batches.length
+    await w.scheduler.runFor(61_000)
+    assert.deepEqual([...w.coordinator.stats()], [])
+    for (const batch of batches.slice(joined)) assert.ok(recordCountAt(batch, 0) < 700)
+  })
+
+  it('hides topics that the client may not describe (KAFKA-18813)', async () => {
+    const w = await revoking()
+    const permissions = { ...DENY_ALL, allows: (_: string, on: string) => on === 'group' }
+    const asking = { ...context(1), permissions, broker: { groups: w.coordinator } } as never
+    const request = { groupIds: ['group'], includeAuthorizedOperations: false }
+    const { groups } = await consumerGroupDescribe.handle!(asking, request)
+    assert.deepEqual(
+      [groups[0]!.errorCode, groups[0]!.members],
+      [errors.TOPIC_AUTHORIZATION_FAILED, []],
+    )
+    const join = { subscribedTopicNames: ['orders'] } as never
+    const { errorCode } = await consumerGroupHeartbeat.handle!(asking, join)
+    assert.equal(errorCode, errors.TOPIC_AUTHORIZATION_FAILED)
   })
 
   it('writes nothing until group.version is finalized', async () => {

@@ -46,13 +46,12 @@ export function subscriptionKey(member: MemberMetadata): string {
 
 function subscriptionsOf(group: ConsumerGroup, cluster: ClusterView): Subscription[] {
   const subscriptions = new Map<string, Subscription & { members: AssignorMember[] }>()
+  const known = new Map([...group.subscribedTopics()].map((name) => [name, cluster.topic(name)]))
   for (const [memberId, member] of group.members) {
     const key = subscriptionKey(member)
     let subscription = subscriptions.get(key)
     if (subscription === undefined) {
-      const topics = [...group.subscribedTopics(member)].flatMap(
-        (name) => cluster.topic(name) ?? [],
-      )
+      const topics = [...group.subscribedTopics(member)].flatMap((name) => known.get(name) ?? [])
       subscription = { topics, members: [] }
       subscriptions.set(key, subscription)
     }
