@@ -17,6 +17,7 @@ import {
 } from './access-control.ts'
 import type { AdminSource, Readiness } from './admin.ts'
 import { clusterApi } from './cluster-api.ts'
+import type { FaultControl } from './dev-faults.ts'
 import { FAMILIES, registerFamilies, sourceOf } from './metrics/all.ts'
 import { KAFKA_FAMILIES } from './metrics/kafka.ts'
 import type { Source } from './metrics/source.ts'
@@ -40,8 +41,9 @@ export class NodeAdmin implements AdminSource {
 
   /**
    * `metrics` is the registry shared with other components. The node's families are added to it.
+   * `faults` exists only under `odradek dev`.
    */
-  constructor(node: Node, world: World, metrics: PrometheusMetrics) {
+  constructor(node: Node, world: World, metrics: PrometheusMetrics, faults?: FaultControl) {
     this.#node = node
     this.#metrics = metrics
     this.#kafkaMetrics = new PrometheusMetrics(world.clock, { hasProcess: false })
@@ -51,7 +53,7 @@ export class NodeAdmin implements AdminSource {
     this.#source = source
     registerFamilies(metrics, FAMILIES, source)
     registerFamilies(this.#kafkaMetrics, KAFKA_FAMILIES, source)
-    this.api = clusterApi(node, world, () => this.#access())
+    this.api = clusterApi(node, world, () => this.#access(), faults)
   }
 
   authenticate(caller: HttpCaller): Promise<HttpPermissions | HttpDenial> {

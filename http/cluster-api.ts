@@ -19,6 +19,8 @@ import {
 } from './cluster/transactions.ts'
 import { serveQueries, UserCluster } from './cluster/user-cluster.ts'
 import { DecoderProcess } from './decoder/decoder-process.ts'
+import { type FaultControl, faultHandlers } from './dev-faults.ts'
+import { startDiagnosis } from './diagnosis/diagnosis.ts'
 import { browseHandlers } from './records/browse.ts'
 import { produceHandler } from './records/produce.ts'
 import { queueHandlers } from './records/queues.ts'
@@ -34,6 +36,7 @@ export function clusterApi(
   node: Node,
   world: World,
   accessControl: () => HttpAccessControl,
+  faults?: FaultControl,
 ): ApiServer {
   const { clock, logger } = world
   const { settings, identity } = node
@@ -54,7 +57,10 @@ export function clusterApi(
   }
   const decoder = new DecoderProcess({ clock, logger, sources })
   const reader = new RecordReader(decoder, world.random)
+  const diagnosis = startDiagnosis(node, world, reader)
   const handlers: Handlers = {
+    ...diagnosis.handlers,
+    ...(faults && faultHandlers(faults)),
     ...browseHandlers(reader),
     ...queueHandlers(reader),
     tail: tailHandler(reader),
@@ -85,6 +91,9 @@ export function clusterApi(
     gatekeeper,
     handlers,
     clusterFor: (user) => new UserCluster({ node, clock, throttles }, user),
-    close: () => decoder.close(),
+    close() {
+      diagnosis.close()
+      decoder.close()
+    },
   })
 }

@@ -244,6 +244,7 @@ describe('http/metrics/all', () => {
     let leave = () => Promise.resolve()
     try {
       const admin = new NodeAdmin(node, world, metrics)
+      admin.api.close()
       leave = await use(node)
       const page = async (kind: 'metrics' | 'kafkaMetrics') =>
         parseExposition(Buffer.concat(await admin[kind]('prometheus')).toString())

@@ -128,7 +128,8 @@ export class ApiServer {
     if (handler === undefined) throw noSuchRoute()
     const fields = await requestOf(request, match)
     const user = { principal: identity.principal, host: callerOf(request).address }
-    const context = { cluster: clusterFor(user), signal: controller.signal }
+    const showsRecords = gatekeeper.showsRecords(request)
+    const context = { cluster: clusterFor(user), signal: controller.signal, showsRecords }
     const run = async (send?: unknown) => handler(fields, context, send)
     if (route.response === undefined) {
       return this.#stream({ match, identity, response, controller, run })

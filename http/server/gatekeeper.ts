@@ -92,6 +92,10 @@ export class Gatekeeper {
     return identity
   }
 
+  showsRecords(request: IncomingMessage): boolean {
+    return this.#capabilities(request).records.isEnabled
+  }
+
   /** Returns undefined if login is required and the request has no credentials or session. */
   async identify(request: IncomingMessage): Promise<Identity | undefined> {
     if (!this.#deps.settings.boolean('http.login')) return NOBODY

@@ -7,6 +7,8 @@ export interface ApiContext {
   readonly cluster: UserCluster
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal
+  /** Whether `http.records` lets this request see the contents of records. */
+  readonly showsRecords: boolean
 }
 
 /** Both functions resolve when the client can take more, and reject once it must get no more. */

@@ -1,0 +1,256 @@
+/** Triggers each finding with real clients on four simulated nodes, next to a harmless twin. */
+import assert from 'node:assert/strict'
+import { SimWorld } from '../../base/sim/world.ts'
+import { simNodeSettings } from '../../config/testing/node-settings.ts'
+import { createAcls } from '../../kafka/api/30-create-acls.ts'
+import { createTopic } from '../../kafka/client/admin.ts'
+import { Cluster } from '../../kafka/client/cluster.ts'
+import { GroupMember } from '../../kafka/client/group-member.ts'
+import { Producer } from '../../kafka/client/producer.ts'
+import { TransactionalProducer } from '../../kafka/client/transactional-producer.ts'
+import { ANONYMOUS } from '../../kafka/client-permissions.ts'
+import { encodeBatch } from '../../log/format/records.ts'
+import { Node } from '../../node/node.ts'
+import { AppendOutcome } from '../../log/append-outcome.ts'
+import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../security/acls.ts'
+import { Findings, LagTrend, Timeline } from '../api/diagnosis.ts'
+import type { RequestOf } from '../api/routes.ts'
+import type { Schema } from '../api/schema.ts'
+import { COMMITTED_OFFSETS } from '../cluster/group-queries.ts'
+import { COORDINATED_TRANSACTIONS, OPEN_RANGES } from '../cluster/transactions.ts'
+import { serveQueries, UserCluster } from '../cluster/user-cluster.ts'
+import type { RecordReader } from '../records/record-reader.ts'
+import type { ApiContext } from '../server/handlers.ts'
+import { violation } from '../server/validation.ts'
+import { type Diagnosis, startDiagnosis } from './diagnosis.ts'
+
+const IDS = [1, 2, 3, 4]
+const SETTINGS = {
+  'controller.quorum.voters': IDS.map((id) => `${id}@node-${id}:9093`).join(','),
+  'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'super.users': ANONYMOUS,
+  'default.replication.factor': '3',
+  'offsets.topic.num.partitions': '4',
+  'transaction.state.log.num.partitions': '2',
+}
+
+const records = (count: number, partition = 0, sizeBytes = 1) =>
+  Array.from({ length: count }, () => ({ value: Buffer.alloc(sizeBytes), partition }))
+
+let world: SimWorld
+let client: Cluster
+const nodes = new Map<number, { node: Node; diagnosis: Diagnosis }>()
+const run = <T>(work: T | Promise<T>) => world.complete(Promise.resolve(work), 120_000)
+
+async function boot(id: number): Promise<void> {
+  const own = world.host(`node-${id}`).boot()
+  const node = await Node.start(own, simNodeSettings({ id }, SETTINGS), (error) => {
+    throw error
+  })
+  serveQueries(node, [OPEN_RANGES, COORDINATED_TRANSACTIONS, COMMITTED_OFFSETS])
+  // Records are decoded in a real process, so they are hidden from these requests.
+  nodes.set(id, { node, diagnosis: startDiagnosis(node, own, {} as RecordReader) })
+}
+
+/** The routes of one node, as one user. Responses are checked against their schemas. */
+function api(id: number, principal = ANONYMOUS) {
+  const { node, diagnosis } = nodes.get(id)!
+  const deps = { node, clock: world.host(`node-${id}`).world.clock, throttles: new Map() }
+  const cluster = new UserCluster(deps, { principal, host: '127.0.0.1' })
+  const context: ApiContext = { cluster, signal: new AbortController().signal, showsRecords: false }
+  const checked = async <T>(schema: Schema<T>, work: T | Promise<T>) => {
+    const response: T = JSON.parse(JSON.stringify(await run(work)))
+    assert.equal(violation(schema.json, response, 'response'), undefined)
+    return response
+  }
+  const { findings, lagTrend, timeline } = diagnosis.handlers
+  return {
+    findings: async () => (await checked(Findings, findings({}, context))).findings,
+    trend: (group: string) => checked(LagTrend, lagTrend({ group }, context)),
+    timeline: (request: RequestOf<'timeline'>) => checked(Timeline, timeline(request, context)),
+  }
+}
+
+const found = async (id = 1, principal = ANONYMOUS) =>
+  (await api(id, principal).findings()).map(({ kind, resource, subject }) =>
+    [kind, resource, subject.group ?? []].flat().join(' '),
+  )
+
+async function join(group: string, topic: string, offset?: number): Promise<GroupMember> {
+  const member = new GroupMember(client, { group, topics: [topic] })
+  await run(member.join())
+  if (offset !== undefined) await run(member.commit([{ topic, partition: 0, offset }]))
+  return member
+}
+
+async function allowAnn(resource: 'topic' | 'group', resourceName: string): Promise<void> {
+  const acl = {
+    ...{ resourceType: RESOURCES[resource], resourceName, resourcePatternType: PATTERNS.literal },
+    ...{ principal: 'User:ann', host: '*' },
+    ...{ operation: OPERATIONS.describe, permissionType: PERMISSIONS.allow },
+  }
+  await run(client.request(undefined, createAcls, { creations: [acl] }))
+  await world.runFor(500)
+}
+
+async function startCluster(): Promise<void> {
+  world = new SimWorld(11)
+  await run(Promise.all(IDS.map(boot)))
+  const bootstrap = IDS.map((id) => `node-${id}:9092`)
+  const options = { bootstrap, clientId: 'shop', timeoutMs: 60_000 }
+  client = new Cluster(world.host('outside').world, options)
+  await run(createTopic(client, 'orders', 1, {}))
+}
+
+function stopCluster(): void {
+  const events = IDS.flatMap((id) => world.host(`node-${id}`).logLines)
+  assert.doesNotMatch(JSON.stringify(events), /diagnosis\.sample_failed/)
+  for (const name of ['outside', ...IDS.map((id) => `node-${id}`)]) world.host(name).kill()
+}
+
+describe('http/diagnosis: consumers', () => {
+  beforeEach(startCluster)
+  afterEach(stopCluster)
+
+  it('reports a stuck consumer, but not a slow, idle or stopped one', async () => {
+    const producer = new Producer(client)
+    await run(producer.send('orders', records(10)))
+    await run(createTopic(client, 'idle', 1, {}))
+    const aborter = new TransactionalProducer(client, { transactionalId: 'aborter' })
+    await run(aborter.open())
+    aborter.begin()
+    await run(aborter.send('idle', records(3)))
+    await run(aborter.abort())
+    const stuck = await join('stuck', 'orders', 4)
+    const slow = await join('slow', 'orders', 0)
+    await join('idle', 'idle', 0)
+    await run((await join('stopped', 'orders', 1)).close())
+    for (let offset = 1; offset <= 14; offset++) {
+      if (offset === 9) assert.deepEqual(await found(), [])
+      await run(producer.send('orders', records(10)))
+      await run(slow.commit([{ topic: 'orders', partition: 0, offset }]))
+      await world.runFor(10_000)
+    }
+    for (const id of IDS) assert.deepEqual(await found(id), ['stuck-consumer orders-0 stuck'])
+    const [finding] = await api(2).findings()
+    assert.equal(finding!.subject.offset, '4')
+    assert.ok(finding!.details.some(({ value }) => value === stuck.identity.memberId))
+    const verdicts = {
+      stuck: 'stuck',
+      slow: 'falling-behind',
+      idle: 'caught-up',
+      stopped: 'stopped',
+    }
+    for (const [group, verdict] of Object.entries(verdicts)) {
+      assert.equal((await api(4).trend(group)).verdict, verdict)
+    }
+
+    await allowAnn('group', 'stuck')
+    assert.deepEqual(await found(3, 'User:ann'), [])
+    assert.deepEqual((await api(3, 'User:ann').trend('stuck')).samples, [])
+    await assert.rejects(api(3, 'User:ann').trend('slow'), { code: 'GROUP_AUTHORIZATION_FAILED' })
+    const { events } = await api(3, 'User:ann').timeline({ limit: 1000 })
+    assert.doesNotMatch(JSON.stringify(events), /orders|slow|idle|User:ann/)
+    assert.ok(events.some(({ subject }) => subject.group === 'stuck'))
+    await allowAnn('topic', 'orders')
+    assert.deepEqual(await found(3, 'User:ann'), ['stuck-consumer orders-0 stuck'])
+
+    await run(stuck.commit([{ topic: 'orders', partition: 0, offset: 150 }]))
+    await world.runFor(70_000)
+    assert.deepEqual(await found(), [])
+    const history = await api(1).timeline({ categories: ['finding'] })
+    assert.deepEqual(
+      history.events.map(({ event }) => event),
+      ['finding.cleared', 'finding.raised'],
+    )
+  })
+
+  it('reports members that keep expiring, but not a rolling deployment', async () => {
+    for (let round = 0; round < 5; round++) {
+      assert.deepEqual(await found(), [])
+      const host = world.host(`crashing-${round}`)
+      const options = { group: 'crashing', topics: ['orders'], sessionTimeoutMs: 6000 }
+      await run(new GroupMember(new Cluster(host.world, client.options), options).join())
+      host.kill()
+      await run((await join('deployed', 'orders')).close())
+      await world.runFor(20_000)
+    }
+    assert.deepEqual(await found(4), ['rebalance-storm crashing crashing'])
+    const { events } = await api(2).timeline({ group: 'crashing', categories: ['rebalance'] })
+    assert.equal(events.filter(({ severity }) => severity === 'warning').length, 5)
+  })
+})
+
+describe('http/diagnosis: partitions', () => {
+  beforeEach(startCluster)
+  afterEach(stopCluster)
+
+  it('reports a hot partition, but not a busy topic with even load', async () => {
+    const settings = { 'retention.bytes': '2000000', 'segment.bytes': '1048576' }
+    await run(createTopic(client, 'skewed', 3, settings))
+    await run(createTopic(client, 'even', 2, settings))
+    const producer = new Producer(client)
+    for (let round = 0; round < 32; round++) {
+      if (round === 25) assert.deepEqual(await found(), [])
+      await run(producer.send('skewed', [...records(2, 1, 600_000), ...records(1, 2)]))
+      await run(producer.send('even', [...records(2, 0, 600_000), ...records(2, 1, 600_000)]))
+      await world.runFor(10_000)
+    }
+    assert.deepEqual(await found(4), ['hot-partition skewed-1'])
+    assert.deepEqual(await found(4, 'User:ann'), [])
+    await world.runFor(60_000)
+    assert.deepEqual(await found(), [])
+  })
+
+  it('reports a hanging transaction and whom it blocks, but not a long one', async () => {
+    await run(createTopic(client, 'long', 1, {}))
+    const options = { transactionalId: 'batch', transactionTimeoutMs: 600_000 }
+    const patient = new TransactionalProducer(client, options)
+    await run(patient.open())
+    patient.begin()
+    await run(patient.send('long', records(1)))
+    await join('waiting', 'long', 0)
+    await join('blocked', 'orders', 0)
+    // No client can cause this: the batch belongs to a transaction that no coordinator knows.
+    const producer = { producerId: 999, producerEpoch: 0, baseSequence: 0, isTransactional: true }
+    const batch = encodeBatch([{ timestampMs: 0, key: null, value: Buffer.alloc(1) }], producer)
+    const replicas = [...nodes.values()].map(({ node }) => node.partitions.find('orders', 0))
+    replicas.find((one) => one?.isLeader)!.appendAsCoordinator(batch, new AppendOutcome())
+    await world.runFor(140_000)
+    assert.deepEqual(await found(), ['hanging-transaction orders-0'])
+    const values = async (user?: string) =>
+      (await api(2, user).findings()).flatMap(({ details }) => details.map(({ value }) => value))
+    assert.deepEqual(await values(), ['999', '0', 'blocked'])
+    assert.deepEqual(await values('User:ann'), [])
+    await allowAnn('topic', 'orders')
+    assert.deepEqual(await values('User:ann'), ['999', '0'])
+  })
+
+  it('tells the story of a failover once, also on the node that was down', async () => {
+    const controller = nodes.get(1)!.node.quorum.leaderId
+    const other = IDS.find((id) => id !== controller)!
+    await run(createTopic(client, 'wide', 4, {}))
+    const fromMs = world.host(`node-${other}`).world.clock.nowMs() + 1000
+    await world.runFor(2000)
+    world.host(`node-${controller}`).kill()
+    await world.runFor(20_000)
+    const down = [`node-down node-${controller}`, 'under-replicated-partitions cluster']
+    assert.deepEqual(await found(other), down)
+    await run(boot(controller))
+    await world.runFor(10_000)
+    assert.deepEqual(await found(controller), [])
+    const { events } = await api(controller).timeline({ fromMs })
+    assert.deepEqual((await api(other).timeline({ fromMs })).events, events)
+    const names = events.map(({ event }) => event).reverse()
+    const once = ['controller.elected', 'node.fenced', 'node.restarted', 'node.unfenced']
+    assert.deepEqual(
+      names.filter((name) => once.includes(name)),
+      once,
+    )
+    for (const name of ['leader_changed', 'isr_shrank', 'isr_expanded']) {
+      assert.ok(names.includes(`partition.${name}`), name)
+    }
+    const page = await api(controller).timeline({ toMs: fromMs, categories: ['admin'], limit: 1 })
+    assert.deepEqual([page.events[0]!.subject, page.hasMore], [{ topic: 'wide' }, true])
+  })
+})

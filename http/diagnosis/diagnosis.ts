@@ -1,0 +1,52 @@
+/** Starts sampling, and provides the routes for findings, the lag trend and the timeline. */
+import type { World } from '../../base/world.ts'
+import { partitionOf } from '../../coordinator/runtime.ts'
+import type { Node } from '../../node/node.ts'
+import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
+import type { LagTrend } from '../api/diagnosis.ts'
+import { OFFSETS_TOPIC } from '../cluster/group-queries.ts'
+import { type NodeQuery, serveQueries } from '../cluster/user-cluster.ts'
+import type { RecordReader } from '../records/record-reader.ts'
+import { expectPermission, kafkaError, unreachable } from '../server/errors.ts'
+import type { Handlers } from '../server/handlers.ts'
+import { ClusterFindings } from './findings.ts'
+import { FrequentKeys } from './frequent-keys.ts'
+import { NO_TREND } from './lag-trend.ts'
+import { Sampler } from './sampler.ts'
+import { timelineOf, timelineQuery } from './timeline.ts'
+
+export interface Diagnosis {
+  readonly handlers: Required<Pick<Handlers, 'findings' | 'timeline' | 'lagTrend'>>
+  close(): void
+}
+
+export function startDiagnosis(node: Node, world: World, reader: RecordReader): Diagnosis {
+  const sampler = new Sampler(node, world)
+  const findings = new ClusterFindings(sampler, new FrequentKeys(reader))
+  const events = timelineQuery(sampler.events)
+  const trend: NodeQuery<{ readonly group: string }, LagTrend> = {
+    name: 'lag-trend',
+    answer: ({ group }, _node, permissions) =>
+      permissions.allows('describe', 'group', group)
+        ? sampler.groups.trend(group, (topic) => permissions.allows('describe', 'topic', topic))
+        : NO_TREND,
+  }
+  serveQueries(node, [findings.reportQuery, findings.inflowQuery, events, trend])
+  return {
+    handlers: {
+      findings: (_request, context) => findings.gather(context),
+      timeline: (request, { cluster }) => timelineOf(cluster, events, request),
+      async lagTrend({ group }, { cluster }) {
+        expectPermission(cluster.permissions, 'describe', 'group', group)
+        const count = cluster.image.topics.get(OFFSETS_TOPIC)?.partitions.length
+        if (count === undefined)
+          throw kafkaError(GROUP_ID_NOT_FOUND, `Group ${group} does not exist`)
+        const coordinator = cluster.leader(OFFSETS_TOPIC, partitionOf(group, count))
+        const found = await cluster.ask(coordinator, trend, { group })
+        if (found === undefined) throw unreachable(coordinator)
+        return found
+      },
+    },
+    close: () => sampler.close(),
+  }
+}

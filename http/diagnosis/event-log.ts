@@ -1,0 +1,106 @@
+/** The recent events that this node has observed, in memory and limited in number. */
+import type { Clock } from '../../base/clock.ts'
+import type { MetadataDelta } from '../../metadata/image/apply.ts'
+import type { MetadataImage } from '../../metadata/image/image.ts'
+import type { Node } from '../../node/node.ts'
+import type { Finding, TimelineEvent } from '../api/diagnosis.ts'
+import { condensed, metadataEvents, nodeEvent, type Occurrence } from './metadata-events.ts'
+import type { FindingChanges } from './open-findings.ts'
+import type { Guarded } from './visibility.ts'
+
+const METADATA_EVENTS_MAX = 3000
+const OWN_EVENTS_MAX = 500
+
+/**
+ * The events of a range of the metadata log. A node's ranges are contiguous, which lets the ranges
+ * of several nodes be merged without duplicates.
+ */
+export interface Step<E> {
+  /** Exclusive. */
+  readonly fromOffset: number
+  readonly toOffset: number
+  readonly atMs: number
+  readonly events: readonly E[]
+}
+
+export class EventLog {
+  /** The changes of the metadata, which all nodes observe. Oldest first. */
+  readonly steps: Step<Guarded<TimelineEvent>>[] = []
+  /** The events that only this node knows. Oldest first. */
+  readonly own: Guarded<TimelineEvent>[] = []
+  /** The metadata events are complete from this time. */
+  sinceMs: number
+  readonly close: () => void
+  readonly #node: Node
+  readonly #clock: Clock
+  readonly #fencedAtMs = new Map<number, number>()
+  #image: MetadataImage
+  #offset: number
+  #eventCount = 0
+
+  constructor(node: Node, clock: Clock) {
+    this.#node = node
+    this.#clock = clock
+    this.#image = node.quorum.image
+    this.#offset = this.#image.offset
+    this.sinceMs = clock.nowMs()
+    const { nodeId } = node.settings
+    this.#addOwn([nodeEvent('node.started', nodeId, `Node ${nodeId} finished starting`)])
+    this.close = node.quorum.onApplied((image, delta) => this.#apply(image, delta))
+  }
+
+  /** Returns 0 if the node is not fenced, or was fenced before this node started. */
+  fencedForMs(nodeId: number): number {
+    const nowMs = this.#clock.monotonicMs()
+    return nowMs - (this.#fencedAtMs.get(nodeId) ?? nowMs)
+  }
+
+  addFindings({ raised, cleared }: FindingChanges): void {
+    const eventOf = (finding: Guarded<Finding>): Occurrence => {
+      const { kind, severity, title: summary, subject, needs } = finding
+      const details = [{ label: 'Kind', value: kind }]
+      return {
+        category: 'finding',
+        event: 'finding.raised',
+        severity,
+        summary,
+        subject,
+        details,
+        needs,
+      }
+    }
+    const ends = cleared.map(eventOf).map((one): Occurrence => {
+      const summary = `No longer reported: ${one.summary}`
+      return { ...one, event: 'finding.cleared', severity: 'info', summary }
+    })
+    this.#addOwn(condensed([...raised.map(eventOf), ...ends]))
+  }
+
+  #addOwn(events: readonly Occurrence[]): void {
+    const atMs = this.#clock.nowMs()
+    this.own.push(...events.map((event) => ({ atMs, ...event })))
+    this.own.splice(0, Math.max(0, this.own.length - OWN_EVENTS_MAX))
+  }
+
+  #apply(after: MetadataImage, { changedConfigs, changedBrokers }: MetadataDelta): void {
+    const before = this.#image
+    this.#image = after
+    for (const id of changedBrokers) {
+      if (after.brokers.get(id)?.isFenced !== true) this.#fencedAtMs.delete(id)
+      else if (!this.#fencedAtMs.has(id)) this.#fencedAtMs.set(id, this.#clock.monotonicMs())
+    }
+    const controller = this.#node.quorum.leaderId
+    const found = metadataEvents({ before, after, changedConfigs, controller })
+    if (found.length === 0) return
+    const atMs = this.#clock.nowMs()
+    const events = found.map((event) => ({ atMs, ...event }))
+    this.steps.push({ fromOffset: this.#offset, toOffset: after.offset, atMs, events })
+    this.#offset = after.offset
+    this.#eventCount += events.length
+    while (this.#eventCount > METADATA_EVENTS_MAX) {
+      const dropped = this.steps.shift()!
+      this.#eventCount -= dropped.events.length
+      this.sinceMs = dropped.atMs
+    }
+  }
+}

@@ -1,0 +1,163 @@
+/** Gathers the findings of all nodes, and applies the rules that need more than one node's data. */
+import { LISTED_PER_KIND_MAX } from '../../node/health/findings.ts'
+import type { Finding, Findings } from '../api/diagnosis.ts'
+import { compare, groupBy } from '../cluster/lists.ts'
+import { listTransactions } from '../cluster/transactions.ts'
+import type { NodeQuery } from '../cluster/user-cluster.ts'
+import type { ApiContext } from '../server/handlers.ts'
+import type { FrequentKeys } from './frequent-keys.ts'
+import { healthOf } from './health-findings.ts'
+import { availabilityFindings } from './rules/availability.ts'
+import { DISK_HISTORY_MIN_MS } from './rules/disk-filling.ts'
+import { hangingTransactions, type Stall } from './rules/hanging-transaction.ts'
+import { HOT_MINUTES, hotPartitions, type Inflow, isBusy } from './rules/hot-partition.ts'
+import { STUCK_MS } from './rules/stuck-consumer.ts'
+import type { Sampler } from './sampler.ts'
+import { MINUTE_MS } from './series.ts'
+import { durationText } from './units.ts'
+import { detailsOf, visible } from './visibility.ts'
+
+const SEVERITIES = ['critical', 'warning', 'info']
+/** Keys are sampled for this many hot partitions, which bounds the reads of one request. */
+const KEY_SAMPLES_MAX = 3
+const HISTORY_NEEDED_MS = {
+  'stuck-consumer': STUCK_MS,
+  'hot-partition': HOT_MINUTES * MINUTE_MS,
+  'disk-filling': DISK_HISTORY_MIN_MS,
+}
+
+interface NodeReport {
+  readonly findings: readonly Finding[]
+  /** The number of findings that are not listed, by kind. */
+  readonly omitted: Readonly<Record<string, number>>
+  readonly stalls: readonly Stall[]
+  /** The topics with a partition that receives enough to be hot. */
+  readonly busyTopics: readonly string[]
+  readonly historyMs: number
+}
+
+export class ClusterFindings {
+  readonly reportQuery: NodeQuery<object, NodeReport>
+  readonly inflowQuery: NodeQuery<{ readonly topics: readonly string[] }, Inflow[]>
+  readonly #sampler: Sampler
+  readonly #keys: FrequentKeys
+
+  constructor(sampler: Sampler, keys: FrequentKeys) {
+    this.#sampler = sampler
+    this.#keys = keys
+    this.reportQuery = {
+      name: 'diagnosis-report',
+      answer(_request, node, permissions) {
+        const isShown = ({ topic }: { topic: string }) =>
+          permissions.allows('describe', 'topic', topic)
+        const health = healthOf(node)
+        const others = health.findings.filter(({ kind }) => kind !== 'last-stable-offset-stuck')
+        const busy = [...sampler.inflows.inflows()].filter(isBusy).filter(isShown)
+        return {
+          ...limited(visible<Finding>([...others, ...sampler.findings()], permissions)),
+          stalls: health.stalls.filter(isShown),
+          busyTopics: [...new Set(busy.map(({ topic }) => topic))],
+          historyMs: sampler.historyMs,
+        }
+      },
+    }
+    this.inflowQuery = {
+      name: 'partition-inflows',
+      answer({ topics }, _node, permissions) {
+        const wanted = new Set(topics.filter((one) => permissions.allows('describe', 'topic', one)))
+        return [...sampler.inflows.inflows()].filter(({ topic }) => wanted.has(topic))
+      },
+    }
+  }
+
+  async gather(context: ApiContext): Promise<Findings> {
+    const { cluster } = context
+    const { results, unreachableNodes } = await cluster.askAll(this.reportQuery, {})
+    const reports = [...results.values()]
+    const stalls = reports.flatMap((report) => report.stalls)
+    const [hot, transactions] = await Promise.all([
+      this.#hotPartitions(results, context),
+      stalls.length === 0 ? undefined : listTransactions({ limit: 10_000 }, context),
+    ])
+    const { findings, omitted } = limited([
+      ...availabilityFindings({
+        image: cluster.image,
+        unreachableNodes,
+        isVisible: (topic) => cluster.permissions.allows('describe', 'topic', topic),
+        fencedForMs: (node) => this.#sampler.events.fencedForMs(node),
+      }),
+      ...reports.flatMap((report) => report.findings),
+      ...hangingTransactions(stalls, transactions?.items ?? []),
+      ...hot.findings,
+    ])
+    return {
+      findings: findings.map((finding, at) => {
+        const { kind } = finding
+        if (findings.findLastIndex((one) => one.kind === kind) !== at) return finding
+        const count = reports.reduce(
+          (sum, one) => sum + (one.omitted[kind] ?? 0),
+          omitted[kind] ?? 0,
+        )
+        const more = detailsOf({ 'Similar findings that are not listed': count || null })
+        return { ...finding, details: [...finding.details, ...more] }
+      }),
+      unknown: shortHistories(results, hot.undecided),
+      unreachableNodes,
+      sampledAtMs: cluster.clock.nowMs(),
+    }
+  }
+
+  async #hotPartitions(reports: ReadonlyMap<number, NodeReport>, context: ApiContext) {
+    const { cluster } = context
+    const topics = [...new Set([...reports.values()].flatMap((report) => report.busyTopics))]
+    const nodeIds = topics.length === 0 ? [] : [...reports.keys()]
+    const { results } = await cluster.askAll(this.inflowQuery, { topics }, nodeIds)
+    const findings: Finding[] = []
+    const undecided: string[] = []
+    for (const [topic, inflows] of groupBy([...results.values()].flat(), (one) => one.topic)) {
+      const found = hotPartitions(inflows, cluster.image.topics.get(topic)?.partitions.length ?? 0)
+      if (found === 'unknown') undecided.push(topic)
+      else findings.push(...found)
+    }
+    for (const [at, finding] of findings.slice(0, KEY_SAMPLES_MAX).entries()) {
+      const { subject, details } = finding
+      const keys = await this.#keys.describe(subject.topic!, subject.partition!, context)
+      findings[at] = { ...finding, details: [...details, ...detailsOf({ 'Frequent keys': keys })] }
+    }
+    return { findings, undecided }
+  }
+}
+
+/** Sorts findings by severity, and keeps a limited number of each kind. */
+function limited(all: readonly Finding[]): Pick<NodeReport, 'findings' | 'omitted'> {
+  const sorted = all.toSorted(
+    (a, b) =>
+      SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) ||
+      compare(a.kind, b.kind) ||
+      compare(a.title, b.title),
+  )
+  const counts: Record<string, number> = {}
+  const omitted: Record<string, number> = {}
+  const findings = sorted.filter(({ kind }) => {
+    counts[kind] = (counts[kind] ?? 0) + 1
+    if (counts[kind] > LISTED_PER_KIND_MAX) omitted[kind] = counts[kind] - LISTED_PER_KIND_MAX
+    return counts[kind] <= LISTED_PER_KIND_MAX
+  })
+  return { findings, omitted }
+}
+
+function shortHistories(
+  reports: ReadonlyMap<number, NodeReport>,
+  undecidedTopics: readonly string[],
+): Findings['unknown'] {
+  return Object.entries(HISTORY_NEEDED_MS).flatMap(([kind, neededMs]) => {
+    const ids = [...reports].filter(([, one]) => one.historyMs < neededMs).map(([id]) => id)
+    if (ids.length > 0) {
+      const nodes = ids.length === 1 ? `Node ${ids[0]} has` : `Nodes ${ids.join(', ')} have`
+      return [{ kind, reason: `${nodes} less than ${durationText(neededMs)} of samples.` }]
+    }
+    if (kind !== 'hot-partition' || undecidedTopics.length === 0) return []
+    const topics = undecidedTopics.slice(0, LISTED_PER_KIND_MAX).join(', ')
+    return [{ kind, reason: `Some partitions of ${topics} have no leader, or a new one.` }]
+  })
+}

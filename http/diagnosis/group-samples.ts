@@ -1,0 +1,173 @@
+/** Samples the groups that this node coordinates. A group's history restarts when it moves. */
+import type { Clock } from '../../base/clock.ts'
+import type { GroupSnapshot, RebalanceEntry } from '../../coordinator/group/group-reads.ts'
+import type { PartitionLag } from '../../node/monitoring/cluster-lags.ts'
+import type { Node } from '../../node/node.ts'
+import type { Finding, LagTrend } from '../api/diagnosis.ts'
+import { lagTrendOf, NO_TREND, type Progress } from './lag-trend.ts'
+import { rebalanceStorms, STORM_WINDOW_MS } from './rules/rebalance-storm.ts'
+import { type Owner, stuckConsumers, type Wait } from './rules/stuck-consumer.ts'
+import { HOUR_MS, Series } from './series.ts'
+import type { Guarded } from './visibility.ts'
+
+/** Bounds the work and memory of sampling. With more offsets than this, the groups take turns. */
+const OFFSETS_PER_SAMPLE = 1000
+const COMMIT_DELAYS_MAX = 5
+const REBALANCES_MAX = 200
+
+interface Position {
+  readonly offset: number
+  /** Since when the partition has been assigned, with unread records, at this offset. */
+  readonly waitingSinceMs: number | undefined
+}
+
+const keyOf = (topic: string, partition: number) => `${topic}/${partition}`
+
+class GroupHistory {
+  topics = new Map<string, Progress>()
+  findings: readonly Guarded<Finding>[] = []
+  hasMembers = false
+  #positions = new Map<string, Position>()
+  #commitDelaysMs: readonly number[] = []
+  #rebalances: readonly RebalanceEntry[] = []
+
+  /** `lags` has one entry for each offset of the snapshot. */
+  add(group: GroupSnapshot, lags: readonly PartitionLag[], atMs: number, wallMs: number): void {
+    const { groupId, rebalances } = group
+    this.hasMembers = group.members.length > 0
+    this.#addProgress(group, lags, atMs)
+    const waits = this.#updatePositions(group, lags, atMs)
+    // The coordinator keeps too few causes to cover the storm of a large group.
+    const forgotten = this.#rebalances.filter((one) => one.atMs < (rebalances[0]?.atMs ?? 0))
+    this.#rebalances = [...forgotten.map(ended), ...rebalances]
+      .filter((one) => one.atMs + (one.durationMs ?? Infinity) > wallMs - STORM_WINDOW_MS)
+      .slice(-REBALANCES_MAX)
+    this.findings = [
+      ...stuckConsumers({ group: groupId, waits, commitDelaysMs: this.#commitDelaysMs }),
+      ...rebalanceStorms(groupId, this.#rebalances, wallMs),
+    ]
+  }
+
+  #addProgress({ offsets }: GroupSnapshot, lags: readonly PartitionLag[], atMs: number): void {
+    const totals = new Map<string, { lag: number; advance: number }>()
+    for (const [at, { topic, partition, offset }] of offsets.entries()) {
+      const total = totals.get(topic) ?? { lag: 0, advance: 0 }
+      totals.set(topic, total)
+      total.lag += lags[at]!.isKnown ? lags[at]!.records : Number.NaN
+      const before = this.#positions.get(keyOf(topic, partition))?.offset ?? offset
+      total.advance += Math.max(0, offset - before)
+    }
+    const known = this.topics
+    this.topics = new Map()
+    for (const [topic, { lag, advance }] of totals) {
+      const progress = known.get(topic) ?? {
+        lag: new Series(HOUR_MS),
+        consumed: new Series(HOUR_MS),
+      }
+      progress.lag.add(atMs, lag)
+      progress.consumed.add(atMs, (progress.consumed.latest || 0) + advance)
+      this.topics.set(topic, progress)
+    }
+  }
+
+  #updatePositions(group: GroupSnapshot, lags: readonly PartitionLag[], atMs: number): Wait[] {
+    const owners = ownersOf(group)
+    const isRebalancing = this.hasMembers && group.state !== 'Stable'
+    const known = this.#positions
+    this.#positions = new Map()
+    const waits: Wait[] = []
+    let delayMs = -1
+    for (const [at, { topic, partition, offset }] of group.offsets.entries()) {
+      const key = keyOf(topic, partition)
+      const [before, owner, lag] = [known.get(key), owners.get(key), lags[at]!.records]
+      let sinceMs = before?.waitingSinceMs
+      if (before !== undefined && before.offset !== offset) {
+        delayMs = Math.max(delayMs, atMs - (sinceMs ?? atMs))
+        sinceMs = undefined
+      }
+      // A record that crashes each owner in turn causes rebalances, which must not end the wait.
+      const isAssigned = owner !== undefined || (isRebalancing && sinceMs !== undefined)
+      const waitingSinceMs = isAssigned && lag > 0 ? (sinceMs ?? atMs) : undefined
+      this.#positions.set(key, { offset, waitingSinceMs })
+      if (waitingSinceMs === undefined) continue
+      waits.push({ topic, partition, offset, lag, owner, waitedMs: atMs - waitingSinceMs })
+    }
+    if (delayMs >= 0) {
+      this.#commitDelaysMs = [...this.#commitDelaysMs, delayMs].slice(-COMMIT_DELAYS_MAX)
+    }
+    return waits
+  }
+}
+
+/** A cause that the coordinator has forgotten will never be given its duration. */
+const ended = (entry: RebalanceEntry) => ({ ...entry, durationMs: entry.durationMs ?? 0 })
+
+/** The partitions of a share group have no single owner, and one slow job holds back its offset. */
+function ownersOf({ kind, members }: GroupSnapshot): Map<string, Owner> {
+  const owners = new Map<string, Owner>()
+  for (const member of kind === 'share' ? [] : members) {
+    for (const { topic, partitions } of member.assignment ?? []) {
+      for (const partition of partitions) owners.set(keyOf(topic, partition), member)
+    }
+  }
+  return owners
+}
+
+export class GroupSamples {
+  readonly #node: Pick<Node, 'groups' | 'lags'>
+  readonly #clock: Clock
+  readonly #histories = new Map<string, GroupHistory>()
+  /** The groups that have not had their turn in this round. */
+  #due: string[] = []
+
+  constructor(node: Pick<Node, 'groups' | 'lags'>, clock: Clock) {
+    this.#node = node
+    this.#clock = clock
+  }
+
+  async sample(atMs: number): Promise<void> {
+    const groups = this.#nextGroups()
+    const lags = await this.#node.lags.measure(groups.flatMap(({ offsets }) => offsets))
+    const wallMs = this.#clock.nowMs()
+    let at = 0
+    for (const group of groups) {
+      const history = this.#histories.get(group.groupId) ?? new GroupHistory()
+      this.#histories.set(group.groupId, history)
+      history.add(group, lags.slice(at, at + group.offsets.length), atMs, wallMs)
+      at += group.offsets.length
+    }
+  }
+
+  *findings(): Generator<Guarded<Finding>> {
+    for (const { findings } of this.#histories.values()) yield* findings
+  }
+
+  trend(group: string, isVisible: (topic: string) => boolean): LagTrend {
+    const history = this.#histories.get(group)
+    if (history === undefined) return NO_TREND
+    return lagTrendOf({
+      topics: [...history.topics].filter(([topic]) => isVisible(topic)).map(([, one]) => one),
+      hasMembers: history.hasMembers,
+      isStuck: history.findings.some(
+        ({ kind, subject }) => kind === 'stuck-consumer' && isVisible(subject.topic!),
+      ),
+      wallOffsetMs: this.#clock.nowMs() - this.#clock.monotonicMs(),
+    })
+  }
+
+  #nextGroups(): GroupSnapshot[] {
+    if (this.#due.length === 0) {
+      const ids = new Set(Array.from(this.#node.groups.stats(), ({ groupId }) => groupId))
+      for (const id of this.#histories.keys()) if (!ids.has(id)) this.#histories.delete(id)
+      this.#due = [...ids]
+    }
+    const groups: GroupSnapshot[] = []
+    for (let budget = OFFSETS_PER_SAMPLE; budget > 0 && this.#due.length > 0; ) {
+      const group = this.#node.groups.groupSnapshot(this.#due.pop()!)
+      if (group === undefined) continue
+      groups.push({ ...group, offsets: group.offsets.filter(({ offset }) => offset >= 0) })
+      budget -= Math.max(1, group.offsets.length)
+    }
+    return groups
+  }
+}

@@ -1,0 +1,63 @@
+/** Presents the findings of `odradek cluster health` in the form of the other findings. */
+import type { FindingKind, Finding as HealthFinding } from '../../node/health/findings.ts'
+import type { Node } from '../../node/node.ts'
+import type { Finding } from '../api/diagnosis.ts'
+import type { Stall } from './rules/hanging-transaction.ts'
+import { DESCRIBE_CLUSTER, describeTopic, detailsOf, type Guarded } from './visibility.ts'
+
+const TITLES: Readonly<Record<FindingKind, (resource: string, node: number) => string>> = {
+  'disk-full': (_, node) => `The disk of node ${node} is full`,
+  'file-descriptors-exhausted': (_, node) => `Node ${node} has run out of file descriptors`,
+  'metadata-log-stalled': (resource) => `The metadata log of ${resource} is stalled`,
+  'corrupt-records': (resource, node) => `${resource} has corrupt records on node ${node}`,
+  'replica-offline': (resource, node) => `The replica of ${resource} on node ${node} is offline`,
+  'coordinator-unavailable': (resource) => `The coordinator of ${resource} is unavailable`,
+  'partition-not-writable': (resource) => `Partition ${resource} is not writable`,
+  'last-stable-offset-stuck': (resource) => `A hanging transaction blocks ${resource}`,
+}
+
+const ABOUT_NODES: readonly FindingKind[] = [
+  'disk-full',
+  'file-descriptors-exhausted',
+  'metadata-log-stalled',
+]
+
+export interface Health {
+  readonly findings: readonly Guarded<Finding>[]
+  readonly stalls: readonly Stall[]
+}
+
+export function healthOf(node: Node): Health {
+  const { nodeId, findings: reported } = node.health.report()
+  const stalls = reported.flatMap((finding) => {
+    const place = finding.kind === 'last-stable-offset-stuck' ? placeOf(finding) : undefined
+    const replica = place && node.partitions.find(place.topic, place.partition)
+    if (place === undefined || replica === undefined) return []
+    const { lastStableOffset: offset, highWatermark: endOffset } = replica
+    return [{ ...place, offset, endOffset, durationMs: finding.durationMs }]
+  })
+  return { findings: reported.map((finding) => findingOf(finding, nodeId)), stalls }
+}
+
+function placeOf({ kind, resource }: HealthFinding) {
+  const match = ABOUT_NODES.includes(kind) ? null : /^([\w.-]+)-(\d+)$/.exec(resource)
+  return match === null ? undefined : { topic: match[1]!, partition: Number(match[2]) }
+}
+
+function findingOf(finding: HealthFinding, node: number): Guarded<Finding> {
+  const { kind, resource, evidence, action, offsets, durationMs } = finding
+  const place = placeOf(finding)
+  return {
+    kind,
+    severity: 'critical',
+    title: TITLES[kind](resource, node),
+    resource,
+    subject: { node, ...place },
+    evidence,
+    action,
+    details: detailsOf({ 'Reported by': `node ${node}`, Offsets: offsets }),
+    durationMs,
+    runbook: `operating.md#${kind.replaceAll('-', '')}`,
+    needs: [DESCRIBE_CLUSTER, ...(place === undefined ? [] : [describeTopic(place.topic)])],
+  }
+}

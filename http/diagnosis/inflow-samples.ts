@@ -1,0 +1,37 @@
+/** Samples the bytes that producers write to the partitions that this node leads. */
+import { INTERNAL_TOPICS } from '../../metadata/topics/topic-names.ts'
+import type { Flow } from '../../node/monitoring/throughput.ts'
+import { HOT_MINUTES, type Inflow } from './rules/hot-partition.ts'
+import { MINUTE_MS, Series } from './series.ts'
+
+export class InflowSamples {
+  readonly #nodeId: number
+  #series = new Map<Flow, Series>()
+
+  constructor(nodeId: number) {
+    this.#nodeId = nodeId
+  }
+
+  sample(replicas: Iterable<Flow>, atMs: number): void {
+    const known = this.#series
+    this.#series = new Map()
+    for (const replica of replicas) {
+      if (!replica.isLeader || INTERNAL_TOPICS.has(replica.topic)) continue
+      const series = known.get(replica) ?? new Series(HOT_MINUTES * MINUTE_MS)
+      series.add(atMs, replica.bytesIn)
+      this.#series.set(replica, series)
+    }
+  }
+
+  *inflows(): Generator<Inflow> {
+    for (const [{ topic, index, isLeader }, series] of this.#series) {
+      if (!isLeader) continue
+      const rates: number[] = []
+      for (let minute = 1; minute * MINUTE_MS <= series.spanMs; minute++) {
+        const fromMs = series.lastMs - minute * MINUTE_MS
+        rates.push(Math.round(series.rate(fromMs, fromMs + MINUTE_MS)))
+      }
+      yield { topic, partition: index, leader: this.#nodeId, rates }
+    }
+  }
+}

@@ -1,0 +1,230 @@
+/** Describes the difference between two metadata images as timeline events. */
+import { isDeepStrictEqual } from 'node:util'
+import {
+  type BrokerImage,
+  type ConfigResource,
+  type MetadataImage,
+  overridesOf,
+  type PartitionImage,
+  parseUserKey,
+  RESOURCE,
+  type TopicImage,
+} from '../../metadata/image/image.ts'
+import type { SharedMap } from '../../metadata/image/shared-map.ts'
+import { aclWords } from '../../security/acls.ts'
+import { parseQuotaKey } from '../../security/quotas.ts'
+import type { Severity, TimelineEvent } from '../api/diagnosis.ts'
+import { groupBy } from '../cluster/lists.ts'
+import { counted } from '../cluster/wording.ts'
+import { nameText } from './units.ts'
+import {
+  DESCRIBE_CLUSTER,
+  describeTopic,
+  detailsOf,
+  type Guarded,
+  type Permission,
+} from './visibility.ts'
+
+/** An event that has not been given its time yet. */
+export type Occurrence = Guarded<Omit<TimelineEvent, 'atMs'>>
+
+/** Larger changes become one event, so that a failover does not displace the whole history. */
+const PARTITIONS_LISTED_MAX = 3
+const EVENTS_PER_NAME_MAX = 50
+
+const PARTITION_EVENTS = {
+  'partition.offline': ['election', 'critical', 'lost the leader'],
+  'partition.leader_changed': ['election', 'info', 'elected a new leader'],
+  'partition.isr_shrank': ['isr', 'warning', 'lost an in-sync replica'],
+  'partition.isr_expanded': ['isr', 'info', 'gained an in-sync replica'],
+  'partition.reassigned': ['admin', 'info', 'changed replicas'],
+} as const
+
+export interface MetadataChange {
+  readonly before: MetadataImage
+  readonly after: MetadataImage
+  readonly changedConfigs: readonly ConfigResource[]
+  /** The active controller, or -1. */
+  readonly controller: number
+}
+
+export function metadataEvents(change: MetadataChange): Occurrence[] {
+  const { before, after, controller } = change
+  const events: Occurrence[] = []
+  if (after.epoch > before.epoch && controller >= 0) {
+    const summary = `Node ${controller} became the active controller`
+    const details = detailsOf({ Epoch: after.epoch })
+    const event = nodeEvent('controller.elected', controller, summary)
+    events.push({ ...event, category: 'election', details })
+  }
+  for (const id of new Set([...before.brokers.keys(), ...after.brokers.keys()])) {
+    events.push(...brokerEvents(id, before.brokers.get(id), after.brokers.get(id)))
+  }
+  for (const topic of after.topics.changesSince(before.topics)) {
+    events.push(...topicEvents(topic.before, topic.after))
+  }
+  return condensed([...events, ...configEvents(change), ...accessEvents(before, after)])
+}
+
+/** Replaces a large number of events that have the same name with their count. */
+export function condensed(events: readonly Occurrence[]): Occurrence[] {
+  return [...groupBy(events, ({ event }) => event)].flatMap(([name, same]) => {
+    if (same.length <= EVENTS_PER_NAME_MAX) return same
+    const summary = `${counted(same.length, 'event')} of the kind ${name} happened together`
+    return [{ ...same[0]!, summary, subject: {}, details: [], needs: [DESCRIBE_CLUSTER] }]
+  })
+}
+
+/** Every client may list the brokers, so these events need no permission. */
+export function nodeEvent(
+  event: string,
+  node: number,
+  summary: string,
+  severity: Severity = 'info',
+): Occurrence {
+  return { category: 'node', event, severity, summary, subject: { node }, details: [], needs: [] }
+}
+
+function adminEvent(event: string, summary: string, ...needs: Permission[]): Occurrence {
+  return { category: 'admin', event, severity: 'info', summary, subject: {}, details: [], needs }
+}
+
+function* brokerEvents(
+  id: number,
+  before?: BrokerImage,
+  after?: BrokerImage,
+): Generator<Occurrence> {
+  const event = (name: string, what: string, severity?: Severity) =>
+    nodeEvent(`node.${name}`, id, `Node ${id} ${what}`, severity)
+  if (after === undefined) return yield event('unregistered', 'was removed from the cluster')
+  const isRestart = before !== undefined && before.incarnationId !== after.incarnationId
+  if (before === undefined) yield event('registered', 'joined the cluster')
+  if (isRestart) yield event('restarted', 'restarted')
+  if (after.isInControlledShutdown && before?.isInControlledShutdown === false) {
+    yield event('stopping', 'began a controlled shutdown')
+  }
+  if (after.isFenced && before?.isFenced === false && !isRestart) {
+    const isPlanned = before.isInControlledShutdown || after.isInControlledShutdown
+    yield isPlanned ? event('fenced', 'stopped') : event('fenced', 'was fenced', 'critical')
+  }
+  if (!after.isFenced && (isRestart || before?.isFenced !== false)) {
+    yield event('unfenced', 'is serving clients')
+  }
+}
+
+function* topicEvents(before?: TopicImage, after?: TopicImage): Generator<Occurrence> {
+  const topic = (after ?? before)!.name
+  const event = (name: string, what: string): Occurrence => ({
+    ...adminEvent(`topic.${name}`, `Topic ${topic} ${what}`, describeTopic(topic)),
+    subject: { topic },
+  })
+  if (before !== undefined && before.id !== after?.id) yield event('deleted', 'was deleted')
+  if (after === undefined) return
+  const count = counted(after.partitions.length, 'partition')
+  if (before?.id !== after.id) return yield event('created', `was created with ${count}`)
+  if (after.partitions.length > before.partitions.length) yield event('grown', `now has ${count}`)
+  const changes = before.partitions.flatMap((old, at) => {
+    const state = after.partitions[at]
+    return state === undefined || state === old ? [] : [...partitionChanges(old, state)]
+  })
+  for (const [name, same] of groupBy(changes, (one) => one.name)) {
+    const [category, severity, what] = PARTITION_EVENTS[name]
+    const common = { category, event: name, severity, needs: [describeTopic(topic)] }
+    if (same.length > PARTITIONS_LISTED_MAX) {
+      const nodes = [...new Set(same.map(({ node }) => node))].sort((a, b) => a - b)
+      const summary = `${counted(same.length, 'partition')} of ${topic} ${what}`
+      const subject = { topic, node: nodes.length === 1 ? nodes[0] : undefined }
+      yield { ...common, summary, subject, details: detailsOf({ Nodes: nodes.join(', ') }) }
+      continue
+    }
+    for (const { state, node, text } of same) {
+      const { index: partition, isr, leaderEpoch } = state
+      const details = detailsOf({ ISR: isr.join(', '), 'Leader epoch': leaderEpoch })
+      const summary = `${topic}-${partition} ${text}`
+      yield { ...common, summary, subject: { topic, partition, node }, details }
+    }
+  }
+}
+
+function* partitionChanges(before: PartitionImage, state: PartitionImage) {
+  const change = (name: keyof typeof PARTITION_EVENTS, node: number, text: string) => {
+    return { name, node, text, state }
+  }
+  const { leader, replicas } = state
+  if (leader !== before.leader && leader < 0) {
+    yield change('partition.offline', before.leader, `lost its leader, node ${before.leader}`)
+  } else if (leader !== before.leader) {
+    const from = before.leader < 0 ? '' : ` instead of node ${before.leader}`
+    yield change('partition.leader_changed', leader, `is now led by node ${leader}${from}`)
+  }
+  const left = before.isr.filter((id) => !state.isr.includes(id))
+  const joined = state.isr.filter((id) => !before.isr.includes(id))
+  const nodes = (ids: readonly number[]) => `node${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`
+  if (left.length > 0) {
+    yield change('partition.isr_shrank', left[0]!, `removed ${nodes(left)} from its ISR`)
+  }
+  if (joined.length > 0) {
+    yield change('partition.isr_expanded', joined[0]!, `added ${nodes(joined)} to its ISR`)
+  }
+  if (replicas.join() !== before.replicas.join()) {
+    yield change('partition.reassigned', replicas[0]!, `now has replicas on ${nodes(replicas)}`)
+  }
+}
+
+/** Only the names of settings are recorded, because a value may be a secret. */
+function* configEvents({ before, after, changedConfigs }: MetadataChange): Generator<Occurrence> {
+  for (const { type, name } of changedConfigs) {
+    const isTopic = type === RESOURCE.topic
+    if (isTopic && before.topics.get(name)?.id !== after.topics.get(name)?.id) continue
+    const [old, own] = [overridesOf(before, type, name), overridesOf(after, type, name)]
+    const names = [...new Set([...old.keys(), ...own.keys()])]
+    const changed = names.filter((setting) => old.get(setting) !== own.get(setting)).join(', ')
+    if (changed === '') continue
+    const event = (target: string, ...needs: Permission[]) =>
+      adminEvent('config.changed', `The settings of ${target} changed: ${changed}`, ...needs)
+    if (isTopic) {
+      const needs: Permission = ['describeConfigs', 'topic', name]
+      yield { ...event(`topic ${name}`, needs), subject: { topic: name } }
+    } else if (type === RESOURCE.group) {
+      const needs: Permission = ['describeConfigs', 'group', name]
+      yield { ...event(`group ${nameText(name)}`, needs), subject: { group: name } }
+    } else {
+      const node = name === '' ? 'all nodes' : `node ${nameText(name)}`
+      const target = type === RESOURCE.clientMetrics ? `client metrics ${nameText(name)}` : node
+      yield event(target, ['describeConfigs', 'cluster'])
+    }
+  }
+}
+
+function* accessEvents(before: MetadataImage, after: MetadataImage): Generator<Occurrence> {
+  for (const { before: old, after: acl } of after.acls.changesSince(before.acls)) {
+    const words = aclWords((acl ?? old)!)
+    const what = acl === undefined ? 'deleted' : 'created'
+    const rule = `${words.permission} ${words.principal} to ${words.operation} ${words.resource}`
+    const summary = `An ACL was ${what}: ${nameText(rule)} ${nameText(words.name)}`
+    const details = detailsOf({ Pattern: words.pattern, Host: words.host })
+    yield { ...adminEvent(`acl.${what}`, summary, DESCRIBE_CLUSTER), details }
+  }
+  const users = changedKeys(before.users, after.users).map((key) => parseUserKey(key).name)
+  for (const user of new Set(users)) {
+    const summary = `The credentials of user ${nameText(user)} changed`
+    yield adminEvent('user.changed', summary, DESCRIBE_CLUSTER)
+  }
+  for (const key of changedKeys(before.quotas, after.quotas)) {
+    const entity = Object.entries(parseQuotaKey(key))
+      .map(([type, name]) => (name === null ? `the default ${type}` : `${type} ${nameText(name)}`))
+      .join(' and ')
+    const summary = `The quotas of ${entity} changed`
+    yield adminEvent('quota.changed', summary, ['describeConfigs', 'cluster'])
+  }
+  for (const [name, level] of after.features) {
+    if (before.features.get(name) === level) continue
+    yield adminEvent('feature.changed', `Feature ${name} is now at level ${level}`)
+  }
+}
+
+function changedKeys<V>(before: SharedMap<V>, after: SharedMap<V>): string[] {
+  if (before === after) return []
+  const keys = new Set([...before.keys(), ...after.keys()])
+  return [...keys].filter((key) => !isDeepStrictEqual(before.get(key), after.get(key)))
+}

@@ -1,0 +1,170 @@
+/** Each rule with its fault, and with a harmless twin that must stay quiet. */
+import assert from 'node:assert/strict'
+import type { RebalanceEntry } from '../../../coordinator/group/group-reads.ts'
+import { lagTrendOf } from '../lag-trend.ts'
+import { HOUR_MS, MINUTE_MS, SAMPLE_MS, Series } from '../series.ts'
+import { diskFilling, type TopicUsage } from './disk-filling.ts'
+import { hotPartitions } from './hot-partition.ts'
+import { rebalanceStorms } from './rebalance-storm.ts'
+import { stuckConsumers } from './stuck-consumer.ts'
+
+const GB = 1e9
+
+function seriesOf(minutes: number, valueAt: (minute: number) => number): Series {
+  const series = new Series(HOUR_MS)
+  for (let ms = 0; ms <= minutes * MINUTE_MS; ms += SAMPLE_MS)
+    series.add(ms, valueAt(ms / MINUTE_MS))
+  return series
+}
+
+describe('http/diagnosis/rules', () => {
+  describe('stuck consumer', () => {
+    const examine = (waitedMs: number, commitDelaysMs: number[], group = 'g') => {
+      const wait = { topic: 't', offset: 7, lag: 3, waitedMs, owner: undefined }
+      const waits = [0, 1].map((partition) => ({ ...wait, partition }))
+      return stuckConsumers({ group, waits, commitDelaysMs })
+    }
+
+    it('reports a topic once, after two minutes', () => {
+      assert.deepEqual(examine(110_000, [0]), [])
+      assert.deepEqual(
+        examine(120_000, [0, 0, 900_000]).map(({ subject }) => subject),
+        [{ group: 'g', topic: 't', partition: 0, offset: '7' }],
+      )
+    })
+
+    it('allows three intervals to a consumer that commits rarely', () => {
+      assert.deepEqual(examine(14 * MINUTE_MS, [5 * MINUTE_MS]), [])
+      assert.equal(examine(15 * MINUTE_MS, [5 * MINUTE_MS]).length, 1)
+    })
+
+    it('does not let a group name pose as a command', () => {
+      assert.doesNotMatch(examine(120_000, [], '`rm`\n')[0]!.title, /[`\n]/)
+    })
+  })
+
+  describe('hot partition', () => {
+    const steady = (rate: number) => Array<number>(5).fill(rate)
+    const examine = (...all: number[][]) => {
+      const inflows = all.map((rates, partition) => ({ topic: 't', partition, leader: 1, rates }))
+      const found = hotPartitions(inflows, all.length)
+      return found === 'unknown' ? found : found.map(({ resource }) => resource)
+    }
+
+    it('reports skew, also if another partition has a new leader', () => {
+      assert.deepEqual(examine(steady(1000), steady(400_000), [50_000]), ['t-1'])
+    })
+
+    it('ignores even load, light load, a burst and a sole partition', () => {
+      assert.deepEqual(examine(steady(900_000), steady(400_000)), [])
+      assert.deepEqual(examine(steady(90_000), steady(0)), [])
+      assert.deepEqual(examine([9e6, 9e6, 0, 0, 0], steady(0)), [])
+      assert.deepEqual(examine(steady(9e6)), [])
+    })
+
+    it('does not take an unknown rate for zero', () => {
+      assert.equal(examine(steady(400_000), []), 'unknown')
+    })
+  })
+
+  describe('disk filling', () => {
+    const examine = (minutes: number, gbAt: (minute: number) => number, limits = {}) => {
+      const sizeBytes = seriesOf(minutes, (minute) => GB * gbAt(minute))
+      const topic: TopicUsage = {
+        ...{ topic: 't', sizeBytes, replicaCount: 2, segmentMs: Infinity, segmentBytes: GB },
+        ...{ retentionMs: Infinity, retentionBytes: Infinity, ...limits },
+      }
+      const disk = { node: 1, directory: '/data', sizeBytes: 100 * GB, usedBytes: sizeBytes }
+      const found = diskFilling({ ...disk, topics: [topic] })
+      return found === 'unknown'
+        ? found
+        : found.map(({ details }) => details.map((one) => one.value))
+    }
+    const growing = (minute: number) => 10 + minute
+
+    it('forecasts when the disk is full, and names the topic', () => {
+      assert.deepEqual(examine(30, growing), [['/data', '60 min', '60 GB per hour']])
+      assert.equal(examine(30, growing, { retentionMs: 24 * HOUR_MS }).length, 1)
+    })
+
+    it('ignores growth that retention will stop, slow growth and a single burst', () => {
+      assert.deepEqual(examine(30, growing, { retentionMs: HOUR_MS }), [])
+      assert.deepEqual(examine(30, growing, { retentionBytes: 30 * GB }), [])
+      assert.deepEqual(
+        examine(30, (minute) => 10 + minute / 10),
+        [],
+      )
+      assert.deepEqual(
+        examine(30, (minute) => (minute < 25 ? 10 : 70)),
+        [],
+      )
+    })
+
+    it('needs history for a forecast, but not for a nearly full disk', () => {
+      assert.equal(examine(5, growing), 'unknown')
+      assert.deepEqual(
+        examine(0, () => 86),
+        [['/data']],
+      )
+    })
+  })
+
+  describe('rebalance storm', () => {
+    const entry = (atS: number, reason: RebalanceEntry['reason'], more = {}): RebalanceEntry => ({
+      ...{ atMs: 1000 * atS, reason, durationMs: 3000 },
+      ...{ memberId: 'm', clientId: 'c', clientReason: null, ...more },
+    })
+    const times = (count: number, entriesAt: (at: number) => RebalanceEntry | RebalanceEntry[]) =>
+      Array.from({ length: count }, (_, at) => entriesAt(at)).flat()
+    const isStorm = (entries: RebalanceEntry[], nowS = 600) =>
+      rebalanceStorms('g', entries, 1000 * nowS).length > 0
+
+    it('reports five expiries, rejoins or poll timeouts within ten minutes', () => {
+      const expiries = times(5, (at) => entry(100 * at, 'member-expired'))
+      assert.ok(isStorm(expiries))
+      assert.ok(!isStorm(expiries, 610))
+      assert.ok(isStorm(times(5, (at) => entry(5 * at, 'member-rejoined'))))
+      const clientReason = 'consumer poll timeout has expired.'
+      assert.ok(isStorm(times(5, (at) => entry(100 * at, 'member-left', { clientReason }))))
+    })
+
+    it('reports a rebalance that does not end', () => {
+      assert.ok(isStorm([entry(480, 'member-joined', { durationMs: null })]))
+      assert.ok(!isStorm([entry(500, 'member-joined', { durationMs: null })]))
+    })
+
+    it('ignores a cooperative rolling deployment, and one host failing with many members', () => {
+      const restart = (at: number) =>
+        (['member-left', 'member-joined', 'member-rejoined'] as const).map((reason, step) =>
+          entry(20 * at + 5 * step, reason),
+        )
+      assert.ok(!isStorm(times(30, restart)))
+      assert.ok(!isStorm(times(8, (at) => entry(300 + at / 10, 'member-expired'))))
+    })
+  })
+
+  describe('lag trend', () => {
+    const trend = (lagAt: (minute: number) => number, perMinute: number, hasMembers = true) => {
+      const topic = { lag: seriesOf(90, lagAt), consumed: seriesOf(90, (at) => at * perMinute) }
+      return lagTrendOf({ topics: [topic], hasMembers, isStuck: false, wallOffsetMs: 0 })
+    }
+
+    it('keeps an hour, and computes the time to catch up', () => {
+      const found = trend((minute) => Math.round(60 * (100 - minute)), 180)
+      const { verdict, samples, catchUpSeconds, producedPerSecond } = found
+      assert.deepEqual(
+        [verdict, samples.length, catchUpSeconds, producedPerSecond],
+        ['catching-up', 361, 600, 2],
+      )
+    })
+
+    it('tells the other verdicts apart', () => {
+      assert.equal(trend((minute) => 60 * minute, 180).verdict, 'falling-behind')
+      assert.equal(trend((minute) => 500 + minute, 6000).verdict, 'steady')
+      assert.equal(trend(() => 5, 0, false).verdict, 'stopped')
+      assert.equal(trend(() => 0, 60, false).verdict, 'caught-up')
+      const offline = trend((minute) => (minute < 90 ? 5 : Number.NaN), 60)
+      assert.deepEqual([offline.verdict, offline.samples.at(-1)!.lag], ['unknown', null])
+    })
+  })
+})

@@ -1,0 +1,108 @@
+/** Merges the events of all nodes into one timeline. */
+import type { GroupSnapshot } from '../../coordinator/group/group-reads.ts'
+import type { Timeline, TimelineEvent } from '../api/diagnosis.ts'
+import type { RequestOf } from '../api/routes.ts'
+import type { NodeQuery, UserCluster } from '../cluster/user-cluster.ts'
+import type { EventLog, Step } from './event-log.ts'
+import { causeText } from './rebalance-causes.ts'
+import { durationText, nameText } from './units.ts'
+import { detailsOf, visible } from './visibility.ts'
+
+const LIMIT_DEFAULT = 100
+
+type Request = RequestOf<'timeline'>
+
+interface NodeEvents {
+  /** Not filtered by time, because another node may have seen the same change earlier. */
+  readonly steps: readonly Step<TimelineEvent>[]
+  /** The newest of the events that only this node knows. */
+  readonly own: readonly TimelineEvent[]
+  readonly sinceMs: number
+}
+
+export type TimelineQuery = NodeQuery<Request, NodeEvents>
+
+export const timelineQuery = (log: EventLog): TimelineQuery => ({
+  name: 'timeline-events',
+  answer(request, node, permissions) {
+    const isWanted = ({ category, subject }: TimelineEvent) =>
+      (!request.categories?.length || request.categories.includes(category)) &&
+      (['node', 'topic', 'group'] as const).every(
+        (field) => subject[field] === (request[field] ?? subject[field]),
+      )
+    const own = visible<TimelineEvent>(log.own, permissions)
+    if (!request.categories?.length || request.categories.includes('rebalance')) {
+      for (const group of node.groups.snapshot()) {
+        if (permissions.allows('describe', 'group', group.groupId)) own.push(...rebalancesOf(group))
+      }
+    }
+    return {
+      steps: log.steps.map((step) => ({
+        ...step,
+        events: visible<TimelineEvent>(step.events, permissions).filter(isWanted),
+      })),
+      own: newest(own.filter(isWanted), request).reverse(),
+      sinceMs: log.sinceMs,
+    }
+  },
+})
+
+export async function timelineOf(
+  cluster: UserCluster,
+  query: TimelineQuery,
+  request: Request,
+): Promise<Timeline> {
+  const { results, unreachableNodes } = await cluster.askAll(query, request)
+  const reports = [...results.values()]
+  const shared = mergeSteps(reports.flatMap(({ steps }) => steps))
+  const events = newest([...shared, ...reports.flatMap(({ own }) => own)], request)
+  const { limit = LIMIT_DEFAULT } = request
+  return {
+    events: events.slice(0, limit),
+    hasMore: events.length > limit,
+    sinceMs: Math.min(cluster.clock.nowMs(), ...reports.map(({ sinceMs }) => sinceMs)),
+    unreachableNodes,
+  }
+}
+
+/**
+ * Takes each range of the metadata log from the node that applied it first. A node that was paused
+ * or isolated therefore contributes no late copies, and a restarted node leaves no gap.
+ */
+export function mergeSteps<E>(steps: readonly Step<E>[]): E[] {
+  const events: E[] = []
+  let offset = Number.NEGATIVE_INFINITY
+  for (const step of steps.toSorted((a, b) => a.fromOffset - b.fromOffset || a.atMs - b.atMs)) {
+    if (step.fromOffset < offset) continue
+    events.push(...step.events)
+    offset = step.toOffset
+  }
+  return events
+}
+
+/** Takes events in the order in which they happened. Returns one more than the limit, if it can. */
+function newest(events: readonly TimelineEvent[], request: Request): TimelineEvent[] {
+  const { fromMs = 0, toMs = Number.POSITIVE_INFINITY, limit = LIMIT_DEFAULT } = request
+  return events
+    .filter(({ atMs }) => atMs >= fromMs && atMs < toMs)
+    .reverse()
+    .sort((a, b) => b.atMs - a.atMs)
+    .slice(0, limit + 1)
+}
+
+function rebalancesOf({ groupId: group, rebalances }: GroupSnapshot): TimelineEvent[] {
+  return rebalances.map(({ atMs, reason, memberId, clientId, clientReason, durationMs }) => ({
+    atMs,
+    category: 'rebalance',
+    event: 'group.rebalanced',
+    severity: reason.endsWith('-expired') ? 'warning' : 'info',
+    summary: `Group ${nameText(group)} rebalanced because ${causeText(reason)}`,
+    subject: { group },
+    details: detailsOf({
+      Member: memberId,
+      'Client ID': clientId,
+      "Client's reason": clientReason,
+      Duration: durationMs === null ? 'in progress' : durationText(durationMs),
+    }),
+  }))
+}
