@@ -1,5 +1,6 @@
 /**
- * odradek doctor: diagnoses problems that keep a node from starting or clients from reaching it.
+ * odradek doctor: diagnoses problems that keep a node from starting or clients from reaching it,
+ * and prints the findings of a running cluster.
  */
 
 import { readFileSync } from 'node:fs'
@@ -10,7 +11,9 @@ import { loadSettings } from '../../config/load.ts'
 import type { Settings } from '../../config/settings.ts'
 import { ClientError } from '../../kafka/client/connection.ts'
 import { rejectForeignDirectories } from '../../metadata/identity/foreign-directories.ts'
-import { commandConfigOption, EXIT, withAnyCluster } from '../client/session.ts'
+import { httpUrlOf } from '../client/http-address.ts'
+import { commandConfigOption, DEFAULT_BOOTSTRAP, EXIT, withAnyCluster } from '../client/session.ts'
+import { HTTP_PORT_OFFSET } from '../dev/dev-node.ts'
 import { formatOf, printRows } from '../output.ts'
 import { readSettingsFile } from '../server/settings-file.ts'
 import { withStorageHint } from '../server/storage-errors.ts'
@@ -23,35 +26,39 @@ import {
   diskFinding,
   type Finding,
   finding,
+  isLoopback,
   openFilesFinding,
   portFinding,
   systemText,
   versionFinding,
 } from './doctor-checks.ts'
+import { diagnosisFindings } from './doctor-diagnosis.ts'
 
 interface DoctorOptions {
   readonly commandConfig?: string
   readonly bootstrap?: string
+  readonly http?: string
   readonly output: string
   readonly timeout: string
 }
 
 const HTTP_TIMEOUT_MS = 2000
-const DEFAULT_BOOTSTRAP = '127.0.0.1:9092'
-const DEFAULT_HTTP = '127.0.0.1:9644'
 
 export function addDoctorCommand(program: Command): void {
   program
     .command('doctor [file]')
     .description(
-      'Diagnose why a node does not start or clients cannot reach it, optionally using its ' +
-        'properties file',
+      'Diagnose a cluster and its consumers, or why the node of a properties file does not start',
     )
     .addOption(
       new Option(
         '-b, --bootstrap <addresses>',
         'Bootstrap brokers that your clients use, as a comma-separated list of HOST:PORT',
       ).env('ODRADEK_BOOTSTRAP'),
+    )
+    .option(
+      '--http <addresses>',
+      'HTTP address or URL of any node, or several to try in turn, comma-separated',
     )
     .addOption(commandConfigOption())
     .option('-o, --output <format>', 'Output format: text, wide, json, yaml or ndjson', 'text')
@@ -67,8 +74,9 @@ async function doctor(file: string | undefined, options: DoctorOptions): Promise
   const { settings, complaint } = file === undefined ? {} : settingsOf(file)
   if (complaint !== undefined) findings.push(complaint)
   if (settings !== undefined) findings.push(...(await nodeFindings(settings)))
-  findings.push(clockFinding(Date.now(), await clockOf(httpOf(settings))))
-  if (complaint === undefined) findings.push(...(await clusterFindings(settings, options)))
+  const nodes = httpNodesOf(settings, options)
+  findings.push(await clockFindingOf(nodes))
+  if (complaint === undefined) findings.push(...(await clusterFindings(settings, nodes, options)))
   printRows(
     findings,
     [
@@ -138,21 +146,39 @@ function certificateFindings(settings: Settings): Finding[] {
   }
 }
 
-function httpOf(settings: Settings | undefined): string | undefined {
-  if (settings === undefined) return DEFAULT_HTTP
+/** Without `--http` or a file, a local broker is assumed to have the ports of `odradek dev`. */
+function httpNodesOf(settings: Settings | undefined, options: DoctorOptions): URL[] {
+  if (options.http !== undefined) return options.http.split(',').map(httpUrlOf)
+  if (settings !== undefined) return [httpOf(settings) ?? []].flat()
+  return (options.bootstrap ?? DEFAULT_BOOTSTRAP).split(',').flatMap((address) => {
+    const [, host = '', port] = /^(.+):(\d+)$/.exec(address.trim()) ?? []
+    const url = `http://${host}:${Number(port) + HTTP_PORT_OFFSET}`
+    return isLoopback(host.replace(/^\[|\]$/g, '')) && URL.canParse(url) ? [new URL(url)] : []
+  })
+}
+
+async function clockFindingOf(nodes: readonly URL[]): Promise<Finding> {
+  for (const node of nodes) {
+    const nodeMs = await clockOf(node)
+    if (nodeMs !== undefined) return clockFinding(Date.now(), nodeMs)
+  }
+  return clockFinding(Date.now(), undefined)
+}
+
+function httpOf(settings: Settings): URL | undefined {
   const address = settings.httpAddress
   if (address === undefined) return undefined
   const isAny = address.host === '' || address.host === '0.0.0.0' || address.host === '::'
   const host = isAny ? '127.0.0.1' : address.host
-  return `${host.includes(':') ? `[${host}]` : host}:${address.port}`
+  return new URL(`http://${host.includes(':') ? `[${host}]` : host}:${address.port}`)
 }
 
 /** Returns the time of the node at an HTTP address, or undefined if it does not respond. */
-async function clockOf(http: string | undefined): Promise<number | undefined> {
+async function clockOf(http: URL | undefined): Promise<number | undefined> {
   if (http === undefined) return undefined
   try {
     const signal = AbortSignal.timeout(HTTP_TIMEOUT_MS)
-    const response = await fetch(`http://${http}/livez`, { signal })
+    const response = await fetch(new URL('/livez', http), { signal })
     const date = Date.parse(response.headers.get('date') ?? '')
     return response.status === 200 && Number.isFinite(date) ? date : undefined
   } catch {
@@ -162,15 +188,18 @@ async function clockOf(http: string | undefined): Promise<number | undefined> {
 
 async function clusterFindings(
   settings: Settings | undefined,
+  nodes: readonly URL[],
   options: DoctorOptions,
 ): Promise<Finding[]> {
   const own = settings?.advertisedListeners[0]
   const known = own === undefined ? DEFAULT_BOOTSTRAP : `${own.host || '127.0.0.1'}:${own.port}`
   const bootstrap = options.bootstrap ?? known
   const findings: Finding[] = []
+  let reachedId: string | undefined
   try {
     await withAnyCluster({ ...options, bootstrap }, async (cluster) => {
       const { brokers, clusterId } = await brokersOf(cluster)
+      reachedId = clusterId
       findings.push(finding('cluster', 'ok', `${clusterId} with ${brokers.length} nodes`))
       const fenced = brokers.filter((one) => one.isFenced).map((one) => one.brokerId)
       if (fenced.length > 0) {
@@ -193,5 +222,14 @@ async function clusterFindings(
     const says = `cannot reach a broker at ${bootstrap}; start one, or pass --bootstrap HOST:PORT`
     findings.push(finding('cluster', verdict, says))
   }
-  return findings
+  const isRequired = options.http !== undefined
+  if (reachedId === undefined && !isRequired) return findings
+  const diagnosis = await diagnosisFindings({
+    nodes,
+    clusterId: reachedId,
+    isRequired,
+    commandConfig: options.commandConfig,
+    timeoutMs: Number(options.timeout),
+  })
+  return [...findings, ...diagnosis]
 }

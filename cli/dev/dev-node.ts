@@ -6,7 +6,13 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { UserError } from '../../base/errors.ts'
 import { parseProperties } from '../../config/properties.ts'
+import type { Fault } from '../../http/dev-faults.ts'
 import { PROGRAM } from '../../node/version.ts'
+import {
+  type FaultRequest,
+  type FaultResponse,
+  SUPERVISOR_VARIABLE,
+} from '../server/dev-channel.ts'
 import type { ReadyNode } from '../server/node-process.ts'
 import { nodeAt } from '../server/resource-holder.ts'
 import { cutsFileOf, readSettingsFile, splitFlags } from '../server/settings-file.ts'
@@ -24,7 +30,8 @@ export interface DevPlan {
 
 const NODE_PORT_STEP = 100
 const CLUSTER_PORT_OFFSET = 1
-const HTTP_PORT_OFFSET = 552 // Kafka port 9092 gives HTTP port 9644.
+/** Kafka port 9092 gives HTTP port 9644. */
+export const HTTP_PORT_OFFSET = 552
 const HOST = '127.0.0.1'
 
 export function planNodes(root: string, count: number, firstPort: number): readonly DevPlan[] {
@@ -117,24 +124,25 @@ export interface NodeEnd {
 export class DevNode {
   readonly plan: DevPlan
   readonly gone: Promise<NodeEnd>
-  readonly #file: string
+  /** The path of the configuration file. */
+  readonly file: string
   readonly #child: ChildProcess
   readonly #ready: Promise<ReadyNode | undefined>
 
   constructor(root: string, plan: DevPlan, all: readonly DevPlan[], settings: readonly string[]) {
     this.plan = plan
-    this.#file = join(root, `node-${plan.id}.properties`)
+    this.file = join(root, `node-${plan.id}.properties`)
     mkdirSync(root, { recursive: true })
     const text = fileOf(plan, all, splitFlags(settings))
-    if (plan.security === undefined) writeFileSync(this.#file, text)
-    else writeSecret(this.#file, text)
-    rmSync(cutsFileOf(this.#file), { force: true }) // Left over from the previous run.
+    if (plan.security === undefined) writeFileSync(this.file, text)
+    else writeSecret(this.file, text)
+    rmSync(cutsFileOf(this.file), { force: true }) // Left over from the previous run.
     const level = process.env['ODRADEK_LOG_LEVEL'] ?? 'warn'
     const flags = settings.flatMap((text) => ['--set', text])
     const program = fileURLToPath(PROGRAM)
     this.#child = spawn(
       process.execPath,
-      [program, 'start', this.#file, '--profile', 'dev', '--log-level', level, ...flags],
+      [program, 'start', this.file, '--profile', 'dev', '--log-level', level, ...flags],
       // A separate process group means that Ctrl-C reaches only this process, which then stops the
       // nodes. On Windows it also creates a console, which is hidden. The IPC channel closes if
       // this process is killed, and the node then stops. The log level variable is for this process
@@ -143,7 +151,11 @@ export class DevNode {
         stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
         detached: true,
         windowsHide: true,
-        env: { ...process.env, ODRADEK_LOG_LEVEL: undefined },
+        env: {
+          ...process.env,
+          ODRADEK_LOG_LEVEL: undefined,
+          [SUPERVISOR_VARIABLE]: `${process.pid}`,
+        },
       },
     )
     this.gone = new Promise((resolve) => {
@@ -153,7 +165,9 @@ export class DevNode {
       })
     })
     this.#ready = new Promise((resolve) => {
-      this.#child.once('message', (message) => resolve(message as ReadyNode))
+      this.#child.on('message', (message: ReadyNode | FaultRequest) => {
+        if ('controller' in message) resolve(message)
+      })
       void this.gone.then(() => resolve(undefined))
     })
   }
@@ -162,23 +176,41 @@ export class DevNode {
     return this.#child.pid ?? 0
   }
 
+  get isRunning(): boolean {
+    return this.#child.exitCode === null && this.#child.signalCode === null
+  }
+
+  /** Responds to the fault requests that the node receives over HTTP. */
+  serveFaults(respond: (fault: Fault | null) => unknown): void {
+    this.#child.on('message', (message: ReadyNode | FaultRequest) => {
+      if (!('faultRequestId' in message)) return
+      const { faultRequestId, fault } = message
+      const response: FaultResponse = { faultRequestId, result: respond(fault) }
+      // Sending fails only if the node has exited, and then nobody waits for the response.
+      this.#child.send(response, () => {})
+    })
+  }
+
   get startCommand(): string {
-    return `npx odradek start ${this.#file} --profile dev`
+    return `npx odradek start ${this.file} --profile dev`
   }
 
   /** Starts a controlled shutdown, in which the node moves leadership away and closes its logs. */
   stop(): void {
     // On Windows any signal kills the process, so disconnect instead, which makes the node stop.
-    if (process.platform !== 'win32') this.#signal('SIGTERM')
-    else if (this.#child.connected) this.#child.disconnect()
+    if (process.platform !== 'win32') {
+      this.#signal('SIGTERM')
+      // A paused node would not handle the signal.
+      this.#signal('SIGCONT')
+    } else if (this.#child.connected) this.#child.disconnect()
   }
 
   kill(): void {
     this.#signal('SIGKILL')
   }
 
-  #signal(name: 'SIGTERM' | 'SIGKILL'): void {
-    if (this.#child.exitCode === null && this.#child.signalCode === null) this.#child.kill(name)
+  #signal(name: 'SIGTERM' | 'SIGKILL' | 'SIGCONT'): void {
+    if (this.isRunning) this.#child.kill(name)
   }
 
   /**

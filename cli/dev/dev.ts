@@ -16,8 +16,9 @@ import { expectNodeJs } from '../server/runtime.ts'
 import { splitFlags } from '../server/settings-file.ts'
 import { withStorageHint } from '../server/storage-errors.ts'
 import { clientLines } from './client-snippets.ts'
+import { DevCluster } from './dev-cluster.ts'
 import {
-  DevNode,
+  type DevNode,
   type DevPlan,
   expectFree,
   expectIdle,
@@ -83,9 +84,9 @@ async function dev(options: DevOptions): Promise<void> {
     await expectFree(open)
     const plans = options.secure === true ? secured(root, open) : open
     if (options.secure === true) expectShared(Object.keys(flags), plans)
-    const nodes = plans.map((plan) => new DevNode(root, plan, plans, options.set ?? []))
-    const isStopping = forwardSignals(nodes)
-    process.exitCode = await run(nodes, isStopping)
+    const cluster = new DevCluster(root, plans, options.set ?? [])
+    forwardSignals(cluster)
+    process.exitCode = await run(cluster)
   } finally {
     if (options.ephemeral === true) rmSync(root, { recursive: true, force: true })
   }
@@ -109,37 +110,33 @@ function secured(root: string, plans: readonly DevPlan[]): readonly DevPlan[] {
 }
 
 /** Waits until all nodes have exited, and returns the exit code. */
-async function run(nodes: readonly DevNode[], isStopping: () => boolean): Promise<number> {
+async function run(cluster: DevCluster): Promise<number> {
+  const { nodes } = cluster
   const ready = await Promise.race([
     Promise.all(nodes.map((node) => node.ready(READY_TIMEOUT_MS))),
     Promise.race(nodes.map((node) => node.gone)).then(() => [undefined]),
   ])
   const [first] = ready
   if (first !== undefined && !ready.includes(undefined)) printTable(nodes, first.controller)
-  else if (!isStopping()) {
+  else if (!cluster.isStopping) {
     for (const node of nodes) node.stop()
     await Promise.all(nodes.map((node) => node.gone))
     return 1
   }
-  const codes = await Promise.all(
-    nodes.map(async (node) => {
-      const end = await node.gone
-      if (!isStopping()) {
-        printStatus(
-          `node ${node.plan.id} exited (${end.how}); restart it with: ${node.startCommand}`,
-        )
-      }
-      return end.code
-    }),
-  )
-  return isStopping() ? Math.max(...codes) : 1
+  const codes = await cluster.ended(({ plan, startCommand }, { how }) => {
+    if (cluster.isStopping) return
+    printStatus(`node ${plan.id} exited (${how}); restart it with: ${startCommand}`)
+  })
+  return cluster.isStopping ? Math.max(...codes) : 1
 }
 
 /** The first signal stops the nodes gracefully, and a second one kills them. */
-function forwardSignals(nodes: readonly DevNode[]): () => boolean {
+function forwardSignals(cluster: DevCluster): void {
+  const { nodes } = cluster
   let count = 0
   const forward = () => {
     count++
+    cluster.isStopping = true
     if (count === 1) printStatus('stopping; press Ctrl-C again to kill the nodes')
     for (const node of nodes) count === 1 ? node.stop() : node.kill()
   }
@@ -149,7 +146,6 @@ function forwardSignals(nodes: readonly DevNode[]): () => boolean {
   process.on('exit', () => {
     for (const node of nodes) node.kill()
   })
-  return () => count > 0
 }
 
 /**

@@ -16,6 +16,7 @@ import { hostNames, isSecured } from '../../http/server/exposure.ts'
 import { Node } from '../../node/node.ts'
 import { openFilesFinding, systemText } from '../commands/doctor-checks.ts'
 import { printStatus } from '../output.ts'
+import { devChannel } from './dev-channel.ts'
 import { withOwner } from './resource-holder.ts'
 import { expectNodeJs } from './runtime.ts'
 import { cutsFileOf, readSettingsFile, splitFlags } from './settings-file.ts'
@@ -88,7 +89,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
     await admin?.close()
     throw withOwner(withStorageHint(error))
   }
-  const source = new NodeAdmin(node, world, metrics)
+  const source = new NodeAdmin(node, world, metrics, devChannel(profile))
   if (admin !== undefined) {
     const token = isSecured(settings) ? new DrainToken(settings.logDirectories[0]!) : undefined
     token?.write(admin.port, logger)

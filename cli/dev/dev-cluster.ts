@@ -1,0 +1,161 @@
+/**
+ * The nodes of `odradek dev`, and the faults that their consoles may inject. A node's state is read
+ * from the system each time, because `odradek chaos` and `kill` change it too.
+ */
+import { rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { holderOf } from '../../base/real/lock.ts'
+import type { FaultAction, Faults } from '../../http/api/diagnosis.ts'
+import { commandOf } from '../../http/cluster/wording.ts'
+import type { Fault, FaultOutcome } from '../../http/dev-faults.ts'
+import { systemText } from '../commands/doctor-checks.ts'
+import { printStatus } from '../output.ts'
+import { cutsFileOf } from '../server/settings-file.ts'
+import { DevNode, type DevPlan, type NodeEnd } from './dev-node.ts'
+
+type NodeState = Faults['nodes'][number]['state']
+
+const ACTIONS: Readonly<Record<NodeState, readonly FaultAction[]>> = {
+  running: ['kill', 'pause', 'isolate'],
+  killed: ['restart'],
+  paused: ['resume', 'kill'],
+  isolated: ['reconnect', 'kill'],
+}
+
+/** Completes "Node 2 ...", and names the subcommand of `odradek chaos` that does the same. */
+const EFFECTS: Readonly<Record<FaultAction, readonly [what: string, chaos?: string]>> = {
+  kill: ['is killed with SIGKILL', 'kill'],
+  pause: ['is paused with SIGSTOP', 'pause'],
+  isolate: ['is partitioned from the other nodes', 'cut'],
+  restart: ['is starting'],
+  resume: ['is resumed'],
+  reconnect: ['is reconnected to the other nodes'],
+}
+
+export class DevCluster {
+  /** A restart replaces the node. */
+  readonly nodes: DevNode[]
+  isStopping = false
+  readonly #root: string
+  readonly #start: (plan: DevPlan) => DevNode
+  /** The processes that were paused here, for systems without /proc. */
+  readonly #pausedPids = new Set<number>()
+  #onEnd: ((node: DevNode, end: NodeEnd) => void) | undefined
+
+  constructor(root: string, plans: readonly DevPlan[], settings: readonly string[]) {
+    this.#root = root
+    this.#start = (plan) => {
+      const node = new DevNode(root, plan, plans, settings)
+      node.serveFaults((fault) => (fault === null ? this.#list() : this.#inject(fault, plan.id)))
+      return node
+    }
+    this.nodes = plans.map(this.#start)
+  }
+
+  /** Reports each exit. Resolves once no node is left, with the last exit code of each. */
+  async ended(onEnd: (node: DevNode, end: NodeEnd) => void): Promise<number[]> {
+    this.#onEnd = onEnd
+    for (const node of this.nodes) void node.gone.then((end) => onEnd(node, end))
+    for (;;) {
+      const nodes = [...this.nodes]
+      const ends = await Promise.all(nodes.map((node) => node.gone))
+      if (nodes.every((node, at) => node === this.nodes[at])) return ends.map(({ code }) => code)
+    }
+  }
+
+  #list(): Faults {
+    return {
+      nodes: this.nodes.map((node) => {
+        const state = this.#stateOf(node)
+        const consoleUrl = `http://127.0.0.1:${node.plan.httpPort}/`
+        return { id: node.plan.id, state, actions: this.#actionsIn(state), consoleUrl }
+      }),
+    }
+  }
+
+  #actionsIn(state: NodeState): FaultAction[] {
+    if (this.nodes.length === 1) return []
+    // Windows has no SIGSTOP.
+    return ACTIONS[state].filter((action) => action !== 'pause' || process.platform !== 'win32')
+  }
+
+  #inject({ node: id, action, dryRun }: Fault, senderId: number): FaultOutcome {
+    const node = this.nodes.find(({ plan }) => plan.id === id)
+    if (node === undefined) return { rejection: `The cluster has no node ${id}` }
+    if (this.isStopping || this.#onEnd === undefined) {
+      return { rejection: 'The cluster is starting or stopping' }
+    }
+    const state = this.#stateOf(node)
+    if (!this.#actionsIn(state).includes(action)) {
+      const reason = this.nodes.length === 1 ? 'it is the only node' : `it is ${state}`
+      return { rejection: `Cannot ${action} node ${id}, because ${reason}` }
+    }
+    // This also ensures that some console is left to undo the faults.
+    if (id === senderId && (action === 'kill' || action === 'pause')) {
+      return { rejection: `Node ${id} serves this request; ${action} it through another node` }
+    }
+    const [what, chaos] = EFFECTS[action]
+    if (!dryRun) {
+      this.#apply(node, action)
+      printStatus(`node ${id} ${what}, as requested through node ${senderId}`)
+    }
+    const data = ['--data', this.#root]
+    const command = chaos === undefined ? '' : commandOf(`chaos ${chaos}`, [String(id)], data)
+    return { summary: `Node ${id} ${what}.`, command }
+  }
+
+  #apply(node: DevNode, action: FaultAction): void {
+    if (action === 'kill') this.#signal(node, 'SIGKILL')
+    else if (action === 'pause') this.#signal(node, 'SIGSTOP')
+    else if (action === 'resume') this.#signal(node, 'SIGCONT')
+    else this.#setIsolated(node, action === 'isolate')
+    if (action !== 'restart') return
+    const next = this.#start(node.plan)
+    this.nodes[this.nodes.indexOf(node)] = next
+    void next.gone.then((end) => this.#onEnd?.(next, end))
+  }
+
+  #signal(node: DevNode, signal: 'SIGKILL' | 'SIGSTOP' | 'SIGCONT'): void {
+    const pid = pidOf(node)
+    if (pid === undefined) return
+    if (signal === 'SIGSTOP') this.#pausedPids.add(pid)
+    else this.#pausedPids.delete(pid)
+    try {
+      process.kill(pid, signal)
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
+    }
+  }
+
+  #stateOf(node: DevNode): NodeState {
+    const pid = pidOf(node)
+    if (pid === undefined) return 'killed'
+    const status = systemText(`/proc/${pid}/status`)
+    if (status ? /^State:\s+T/m.test(status) : this.#pausedPids.has(pid)) return 'paused'
+    const cuts = cutsOf(node)
+    const isCutOff = (other: DevNode) => other === node || cuts.includes(other.plan.cluster)
+    return cuts.length > 0 && this.nodes.every(isCutOff) ? 'isolated' : 'running'
+  }
+
+  #setIsolated(node: DevNode, isIsolated: boolean): void {
+    const others = this.nodes.filter((other) => other !== node)
+    const address = node.plan.cluster
+    writeCuts(node, isIsolated ? others.map(({ plan }) => plan.cluster) : [])
+    for (const other of others) {
+      const rest = cutsOf(other).filter((one) => one !== address)
+      writeCuts(other, isIsolated ? [...rest, address] : rest)
+    }
+  }
+}
+
+/** A node that the user restarted by hand is not a child, but it holds the directory's lock. */
+const pidOf = (node: DevNode): number | undefined =>
+  node.isRunning ? node.pid : holderOf(join(node.plan.directory, '.lock'))
+
+const cutsOf = ({ file }: DevNode): string[] =>
+  (systemText(cutsFileOf(file)) ?? '').split('\n').filter((line) => line !== '')
+
+function writeCuts({ file }: DevNode, addresses: readonly string[]): void {
+  if (addresses.length === 0) rmSync(cutsFileOf(file), { force: true })
+  else writeFileSync(cutsFileOf(file), `${addresses.join('\n')}\n`)
+}
