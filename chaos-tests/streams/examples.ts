@@ -18,7 +18,7 @@ const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
  */
 const PLACE = join(REPOSITORY, 'dist/examples')
 /** The names of the examples, in the order in which they appear in docs/streams.md. */
-const PROGRAMS = ['shop', 'spend', 'test']
+const PROGRAMS = ['shop', 'spend', 'reminders', 'test']
 const OPTIONS = [
   '--ignoreConfig',
   '--strict',
@@ -30,7 +30,7 @@ const OPTIONS = [
   'node',
 ]
 
-/** Returns a new folder with `shop.mjs`, `spend.mjs` and `test.mjs`. */
+/** Returns a new folder with a file for each example, such as `shop.mjs`. */
 export function compileExamples(): string {
   mkdirSync(PLACE, { recursive: true })
   const folder = mkdtempSync(join(PLACE, 'streams-'))

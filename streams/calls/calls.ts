@@ -8,6 +8,8 @@ import { Lanes } from './lanes.ts'
 
 export interface CallsDeps {
   readonly clock: Clock
+  /** Measures the timeouts of calls, if `clock` cannot advance while a call is running. */
+  readonly timeoutClock?: Clock | undefined
   readonly activity: Activity
   readonly log: Log
 }
@@ -83,7 +85,8 @@ export class Calls {
 
   /** Whether a call is running or waiting for a retry. */
   get isBusy(): boolean {
-    return this.#entries.size > 0
+    for (const { isRunning } of this.#lanes.values()) if (isRunning) return true
+    return false
   }
 
   /** The calls that have been running for at least SLOW_MS. */
@@ -216,7 +219,7 @@ export class Calls {
   }
 
   async #settle(entry: Entry, reader: number, returned: PromiseLike<unknown>): Promise<unknown> {
-    const { clock, activity } = this.#deps
+    const { clock, activity, timeoutClock = clock } = this.#deps
     const { origin, policy } = entry
     this.#watch ??= clock.after(POLL_EVERY_MS, () => this.#reportSlowCalls())
     const slot = activity.addAwaited(reader, origin.partition, origin.offset)
@@ -225,7 +228,7 @@ export class Calls {
       const { timeoutMs } = policy
       if (timeoutMs === undefined) return await returned
       return await new Promise((resolve, reject) => {
-        timer = clock.after(timeoutMs, () => {
+        timer = timeoutClock.after(timeoutMs, () => {
           const error = new Error(`the call did not finish within ${timeoutMs} ms`)
           error.name = 'TimeoutError'
           reject(error)

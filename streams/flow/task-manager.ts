@@ -37,6 +37,8 @@ export interface TopicFacts {
 
 export interface TasksDeps {
   readonly clock: Clock
+  /** Measures the timeouts of calls, if `clock` cannot advance while a call is running. */
+  readonly timeoutClock?: Clock
   readonly topics: TopicFacts
   /** Emit every update of a row, instead of only the last one before each commit. */
   readonly isEager: boolean
@@ -117,7 +119,7 @@ export class Tasks {
     this.activity = new Activity(allReadersOf(app))
     this.drops = new Drops(app.name, clock, log)
     const policies = app.parts.flatMap(({ nodes }) => nodes.flatMap(({ calls }) => calls ?? []))
-    this.#calls = new Calls(policies, { clock, log, activity: this.activity })
+    this.#calls = new Calls(policies, { ...deps, activity: this.activity })
     this.queries = new Queries({
       committed: (store) => this.committed(store),
       partitionCount: (store) => topics.partitionCount(store.changelog),

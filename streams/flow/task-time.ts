@@ -75,8 +75,7 @@ export class TaskTime {
     for (const [writer, timeMs, waitMs] of tasks) {
       const feed = feeds.get(writer)
       if (feed === undefined) continue
-      if (waitMs === null) feed.onActive(timeMs)
-      feed.timeMs = Math.max(feed.timeMs, timeMs)
+      if (waitMs === null || timeMs > feed.timeMs) feed.onActive(timeMs)
     }
     for (const [writer, , waitMs] of tasks) {
       if (waitMs !== null && feeds.has(writer)) this.#onQuiet(feeds.get(writer)!, atMs, waitMs)

@@ -58,11 +58,14 @@ export class Watermark {
     return timeMs
   }
 
-  /** The longest wait among the feeds, or undefined if any of them has records. */
+  /**
+   * The longest wait among the feeds. Undefined if any of them has records, or may have left open
+   * windows upstream, whose results would be late if time went on without it.
+   */
   get waitMs(): number | undefined {
     let longestMs = 0
-    for (const { feed } of this.#links) {
-      if (feed.waitMs === undefined) return undefined
+    for (const { feed, lagMs } of this.#links) {
+      if (feed.waitMs === undefined || (lagMs > 0 && feed.timeMs >= 0)) return undefined
       longestMs = Math.max(longestMs, feed.waitMs)
     }
     return longestMs
@@ -83,7 +86,7 @@ export class Watermark {
   }
 }
 
-/** What one upstream task reports. `waitMs` is null if it has had records since its last report. */
+/** What one upstream task reports. `waitMs` is null while it has records. */
 export type Report = readonly [writer: string, timeMs: number, waitMs: number | null]
 
 export interface Reports {

@@ -10,6 +10,7 @@
  */
 
 import { UserError } from '../../base/errors.ts'
+import { realClock } from '../../base/real/clock.ts'
 import type { ConsumedRecord, FetchedBatches } from '../../kafka/client/fetched-batches.ts'
 import { partitionForKey } from '../../kafka/client/partitioner.ts'
 import type { ProducerRecord } from '../../kafka/client/producer.ts'
@@ -209,6 +210,7 @@ export class Driver<R = unknown> {
     const hasTimers = nodes.some(({ calls, isTimed }) => calls !== undefined && isTimed === true)
     const tasks = new Tasks(this.#app, {
       clock: this.#clock,
+      timeoutClock: realClock,
       topics: {
         partitionCount: () => this.#partitions,
         maxBytes: () => MAX_BYTES,

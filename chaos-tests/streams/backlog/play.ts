@@ -1,0 +1,109 @@
+/**
+ * Runs a random program on a simulated cluster. It starts on a backlog, receives live traffic on
+ * skewed partitions, and its instances are killed. Its results must equal brute force.
+ */
+import assert from 'node:assert/strict'
+import type { SimRandom } from '../../../base/sim/random.ts'
+import type { Cluster } from '../../../kafka/client/cluster.ts'
+import { app } from '../../../streams/app.ts'
+import { DISORDER_MS, KEYS, LAST_MS, Program, type Row, rateOf } from './programs.ts'
+import { Site, type Written } from './site.ts'
+
+const STEPS = 4
+const SEND_EVERY_MS = 300
+
+/** The traffic of one topic. Each partition has its own event time, and one may stay empty. */
+class Traffic {
+  readonly rows: Row[] = []
+  readonly #site: Site
+  readonly #topic: string
+  readonly #random: SimRandom
+  readonly #isTimeInValue: boolean
+  readonly #timesMs: number[]
+
+  constructor(site: Site, topic: string, partitions: number, random: SimRandom, program: Program) {
+    this.#site = site
+    this.#topic = topic
+    this.#random = random
+    this.#isTimeInValue = program.isTimeInValue
+    const used = random.chance(0.25) ? partitions - 1 : partitions
+    this.#timesMs = Array.from({ length: used }, () => DISORDER_MS + random.below(100_000))
+  }
+
+  /** Sends up to `count` records to each partition. */
+  send(count: number): Promise<void> {
+    const random = this.#random
+    const records = this.#timesMs.flatMap((_, partition) => {
+      return Array.from({ length: random.between(1, count) }, () => {
+        this.#timesMs[partition]! += random.below(1000)
+        const atMs = this.#timesMs[partition]! - random.below(DISORDER_MS)
+        assert.ok(atMs < LAST_MS)
+        const row = { key: 'any', n: 1 + random.below(1000), atMs }
+        this.rows.push(row)
+        return this.#record(row, partition)
+      })
+    })
+    return this.#site.send(this.#topic, records)
+  }
+
+  /** Sends a record to each partition that is late enough to close every window. */
+  end(): Promise<void> {
+    const row = { key: 'any', n: 0, atMs: 2 * LAST_MS }
+    return this.#site.send(
+      this.#topic,
+      this.#timesMs.map((_, at) => this.#record(row, at)),
+    )
+  }
+
+  #record({ key, n, atMs }: Row, partition: number): Written {
+    return { key, value: { n, atMs }, partition, timestampMs: this.#isTimeInValue ? 5 : atMs }
+  }
+}
+
+async function disturb(site: Site, random: SimRandom, start: (name: string) => Promise<unknown>) {
+  await start('machine-0')
+  for (let step = 1; step <= STEPS; step++) {
+    await site.runFor(random.between(1, 1200))
+    const name = random.pick([...site.running.keys()])
+    const act = random.pick(['start', 'stop', 'kill', 'restart'] as const)
+    if (act === 'stop') await site.stop(name)
+    if (act === 'kill' || act === 'restart') site.kill(name)
+    if (act === 'restart') await start(name)
+    if (act === 'start' || site.running.size === 0) await start(`machine-${step}`)
+  }
+}
+
+export function playBacklog(seed: number): Promise<void> {
+  return Site.play(`backlog ${seed}`, async (site) => {
+    const random = site.all.cluster.sim.random.split('backlog')
+    const program = new Program(random)
+    site.lines.push(`seed ${seed}: ${program}`)
+    const partitions = random.between(2, 4)
+    for (const name of ['events', 'others', 'rates', 'results']) await site.create(name, partitions)
+    const keys = Array.from({ length: KEYS }, (_, at) => `k${at}`)
+    await site.write(
+      'rates',
+      keys.map((key) => ({ key, value: rateOf(key), timestampMs: 0 })),
+    )
+    const traffic = ['events', 'others'].map((name) => {
+      return new Traffic(site, name, partitions, random.split(name), program)
+    })
+    for (const one of traffic) await site.all.ask(one.send(300))
+    let isLive = true
+    const live = traffic.map(async (one) => {
+      for (; isLive; await site.client.pause(SEND_EVERY_MS)) await one.send(3)
+      await one.end()
+    })
+    const build = (client: Cluster) => app('random', (t) => program.build(t, client))
+    await disturb(site, random, (name) => site.start(name, build))
+    isLive = false
+    await site.all.ask(Promise.all(live))
+    const expected = program.compute(traffic[0]!.rows, traffic[1]!.rows).map(String).sort()
+    const found = (await site.read('results', expected.length)).map(String).sort()
+    assert.deepEqual(
+      site.events.filter(({ event }) => event === 'streams.records_dropped'),
+      [],
+    )
+    assert.deepEqual(found, expected)
+  })
+}

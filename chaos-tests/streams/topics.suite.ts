@@ -1,0 +1,138 @@
+/** Applications on a simulated cluster whose topics are not in the default shape. */
+import assert from 'node:assert/strict'
+import { gzipSync } from 'node:zlib'
+import { deleteRecords } from '../../kafka/api/21-delete-records.ts'
+import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
+import { app, json, string, topic } from '../../streams/app.ts'
+import { Site } from './backlog/site.ts'
+
+const orders = topic('orders', { key: string, value: json<number>() })
+const users = { ...orders, name: 'users' }
+const out = { ...orders, name: 'out' }
+const upTo = (count: number) => Array.from({ length: count }, (_, i) => i)
+const rowsOf = (count: number) => upTo(count).map((id) => ({ key: `u${id}`, value: id }))
+const crc32Of = (key: string) => gzipSync(key).subarray(-8).readUInt32LE()
+
+const enriching = app('enriching', (t) => {
+  const people = t.table('people', users)
+  const byUser = t.stream(orders).keyBy('by-user', (id) => `u${id}`, string)
+  byUser.leftLookup(people, (_, row) => row ?? -1).to(out)
+  return { people }
+})
+
+async function create(site: Site, partitions: number): Promise<void> {
+  for (const name of ['orders', 'users', 'out']) await site.create(name, partitions)
+}
+
+async function expire(site: Site, name: string, offset: number): Promise<void> {
+  const topics = [{ name, partitions: [{ partitionIndex: 0, offset }] }]
+  await site.all.ask(site.client.request(1, deleteRecords, { topics, timeoutMs: 5000 }))
+}
+
+async function assertFound(site: Site, count: number): Promise<void> {
+  const found = (await site.read('out', count)).map(([, value]) => value as number)
+  assert.deepEqual(
+    found.sort((a, b) => a - b),
+    upTo(count),
+  )
+}
+
+describe('a table', () => {
+  for (const isEmptyAtFirst of [false, true]) {
+    const when = isEmptyAtFirst ? 'after' : 'before'
+    it(`is found by keyBy and get if librdkafka writes it ${when} the start`, async () => {
+      await Site.play('crc', async (site) => {
+        await create(site, 4)
+        const rows = rowsOf(60).map((row) => ({ ...row, partition: crc32Of(row.key) % 4 }))
+        if (!isEmptyAtFirst) await site.write('users', rows)
+        const runs = [
+          await site.start('a', () => enriching),
+          await site.start('b', () => enriching),
+        ]
+        if (isEmptyAtFirst) await site.write('users', rows)
+        await site.runFor(isEmptyAtFirst ? 2000 : 1)
+        await site.write('orders', rowsOf(60))
+        await assertFound(site, 60)
+        for (const { key, value } of rows) {
+          const gets = runs.map((run) => run.queries.storesOf(enriching.made).people.get(key))
+          const found = (await Promise.allSettled(gets)).filter((one) => 'value' in one)
+          assert.deepEqual(found, [{ status: 'fulfilled', value }])
+        }
+      })
+    })
+  }
+
+  it('keeps the rows that retention has removed from its topic', async () => {
+    await Site.play('retention', async (site) => {
+      await create(site, 1)
+      await site.write('users', rowsOf(100))
+      await site.start('a', () => enriching)
+      await site.runFor(1000)
+      await site.stop('a')
+      await expire(site, 'users', 90)
+      await site.start('b', () => enriching)
+      await site.write('orders', rowsOf(100))
+      await assertFound(site, 100)
+    })
+  })
+})
+
+describe('an application', () => {
+  const copying = app('copying', (t) => t.stream(orders).keyBy('k', String, string).to(out))
+
+  it('counts and logs the records that retention removed before they were read', async () => {
+    await Site.play('expired', async (site) => {
+      await create(site, 1)
+      await site.start('a', () => copying)
+      await site.runFor(1000)
+      await site.stop('a')
+      await site.write('orders', rowsOf(10))
+      await expire(site, 'orders', 7)
+      const run = await site.start('a', () => copying)
+      assert.equal((await site.read('out', 3)).length, 3)
+      const dropped = { operator: 'orders', reason: 'retention', count: 7 }
+      assert.deepEqual(site.events.at(-1), { event: 'streams.records_dropped', ...dropped })
+      assert.match(await site.all.ask(run.metrics()), /dropped_records_total\{.*"retention"\} 7/)
+    })
+  })
+
+  it('with keyBy reads the partitions that are added to its input', async () => {
+    await Site.play('added', async (site) => {
+      await create(site, 2)
+      await site.start('a', () => copying)
+      const topics = [{ name: 'orders', count: 5, assignments: null }]
+      const body = { topics, timeoutMs: 5000, validateOnly: false }
+      await site.all.ask(site.client.request(1, createPartitions, body))
+      await site.runFor(1000)
+      await site.all.ask(site.client.refresh('orders'))
+      await site.write(
+        'orders',
+        rowsOf(20).map((row) => ({ ...row, partition: row.value % 5 })),
+      )
+      await assertFound(site, 20)
+    })
+  })
+
+  it('logs a commit that outlasts its transaction, and gives the next one more time', async () => {
+    await Site.play('slow', async (site) => {
+      await create(site, 1)
+      await site.write('orders', rowsOf(5))
+      site.produceDelayMs = 13_000
+      await site.start('a', () => app('slow', (t) => t.stream(orders).to(out)))
+      await assertFound(site, 5)
+      assert.ok(site.events.some(({ event }) => event === 'streams.commit_timed_out'))
+    })
+  })
+
+  it('is not slowed down by a long commit interval', async () => {
+    await Site.play('interval', async (site) => {
+      await create(site, 1)
+      await site.write('orders', rowsOf(30_000))
+      let count = 0
+      const counting = app('counting', (t) => t.each('n', orders, {}, () => void count++))
+      await site.start('a', () => counting, 5000)
+      await site.runFor(1000)
+      assert.equal(count, 30_000)
+    })
+  })
+})

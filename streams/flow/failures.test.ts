@@ -1,0 +1,118 @@
+/** Tests that a failure is blamed on the record or result that caused it, and on nothing else. */
+import assert from 'node:assert/strict'
+import { app, type Codec, json, type Stream, string, topic, tumbling } from '../app.ts'
+import { driver } from '../testing/driver.ts'
+
+const numbers = topic('numbers', { key: string, value: json<number>() })
+const out = topic('out', { key: string, value: json<unknown>() })
+const dead = topic('dead', { key: string, value: json<unknown>() })
+const values = (records: readonly { value: unknown }[]) => records.map(({ value }) => value)
+
+type Numbers = Stream<string, number>
+
+function picky(value: number | null): number | null {
+  if (value === 13) throw new Error('unlucky')
+  return value
+}
+
+const sumsOf = (stream: Numbers) => {
+  return stream.window(tumbling(10, { grace: 0 })).reduce('sums', (a, b) => a + b)
+}
+
+const PROGRAMS: Readonly<Record<string, (stream: Numbers) => Stream<unknown, unknown>>> = {
+  keyBy: (stream) => stream.keyBy('again', (_, key) => key, string).map(picky) as never,
+  'updates()': (stream) =>
+    stream
+      .reduce('last', (_, b) => b)
+      .updates()
+      .map(picky) as never,
+  'final()': (stream) => sumsOf(stream).final().map(picky) as never,
+  mapAsync: (stream) => stream.mapAsync('later', async (value) => value).map(picky) as never,
+}
+
+describe('a function that fails', () => {
+  for (const [name, program] of Object.entries(PROGRAMS)) {
+    for (const partitions of [1, 2]) {
+      it(`after ${name} costs one result, with ${partitions} partitions`, async () => {
+        const build = (options: { deadLetter?: string }) =>
+          app('picky', (t) => {
+            const stream = t.stream(numbers, options)
+            program(stream.filter((value) => value > 0 || name === 'final()')).to(out, () => 'k')
+          })
+        const feed = async (d: ReturnType<typeof driver>) => {
+          for (const value of [1, 13, 2])
+            await d.send(numbers, `k${value}`, value, { partition: 0 })
+          await d.send(numbers, 'end', 0, { timestampMs: 10, partition: 0 })
+        }
+        const d = driver(build({ deadLetter: 'dead' }), { partitions })
+        await feed(d)
+        await d.crash()
+        assert.deepEqual(values(d.read(out)), [1, 2])
+        assert.deepEqual(values(d.read(dead)), [13])
+        await assert.rejects(feed(driver(build({}), { partitions })), /unlucky.*deadLetter/)
+      })
+    }
+  }
+
+  it('after an idle window closes costs one result', async () => {
+    const idle = app('idle', (t) => {
+      const stream = t.stream(numbers, { idle: '1s', dead: 'dead' })
+      sumsOf(stream)
+        .final()
+        .map(picky)
+        .to(out, () => 'k')
+    })
+    const d = driver(idle, { partitions: 1 })
+    for (const value of [1, 13, 2]) await d.send(numbers, `k${value}`, value)
+    await d.advance('3s')
+    assert.deepEqual([values(d.read(out)), values(d.read(dead))], [[1, 2], [13]])
+  })
+
+  it('by returning a promise stops the application', async () => {
+    const hasty = app('hasty', (t) => {
+      t.stream(numbers, { deadLetter: 'dead' })
+        .map(async (value) => value)
+        .to(out)
+    })
+    await assert.rejects(driver(hasty).send(numbers, 'k', 1), /map returned a promise.*mapAsync/)
+  })
+})
+
+describe('a value that cannot be written', () => {
+  const fussy: Codec<string> = {
+    ...string,
+    encode: (text) => string.encode(text.length === 13 ? (undefined as never) : text),
+  }
+
+  for (const [what, length] of [
+    ['is too large', 2_000_000],
+    ['cannot be encoded', 12],
+  ] as const) {
+    it(`fails the record whose aggregate ${what}`, async () => {
+      const growing = app('growing', (t) => {
+        const add = (text: string, count: number) => text + 'x'.repeat(count)
+        const stream = t.stream(numbers, { deadLetter: 'dead' })
+        return { texts: stream.aggregate('texts', { init: () => '', add }, fussy) }
+      })
+      const d = driver(growing, { partitions: 1 })
+      await Promise.all([1, length, 2].map((count) => d.send(numbers, 'k', count)))
+      assert.deepEqual(values(d.read(dead)), [length])
+      assert.equal(await d.stores.texts.get('k'), 'xxx')
+    })
+  }
+
+  it('fails the record whose output is too large, and omits it from a dead letter', async () => {
+    const large = app('large', (t) => {
+      const texts = t
+        .stream(numbers, { deadLetter: 'dead' })
+        .mapAsync('texts', (n) => 'x'.repeat(n))
+      texts.to(out)
+    })
+    const d = driver(large, { partitions: 1 })
+    for (const count of [2_000_000, 2]) await d.send(numbers, 'k', count)
+    assert.deepEqual(values(d.read(out)), ['xx'])
+    const [letter] = d.readRecords(dead)
+    assert.equal(letter!.value, null)
+    assert.ok(letter!.headers!.some(({ key }) => key === 'odradek.omitted.bytes'))
+  })
+})
