@@ -42,11 +42,11 @@ export type { Codec } from './codec.ts'
 export { json, string } from './codec.ts'
 export type { ConnectionOptions, Login, OAuthLogin, TlsOptions } from './connection-options.ts'
 export type { Duration } from './duration.ts'
+export type { RecordInfo } from './flow/graph.ts'
 export type { Row, SessionRows, TableRows, WindowRows } from './flow/queries.ts'
 export type {
   LookupByOptions,
   LookupOptions,
-  RecordInfo,
   StreamOptions,
   TableOptions,
   TimeOptions,

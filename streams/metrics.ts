@@ -27,7 +27,7 @@ export class AppMetrics {
 export interface Shown {
   readonly partitions: readonly Input[]
   readonly slow: readonly SlowFunction[]
-  readonly drops: Drops
+  readonly drops: Pick<Drops, 'counts'>
 }
 
 /** Returns the application's metric families. Every sample has an `app` label. */

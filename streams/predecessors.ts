@@ -6,8 +6,8 @@ import type { Definition } from './definition.ts'
 import { topicsOf } from './flow/graph.ts'
 
 /**
- * Returns the metadata of the offsets that were last committed for the inputs of a store partition, or
- * an empty list if the coordinator is currently unavailable.
+ * Returns the metadata of the offsets that were last committed for the inputs of a store
+ * partition, or an empty list if the coordinator is currently unavailable.
  */
 export async function committersOf(
   cluster: Cluster,

@@ -1,4 +1,4 @@
-/** What the tasks need to know about a cluster's topics: size limits, retention and partitioners. */
+/** What the tasks need to know about the topics: size limits, retention and partitioners. */
 import { UserError } from '../base/errors.ts'
 import { readConfigs } from '../kafka/client/admin.ts'
 import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'

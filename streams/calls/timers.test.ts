@@ -34,7 +34,7 @@ const matching = app('matching', (t) => {
 })
 
 describe('timers of each', () => {
-  it('fire in event time, once, before a later record of the key, and survive a crash', async () => {
+  it('fire once in event time, before a later record of the key, despite crashes', async () => {
     const d = driver(matching, { partitions: 1 })
     for (const [at, key] of ['paid', 'late', 'never'].entries()) await d.send(orders, key, at)
     await d.send(orders, 'broken', 13)

@@ -10,7 +10,6 @@ import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import type { Topic } from '../topic.ts'
 import type { Change } from './cells.ts'
 import type { SortedKeys } from './sorted-keys.ts'
-import type { TimeOptions } from './source-options.ts'
 import type { Store } from './store.ts'
 import type { UndoLog } from './undo.ts'
 import type { LoadedWindows } from './window-clock.ts'
@@ -53,6 +52,12 @@ export interface Node {
   open(task: TaskContext, out: Outputs): Forward
 }
 
+/** What a function can learn about a record besides its key and value. */
+export interface RecordInfo {
+  readonly timestampMs: number
+  readonly headers: readonly RecordHeader[]
+}
+
 export interface Source {
   readonly topic: Topic<unknown, unknown>
   /** Whether this is an internal repartition topic, written by `keyBy`. */
@@ -62,7 +67,7 @@ export interface Source {
   /** A timestamp that is further ahead of the wall clock than this is treated as invalid. */
   readonly maxAheadMs: number
   /** Returns a record's event time. If undefined, that is the record's timestamp. */
-  readonly time: TimeOptions['time']
+  readonly time: ((value: unknown, key: unknown, record: RecordInfo) => number) | undefined
   /** After this long without a record, time follows the wall clock. Undefined means never. */
   readonly idleMs: number | undefined
   /** How long a partition without records holds time back. Undefined means the default. */
@@ -99,9 +104,9 @@ export interface Keeper {
   find(key: unknown): unknown
   /**
    * Advances the operator's stream time to the task's watermark, which may close windows. It can be
-   * called after every record, so it must be cheap when nothing is due, and `toMs` may be lower than
-   * the operator's time. Records can be ahead of the watermark, so the operator must persist its
-   * time with its changes, and must not infer it from the timestamps of its entries.
+   * called after every record, so it must be cheap when nothing is due, and `toMs` may be lower
+   * than the operator's time. Records can be ahead of the watermark, so the operator must persist
+   * its time with its changes, and must not infer it from the timestamps of its entries.
    */
   pass?(toMs: number): void
   /** Whether windows have closed whose results did not fit in one step. */

@@ -28,7 +28,7 @@ const NOT_DECODED = Symbol('not decoded')
 export class Input {
   readonly topic: string
   readonly index: number
-  /** The source nodes that read the topic: one for its stream or table, and one for each handler. */
+  /** The source nodes that read the topic: its stream or table, and one for each handler. */
   readonly nodes: readonly Node[]
   readonly isOwn: boolean
   readonly timing: Pick<Source, 'idleMs' | 'quietMs'>

@@ -2,8 +2,7 @@
 import { UserError } from '../../base/errors.ts'
 import type { Codec } from '../codec.ts'
 import type { Topic } from '../topic.ts'
-import type { Edge, Forward, Node, Source, TaskContext } from './graph.ts'
-import type { RecordInfo } from './source-options.ts'
+import type { Edge, Forward, Node, RecordInfo, Source, TaskContext } from './graph.ts'
 
 const discard: Forward = () => {}
 

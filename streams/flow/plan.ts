@@ -1,6 +1,6 @@
 /**
- * What a task must know about its sub-topology beyond the operators themselves: which of them follow
- * watermarks, where failed records go, and how asynchronous calls relate to commits.
+ * What a task must know about its sub-topology beyond the operators themselves: which of them
+ * follow watermarks, where failed records go, and how asynchronous calls relate to commits.
  */
 import { type Node, type Part, topicsOf } from './graph.ts'
 import { ROW_CHANGES } from './table.ts'

@@ -1,16 +1,9 @@
 /** The options with which a topic is read. */
 import { UserError } from '../../base/errors.ts'
-import type { RecordHeader } from '../../log/format/records.ts'
 import { deadLetterOf } from '../calls/options.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import type { Topic } from '../topic.ts'
-import type { Node, Source } from './graph.ts'
-
-/** What a function can learn about a record besides its key and value. */
-export interface RecordInfo {
-  readonly timestampMs: number
-  readonly headers: readonly RecordHeader[]
-}
+import type { Node, RecordInfo, Source } from './graph.ts'
 
 export interface TimeOptions<K = unknown, V = unknown> {
   /** Returns a record's event time in milliseconds since 1970. Default: its timestamp. */

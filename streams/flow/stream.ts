@@ -18,7 +18,7 @@ import { type Codec, type Jsonable, json, type NeedsCodec } from '../codec.ts'
 import { changelogOf } from '../definition.ts'
 import { checkTopicName, type Target, type Topic } from '../topic.ts'
 import type { Fold } from './cells.ts'
-import type { Edge, Node } from './graph.ts'
+import type { Edge, Node, RecordInfo } from './graph.ts'
 import { streamJoins, type Typed, tableOperators, type Wiring } from './join-wiring.ts'
 import { globalTableOf, isGlobal, type Lookup, lookup } from './lookup.ts'
 import {
@@ -37,7 +37,6 @@ import {
   checkSameOptions,
   type LookupByOptions,
   type LookupOptions,
-  type RecordInfo,
   type StreamOptions,
   sourceOf,
   type TableOptions,

@@ -81,7 +81,7 @@ export class Task implements StepsOwner {
   /** Whether time has advanced since the last commit, or must be reported downstream. */
   #hasTimePassed = false
   #inputBytes = 0
-  /** The commit that is being prepared, while it waits for calls. No record is started meanwhile. */
+  /** The commit that is being prepared while it waits for calls. No record starts meanwhile. */
   #flush: { at: number; readonly stores: TakenStore[] } | undefined
   /** The cached wall-clock time, which suffices to validate timestamps that are not ahead of it. */
   #nowMs = Number.NEGATIVE_INFINITY

@@ -1,4 +1,4 @@
-/** Checks the results of an aggregation function, so that the record at fault is the one to fail. */
+/** Checks the results of an aggregation function, so that the record at fault fails. */
 import { type Codec, encodeText } from '../codec.ts'
 import { TooLarge } from '../record-error.ts'
 import { synchronous } from './operators.ts'

@@ -70,7 +70,7 @@ export class Site {
     return this.all.ask(this.send(topic, records))
   }
 
-  /** Reads committed records until there are `count`, or for a limited time, and a little longer. */
+  /** Reads committed records until there are `count`, or until a timeout, and a little longer. */
   read(topic: string, count: number): Promise<[key: string, value: unknown][]> {
     const read = async () => {
       const { clock } = this.client
