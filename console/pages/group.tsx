@@ -284,7 +284,6 @@ const REBALANCE_COLUMNS: readonly Column<Rebalance>[] = [
     ),
   },
   { label: 'Member', class: 'wide', cell: (one) => <Client {...one} /> },
-  { label: 'Generation', class: 'number minor', cell: ({ generation }) => generation },
   {
     label: 'Took',
     class: 'number minor',
@@ -300,7 +299,7 @@ function RebalancesTab({ group }: { group: GroupDetail }) {
         label="Rebalances"
         columns={REBALANCE_COLUMNS}
         rows={group.rebalances}
-        keyOf={({ atMs, generation }) => `${atMs} ${generation}`}
+        keyOf={({ atMs, cause, memberId }) => `${atMs} ${cause} ${memberId}`}
         empty={
           <Empty icon="timeline" title="No rebalances">
             <p>

@@ -56,13 +56,12 @@ export type GroupPartition = Infer<typeof GroupPartition>
 export const Rebalance = named('Rebalance', {
   atMs: int(),
   durationMs: nullable(int(), 'Null while the rebalance is in progress.'),
-  generation: int('The generation or group epoch.'),
   cause: text('A stable name for the cause.'),
   reason: text("The coordinator's reason."),
   clientReason: nullable(text(), 'The reason that the client gave (KIP-800).'),
   memberId: nullable(text()),
   clientId: nullable(text()),
-  host: nullable(text()),
+  host: nullable(text(), 'Null if the member has left the group.'),
 })
 export type Rebalance = Infer<typeof Rebalance>
 

@@ -10,6 +10,8 @@ import { overridesOf, RESOURCE } from '../../metadata/image/image.ts'
 import type { Node } from '../../node/node.ts'
 import type { GroupDetail, GroupMember, GroupSummary, GroupType } from '../api/groups.ts'
 import { compare, int64Of, sumOf } from './lists.ts'
+import { rebalancesOf } from './rebalances.ts'
+import { type ShareOffset, shareOffsetsOf } from './share-offsets.ts'
 import type { NodeQuery } from './user-cluster.ts'
 
 export const OFFSETS_TOPIC = '__consumer_offsets'
@@ -24,6 +26,9 @@ export interface Position {
   lag: number | null
   lagSeconds: number | null
 }
+
+/** A committed offset, or the start offset of a share group. */
+type KnownOffset = Omit<ShareOffset, 'lag'> & Partial<Pick<Position, 'lag' | 'committedAtMs'>>
 
 interface GroupView {
   readonly snapshot: GroupSnapshot
@@ -47,12 +52,14 @@ export interface Summaries {
 
 export const GROUP_SUMMARIES: NodeQuery<SummariesRequest, Summaries> = {
   name: 'group-summaries',
-  async answer({ topic, groups, measuresLag }, node, permissions) {
-    const snapshots = groups?.flatMap((id) => node.groups.groupSnapshot(id) ?? [])
-    const views = viewsOf(snapshots ?? node.groups.snapshot(), permissions, topic)
+  async answer({ topic, groups, measuresLag }, node, permissions, cluster) {
+    const named = groups?.flatMap((id) => node.groups.groupSnapshot(id) ?? [])
+    const snapshots = named ?? [...node.groups.snapshot()]
     const loadedPartitions = (node.quorum.image.topics.get(OFFSETS_TOPIC)?.partitions ?? [])
       .map(({ index }) => index)
       .filter((index) => node.groups.phase(index) === 'active')
+    const shared = await shareOffsetsOf(cluster, measuresLag || topic !== null ? snapshots : [])
+    const views = viewsOf(snapshots, shared, permissions, topic)
     if (measuresLag) await measureLags(node, views)
     return { summaries: views.map((view) => summaryOf(view, node)), loadedPartitions }
   },
@@ -67,12 +74,13 @@ export const GROUP_DETAIL: NodeQuery<
   CoordinatedGroup | 'missing' | 'not-loaded'
 > = {
   name: 'group-detail',
-  async answer({ group }, node, permissions) {
+  async answer({ group }, node, permissions, cluster) {
     const count = node.quorum.image.topics.get(OFFSETS_TOPIC)?.partitions.length ?? 0
     if (count === 0 || node.groups.phase(partitionOf(group, count)) !== 'active')
       return 'not-loaded'
     const snapshot = node.groups.groupSnapshot(group)
-    const [view] = viewsOf(snapshot === undefined ? [] : [snapshot], permissions, null)
+    const snapshots = snapshot === undefined ? [] : [snapshot]
+    const [view] = viewsOf(snapshots, await shareOffsetsOf(cluster, snapshots), permissions, null)
     if (view === undefined) return 'missing'
     await measureLags(node, [view])
     return {
@@ -82,7 +90,7 @@ export const GROUP_DETAIL: NodeQuery<
       generation: view.snapshot.generation,
       members: view.members,
       positions: view.positions,
-      rebalances: [],
+      rebalances: rebalancesOf(view.snapshot),
       deadLetterTopic: deadLetterTopicOf(node, group, permissions),
     }
   },
@@ -128,7 +136,8 @@ export function deadLetterTopicOf(
 }
 
 function viewsOf(
-  snapshots: Iterable<GroupSnapshot>,
+  snapshots: readonly GroupSnapshot[],
+  shareOffsets: ReadonlyMap<string, readonly ShareOffset[]>,
   permissions: ClientPermissions,
   onlyTopic: string | null,
 ): GroupView[] {
@@ -146,16 +155,14 @@ function viewsOf(
         .filter(isShown)
         .map(({ topic, partitions }) => ({ topic, partitions })),
     }))
-    const positions = positionsOf(snapshot.offsets.filter(isShown), members)
+    const offsets: readonly KnownOffset[] = shareOffsets.get(snapshot.groupId) ?? snapshot.offsets
+    const positions = positionsOf(offsets.filter(isShown), members)
     if (onlyTopic === null || positions.length > 0) views.push({ snapshot, members, positions })
   }
   return views
 }
 
-function positionsOf(
-  offsets: GroupSnapshot['offsets'],
-  members: readonly GroupMember[],
-): Position[] {
+function positionsOf(offsets: readonly KnownOffset[], members: readonly GroupMember[]): Position[] {
   const positions = new Map<string, Position>()
   const at = (topic: string, partition: number): Position => {
     const key = `${topic}/${partition}`
@@ -163,8 +170,8 @@ function positionsOf(
     if (!positions.has(key)) positions.set(key, { topic, partition, owners: [], ...unknown })
     return positions.get(key)!
   }
-  for (const { topic, partition, offset, committedAtMs } of offsets) {
-    if (offset >= 0) Object.assign(at(topic, partition), { offset, committedAtMs })
+  for (const { topic, partition, offset, committedAtMs = null, lag = null } of offsets) {
+    if (offset >= 0) Object.assign(at(topic, partition), { offset, committedAtMs, lag })
   }
   for (const { memberId, assignment } of members) {
     for (const { topic, partitions } of assignment) {
@@ -176,16 +183,23 @@ function positionsOf(
   )
 }
 
+/** A share group already has its lag, which leaves out the finished records after its offset. */
 async function measureLags(node: Node, views: readonly GroupView[]): Promise<void> {
-  const committed = views.flatMap(({ positions }) => positions.filter((one) => one.offset !== null))
-  const lags = await node.lags.measure(
-    committed.map(({ topic, partition, offset }) => ({ topic, partition, offset: offset! })),
+  const rows = views.flatMap(({ positions, snapshot }) =>
+    positions.flatMap((position) => {
+      const { topic, partition, offset } = position
+      const isShare = snapshot.kind === 'share'
+      return offset === null ? [] : [{ position, isShare, asked: { topic, partition, offset } }]
+    }),
   )
+  const lags = await node.lags.measure(rows.map(({ asked }) => asked))
   const nowMs = node.member.mesh.time.asClock().nowMs()
   for (const [at, { isKnown, records, oldestTimestampMs }] of lags.entries()) {
     if (!isKnown) continue
+    const { position, isShare } = rows[at]!
     const ageSeconds = oldestTimestampMs < 0 ? null : Math.max(0, nowMs - oldestTimestampMs) / 1000
-    Object.assign(committed[at]!, { lag: records, lagSeconds: records === 0 ? 0 : ageSeconds })
+    if (!isShare) position.lag = records
+    position.lagSeconds = position.lag === 0 ? 0 : ageSeconds
   }
 }
 

@@ -16,8 +16,6 @@ import { type NodeQuery, nodeUnion, type UserCluster } from './user-cluster.ts'
 
 /** The APIs whose latency is worth showing. Fetch is left out, because it waits on purpose. */
 const TIMED_APIS = ['Produce', 'Metadata', 'OffsetCommit', 'EndTxn']
-/** A node without a controller must not hold up the page. */
-const QUORUM_TIMEOUT_MS = 2000
 
 type NodeStatus = Pick<NodeDetail, 'version' | 'startedAtMs' | 'latency'>
 
@@ -110,12 +108,8 @@ async function quorumOf(cluster: UserCluster): Promise<Nodes['quorum']> {
   const { leaderId } = cluster.node.quorum
   if (leaderId < 0) return null
   const topics = [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }]
-  const asked = settled(cluster.read(leaderId, describeQuorum, 1, { topics }))
-  const response = await new Promise<Awaited<typeof asked> | undefined>((resolve, reject) => {
-    const timer = cluster.clock.after(QUORUM_TIMEOUT_MS, () => resolve(undefined))
-    void asked.then(resolve, reject).finally(() => timer.cancel())
-  })
-  const state = response instanceof HttpError ? undefined : response?.topics[0]?.partitions[0]
+  const response = await settled(cluster.read(leaderId, describeQuorum, 1, { topics }))
+  const state = response instanceof HttpError ? undefined : response.topics[0]?.partitions[0]
   if (state?.errorCode !== NONE) return null
   return {
     leader: state.leaderId,

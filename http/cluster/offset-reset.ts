@@ -1,9 +1,16 @@
 /** Previews and applies a reset of a group's offsets. */
 import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
+import { alterShareGroupOffsets } from '../../kafka/api/91-alter-share-group-offsets.ts'
 import { errorName, NON_EMPTY_GROUP, NONE } from '../../wire/errors.ts'
 import type { OffsetReset } from '../api/groups.ts'
 import type { RequestOf } from '../api/routes.ts'
-import { expectPermission, HttpError, invalidRequest, kafkaError } from '../server/errors.ts'
+import {
+  expectPermission,
+  expectSuccess,
+  HttpError,
+  invalidRequest,
+  kafkaError,
+} from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import type { CoordinatedGroup } from './group-queries.ts'
 import { activeMembersMessage, findGroup } from './groups.ts'
@@ -43,7 +50,8 @@ export async function resetOffsets(
   }
   const blocker = activeMembersMessage(found)
   if (blocker !== null && !dryRun) throw kafkaError(NON_EMPTY_GROUP, blocker)
-  const outcomes: Outcomes = dryRun ? new Map() : await commit(cluster, found, steps)
+  const apply = found.type === 'share' ? alterStartOffsets : commit
+  const outcomes: Outcomes = dryRun ? new Map() : await apply(cluster, found, steps)
   const codes = [...outcomes.values()]
   if (!dryRun && !codes.includes(NONE)) {
     const [code = -1] = codes
@@ -161,6 +169,26 @@ async function commit(
   return new Map(
     topics.flatMap(({ name, partitions }) =>
       partitions.map((one) => [`${name}/${one.partitionIndex}`, one.errorCode] as const),
+    ),
+  )
+}
+
+async function alterStartOffsets(
+  cluster: UserCluster,
+  { group: groupId, coordinator }: CoordinatedGroup,
+  steps: readonly Step[],
+): Promise<Outcomes> {
+  const response = await cluster.change(coordinator, alterShareGroupOffsets, 0, {
+    groupId,
+    topics: [...groupBy(steps, ({ topic }) => topic)].map(([topicName, some]) => ({
+      topicName,
+      partitions: some.map((step) => ({ partitionIndex: step.partition, startOffset: step.next })),
+    })),
+  })
+  expectSuccess(response, `reset the offsets of group ${groupId}`)
+  return new Map(
+    response.responses.flatMap(({ topicName, partitions }) =>
+      partitions.map((one) => [`${topicName}/${one.partitionIndex}`, one.errorCode] as const),
     ),
   )
 }

@@ -35,15 +35,22 @@ export interface NodeQuery<Q, R> {
   /** Nodes of different releases must agree on what a name means, so only add fields. */
   readonly name: string
   /** Must leave out whatever `permissions` does not allow the user to describe. */
-  answer(request: Q, node: Node, permissions: ClientPermissions): R | Promise<R>
+  answer(
+    request: Q,
+    node: Node,
+    permissions: ClientPermissions,
+    cluster: UserCluster,
+  ): R | Promise<R>
 }
 
 /** Makes this node respond to the queries, whichever node sends them. */
 export function serveQueries(node: Node, queries: readonly NodeQuery<never, unknown>[]): void {
+  const deps = { node, clock: node.member.mesh.time.asClock(), throttles: new Map() }
   for (const query of queries) {
     node.relay.serve(query.name, async (user, body) => {
       const request = JSON.parse(body.toString()) as never
-      const result = await query.answer(request, node, node.server.permissionsOf(user))
+      const cluster = new UserCluster(deps, user)
+      const result = await query.answer(request, node, cluster.permissions, cluster)
       return Buffer.from(JSON.stringify(result))
     })
   }

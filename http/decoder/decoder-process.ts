@@ -4,7 +4,6 @@
  * worker thread would not do, because running out of memory there can abort the whole node.
  */
 import { type ChildProcess, fork } from 'node:child_process'
-import { setPriority } from 'node:os'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import { HttpError } from '../server/errors.ts'
@@ -16,8 +15,6 @@ const SCRIPT = new URL(
   import.meta.url,
 )
 const HEAP_MB_MAX = 256
-/** Producers and consumers come first when the machine is short of CPU. */
-const NICENESS = 5
 const JOB_TIMEOUT_MS = 10_000
 /** A job normally ends by itself within this time, which spares the next request a restart. */
 const CANCEL_GRACE_MS = 150
@@ -142,11 +139,6 @@ export class DecoderProcess {
     child.stderr?.on('data', (chunk: Buffer) => {
       output = (output + chunk.toString()).slice(0, ERROR_OUTPUT_MAX)
     })
-    try {
-      if (child.pid !== undefined) setPriority(child.pid, NICENESS)
-    } catch {
-      // The node already runs at a lower priority, which the child has inherited.
-    }
     return child
   }
 

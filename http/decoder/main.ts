@@ -3,10 +3,19 @@
  * HTTP API. Records and filters come from users, so that work must not be able to stall the node or
  * exhaust its heap. The node sends one job at a time; see `decoder-process.ts`.
  */
+import { getPriority, setPriority } from 'node:os'
 import type { Job } from './jobs.ts'
 import { runJob } from './run-job.ts'
 import { Schemas } from './schemas.ts'
 
+/** Producers and consumers come first when the machine is short of CPU. */
+const NICENESS = 5
+
+try {
+  setPriority(Math.max(NICENESS, getPriority()))
+} catch {
+  // A sandbox may forbid it, as systemd's SystemCallFilter does. Decoding works regardless.
+}
 const schemas = new Schemas()
 
 // A rejection is a bug. It ends this process, and the node logs its error output.

@@ -52,7 +52,8 @@ export class Relay {
   async call({ nodeId, user, service, body, timeoutMs }: RelayCall): Promise<Buffer | undefined> {
     const { self, peer } = this.#deps
     try {
-      if (nodeId === self.nodeId) return await this.#handle(service, user, body)
+      if (nodeId === self.nodeId)
+        return await this.#within(timeoutMs, this.#handle(service, user, body))
       const request = relayRequest.encode({
         hello: helloOf(self, nodeId),
         principal: user.principal,
@@ -79,6 +80,13 @@ export class Relay {
     if (rejection !== undefined) throw new RpcError('denied', rejection)
     const result = await this.#handle(service, { principal, host: clientHost }, asBuffer(body))
     return relayResponse.encode({ hello: helloOf(self, hello.nodeId), body: result })
+  }
+
+  #within(timeoutMs: number, response: Promise<Buffer>): Promise<Buffer | undefined> {
+    return new Promise((resolve, reject) => {
+      const timer = this.#deps.clock.after(timeoutMs, () => resolve(undefined))
+      void response.then(resolve, reject).finally(() => timer.cancel())
+    })
   }
 
   #handle(name: string, user: Subject, body: Buffer): Promise<Buffer> {

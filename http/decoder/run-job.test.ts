@@ -1,0 +1,160 @@
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import avsc from 'avsc'
+import { encodeBatch } from '../../log/format/records.ts'
+import type { Job } from './jobs.ts'
+import { runJob } from './run-job.ts'
+import { Schemas } from './schemas.ts'
+
+const hex = (text: string) => Buffer.from(text.replaceAll(' ', ''), 'hex')
+
+function run(value: Buffer | string | null, options: Partial<Job> = {}) {
+  const headers = [{ key: 'trace.source', value: Buffer.from('web-1') }]
+  const bytes = encodeBatch([
+    {
+      timestampMs: 1000,
+      key: Buffer.from('17'),
+      value: value === null ? null : Buffer.from(value),
+      headers,
+    },
+  ])
+  const job: Job = {
+    ...{ topic: 't', filter: '', keyDecoder: 'auto', valueDecoder: 'auto', form: 'list' },
+    ...{ partition: 0, fromOffset: 0, toOffset: 1, isBackward: false, matchesMax: 1 },
+    sources: { directory: null, registryUrl: null },
+    fetched: [{ bytes, aborted: [] }],
+    ...options,
+  }
+  return runJob(job, new Schemas())
+}
+
+async function shown(value: Buffer | string | null, options: Partial<Job> = {}) {
+  const reply = await run(value, options)
+  assert.ok('result' in reply)
+  return reply.result.matches[0]?.shown?.value
+}
+
+describe('http/decoder: filters', () => {
+  const VALUE = '{"amount":120.5,"id":9007199254740993,"tags":["a"],"note":null,"a b":"Ünï"}'
+
+  it('matches what the grammar says', async () => {
+    const matching = [
+      ...['ünï', 'WEB-1', 'key = "17"', 'key = 17', 'value.amount > 100', 'value.note = null'],
+      ...['value.id > 9007199254740992', 'value.tags contains "a"', 'value.tags[0] = "a"'],
+      ...['value["a b"] contains "n"', 'header.trace.source ~ "^web-\\d"', 'value.note exists'],
+      ...['not value.missing = 1', 'key = 17 or key = 1 and key = 2', 'not exists(value.missing)'],
+      ...['timestamp < "1970-01-02" AND offset <= 0', 'value contains "amount"'],
+    ]
+    const others = [
+      ...['nothing', 'value.missing != 1', 'value.id = 9007199254740992', 'key != 17'],
+      ...['value.constructor exists', 'value.__proto__ exists', 'value.tags.length = 1'],
+      ...['(key = 17 or key = 1) and key = 2', 'value.note < 1', 'header.other exists'],
+    ]
+    for (const filter of [...matching, ...others]) {
+      assert.equal(
+        (await shown(VALUE, { filter })) !== undefined,
+        matching.includes(filter),
+        filter,
+      )
+    }
+    assert.equal(await shown(null, { filter: 'value = null' }), null)
+    assert.equal(await shown('null', { filter: 'value = null' }), undefined)
+  })
+
+  it('reports the column of a syntax error', async () => {
+    for (const [filter, column] of [
+      ['key = u-17', 7],
+      ['key = "a" nd key = "b"', 11],
+      ['(key = "a"', 11],
+      ['key = "a" and amount > 1', 15],
+      [`${'('.repeat(17)}key = 1${')'.repeat(17)}`, 17],
+    ] as const) {
+      const reply = await run('v', { filter })
+      assert.equal('failure' in reply && reply.failure.column, column, filter)
+    }
+  })
+})
+
+describe('http/decoder: formats', () => {
+  const decimal = { type: 'bytes', logicalType: 'decimal', precision: 6, scale: 2 }
+  const AVRO = JSON.stringify({
+    type: 'record',
+    name: 'Order',
+    fields: [
+      { name: 'at', type: { type: 'long', logicalType: 'timestamp-nanos' } },
+      { name: 'price', type: decimal },
+      { name: 'blob', type: 'bytes' },
+      { name: 'tags', type: ['null', { type: 'map', values: 'double' }] },
+    ],
+  })
+  // avsc cannot encode 2^53 + 1, so it encodes a zero in one byte, which is then replaced.
+  const order = { at: 0, price: hex('ff85'), blob: hex('00'), tags: { a: 1.5 } }
+  const AVRO_BYTES = Buffer.concat([
+    hex('82 80 80 80 80 80 80 20'),
+    avsc.Type.forSchema(JSON.parse(AVRO)).toBuffer(order).subarray(1),
+  ])
+  const AVRO_TEXT = '{"at":9007199254740993,"price":-1.23,"blob":"AA==","tags":{"a":1.5}}'
+  const PROTO =
+    'syntax = "proto3"; package shop; import "google/protobuf/timestamp.proto"; message Order ' +
+    '{ int64 id = 1; string user_name = 2; int32 n = 3; google.protobuf.Timestamp at = 4; }'
+  const PROTO_BYTES = hex('08 81 80 80 80 80 80 80 10 12 02 61 62')
+  const PROTO_TEXT = '{"id":9007199254740993,"user_name":"ab","n":0}'
+
+  it('falls back from JSON to text to hex', async () => {
+    const values = ['{"a":1}', '{"a":1,"a":2}', '', hex('0096ff'), hex('00000001')]
+    const formats = await Promise.all(values.map(async (value) => (await shown(value))?.format))
+    assert.deepEqual(formats, ['json', 'text', 'text', 'hex', 'hex'])
+    const long = await shown(`x${'😀'.repeat(2000)}`)
+    assert.deepEqual([long?.isTruncated, long?.text.length], [true, 2047])
+    const numbered = await shown(PROTO_BYTES, { valueDecoder: 'protobuf' })
+    assert.equal(numbered?.text, '{"1":9007199254740993,"2":"ab"}')
+  })
+
+  it('decodes with the schemas in a directory, and survives a huge declared array', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'odradek-schemas-'))
+    const sources = { directory, registryUrl: null }
+    try {
+      writeFileSync(join(directory, 'a-value.avsc'), AVRO)
+      writeFileSync(join(directory, 'p-value.proto'), PROTO)
+      writeFileSync(join(directory, 'nulls-value.avsc'), '{"type":"array","items":"null"}')
+      const filter = 'value.price < -1'
+      assert.equal((await shown(AVRO_BYTES, { sources, topic: 'a', filter }))?.text, AVRO_TEXT)
+      assert.equal((await shown(PROTO_BYTES, { sources, topic: 'p' }))?.text, PROTO_TEXT)
+      const huge = await shown(hex('fe ff ff ff 0f 00'), { sources, topic: 'nulls' })
+      assert.deepEqual([huge?.format, typeof huge?.error], ['hex', 'string'])
+    } finally {
+      rmSync(directory, { recursive: true })
+    }
+  })
+
+  it('decodes with the schemas in a registry, and keeps its password out of errors', async () => {
+    const schemas = new Map([
+      ['/schemas/ids/1', { schema: AVRO }],
+      ['/schemas/ids/2', { schema: PROTO, schemaType: 'PROTOBUF' }],
+    ])
+    const registry = createServer(({ url = '', headers }, response) => {
+      const isKnown = headers.authorization === `Basic ${btoa('u:hunter2')}`
+      response.writeHead(!isKnown ? 401 : schemas.has(url) ? 200 : 404, { connection: 'close' })
+      response.end(JSON.stringify(schemas.get(url) ?? {}))
+    })
+    await new Promise<void>((resolve) => registry.listen(0, '127.0.0.1', resolve))
+    const { port } = registry.address() as AddressInfo
+    const framed = (frame: string, bytes: Buffer, user = 'u') =>
+      shown(Buffer.concat([hex(frame), bytes]), {
+        sources: { directory: null, registryUrl: `http://${user}:hunter2@127.0.0.1:${port}` },
+      })
+    try {
+      assert.equal((await framed('00 00000001', AVRO_BYTES))?.text, AVRO_TEXT)
+      assert.equal((await framed('00 00000002 00', PROTO_BYTES))?.text, PROTO_TEXT)
+      assert.equal((await framed('00 00000003', AVRO_BYTES))?.format, 'hex')
+      const { error = '' } = (await framed('00 00000001', AVRO_BYTES, 'other'))!
+      assert.ok(error.includes('401') && !error.includes('hunter2'), error)
+    } finally {
+      await new Promise((resolve) => registry.close(resolve))
+    }
+  })
+})
