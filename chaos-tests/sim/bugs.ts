@@ -38,6 +38,7 @@ const FAILOVER: readonly FaultName[] = ['kill', 'restart', 'isolate', 'cut', 'pa
 const RECOVERY = 'chaos-tests/sim/scenarios/recovery.test.js'
 const DIRECTORIES = 'chaos-tests/sim/scenarios/directories.test.js'
 const CLOCKS = 'chaos-tests/sim/scenarios/clocks.test.js'
+const SHARE_GROUPS = 'chaos-tests/sim/share/simulation.suite.js'
 const TOMBSTONES = 'replication/tombstones.test.js'
 const MODEL = 'metadata/controller/controller-model.test.js'
 const CORRUPTION = 'chaos-tests/sim/scenarios/corruption.test.js'
@@ -51,6 +52,34 @@ export const BUGS: readonly Bug[] = [
     file: 'replication/partition.js',
     mutation: rewrite("@ === 'group' ? @ : @", '$3'),
     faults: POWER,
+  },
+  {
+    id: 'share-lock-expires-early',
+    name: 'one expired lock ends all locks, so a record has two holders',
+    file: 'coordinator/share/leader/share-partition.js',
+    mutation: always,
+    test: SHARE_GROUPS,
+  },
+  {
+    id: 'share-accept-before-write',
+    name: 'an accept is confirmed before it is stored',
+    file: 'coordinator/share/leader/led-partition.js',
+    mutation: rewrite('@(@)', '$2(undefined)'),
+    test: SHARE_GROUPS,
+  },
+  {
+    id: 'share-release-keeps-lock',
+    name: 'a released record never becomes available',
+    file: 'coordinator/share/leader/share-partition.js',
+    mutation: omit,
+    test: SHARE_GROUPS,
+  },
+  {
+    id: 'share-archive-without-dead-letter',
+    name: 'a failed record is archived without its dead letter',
+    file: 'coordinator/share/leader/led-partition.js',
+    mutation: always,
+    test: SHARE_GROUPS,
   },
   {
     id: 'watermark-ignores-followers',

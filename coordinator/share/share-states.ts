@@ -118,7 +118,6 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
     if (stateEpoch !== stored.value.stateEpoch) return confirm(emptyResult(FENCED_STATE_EPOCH))
     if (kind === RESET) return this.#create(operation, stored)
     if (kind === DELETE) return { records: [tombstone(stored.key)], response: emptyResult() }
-    // Mutation test: share-write-by-former-leader
     if (leaderEpoch < stored.value.leaderEpoch) return confirm(emptyResult(FENCED_LEADER_EPOCH))
     if (kind === READ) return this.#read(stored, operation)
     if (kind === WRITE && areOrdered(operation.batches)) return this.#write(stored, operation)

@@ -259,7 +259,6 @@ export class LedPartition implements Flushable, DataWaiter {
   #expire(): void {
     const state = this.#state!
     this.#armedForMs = Number.POSITIVE_INFINITY
-    // Mutation test: share-lock-never-expires
     state.expire()
     this.#arm(state)
     this.#wake()
@@ -327,6 +326,7 @@ export class LedPartition implements Flushable, DataWaiter {
     const ranges = state.deadLetters()
     if (ranges.length === 0) return
     const settings = this.#settings()
+    // Mutation test: share-archive-without-dead-letter
     if (settings.deadLetterTopic === '') {
       for (const { firstOffset, lastOffset } of ranges) state.archive(firstOffset, lastOffset)
       this.deadLetterFailure = undefined
