@@ -37,6 +37,7 @@ import { KEYED_BENCHMARKS } from './cluster/keyed.ts'
 import { manyReplicasBenchmark, type Shape } from './cluster/many-replicas.ts'
 import { npmStartBenchmark } from './cluster/npm-start.ts'
 import { pacedBenchmark } from './cluster/paced.ts'
+import { SHARE_GROUP_BENCHMARK } from './cluster/share-groups.ts'
 import { simulationBenchmark } from './cluster/simulation.ts'
 import { timelineBenchmark } from './cluster/timeline.ts'
 import {
@@ -479,6 +480,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   replicatedBenchmark('replicated-100b-1x1', { inFlight: 1 }),
   { name: 'paced-10mb', startsOwnServers: true, runs: 2, inShort: false, run: pacedBenchmark },
   ...KEYED_BENCHMARKS,
+  SHARE_GROUP_BENCHMARK,
   { name: 'timeline', startsOwnServers: true, runs: 1, inShort: false, run: timelineBenchmark },
   { name: 'simulation', startsOwnServers: true, runs: 1, inShort: false, run: simulationBenchmark },
   { name: 'start-3', startsOwnServers: true, runs: 3, inShort: false, run: groupStartBenchmark },

@@ -5,9 +5,11 @@
 import type { Clock } from '../base/clock.ts'
 import type { GroupStats } from '../coordinator/group/group-reads.ts'
 import type { CommittedPosition, PartitionLag } from '../node/monitoring/cluster-lags.ts'
+import type { ShareLags } from './share-lags.ts'
 
 export interface GroupLagsDeps {
   readonly clock: Clock
+  readonly share?: ShareLags
   groups(): Iterable<GroupStats>
   measure(positions: readonly CommittedPosition[]): Promise<readonly PartitionLag[]>
 }
@@ -24,6 +26,11 @@ export class GroupLags {
 
   constructor(deps: GroupLagsDeps) {
     this.#deps = deps
+  }
+
+  /** The partitions of share groups with a known lag, by group. */
+  get ofShareGroups(): ShareLags['measured'] {
+    return this.#deps.share?.measured ?? new Map()
   }
 
   /** Measures the lag of every committed offset. Concurrent calls share one measurement. */
@@ -59,7 +66,7 @@ export class GroupLags {
         }
       }
     }
-    const lags = await this.#deps.measure(positions)
+    const [lags] = await Promise.all([this.#deps.measure(positions), this.#deps.share?.refresh()])
     const measurements = new Map<string, Measurement>()
     lags.forEach(({ isKnown, records, oldestTimestampMs }, at) => {
       const key = keys[at]!

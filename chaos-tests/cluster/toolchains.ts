@@ -147,6 +147,7 @@ const JAVA_SOURCES = [
   'ToolChecks.java',
   'ClusterToolChecks.java',
   'ShareChecks.java',
+  'ShareLoad.java',
   'StreamsChecks.java',
   'ConsumerProtocolChecks.java',
   'Copier.java',

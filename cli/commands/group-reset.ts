@@ -16,6 +16,7 @@ import {
 } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { printRows } from '../output.ts'
+import { findShareGroup, resetStartOffsets, startOffsets } from './group-share.ts'
 
 interface ResetOptions extends SharedOptions {
   readonly to: string
@@ -50,25 +51,33 @@ export function addResetCommand(group: Command): void {
     .option('--yes', 'Do not ask for confirmation')
     .action((name: string, options: ResetOptions) =>
       withCluster(options, async (cluster, format) => {
-        const rows = await planOf(cluster, name, options)
+        const isShare = (await findShareGroup(cluster, name)) !== undefined
+        const rows = await planOf(cluster, name, options, isShare)
         printRows(
           rows,
           [
             { title: 'TOPIC', value: (row) => row.topic },
             { title: 'PARTITION', value: (row) => row.partition },
-            { title: 'COMMITTED', value: (row) => (row.committed < 0 ? '-' : row.committed) },
+            {
+              title: isShare ? 'START' : 'COMMITTED',
+              value: (row) => (row.committed < 0 ? '-' : row.committed),
+            },
             { title: 'NEW', value: (row) => row.next },
           ],
           format,
         )
         await ask(`reset the offsets of group ${name} as shown?`, options.yes === true)
-        await commit(cluster, name, rows)
+        await (isShare ? resetStartOffsets : commit)(cluster, name, rows)
       }),
     )
 }
 
-async function planOf(cluster: Cluster, name: string, options: ResetOptions): Promise<Row[]> {
-  const place = placeOf(options.to)
+/** Returns the group's current offset for each `TOPIC:PARTITION`. */
+async function offsetsOf(cluster: Cluster, name: string, isShare: boolean) {
+  if (isShare) {
+    const rows = await startOffsets(cluster, name)
+    return new Map(rows.map((row) => [`${row.topic}:${row.partition}`, row.startOffset]))
+  }
   const { timeoutMs } = cluster.options
   const known = await fetchCommitted(await coordinatorOf(cluster, name), name, null, {
     requireStable: false,
@@ -80,6 +89,17 @@ async function planOf(cluster: Cluster, name: string, options: ResetOptions): Pr
       committed.set(`${topic.name}:${one.partitionIndex}`, one.committedOffset)
     }
   }
+  return committed
+}
+
+async function planOf(
+  cluster: Cluster,
+  name: string,
+  options: ResetOptions,
+  isShare: boolean,
+): Promise<Row[]> {
+  const place = placeOf(options.to)
+  const committed = await offsetsOf(cluster, name, isShare)
   const wanted = options.topic === undefined ? [...committed.keys()] : await named(cluster, options)
   if (wanted.length === 0) {
     const message = `group ${name} has no committed offsets; specify a topic with --topic`

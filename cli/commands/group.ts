@@ -14,6 +14,7 @@ import { ask } from '../confirm.ts'
 import { forEach } from '../outcomes.ts'
 import { type Format, print, printRows, printStatus } from '../output.ts'
 import { addResetCommand } from './group-reset.ts'
+import { describeShareGroup } from './group-share.ts'
 
 /** Number of partitions whose lag is measured at the same time. */
 const CONCURRENT_PARTITIONS = 16
@@ -65,6 +66,7 @@ function addDescribe(group: Command): void {
       .option('--members', 'Show the members instead of the partitions'),
   ).action((name: string, options: SharedOptions & { members?: boolean }) =>
     withCluster(options, async (cluster, format) => {
+      if (await describeShareGroup(cluster, name, format, options.members === true)) return
       const found = await describeGroup(cluster, name)
       const { type, state, assignor, members } = found
       const status =

@@ -10,7 +10,6 @@ export const franzGoSuite: Suite = {
   limitMs: 15 * 60_000,
   exclusions: [
     { reason: 'transactions', match: /Txn|Transaction|ETL/ },
-    { reason: 'share groups', match: /Share/ },
     { reason: 'SCRAM', match: /Scram|SCRAM/ },
   ],
   command({ checkout, bootstrap, filter }) {

@@ -852,6 +852,42 @@ tests:
       - expr: count(ALERTS{alertname="GroupRebalanceStuck", alertstate="firing"}) > bool 0
         eval_time: 15m
         exp_samples: []
+  - name: DeadLettersBlocked fires
+    interval: 1m
+    input_series:
+      - series: 'odradek_share_blocked_dead_letter_records{job="odradek",instance="n1",group="g",topic="t"}'
+        values: '3x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="DeadLettersBlocked", alertstate="firing"}) > bool 0
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: DeadLettersBlocked stays quiet
+    interval: 1m
+    input_series:
+      - series: 'odradek_share_blocked_dead_letter_records{job="odradek",instance="n1",group="g",topic="t"}'
+        values: '0x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="DeadLettersBlocked", alertstate="firing"}) > bool 0
+        eval_time: 20m
+        exp_samples: []
+  - name: ShareStateWritesFailing fires
+    interval: 1m
+    input_series:
+      - series: 'odradek_share_state_writes_failed_total{job="odradek",instance="n1"}'
+        values: '0+12x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ShareStateWritesFailing", alertstate="firing"}) > bool 0
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: ShareStateWritesFailing stays quiet
+    interval: 1m
+    input_series:
+      - series: 'odradek_share_state_writes_failed_total{job="odradek",instance="n1"}'
+        values: '4x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ShareStateWritesFailing", alertstate="firing"}) > bool 0
+        eval_time: 20m
+        exp_samples: []
   - name: NoTraffic fires
     interval: 10s
     input_series:

@@ -10,6 +10,7 @@ import { realWorld } from '../../base/real/world.ts'
 import { parseExposition } from '../../base/testing/exposition.ts'
 import { nodeSettings } from '../../config/testing/node-settings.ts'
 import { CoordinatorProbe } from '../../coordinator/probe.ts'
+import { ShareProbe } from '../../coordinator/share/leader/probe.ts'
 import { TablesProbe } from '../../coordinator/snapshots/table-store.ts'
 import { TransactionProbe } from '../../coordinator/transaction/options.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
@@ -41,7 +42,7 @@ const COUNTED = new RegExp(
     '^odradek_(health_findings|raft_voters|controller_(nodes|topics|partitions|',
     'offline_partitions)|connections|client_software_connections|requests_in_flight|replicas|',
     'replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|',
-    'transaction_stalled_markers|producer_states|log_(segments|failed|open_files)|',
+    'share_sessions|transaction_stalled_markers|producer_states|log_(segments|failed|open_files)|',
     'compaction_uncleanable_logs|disk_readonly|partition_(leader|replicas)|',
     'partitions_[a-z_]+)$',
   ].join(''),
@@ -72,7 +73,17 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
       reassignedLogCount: 0,
     },
     server: { probe: new ServerProbe() },
-    groups: { probe: new CoordinatorProbe(), lateRequests: { rejected: 0 }, stats: () => [] },
+    groups: {
+      probe: new CoordinatorProbe(),
+      lateRequests: { rejected: 0 },
+      stats: () => [],
+      share: { positions: async () => [] },
+    },
+    coordinators: {
+      shares: {
+        fetches: { sessionCount: 0, partitions: { probe: new ShareProbe(), all: () => [] } },
+      },
+    },
     lags: { measure: () => Promise.resolve([]) },
     transactions: {
       transactions: new TransactionProbe(),

@@ -4,6 +4,7 @@
  */
 import type { Metrics } from '../../base/metrics.ts'
 import { GroupLags } from '../group-lags.ts'
+import { ShareLags } from '../share-lags.ts'
 import { GROUP_FAMILIES } from './groups.ts'
 import { HEALTH_FAMILIES } from './health.ts'
 import { LOG_FAMILIES } from './log.ts'
@@ -12,6 +13,7 @@ import { PARTITION_FAMILIES } from './partitions.ts'
 import { RAFT_FAMILIES } from './raft.ts'
 import { REPLICATION_FAMILIES } from './replication.ts'
 import { SERVER_FAMILIES } from './server.ts'
+import { SHARE_GROUP_FAMILIES } from './share-groups.ts'
 import { type Family, type ScrapedNode, Source, type SourceDeps } from './source.ts'
 import { TRANSACTION_FAMILIES } from './transactions.ts'
 
@@ -25,6 +27,7 @@ export const FAMILIES: readonly Family[] = [
   ...RAFT_FAMILIES,
   ...LOG_FAMILIES,
   ...GROUP_FAMILIES,
+  ...SHARE_GROUP_FAMILIES,
   ...TRANSACTION_FAMILIES,
 ]
 
@@ -33,6 +36,12 @@ export function sourceOf(node: ScrapedNode, deps: SourceDeps): Source {
   const lags = new GroupLags({
     clock: deps.clock,
     groups: () => node.groups.stats(),
+    share: new ShareLags({
+      clock: deps.clock,
+      groupIds: () =>
+        [...node.groups.stats()].flatMap((one) => (one.kind === 'share' ? one.groupId : [])),
+      positions: (groupId) => node.groups.share.positions(groupId),
+    }),
     measure: (positions) => node.lags.measure(positions),
   })
   return new Source(node, { ...deps, lags })

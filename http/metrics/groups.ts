@@ -142,9 +142,11 @@ const LAG: readonly Family[] = [
     type: 'gauge',
     help:
       'Consumer lag: records between the committed offset of the group and the last stable ' +
-      'offset; 0 if only transaction markers and aborted records remain.',
+      'offset; 0 if only transaction markers and aborted records remain. For a share ' +
+      'group, the unfinished records of each topic.',
     collect(source, emit) {
       if (source.level === 'none') return
+      for (const { labels, records } of shareLags(source)) emit(labels, records)
       if (hasPartitionSeries(source)) {
         for (const { labels, lag } of committed(source)) if (lag !== undefined) emit(labels, lag)
         return
@@ -155,9 +157,10 @@ const LAG: readonly Family[] = [
   {
     name: 'odradek_group_lag_seconds',
     type: 'gauge',
-    help: 'Age of the oldest record that a group has not committed yet.',
+    help: 'Age of the oldest record that a group has not committed or finished yet.',
     collect(source, emit) {
       if (source.level === 'none') return
+      for (const { labels, ageMs } of shareLags(source)) emit(labels, ageMs / 1000)
       for (const group of source.node.groups.stats()) {
         for (const topic of group.offsets.keys()) {
           const ageMs = oldestMs(source, group, topic)
@@ -185,6 +188,19 @@ function* committed({ node, lags }: Source): Generator<Committed> {
         yield { labels, offset, lag: lags.records(group, topic, index, offset) }
       }
     }
+  }
+}
+
+function* shareLags({ lags, clock }: Source) {
+  for (const [group, positions] of lags.ofShareGroups) {
+    const topics = new Map<string, { labels: Labels; records: number; ageMs: number }>()
+    for (const { topic, lag, oldestTimestampMs: oldestMs } of positions) {
+      const sum = topics.get(topic) ?? { labels: { group, topic }, records: 0, ageMs: 0 }
+      sum.records += lag
+      if (oldestMs >= 0) sum.ageMs = Math.max(sum.ageMs, clock.nowMs() - oldestMs)
+      topics.set(topic, sum)
+    }
+    yield* topics.values()
   }
 }
 

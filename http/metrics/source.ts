@@ -8,7 +8,9 @@ import type { Histogram, Labels, MetricType } from '../../base/metrics.ts'
 import { FixedLabels } from '../../base/real/exposition.ts'
 import type { World } from '../../base/world.ts'
 import type { GroupStats } from '../../coordinator/group/group-reads.ts'
+import type { ShareGroups } from '../../coordinator/group/share/share-groups.ts'
 import type { CoordinatorProbe } from '../../coordinator/probe.ts'
+import type { LedPartitions } from '../../coordinator/share/leader/led-partitions.ts'
 import type { TablesProbe } from '../../coordinator/snapshots/table-store.ts'
 import type { MarkerProbe, TransactionProbe } from '../../coordinator/transaction/options.ts'
 import type { Transaction } from '../../coordinator/transaction/records.ts'
@@ -95,7 +97,16 @@ export interface ScrapedNode {
   readonly groups: {
     readonly probe: CoordinatorProbe
     readonly lateRequests: { readonly rejected: number }
+    readonly share: Pick<ShareGroups, 'positions'>
     stats(): Iterable<GroupStats>
+  }
+  readonly coordinators: {
+    readonly shares: {
+      readonly fetches: {
+        readonly sessionCount: number
+        readonly partitions: Pick<LedPartitions, 'probe' | 'all'>
+      }
+    }
   }
   readonly lags: Pick<ClusterLags, 'measure'>
   readonly transactions: {

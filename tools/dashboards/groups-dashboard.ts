@@ -98,5 +98,38 @@ export const GROUPS: DashboardPlan = {
         ),
       ],
     },
+    {
+      title: 'Share groups: acknowledgements',
+      kind: 'timeseries',
+      unit: 'ops',
+      description: 'Records that share consumers acknowledge per second, by type.',
+      queries: [
+        query('sum by (type) (rate(odradek_share_acknowledgements_total[1m]))', '{{type}}'),
+      ],
+    },
+    {
+      title: 'Share groups: records in flight',
+      kind: 'timeseries',
+      unit: 'short',
+      description: 'Unfinished records on the partition leaders, by state.',
+      queries: [
+        query(
+          'sum by (group, state) (odradek_share_in_flight_records{group=~"$group"})',
+          '{{group}} {{state}}',
+        ),
+      ],
+    },
+    {
+      title: 'Share groups: failures',
+      kind: 'timeseries',
+      unit: 'ops',
+      description: 'Records per second that were retried, abandoned or given up.',
+      queries: [
+        query('sum(rate(odradek_share_deliveries_total{attempt="retry"}[1m]))', 'retried'),
+        query('sum(rate(odradek_share_abandoned_records_total[1m]))', 'abandoned'),
+        query('sum(rate(odradek_share_exhausted_records_total[1m]))', 'delivery limit'),
+        query('sum(rate(odradek_share_dead_letters_total[1m]))', 'dead-lettered'),
+      ],
+    },
   ],
 }

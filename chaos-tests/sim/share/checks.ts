@@ -42,7 +42,9 @@ export function checkShareHistory({ held, produced, deadLetters, lags }: ShareHi
       if (rival !== undefined) {
         violations.push(`two-holders: ${one.memberId} and ${rival.memberId} both hold ${record}`)
       }
-      if (all.some(({ requestedMs }) => requestedMs > (one.acceptedMs ?? Number.POSITIVE_INFINITY))) {
+      if (
+        all.some(({ requestedMs }) => requestedMs > (one.acceptedMs ?? Number.POSITIVE_INFINITY))
+      ) {
         violations.push(`redelivered: ${record} was accepted at ${one.acceptedMs} ms`)
       }
     }

@@ -1,6 +1,9 @@
 /** A share group member that sends the requests it is told to, including invalid ones. */
 import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
-import { type ShareGroupHeartbeatRequest, shareGroupHeartbeat } from '../../../kafka/api/76-share-group-heartbeat.ts'
+import {
+  type ShareGroupHeartbeatRequest,
+  shareGroupHeartbeat,
+} from '../../../kafka/api/76-share-group-heartbeat.ts'
 import { type ShareFetchRequest, shareFetch } from '../../../kafka/api/78-share-fetch.ts'
 import { shareAcknowledge } from '../../../kafka/api/79-share-acknowledge.ts'
 import { describeShareGroupOffsets } from '../../../kafka/api/90-describe-share-group-offsets.ts'
@@ -51,7 +54,7 @@ export class Member {
 
   async fetch(nodeId: number, acks: readonly Ack[] = [], fields: Partial<ShareFetchRequest> = {}) {
     const limits = { maxWaitMs: 300, minBytes: 1, maxRecords: 100, batchSize: 100 }
-    const connection = await this.client.node(nodeId, this.memberId)
+    const connection = await this.#connect(nodeId)
     const body = { ...this.#body(nodeId, acks), ...limits, forgottenTopicsData: [], ...fields }
     const response = await connection.request(shareFetch, body, TIMEOUT_MS)
     const partitions = response.responses.flatMap((topic) => [...topic.partitions])
@@ -67,11 +70,17 @@ export class Member {
 
   /** Resolves with the error code of the request, or else of its first partition. */
   async acknowledge(nodeId: number, acks: readonly Ack[], epoch?: number): Promise<number> {
-    const connection = await this.client.node(nodeId, this.memberId)
+    const connection = await this.#connect(nodeId)
     const isRenewAck = acks.some(({ type }) => type === RENEW)
     const body = { ...this.#body(nodeId, acks, epoch), isRenewAck }
     const { errorCode, responses } = await connection.request(shareAcknowledge, body, TIMEOUT_MS)
     return errorCode || responses[0]!.partitions[0]!.errorCode
+  }
+
+  /** A new session starts with fresh metadata, which omits the nodes that are down. */
+  async #connect(nodeId: number) {
+    if (!this.epochs.has(nodeId)) await this.client.metadata([])
+    return this.client.node(nodeId, this.memberId)
   }
 
   #body(nodeId: number, acks: readonly Ack[], epoch?: number) {
@@ -81,7 +90,11 @@ export class Member {
       partitionIndex,
       acknowledgementBatches: acks
         .filter(({ partition }) => partition === partitionIndex)
-        .map(({ offset, type }) => ({ firstOffset: offset, lastOffset: offset, acknowledgeTypes: [type] })),
+        .map(({ offset, type }) => ({
+          firstOffset: offset,
+          lastOffset: offset,
+          acknowledgeTypes: [type],
+        })),
     }))
     const topics = [{ topicId: this.#topicId, partitions }]
     return { groupId: GROUP, memberId: this.memberId, shareSessionEpoch, topics }
@@ -90,7 +103,11 @@ export class Member {
 
 /** Sets configs of the group, or of a topic if one is given. */
 export async function configure(all: Operated, values: Record<string, string>, topic?: string) {
-  const configs = Object.entries(values).map(([name, value]) => ({ name, value, configOperation: 0 }))
+  const configs = Object.entries(values).map(([name, value]) => ({
+    name,
+    value,
+    configOperation: 0,
+  }))
   const resourceType = topic === undefined ? RESOURCE.group : RESOURCE.topic
   const resources = [{ resourceType, resourceName: topic ?? GROUP, configs }]
   const { responses } = await all.withClient((client) => {

@@ -9,7 +9,6 @@ import { alterShareGroupOffsets } from '../../../kafka/api/91-alter-share-group-
 import * as errors from '../../../wire/errors.ts'
 import { Operated } from '../scenarios/operated-cluster.ts'
 import { ACCEPT, configure, GROUP, Member, positionsOf, REJECT, RENEW } from './member.ts'
-import { simulateShareGroup } from './simulation.ts'
 
 const SETTINGS = {
   'offsets.topic.num.partitions': '1',
@@ -94,12 +93,16 @@ describe('chaos-tests/sim: share groups', () => {
     await all.ask(member.acknowledge(1, [ack(0), ack(1), ack(2)]))
     const topics = [{ topicName: 'jobs', partitions: [{ partitionIndex: 0, startOffset: 1 }] }]
     const reset = () =>
-      all.withCoordinator(GROUP, (link) => link.ask(alterShareGroupOffsets, () => ({ groupId: GROUP, topics }), WAIT))
+      all.withCoordinator(GROUP, (link) =>
+        link.ask(alterShareGroupOffsets, () => ({ groupId: GROUP, topics }), WAIT),
+      )
     assert.equal((await reset()).errorCode, errors.NON_EMPTY_GROUP)
     await all.cluster.sim.runFor(46_000)
     assert.equal((await reset()).errorCode, errors.NONE)
     assert.deepEqual(await offsetsOf(all, memberOf(all, 'b')), [1, 2])
-    await all.withCoordinator(GROUP, (link) => link.ask(deleteGroups, () => ({ groupsNames: [GROUP] }), WAIT))
+    await all.withCoordinator(GROUP, (link) =>
+      link.ask(deleteGroups, () => ({ groupsNames: [GROUP] }), WAIT),
+    )
     assert.deepEqual(await positionsOf(all), [])
     const next = memberOf(all, 'c')
     await all.ask(next.join('jobs'))
@@ -112,7 +115,7 @@ describe('chaos-tests/sim: share groups', () => {
     await all.ask(member.join('jobs'))
     await all.cluster.sim.runFor(100)
     assert.deepEqual((await positionsOf(all))[1], { startOffset: 0, lag: 0 })
-    const topics = [{ name: 'jobs' }]
+    const topics = [{ name: null, topicId: all.image!.topics.get('jobs')!.id }]
     await all.withClient((one) => one.request(undefined, deleteTopics, { topics, ...WAIT }))
     assert.equal(await all.ask(member.acknowledge(1, [ack(0)])), errors.UNKNOWN_TOPIC_ID)
     assert.deepEqual(await positionsOf(all), [])
@@ -121,7 +124,9 @@ describe('chaos-tests/sim: share groups', () => {
   scenario('applies quotas and ACLs to a session that is already open', async (all, member) => {
     const ops = [{ key: 'consumer_byte_rate', value: 1, remove: false }]
     const entries = [{ entity: [{ entityType: 'client-id', entityName: null }], ops }]
-    await all.withClient((one) => one.request(undefined, alterClientQuotas, { entries, validateOnly: false }))
+    await all.withClient((one) =>
+      one.request(undefined, alterClientQuotas, { entries, validateOnly: false }),
+    )
     await all.write('jobs', 1)
     assert.ok((await all.ask(member.fetch(1))).throttleTimeMs > 0)
     await all.cluster.sim.runFor(100_000)
@@ -130,9 +135,5 @@ describe('chaos-tests/sim: share groups', () => {
     await all.withClient((one) => one.request(undefined, createAcls, { creations }))
     const { partitions, records } = await all.ask(member.fetch(1, [], { topics: [] }))
     assert.deepEqual([partitions[0]!.errorCode, records], [errors.TOPIC_AUTHORIZATION_FAILED, []])
-  })
-
-  it('keeps its invariants under faults', async () => {
-    assert.deepEqual((await simulateShareGroup(0)).violations, [])
   })
 })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { simulateShareGroup } from './simulation.ts'
 
 describe('chaos-tests/sim: share groups under faults', () => {
-  for (let seed = 1; seed <= Number(process.env.SHARE_SEEDS ?? 40); seed++) {
+  for (let seed = 1; seed <= Number(process.env['SHARE_SEEDS'] ?? 40); seed++) {
     it(`keeps its invariants with seed ${seed}`, async () => {
       const { violations, deliveries } = await simulateShareGroup(seed)
       assert.deepEqual(violations.slice(0, 5), [])

@@ -97,7 +97,11 @@ class ShareRun {
     const topic = { name: TOPIC, numPartitions: PARTITIONS, replicationFactor: 3 }
     const topics = [{ ...topic, assignments: [], configs: [] }]
     await all.withClient((client) => {
-      return client.request(undefined, createTopics, { topics, timeoutMs: 5000, validateOnly: false })
+      return client.request(undefined, createTopics, {
+        topics,
+        timeoutMs: 5000,
+        validateOnly: false,
+      })
     })
     await all.make(DEAD_LETTERS, NODE_IDS, 2)
     await configure(all, { 'errors.deadletterqueue.group.enable': 'true' }, DEAD_LETTERS)
@@ -178,10 +182,10 @@ class ShareRun {
   }
 
   #leaderships(nodeId: number): (string | undefined)[] {
-    const { running, starts } = this.#all.node(nodeId)
+    const { running, boots } = this.#all.node(nodeId)
     return Array.from({ length: PARTITIONS }, (_, index) => {
       const replica = running?.partitions.find(TOPIC, index)
-      return replica && `${nodeId} ${starts} ${replica.leaderEpoch}`
+      return replica && `${nodeId} ${boots} ${replica.leaderEpoch}`
     })
   }
 
@@ -201,7 +205,9 @@ class ShareRun {
       }
     } else {
       const request = { electionType: 0, topicPartitions: null, timeoutMs: 2000 }
-      await all.withClient((one) => one.request(undefined, electLeaders, request).catch(ignoreFailure))
+      await all.withClient((one) =>
+        one.request(undefined, electLeaders, request).catch(ignoreFailure),
+      )
     }
     await cluster.sim.runFor(200 + this.#draw(6000))
     cluster.sim.links.healAll()
@@ -212,7 +218,8 @@ class ShareRun {
   async #read(topic: string, partition: number) {
     const { id: topicId, partitions } = this.#all.image!.topics.get(topic)!
     const asked = [{ partition, fetchOffset: 0, partitionMaxBytes: 1 << 22 }]
-    const body = { maxWaitMs: 0, minBytes: 0, topics: [{ topicId, partitions: asked }] }
+    const topics = [{ topicId, partitions: asked }]
+    const body = { maxWaitMs: 0, minBytes: 0, isolationLevel: 0, topics }
     const { responses } = await this.#all.withClient(async (client) => {
       await client.metadata([topic])
       return client.request(partitions[partition]!.leader, fetch, body)

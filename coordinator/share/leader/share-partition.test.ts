@@ -49,7 +49,10 @@ class Queue implements BatchSource {
 
   store({ startOffset, batches } = this.partition.takeChanges()): void {
     const start = Math.max(startOffset, this.#stored.startOffset)
-    this.#stored = { startOffset: start, batches: mergeBatches(this.#stored.batches, batches, start) }
+    this.#stored = {
+      startOffset: start,
+      batches: mergeBatches(this.#stored.batches, batches, start),
+    }
   }
 
   failOver(): void {
@@ -63,7 +66,13 @@ class Queue implements BatchSource {
     const lastOffset = Math.min(firstOffset + this.#batchSize, this.#keys.length) - 1
     const records = range(firstOffset, lastOffset)
       .filter((one) => !this.removed.has(one))
-      .map((one) => ({ offset: one, key: Buffer.from(this.#keys[one]!), value: null, timestampMs: 0, headers: [] }))
+      .map((one) => ({
+        offset: one,
+        key: Buffer.from(this.#keys[one]!),
+        value: null,
+        timestampMs: 0,
+        headers: [],
+      }))
     const bytes = records.length > 0 ? Buffer.alloc(1) : undefined
     const hasHoles = records.length <= lastOffset - firstOffset
     return { firstOffset, lastOffset, bytes, maxTimestampMs: 0, hasHoles, records: () => records }
@@ -87,7 +96,8 @@ class Queue implements BatchSource {
   }
 }
 
-const range = (first: number, last: number) => Array.from({ length: last - first + 1 }, (_, i) => first + i)
+const range = (first: number, last: number) =>
+  Array.from({ length: last - first + 1 }, (_, i) => first + i)
 
 describe('coordinator/share/share-partition', () => {
   it('delivers all other records while one is held, with a small state', () => {
@@ -202,7 +212,10 @@ describe('coordinator/share/share-partition', () => {
       if (held.includes(7)) queue.partition.releaseAll('a', false)
       else if (queue.ack('accept', held) === undefined) accepted.push(...held)
     }
-    assert.deepEqual(accepted, range(0, 19).filter((offset) => offset !== 7))
+    assert.deepEqual(
+      accepted,
+      range(0, 19).filter((offset) => offset !== 7),
+    )
     assert.equal(queue.partition.inFlight.startOffset, 20)
   })
 })

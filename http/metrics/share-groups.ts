@@ -1,0 +1,99 @@
+/** Metrics for the share-partitions that this node leads. Their lag is reported in groups.ts. */
+import type { Labels } from '../../base/metrics.ts'
+import type { LedPartition } from '../../coordinator/share/leader/led-partition.ts'
+import { ACQUIRED, ARCHIVING, AVAILABLE } from '../../coordinator/share/state-batches.ts'
+import { type Emit, type Family, type Source, single } from './source.ts'
+
+const STATES = { available: AVAILABLE, acquired: ACQUIRED, archiving: ARCHIVING }
+
+const probeOf = ({ node }: Source) => node.coordinators.shares.fetches.partitions.probe
+
+export const SHARE_GROUP_FAMILIES: readonly Family[] = [
+  single(
+    'odradek_share_sessions',
+    'gauge',
+    'Open share sessions. Each share consumer has one on every node that it fetches from.',
+    ({ node }) => node.coordinators.shares.fetches.sessionCount,
+  ),
+  {
+    name: 'odradek_share_deliveries_total',
+    type: 'counter',
+    help: 'Records acquired by share consumers, by attempt: first or retry.',
+    collect(source, emit) {
+      const { delivered, redelivered } = probeOf(source)
+      emit({ attempt: 'first' }, delivered - redelivered)
+      emit({ attempt: 'retry' }, redelivered)
+    },
+  },
+  {
+    name: 'odradek_share_acknowledgements_total',
+    type: 'counter',
+    help: 'Records acknowledged by share consumers, by type: accept, release, reject, renew or gap.',
+    collect(source, emit) {
+      for (const [type, count] of Object.entries(probeOf(source).acknowledged))
+        emit({ type }, count)
+    },
+  },
+  single(
+    'odradek_share_abandoned_records_total',
+    'counter',
+    'Records whose lock expired or whose share consumer disconnected.',
+    (source) => probeOf(source).abandoned,
+  ),
+  single(
+    'odradek_share_exhausted_records_total',
+    'counter',
+    'Records that reached the delivery limit of their share group.',
+    (source) => probeOf(source).exhausted,
+  ),
+  single(
+    'odradek_share_dead_letters_total',
+    'counter',
+    'Records written to dead-letter topics.',
+    (source) => probeOf(source).deadLettered,
+  ),
+  single(
+    'odradek_share_state_writes_failed_total',
+    'counter',
+    'Writes of share-partition state that the share coordinator did not confirm in time.',
+    (source) => probeOf(source).stateWritesFailed,
+  ),
+  {
+    name: 'odradek_share_in_flight_records',
+    type: 'gauge',
+    help:
+      'Unfinished records in the in-flight window of a share group, by state: available, ' +
+      'acquired, or archiving (waiting for the dead-letter topic).',
+    collect(source, emit) {
+      for (const [state, code] of Object.entries(STATES)) {
+        sumByTopic(
+          source,
+          (labels, sum) => emit({ ...labels, state }, sum),
+          (one) => one.inFlight?.count(code) ?? 0,
+        )
+      }
+    },
+  },
+  {
+    name: 'odradek_share_blocked_dead_letter_records',
+    type: 'gauge',
+    help: 'Records that wait because the last write to their dead-letter topic failed.',
+    collect: (source, emit) =>
+      sumByTopic(
+        source,
+        emit,
+        (one) => (one.deadLetterFailure && one.inFlight?.count(ARCHIVING)) ?? 0,
+      ),
+  },
+]
+
+function sumByTopic(source: Source, emit: Emit, read: (partition: LedPartition) => number): void {
+  if (source.level === 'none') return
+  const sums = new Map<string, { labels: Labels; sum: number }>()
+  for (const partition of source.node.coordinators.shares.fetches.partitions.all()) {
+    const labels = { group: partition.key.groupId, topic: partition.replica.topic }
+    const key = `${labels.topic} ${labels.group}`
+    sums.set(key, { labels, sum: (sums.get(key)?.sum ?? 0) + read(partition) })
+  }
+  for (const { labels, sum } of sums.values()) emit(labels, sum)
+}
