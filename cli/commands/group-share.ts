@@ -39,7 +39,12 @@ export async function startOffsets(cluster: Cluster, name: string) {
 }
 
 /** Prints a share group. Returns false, and prints nothing, for any other group. */
-export async function describeShareGroup(cluster: Cluster, name: string, format: Format, listsMembers: boolean) {
+export async function describeShareGroup(
+  cluster: Cluster,
+  name: string,
+  format: Format,
+  listsMembers: boolean,
+) {
   const group = await findShareGroup(cluster, name)
   if (group === undefined) return false
   if (listsMembers) {

@@ -381,6 +381,22 @@ groups:
           summary: 'Group {{ $labels.group }} has been rebalancing for {{ $value | humanizeDuration }}.'
           description: 'Some of its partitions may have no consumer, because members keep joining and leaving or do not give partitions up.'
           runbook_url: docs/operating.md#grouprebalancestuck
+      - alert: DeadLettersBlocked
+        expr: 'sum by (cluster, group, topic) (odradek_share_blocked_dead_letter_records) > 0'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Share group {{ $labels.group }} cannot write failed records of topic {{ $labels.topic }} to its dead-letter topic.'
+          description: 'The records are kept, but delivery stops once they fill the in-flight limit.'
+          runbook_url: docs/operating.md#deadlettersblocked
+      - alert: ShareStateWritesFailing
+        expr: 'increase(odradek_share_state_writes_failed_total[2m]) > 0'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.instance }} cannot store the acknowledgements of share groups.'
+          description: 'The affected partitions deliver no records until the share coordinator is available.'
+          runbook_url: docs/operating.md#sharestatewritesfailing
       - alert: TransactionOpenForLong
         expr: 'odradek_transaction_oldest_open_seconds > 900'
         for: 5m
