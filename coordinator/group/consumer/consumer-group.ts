@@ -119,8 +119,8 @@ export class ConsumerGroup implements Group {
 
   /**
    * Retention runs from the commit, for the topics that no member subscribes to, but not from
-   * before the group became empty. Kafka counts only from the commit, so that a group loses the offsets of a
-   * quiet partition if all of its members restart.
+   * before the group became empty. Kafka counts only from the commit, so that a group can lose the
+   * offsets of a quiet partition if all of its members restart.
    */
   expiryBasis(): ExpiryBasis {
     const emptySinceMs = this.members.size === 0 ? this.targetTimestampMs : 0

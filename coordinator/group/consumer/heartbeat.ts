@@ -34,10 +34,10 @@ type Request = ConsumerGroupHeartbeatRequest
 type Response = ConsumerGroupHeartbeatResponse
 type Outcome = Decision<Response, never>
 
-/** The heartbeat interval during a rebalance. It grows with the group, to limit the request rate. */
+/** The heartbeat interval during a rebalance. It grows with the group, to limit the load. */
 const HURRIED_INTERVAL_MS = 100
 const HURRIED_HEARTBEATS_PER_SECOND_MAX = 2000
-/** After this much of a rebalance, only the members that are still waiting keep the short interval. */
+/** After this much of a rebalance, only members that are still waiting keep the short interval. */
 const HURRIED_GROUP_MAX_MS = 10_000
 
 export function heartbeatError(errorCode: number, errorMessage: string | null = null): Response {
