@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { INVALID_GROUP_ID, INVALID_REQUEST } from '../../wire/errors.ts'
 import { context, GroupWorld } from './testing/group-world.ts'
 
 describe('the group coordinator', () => {
@@ -89,6 +90,18 @@ describe('the group coordinator', () => {
     assert.deepEqual(w.coordinator.groupSnapshot('group'), shown[0])
     assert.equal(w.coordinator.groupSnapshot('nobody'), undefined)
     assert.deepEqual(w.coordinator.shardCounts(), { unloaded: 0, loading: 0, active: 1, failed: 0 })
+  })
+
+  it('rejects names that do not fit in a record, instead of crashing', async () => {
+    const w = new GroupWorld()
+    await w.lead()
+    const long = 'é'.repeat(20_000)
+    const protocols = [{ name: long, metadata: Buffer.alloc(0) }]
+    for (const fields of [{ groupInstanceId: long }, { protocolType: long }, { protocols }]) {
+      assert.equal((await w.complete(w.join(fields))).errorCode, INVALID_REQUEST)
+    }
+    assert.equal((await w.complete(w.join({ groupId: long }))).errorCode, INVALID_GROUP_ID)
+    assert.equal(await w.complete(w.commit(1, { groupId: long })), INVALID_GROUP_ID)
   })
 
   it('fails pending requests and cancels all timers when it stops', async () => {

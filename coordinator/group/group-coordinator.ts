@@ -47,6 +47,7 @@ import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
   INVALID_GROUP_ID,
+  INVALID_REQUEST,
   INVALID_SESSION_TIMEOUT,
   NONE,
   NOT_COORDINATOR,
@@ -78,6 +79,7 @@ import type { PartitionError } from './offset-rules.ts'
 import { clientOf, type GroupOptions } from './options.ts'
 import { joinError, syncError } from './rebalance.ts'
 import { RebalanceHistory } from './rebalance-history.ts'
+import { fitsInRecord } from './record-strings.ts'
 import { type GroupRecord, groupRecords, OFFSETS_TOPIC } from './records.ts'
 import { ShareGroups, type ShareGroupsDeps } from './share/share-groups.ts'
 import { TurnBudget } from './turn-budget.ts'
@@ -224,7 +226,14 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       const reject = (error: number) => reply(joinError(request.memberId, error))
       const { minSessionTimeoutMs, maxSessionTimeoutMs } = this.#options
       const { groupId, sessionTimeoutMs } = request
-      if (groupId === '') return reject(INVALID_GROUP_ID)
+      if (groupId === '' || !fitsInRecord(groupId)) return reject(INVALID_GROUP_ID)
+      const names = [request.memberId, request.groupInstanceId ?? '', request.protocolType]
+      if (
+        !names.every(fitsInRecord) ||
+        !request.protocols.every(({ name }) => fitsInRecord(name))
+      ) {
+        return reject(INVALID_REQUEST)
+      }
       if (sessionTimeoutMs < minSessionTimeoutMs || sessionTimeoutMs > maxSessionTimeoutMs) {
         return reject(INVALID_SESSION_TIMEOUT)
       }
@@ -348,6 +357,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   ): Promise<number | PartitionError[][]> {
     const { apiVersion } = context
     const { groupId, transactionalId, producerId, producerEpoch } = request
+    if (!fitsInRecord(groupId)) return INVALID_GROUP_ID
     const admission = {
       transactionalId,
       producerId,
@@ -392,6 +402,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
 
   #commit(context: RequestContext, request: OffsetCommitRequest) {
     const { groupId, memberId, groupInstanceId, retentionTimeMs } = request
+    if (!fitsInRecord(groupId)) return INVALID_GROUP_ID
     const shard = this.#shardOf(groupId)
     if (shard === undefined) return NOT_COORDINATOR
     const generationId = request.generationIdOrMemberEpoch

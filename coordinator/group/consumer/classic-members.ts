@@ -9,7 +9,6 @@ import {
   GROUP_MAX_SIZE_REACHED,
   ILLEGAL_GENERATION,
   INCONSISTENT_GROUP_PROTOCOL,
-  INVALID_REQUEST,
   MEMBER_ID_REQUIRED,
   NONE,
   REBALANCE_IN_PROGRESS,
@@ -23,7 +22,6 @@ import type { Client, GroupDeps } from '../options.ts'
 import { joinError, syncError } from '../rebalance.ts'
 import { type ConsumerGroup, named } from './consumer-group.ts'
 import { adoptClassicMember, byTopicId } from './conversion.ts'
-import { KEY_BYTES_MAX } from './heartbeat-request.ts'
 import { type ConsumerMembership, checkMember } from './membership.ts'
 import { contains, some } from './partitions.ts'
 import { UNRELEASED_PARTITIONS, UNREVOKED_PARTITIONS } from './reconcile.ts'
@@ -52,9 +50,6 @@ export class ClassicMembers {
     if (adopted === undefined || !supports(group, request)) {
       return reject(INCONSISTENT_GROUP_PROTOCOL)
     }
-    const names = [request.memberId, instanceId ?? '', ...request.protocols.map(({ name }) => name)]
-    if (names.some((name) => Buffer.byteLength(name) > KEY_BYTES_MAX))
-      return reject(INVALID_REQUEST)
     const isNew = request.memberId === ''
     const memberId = isNew ? newMemberId(random, instanceId ?? clientId) : request.memberId
     if (isNew && instanceId === null && client.apiVersion >= ID_REQUIRED_SINCE) {

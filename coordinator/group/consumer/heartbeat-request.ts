@@ -3,6 +3,7 @@ import type { ConsumerGroupHeartbeatRequest } from '../../../kafka/api/68-consum
 import type { Failure } from '../../../kafka/api/define.ts'
 import { INVALID_REQUEST, UNSUPPORTED_ASSIGNOR } from '../../../wire/errors.ts'
 import type { Client } from '../options.ts'
+import { fitsInRecord } from '../record-strings.ts'
 import { JOIN_EPOCH, STATIC_LEAVE_EPOCH } from './reconcile.ts'
 import type { MemberMetadata } from './records.ts'
 
@@ -10,8 +11,6 @@ type Request = ConsumerGroupHeartbeatRequest
 
 /** From version 1, a member generates its own ID (KIP-1082). */
 const OWN_ID_SINCE = 1
-/** The strings in record keys and in the records of classic groups have an int16 length. */
-export const KEY_BYTES_MAX = 32_767
 /** The value of `rebalanceTimeoutMs` in a request that does not change it. */
 const UNCHANGED_TIMEOUT = -1
 
@@ -42,7 +41,7 @@ function problemOf(request: Request, apiVersion: number): string | undefined {
   for (const [name, value] of Object.entries({ ...names, RackId: rackId })) {
     if (value === null) continue
     if (value.trim() === '') return `${name} must not be empty.`
-    if (Buffer.byteLength(value) > KEY_BYTES_MAX) return `${name} is too long.`
+    if (!fitsInRecord(value)) return `${name} is too long.`
   }
   if (memberEpoch < STATIC_LEAVE_EPOCH) return `MemberEpoch ${memberEpoch} is invalid.`
   if (memberEpoch === STATIC_LEAVE_EPOCH && instanceId === null) {
