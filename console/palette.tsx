@@ -31,11 +31,12 @@ function useDestinations(text: string): Destination[] {
   const to = (kind: string, icon: IconName, label: string, ...path: string[]) => {
     return { kind, icon, label, href: href(path) }
   }
+  const position = ({ label }: Destination) => label.toLowerCase().indexOf(text.toLowerCase())
   return [
     ...SECTIONS.map(({ icon, label, path }) => to('Page', icon, label, path)),
     ...topics.map(({ name }) => to('Topic', 'topics', name, 'topics', name)),
     ...groups.map(({ group }) => to('Group', 'groups', group, 'groups', group)),
-  ].filter(({ label }) => label.toLowerCase().includes(text.toLowerCase()))
+  ].filter((one) => position(one) >= 0).sort((a, b) => position(a) - position(b))
 }
 
 export function Palette() {

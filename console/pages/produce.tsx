@@ -1,5 +1,5 @@
 /** The dialogs that produce a new record, or resend the original bytes of an existing one. */
-import { type Signal, useSignal } from '@preact/signals'
+import { type Signal, signal, useSignal } from '@preact/signals'
 import type { NewPayload, Payload, TopicRecord } from '../../http/api/records.ts'
 import type { ResponseOf } from '../../http/api/routes.ts'
 import { ChangeDialog } from '../ui/change.tsx'
@@ -16,7 +16,11 @@ const ENCODINGS: Options<Encoding> = [
   ['hex', 'Hex'],
 ]
 
+/** Counts the records produced in this tab, so that the list of records can reload. */
+export const produced = signal(0)
+
 function announce(topic: string, { partition, offset }: ResponseOf<'produce'>): void {
+  produced.value++
   const href = recordHref(topic, partition, offset!)
   toast(`Produced to partition ${partition} at offset ${offset}.`, { href })
 }
@@ -49,7 +53,7 @@ export function ProduceDialog({ topic }: { topic: string }) {
       onDone={(result) => announce(topic, result)}
     >
       <Field label="Key" value={key} placeholder="No key" />
-      <Field label="Value" type="lines" value={value} isDisabled={record.value === null} />
+      <Field label="Value" type="lines" rows={6} value={value} isDisabled={record.value === null} />
       <div class="fields">
         <Choice label="Key encoding" value={keyEncoding} options={ENCODINGS} />
         <Choice

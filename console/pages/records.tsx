@@ -1,17 +1,19 @@
 /** Did my record arrive? The controls for browsing, searching, tailing and exporting records. */
 import { useSignal } from '@preact/signals'
-import { useEffect } from 'preact/hooks'
+import { useEffect, useRef } from 'preact/hooks'
 import type { TopicDetail } from '../../http/api/cluster.ts'
 import type { Decoder } from '../../http/api/records.ts'
 import type { RequestOf } from '../../http/api/routes.ts'
 import { encode } from '../api/client.ts'
 import { whyDisabled } from '../api/session.ts'
-import { count } from '../format.ts'
+import { count, plural } from '../format.ts'
 import { hrefWith, navigate, route, setQuery } from '../location.ts'
+import { href } from '../route.ts'
 import { closeDialog, Dialog, openDialog } from '../ui/dialog.tsx'
 import { Choice, type Options, Select, TimeField } from '../ui/form.tsx'
 import { Icon, IconButton } from '../ui/icon.tsx'
-import { Card, Empty, Facts } from '../ui/layout.tsx'
+import { Card, Empty, Facts, Notice } from '../ui/layout.tsx'
+import { produced } from './produce.tsx'
 import { DecoderSelect, RecordDrawer } from './record.tsx'
 import { SearchResults, Tail } from './record-list.tsx'
 
@@ -26,6 +28,7 @@ const STARTS: Options<Start> = [
 ]
 /** A topic with more partitions gets a number field in place of a list. */
 const PARTITION_OPTIONS_MAX = 200
+const STALL_MS = 3000
 const HOUR_MS = 3_600_000
 
 /** Builds the request from the URL. The server validates what the user may have edited. */
@@ -66,11 +69,13 @@ export function RecordsTab({ topic }: { topic: TopicDetail }) {
   const [, , , partition, offset] = path
   const { tail, search } = requestsOf(topic.name)
   const isTail = query['tail'] === 'true'
-  const key = `${runs.value} ${JSON.stringify(search)}`
+  const isBrowsing = !isTail && search.filter === undefined
+  const key = `${runs.value} ${isBrowsing && produced.value} ${JSON.stringify(search)}`
   return (
     <>
       <SearchBar search={search} isTail={isTail} onRepeat={() => runs.value++} />
       <Controls topic={topic} isTail={isTail} />
+      {tail.isolation === undefined && <HeldBack topic={topic} />}
       {isTail ? <Tail key={key} request={tail} /> : <SearchResults key={key} request={search} />}
       {offset !== undefined && (
         <RecordDrawer
@@ -81,6 +86,24 @@ export function RecordsTab({ topic }: { topic: TopicDetail }) {
         />
       )}
     </>
+  )
+}
+
+/** Explains missing records if an open transaction has held the last stable offset for a while. */
+function HeldBack({ topic }: { topic: TopicDetail }) {
+  const stalls = useRef(new Map<string, number>())
+  const open = topic.partitions
+    .filter((one) => one.lastStableOffset !== null && one.lastStableOffset !== one.endOffset)
+    .map(({ partition, lastStableOffset }) => `${partition} ${lastStableOffset}`)
+  stalls.current = new Map(open.map((key) => [key, stalls.current.get(key) ?? Date.now()]))
+  const held = [...stalls.current.values()].filter((sinceMs) => Date.now() - sinceMs > STALL_MS)
+  if (held.length === 0) return null
+  return (
+    <Notice tone="info">
+      An <a href={href(['transactions'])}>open transaction</a> hides the newest records of{' '}
+      {plural(held.length, 'partition')}.{' '}
+      <a href={hrefWith({ isolation: 'read_uncommitted' })}>Show uncommitted records</a>
+    </Notice>
   )
 }
 

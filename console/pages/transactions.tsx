@@ -30,7 +30,7 @@ function Partitions({ partitions }: Transaction) {
           </a>{' '}
           {firstOffset !== null && (
             <small>
-              {count(blockedRecords)} held back from offset {firstOffset}
+              · {count(blockedRecords)} held back from offset {firstOffset}
             </small>
           )}
         </p>
@@ -67,7 +67,7 @@ const COLUMNS: readonly Column<Transaction>[] = [
     cell: ({ ageMs, timeoutMs }) => (
       <>
         <p>{duration(ageMs)}</p>
-        {timeoutMs !== null && <small>Times out at {duration(timeoutMs)}</small>}
+        {timeoutMs !== null && <small>Timeout: {duration(timeoutMs)}</small>}
       </>
     ),
   },

@@ -9,6 +9,7 @@ interface FieldProps {
   readonly value: Signal<string>
   readonly type?: 'text' | 'password' | 'number' | 'datetime-local' | 'lines'
   readonly hint?: string | undefined
+  readonly rows?: number
   readonly placeholder?: string
   readonly isRequired?: boolean
   readonly isDisabled?: boolean
@@ -34,7 +35,7 @@ export function Field({ label, value, type = 'text', hint, ...rest }: FieldProps
     <div class="field">
       <label for={id}>{label}</label>
       {type === 'lines' ? (
-        <textarea {...shared} rows={4} />
+        <textarea {...shared} rows={rest.rows ?? 3} />
       ) : (
         <input {...shared} type={type as 'text'} step={1} />
       )}

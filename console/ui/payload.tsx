@@ -8,6 +8,15 @@ const LINE_LENGTH_MAX = 240
 /** Longer values are shown without highlighting, which takes an element per token. */
 const HIGHLIGHT_LENGTH_MAX = 60_000
 
+/** Only values get an element of their own, which keeps a page of records light. */
+function Json({ text, isIndented }: { text: string; isIndented: boolean }) {
+  const tokens = jsonTokens(text, isIndented).map(({ kind, text }) => {
+    if (kind === 'mark' || (kind === 'name' && /^[ -~]*$/.test(text))) return text
+    return <Text value={text} class={`json-${kind}`} />
+  })
+  return <span class="muted">{tokens}</span>
+}
+
 function Content({ payload, isFull }: { payload: Payload | null; isFull: boolean }) {
   if (payload === null) return <span class="absent">null</span>
   if (payload.sizeBytes === 0) return <span class="absent">empty</span>
@@ -20,9 +29,7 @@ function Content({ payload, isFull }: { payload: Payload | null; isFull: boolean
     <>
       {!isFull && format !== 'text' && format !== 'json' && <span class="absent">{format}</span>}
       {isJson ? (
-        jsonTokens(text, isFull).map(({ kind, text }) => (
-          <span class={`json-${kind}`}>{kind === 'mark' ? text : <Text value={text} />}</span>
-        ))
+        <Json text={text} isIndented={isFull} />
       ) : (
         <Text value={text} isMultiline={isFull} />
       )}

@@ -14,13 +14,14 @@ const ESCAPES_MAX = 2000
  * Renders a string that a client chose. Control and bidirectional characters are shown as escapes,
  * so that the string can neither hide a part of itself nor reorder the text around it.
  */
-export function Text({ value, isMultiline }: { value: string; isMultiline?: boolean }) {
+export function Text(props: { value: string; isMultiline?: boolean; class?: string }) {
+  const { value, isMultiline } = props
   const parts = splitInvisible(value).map((part, at) => {
     if (at % 2 === 0 || (isMultiline && (part === '\n' || part === '\t'))) return part
     if (at > 2 * ESCAPES_MAX) return `‹${escapeOf(part)}›`
     return <span class="escape">{escapeOf(part)}</span>
   })
-  return <bdi>{parts}</bdi>
+  return <bdi class={props.class}>{parts}</bdi>
 }
 
 /** The current time, updated each second. */
