@@ -12,6 +12,7 @@ import { until } from '../base/testing/until.ts'
 import { SECTIONS } from './sections.ts'
 import { CHROMIUM, launch, Tab } from './testing/browser.ts'
 import { DevCluster } from './testing/dev-cluster.ts'
+import { startMailWorker } from './testing/mail-worker.ts'
 import { startProxy } from './testing/proxy.ts'
 import { Shop } from './testing/shop.ts'
 
@@ -248,6 +249,25 @@ describe('console', () => {
       await tab.sees('Its transaction was aborted')
     })
 
+    test('Which jobs failed?', async () => {
+      await shop.createTopic('mails')
+      const worker = startMailWorker(cluster.brokers, markup('reason'))
+      try {
+        await tab.visit('queues')
+        await tab.page.locator('a[href$="mails/failed"]', { hasText: '1' }).click()
+        await tab.seesRow('mails-0 · 0', 'user@example.com', markup('reason'))
+        await tab.assertAccessible()
+        await tab.press('Replay')
+        await tab.press('Replay')
+        await until(
+          () => worker.output,
+          () => worker.output.includes('sent to user@example.com'),
+        )
+      } finally {
+        await worker.stop()
+      }
+    })
+
     test('renders markup, invisible characters and invalid UTF-8 as text', async () => {
       await shop.createTopic('hostile')
       const headers = { [markup('name')]: markup('header') }
@@ -377,6 +397,7 @@ describe('console', () => {
     })
 
     test('shows the failover when a node is killed. What happened at that time?', async () => {
+      await shop.createTopic('unreplicated', 4, 1)
       await tab.visit('')
       await tab.press('Kill node 3')
       await tab.seesRow('Node 3', 'Down', 'Leads 0')
@@ -386,6 +407,9 @@ describe('console', () => {
       await tab.assertAccessible()
       await tab.visit('topics/orders')
       await tab.sees('100 records. More')
+      await tab.visit('topics/unreplicated?filter=anything')
+      await tab.sees(/Partition \d was not read in full/)
+      await tab.sees('The result is incomplete.')
       await tab.visit('timeline?category=node')
       await tab.seesRow(/Node 3/)
       await tab.follow('Elections')

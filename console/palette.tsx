@@ -36,7 +36,9 @@ function useDestinations(text: string): Destination[] {
     ...SECTIONS.map(({ icon, label, path }) => to('Page', icon, label, path)),
     ...topics.map(({ name }) => to('Topic', 'topics', name, 'topics', name)),
     ...groups.map(({ group }) => to('Group', 'groups', group, 'groups', group)),
-  ].filter((one) => position(one) >= 0).sort((a, b) => position(a) - position(b))
+  ]
+    .filter((one) => position(one) >= 0)
+    .sort((a, b) => position(a) - position(b))
 }
 
 export function Palette() {
