@@ -20,6 +20,7 @@ import { coordinatorLoadBenchmark } from './broker/coordinator-load.ts'
 import { countingBenchmark } from './broker/counting.ts'
 import { deletionsBenchmark } from './broker/deletions.ts'
 import { manyGroupsBenchmark } from './broker/many-groups.ts'
+import { recordSearch } from './broker/record-search.ts'
 import { scrapeBenchmark } from './broker/scrape.ts'
 import type { LoadJob } from './clients/load-job.ts'
 import { backlogBenchmark, catchUpBenchmark } from './cluster/backlog.ts'
@@ -609,6 +610,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
     inShort: false,
     run: anyRequestsBenchmark,
   },
+  { name: 'record-search', startsOwnServers: true, runs: 1, inShort: false, run: recordSearch },
   { name: 'console-10000', startsOwnServers: true, runs: 1, inShort: false, run: consoleBenchmark },
   { name: 'scrape-2000', startsOwnServers: true, runs: 1, inShort: false, run: scrapeBenchmark },
   manyBenchmark('topics-1000', thousand, false),

@@ -19,6 +19,7 @@ import {
 } from './cluster/transactions.ts'
 import { serveQueries, UserCluster } from './cluster/user-cluster.ts'
 import { DecoderProcess } from './decoder/decoder-process.ts'
+import { schemaSourcesOf } from './decoder/schema-sources.ts'
 import { type FaultControl, faultHandlers } from './dev-faults.ts'
 import { startDiagnosis } from './diagnosis/diagnosis.ts'
 import { browseHandlers } from './records/browse.ts'
@@ -51,11 +52,7 @@ export function clusterApi(
     OPEN_RANGES,
     COORDINATED_TRANSACTIONS,
   ])
-  const sources = {
-    directory: settings.optionalText('http.schemas.directory'),
-    registryUrl: settings.optionalText('http.schema.registry.url'),
-  }
-  const decoder = new DecoderProcess({ clock, logger, sources })
+  const decoder = new DecoderProcess({ clock, logger, sources: schemaSourcesOf(settings) })
   const reader = new RecordReader(decoder, world.random)
   const diagnosis = startDiagnosis(node, world, reader)
   const handlers: Handlers = {

@@ -11,6 +11,7 @@ import { loadSettings, type Profile } from '../../config/load.ts'
 import type { Settings } from '../../config/settings.ts'
 import { AdminServer, isReachable } from '../../http/admin.ts'
 import { NodeAdmin } from '../../http/admin-source.ts'
+import { checkSchemaSources } from '../../http/decoder/schema-sources.ts'
 import { DrainToken } from '../../http/drain-token.ts'
 import { hostNames, isSecured } from '../../http/server/exposure.ts'
 import { Node } from '../../node/node.ts'
@@ -141,6 +142,7 @@ async function listenForHttp(
 ): Promise<AdminServer | undefined> {
   if (settings.httpAddress === undefined) return undefined
   const { host, port } = settings.httpAddress
+  checkSchemaSources(settings)
   const isProtected = tls !== undefined && settings.boolean('http.login')
   if (!isProtected && isReachable(host, port, settings.boolean('http.insecure'))) {
     if (settings.boolean('http.login')) {

@@ -76,7 +76,7 @@ export const ACCESS_HANDLERS: Handlers = {
   explainAccess,
 }
 
-/** Throws HttpError if Kafka clients must authenticate to see security settings but HTTP need not. */
+/** Returns this node's ID. Throws HttpError if the cluster is secured but HTTP needs no login. */
 function localNode({ node: { settings } }: UserCluster): number {
   if (settings.boolean('http.login') || !isSecured(settings)) return settings.nodeId
   const message = 'Users, ACLs and quotas of a secured cluster are shown only with http.login=true.'

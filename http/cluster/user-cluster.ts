@@ -22,7 +22,7 @@ import { expectPermission, HttpError, kafkaError, unreachable } from '../server/
 
 /** The client ID of all requests, for quotas and logs. */
 const CLIENT_ID = 'odradek-console'
-/** Limits how long a stalled node can delay a page. It exceeds the time that measuring lag takes. */
+/** Limits how long a stalled node can delay a page. It leaves time for measuring lag. */
 const QUERY_TIMEOUT_MS = 3000
 const READ_TIMEOUT_MS = 3000
 /** The time that a broker or the controller may take for a change. */

@@ -10,7 +10,7 @@ import { ByteReader, finite, narrowed } from './byte-reader.ts'
 const ITEMS_MAX = 1_000_000
 const DECIMAL_BYTES_MAX = 64
 
-/** `texts` has the referenced schemas first and the schema itself last. Throws if one is invalid. */
+/** `texts` has the referenced schemas first and the schema itself last. Throws on errors. */
 export function avroDecoder(texts: readonly string[]): (bytes: Buffer) => unknown {
   const scales = new Map<Type, number>()
   const typeHook = (schema: unknown, options: object): Type | undefined => {

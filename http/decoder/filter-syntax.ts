@@ -3,7 +3,8 @@
  *
  *     expression = conjunction { "or" conjunction }
  *     conjunction = term { "and" term }
- *     term = "not" term | "(" expression ")" | "exists" path | path "exists" | path operator literal
+ *     term = "not" term | "(" expression ")" | "exists" path | path "exists"
+ *          | path operator literal
  *     path = root { "." name | "[" ( string | index ) "]" }
  */
 

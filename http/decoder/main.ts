@@ -23,3 +23,5 @@ process.on('message', (job: Job) => {
   void runJob(job, schemas).then((reply) => process.send?.(reply))
 })
 process.on('disconnect', () => process.exit(0))
+// Ctrl-C and systemd signal every process of the node. This one ends when the node does.
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => {})

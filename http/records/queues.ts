@@ -47,8 +47,8 @@ export function queueHandlers(reader: RecordReader): Handlers {
       return {
         isApplied: !dryRun && replayed > 0,
         summary:
-          `Produce ${replayed} of ${counted(results.length, 'job')} from ${topic} to the original ` +
-          'topics again, where every group that reads those topics receives them.',
+          `Produce ${replayed} of ${counted(results.length, 'job')} from ${topic} to the ` +
+          'original topics again, where every group that reads those topics receives them.',
         command: '',
         jobs: results,
       }

@@ -59,7 +59,7 @@ export function storyHandler(reader: RecordReader): Handler<'recordStory'> {
   }
 }
 
-/** A replica has the record if its log, within the batch's leader epoch, extends past the offset. */
+/** A replica has the record if the batch's leader epoch ends after the offset in its log. */
 function replicasOf(
   { image, node, liveNodes }: UserCluster,
   { topic, partition, offset }: Place,

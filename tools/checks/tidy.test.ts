@@ -83,7 +83,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['kafka/client/record-json.ts', 'node:buffer', 'isUtf8: pure'],
   ['http/records/records.test.ts', 'node:stream/consumers', 'reads a download'],
   ['http/testing/', '*', 'runs real nodes and sends them HTTP requests'],
-  ['http/server/', 'node:http node:net node:stream/consumers', 'HTTP is not simulated'],
+  ['http/server/', 'node:http node:https node:net node:stream/consumers', 'HTTP is not simulated'],
   ['http/cluster/offset-reset.ts', 'Date', 'formats a time that is passed in'],
   ['http/drain-token.ts', 'node:crypto node:fs node:path', 'HTTP is not simulated'],
   ['http/console-assets.ts', '*', 'reads and compresses files from its own package'],
