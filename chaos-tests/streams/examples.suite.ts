@@ -28,7 +28,7 @@ describe('docs/examples/streams', () => {
     inputs: Readonly<Record<string, readonly Input[]>>,
     outputs: Readonly<Record<string, readonly Pair[]>>,
   ): Promise<void> {
-    await using nodes = await startCluster({ settings: { 'num.partitions': 3 } })
+    await using nodes = await startCluster({ nodes: 1, settings: { 'num.partitions': 3 } })
     const client = new Client(nodes.brokers)
     const program = pathToFileURL(join(folder, `${name}.mjs`)).href
     const programs = new Programs(program, nodes.bootstrap)

@@ -73,7 +73,7 @@ describe(`${KEYS} open windows in a heap of 256 MB`, () => {
   for (const kind of ['tumbling', 'sliding', 'session', 'join']) {
     it(`emit each result once across kills: ${kind}`, async function () {
       this.timeout('30m')
-      await using nodes = await startCluster()
+      await using nodes = await startCluster({ nodes: 1 })
       const client = new Client(nodes.brokers)
       const state = temporaryDirectory('open-windows')
       const programs = new Programs('open-windows.js', nodes.bootstrap, kind, state)

@@ -37,7 +37,7 @@ function hashOf({ store }: Node, value: unknown): string {
   return value === undefined ? '' : murmur3Text(store!.value.encode(value))
 }
 
-/** Creates the node that turns the changes of left rows into subscriptions, keyed by foreign key. */
+/** Creates the node that turns changes of left rows into subscriptions, keyed by foreign key. */
 export function subscribe({ left, right, isLeft, keyOf }: ForeignKeyJoin): Node {
   const foreignKeyOf = (value: unknown, key: unknown) => {
     return value === undefined ? undefined : (keyOf(value, key) ?? undefined)

@@ -3,7 +3,7 @@ import { type Codec, decodeText, encodeText } from '../codec.ts'
 import { bytesOf, textOf } from '../partition.ts'
 import { UINT32_BYTES, uint32At, uint32Text } from './layout.ts'
 
-/** What a subscription asks for. The fourth instruction, to respond only to a match, is not sent. */
+/** The instructions of a subscription. We never send the fourth: respond only to a match. */
 export const UNSUBSCRIBE = 0
 export const UNSUBSCRIBE_AND_RESPOND = 1
 export const SUBSCRIBE = 2

@@ -1,6 +1,6 @@
 /**
  * Packs the records of a join buffer into blocks, each of which is one entry of the store and one
- * record of its changelog. Buffered records never change, and an entry costs far more than its bytes.
+ * record of its changelog. Buffered records never change, and each entry has a high fixed cost.
  *
  * A block holds records from one second of event time, and its store key is the last millisecond of
  * that second followed by a sequence number (4 bytes). Each record is encoded as its millisecond

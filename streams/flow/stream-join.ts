@@ -22,7 +22,7 @@ export type JoinKind = 'join' | 'leftJoin' | 'outerJoin'
 /** The value of a join's outputs. A side is undefined if the other record is unmatched. */
 export type Pair = readonly [left: unknown, right: unknown]
 
-/** The output with the matches, which 'results' also has, and the outer sides' unmatched records. */
+/** The output with the matches and the unmatched records of the outer sides. */
 export const WITH_OUTER = 'outer'
 /** Returns the output with the values of one side's unmatched records. */
 export const unmatchedPort = (side: Side): string => `unmatched ${side}`

@@ -165,7 +165,7 @@ export interface Stream<K, V> {
    * window has a result. `name` identifies the buffers of both sides.
    */
   readonly join: StreamJoin<K, V, never, never>
-  /** Like `join`, but a record of this stream without a match has a result when its window closes. */
+  /** Like `join`, but this stream's unmatched records have a result when their window closes. */
   readonly leftJoin: StreamJoin<K, V, never, undefined>
   /** Like `leftJoin`, for the unmatched records of both streams. */
   readonly outerJoin: StreamJoin<K, V, undefined, undefined>
