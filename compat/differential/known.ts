@@ -18,6 +18,11 @@ export const KNOWN: readonly Known[] = [
     reason: 'unimplemented APIs (the newer group types) are not advertised',
   },
   {
+    request: /ApiVersions/,
+    path: /^(supported|finalized)Features\.share\.version\./,
+    reason: 'share.version 2 (dead-letter topics) is in Kafka from 4.4 on',
+  },
+  {
     request: /(below null|odd isolation.*|wrong order|a tag twice|not UTF-8) \| (frame|Fetch)/,
     path: /^$/,
     ours: /^(closed|no response: closed)$/,
@@ -37,6 +42,12 @@ export const KNOWN: readonly Known[] = [
     ),
     kafka: /^absent$/,
     reason: 'settings that Kafka does not have',
+  },
+  {
+    request: /CreateTopics|DescribeConfigs/,
+    path: /\.configs\.(errors\.deadletterqueue\.|share\.(retry|ordering|delivery\.delay))/,
+    kafka: /^absent$/,
+    reason: 'dead-letter settings of Kafka 4.4, and our own settings of share groups',
   },
   {
     request: /DescribeConfigs/,

@@ -28,7 +28,7 @@ export const SHARE_GROUP_FAMILIES: readonly Family[] = [
   {
     name: 'odradek_share_acknowledgements_total',
     type: 'counter',
-    help: 'Records acknowledged by share consumers, by type: accept, release, reject, renew or gap.',
+    help: 'Acknowledged records of share groups, by type: accept, release, reject, renew or gap.',
     collect(source, emit) {
       for (const [type, count] of Object.entries(probeOf(source).acknowledged))
         emit({ type }, count)

@@ -150,7 +150,7 @@ export class ShareStore implements GroupStore<ShareGroup> {
     // A member has the previous epoch if a response was lost.
     const accepted = [JOIN_EPOCH, LEAVE_EPOCH, current?.memberEpoch, current?.previousMemberEpoch]
     if (accepted.includes(memberEpoch)) return undefined
-    const message = `The member has epoch ${current?.memberEpoch}, not ${memberEpoch}. It must rejoin.`
+    const message = `The member epoch is ${current?.memberEpoch}, not ${memberEpoch}.`
     return { errorCode: FENCED_MEMBER_EPOCH, message }
   }
 

@@ -40,7 +40,7 @@ export class ShareSession {
     this.#led = led
   }
 
-  /** Accepts a request. `onDisconnect` is called if its connection closes before another is used. */
+  /** Accepts a request. `onDisconnect` is called if the session's latest connection closes. */
   advance(connection: RequestConnection | undefined, onDisconnect: () => void): void {
     this.interrupt?.()
     this.epoch = this.epoch === EPOCH_MAX ? 1 : this.epoch + 1
