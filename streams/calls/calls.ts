@@ -89,6 +89,11 @@ export class Calls {
     return false
   }
 
+  /** Whether new calls would be queued until the next turn of the event loop. */
+  get isYielding(): boolean {
+    return this.#busyMs >= BUSY_MS_MAX
+  }
+
   /** The calls that have been running for at least SLOW_MS. */
   get slow(): SlowFunction[] {
     const nowMs = this.#deps.clock.monotonicMs()
@@ -245,7 +250,7 @@ export class Calls {
   }
 
   #onBusy(forMs: number): void {
-    const wasYielding = this.#busyMs >= BUSY_MS_MAX
+    const wasYielding = this.isYielding
     this.#busyMs += forMs
     if (wasYielding || this.#busyMs < BUSY_MS_MAX) return
     for (const lanes of this.#lanes.values()) lanes.pause()
@@ -273,7 +278,7 @@ export class Calls {
     if (this.#idle.length === 0) return
     // Defer the check, because follow-up work starts within the same turn of the event loop.
     this.#deps.clock.soon(() => {
-      if (this.#busyMs >= BUSY_MS_MAX) return
+      if (this.isYielding) return
       const running = [...this.#entries].filter(({ sinceMs }) => sinceMs !== undefined)
       const isBusy = ({ of }: Waiter) => running.some(({ owner }) => of?.has(owner) ?? true)
       const told = this.#idle.filter((one) => !isBusy(one))

@@ -412,7 +412,7 @@ export class Tasks {
       this.progressCount++
       if (count % RECORDS_BETWEEN_CLOCK_READS > 0) continue
       if (task.uncommittedBytes >= roomBytes) return true
-      if (this.#deps.clock.monotonicMs() > untilMs) return false
+      if (this.#calls.isYielding || this.#deps.clock.monotonicMs() > untilMs) return false
     }
     return true
   }
