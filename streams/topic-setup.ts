@@ -32,10 +32,21 @@ export async function prepareTopics(
     const count = await partitionsOfMade(cluster, name)
     if (count === partitions) continue
     throw new UserError(
-      `${name} has ${count} partitions, but the input of ${app.name} now has ${partitions}, ` +
-        `so its keys no longer match. Start over under a new name: app('${app.name}-2', ...)`,
+      `${mismatchOf(app, name, count, partitions)}, so its keys no longer match. ` +
+        `Start over under a new name: app('${app.name}-2', ...)`,
     )
   }
+}
+
+/** Describes an internal topic that has `count` partitions but needs `wanted`. */
+function mismatchOf(app: Definition, topic: string, count: number, wanted: number): string {
+  for (const { sources, stores } of app.parts) {
+    const state = stores.find(({ store }) => store!.changelog === topic)?.store?.name
+    const input = sources.find(({ source }) => !source!.isOwn)?.source?.topic.name
+    if (state === undefined || input === undefined) continue
+    return `${input} has ${wanted} partitions, but the state of ${state} has ${count}`
+  }
+  return `${topic} has ${count} partitions, but the input of ${app.name} now has ${wanted}`
 }
 
 async function prepareDead(cluster: Cluster, dead: string, reader: string): Promise<void> {
