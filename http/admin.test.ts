@@ -104,6 +104,7 @@ describe('http/admin', () => {
     assert.deepEqual(JSON.parse(ready.body).reasons, ['starting'])
     assert.equal((await ask('GET /metrics')).status, 503)
     assert.equal((await ask('GET /api/v1/topics')).status, 503)
+    assert.equal((await ask('POST /api/v1/session')).status, 503)
     server.show(pages)
   })
 

@@ -22,7 +22,7 @@ import {
 } from './access-control.ts'
 import { consoleAsset } from './console-assets.ts'
 import type { DrainToken } from './drain-token.ts'
-import type { ApiServer } from './server/api-server.ts'
+import { type ApiServer, isApiPath } from './server/api-server.ts'
 import { acceptTls } from './server/dual-protocol.ts'
 import { isLoopback, isLoopbackHost } from './server/exposure.ts'
 import { callerOf, isEncrypted, isProxied } from './server/requests.ts'
@@ -58,7 +58,7 @@ export interface AdminSource {
   config(): unknown
   /** Moves all leadership to other nodes. Returns false on a timeout. */
   drain(timeoutMs: number): Promise<boolean>
-  readonly api?: Pick<ApiServer, 'owns' | 'serve' | 'close'>
+  readonly api?: Pick<ApiServer, 'serve' | 'close'>
 }
 
 const PATH_LENGTH_MAX = 2048
@@ -215,7 +215,9 @@ export class AdminServer {
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     let result = this.#rejection(request)
     const api = this.#source?.api
-    if (result === undefined && api?.owns(request.url ?? '/')) return api.serve(request, response)
+    if (result === undefined && api !== undefined && isApiPath(request.url ?? '/')) {
+      return api.serve(request, response)
+    }
     try {
       result ??= await this.#route(request)
     } catch (error) {
@@ -267,6 +269,9 @@ export class AdminServer {
     const url = request.url ?? '/'
     if (url.length > PATH_LENGTH_MAX) return errorResponse(414, 'the path is too long')
     if (request.method === 'POST' && url === DRAIN_PATH) return this.#drain(request)
+    if (this.#source === undefined && isApiPath(url)) {
+      return errorResponse(503, 'the node is starting', { connection: 'close' })
+    }
     if (request.method !== 'GET' && request.method !== 'HEAD') {
       const message = `method ${request.method} is not allowed: this endpoint is read-only`
       return errorResponse(405, message, { allow: 'GET, HEAD', connection: 'close' })

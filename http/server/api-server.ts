@@ -26,6 +26,8 @@ const STREAMS_MAX = 128
 /** Limit on the total size of JSON responses that clients have not read yet. */
 const UNSENT_BYTES_MAX = 64 * 1024 * 1024
 
+export const isApiPath = (url: string): boolean => OWN_PATHS.test(url)
+
 export interface ApiServerDeps {
   readonly clock: Clock
   readonly logger: Logger
@@ -54,10 +56,6 @@ export class ApiServer {
 
   constructor(deps: ApiServerDeps) {
     this.#deps = deps
-  }
-
-  owns(url: string): boolean {
-    return OWN_PATHS.test(url)
   }
 
   close(): void {
