@@ -100,10 +100,11 @@ export function playBacklog(seed: number): Promise<void> {
     await site.all.ask(Promise.all(live))
     const expected = program.compute(traffic[0]!.rows, traffic[1]!.rows).map(String).sort()
     const found = (await site.read('results', expected.length)).map(String).sort()
-    assert.deepEqual(
-      site.events.filter(({ event }) => event === 'streams.records_dropped'),
-      [],
-    )
+    // A left join rightly drops the records of its right side that have no match.
+    const drops = site.events.filter(({ event, operator, reason }) => {
+      return event === 'streams.records_dropped' && (operator !== 'pairs' || reason !== 'unmatched')
+    })
+    assert.deepEqual(drops, [])
     assert.deepEqual(found, expected)
   })
 }
