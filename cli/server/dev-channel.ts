@@ -2,7 +2,7 @@
 import type { Profile } from '../../config/load.ts'
 import type { Fault, FaultControl } from '../../http/dev-faults.ts'
 
-/** Holds the process ID of `odradek dev`. With the prefix ODRADEK_, it would be read as a setting. */
+/** Holds the process ID of `odradek dev`. The prefix ODRADEK_ would make it a setting. */
 export const SUPERVISOR_VARIABLE = 'DEV_SUPERVISOR_PID'
 const RESPONSE_TIMEOUT_MS = 5000
 
@@ -17,7 +17,7 @@ export interface FaultResponse {
   readonly result: unknown
 }
 
-/** Returns undefined unless this process is a child of `odradek dev`, which no setting can claim. */
+/** Returns undefined unless this process is a child of `odradek dev`. No setting changes that. */
 export function devChannel(profile: Profile): FaultControl | undefined {
   const isSupervised = process.env[SUPERVISOR_VARIABLE] === String(process.ppid)
   if (profile !== 'dev' || !isSupervised || process.connected !== true) return undefined

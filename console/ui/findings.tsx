@@ -45,7 +45,7 @@ export function FindingList({ list }: { list: readonly Finding[] }) {
     <section class="card findings" aria-label="Findings">
       {list.map((finding) => (
         <FindingItem
-          key={`${finding.kind} ${finding.resource} ${JSON.stringify(finding.subject.group)}`}
+          key={[finding.kind, finding.resource, finding.subject.node, finding.subject.group].join()}
           finding={finding}
         />
       ))}

@@ -2,16 +2,18 @@
 import assert from 'node:assert/strict'
 import { SimWorld } from '../../base/sim/world.ts'
 import { simNodeSettings } from '../../config/testing/node-settings.ts'
+import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { createAcls } from '../../kafka/api/30-create-acls.ts'
 import { createTopic } from '../../kafka/client/admin.ts'
 import { Cluster } from '../../kafka/client/cluster.ts'
 import { GroupMember } from '../../kafka/client/group-member.ts'
 import { Producer } from '../../kafka/client/producer.ts'
+import { ShareConsumer } from '../../kafka/client/share/consumer.ts'
 import { TransactionalProducer } from '../../kafka/client/transactional-producer.ts'
 import { ANONYMOUS } from '../../kafka/client-permissions.ts'
+import { AppendOutcome } from '../../log/append-outcome.ts'
 import { encodeBatch } from '../../log/format/records.ts'
 import { Node } from '../../node/node.ts'
-import { AppendOutcome } from '../../log/append-outcome.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../security/acls.ts'
 import { Findings, LagTrend, Timeline } from '../api/diagnosis.ts'
 import type { RequestOf } from '../api/routes.ts'
@@ -93,6 +95,19 @@ async function allowAnn(resource: 'topic' | 'group', resourceName: string): Prom
   await world.runFor(500)
 }
 
+/** Creates a topic with one replica per partition, which keeps large records cheap to simulate. */
+async function createOn(name: string, leaders: number[], retentionBytes: number): Promise<void> {
+  const assignments = leaders.map((id, partitionIndex) => ({ partitionIndex, brokerIds: [id] }))
+  const configs = [
+    { name: 'retention.bytes', value: String(retentionBytes) },
+    { name: 'segment.bytes', value: '1048576' },
+  ]
+  const topics = [{ name, numPartitions: -1, replicationFactor: -1, assignments, configs }]
+  await run(
+    client.request(undefined, createTopics, { topics, timeoutMs: 5000, validateOnly: false }),
+  )
+}
+
 async function startCluster(): Promise<void> {
   world = new SimWorld(11)
   await run(Promise.all(IDS.map(boot)))
@@ -108,7 +123,8 @@ function stopCluster(): void {
   for (const name of ['outside', ...IDS.map((id) => `node-${id}`)]) world.host(name).kill()
 }
 
-describe('http/diagnosis: consumers', () => {
+describe('http/diagnosis: consumers', function () {
+  this.timeout(600_000)
   beforeEach(startCluster)
   afterEach(stopCluster)
 
@@ -165,6 +181,32 @@ describe('http/diagnosis: consumers', () => {
     )
   })
 
+  it('shows the backlog of a queue, whose long job is not a stuck consumer', async () => {
+    let held = 0
+    await run(
+      new ShareConsumer(client, {
+        group: 'workers',
+        topic: 'orders',
+        random: world.random,
+        capacity: () => Math.max(0, 1 - held),
+        onDeliveries(deliveries) {
+          held += deliveries.length
+        },
+        onRetry() {},
+        onFailure: (error) => assert.ifError(error),
+      }).start(),
+    )
+    const producer = new Producer(client)
+    for (let round = 0; round < 15; round++) {
+      await world.runFor(10_000)
+      await run(producer.send('orders', records(1)))
+    }
+    await world.runFor(10_000)
+    const { verdict, samples } = await api(1).trend('workers')
+    assert.deepEqual([verdict, samples.at(-1)!.lag, held], ['falling-behind', '15', 1])
+    assert.deepEqual(await found(), [])
+  })
+
   it('reports members that keep expiring, but not a rolling deployment', async () => {
     for (let round = 0; round < 5; round++) {
       assert.deepEqual(await found(), [])
@@ -181,14 +223,14 @@ describe('http/diagnosis: consumers', () => {
   })
 })
 
-describe('http/diagnosis: partitions', () => {
+describe('http/diagnosis: partitions', function () {
+  this.timeout(600_000)
   beforeEach(startCluster)
   afterEach(stopCluster)
 
   it('reports a hot partition, but not a busy topic with even load', async () => {
-    const settings = { 'retention.bytes': '2000000', 'segment.bytes': '1048576' }
-    await run(createTopic(client, 'skewed', 3, settings))
-    await run(createTopic(client, 'even', 2, settings))
+    await createOn('skewed', [1, 2, 3], 2_000_000)
+    await createOn('even', [3, 4], 2_000_000)
     const producer = new Producer(client)
     for (let round = 0; round < 32; round++) {
       if (round === 25) assert.deepEqual(await found(), [])
@@ -200,6 +242,29 @@ describe('http/diagnosis: partitions', () => {
     assert.deepEqual(await found(4, 'User:ann'), [])
     await world.runFor(60_000)
     assert.deepEqual(await found(), [])
+  })
+
+  it('forecasts a full disk, but not where retention will stop the growth', async () => {
+    await createOn('endless', [1], -1)
+    await createOn('capped', [2], 3_000_000)
+    for (const id of [1, 2]) {
+      const { disk } = world.host(`node-${id}`)
+      disk.quotaBytes = disk.usedBytes() + 40_000_000
+    }
+    const producer = new Producer(client)
+    for (let round = 0; round < 72; round++) {
+      if (round === 50) assert.deepEqual(await found(), [])
+      for (const name of ['endless', 'capped'])
+        await run(producer.send(name, records(1, 0, 40_000)))
+      await world.runFor(10_000)
+    }
+    const findings = await api(3).findings()
+    assert.deepEqual(
+      findings.map(({ kind, subject }) => [kind, subject]),
+      [['disk-filling', { node: 1 }]],
+    )
+    assert.ok(findings[0]!.details.some(({ label }) => label.includes('endless')))
+    assert.deepEqual(await found(3, 'User:ann'), [])
   })
 
   it('reports a hanging transaction and whom it blocks, but not a long one', async () => {

@@ -1,5 +1,4 @@
 /** Samples the free space of this node's directories, and the size of the topics in each. */
-import { dirname, resolve } from 'node:path'
 import type { Disk } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Node } from '../../node/node.ts'
@@ -62,10 +61,10 @@ export class DiskSamples {
 
   #sampleTopics(atMs: number): void {
     const replicas = [...this.#node.partitions.all()].filter((one) => one.isLogReadable)
-    const byDirectory = groupBy(replicas, ({ log }) => resolve(dirname(log.directory)))
+    const byDirectory = groupBy(replicas, ({ log }) => log.directory.replace(/\/[^/]*$/, ''))
     for (const [path, directory] of this.#directories) {
       const known = new Map(directory.topics.map(({ topic, sizeBytes }) => [topic, sizeBytes]))
-      const byTopic = groupBy(byDirectory.get(resolve(path)) ?? [], ({ topic }) => topic)
+      const byTopic = groupBy(byDirectory.get(path) ?? [], ({ topic }) => topic)
       directory.topics = [...byTopic].map(([topic, some]) => {
         const sizeBytes = known.get(topic) ?? new Series(DISK_TREND_MS)
         const totalBytes = some.reduce((sum, { log }) => sum + log.sizeBytes(), 0)

@@ -1,8 +1,9 @@
 /** Samples the groups that this node coordinates. A group's history restarts when it moves. */
 import type { Clock } from '../../base/clock.ts'
 import type { GroupSnapshot, RebalanceEntry } from '../../coordinator/group/group-reads.ts'
-import type { PartitionLag } from '../../node/monitoring/cluster-lags.ts'
+import { isFailure } from '../../kafka/share-ports.ts'
 import type { Node } from '../../node/node.ts'
+import { NONE } from '../../wire/errors.ts'
 import type { Finding, LagTrend } from '../api/diagnosis.ts'
 import { lagTrendOf, NO_TREND, type Progress } from './lag-trend.ts'
 import { rebalanceStorms, STORM_WINDOW_MS } from './rules/rebalance-storm.ts'
@@ -12,8 +13,18 @@ import type { Guarded } from './visibility.ts'
 
 /** Bounds the work and memory of sampling. With more offsets than this, the groups take turns. */
 const OFFSETS_PER_SAMPLE = 1000
+/** A share group counts as this many offsets, because its own are read from other nodes. */
+const SHARE_GROUP_COST = 20
 const COMMIT_DELAYS_MAX = 5
 const REBALANCES_MAX = 200
+
+/** A group's offset in one partition. NaN means that a value is unknown. */
+interface Measured {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  readonly lag: number
+}
 
 interface Position {
   readonly offset: number
@@ -31,12 +42,11 @@ class GroupHistory {
   #commitDelaysMs: readonly number[] = []
   #rebalances: readonly RebalanceEntry[] = []
 
-  /** `lags` has one entry for each offset of the snapshot. */
-  add(group: GroupSnapshot, lags: readonly PartitionLag[], atMs: number, wallMs: number): void {
+  add(group: GroupSnapshot, offsets: readonly Measured[], atMs: number, wallMs: number): void {
     const { groupId, rebalances } = group
     this.hasMembers = group.members.length > 0
-    this.#addProgress(group, lags, atMs)
-    const waits = this.#updatePositions(group, lags, atMs)
+    this.#addProgress(offsets, atMs)
+    const waits = this.#updatePositions(group, offsets, atMs)
     // The coordinator keeps too few causes to cover the storm of a large group.
     const forgotten = this.#rebalances.filter((one) => one.atMs < (rebalances[0]?.atMs ?? 0))
     this.#rebalances = [...forgotten.map(ended), ...rebalances]
@@ -48,14 +58,14 @@ class GroupHistory {
     ]
   }
 
-  #addProgress({ offsets }: GroupSnapshot, lags: readonly PartitionLag[], atMs: number): void {
+  #addProgress(offsets: readonly Measured[], atMs: number): void {
     const totals = new Map<string, { lag: number; advance: number }>()
-    for (const [at, { topic, partition, offset }] of offsets.entries()) {
+    for (const { topic, partition, offset, lag } of offsets) {
       const total = totals.get(topic) ?? { lag: 0, advance: 0 }
       totals.set(topic, total)
-      total.lag += lags[at]!.isKnown ? lags[at]!.records : Number.NaN
+      total.lag += lag
       const before = this.#positions.get(keyOf(topic, partition))?.offset ?? offset
-      total.advance += Math.max(0, offset - before)
+      if (offset > before) total.advance += offset - before
     }
     const known = this.topics
     this.topics = new Map()
@@ -70,16 +80,16 @@ class GroupHistory {
     }
   }
 
-  #updatePositions(group: GroupSnapshot, lags: readonly PartitionLag[], atMs: number): Wait[] {
+  #updatePositions(group: GroupSnapshot, offsets: readonly Measured[], atMs: number): Wait[] {
     const owners = ownersOf(group)
     const isRebalancing = this.hasMembers && group.state !== 'Stable'
     const known = this.#positions
     this.#positions = new Map()
     const waits: Wait[] = []
     let delayMs = -1
-    for (const [at, { topic, partition, offset }] of group.offsets.entries()) {
+    for (const { topic, partition, offset, lag } of offsets) {
       const key = keyOf(topic, partition)
-      const [before, owner, lag] = [known.get(key), owners.get(key), lags[at]!.records]
+      const [before, owner] = [known.get(key), owners.get(key)]
       let sinceMs = before?.waitingSinceMs
       if (before !== undefined && before.offset !== offset) {
         delayMs = Math.max(delayMs, atMs - (sinceMs ?? atMs))
@@ -127,15 +137,37 @@ export class GroupSamples {
 
   async sample(atMs: number): Promise<void> {
     const groups = this.#nextGroups()
-    const lags = await this.#node.lags.measure(groups.flatMap(({ offsets }) => offsets))
+    const [lags, shared] = await Promise.all([
+      this.#node.lags.measure(groups.flatMap(({ offsets }) => offsets)),
+      Promise.all(groups.map((group) => this.#shareOffsetsOf(group))),
+    ])
     const wallMs = this.#clock.nowMs()
-    let at = 0
-    for (const group of groups) {
+    let next = 0
+    for (const [at, group] of groups.entries()) {
+      const committed = group.offsets.map(({ topic, partition, offset }) => {
+        const { isKnown, records } = lags[next++]!
+        return { topic, partition, offset, lag: isKnown ? records : Number.NaN }
+      })
       const history = this.#histories.get(group.groupId) ?? new GroupHistory()
       this.#histories.set(group.groupId, history)
-      history.add(group, lags.slice(at, at + group.offsets.length), atMs, wallMs)
-      at += group.offsets.length
+      history.add(group, [...committed, ...shared[at]!], atMs, wallMs)
     }
+  }
+
+  /** A share group has start offsets instead of committed ones, and measures its own lag. */
+  async #shareOffsetsOf({ groupId, kind }: GroupSnapshot): Promise<Measured[]> {
+    if (kind !== 'share') return []
+    const topics = await this.#node.groups.share.describeOffsets({ groupId, topics: null })
+    if (isFailure(topics)) return []
+    return topics.flatMap(({ topicName: topic, partitions }) =>
+      partitions.flatMap(({ partitionIndex: partition, startOffset, lag = -1, errorCode }) => {
+        const unknown = { topic, partition, offset: Number.NaN, lag: Number.NaN }
+        if (errorCode !== NONE) return [unknown]
+        // No member has fetched from a partition without a start offset.
+        if (startOffset < 0) return []
+        return [{ topic, partition, offset: startOffset, lag: lag < 0 ? Number.NaN : lag }]
+      }),
+    )
   }
 
   *findings(): Generator<Guarded<Finding>> {
@@ -166,7 +198,7 @@ export class GroupSamples {
       const group = this.#node.groups.groupSnapshot(this.#due.pop()!)
       if (group === undefined) continue
       groups.push({ ...group, offsets: group.offsets.filter(({ offset }) => offset >= 0) })
-      budget -= Math.max(1, group.offsets.length)
+      budget -= group.kind === 'share' ? SHARE_GROUP_COST : Math.max(1, group.offsets.length)
     }
     return groups
   }

@@ -1,5 +1,4 @@
 /** Describes the difference between two metadata images as timeline events. */
-import { isDeepStrictEqual } from 'node:util'
 import {
   type BrokerImage,
   type ConfigResource,
@@ -226,5 +225,10 @@ function* accessEvents(before: MetadataImage, after: MetadataImage): Generator<O
 function changedKeys<V>(before: SharedMap<V>, after: SharedMap<V>): string[] {
   if (before === after) return []
   const keys = new Set([...before.keys(), ...after.keys()])
-  return [...keys].filter((key) => !isDeepStrictEqual(before.get(key), after.get(key)))
+  // Loading a snapshot replaces every object, so different objects are compared by content.
+  const textOf = (value: unknown) => JSON.stringify(value instanceof Map ? [...value] : value)
+  return [...keys].filter((key) => {
+    const [old, own] = [before.get(key), after.get(key)]
+    return old !== own && textOf(old) !== textOf(own)
+  })
 }

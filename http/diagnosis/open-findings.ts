@@ -46,7 +46,8 @@ export class OpenFindings {
     return [...this.#open.values()].map(({ finding, sinceMs, seenMs }) => {
       const durationMs = Math.round(seenMs - sinceMs)
       if (seenMs === this.#updatedMs) return { ...finding, durationMs }
-      const evidence = `Last seen ${durationText(this.#updatedMs - seenMs)} ago. ${finding.evidence}`
+      const age = durationText(this.#updatedMs - seenMs)
+      const evidence = `Last seen ${age} ago. ${finding.evidence}`
       return { ...finding, durationMs, evidence, severity: 'info' }
     })
   }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { until } from '../../base/testing/until.ts'
+import { alterClientQuotas } from '../../kafka/api/49-alter-client-quotas.ts'
 import { startApiCluster } from '../testing/api-cluster.ts'
 import { mergeSteps } from './timeline.ts'
 
@@ -23,6 +24,14 @@ describe('http/diagnosis/timeline', () => {
         (await api.call('timeline', { topic: 'orders' })).events.map(({ event }) => event)
       await until('the topic is on the timeline', async () => (await names()).length > 0)
       assert.deepEqual(await names(), ['topic.created'])
+      const entity = [{ entityType: 'user', entityName: 'ann' }]
+      const ops = [{ key: 'producer_byte_rate', value: 1000, remove: false }]
+      const quota = { entries: [{ entity, ops }], validateOnly: false }
+      await cluster.client().request(undefined, alterClientQuotas, quota)
+      await until('the quota is on the timeline', async () => {
+        const { events } = await api.call('timeline', { categories: ['admin'] })
+        return events[0]!.event === 'quota.changed' && events[0]!.summary.includes('ann')
+      })
       const { unknown } = await api.call('findings', {})
       assert.ok(unknown.some(({ kind }) => kind === 'stuck-consumer'))
       const fault = { node: 1, action: 'kill' } as const
