@@ -90,6 +90,21 @@ describe('console', () => {
       if (isUpdated) writeFileSync(SCREENSHOT, image)
     })
 
+    test('says so when its node stops responding, and keeps the last data', async () => {
+      const proxy = await startProxy(cluster.nodes[0]!.url)
+      try {
+        await reopen(proxy.url)
+        await tab.visit('')
+        await tab.sees('No problems found')
+        tab.expect(/net::ERR_/)
+      } finally {
+        await proxy.stop()
+      }
+      await tab.sees('This page is out of date')
+      await tab.seesRow('orders')
+      assert.ok(!(await tab.textOf('main')).includes('No problems found'))
+    })
+
     test('What is in this topic?', async () => {
       await tab.visit('topics')
       await tab.fill('Filter topics', 'ord')
@@ -365,21 +380,6 @@ describe('console', () => {
       } finally {
         await proxy.stop()
       }
-    })
-
-    test('says so when its node stops responding, and keeps the last data', async () => {
-      const proxy = await startProxy(cluster.nodes[0]!.url)
-      try {
-        await reopen(proxy.url)
-        await tab.visit('')
-        await tab.sees('No problems found')
-        tab.expect(/net::ERR_/)
-      } finally {
-        await proxy.stop()
-      }
-      await tab.sees('This page is out of date')
-      await tab.seesRow('orders')
-      assert.ok(!(await tab.textOf('main')).includes('No problems found'))
     })
 
     test('Can I restart this node?', async () => {

@@ -34,7 +34,7 @@ export function FaultButtons({ faults, node }: { faults: Faults | undefined; nod
     setBusy(true)
     try {
       const { summary } = await call('injectFault', { node, action })
-      toast(`Done: ${summary}`)
+      toast(summary)
     } catch (error) {
       toast(requestErrorOf(error).message, { isFailure: true })
     }

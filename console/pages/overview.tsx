@@ -67,6 +67,7 @@ export function OverviewPage() {
                     },
                   ]}
                   format={compact}
+                  height={data.nodes.length > 3 ? 214 : 168}
                 />
               </Card>
               <Card title="Nodes" aside={faults && 'Break one and watch the failover'} isFlush>

@@ -42,7 +42,7 @@ export function Chart(props: ChartProps) {
       observer.disconnect()
       created.destroy()
     }
-  }, [shape, isDark(), isUtc()])
+  }, [shape, height, isDark(), isUtc()])
   useEffect(() => plot.current?.setData(data as UPlot.AlignedData), [timesMs, series])
   const at = cursor ?? timesMs.length - 1
   const cursorMs = cursor === null ? undefined : timesMs[cursor]
@@ -87,7 +87,7 @@ function plotOptions(
       {
         ...axis,
         size: 24,
-        space: 90,
+        space: 70,
         grid: { show: false },
         values: (_, ticks, _axis, _space, step) => ticks.map((tick) => clock(tick, step)),
       },
