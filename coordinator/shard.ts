@@ -603,7 +603,9 @@ function sizeError<R>(
   return isAtomic(decision) && sum(encoded) > limit ? RECORD_LIST_TOO_LARGE : NONE
 }
 
-/** Records that are not replayed immediately must be stored or lost together. */
+/**
+ * Whether the records of a decision must be written in one batch, so that all or none are stored.
+ */
 function isAtomic<R>(decision: Decision<unknown, R>): boolean {
   const { isAtomic = false, isReplayed = true, transaction } = decision
   return isAtomic || !isReplayed || transaction !== undefined

@@ -65,7 +65,7 @@ describe('node', () => {
     await node.stop()
   })
 
-  it('refuses a directory that another node uses', async () => {
+  it('rejects a directory that another node uses', async () => {
     const node = await Node.start(world, nodeSettings({ 'log.dirs': directory }), onFatal)
     await assert.rejects(
       Node.start(world, nodeSettings({ 'log.dirs': directory }), onFatal),

@@ -249,6 +249,7 @@ export class RaftCore {
     this.state.send(message.from, body)
   }
 
+  /** Whether this is a delayed message from a leader whose process is known to have exited. */
   #isFromTheDead({ from, term }: LeaderMessage): boolean {
     const { state } = this
     return state.isLeaderDead && from === state.deadLeaderId && term <= state.deadTerm

@@ -174,7 +174,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('the proposals of one turn share a message and a sync', async () => {
+  it('batches the proposals of one turn into one message and one fsync', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     await nodes.scheduler.runFor(100)
@@ -203,7 +203,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('one storage operation at a time', async () => {
+  it('runs one storage operation at a time', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     for (let round = 0; round < 20; round++) {
@@ -231,7 +231,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('rejects proposals where it does not lead', async () => {
+  it('rejects proposals when it is not the leader', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     for (const node of nodes.nodes.values()) {
@@ -270,7 +270,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('rejects what was not committed when it is deposed', async () => {
+  it('rejects uncommitted proposals when it loses leadership', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     const { leaderId } = leader.driver.status
@@ -326,7 +326,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('confirms a patient read with the next heartbeat and no extra message', async () => {
+  it('confirms a read that can wait with the next heartbeat, not a new message', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     const messagesOf = async (isPatient: boolean) => {
@@ -346,7 +346,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('waits time out', async () => {
+  it('times out pending waits', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     await assert.rejects(nodes.scheduler.complete(leader.driver.whenApplied(99, 20)), WaitTimeout)
@@ -367,7 +367,7 @@ describe('raft/driver', () => {
     await nodes.stop()
   })
 
-  it('changes voters, and says when it is done or why not', async () => {
+  it('changes voters, and reports completion or the reason for failure', async () => {
     const nodes = new Nodes([1, 2, 3])
     const leader = await nodes.start()
     nodes.add(4, [1, 2, 3]).driver.start()

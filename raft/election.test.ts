@@ -138,7 +138,7 @@ describe('raft/election: the lease of a leader', () => {
     assert.equal(group.get(1).core.state.term, term)
   })
 
-  it('is over after an election timeout of silence', () => {
+  it('expires after an election timeout without contact', () => {
     const group = underLeader()
     group.isolate(3)
     group.elapse(999, false)
@@ -154,7 +154,7 @@ describe('raft/election: the lease of a leader', () => {
     assert.ok(answer(group, { term: 9, isTransfer: true, endOffset, lastTerm })?.isGranted)
   })
 
-  it('holds for the leader itself, while it hears a quorum', () => {
+  it('holds for the leader itself while a quorum responds', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.elect(1)
     assert.equal(answer(group, { term: 9, isPreVote: true, lastTerm: 9 })?.refusal, 'lease')
@@ -215,7 +215,7 @@ describe('raft/election: campaigns', () => {
     assert.equal(group.get(1).core.state.log.endOffset, 3)
   })
 
-  it('a candidate gives up when it hears of a leader', () => {
+  it('a candidate becomes a follower when it learns of a leader', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.elapse(1000, false)
     group.drop()
@@ -234,7 +234,7 @@ describe('raft/election: campaigns', () => {
     assert.notEqual(group.get(1).core.role, 'leader', 'two of three, but one is a stranger')
   })
 
-  it('a member that is no voter does not ask for votes', () => {
+  it('a non-voter does not request votes', () => {
     const group = new Group({ voters: [1, 2, 3], learners: [4] })
     for (const id of [1, 2, 3]) group.stop(id)
     group.elapse(5000)

@@ -20,7 +20,7 @@ import type { RaftState } from './state.ts'
 /** Reasons for rejecting a vote that imply that the voter, or its leader, already has records. */
 const KNOWS_RECORDS: ReadonlySet<VoteRefusal> = new Set(['log', 'stranger', 'lease'])
 
-/** What a member with an empty log has learned about the other voters from a pre-vote round. */
+/** The state of the other voters, as a member with an empty log learns it from a pre-vote round. */
 export interface Founding {
   readonly silentIds: readonly number[]
   /** Voters that have records, which means that a cluster already exists. */

@@ -78,7 +78,7 @@ describe('raft/entries', () => {
     assert.deepEqual([log.writtenEnd, log.durableEnd], [3, 3])
   })
 
-  it('an entry that covers several offsets is one', () => {
+  it('treats an entry that covers several offsets as a single entry', () => {
     const log = logOf(new MemoryStorage())
     log.append(entry(0, 1, 5))
     log.append(entry(5, 2))
@@ -148,7 +148,7 @@ describe('raft/entries', () => {
     assert.deepEqual([at(0), at(1), at(2)], [1, 2, 3])
   })
 
-  it('evicts only what is durable and applied, and reads it from the storage then', () => {
+  it('evicts only durable, applied entries, and then reads them from storage', () => {
     const storage = new MemoryStorage()
     const log = logOf(storage, 6)
     for (let offset = 0; offset < 6; offset++) log.append(entry(offset, 1))

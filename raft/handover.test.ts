@@ -46,7 +46,7 @@ describe('raft/leader: leadership transfer', () => {
     assert.equal(group.leader().id, 3)
   })
 
-  it('takes no proposals meanwhile, and takes them again when it fails', () => {
+  it('rejects proposals during a transfer, and accepts them after it fails', () => {
     const group = led()
     group.stop(2)
     transfer(group, 1, 2)
@@ -89,7 +89,7 @@ describe('raft/leader: leadership transfer', () => {
     assert.equal(group.leader().id, 3)
   })
 
-  it('a learner that is told to take over does not', () => {
+  it('a learner ignores a request to take over leadership', () => {
     const group = led({ learners: [4] })
     const { term } = group.get(4).core.state
     const body = { from: 1, directoryId: 'dir-1', to: 4, term } as const
@@ -233,7 +233,7 @@ describe('raft/reads', () => {
     assert.deepEqual(group.get(2).reads, [{ context: 7, offset: -1 }])
   })
 
-  it('a new leader answers with nothing less than its first entry', () => {
+  it('the read index of a new leader includes its first entry', () => {
     const group = led()
     group.elect(2)
     read(group, 2, 1)
@@ -241,7 +241,7 @@ describe('raft/reads', () => {
     assert.deepEqual(group.get(2).reads, [{ context: 1, offset: 3 }])
   })
 
-  it('never misses what was committed before, in any order of delivery', () => {
+  it('sees all previously committed entries, in any order of delivery', () => {
     for (let seed = 1; seed < 60; seed++) {
       const group = led()
       group.propose(1, 'b')

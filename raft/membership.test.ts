@@ -42,7 +42,7 @@ describe('raft/membership: the rules', () => {
     assert.deepEqual(enterJoint(simple(1, 2), next)?.voters, next)
   })
 
-  it('one change at a time', () => {
+  it('allows only one change at a time', () => {
     const joint = enterJoint(simple(1, 2), [memberOf(1)])!
     assert.throws(() => enterJoint(joint, [memberOf(2)]))
     assert.throws(() => leaveJoint(simple(1)))
@@ -61,7 +61,7 @@ describe('raft/membership: the rules', () => {
     ['a node twice', [memberOf(1), memberOf(1)], /more than once/],
     ['a node without a directory', [unknown(1)], /directory ID/],
   ] as const) {
-    it(`refuses ${name}`, () => assert.match(faultOfVoters(voters)!, fault))
+    it(`rejects ${name}`, () => assert.match(faultOfVoters(voters)!, fault))
   }
 
   it('directories are filled in as they become known', () => {
@@ -121,7 +121,7 @@ describe('raft/membership: changes', () => {
     assert.equal(log.membership.outgoing.length, 0)
   })
 
-  it('goes on when the leader dies between the two steps', () => {
+  it('completes when the leader dies during joint consensus', () => {
     const group = led(4)
     change(group, 1, 1, 2, 3, 4)
     // The joint configuration reaches every member, and the leader dies before the final one.
@@ -161,7 +161,7 @@ describe('raft/membership: changes', () => {
     assert.equal(change(group, 1, 1, 2, 3, 4), undefined)
   })
 
-  it('a removed member disturbs nobody', () => {
+  it('a removed member does not disrupt the quorum', () => {
     const group = led()
     change(group, 1, 1, 2)
     group.elapse(500)
@@ -171,7 +171,7 @@ describe('raft/membership: changes', () => {
     assert.equal(group.get(3).core.role, 'follower')
   })
 
-  it('a removed member that has not heard of it disturbs nobody', () => {
+  it('a member that is unaware of its removal does not disrupt the quorum', () => {
     const group = led()
     group.isolate(3)
     change(group, 1, 1, 2)
@@ -291,7 +291,7 @@ describe('raft/membership: the first leader', () => {
     assert.deepEqual(log.membership.voters, [1, 2, 3].map(memberOf))
   })
 
-  it('is not elected while one that may know of records is silent, however long', () => {
+  it('is not elected while a voter that may have records is unreachable', () => {
     const group = new Group({ voters: [1, 2, 3], isBootstrap: true })
     group.stop(3)
     group.elapse(60_000)
@@ -304,7 +304,7 @@ describe('raft/membership: the first leader', () => {
     assert.equal(group.leader().core.founding, undefined)
   })
 
-  it('is not elected by those that lost their disks, whatever the third one says', () => {
+  it('is not elected from two wiped voters when the third has records', () => {
     const group = new Group({ voters: [1, 2, 3], logs: { 3: [1, 1, 1] }, isBootstrap: true })
     group.stop(3, false)
     group.elapse(10_000)
@@ -317,7 +317,7 @@ describe('raft/membership: the first leader', () => {
     for (const id of [1, 2]) assert.notEqual(group.get(id).core.role, 'leader')
   })
 
-  it('is not elected by a majority that an emptied voter belongs to, of five', () => {
+  it('is not elected by three empty voters of five when another has records', () => {
     const voters = [1, 2, 3, 4, 5]
     for (const informed of [4, 5]) {
       const group = new Group({ voters, logs: { [informed]: [1, 1] }, isBootstrap: true })

@@ -29,7 +29,7 @@ describe('raft/progress', () => {
     assert.equal(progress.match, 12)
   })
 
-  it('sends ahead within a window of bytes', () => {
+  it('pipelines appends up to the limit on bytes in flight', () => {
     const progress = replicating()
     progress.sent(11, 60)
     assert.ok(progress.canSend(WINDOW))
@@ -41,7 +41,7 @@ describe('raft/progress', () => {
     assert.ok(progress.canSend(WINDOW))
   })
 
-  it('sends ahead within a window of messages', () => {
+  it('pipelines appends up to the limit on messages in flight', () => {
     const progress = replicating()
     for (const end of [11, 12, 13]) progress.sent(end, 1)
     assert.ok(!progress.canSend(WINDOW))
@@ -101,7 +101,7 @@ describe('raft/progress', () => {
     assert.deepEqual([sending.state, sending.next], ['probe', 10])
   })
 
-  it('a snapshot goes part by part, and ends with an acknowledgement of its end', () => {
+  it('sends a snapshot in chunks until its end is acknowledged', () => {
     const progress = new Progress(2, 10, 0)
     progress.sendSnapshot(ID)
     assert.ok(progress.canSend(WINDOW))

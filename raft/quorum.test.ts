@@ -48,7 +48,7 @@ describe('raft/quorum', () => {
     })
   }
 
-  it('has what the definition says, for all small groups and changes', () => {
+  it('matches the definition of a quorum for all small groups and changes', () => {
     const groups = [simple(1), simple(1, 2), simple(1, 2, 3), joint([1, 2, 3], [2, 3, 4])]
     groups.push(joint([1], [2]), joint([1, 2], [3]), joint([1, 2, 3, 4], [1]))
     for (const membership of groups) {
@@ -67,7 +67,7 @@ describe('raft/quorum', () => {
     }
   })
 
-  it('counts votes as the definition says, for all small groups and changes', () => {
+  it('counts votes according to the definition for all small groups and changes', () => {
     const groups = [simple(1), simple(1, 2), simple(1, 2, 3), joint([1, 2, 3], [2, 3, 4])]
     groups.push(joint([1], [2]), joint([1, 2], [3]), joint([1, 2, 3, 4], [1]))
     for (const membership of groups) {

@@ -53,7 +53,7 @@ describe('raft/replication: figure 7', () => {
 })
 
 describe('raft/replication: figure 8', () => {
-  it('an entry of an earlier term is not committed by counting', () => {
+  it('does not commit an entry of an earlier term by counting replicas', () => {
     // Figure 8 (c): the entry of term 2 is on a majority, and the leader of term 4 is new.
     const logs = { 1: [1, 2], 2: [1, 2], 3: [1, 2], 4: [1], 5: [1, 3] }
     const group = new Group({ voters: [1, 2, 3, 4, 5], logs })
@@ -104,7 +104,7 @@ describe('raft/replication: figure 8', () => {
     assert.deepEqual(termsOf(group, 2).slice(0, 2), [1, 3])
   })
 
-  it('it is committed with an entry of the own term', () => {
+  it('commits an entry of an earlier term together with one of the current term', () => {
     const logs = { 1: [1, 2], 2: [1, 2], 3: [1], 4: [1], 5: [1] }
     const group = new Group({ voters: [1, 2, 3, 4, 5], logs })
     group.elect(1)
@@ -142,7 +142,7 @@ describe('raft/replication: what is acknowledged', () => {
     assert.deepEqual(group.get(1).applied, [])
   })
 
-  it('counts on a follower only when it is durable', () => {
+  it('counts a follower toward the quorum only after its fsync', () => {
     const group = ready()
     group.stop(3)
     group.get(2).hold()
@@ -154,7 +154,7 @@ describe('raft/replication: what is acknowledged', () => {
     assert.deepEqual(group.get(1).applied, ['a'])
   })
 
-  it('counts on the leader only when it is durable', () => {
+  it('counts the leader toward the quorum only after its fsync', () => {
     const group = ready()
     group.stop(3)
     group.get(1).hold()
@@ -184,7 +184,7 @@ describe('raft/replication: what is acknowledged', () => {
     assert.equal(group.trace.filter((line) => line.startsWith('2->1 has')).length, 1)
   })
 
-  it('survives doubled and reordered messages', () => {
+  it('survives duplicated and reordered messages', () => {
     const group = ready()
     for (let round = 0; round < 20; round++) {
       group.propose(1, `${round}`)
@@ -314,7 +314,7 @@ describe('raft/replication: limits', () => {
     return group
   }
 
-  it('a proposal has a largest size', () => {
+  it('limits the size of a proposal', () => {
     const group = leaderOf({ entryBytesMax: 10 })
     assert.equal(group.propose(1, 'x'.repeat(10)), undefined)
     assert.equal(group.propose(1, 'x'.repeat(11)), 'too-large')

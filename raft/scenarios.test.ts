@@ -25,7 +25,7 @@ function led(...learners: number[]): Group {
 }
 
 describe('raft: slow fsyncs during an election', () => {
-  it('a vote for itself that is durable after the election is lost makes no leader', () => {
+  it('a candidate does not lead if its own vote becomes durable after it has lost', () => {
     const group = new Group({ voters: [1, 2, 3] })
     group.get(1).hold()
     group.elapse(1100)
@@ -40,7 +40,7 @@ describe('raft: slow fsyncs during an election', () => {
     assert.equal(group.leader().core.state.term, term)
   })
 
-  it('a leader commits what its followers have before its own disk has it', () => {
+  it('a leader commits entries that its followers have before its own fsync', () => {
     const group = led()
     group.get(1).hold()
     group.propose(1, 'b')
@@ -50,7 +50,7 @@ describe('raft: slow fsyncs during an election', () => {
     assert.ok(group.get(1).core.state.log.durableEnd < group.get(1).core.state.log.commit)
   })
 
-  it('a leader that loses what was committed without its disk gets it from the next', () => {
+  it('a leader that loses unsynced committed entries gets them from the next leader', () => {
     const group = led()
     group.get(1).hold()
     group.propose(1, 'b')
@@ -63,7 +63,7 @@ describe('raft: slow fsyncs during an election', () => {
 })
 
 describe('raft: elections', () => {
-  it('candidates need both lists between the two steps of a change', () => {
+  it('candidates need both majorities during joint consensus', () => {
     const group = led(4, 5)
     change(group, 1, 1, 4, 5)
     for (const message of group.network.splice(0)) group.step(message)
@@ -80,7 +80,7 @@ describe('raft: elections', () => {
     assert.ok(group.leader())
   })
 
-  it('a learner of a later term costs one election, and the group goes on', () => {
+  it('a learner with a higher term causes only one election', () => {
     const group = led(4)
     group.stop(4)
     group.start(4).storage.vote = { term: 9, voted: undefined }
@@ -272,7 +272,7 @@ describe('raft: membership changes with concurrent events', () => {
 })
 
 describe('raft: reads and limits with concurrent events', () => {
-  it('a read needs a quorum, not all: one follower that answers is enough', () => {
+  it('a read needs only a quorum, so a response from one follower is enough', () => {
     const group = led()
     group.cut(1, 3)
     read(group, 1, 1)
@@ -291,7 +291,7 @@ describe('raft: reads and limits with concurrent events', () => {
     assert.deepEqual(group.get(2).reads, [{ context: 2, offset: 3 }])
   })
 
-  it('a read between the two steps of a change needs both lists', () => {
+  it('a read needs both majorities during joint consensus', () => {
     const group = led(4, 5)
     change(group, 1, 1, 4, 5)
     for (const message of group.network.splice(0)) group.step(message)
@@ -303,7 +303,7 @@ describe('raft: reads and limits with concurrent events', () => {
     assert.deepEqual(group.get(1).reads, [], 'the old list has not answered')
   })
 
-  it('what an earlier leader left uncommitted does not count against the limit of the next', () => {
+  it('uncommitted entries of an earlier term do not count against the proposal limit', () => {
     const group = new Group({ voters: [1, 2, 3], timing: { uncommittedMax: 4 } })
     group.elect(1)
     group.elapse(300)
@@ -321,7 +321,7 @@ describe('raft: reads and limits with concurrent events', () => {
     assert.deepEqual(group.get(3).applied, ['a', 'b', 'c', 'd', 'f', 'g', 'h', 'i'])
   })
 
-  it('what is committed is applied in portions, in order, each once, also after a restart', () => {
+  it('applies committed entries in batches, in order and once, also after a restart', () => {
     const group = led()
     for (const text of ['b', 'c', 'd', 'e']) group.propose(1, text)
     group.elapse(500)

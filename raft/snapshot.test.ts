@@ -39,7 +39,7 @@ describe('raft/snapshot', () => {
     })
   }
 
-  it('survives lost, doubled and reordered parts', () => {
+  it('survives lost, duplicated and reordered chunks', () => {
     for (let seed = 0; seed < 10; seed++) {
       const group = away({ timing: { snapshotPartBytes: 2 } })
       group.start(3)
@@ -60,7 +60,7 @@ describe('raft/snapshot', () => {
     }
   })
 
-  it('is begun again when the receiver was restarted', () => {
+  it('is sent again from the start after the receiver restarts', () => {
     const group = away({ timing: { snapshotPartBytes: 2 } })
     group.start(3)
     group.elapse(300, false)
@@ -70,7 +70,7 @@ describe('raft/snapshot', () => {
     assert.deepEqual(group.get(3).applied, ['snapshot 4'])
   })
 
-  it('a newer one replaces one that is on its way', () => {
+  it('is replaced by a newer snapshot while it is being sent', () => {
     const group = away({ timing: { snapshotPartBytes: 1 } })
     group.start(3)
     group.elapse(300, false)

@@ -30,7 +30,9 @@ export interface Leadership {
   readonly eligible?: readonly number[]
 }
 
-/** What a replica reports to its fetcher, at the end of a turn. */
+/**
+ * The interface through which a replica reports to its fetcher at the end of an event loop turn.
+ */
 export interface FollowLink {
   /** True once the leader has sent its high watermark on the current subscription. */
   readonly hasLeaderContact: boolean

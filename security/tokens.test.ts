@@ -81,7 +81,7 @@ describe('security/tokens', () => {
     assert.deepEqual(provider.asked, [KEYS], 'keys are kept')
   })
 
-  it('refuses expired, foreign, unsigned and future tokens', async () => {
+  it('rejects expired, foreign, unsigned and future tokens', async () => {
     const stranger = (await generateKeyPair('ES256')).privateKey
     const past = nowSeconds() - 31
     await refuses(await sign({ exp: past }), /"exp" claim timestamp check failed/)

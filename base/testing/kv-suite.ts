@@ -56,7 +56,7 @@ export function kvSuite(name: string, start: () => Promise<KvUnderTest>): void {
       await parts.complete(empty.close())
     })
 
-    it('gets many at once, and clears a range', async () => {
+    it('gets several keys in one call, and clears a range', async () => {
       const kv = await open()
       const names = Array.from({ length: 600 }, (_, i) => `k${String(i).padStart(3, '0')}`)
       await batch(

@@ -1,4 +1,7 @@
-/** Applications on a simulated cluster whose topics are not in the default shape. */
+/**
+ * Tests applications on a simulated cluster with topics that librdkafka partitioned, that retention
+ * shortened or that gained partitions, and with slow commits.
+ */
 import assert from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
 import { deleteRecords } from '../../kafka/api/21-delete-records.ts'

@@ -130,7 +130,8 @@ async function waitForReplicas(cluster: Cluster, target: Target): Promise<boolea
     await delay(clock, POLL_MS)
     const { brokers } = await brokersOf(cluster)
     const replicas = brokers.filter(({ brokerId }) => target.replicas.includes(brokerId))
-    // A replica verifies the range once it has the setting. Until then, its silence means nothing.
+    // A replica verifies the range only after it has received the SKIP_RANGES topic setting. Until
+    // then, a health report without corruption does not prove that the range was skipped.
     const live = replicas.filter(({ isFenced }) => !isFenced)
     const informed = await Promise.all(live.map((one) => hasSetting(cluster, one.brokerId, target)))
     const nodes = await Promise.all(replicas.map((broker) => healthOfNode(cluster, broker)))

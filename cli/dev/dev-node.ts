@@ -186,7 +186,7 @@ export class DevNode {
       if (!('faultRequestId' in message)) return
       const { faultRequestId, fault } = message
       const response: FaultResponse = { faultRequestId, result: respond(fault) }
-      // Sending fails only if the node has exited, and then nobody waits for the response.
+      // Sending fails only if the node has exited, and then no response is awaited.
       this.#child.send(response, () => {})
     })
   }

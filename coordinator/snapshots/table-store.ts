@@ -252,7 +252,10 @@ export class Tables {
     return value
   }
 
-  /** Resolves to undefined if `run` does not call `isAwaited` for STALL_TIMEOUT_MS. */
+  /**
+   * Resolves to undefined if `run` makes no progress for STALL_TIMEOUT_MS. `run` reports progress
+   * by calling `isAwaited`, which returns false after the timeout.
+   */
   async #withStallTimeout<T>(
     run: (isAwaited: () => boolean) => Promise<T>,
   ): Promise<T | undefined> {

@@ -1,5 +1,5 @@
 // AlterPartitionReassignments, v0-1 (KIP-455)
-// v1 may refuse a change of the replication factor (KIP-860)
+// v1 may reject a change of the replication factor (KIP-860)
 import {
   array,
   bool,

@@ -1,4 +1,4 @@
-/** What a handler knows about the client and the connection behind a request. */
+/** The client and connection details that are passed to a request handler. */
 
 /** The connection on which a request arrived. */
 export interface RequestConnection {

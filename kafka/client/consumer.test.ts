@@ -270,7 +270,7 @@ describe('kafka/client/consumer', () => {
     assert.deepEqual(await polled(), ['0:a'])
   })
 
-  it('fails at once on a topic or a partition that does not exist', async () => {
+  it('fails immediately on a topic or a partition that does not exist', async () => {
     const isUnknown = (error: unknown) => error instanceof KafkaError && error.code === 3
     await assert.rejects(assign(7), isUnknown)
     const place = { topic: 'nothing', partition: 0 }

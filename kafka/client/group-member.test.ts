@@ -224,7 +224,7 @@ describe('kafka/client/group-member', () => {
     assert.ok(callsOf('fetch').includes('fetch 2') && callsOf('fetch').includes('fetch 3'))
   })
 
-  it('goes on after the coordinator is killed', async () => {
+  it('continues after the coordinator is killed', async () => {
     await join()
     fake.kill(1)
     fake.after(300, () => {

@@ -66,7 +66,7 @@ describe('kafka/client/producer', () => {
     assert.deepEqual(closed, [])
   })
 
-  it('goes on with the next leader when one is killed', async () => {
+  it('continues with the next leader when one is killed', async () => {
     await sent('a', 0)
     fake.kill(1)
     fake.after(QUICK_FAILOVER_MS, () => fake.partition('orders', 0).moveTo(3))
@@ -143,7 +143,7 @@ describe('kafka/client/producer', () => {
     assert.equal((await fake.world.complete(waiting, 3000))[0]!.offset, 1)
   })
 
-  it('gives up at its delivery timeout, and goes on under another producer id', async () => {
+  it('fails at its delivery timeout, and continues with a new producer ID', async () => {
     await cluster.close()
     open({ deliveryTimeoutMs: 2000 })
     await sent('a', 0)

@@ -341,7 +341,7 @@ describe('kafka/server/connection', () => {
       assert.deepEqual(client.correlationIds(), [0, 1, 2, 3, 4])
     })
 
-    it('stops reading a client that does not read, and goes on when it does', async () => {
+    it('applies backpressure to a client until it reads its responses', async () => {
       await prepare({ waitingResponseBytesMax: 5000 })
       for (let i = 0; i < 8; i++) partition().store(batchOf(1, 2000))
       partition().commit()

@@ -22,7 +22,7 @@ export class KeyMap {
   readonly #sizeMax: number
   #size = 0
 
-  /** `places` is a power of two. */
+  /** `places` is the number of slots in the hash table, and must be a power of two. */
   constructor(places: number) {
     assert(places >= 16 && (places & (places - 1)) === 0, 'the slot count is a power of two')
     this.#words = new Int32Array(places * WORDS)

@@ -14,7 +14,7 @@ import { Contents, type Entry } from './frames.ts'
 import { JOURNAL_FILES, journalPath } from './generation.ts'
 import { type Manifest, readManifest } from './manifest.ts'
 
-/** What must be done to one log before it is opened. */
+/** The journal entries to replay into one log before it is opened. */
 export interface Replay {
   readonly entries: readonly Entry[]
   readonly mayHaveLost: boolean

@@ -99,7 +99,8 @@ function indexedBatches(
     if (batch?.length !== end - index.positionAt(i)) return undefined
     kept.push(batch)
   }
-  // A sparse index cannot give a wrong result, because the size check above would have failed.
+  // If the index were sparse, an entry would span several batches and fail the size check above, so
+  // no batch can have been left out.
   return kept.length > 0 ? kept : undefined
 }
 

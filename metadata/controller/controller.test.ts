@@ -175,7 +175,7 @@ describe('metadata/controller/controller', () => {
     )
   })
 
-  it('refuses sizes and assignments as Kafka does', async () => {
+  it('rejects sizes and assignments as Kafka does', async () => {
     const cluster = await start(2)
     const cases: [NewTopic, number, RegExp][] = [
       [asked('x', { numPartitions: 0 }), 37, /Number of partitions/],

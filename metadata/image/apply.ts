@@ -23,7 +23,7 @@ import {
 import { entityOf } from './quota-entities.ts'
 import type { MetadataRecord, RecordOf } from './records.ts'
 
-/** What one or more batches changed. Look up the new state in the image. */
+/** The changes made by one or more batches. Look up the new state in the image. */
 export interface MetadataDelta {
   readonly createdTopics: readonly TopicImage[]
   /** Removed topics in their previous state. A recreated topic is also in `createdTopics`. */

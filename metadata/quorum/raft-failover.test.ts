@@ -200,7 +200,7 @@ describe('metadata/raft-quorum: reading and describing', () => {
     await cluster.stopAll()
   })
 
-  it('goes on leading when the other one does not take over', async () => {
+  it('remains the leader when the successor does not take over', async () => {
     const cluster = await agreed(4)
     const { world } = cluster
     const { id, quorum } = await cluster.leads()

@@ -94,7 +94,7 @@ describe('metadata/quorum/raft-quorum: one voter', () => {
     await cluster.world.complete(quorum.stop())
   })
 
-  it('rejects proposals while the disk is full, and goes on when it is not', async () => {
+  it('rejects proposals while the disk is full, and resumes when there is space', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const cluster = new RaftCluster(seed, { voterIds: [1] })
       const quorum = await cluster.start(1)

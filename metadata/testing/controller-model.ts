@@ -75,7 +75,8 @@ export class ControllerModel {
   /** The leader of each partition and epoch. */
   readonly #leaders = new Map<string, number>()
   /**
-   * Partitions whose last replica lost records, and whose topic settings allow it to lead anyway.
+   * Partitions whose last replica lost records but may still lead, because the topic allows unclean
+   * leader election or does not require durable writes.
    */
   readonly #hurried = new Set<string>()
   #nextOffset = 0

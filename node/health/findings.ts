@@ -18,9 +18,9 @@ export const FINDING_KINDS = [
 export type FindingKind = (typeof FINDING_KINDS)[number]
 
 export interface Explanation {
-  /** What the node observed. */
+  /** A description of the problem that the node observed. */
   readonly evidence: string
-  /** What the operator should do. */
+  /** The recommended action for the operator. */
   readonly action: string
   /** The affected offsets as inclusive ranges, such as `60-79,150`. */
   readonly offsets?: string

@@ -96,7 +96,7 @@ export function voterMismatch(
   )
 }
 
-/** What is known about the remote node before its hello arrives. */
+/** The expected identity of the remote node, which its hello message is checked against. */
 export interface Expectation {
   /** The node that was called. If absent, any node is accepted. */
   readonly nodeId?: number

@@ -133,8 +133,8 @@ export class PeerLink {
   }
 
   /**
-   * Records that a message arrived from the node. The pulse stream carries no messages, so the
-   * other streams must call this.
+   * Records that a message arrived from the node. The idle stream that detects failures (the pulse)
+   * carries no messages, so the other streams must call this.
    */
   heard(): void {
     this.#heardBeforeMs = this.#heardAtMs

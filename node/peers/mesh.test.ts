@@ -199,7 +199,7 @@ describe('node/peers/mesh', () => {
   })
 })
 
-describe('node/peers/mesh with a controller that can call nobody', () => {
+describe('node/peers/mesh with a controller that cannot connect to other nodes', () => {
   it('keeps the other brokers unfenced if they can reach it', async () => {
     const { world, nodes } = new ControlCluster(SEED)
     for (const id of [1, 2, 3]) {
@@ -219,7 +219,7 @@ describe('node/peers/mesh with a controller that can call nobody', () => {
   })
 })
 
-describe('node/peers/mesh with a voter that nobody reaches', () => {
+describe('node/peers/mesh with an unreachable voter', () => {
   for (const seed of [1, 2, 3]) {
     it(`elects another leader and keeps the others unfenced, seed ${seed}`, async () => {
       const { world, nodes } = new ControlCluster(seed)

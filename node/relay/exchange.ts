@@ -39,7 +39,8 @@ export function exchange(deps: ExchangeDeps, user: Subject, frame: Buffer): Prom
       remote: `${user.host} (HTTP)`,
       remoteAddress: user.host,
       localPort: 0,
-      // The creation rates are meant for sockets, and would count every request here.
+      // Bypass the connection creation rate limits, which would otherwise count every relayed
+      // request as a new connection.
       wasPending: true,
       write(buffers) {
         for (const buffer of buffers) {

@@ -37,7 +37,7 @@ export interface DisownedLogsDeps {
   ask(nodeId: number, questions: readonly LogEndQuery[]): Promise<readonly LogEnd[] | undefined>
 }
 
-/** What a replica knew about its log when it was removed from this node. */
+/** The state of a replica's log when the replica was removed from this node. */
 export interface Departure {
   /** No record at or after this offset was acknowledged. */
   readonly endOffset: number

@@ -33,7 +33,7 @@ describe('node/testing', () => {
 
   afterEach(() => cluster.stop())
 
-  it('keeps what was acknowledged when nodes are killed, and goes on', async () => {
+  it('keeps acknowledged records and stays available when nodes are killed', async () => {
     const kafka = kafkaOf(cluster.nodes)
     const admin = kafka.admin()
     await makeTopic(admin)
@@ -138,7 +138,7 @@ describe('node/testing in a directory', () => {
   })
 })
 
-describe('node/testing: what startCluster refuses', () => {
+describe('node/testing: invalid uses of startCluster', () => {
   it('takes numbers and booleans as settings', async () => {
     const settings = { 'num.partitions': 5, 'auto.create.topics.enable': false }
     await using cluster = await startCluster({ nodes: 1, settings })

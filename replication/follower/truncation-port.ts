@@ -1,4 +1,4 @@
-/** What `truncation.ts` and `objection.ts` need from the replica whose log they truncate. */
+/** The interface through which `truncation.ts` and `objection.ts` access the replica. */
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { ReplicaState } from '../role.ts'
 import type { Watermark } from '../watermark.ts'

@@ -15,7 +15,7 @@ const JEST = 'node_modules/jest/bin/jest.js'
 const MOCHA = ['node_modules/mocha/bin/mocha.js', '--timeout', String(TIMEOUT_MS)]
 const JEST_FLAGS = ['--runInBand', `--testTimeout=${TIMEOUT_MS}`]
 
-/** What the test needs, by module. */
+/** The names that the generated test imports, by module. */
 const IMPORTS = {
   'node:assert': 'strict: assert',
   'node:fs': 'mkdtempSync',

@@ -88,7 +88,7 @@ describe('kafka/server: reads from followers', () => {
     assert.equal(refused.nodeEndpoints![0]!.host, 'node-2')
   })
 
-  it('a follower gives what is below its own watermark, and waits for more', () => {
+  it('a follower serves records below its high watermark, and waits for more', () => {
     fill(2)
     partition().isFollower = true
     partition().store(batchOf(1))
@@ -121,7 +121,7 @@ describe('kafka/server: reads from followers', () => {
     assert.equal(fetched(12, { rack: 'b', offset: 1, lastFetchedEpoch: 3 }).errorCode, 6)
   })
 
-  it('a leader sends a reader to a replica in its rack, at once and without records', () => {
+  it('a leader immediately returns a preferred read replica and no records', () => {
     fill(3)
     partition().nearer.set('b', (offset) => (offset <= 2 ? 3 : -1))
     for (const version of [11, 12, 14, 18]) {

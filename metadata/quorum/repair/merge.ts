@@ -36,7 +36,7 @@ export interface AssembledLog extends Position {
 export interface SalvagedLog extends AssembledLog {
   /** The offsets that no copy has intact. The entries skip them. */
   readonly lost: readonly OffsetRange[]
-  /** What is left of a corrupt snapshot, if the entries continue from that one. */
+  /** The readable part of a corrupt snapshot, if the entries continue from that snapshot. */
   readonly partial: PartialSnapshot | undefined
 }
 

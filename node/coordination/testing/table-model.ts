@@ -65,7 +65,8 @@ export class TableModel {
   async run(lives: number): Promise<void> {
     for (let life = 0; life < lives; life++) {
       await this.#open()
-      // A load discards a mismatched table, so sometimes skip it to let a mismatch persist.
+      // Compare only sometimes. A comparison loads the table, which discards it if it does not
+      // match the log, and the test must also cover a mismatch that survives.
       if (this.#random.chance(0.3)) await this.#compare()
       for (let step = this.#random.between(5, 50); step > 0; step--) {
         await this.#step()
