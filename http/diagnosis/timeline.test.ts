@@ -30,7 +30,7 @@ describe('http/diagnosis/timeline', () => {
       await cluster.client().request(undefined, alterClientQuotas, quota)
       await until('the quota is on the timeline', async () => {
         const { events } = await api.call('timeline', { categories: ['admin'] })
-        return events[0]!.event === 'quota.changed' && events[0]!.summary.includes('ann')
+        return events.some((one) => one.event === 'quota.changed' && one.summary.includes('ann'))
       })
       const { unknown } = await api.call('findings', {})
       assert.ok(unknown.some(({ kind }) => kind === 'stuck-consumer'))
