@@ -35,6 +35,13 @@ describe('cli/commands/features', () => {
       assert.match(await finalize(cluster, [], {}), /nothing to change/)
     }))
 
+  it('lists kraft.version at level 1, and does not downgrade it', () =>
+    withClient(async (cluster) => {
+      assert.equal((await levelsOf(cluster)).get('kraft.version'), 1)
+      await assert.rejects(finalize(cluster, ['kraft.version=0'], { downgrade: true }), /downgrade/)
+      await assert.rejects(finalize(cluster, ['kraft.version=2'], {}), /supports versions/)
+    }))
+
   it('rejects unsupported levels and malformed arguments', () =>
     withClient(async (cluster) => {
       await assert.rejects(finalize(cluster, ['metadata.version=999'], {}), /supports versions/)

@@ -10,7 +10,13 @@ import {
 } from '../../kafka/api/57-update-features.ts'
 import { INVALID_REQUEST, INVALID_UPDATE_VERSION, NONE } from '../../wire/errors.ts'
 import { replay } from '../image/apply.ts'
-import { ELR_FEATURE, RECORDS_FEATURE, rangeOf, SUPPORTED_FEATURES } from '../image/features.ts'
+import {
+  ELR_FEATURE,
+  KRAFT_FEATURE,
+  RECORDS_FEATURE,
+  rangeOf,
+  SUPPORTED_FEATURES,
+} from '../image/features.ts'
 import type { MetadataImage } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
@@ -60,7 +66,9 @@ export function decideUpdateFeatures(
   return { records, result }
 }
 
-const levelOf = (image: MetadataImage, name: string): number => image.features.get(name) ?? 0
+function levelOf(image: MetadataImage, name: string): number {
+  return name === KRAFT_FEATURE.name ? KRAFT_FEATURE.maxVersion : (image.features.get(name) ?? 0)
+}
 
 function validateUpdate(update: Update, image: MetadataImage): Refused | undefined {
   const { feature, maxVersionLevel: level, upgradeType } = update
@@ -71,10 +79,14 @@ function validateUpdate(update: Update, image: MetadataImage): Refused | undefin
   if (![UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE].includes(upgradeType)) {
     return { error: INVALID_REQUEST, message: `Unknown upgrade type ${upgradeType}.` }
   }
-  const own = SUPPORTED_FEATURES.find(({ name }) => name === feature)
+  const own = [...SUPPORTED_FEATURES, KRAFT_FEATURE].find(({ name }) => name === feature)
   if (own === undefined) return invalid('The controller does not support this feature.')
   if (level < own.minVersion || level > own.maxVersion) {
     return invalid(`The controller supports versions ${own.minVersion} to ${own.maxVersion} of it.`)
+  }
+  if (own === KRAFT_FEATURE) {
+    if (level === own.maxVersion) return undefined
+    return invalid('This feature cannot be downgraded, because the metadata log stores the voters.')
   }
   for (const broker of image.brokers.values()) {
     const [min, max] = rangeOf(broker, feature)

@@ -65,6 +65,13 @@ export const SUPPORTED_FEATURES: readonly FeatureRange[] = [
 ]
 
 /**
+ * Level 1 means that the voters are stored in the metadata log and can be changed (KIP-853), which
+ * is true of every cluster. As in Kafka, the level belongs to the quorum: it has no feature level
+ * record, and it is not part of a broker's registration.
+ */
+export const KRAFT_FEATURE: FeatureRange = { name: 'kraft.version', minVersion: 0, maxVersion: 1 }
+
+/**
  * The finalized levels of a new cluster. RECORDS_FEATURE is omitted so that earlier releases can
  * join until the first record that needs a higher level is written (see `levelFor`).
  */
