@@ -3,7 +3,7 @@
  * These functions have no side effects.
  */
 import { INVALID_CONFIG, INVALID_REQUEST } from '../wire/errors.ts'
-import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
+import { CLIENT_METRICS_SETTINGS, checkSubscription } from './client-metrics-settings.ts'
 import type { Setting } from './definition.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
 import { boundOf } from './group-values.ts'
@@ -205,6 +205,8 @@ function checked(
   }
   const complaint = kind === 'topic' ? checkTopic(next, settings) : undefined
   if (complaint !== undefined) return { error: INVALID_CONFIG, message: complaint }
+  const invalid = kind === 'clientMetrics' ? checkSubscription(changes) : undefined
+  if (invalid !== undefined) return { error: INVALID_REQUEST, message: invalid }
   if (kind === 'group') {
     const bounds = checkGroup(next, settings)
     if (bounds !== undefined) return { error: INVALID_CONFIG, message: bounds }

@@ -56,8 +56,6 @@ export const REJECTED: Readonly<Record<string, string>> = {
     'It names another node and `controller.quorum.voters` is not set. List the voters instead.',
   'cordoned.log.dirs': 'It is not empty. Remove the directory from `log.dirs` instead.',
   'create.topic.policy.class.name': 'It is not empty. Java classes cannot be loaded.',
-  'replica.alter.log.dirs.io.max.bytes.per.second':
-    'It is set at startup. It can only be set at runtime.',
   'security.inter.broker.protocol':
     'It is not `PLAINTEXT`, and the controller listener does not use `SSL`.',
 }

@@ -212,6 +212,25 @@ export const hostAndPort: Validator = {
   },
 }
 
+/** The error message omits the value, which may contain a password. */
+export const httpUrl: Validator = {
+  describe: () => 'an http or https URL',
+  check(name, value) {
+    if (value === null || value === '' || isHttpUrl(String(value))) return undefined
+    return `Invalid value for configuration ${name}: Value must be an http or https URL`
+  },
+}
+
+function isHttpUrl(value: string): boolean {
+  try {
+    const { protocol, username, password } = new URL(value)
+    decodeURIComponent(`${username}:${password}`)
+    return protocol === 'http:' || protocol === 'https:'
+  } catch {
+    return false
+  }
+}
+
 function isHostAndPort(value: string): boolean {
   const match = /^(\[[0-9a-fA-F:.]+\]|[^:/\s]*):(\d{1,5})$/.exec(value)
   return match !== null && Number(match[2]) <= 65_535

@@ -18,6 +18,7 @@ import type {
 } from './control.ts'
 import type { NodeEndpoint } from './node-endpoint.ts'
 import type { ShareFetchesPort, ShareGroupsPort } from './share-ports.ts'
+import type { TelemetryPort } from './telemetry-port.ts'
 
 export type { NodeEndpoint }
 
@@ -196,6 +197,8 @@ export interface Broker {
   readonly controller: ControllerPort
   readonly quotas: QuotasPort
   readonly users: UsersPort
+  /** Undefined if client metrics are not collected. */
+  readonly telemetry?: TelemetryPort | undefined
   /** Undefined if authorization is disabled. */
   readonly authorizer?: AuthorizerPort | undefined
 }

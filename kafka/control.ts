@@ -137,6 +137,8 @@ export interface ClusterPort {
   nodesWithout?(listener: string): readonly { nodeId: number; isFenced: boolean }[]
   features(): Features
   health(): NodeHealth
+  /** Starts moving a replica to another of this node's log directories. Returns an error code. */
+  moveReplica(topic: string, index: number, directory: string): number
   /** Describes this node's log directories. A null `topics` means all topics. */
   describeLogDirs(
     context: RequestContext,

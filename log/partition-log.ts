@@ -603,6 +603,18 @@ export class PartitionLog implements CleanableLog {
     return this.#state.sizeBytes()
   }
 
+  /**
+   * The segment files in offset order, each with the size of its completely written batches. A file
+   * that replaces another under the same name has a different `identity`.
+   */
+  segmentFiles(): { name: string; sizeBytes: number; identity: object }[] {
+    return this.#state.segments.map((segment) => ({
+      name: segment.file.path.slice(this.directory.length + 1),
+      sizeBytes: segment.writtenBytes,
+      identity: segment,
+    }))
+  }
+
   segmentCount(): number {
     return this.#state.segments.length
   }

@@ -240,6 +240,9 @@ describe('every version of every API', () => {
     DescribeQuorum: () => ({ topicName: '__cluster_metadata' }),
     DescribeTransactions: inTransaction('AddPartitionsToTxn'),
     ListTransactions: () => ({ stateFilters: [], producerIdFilters: [] }),
+    AlterReplicaLogDirs: async () => ({
+      path: all(await send('DescribeLogDirs', {}), 'logDir')[0],
+    }),
     ListConfigResources: () => ({ resourceTypes: [] }),
     UpdateFeatures: () => ({ featureUpdates: [] }),
   }

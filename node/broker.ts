@@ -9,6 +9,7 @@ import type {
   TransactionsPort,
 } from '../kafka/control.ts'
 import type { ShareFetchesPort, ShareGroupsPort } from '../kafka/share-ports.ts'
+import type { TelemetryPort } from '../kafka/telemetry-port.ts'
 import type { LogStore } from '../log/store/store.ts'
 import type { MetadataQuorum } from '../metadata/quorum/quorum.ts'
 import { NodeCluster } from './adapters/cluster.ts'
@@ -34,6 +35,7 @@ export class NodeBroker implements Broker {
   readonly controller: ControllerPort
   readonly quotas: NodeQuotas
   readonly users: NodeUsers
+  readonly telemetry: TelemetryPort | undefined
   readonly authorizer: AuthorizerPort | undefined
 
   constructor(deps: {
@@ -54,6 +56,7 @@ export class NodeBroker implements Broker {
     health: HealthMonitor
     authorizer: AuthorizerPort | undefined
     users: NodeUsers
+    telemetry: TelemetryPort | undefined
   }) {
     this.data = deps.partitions
     this.cluster = new NodeCluster(deps)
@@ -67,6 +70,7 @@ export class NodeBroker implements Broker {
     this.quotas = new NodeQuotas(deps.quorum)
     this.authorizer = deps.authorizer
     this.users = deps.users
+    this.telemetry = deps.telemetry
     this.producers = new NodeProducers(deps.partitions, deps.producerIds)
   }
 }

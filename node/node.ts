@@ -79,6 +79,8 @@ import { Partitions } from './replicas/partitions.ts'
 import { ProducerExpiration } from './replicas/producer-expiration.ts'
 import { firstUsers } from './security/first-users.ts'
 import { listenerSecurity } from './security/listener-security.ts'
+import { ClientTelemetry } from './telemetry/client-telemetry.ts'
+import { OtlpExporter } from './telemetry/exporter.ts'
 import { VERSION } from './version.ts'
 
 const SAMPLE_MS = 1000
@@ -117,6 +119,7 @@ export class Node {
   readonly relay: Relay
   readonly health: HealthMonitor
   readonly #meter: ThroughputMeter
+  readonly #telemetry: ClientTelemetry | undefined
   state: NodeState = 'starting'
   readonly #deps: NodeDeps
   readonly #producerExpiration: ProducerExpiration
@@ -162,6 +165,7 @@ export class Node {
         askLogEnds: (id, questions) => member.logEnds.ask(id, questions),
         readRange: (id, range) => member.rangeReads.read(id, range),
         throttleRate: () => current().number('leader.replication.throttled.rate'),
+        moveRate: () => current().number('replica.alter.log.dirs.io.max.bytes.per.second'),
         isRackAware: () => settings.optionalText('replica.selector.class') !== null,
         leaseUntilMs: () => member.session.lease.untilMs,
         leaseMs: () => settings.number('broker.session.timeout.ms'),
@@ -206,7 +210,9 @@ export class Node {
       ...{ settings, store, partitions, member },
       isRejectingClients: () => this.server.counts.isOutOfDescriptors,
     })
+    this.#telemetry = telemetryOf(deps)
     const broker = new NodeBroker({
+      telemetry: this.#telemetry,
       health: this.health,
       nodeId,
       clusterId: identity.clusterId,
@@ -315,6 +321,7 @@ export class Node {
       return node
     } catch (error) {
       await node?.server.close()
+      if (node !== undefined) await node.#telemetry?.close()
       await node?.coordinators.close()
       await node?.partitions.close()
       await member?.stop()
@@ -478,6 +485,7 @@ export class Node {
     }
     member.session.close()
     await this.server.close()
+    await this.#telemetry?.close()
     await this.coordinators.close()
     await this.partitions.close()
     this.#producerExpiration.close()
@@ -498,6 +506,19 @@ export class Node {
     this.health.sample()
     this.#sampling = clock.after(SAMPLE_MS, () => this.#sample())
   }
+}
+
+/** Returns undefined if no endpoint for client metrics is configured. */
+function telemetryOf({ world, settings, logger, member }: NodeDeps): ClientTelemetry | undefined {
+  const endpoint = settings.optionalText('telemetry.otlp.endpoint')
+  const { clock, random, fetch } = world
+  if (endpoint === null || endpoint === '' || fetch === undefined) return undefined
+  return new ClientTelemetry({
+    ...{ clock, random, logger, nodeId: settings.nodeId },
+    exporter: new OtlpExporter({ clock, logger, fetch }, endpoint),
+    maxBytes: settings.number('telemetry.max.bytes'),
+    configs: () => member.quorum.image.configs,
+  })
 }
 
 const LAST_END = {

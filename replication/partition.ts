@@ -122,6 +122,8 @@ export class Partition
     /** The checkpointed high watermark, or 0 if there is none. */
     highWatermark: number
     minInsyncReplicas: number
+    /** The hold of the replica that this one continues, after a move to another log directory. */
+    hold?: Hold | undefined
     deps: PartitionDeps
   }) {
     super(options, options.deps)
@@ -136,7 +138,7 @@ export class Partition
     this.#yielding = new Yielding(this)
     this.#impairment = new Impairment(options, options.deps)
     this.end = new LogEnd(this, this.#impairment, options.deps)
-    this.hold = new Hold(options.nodeId, options.deps)
+    this.hold = options.hold ?? new Hold(options.nodeId, options.deps)
     this.#syncs = new SyncLoop(this, options.deps.turn)
     this.#deletions = new Deletions(options.log, () => {
       this.wake()

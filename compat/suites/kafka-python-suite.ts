@@ -18,7 +18,6 @@ export const kafkaPythonSuite: Suite = {
   exclusions: [
     { reason: 'transactions', match: /transaction/i },
     { reason: 'ACLs', match: /_acls/ },
-    { reason: 'AlterReplicaLogDirs: a node has one directory', match: /alter_replica_log_dirs/ },
     {
       reason: 'brokers that the suite starts itself (SASL, TLS)',
       match: /_(sasl|ssl)_integration/,

@@ -11,7 +11,7 @@ import {
   type Setting,
   text,
 } from '../definition.ts'
-import { atLeast, hostAndPort, oneOf } from '../validators.ts'
+import { atLeast, hostAndPort, httpUrl, oneOf } from '../validators.ts'
 
 export const OWN_SETTINGS: readonly Setting[] = [
   text('cluster.id', null, null, MEDIUM, FIXED).is(
@@ -88,6 +88,10 @@ export const OWN_SETTINGS: readonly Setting[] = [
   ).is(
     'The granularity of partition metrics. `auto` exports one series per partition while the ' +
       'node has at most 2,000 partitions, and one per topic above that.',
+  ),
+  password('telemetry.otlp.endpoint', null, httpUrl, LOW, FIXED).is(
+    'The OTLP/HTTP URL to which [client metrics](operating.md#client-metrics) are forwarded. It ' +
+      'may contain `USER:PASSWORD@`. If not set, clients are not asked for metrics.',
   ),
   int('offsets.table.min.bytes', 16_777_216, atLeast(-1), LOW, FIXED).is(
     'The size at which a partition of `__consumer_offsets` also keeps its latest records in a ' +

@@ -6,6 +6,7 @@ import {
   HIGH,
   int,
   LONG_MAX,
+  LOW,
   long,
   MEDIUM,
   type Setting,
@@ -50,13 +51,13 @@ export const TOPICS_SETTINGS: readonly Setting[] = [
   int('num.partitions', 1, atLeast(1), MEDIUM, FIXED).is(
     'The partition count of a topic that is created without one.',
   ),
-  long(
-    'replica.alter.log.dirs.io.max.bytes.per.second',
-    LONG_MAX,
-    atLeast(0),
-    MEDIUM,
-    CLUSTER,
-  ).hasNoEffect('replicas are not moved between directories.', { isDynamicOnly: true }),
+  long('replica.alter.log.dirs.io.max.bytes.per.second', LONG_MAX, atLeast(0), MEDIUM, CLUSTER).is(
+    'The maximum rate at which a node copies replicas between its log directories.',
+    { isDynamicOnly: true },
+  ),
+  int('telemetry.max.bytes', 1_048_576, atLeast(1), LOW, FIXED).is(
+    'The maximum size of the metrics that a client pushes in one request, after decompression.',
+  ),
   long('replica.lag.time.max.ms', 30_000, null, HIGH, FIXED).is(
     'How long a follower can fail to catch up before it is removed from the ISR.',
   ),

@@ -289,9 +289,6 @@ replication uses gRPC flow control.
 
 replication uses gRPC streams with fixed timeouts.
   replica.socket.timeout.ms int 30000 high fixed
-
-client telemetry is not collected.
-  telemetry.max.bytes int 1048576 low fixed >=1
 `
 
 /** Validators for settings whose valid values cannot be expressed in the table. */

@@ -9,6 +9,7 @@ import { allocateProducerIds } from './67-allocate-producer-ids.ts'
 import type { Api } from './define.ts'
 import { loginApis } from './login-apis.ts'
 import { registry } from './registry.ts'
+import { telemetryApis } from './telemetry-apis.ts'
 
 /** Between brokers and the controller only. */
 export const internalApis: readonly Api[] = [
@@ -19,9 +20,12 @@ export const internalApis: readonly Api[] = [
 ]
 
 /** Sorted by API key. */
-export const definitions: readonly Api[] = [...registry, ...loginApis, ...internalApis].sort(
-  (a, b) => a.key - b.key,
-)
+export const definitions: readonly Api[] = [
+  ...registry,
+  ...loginApis,
+  ...telemetryApis,
+  ...internalApis,
+].sort((a, b) => a.key - b.key)
 
 const byKey = new Map(definitions.map((api) => [api.key, api]))
 

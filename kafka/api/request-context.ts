@@ -20,6 +20,10 @@ export interface RequestContext {
   readonly clientId: string | null
   /** The client's address without the port, as Kafka reports it. */
   readonly clientHost: string
+  /** The client's address with the port. */
+  readonly remote?: string | undefined
+  /** The software that the client named in ApiVersions (KIP-511). */
+  readonly software?: { readonly name: string; readonly version: string } | undefined
   /** Name of the listener that the connection came in on. */
   readonly listener: string
   readonly principal: string

@@ -82,6 +82,9 @@ const KAFKA: Readonly<Record<string, string>> = {
   ElectLeaders: 'alter cluster',
   IncrementalAlterConfigs: 'alterConfigs cluster, alterConfigs group, alterConfigs topic',
   AlterPartitionReassignments: 'alter cluster',
+  AlterReplicaLogDirs: 'alter cluster',
+  GetTelemetrySubscriptions: '',
+  PushTelemetry: '',
   ListPartitionReassignments: 'describe cluster',
   OffsetDelete: 'delete group, read topic',
   DescribeClientQuotas: 'describeConfigs cluster',
@@ -664,7 +667,7 @@ describe('changes for the audit log', () => {
         `${api.name} says what it is about`,
       )
     }
-    assert.equal(administrative, 23)
+    assert.equal(administrative, 24)
     const settings = [{ name: 'ssl.key.password', value: 'a secret', configOperation: 0 }]
     const resources = [{ resourceType: 4, resourceName: '1', configs: settings }]
     const upsertion = { name: 'al', mechanism: 2, iterations: 1, salt: secret }

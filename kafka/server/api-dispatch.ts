@@ -11,6 +11,7 @@ import type { Api, FetchQuota, HandlerContext, RequestConnection } from '../api/
 import type { Reauthentication } from '../api/reauthentication.ts'
 import { registry } from '../api/registry.ts'
 import { checkNameWork } from '../api/request-limits.ts'
+import { telemetryApis } from '../api/telemetry-apis.ts'
 import type { Broker } from '../broker.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
 import { passAndAudit } from '../gate.ts'
@@ -29,6 +30,8 @@ export interface Peer {
   readonly requestConnection?: RequestConnection
   readonly listener: string
   readonly clientHost: string
+  readonly remote?: string
+  readonly software?: HandlerContext['software']
   readonly principal: string
   readonly permissions: ClientPermissions
   /** Undefined if the connection has no SASL session to re-authenticate. */
@@ -48,7 +51,7 @@ export class SlowRequests {
   readonly #registered: readonly Api[]
   readonly #apis: (Api | undefined)[] = []
 
-  constructor(broker: Broker, clock: Clock, apis: readonly Api[] = registry) {
+  constructor(broker: Broker, clock: Clock, apis: readonly Api[] = apisOf(broker)) {
     this.#broker = broker
     this.#clock = clock
     this.#registered = apis
@@ -82,6 +85,8 @@ export class SlowRequests {
     const context: HandlerContext = {
       clientId,
       clientHost: peer.clientHost,
+      remote: peer.remote,
+      software: peer.software,
       listener: peer.listener,
       principal: peer.principal,
       apiKey: api.key,
@@ -124,6 +129,11 @@ export class SlowRequests {
       apiKeys: [{ apiKey: API_VERSIONS, minVersion, maxVersion }],
     })
   }
+}
+
+function apisOf({ telemetry }: Broker): readonly Api[] {
+  if (telemetry === undefined) return registry
+  return [...registry, ...telemetryApis].sort((a, b) => a.key - b.key)
 }
 
 function noteSoftware(request: unknown, peer: Peer): void {

@@ -100,6 +100,8 @@ export class KafkaConnection
   #throttle: Timer | undefined
   #throttledUntilMs = 0
   #softwareRow: string | undefined
+  readonly remote: string
+  software: { readonly name: string; readonly version: string } | undefined = undefined
 
   constructor(options: {
     connectionId: number
@@ -115,6 +117,7 @@ export class KafkaConnection
     this.connectionId = options.connectionId
     this.listener = options.listener
     this.clientHost = options.connection.remoteAddress
+    this.remote = options.connection.remote
     this.principal = options.principal ?? ANONYMOUS
     this.permissions = deps.permissionsOf({ principal: this.principal, host: this.clientHost })
     this.reauthentication = options.session
@@ -359,6 +362,7 @@ export class KafkaConnection
 
   onSoftware(name: string, version: string): void {
     if (this.#softwareRow !== undefined || this.isClosed) return
+    this.software = { name, version }
     this.#softwareRow = this.#deps.probe.onSoftware(name, version)
   }
 

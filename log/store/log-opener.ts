@@ -141,6 +141,20 @@ export class LogOpener {
     }
   }
 
+  /** Opens a log that this process has closed. A failure is recorded instead of thrown. */
+  reopen(listed: ListedLog): Promise<void> {
+    return this.#try(listed, undefined)
+  }
+
+  /** Records that a closed log must stay offline until the next startup. */
+  fail(listed: ListedLog, error: unknown): void {
+    const { topic, partition, parent } = listed
+    const name = nameOf(listed)
+    const retry = { backoff: new Backoff(RETRY_MS, RETRY_MAX_MS), dueMs: undefined }
+    const directory = `${parent}/${name}`
+    this.#failures.set(name, { listed, topic, partition, directory, error, ...retry })
+  }
+
   failed(): FailedLog[] {
     return [...this.#failures.values()]
   }

@@ -27,6 +27,7 @@ import { FlushSchedule } from './flush-schedule.ts'
 import { type CopyRank, isNeverSynced, MissingLogs, newestCopies } from './found-logs.ts'
 import { LogDirectory } from './log-directory.ts'
 import { LogListing } from './log-listing.ts'
+import { LogMover } from './log-mover.ts'
 import { type FailedLog, type ListedLog, LogOpener } from './log-opener.ts'
 import { nameOf, occupied } from './log-paths.ts'
 import { REMOVED, Removals } from './removals.ts'
@@ -96,6 +97,7 @@ const CROWDED_MS = 20
 export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly probe: LogProbe
   readonly directories: readonly string[]
+  readonly mover: LogMover
   readonly #deps: StoreDeps
   readonly #options: StoreOptions
   readonly #shared: LogShared
@@ -167,9 +169,10 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const { unlinks } = this.#shared
     this.#out = new Removals({ disk, clock, random, logger, directories, unlinks, leave })
     this.#dropped = new DroppedLogs({ disk, logger, directories, removals: this.#out })
+    this.mover = this.#createMover()
     if (cleaning !== 'off') {
       const { probe } = this
-      const logs = () => this.logs()
+      const logs = () => [...this.logs()].filter((log) => !this.mover.isMoving(log))
       // Use the checkpointed high watermark, so that compaction is still valid after a crash.
       const watermarkOf = (log: PartitionLog) => {
         const { parent, name } = this.#placeOf(log.directory)
@@ -182,6 +185,23 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       const owner = { logs, watermarkOf, areAllInSync, expiryTimeMs }
       this.#cleaning = new Cleaning({ clock, logger, probe, checkpoint: this, ...owner }, cleaning)
     }
+  }
+
+  #createMover(): LogMover {
+    return new LogMover({
+      ...this.#deps,
+      directories: this.#directories,
+      removals: this.#out,
+      opener: this.#openings,
+      withdraw: async (log) => {
+        this.#logs.delete(nameOf(log))
+        this.#placeOf(log.directory).parent.logCount--
+        this.#listing.forget(log.directory)
+        await this.#cleaning?.leave(log)
+      },
+      open: (listed, { config }) => this.#openListed(listed, config, false),
+      adopt: (log) => this.#adopt(log),
+    })
   }
 
   /** Locks the directories and reads the checkpoints. Throws UserError if one is in use. */
@@ -247,6 +267,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const away = this.#deletedStems()
     this.#missing.scan(this.#directories, newest, new Set(away.map(({ name }) => name)))
     for (const { directory, path } of away) this.#out.removeLater(directory, path)
+    this.mover.removeLeftovers()
     await this.#quarantineCopies(older)
     await this.#openings.openAll(newest, configOf)
     this.#areOpened = true
@@ -326,7 +347,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       compactedTo: directory.cleaned.get(name) ?? 0,
       areStartsKept: directory.areStartsKept && directory.logStarts.wasIntact,
       ...(directory.wasSynced(name) === true ? {} : { makeDurable }),
-      isCleanShutdown: directory.isClean && !isRetry,
+      isCleanShutdown: directory.isClean && !isRetry && !this.#areOpened,
       hasFailedSync: isRetry,
       deps: this.#logDeps.get(directory)!,
     })
@@ -436,6 +457,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     partition: number
     topicId: string
     config: LogConfig
+    /** The log directory to use instead. */
+    parent?: string | undefined
   }): Promise<PartitionLog> {
     const { topic, partition, topicId, config } = options
     const name = `${topic}-${partition}`
@@ -445,7 +468,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     if (failedAt !== undefined) throw occupied(this.#deps.disk, failedAt)
     if (this.#missing.delete(name)) this.#forget(name)
     for (const { path } of this.#directories) await this.#removeUnfinished(`${path}/${name}`)
-    const parent = this.#emptiest()
+    const parent = this.#directories.find(({ path }) => path === options.parent) ?? this.#emptiest()
     parent.logCount++
     try {
       await parent.admit(name)

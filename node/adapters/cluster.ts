@@ -1,4 +1,5 @@
 /** Describes the cluster to clients: brokers, features and log directories. */
+import { parentOf } from '../../base/directories.ts'
 import type { Disk } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import type {
@@ -7,12 +8,20 @@ import type {
 } from '../../kafka/api/35-describe-log-dirs.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
 import type { BrokerDescription, ClusterPort, Features, NodeHealth } from '../../kafka/control.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
 import type { LogStore } from '../../log/store/store.ts'
-import { SUPPORTED_FEATURES } from '../../metadata/image/features.ts'
+import { KRAFT_FEATURE, SUPPORTED_FEATURES } from '../../metadata/image/features.ts'
 import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
 import { KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
 import type { HealthMonitor } from '../health/monitor.ts'
 import type { Partitions } from '../replicas/partitions.ts'
+
+interface ReplicaRow {
+  readonly partitionIndex: number
+  readonly partitionSize: number
+  readonly offsetLag: number
+  readonly isFutureKey: boolean
+}
 
 export class NodeCluster implements ClusterPort {
   readonly clusterId: string
@@ -71,8 +80,11 @@ export class NodeCluster implements ClusterPort {
   features(): Features {
     const { features, offset } = this.#partitions.image
     return {
-      supported: SUPPORTED_FEATURES,
-      finalized: [...features].map(([name, level]) => ({ name, level })),
+      supported: [...SUPPORTED_FEATURES, KRAFT_FEATURE],
+      finalized: [
+        ...[...features].map(([name, level]) => ({ name, level })),
+        { name: KRAFT_FEATURE.name, level: KRAFT_FEATURE.maxVersion },
+      ],
       finalizedEpoch: offset,
     }
   }
@@ -80,6 +92,10 @@ export class NodeCluster implements ClusterPort {
   health(): NodeHealth {
     const { findings, counts } = this.#health.report()
     return { findings, findingCount: Object.values(counts).reduce((sum, count) => sum + count) }
+  }
+
+  moveReplica(topic: string, index: number, directory: string): number {
+    return this.#partitions.moves.request(topic, index, directory)
   }
 
   async describeLogDirs(
@@ -95,12 +111,9 @@ export class NodeCluster implements ClusterPort {
 
   /** Describes one log directory. If `wanted` is null, all partitions are included. */
   async #describe(logDir: string, wanted: ReadonlyMap<string, ReadonlySet<number>> | null) {
-    const topics = new Map<string, { partitionIndex: number; sizeBytes: number; lag: number }[]>()
-    for (const partition of this.#partitions.all()) {
-      const { topic, index, log } = partition
-      if (!log.directory.startsWith(`${logDir}/`)) continue
-      if (wanted !== null && wanted.get(topic)?.has(index) !== true) continue
-      const row = { partitionIndex: index, sizeBytes: log.sizeBytes(), lag: 0 }
+    const topics = new Map<string, ReplicaRow[]>()
+    for (const [topic, row] of this.#replicasIn(logDir)) {
+      if (wanted !== null && wanted.get(topic)?.has(row.partitionIndex) !== true) continue
       const rows = topics.get(topic)
       if (rows === undefined) topics.set(topic, [row])
       else rows.push(row)
@@ -109,18 +122,34 @@ export class NodeCluster implements ClusterPort {
     return {
       errorCode: space === undefined ? KAFKA_STORAGE_ERROR : 0,
       logDir,
-      topics: [...topics].map(([name, rows]) => ({
-        name,
-        partitions: rows.map(({ partitionIndex, sizeBytes, lag }) => ({
-          partitionIndex,
-          partitionSize: sizeBytes,
-          offsetLag: lag,
-          isFutureKey: false,
-        })),
-      })),
+      topics: [...topics].map(([name, partitions]) => ({ name, partitions })),
       totalBytes: space?.sizeBytes ?? -1,
       usableBytes: space?.freeBytes ?? -1,
       isCordoned: false,
+    }
+  }
+
+  /** Yields the replicas in a log directory, and those that are being moved there. */
+  *#replicasIn(logDir: string): Generator<[topic: string, row: ReplicaRow]> {
+    const isHere = (log: PartitionLog) => parentOf(log.directory) === logDir
+    const rowOf = (log: PartitionLog): ReplicaRow => ({
+      partitionIndex: log.partition,
+      partitionSize: log.sizeBytes(),
+      offsetLag: 0,
+      isFutureKey: false,
+    })
+    for (const { topic, log } of this.#partitions.all()) if (isHere(log)) yield [topic, rowOf(log)]
+    for (const { topic, index, path, log, future } of this.#partitions.moves.all()) {
+      // A replica is not hosted during the final switch.
+      if (isHere(log) && this.#partitions.find(topic, index) === undefined) {
+        yield [topic, rowOf(log)]
+      }
+      if (path !== logDir) continue
+      // Files are copied as bytes, so the lag in offsets is an estimate.
+      const partitionSize = future?.sizeBytes ?? 0
+      const share = Math.max(0, 1 - partitionSize / Math.max(1, log.sizeBytes()))
+      const offsetLag = Math.ceil((log.logEndOffset - log.logStartOffset) * share)
+      yield [topic, { partitionIndex: index, partitionSize, offsetLag, isFutureKey: true }]
     }
   }
 

@@ -37,6 +37,7 @@ import { Partition } from '../../replication/partition.ts'
 import type { ReplicationProbe } from '../../replication/probe.ts'
 import type { ReplicaTransport } from '../../replication/stream/transport.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
+import { DirectoryMoves } from './directory-moves.ts'
 import { type Departure, DisownedLogs } from './disowned-logs.ts'
 import { FollowerThrottles } from './follower-throttles.ts'
 import { HostedTopic, type TopicSettings } from './hosted-topic.ts'
@@ -85,6 +86,8 @@ export interface PartitionsDeps {
   readonly readRange: PartitionDeps['readRange']
   /** The current value of `leader.replication.throttled.rate`; undefined means no limit. */
   throttleRate?(): number | undefined
+  /** The limit, in bytes per second, for copying replicas between log directories. */
+  moveRate?(): number
   /** Whether consumers are directed to a replica in their own rack (KIP-392). */
   isRackAware?(): boolean
   /** When this node's leadership lease expires; see `PartitionDeps`. */
@@ -112,6 +115,9 @@ export class Partitions implements DataPort {
   readonly #yields: Yields
   /** Accepts replication streams from this node's followers. */
   readonly service: ReplicaService
+  readonly moves: DirectoryMoves
+  /** Replicas that are closed while their logs are switched to another directory, by log name. */
+  readonly #restarting = new Map<string, Partition>()
   readonly #work = new Set<Promise<void>>()
   readonly #listeners: LeadershipListener[] = []
   #image: MetadataImage
@@ -165,6 +171,7 @@ export class Partitions implements DataPort {
       ask: (id, questions) => deps.askLogEnds(id, questions),
     })
     this.#evidence = this.#createEvidence()
+    this.moves = this.#createMoves()
     this.#failures = new ReplicaFailures({ nodeId, clock, logger, controller, brokerEpoch })
     this.#objections = this.#createObjectionQueue()
     const askLogEnds = deps.askLogEnds.bind(deps)
@@ -242,6 +249,40 @@ export class Partitions implements DataPort {
       brokerEpoch: () => this.#brokerEpoch,
       find: (topicId, index) => this.#byId.get(topicId)?.partitions[index],
     })
+  }
+
+  #createMoves(): DirectoryMoves {
+    const { store, clock, logger } = this.#deps
+    return new DirectoryMoves({
+      ...{ store, clock, logger },
+      image: () => this.#image,
+      find: (topic, index) => this.find(topic, index),
+      bytesPerSecond: () => this.#deps.moveRate?.() ?? Number.POSITIVE_INFINITY,
+      restart: (partition, replace) => this.#restart(partition, replace),
+    })
+  }
+
+  /** See `DirectoryMovesDeps.restart`. */
+  #restart(partition: Partition, replace: () => Promise<void>): Promise<void> | undefined {
+    const { topic, topicId, index } = partition
+    const name = `${topic}-${index}`
+    const hosted = this.#byId.get(topicId)
+    const image = hosted && this.#imageOf(hosted, index)
+    if (hosted === undefined || image === undefined || this.#busy.has(name)) return undefined
+    if (!this.#isReported || !canRestart(partition, image)) return undefined
+    hosted.partitions[index] = undefined
+    this.#retire(partition)
+    this.#restarting.set(name, partition)
+    const replacing = replace()
+    this.#queue(hosted, index, async () => {
+      await replacing.catch(() => {}) // The caller gets the error.
+      await this.#open(hosted, index)
+      const log = this.#deps.store.get(topic, index)
+      const isReassigned = this.#restarting.delete(name) && !this.#isClosed && !hosted.isRemoved
+      if (log === undefined || !isReassigned || this.#imageOf(hosted, index) !== undefined) return
+      await this.#disowned.leave(hosted.id, log)
+    })
+    return this.#busy.get(name)!.then(() => replacing)
   }
 
   get image(): MetadataImage {
@@ -445,6 +486,7 @@ export class Partitions implements DataPort {
     this.#waiting.close()
     // Mutation test: leak-timer
     this.#watched.close()
+    await this.moves.close()
     await this.settled()
     this.#disowned.close()
     const slices = new Slices(this.#deps.clock)
@@ -515,13 +557,21 @@ export class Partitions implements DataPort {
     if (this.#evidence.isAwaited(hosted, this.#imageOf(hosted, index)!)) return
     const log = await this.#logOf(hosted, index)
     if (log === undefined) return
+    const before = this.#restarting.get(`${hosted.name}-${index}`)
+    this.#restarting.delete(`${hosted.name}-${index}`)
     const image = this.#imageOf(hosted, index)
     if (image === undefined) {
       // If the topic was deleted, the log's removal is already queued.
       if (!this.#isClosed && !hosted.isRemoved) await this.#disowned.leave(hosted.id, log)
       return
     }
+    if (before !== undefined) {
+      log.updateConfig(hosted.settings.log)
+      const { hold, leaderId, leaderEpoch } = before
+      if (image.leaderEpoch > leaderEpoch) hold.note(leaderId, leaderEpoch, image.leaderEpoch)
+    }
     const partition = new Partition({
+      hold: before?.hold,
       topic: hosted.name,
       topicId: hosted.id,
       index,
@@ -533,7 +583,7 @@ export class Partitions implements DataPort {
     })
     hosted.partitions[index] = partition
     partition.allowSkipping(hosted.settings.skippedRanges?.get(index) ?? [])
-    if (this.#isReported) this.#evidence.place(partition, image)
+    if (this.#isReported) this.#evidence.place(partition, image, before !== undefined)
     this.#lead(partition, image)
   }
 
@@ -544,7 +594,8 @@ export class Partitions implements DataPort {
     if (found !== undefined) return found
     try {
       const { id: topicId, settings } = hosted
-      return await store.create({ topic, partition: index, topicId, config: settings.log })
+      const parent = this.moves.takePreference(topic, index)
+      return await store.create({ topic, partition: index, topicId, config: settings.log, parent })
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       if (isShortage(error)) {
@@ -752,6 +803,19 @@ export class Partitions implements DataPort {
 }
 
 const NO_LEADER: LeaderHint = { leaderId: -1, leaderEpoch: -1 }
+
+/**
+ * Whether a new Partition can continue this one in the same leader epoch. It starts from the log
+ * and the image, so the replica must know nothing beyond them, such as a pending ISR expansion.
+ */
+function canRestart(partition: Partition, image: PartitionImage): boolean {
+  const { state, log, watermark } = partition
+  if (state !== 'leading' && state !== 'following') return false
+  if (partition.isCorrupt || partition.needsRefetch || !watermark.isWhole) return false
+  if (log.cutBytes > 0 || log.isEndChanging) return false
+  if (state === 'following') return true
+  return image.replicas.every((id) => partition.isInSync(id) === image.isr.includes(id))
+}
 
 /** Whether the controller would accept this broker into an ISR. */
 function isEligible(image: MetadataImage, nodeId: number): boolean {

@@ -92,6 +92,8 @@ export class ReplicaEvidence {
   readonly #reportedMissing = new Map<string, number>()
   /** Replicas whose directory is not recorded in the metadata yet. */
   readonly #unplaced = new Set<Partition>()
+  /** The metadata names the wrong directory for these, so a failed report is repeated. */
+  readonly #moved = new WeakSet<Partition>()
   #timer: Timer | undefined
   #isClosed = false
 
@@ -297,9 +299,11 @@ export class ReplicaEvidence {
   }
 
   /** Schedules a directory report for a log that was created or found after the first report. */
-  place(replica: Partition, image: PartitionImage): void {
+  place(replica: Partition, image: PartitionImage, isMoved = false): void {
     const id = this.#deps.directories.ids.get(parentOf(replica.log.directory))
-    if (id === undefined || this.#isIn(image, id)) return
+    // After a move, the image may not show the report of the previous move yet.
+    if (id === undefined || (this.#isIn(image, id) && !isMoved)) return
+    if (isMoved) this.#moved.add(replica)
     this.#unplaced.add(replica)
     this.#reportDirectoriesLater()
   }
@@ -327,6 +331,7 @@ export class ReplicaEvidence {
     })
     const reason = await this.#trySend(findings)
     if (reason === undefined || this.#isClosed) return
+    for (const replica of replicas) if (this.#moved.has(replica)) this.#unplaced.add(replica)
     this.#deps.logger.info('Failed to report the directories of new logs to the controller', {
       event: 'replica.directory_report_failed',
       reason,

@@ -3,6 +3,7 @@ import type { Api } from '../../kafka/api/define.ts'
 import { loginApis } from '../../kafka/api/login-apis.ts'
 import { registry } from '../../kafka/api/registry.ts'
 import type { Need, RequiredAcls } from '../../kafka/api/required-acls.ts'
+import { telemetryApis } from '../../kafka/api/telemetry-apis.ts'
 
 const COLUMNS = `| Key | API | Versions | Flexible since | Advertised | Required ACLs |
 | --- | --- | --- | --- | --- | --- |
@@ -33,6 +34,11 @@ ${COLUMNS}`
 
 const SASL = `
 Listeners that [authenticate clients](security.md) also serve these APIs:
+
+${COLUMNS}`
+
+const TELEMETRY = `
+A node that forwards [client metrics](operating.md#client-metrics) also serves these APIs:
 
 ${COLUMNS}`
 
@@ -83,7 +89,9 @@ const range = ([first, last]: readonly [number, number]) =>
   first === last ? String(first) : `${first} to ${last}`
 
 export function protocolPage(): string {
-  return HEAD + rowsOf(registry) + SASL + rowsOf(loginApis) + TAIL
+  return (
+    HEAD + rowsOf(registry) + SASL + rowsOf(loginApis) + TELEMETRY + rowsOf(telemetryApis) + TAIL
+  )
 }
 
 function rowsOf(apis: readonly Api[]): string {

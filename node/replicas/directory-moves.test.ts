@@ -1,0 +1,131 @@
+import assert from 'node:assert/strict'
+import { alterReplicaLogDirs } from '../../kafka/api/34-alter-replica-log-dirs.ts'
+import { describeLogDirs } from '../../kafka/api/35-describe-log-dirs.ts'
+import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
+import type { Cluster } from '../../kafka/client/cluster.ts'
+import { Producer } from '../../kafka/client/producer.ts'
+import {
+  LOG_DIR_NOT_FOUND,
+  NONE,
+  REPLICA_NOT_AVAILABLE,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../wire/errors.ts'
+import { A, B, Bench, IDS } from './testing/disk-bench.ts'
+
+describe('node/replicas/directory-moves', () => {
+  let bench: Bench
+  afterEach(() => bench.end())
+
+  async function filled(seed: number, replicas: number[]): Promise<void> {
+    bench = await Bench.start(seed)
+    await bench.create('t', replicas)
+    await bench.produce('t', 30)
+  }
+
+  const withClient = <T>(run: (cluster: Cluster) => Promise<T>) =>
+    bench.withClient(async (cluster) => {
+      await cluster.topic('t') // loads the addresses of the nodes
+      return run(cluster)
+    })
+
+  const move = (id: number, path: string, name = 't') =>
+    withClient(async (cluster) => {
+      const dirs = [{ path, topics: [{ name, partitions: [0] }] }]
+      const { results } = await cluster.request(id, alterReplicaLogDirs, { dirs })
+      return [...[...results][0]!.partitions][0]!.errorCode
+    })
+
+  const places = (id: number) =>
+    withClient(async (cluster) => {
+      const { results } = await cluster.request(id, describeLogDirs, { topics: null })
+      return [...results].flatMap(({ logDir, topics }) =>
+        [...topics]
+          .flatMap(({ partitions }) => [...partitions])
+          .map(({ isFutureKey }) => (isFutureKey ? `future ${logDir}` : logDir)),
+      )
+    })
+
+  async function throttle(value: string): Promise<void> {
+    const name = 'replica.alter.log.dirs.io.max.bytes.per.second'
+    const configs = [{ name, configOperation: 0, value }]
+    const resources = [{ resourceType: 4, resourceName: '1', configs }]
+    await withClient((cluster) =>
+      cluster.request(1, incrementalAlterConfigs, { resources, validateOnly: false }),
+    )
+    await bench.world.runFor(500)
+  }
+
+  it('moves leaders and followers under load, and reports their directories', async () => {
+    await filled(1, IDS)
+    await bench.world.runFor(1000)
+    const before = bench.partition('t')
+    await withClient(async (cluster) => {
+      const producer = new Producer(cluster)
+      for (let i = 0; i < 100; i++) {
+        if (i % 11 === 0) {
+          const round = i / 11
+          const { moves } = bench.nodes.get(IDS[round % 3]!)!.partitions
+          assert.equal(moves.request('t', 0, round >= 3 && round < 6 ? A : B), NONE)
+        }
+        await producer.send('t', [{ value: Buffer.from(`load ${i}`), partition: 0 }])
+      }
+    })
+    await bench.world.runFor(3000)
+    for (const id of IDS) assert.deepEqual(await places(id), [B])
+    const after = bench.partition('t')
+    assert.deepEqual([after.leaderEpoch, after.isr], [before.leaderEpoch, before.isr])
+    assert.ok(after.directories.every((id, at) => id !== before.directories[at]))
+    bench.kill(...IDS)
+    for (const id of IDS) bench.disk(id).powerLoss()
+    await bench.start(...IDS)
+    await bench.healthy('t')
+    assert.equal(await bench.read('t'), 130)
+  }).timeout(60_000)
+
+  it('shows a throttled move, cancels it, and follows a new rate', async () => {
+    await filled(2, [1])
+    await throttle('1')
+    assert.equal(await move(1, B), NONE)
+    await bench.world.runFor(2000)
+    assert.deepEqual(await places(1), [A, `future ${B}`])
+    assert.equal(await move(1, A), NONE)
+    await bench.world.runFor(1000)
+    assert.deepEqual(await places(1), [A])
+    assert.ok(
+      !bench
+        .disk(1)
+        .list(B)
+        .some(({ name }) => name.startsWith('t-0')),
+    )
+    await move(1, B)
+    await throttle('1000000')
+    await bench.world.runFor(1000)
+    assert.deepEqual(await places(1), [B])
+    await throttle('1')
+    await move(1, A)
+    await bench.stop(1)
+    await bench.start(1)
+    assert.equal(await bench.read('t'), 30)
+  })
+
+  it('fails only the move if the target is full', async () => {
+    await filled(3, [1])
+    bench.disk(1).fault = (operation, path) =>
+      operation === 'write' && path.includes('-future') ? 'ENOSPC' : undefined
+    await move(1, B)
+    await bench.world.runFor(1000)
+    assert.deepEqual(await places(1), [A])
+    await bench.produce('t', 5)
+    assert.equal(await bench.read('t'), 35)
+  })
+
+  it("returns Kafka's errors, and creates a later replica where it was requested", async () => {
+    await filled(4, [1])
+    assert.equal(await move(1, '/other'), LOG_DIR_NOT_FOUND)
+    assert.equal(await move(2, B), REPLICA_NOT_AVAILABLE)
+    assert.equal(await move(1, A, 'later'), UNKNOWN_TOPIC_OR_PARTITION)
+    await bench.create('later', [1])
+    await bench.produce('later', 1)
+    assert.deepEqual(await places(1), [A, A])
+  })
+})

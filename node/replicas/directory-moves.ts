@@ -1,0 +1,226 @@
+/**
+ * Moves replicas between this node's log directories (AlterReplicaLogDirs, KIP-113), one at a time.
+ * A replica stays in service while it is copied, and is closed only for the final switch. Moves are
+ * kept in memory, so a restart cancels them.
+ */
+import type { Clock, Timer } from '../../base/clock.ts'
+import { parentOf } from '../../base/directories.ts'
+import { StorageError } from '../../base/errors.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
+import type { FutureLog } from '../../log/store/future-log.ts'
+import type { LogStore } from '../../log/store/store.ts'
+import type { MetadataImage } from '../../metadata/image/image.ts'
+import type { Partition } from '../../replication/partition.ts'
+import {
+  INVALID_TOPIC_EXCEPTION,
+  KAFKA_STORAGE_ERROR,
+  LOG_DIR_NOT_FOUND,
+  NONE,
+  REPLICA_NOT_AVAILABLE,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../wire/errors.ts'
+
+/** The replica is closed once no more than this remains to be copied. */
+const SWITCH_BYTES_MAX = 4 * 1_048_576
+const POLL_MS = 100
+/** A replica that cannot be closed for this long gives way to the moves that wait behind it. */
+const SWITCH_WAIT_MS = 60_000
+const PREFERENCES_MAX = 10_000
+const TOPIC_LENGTH_MAX = 249
+
+export interface DirectoryMovesDeps {
+  readonly store: LogStore
+  readonly clock: Clock
+  readonly logger: Logger
+  image(): MetadataImage
+  find(topic: string, index: number): Partition | undefined
+  /** `replica.alter.log.dirs.io.max.bytes.per.second` */
+  bytesPerSecond(): number
+  /**
+   * Closes the replica, runs `replace`, and hosts the log that the store then has. Returns
+   * undefined, and does nothing, if the replica cannot be restarted right now.
+   */
+  restart(partition: Partition, replace: () => Promise<void>): Promise<void> | undefined
+}
+
+export interface DirectoryMove {
+  readonly topic: string
+  readonly topicId: string
+  readonly index: number
+  /** The target log directory. */
+  readonly path: string
+  /** The log as it was when the move was requested or started. */
+  log: PartitionLog
+  future?: FutureLog
+}
+
+export class DirectoryMoves {
+  readonly #deps: DirectoryMovesDeps
+  /** Waiting and running moves by log name, oldest first. Removing a move cancels it. */
+  readonly #moves = new Map<string, DirectoryMove>()
+  /** The directories that were requested for replicas that do not exist here yet. */
+  readonly #preferences = new Map<string, string>()
+  #switching: DirectoryMove | undefined
+  #running: Promise<void> | undefined
+  #sleep: { timer: Timer; wake(): void } | undefined
+  #isClosed = false
+
+  constructor(deps: DirectoryMovesDeps) {
+    this.#deps = deps
+  }
+
+  /** Starts a move and returns an error code. Naming the current directory cancels a move. */
+  request(topic: string, index: number, requested: string): number {
+    const trimmed = (path: string) => (path.endsWith('/') ? path.slice(0, -1) : path)
+    const path = this.#deps.store.directories.find((one) => trimmed(one) === trimmed(requested))
+    if (topic.length > TOPIC_LENGTH_MAX) return INVALID_TOPIC_EXCEPTION
+    if (path === undefined) return LOG_DIR_NOT_FOUND
+    const name = `${topic}-${index}`
+    const partition = this.#deps.find(topic, index)
+    const isSwitching = this.#switching?.topic === topic && this.#switching.index === index
+    const replica = isSwitching ? this.#switching : partition
+    if (replica === undefined) return this.#prefer(topic, index, path)
+    if (partition?.state === 'failed') return KAFKA_STORAGE_ERROR
+    const { topicId, log } = replica
+    const known = this.#moves.get(name)
+    if (known?.path === path && known.topicId === topicId) return NONE
+    this.#moves.delete(name)
+    if (!isSwitching && parentOf(log.directory) === path) return NONE
+    this.#moves.set(name, { topic, topicId, index, path, log })
+    this.#running ??= this.#runAll()
+    return NONE
+  }
+
+  #prefer(topic: string, index: number, path: string): number {
+    const { store } = this.#deps
+    if (store.failedLogs().some((log) => log.topic === topic && log.partition === index)) {
+      return KAFKA_STORAGE_ERROR
+    }
+    this.#preferences.set(`${topic}-${index}`, path)
+    if (this.#preferences.size > PREFERENCES_MAX) {
+      const [oldest] = this.#preferences.keys()
+      this.#preferences.delete(oldest!)
+    }
+    const exists = this.#deps.image().topics.get(topic)?.partitions[index] !== undefined
+    return exists ? REPLICA_NOT_AVAILABLE : UNKNOWN_TOPIC_OR_PARTITION
+  }
+
+  /** Returns, once, the directory that was requested for a replica before it existed. */
+  takePreference(topic: string, index: number): string | undefined {
+    const path = this.#preferences.get(`${topic}-${index}`)
+    this.#preferences.delete(`${topic}-${index}`)
+    return path
+  }
+
+  all(): Iterable<Readonly<DirectoryMove>> {
+    return this.#moves.values()
+  }
+
+  async #runAll(): Promise<void> {
+    // The iterator also visits the moves that are added meanwhile.
+    for (const [name, move] of this.#moves) {
+      await this.#run(move, () => this.#moves.get(name) === move)
+      if (this.#moves.get(name) === move) this.#moves.delete(name)
+    }
+    this.#running = undefined
+  }
+
+  async #run(move: DirectoryMove, isWanted: () => boolean): Promise<void> {
+    const { store, logger, find } = this.#deps
+    const { topic, index, path } = move
+    const partition = find(topic, index)
+    if (partition?.topicId !== move.topicId || parentOf(partition.log.directory) === path) return
+    const { log } = partition
+    const fields = { topic, partition: index, from: parentOf(log.directory), to: path }
+    logger.info('Moving a replica to another log directory', {
+      event: 'replica.move_started',
+      ...fields,
+    })
+    move.log = log
+    move.future = store.mover.begin(log, path)
+    const goesOn = () => isWanted() && !this.#isClosed && find(topic, index) === partition
+    try {
+      if (await this.#copyAndSwitch(move, partition, goesOn)) {
+        logger.info('Moved a replica to another log directory', {
+          event: 'replica.move_completed',
+          ...fields,
+        })
+      } else {
+        logger.info('Cancelled the move of a replica', {
+          event: 'replica.move_cancelled',
+          ...fields,
+        })
+      }
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      logger.error('Failed to move a replica to another log directory', {
+        event: 'replica.move_failed',
+        ...fields,
+        error: error.message,
+      })
+    } finally {
+      this.#switching = undefined
+      store.mover.end(log)
+    }
+  }
+
+  /** Returns false if the move was cancelled. Rejects with StorageError. */
+  async #copyAndSwitch(
+    move: DirectoryMove,
+    partition: Partition,
+    goesOn: () => boolean,
+  ): Promise<boolean> {
+    const { store, restart } = this.#deps
+    const { log } = partition
+    const future = move.future!
+    for (let waitedMs = 0; goesOn(); ) {
+      if (partition.state === 'failed' || partition.isCorrupt || waitedMs > SWITCH_WAIT_MS) {
+        const reason = 'the replica is offline, corrupt or still recovering'
+        throw new StorageError('UNKNOWN', log.directory, 'move', { reason })
+      }
+      const before = future.sizeBytes
+      await future.catchUp((bytes) => this.#throttle(bytes, goesOn))
+      if (!goesOn()) break
+      const isClose = future.remainingBytes <= SWITCH_BYTES_MAX
+      if (!isClose && future.sizeBytes !== before) continue
+      const replace = () => store.mover.switchOver(log, partition.watermark.sure)
+      const switching = isClose ? restart(partition, replace) : undefined
+      if (switching !== undefined) {
+        this.#switching = move
+        await switching
+        return true
+      }
+      await this.#pause(POLL_MS)
+      waitedMs += POLL_MS
+    }
+    return false
+  }
+
+  /** Waits in short steps, so that a new rate or a cancellation applies quickly. */
+  async #throttle(bytes: number, goesOn: () => boolean): Promise<boolean> {
+    for (let owed = bytes; goesOn(); ) {
+      const bytesPerMs = this.#deps.bytesPerSecond() / 1000
+      if (owed <= bytesPerMs) return true
+      const stepMs = Math.min(POLL_MS, owed / bytesPerMs)
+      await this.#pause(stepMs)
+      owed = Math.floor(owed - stepMs * bytesPerMs)
+    }
+    return false
+  }
+
+  #pause(delayMs: number): Promise<void> {
+    return new Promise((wake) => {
+      this.#sleep = { timer: this.#deps.clock.after(delayMs, wake), wake }
+    })
+  }
+
+  /** Cancels all moves. A switch that has begun is completed. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#moves.clear()
+    this.#sleep?.timer.cancel()
+    this.#sleep?.wake()
+    await this.#running
+  }
+}
