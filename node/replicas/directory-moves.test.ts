@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { alterReplicaLogDirs } from '../../kafka/api/34-alter-replica-log-dirs.ts'
 import { describeLogDirs } from '../../kafka/api/35-describe-log-dirs.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
@@ -10,6 +11,7 @@ import {
   REPLICA_NOT_AVAILABLE,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
 import { A, B, Bench, IDS } from './testing/disk-bench.ts'
 
 describe('node/replicas/directory-moves', () => {
@@ -106,6 +108,24 @@ describe('node/replicas/directory-moves', () => {
     await bench.stop(1)
     await bench.start(1)
     assert.equal(await bench.read('t'), 30)
+  })
+
+  it('moves an empty replica, and ends a move whose topic is deleted', async () => {
+    bench = await Bench.start(5)
+    await bench.create('t', [1])
+    await bench.world.runFor(500)
+    await move(1, B)
+    await bench.world.runFor(1000)
+    assert.deepEqual(await places(1), [B])
+    await bench.produce('t', 5)
+    await throttle('1')
+    await move(1, A)
+    const topics = [{ name: 't', topicId: ZERO_UUID }]
+    await withClient((cluster) => cluster.request(1, deleteTopics, { topics, timeoutMs: 5000 }))
+    await bench.world.runFor(2000)
+    assert.deepEqual([...bench.nodes.get(1)!.partitions.moves.all()], [])
+    const names = [A, B].flatMap((path) => bench.disk(1).list(path))
+    assert.ok(!names.some(({ name }) => name.startsWith('t-0')))
   })
 
   it('fails only the move if the target is full', async () => {

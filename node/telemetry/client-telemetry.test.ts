@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
 import { patternOf } from '../../base/pattern.ts'
 import { SimWorld } from '../../base/sim/world.ts'
+import type { World } from '../../base/world.ts'
 import { simNodeSettings } from '../../config/testing/node-settings.ts'
 import { apiVersions } from '../../kafka/api/18-api-versions.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
@@ -28,7 +29,7 @@ type Client = Pick<BrokerConnection, 'request' | 'close'>
 
 /** The HTTP requests that the nodes have sent. */
 const exported: Request[] = []
-const fetch: typeof globalThis.fetch = async (url, options) => {
+const fetch: NonNullable<World['fetch']> = async (url, options) => {
   exported.push(new Request(url, options))
   return new Response()
 }
