@@ -9,7 +9,7 @@ export async function ask(question: string, isConfirmed: boolean): Promise<void>
     throw new UserError(`this would ${question.replace(/\?$/, '')}; add --yes to confirm`, 2)
   }
   const prompt = createInterface({ input: process.stdin, output: process.stderr })
-  const answer = await prompt.question(`${question} [y/N] `)
+  const response = await prompt.question(`${question} [y/N] `)
   prompt.close()
-  if (!/^y(es)?$/i.test(answer.trim())) throw new UserError('cancelled; nothing was changed')
+  if (!/^y(es)?$/i.test(response.trim())) throw new UserError('cancelled; nothing was changed')
 }

@@ -227,7 +227,7 @@ export class RaftCore {
     } else if (message.term < state.term) this.#respondToOldTerm(message)
     else {
       const isOfLeader = isLeaderMessage(message)
-      if (isOfLeader && this.#isFromTheDead(message)) return
+      if (isOfLeader && this.#isFromDeadLeader(message)) return
       if (message.term > state.term) this.#follow(message.term, NO_MEMBER_ID)
       if (isOfLeader) this.#fromLeader(message)
       else this.#toRole(message)
@@ -250,7 +250,7 @@ export class RaftCore {
   }
 
   /** Whether this is a delayed message from a leader whose process is known to have exited. */
-  #isFromTheDead({ from, term }: LeaderMessage): boolean {
+  #isFromDeadLeader({ from, term }: LeaderMessage): boolean {
     const { state } = this
     return state.isLeaderDead && from === state.deadLeaderId && term <= state.deadTerm
   }

@@ -142,8 +142,8 @@ describe('raft: elections', () => {
       voterDirectoryId: '',
     })
     for (const from of [2, 2, 3, 2]) group.act(1, ({ core }) => core.step(ask(from)))
-    const answers = group.network.filter((one) => one.type === 'vote-response')
-    const granted = answers.map((one) => one.type === 'vote-response' && one.isGranted)
+    const responses = group.network.filter((one) => one.type === 'vote-response')
+    const granted = responses.map((one) => one.type === 'vote-response' && one.isGranted)
     assert.deepEqual(granted, [true, true, false, true])
   })
 })

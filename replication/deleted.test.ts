@@ -71,15 +71,15 @@ describe('deleted records', () => {
     const next = cluster.node(1).partition()
     await cluster.world.runUntil(() => next.isLeader, 1000)
     next.deleteRecordsBefore(1)
-    let answer: number | undefined
+    let response: number | undefined
     void next.deleted(1, 60_000).then((error) => {
-      answer = error
+      response = error
     })
     await cluster.world.runUntil(() => next.lowWatermark === 1, 1000)
     assert.equal(before.checkReader(-1), 0)
-    await cluster.world.runUntil(() => answer !== undefined || before.checkReader(-1) !== 0, 5000)
-    assert.deepEqual([answer, before.checkReader(-1)], [undefined, 6])
-    await cluster.world.runUntil(() => answer === 0, 1000)
+    await cluster.world.runUntil(() => response !== undefined || before.checkReader(-1) !== 0, 5000)
+    assert.deepEqual([response, before.checkReader(-1)], [undefined, 6])
+    await cluster.world.runUntil(() => response === 0, 1000)
   })
 
   it('are acknowledged as deleted as soon as the former leader follows', async () => {
@@ -142,15 +142,15 @@ describe('records whose deletion was acknowledged', () => {
     const leader = cluster.leaderOf()!
     await cluster.world.runUntil(() => leader.isr.length === 1, 5000)
     leader.deleteRecordsBefore(4)
-    let answer: number | undefined
+    let response: number | undefined
     void leader.deleted(4, 60_000).then((error) => {
-      answer = error
+      response = error
     })
     await cluster.world.runFor(1000)
-    assert.equal(answer, undefined)
+    assert.equal(response, undefined)
     await cluster.boot(1)
-    await cluster.world.runUntil(() => answer !== undefined, 5000)
-    assert.equal(answer, 0)
+    await cluster.world.runUntil(() => response !== undefined, 5000)
+    assert.equal(response, 0)
     assert.equal(cluster.node(1).partition().logStartOffset, 4)
   })
 

@@ -42,9 +42,9 @@ describe('base/real/names', () => {
   it('shares one system lookup among concurrent callers', async () => {
     const system = new Slow()
     const names = new Names(system, unasked)
-    const answers = Promise.all([names.lookup('a'), names.lookup('a')])
+    const responses = Promise.all([names.lookup('a'), names.lookup('a')])
     system.answer(FIRST)
-    assert.deepEqual(await answers, [FIRST, FIRST])
+    assert.deepEqual(await responses, [FIRST, FIRST])
     assert.deepEqual(system.questions, ['a'])
   })
 

@@ -71,12 +71,12 @@ export class Names implements Directory {
   }
 
   #askSystem(host: string): Promise<LookupAddress[]> {
-    let answer = this.#asked.get(host)
-    if (answer === undefined) {
-      answer = this.#system.lookup(host).finally(() => this.#asked.delete(host))
-      this.#asked.set(host, answer)
+    let response = this.#asked.get(host)
+    if (response === undefined) {
+      response = this.#system.lookup(host).finally(() => this.#asked.delete(host))
+      this.#asked.set(host, response)
     }
-    return answer
+    return response
   }
 }
 

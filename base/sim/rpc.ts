@@ -177,7 +177,7 @@ class SimRpcPeer implements RpcPeer {
           forget()
           if (!this.#fabric.links.drawLoss()) back.send(arrive)
         }
-        const answer = () => {
+        const response = () => {
           serving.service.onCall(method, copy, own.name).then(
             (result) => {
               const bytes = Buffer.from(result)
@@ -186,7 +186,7 @@ class SimRpcPeer implements RpcPeer {
             (error: unknown) => answered(() => fail(asRpcError(error))),
           )
         }
-        serving.process.run(answer)
+        serving.process.run(response)
       })
     })
   }

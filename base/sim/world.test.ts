@@ -260,8 +260,8 @@ describe('base/sim/world', () => {
       const call = sim.complete(peer.call('test/echo', Buffer.from('x'), 300))
       await assert.rejects(call, (error: RpcError) => error.code === 'timeout')
       sim.links.healAll()
-      const answer = await sim.complete(peer.call('test/echo', Buffer.from('x'), 300))
-      assert.equal(answer.toString(), 'x')
+      const response = await sim.complete(peer.call('test/echo', Buffer.from('x'), 300))
+      assert.equal(response.toString(), 'x')
     })
 
     it('detects a kill immediately, and a power loss within a second', async () => {

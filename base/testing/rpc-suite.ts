@@ -241,12 +241,12 @@ function callTests(parts: SuiteFixture, setup: GetSetup): void {
   it('responds to unary calls', async () => {
     assert.equal((await call('test/echo', 'hello')).toString(), 'test/echo hello')
     assert.equal((await call('test/echo', '')).toString(), 'test/echo ')
-    const answers = await parts().complete(
+    const responses = await parts().complete(
       Promise.all(
         ['a', 'b', 'c'].map((text) => setup().peer.call('test/echo', Buffer.from(text), 5000)),
       ),
     )
-    assert.deepEqual(answers.map(String), ['test/echo a', 'test/echo b', 'test/echo c'])
+    assert.deepEqual(responses.map(String), ['test/echo a', 'test/echo b', 'test/echo c'])
   })
 
   it('fails calls with a code', async () => {

@@ -10,13 +10,13 @@ const [, , brokers = '', state = ''] = process.argv
 const FILLER = 'x'.repeat(80)
 
 const visits = topic('visits', { key: string, value: string })
-const answers = topic('answers', { key: string, value: json<number>() })
+const responses = topic('answers', { key: string, value: json<number>() })
 
 const program = app('visitors', (t) => {
   t.each('visits', visits, { state: json<Visits>() }, (value, { key, state, send }) => {
     const count = (state.get()?.count ?? 0) + 1
     state.set({ count, text: FILLER })
-    if (value === 'tell') send(answers, key, count)
+    if (value === 'tell') send(responses, key, count)
   })
 })
 const running = await program.start({

@@ -1,5 +1,5 @@
 /**
- * Regression tests: runs each plan in regressions/, all of which once exposed a bug. Run by `npm run
+ * Regression tests: runs each plan in regressions/, which once exposed a bug. Run by `npm run
  * chaos:test`.
  */
 import assert from 'node:assert/strict'

@@ -50,7 +50,7 @@ export function addProduceCommand(program: Command): void {
     )
     .option(
       '--charset <name>',
-      "Convert the lines from this charset to UTF-8; 'binary' keeps even a BOM and CR before LF",
+      "Convert the lines from this charset to UTF-8; 'binary' sends their bytes unchanged",
     )
     .option('--base64', 'Decode keys and values from base64')
     .option('--null-marker <text>', 'Send null for a key or value that equals this text')

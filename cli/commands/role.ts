@@ -61,7 +61,9 @@ export function addRoleCommands(program: Command): void {
       const found = await findAcls(cluster, filters)
       const members = new Set(found.map(({ principal }) => principal))
       const removed = users.filter((user) => members.has(`User:${user}`))
-      if (found.length === 0) throw new UserError(`role ${role} has no such member`, EXIT.notFound)
+      if (found.length === 0) {
+        throw new UserError(`role ${role} has no member named ${users.join(' or ')}`, EXIT.notFound)
+      }
       await removeAcls(cluster, filters)
       printStatus(`removed from role ${role}: ${removed.join(', ')}`)
       const others = users.filter((user) => !members.has(`User:${user}`))

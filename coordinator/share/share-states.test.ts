@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { realClock } from '../../base/real/clock.ts'
+import { SimClock } from '../../base/sim/clock.ts'
+import { Scheduler } from '../../base/sim/scheduler.ts'
 import { FENCED_LEADER_EPOCH, FENCED_STATE_EPOCH, NONE } from '../../wire/errors.ts'
 import type { CoordinatorLog } from '../log.ts'
 import { Timers } from '../timers.ts'
@@ -13,8 +14,9 @@ const OPTIONS = { updatesPerSnapshot: 500, pruneIntervalMs: 1000, writeTimeoutMs
 
 /** Returns a function that decides an operation and replays its records through their codec. */
 function coordinator() {
-  const port = { partition: 0, epoch: 0, timers: new Timers(realClock), apply() {} }
-  const states = new ShareStates({ clock: realClock, options: OPTIONS, hasTopic: () => true }, port)
+  const clock = new SimClock(new Scheduler())
+  const port = { partition: 0, epoch: 0, timers: new Timers(clock), apply() {} }
+  const states = new ShareStates({ clock, options: OPTIONS, hasTopic: () => true }, port)
   const log = { logEndOffset: 0 }
   states.attach(log as CoordinatorLog)
   return (kind: number, fields: Partial<StateOperation> = {}) => {

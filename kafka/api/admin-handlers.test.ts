@@ -43,9 +43,9 @@ describe('ElectLeaders', () => {
   })
 
   it('rejects an unknown election type, also for each partition', async () => {
-    const answer = await ask(electLeaders, 2, fakeBroker({}), { ...partitions, electionType: 2 })
-    assert.equal(answer.errorCode, 42)
-    assert.equal(answer.replicaElectionResults[0]!.partitionResult[0]!.errorCode, 42)
+    const response = await ask(electLeaders, 2, fakeBroker({}), { ...partitions, electionType: 2 })
+    assert.equal(response.errorCode, 42)
+    assert.equal(response.replicaElectionResults[0]!.partitionResult[0]!.errorCode, 42)
   })
 
   it('reports a top-level error in v0 too', async () => {
@@ -56,9 +56,9 @@ describe('ElectLeaders', () => {
       })),
     })
     for (const version of [0, 1, 2]) {
-      const answer = await ask(electLeaders, version, broker, partitions)
-      assert.equal(answer.errorCode, version === 0 ? 0 : 41)
-      assert.deepEqual(answer.replicaElectionResults, [
+      const response = await ask(electLeaders, version, broker, partitions)
+      assert.equal(response.errorCode, version === 0 ? 0 : 41)
+      assert.deepEqual(response.replicaElectionResults, [
         { topic: 't', partitionResult: [{ partitionId: 0, errorCode: 41, errorMessage: null }] },
       ])
     }
@@ -90,8 +90,8 @@ describe('reassignments', () => {
     ]
     await ask(alterPartitionReassignments, 0, broker, { topics })
     const refused = { topics, allowReplicationFactorChange: false }
-    const answer = await ask(alterPartitionReassignments, 1, broker, refused)
-    assert.equal(answer.allowReplicationFactorChange, false)
+    const response = await ask(alterPartitionReassignments, 1, broker, refused)
+    assert.equal(response.allowReplicationFactorChange, false)
     await ask(listPartitionReassignments, 0, broker, {})
     const some = [{ name: 't', partitionIndexes: [1] }]
     await ask(listPartitionReassignments, 0, broker, { topics: some })
@@ -140,15 +140,15 @@ describe('DescribeQuorum', () => {
   it('has timestamps since v1, and directories and endpoints since v2', async () => {
     for (const version of [0, 1, 2]) {
       const request = { topics: [of('__cluster_metadata', 0)] }
-      const answer = await ask(describeQuorum, version, broker, request)
-      const { leaderId, currentVoters, observers } = answer.topics[0]!.partitions[0]!
+      const response = await ask(describeQuorum, version, broker, request)
+      const { leaderId, currentVoters, observers } = response.topics[0]!.partitions[0]!
       assert.equal(leaderId, 2)
       for (const state of [...currentVoters, ...observers]) {
         assert.equal(state.logEndOffset, 40)
         assert.equal(state.lastFetchTimestamp, version === 0 ? -1 : 7)
         assert.equal(state.replicaDirectoryId, version < 2 ? ZERO_UUID : ID)
       }
-      assert.equal(answer.nodes.length, version < 2 ? 0 : 1)
+      assert.equal(response.nodes.length, version < 2 ? 0 : 1)
     }
   })
 
@@ -161,12 +161,12 @@ describe('DescribeQuorum', () => {
     ]
     for (const topics of strange) {
       for (const version of [0, 2]) {
-        const answer = await ask(describeQuorum, version, fakeBroker({}), { topics })
-        assert.equal(answer.errorCode, 0)
-        for (const { partitions } of answer.topics) {
+        const response = await ask(describeQuorum, version, fakeBroker({}), { topics })
+        assert.equal(response.errorCode, 0)
+        for (const { partitions } of response.topics) {
           for (const { errorCode } of partitions) assert.equal(errorCode, 3)
         }
-        assert.equal(answer.topics.length, topics.length)
+        assert.equal(response.topics.length, topics.length)
       }
     }
   })
@@ -208,9 +208,9 @@ describe('UpdateFeatures', () => {
   it('rejects an unknown upgrade type', async () => {
     const request = { featureUpdates: [{ ...update, upgradeType: 0 }] }
     for (const version of [1, 2]) {
-      const answer = await ask(updateFeatures, version, fakeBroker({}), request)
-      assert.equal(answer.errorCode, 42)
-      assert.match(answer.errorMessage!, /type 0 .* metadata.version/)
+      const response = await ask(updateFeatures, version, fakeBroker({}), request)
+      assert.equal(response.errorCode, 42)
+      assert.match(response.errorMessage!, /type 0 .* metadata.version/)
     }
   })
 
@@ -223,8 +223,8 @@ describe('UpdateFeatures', () => {
       })),
     })
     for (const version of [0, 1, 2]) {
-      const answer = await ask(updateFeatures, version, broker, { featureUpdates: [update] })
-      const { errorCode, errorMessage, results } = answer
+      const response = await ask(updateFeatures, version, broker, { featureUpdates: [update] })
+      const { errorCode, errorMessage, results } = response
       assert.deepEqual([errorCode, errorMessage, results], [95, 'no', []])
     }
   })

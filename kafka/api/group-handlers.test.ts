@@ -76,8 +76,8 @@ describe('offsets of groups', () => {
     })
     frame.write('7fffffffffffffff', frame.indexOf(Buffer.from([0, 77])) - 6, 'hex')
     const request = codec.decode(frame)
-    const answer = await ask(offsetCommit, 2, fakeBroker({ data }), request)
-    assert.equal(answer.topics[0]!.partitions[0]!.errorCode, 42)
+    const response = await ask(offsetCommit, 2, fakeBroker({ data }), request)
+    assert.equal(response.topics[0]!.partitions[0]!.errorCode, 42)
   })
 
   const offset = (partitionIndex: number) => ({
@@ -102,8 +102,8 @@ describe('offsets of groups', () => {
       })
     const request = { groupId: 'g', topics: [{ name: 't', partitionIndexes: [0] }] }
     for (let version = 1; version < 8; version++) {
-      const answer = await ask(offsetFetch, version, answerWith(0), request)
-      assert.equal(answer.topics[0]!.partitions[0]!.committedOffset, 5)
+      const response = await ask(offsetFetch, version, answerWith(0), request)
+      assert.equal(response.topics[0]!.partitions[0]!.committedOffset, 5)
     }
     const first = await ask(offsetFetch, 1, answerWith(16), request)
     assert.equal(first.topics[0]!.partitions[0]!.errorCode, 16)
@@ -132,9 +132,9 @@ describe('offsets of groups', () => {
       { topicId: OTHER_ID, partitionIndexes: [0] },
       { topicId: ID, partitionIndexes: [0] },
     ]
-    const answer = await ask(offsetFetch, 10, broker, { groups: [{ groupId: 'g', topics }] })
+    const response = await ask(offsetFetch, 10, broker, { groups: [{ groupId: 'g', topics }] })
     assert.deepEqual(
-      answer.groups[0]!.topics.map((topic) => [topic.topicId, topic.partitions[0]!.errorCode]),
+      response.groups[0]!.topics.map((topic) => [topic.topicId, topic.partitions[0]!.errorCode]),
       [
         [ID, 0],
         [OTHER_ID, 100],
@@ -158,11 +158,11 @@ describe('offsets of groups', () => {
       },
     })
     const partitions = [{ partitionIndex: 5 }, { partitionIndex: 0 }]
-    const answer = await ask(offsetDelete, 0, broker, {
+    const response = await ask(offsetDelete, 0, broker, {
       groupId: 'g',
       topics: [{ name: 't', partitions }],
     })
-    assert.deepEqual(answer.topics[0]!.partitions, [
+    assert.deepEqual(response.topics[0]!.partitions, [
       { partitionIndex: 5, errorCode: 3 },
       { partitionIndex: 0, errorCode: 86 },
     ])
@@ -228,8 +228,8 @@ describe('groups', () => {
     })
     assert.equal((await ask(leaveGroup, 2, broker, { groupId: 'g', memberId: 'm' })).errorCode, 25)
     const members = [{ memberId: 'm' }]
-    const answer = await ask(leaveGroup, 3, broker, { groupId: 'g', members })
-    assert.deepEqual([answer.errorCode, answer.members[0]!.errorCode], [0, 25])
+    const response = await ask(leaveGroup, 3, broker, { groupId: 'g', members })
+    assert.deepEqual([response.errorCode, response.members[0]!.errorCode], [0, 25])
   })
 
   it('SyncGroup: v5 and later require the protocol type and name', async () => {

@@ -37,13 +37,13 @@ describe('Metadata', () => {
   it('deduplicates names and IDs, and returns an error for each unknown one', async () => {
     const names = ['t', 'nope', 'a/b', 't'].map((name) => ({ name }))
     const ids = [ID, OTHER_ID].map((topicId) => ({ topicId, name: null }))
-    const answer = await ask(metadata, 13, brokerOf(), {
+    const response = await ask(metadata, 13, brokerOf(), {
       topics: [...names, ...ids],
       allowAutoTopicCreation: false,
       includeTopicAuthorizedOperations: true,
     })
     assert.deepEqual(
-      answer.topics.map(({ name, topicId, errorCode }) => [name, topicId, errorCode]),
+      response.topics.map(({ name, topicId, errorCode }) => [name, topicId, errorCode]),
       [
         ['t', ID, 0],
         ['nope', ZERO_UUID, 3],
@@ -52,14 +52,14 @@ describe('Metadata', () => {
         [null, OTHER_ID, 100],
       ],
     )
-    assert.equal(answer.topics[0]!.topicAuthorizedOperations, 3576)
-    assert.equal(answer.topics[4]!.topicAuthorizedOperations, -2147483648)
+    assert.equal(response.topics[0]!.topicAuthorizedOperations, 3576)
+    assert.equal(response.topics[4]!.topicAuthorizedOperations, -2147483648)
   })
 
   it('rejects topic IDs before v12', async () => {
     for (const topic of [{ topicId: ID, name: 't' }, { name: null }]) {
-      const answer = await ask(metadata, 11, brokerOf(), { topics: [topic] })
-      assert.equal(answer.topics[0]!.errorCode, 42)
+      const response = await ask(metadata, 11, brokerOf(), { topics: [topic] })
+      assert.equal(response.topics[0]!.errorCode, 42)
     }
   })
 
@@ -76,9 +76,9 @@ describe('Metadata', () => {
     })
     const topics = ['t', 'new', 'newer', 'a/b', 'new'].map((name) => ({ name }))
     for (const version of [1, 4, 13]) {
-      const answer = await ask(metadata, version, broker, { topics })
+      const response = await ask(metadata, version, broker, { topics })
       assert.deepEqual(
-        answer.topics.map(({ errorCode }) => errorCode),
+        response.topics.map(({ errorCode }) => errorCode),
         [0, 5, 38, 17],
       )
     }
@@ -103,8 +103,8 @@ describe('Metadata', () => {
       topics: fakeTopics([{ ...T, partitions }]),
     })
     const errors = async (version: number) => {
-      const answer = await ask(metadata, version, broker, { topics: [{ name: 't' }] })
-      return answer.topics[0]!.partitions.map(({ errorCode }) => errorCode)
+      const response = await ask(metadata, version, broker, { topics: [{ name: 't' }] })
+      return response.topics[0]!.partitions.map(({ errorCode }) => errorCode)
     }
     assert.deepEqual(await errors(13), [5, 72, 5, 0])
     assert.deepEqual(await errors(5), [5, 5, 5, 0])
@@ -134,11 +134,11 @@ describe('DescribeTopicPartitions', () => {
     let cursor: Cursor = null
     let calls = 0
     do {
-      const answer: Piece = await piece(2, cursor)
-      for (const { name, partitions } of answer.topics) {
+      const response: Piece = await piece(2, cursor)
+      for (const { name, partitions } of response.topics) {
         seen.push(...partitions.map(({ partitionIndex }) => `${name}${partitionIndex}`))
       }
-      cursor = answer.nextCursor
+      cursor = response.nextCursor
       calls++
     } while (cursor !== null && calls < 10)
     assert.deepEqual(seen, ['a0', 'a1', 'a2', 'b0', 'b1', 'b2', 'c0', 'c1', 'c2'])
@@ -146,22 +146,22 @@ describe('DescribeTopicPartitions', () => {
   })
 
   it('ends a page between topics with a cursor at the next topic', async () => {
-    const answer = await piece(3, null)
-    assert.deepEqual(answer.nextCursor, { topicName: 'b', partitionIndex: 0 })
+    const response = await piece(3, null)
+    assert.deepEqual(response.nextCursor, { topicName: 'b', partitionIndex: 0 })
   })
 
   it('returns named topics in sorted order, and requires the cursor to be among them', async () => {
     const named = ['z', 'a', '..'].map((name) => ({ name }))
-    const answer = await ask(describeTopicPartitions, 0, broker, { topics: named })
+    const response = await ask(describeTopicPartitions, 0, broker, { topics: named })
     assert.deepEqual(
-      answer.topics.map(({ name, errorCode }) => [name, errorCode]),
+      response.topics.map(({ name, errorCode }) => [name, errorCode]),
       [
         ['..', 17],
         ['a', 0],
         ['z', 3],
       ],
     )
-    const operations = answer.topics.map(({ topicAuthorizedOperations: bits }) => bits)
+    const operations = response.topics.map(({ topicAuthorizedOperations: bits }) => bits)
     assert.deepEqual(operations, [3576, 3576, 3576])
     for (const cursor of [
       { topicName: 'b', partitionIndex: 0 },

@@ -71,22 +71,22 @@ const brokerOf = (parts: FakeDeps = {}) =>
 describe('Metadata of several nodes', () => {
   it('shows nodes that are not fenced, and a controller among them', async () => {
     for (let version = 0; version <= 13; version++) {
-      const answer = await ask(metadata, version, brokerOf(), { topics: [{ name: 't' }] })
+      const response = await ask(metadata, version, brokerOf(), { topics: [{ name: 't' }] })
       assert.deepEqual(
-        answer.brokers.map(({ nodeId }) => nodeId),
+        response.brokers.map(({ nodeId }) => nodeId),
         [1, 2, 3],
       )
-      assert.equal(answer.controllerId, version === 0 ? -1 : 2)
+      assert.equal(response.controllerId, version === 0 ? -1 : 2)
     }
     const controllerOf = async (controllerId: number) => {
       const broker = brokerOf({ cluster: { ...CLUSTER, controllerId } })
-      const answer = await ask(metadata, 12, broker, { topics: [] })
+      const response = await ask(metadata, 12, broker, { topics: [] })
       const request = { includeClusterAuthorizedOperations: false }
       assert.equal(
         (await ask(describeCluster, 1, broker, request)).controllerId,
-        answer.controllerId,
+        response.controllerId,
       )
-      return answer.controllerId
+      return response.controllerId
     }
     assert.equal(await controllerOf(3), 3)
     // Clients cannot reach a node that is fenced or has no endpoint on this listener.
@@ -103,8 +103,8 @@ describe('Metadata of several nodes', () => {
   })
 
   it('reports leaderless partitions and offline replicas', async () => {
-    const answer = await ask(metadata, 12, brokerOf(), { topics: [{ name: 't' }] })
-    const { partitions } = answer.topics[0]!
+    const response = await ask(metadata, 12, brokerOf(), { topics: [{ name: 't' }] })
+    const { partitions } = response.topics[0]!
     assert.deepEqual(
       partitions.map(({ errorCode, leaderId }) => [errorCode, leaderId]),
       [
@@ -126,8 +126,8 @@ describe('Metadata of several nodes', () => {
   })
 
   it('lists only available replicas in v0', async () => {
-    const answer = await ask(metadata, 0, brokerOf(), { topics: [{ name: 't' }] })
-    const { partitions } = answer.topics[0]!
+    const response = await ask(metadata, 0, brokerOf(), { topics: [{ name: 't' }] })
+    const { partitions } = response.topics[0]!
     assert.deepEqual(
       partitions.map(({ errorCode }) => errorCode),
       [0, 9, 9, 5, 5, 0],
@@ -151,10 +151,10 @@ describe('Metadata of several nodes', () => {
         },
       },
     })
-    const answer = await ask(metadata, 12, broker, { topics: [{ name: 't' }] })
-    assert.equal(answer.brokers.length, 2)
-    assert.equal(answer.topics[0]!.partitions[0]!.errorCode, 0)
-    assert.equal(answer.topics[0]!.partitions[0]!.leaderId, 2)
+    const response = await ask(metadata, 12, broker, { topics: [{ name: 't' }] })
+    assert.equal(response.brokers.length, 2)
+    assert.equal(response.topics[0]!.partitions[0]!.errorCode, 0)
+    assert.equal(response.topics[0]!.partitions[0]!.leaderId, 2)
   })
 })
 
@@ -178,8 +178,8 @@ describe('DescribeCluster and DescribeTopicPartitions of several nodes', () => {
   })
 
   it('shows eligible leader replicas and offline replicas', async () => {
-    const answer = await ask(describeTopicPartitions, 0, brokerOf(), { topics: [{ name: 't' }] })
-    const { partitions } = answer.topics[0]!
+    const response = await ask(describeTopicPartitions, 0, brokerOf(), { topics: [{ name: 't' }] })
+    const { partitions } = response.topics[0]!
     assert.deepEqual(
       partitions.map(({ errorCode, leaderId, offlineReplicas }) => [
         errorCode,
@@ -237,11 +237,11 @@ describe('partitions that are led elsewhere', () => {
       const errors: number[] = []
       for (const [partitionIndex, currentLeaderEpoch] of ASKED) {
         const partitions = [{ partitionIndex, currentLeaderEpoch, timestamp: -1 }]
-        const answer = await ask(listOffsets, version, broker, {
+        const response = await ask(listOffsets, version, broker, {
           replicaId: -1,
           topics: [{ name: 't', partitions }],
         })
-        const found = answer.topics[0]!.partitions[0]!
+        const found = response.topics[0]!.partitions[0]!
         errors.push(found.errorCode)
         assert.equal(found.offset, found.errorCode === 0 ? 9 : -1)
       }
@@ -259,10 +259,10 @@ describe('partitions that are led elsewhere', () => {
       for (const [index, currentLeaderEpoch] of ASKED) {
         if (index === 3) continue
         const partitions = [{ partition: index, currentLeaderEpoch, leaderEpoch: 2 }]
-        const answer = await ask(offsetForLeaderEpoch, version, broker, {
+        const response = await ask(offsetForLeaderEpoch, version, broker, {
           topics: [{ topic: 't', partitions }],
         })
-        errors.push(answer.topics[0]!.partitions[0]!.errorCode)
+        errors.push(response.topics[0]!.partitions[0]!.errorCode)
       }
       assert.deepEqual(errors, [0, 74, 0, 75, 6, 75, 56, 6, 3])
     }
@@ -302,9 +302,9 @@ describe('partitions that are led elsewhere', () => {
     for (const version of [0, 1, 2]) {
       const partitions = [0, 1].map((partitionIndex) => ({ partitionIndex, offset: 4 }))
       const request = { topics: [{ name: 't', partitions }], timeoutMs: 1 }
-      const answer = await ask(deleteRecords, version, port, request)
+      const response = await ask(deleteRecords, version, port, request)
       assert.deepEqual(
-        answer.topics[0]!.partitions.map(({ errorCode, lowWatermark }) => [
+        response.topics[0]!.partitions.map(({ errorCode, lowWatermark }) => [
           errorCode,
           lowWatermark,
         ]),
@@ -369,8 +369,8 @@ describe('coordinators elsewhere', () => {
     for (let version = 0; version <= 6; version++) {
       const asked = async (...keys: string[]) => {
         const request = version < 4 ? { key: keys[0]! } : { coordinatorKeys: keys, keyType: 0 }
-        const answer = await ask(findCoordinator, version, broker, request)
-        return version < 4 ? [answer] : answer.coordinators
+        const response = await ask(findCoordinator, version, broker, request)
+        return version < 4 ? [response] : response.coordinators
       }
       const places = async (...keys: string[]) =>
         (await asked(...keys)).map(({ errorCode, nodeId, port }) => [errorCode, nodeId, port])
@@ -392,14 +392,14 @@ describe('coordinators elsewhere', () => {
     for (const errorCode of [14, 15, 16]) {
       const broker = withoutGroups(errorCode)
       for (const version of versionsOf(joinGroup)) {
-        const answer = await ask(joinGroup, version, broker, {
+        const response = await ask(joinGroup, version, broker, {
           groupId: 'g',
           sessionTimeoutMs: 1,
           memberId: '',
           protocolType: 'consumer',
           protocols: [],
         })
-        assert.equal(answer.errorCode, errorCode)
+        assert.equal(response.errorCode, errorCode)
       }
       for (const version of versionsOf(syncGroup)) {
         const named = version >= 5 && { protocolType: 'consumer', protocolName: 'range' }
@@ -424,16 +424,16 @@ describe('coordinators elsewhere', () => {
         const partitions = [{ partitionIndex: 0, committedOffset: 1, committedMetadata: '' }]
         const topic = version < 10 ? { name: 't', partitions } : { topicId: ID, partitions }
         const request = { groupId: 'g', memberId: 'm', topics: [topic] }
-        const answer = await ask(offsetCommit, version, broker, request)
-        assert.equal(answer.topics[0]!.partitions[0]!.errorCode, errorCode)
+        const response = await ask(offsetCommit, version, broker, request)
+        assert.equal(response.topics[0]!.partitions[0]!.errorCode, errorCode)
       }
       for (const version of versionsOf(offsetFetch)) {
         const topic = version < 10 ? { name: 't' } : { topicId: ID }
         const groups = [{ groupId: 'g', topics: [{ ...topic, partitionIndexes: [0] }] }]
         const old = { groupId: 'g', topics: [{ name: 't', partitionIndexes: [0] }] }
-        const answer = await ask(offsetFetch, version, broker, version < 8 ? old : { groups })
-        const [group] = answer.groups
-        const said = version === 1 ? answer.topics[0]!.partitions[0]! : (group ?? answer)
+        const response = await ask(offsetFetch, version, broker, version < 8 ? old : { groups })
+        const [group] = response.groups
+        const said = version === 1 ? response.topics[0]!.partitions[0]! : (group ?? response)
         assert.equal(said.errorCode, errorCode)
       }
     }

@@ -40,10 +40,10 @@ describe('while the controller is unavailable', () => {
         for (const request of requests) {
           const codec = api.responseCodec(version)
           const context = { apiVersion: version, permissions: ALLOW_ALL }
-          const answer = codec.decode(
+          const response = codec.decode(
             codec.encode(api.errorResponse!(context, request as never, failure)),
           )
-          const codes = errorCodesOf(answer).filter(
+          const codes = errorCodesOf(response).filter(
             // In versions that lack the field, it has its default value.
             (code) => code !== 0 || !hasOldShape(api, version),
           )
@@ -69,9 +69,9 @@ describe('while the controller is unavailable', () => {
         },
       },
     })
-    const answer = await ask(metadata, 12, broker, { topics: [{ name: 't' }, { name: 'new' }] })
+    const response = await ask(metadata, 12, broker, { topics: [{ name: 't' }, { name: 'new' }] })
     assert.deepEqual(
-      answer.topics.map(({ errorCode }) => errorCode),
+      response.topics.map(({ errorCode }) => errorCode),
       [0, 3],
     )
   })

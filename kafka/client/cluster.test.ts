@@ -9,9 +9,9 @@ describe('kafka/client/cluster', () => {
     const fake = await FakeCluster.start({ orders: 3 })
     fake.kill(1)
     const client = fake.client({ bootstrap: ['nowhere:1', 'node-1:9092', 'node-2:9092'] })
-    const answer = await fake.world.complete(client.metadata(null), 5000)
+    const response = await fake.world.complete(client.metadata(null), 5000)
     assert.deepEqual(
-      answer.brokers.map(({ nodeId }) => nodeId),
+      response.brokers.map(({ nodeId }) => nodeId),
       [1, 2, 3],
     )
     await client.close()

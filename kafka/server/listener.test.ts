@@ -55,7 +55,7 @@ class RealClient {
   }
 }
 
-async function until(condition: () => boolean): Promise<void> {
+async function spinUntil(condition: () => boolean): Promise<void> {
   for (let turns = 0; !condition(); turns++) {
     assert.ok(turns < 1_000_000, 'it happens')
     await new Promise(setImmediate)
@@ -127,21 +127,21 @@ describe('kafka/server/listener', () => {
       }),
     )
     client.connection.write(sent)
-    await until(() => partition().batches.length === batches.length)
+    await spinUntil(() => partition().batches.length === batches.length)
     partition().commit()
-    await until(() => client.answers.length === batches.length)
+    await spinUntil(() => client.answers.length === batches.length)
     client.answers.forEach((answer, i) => {
       assert.equal(decodeResponse(produce, 9, answer).correlationId, i)
     })
     const reader = await connect()
     for (let i = 0; i < 20; i++) reader.connection.write([frame(fetch, 4, i, fetchOf(i % 7))])
-    await until(() => reader.answers.length === 20)
+    await spinUntil(() => reader.answers.length === 20)
     reader.answers.forEach((answer, i) => {
       assertRecords(answer, i, partition().batches.slice(i % 7))
     })
     client.connection.destroy()
     reader.connection.destroy()
-    await until(() => server.connectionCount === 0)
+    await spinUntil(() => server.connectionCount === 0)
     assert.ok(server.memory.usedBytes <= 16 * 1024)
   })
 
@@ -152,15 +152,15 @@ describe('kafka/server/listener', () => {
     for (let i = 0; i < 4; i++) {
       const leaving = await connect()
       leaving.connection.write([frame(fetch, 4, i, fetchOf(0))])
-      await until(() => leaving.hasBegun)
+      await spinUntil(() => leaving.hasBegun)
       leaving.connection.destroy()
       reader.connection.write([frame(fetch, 4, i, fetchOf(i % 2))])
       server.pool.trim()
-      await until(() => reader.answers.length === i + 1)
+      await spinUntil(() => reader.answers.length === i + 1)
       assertRecords(reader.answers[i]!, i, partition().batches.slice(i % 2))
     }
     reader.connection.destroy()
-    await until(() => server.connectionCount === 0)
+    await spinUntil(() => server.connectionCount === 0)
     assert.ok(server.memory.usedBytes <= 16 * 1024)
     assert.equal(server.pool.freeBytes, 0)
   })
@@ -168,19 +168,19 @@ describe('kafka/server/listener', () => {
   it('survives clients that reset and clients that talk HTTP', async () => {
     const http = await connect()
     http.connection.write([Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')])
-    await until(() => http.isClosed)
+    await spinUntil(() => http.isClosed)
     assert.match(logger.lines.at(-1)!.message, /HTTP/)
     for (let i = 0; i < 20; i++) {
       const client = await connect()
       client.connection.write([Buffer.from('000000ff000100', 'hex')])
       client.connection.destroy(new Error('reset'))
     }
-    await until(() => server.connectionCount === 0)
+    await spinUntil(() => server.connectionCount === 0)
     const client = await connect()
     client.connection.write([
       frame(produce, 9, 5, { transactionalId: null, acks: 1, timeoutMs: 1, topicData: [] }),
     ])
-    await until(() => client.answers.length === 1)
+    await spinUntil(() => client.answers.length === 1)
     client.connection.destroy()
   })
 
@@ -197,9 +197,9 @@ describe('kafka/server/listener', () => {
       ],
     }
     client.connection.write([frame(fetch, 4, 1, request)])
-    await until(() => server.probe.waitingFetches === 1)
+    await spinUntil(() => server.probe.waitingFetches === 1)
     const closed = server.close()
-    await until(() => client.isClosed)
+    await spinUntil(() => client.isClosed)
     assert.equal(client.answers.length, 1)
     await closed
     await assert.rejects(connect())

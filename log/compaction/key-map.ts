@@ -22,13 +22,13 @@ export class KeyMap {
   readonly #sizeMax: number
   #size = 0
 
-  /** `places` is the number of slots in the hash table, and must be a power of two. */
-  constructor(places: number) {
-    assert(places >= 16 && (places & (places - 1)) === 0, 'the slot count is a power of two')
-    this.#words = new Int32Array(places * WORDS)
-    this.#offsets = new Float64Array(places)
-    this.#mask = places - 1
-    this.#sizeMax = Math.floor(places * LOAD_MAX)
+  /** `slotCount` is the number of slots in the hash table, and must be a power of two. */
+  constructor(slotCount: number) {
+    assert(slotCount >= 16 && (slotCount & (slotCount - 1)) === 0, 'the slot count is a power of two')
+    this.#words = new Int32Array(slotCount * WORDS)
+    this.#offsets = new Float64Array(slotCount)
+    this.#mask = slotCount - 1
+    this.#sizeMax = Math.floor(slotCount * LOAD_MAX)
   }
 
   get size(): number {

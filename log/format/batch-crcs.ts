@@ -5,7 +5,7 @@
  * Each batch's CRC starts from the same register value and covers everything after its CRC field.
  * That field is temporarily replaced with the four bytes that bring the register back to its
  * starting value, provided that the previous batch was intact. The CRC of the whole range then
- * equals the stored CRC of the last batch. A CRC is linear, so the error of any one batch is carried
+ * equals the stored CRC of the last batch. A CRC is linear, so an error in any one batch is carried
  * to the end; the errors of several cancel out with a probability of 2^-32.
  */
 import { crc32c, crc32cPortable, wordThatRestarts } from '../../base/crc32c.ts'

@@ -1,7 +1,7 @@
 /**
  * Removes the logs that were never synced, and remembers how many bytes each of them had. A log
- * whose topic ID file was destroyed before a checkpoint listed it looks the same, so its replacement
- * is reported to the controller as possibly incomplete.
+ * whose topic ID file was destroyed before a checkpoint listed it looks the same, so its
+ * replacement is reported to the controller as possibly incomplete.
  *
  * Invariant: the sizes are durable before a log is removed, and stay on disk until that report has
  * been accepted. Otherwise a second crash would hide the loss.

@@ -81,7 +81,7 @@ import {
 } from '../partitions/reassignments.ts'
 import { type AskLogEnds, RecoveredPartitions } from '../partitions/recovered-partitions.ts'
 import {
-  type ErrorAnswer,
+  type ErrorOutcome,
   type LeaderObjection,
   noteDiskGeneration,
   objectToLeader,
@@ -388,7 +388,7 @@ export class Controller implements ControllerPort {
 
   /** Handles a broker's report ahead of queued decisions. `done` is called on success. */
   #registerReport<Q extends Struct>(
-    api: Api<Q, ErrorAnswer>,
+    api: Api<Q, ErrorOutcome>,
     decide: (view: View, report: Infer<Q>) => Decision<number>,
     done?: (report: Infer<Q>) => void,
   ): void {

@@ -34,10 +34,10 @@ describe('metadata/controller/decision', () => {
   it('batches queued decisions, each based on the result of the previous ones', async () => {
     const { scheduler, quorum, decisions } = fixture()
     const first = decisions.add(make('a', 1))
-    const answers = scheduler.complete(
+    const responses = scheduler.complete(
       Promise.all([first, ...[2, 3, 4].map((id) => decisions.add(make('a', id)))]),
     )
-    assert.deepEqual(await answers, ['made at 1', 'is there', 'is there', 'is there'])
+    assert.deepEqual(await responses, ['made at 1', 'is there', 'is there', 'is there'])
     const more = ['b', 'c', 'b', 'd'].map((name, at) => decisions.add(make(name, 10 + at)))
     assert.deepEqual(await scheduler.complete(Promise.all(more)), [
       'made at 2',

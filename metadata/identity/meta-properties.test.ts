@@ -15,13 +15,13 @@ const fixture = (seed = 1) => {
   return { random, disk: new SimDisk({ random }) }
 }
 
-type Parts = ReturnType<typeof fixture>
+type Overrides = ReturnType<typeof fixture>
 
-const claim = ({ disk, random }: Parts, nodeId: number, ...directories: string[]) =>
+const claim = ({ disk, random }: Overrides, nodeId: number, ...directories: string[]) =>
   claimDirectories({ disk, random, nodeId, directories })
 
 /** Simulates a node's first start in a cluster. */
-const join = async (deps: Parts, nodeId: number, ...directories: string[]) =>
+const join = async (deps: Overrides, nodeId: number, ...directories: string[]) =>
   adoptClusterId(deps.disk, await claim(deps, nodeId, ...directories), newUuid(deps.random))
 
 const refusal = (message: RegExp) => (error: unknown) => {

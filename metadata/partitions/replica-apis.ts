@@ -31,7 +31,7 @@ const replica = {
 
 const betweenNodes = { versions: [0, 0], flexibleSince: 0 } as const
 const response = struct({ errorCode: int16() })
-export type ErrorAnswer = typeof response
+export type ErrorOutcome = typeof response
 
 /**
  * Reports a failed replica. A leader epoch of -1 matches any epoch. The response is NONE even if

@@ -78,7 +78,7 @@ export class ControllerModel {
    * Partitions whose last replica lost records but may still lead, because the topic allows unclean
    * leader election or does not require durable writes.
    */
-  readonly #hurried = new Set<string>()
+  readonly #mayHaveLost = new Set<string>()
   #nextOffset = 0
   #nextId = 1
   #nextRecord = 1
@@ -256,7 +256,7 @@ export class ControllerModel {
     // If the replicas have diverged, the log with the newer epoch wins, even if the other one holds
     // the records that were acknowledged last.
     const isCompared = was?.leaderRecoveryState === UNCOMPARED
-    const isNewer = (isCompared && this.#parted.has(key)) || this.#hurried.delete(key)
+    const isNewer = (isCompared && this.#parted.has(key)) || this.#mayHaveLost.delete(key)
     const what = `${key}: ${leader} leads with ${log}, and ${acknowledged} was acknowledged`
     assert(
       kept >= best || isNewer,
@@ -356,7 +356,7 @@ export class ControllerModel {
     for (const { topicId, partitionIndexes, state } of groups) {
       const { isUncleanAllowed, isDurable } = rules.of(this.image.topicNames.get(topicId)!)
       const mayLose = state === 'short' && (isUncleanAllowed || !isDurable)
-      if (mayLose) this.#hurried.add(`${topicId}/${partitionIndexes[0]}`)
+      if (mayLose) this.#mayHaveLost.add(`${topicId}/${partitionIndexes[0]}`)
     }
     const { records, result } = decideReplicaReport(this.#view, { brokerId, brokerEpoch, groups })
     assert(result === 0, 'it is heard')

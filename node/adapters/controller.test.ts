@@ -10,8 +10,8 @@ import { NodeController } from './controller.ts'
 
 const SETTLED = { settled: async () => {} }
 const request = { brokerId: 3 }
-const ask = (answer: Promise<{ errorCode: number; errorMessage: null }>) => {
-  const controller = new FakeController().on(unregisterBroker, () => answer)
+const ask = (response: Promise<{ errorCode: number; errorMessage: null }>) => {
+  const controller = new FakeController().on(unregisterBroker, () => response)
   return new NodeController(controller, SETTLED).ask(unregisterBroker, request)
 }
 
@@ -32,8 +32,8 @@ describe('node/adapters/controller', () => {
   })
 
   it('passes responses and unexpected errors through', async () => {
-    const answer = { errorCode: 3, errorMessage: null }
-    assert.equal(await ask(Promise.resolve(answer)), answer)
+    const response = { errorCode: 3, errorMessage: null }
+    assert.equal(await ask(Promise.resolve(response)), response)
     assert.equal(await codeOf(new TypeError('a fault')), undefined)
     assert.equal(await codeOf(new ForwardError('malformed', 'a fault')), undefined)
   })

@@ -212,13 +212,13 @@ describe('calls about transactions', () => {
       { ...producer, verifyOnly: true, topics },
       { ...producer, verifyOnly: false, topics },
     ])
-    const answers: number[] = []
+    const responses: number[] = []
     for (const error of [120, 51, 16, 90]) {
       state.askError = error
-      answers.push(await nodes[0]!.admit({ ...admission, adds: false }))
-      answers.push(await nodes[0]!.admit({ ...admission, adds: true }))
+      responses.push(await nodes[0]!.admit({ ...admission, adds: false }))
+      responses.push(await nodes[0]!.admit({ ...admission, adds: true }))
     }
-    assert.deepEqual(answers, [48, 120, 19, 51, 19, 19, 47, 47])
+    assert.deepEqual(responses, [48, 120, 19, 51, 19, 19, 47, 47])
     state.askError = 120
     const newer = { ...admission, adds: false, knowsAbortable: true }
     assert.equal(await nodes[0]!.admit(newer), 120)

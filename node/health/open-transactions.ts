@@ -21,7 +21,7 @@ import { nameOf, STALL_MS } from './replicas.ts'
 /** How long an offset stalls before the coordinators are asked, and how often they are asked. */
 const ASK_AFTER_MS = 5000
 const RESPONSE_TIMEOUT_MS = 2000
-const QUESTIONS_MAX = 5000
+const QUERIES_MAX = 5000
 /** Transactional IDs are truncated to this length in findings, as clients may choose long ones. */
 const ID_LENGTH_MAX = 250
 
@@ -94,7 +94,7 @@ export class OpenTransactions {
     const suspects: Blocked[] = []
     const transactions: OpenTransaction[] = []
     for (const blocked of this.#blocked.values()) {
-      if (nowMs - blocked.sinceMs < ASK_AFTER_MS || suspects.length === QUESTIONS_MAX) continue
+      if (nowMs - blocked.sinceMs < ASK_AFTER_MS || suspects.length === QUERIES_MAX) continue
       const producerId = blockingProducer(blocked)
       if (producerId === undefined) continue
       suspects.push(blocked)
@@ -146,10 +146,10 @@ export class OpenTransactions {
     }
     const rejection = rejectionReason(self, hello, { identity })
     if (rejection !== undefined) throw new RpcError('denied', rejection)
-    if (transactions.length > QUESTIONS_MAX) {
+    if (transactions.length > QUERIES_MAX) {
       throw new RpcError(
         'denied',
-        `the request has ${transactions.length} transactions; the limit is ${QUESTIONS_MAX}`,
+        `the request has ${transactions.length} transactions; the limit is ${QUERIES_MAX}`,
       )
     }
     const found = this.#search(transactions)

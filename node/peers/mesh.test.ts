@@ -65,11 +65,11 @@ describe('node/peers/mesh', () => {
         image!.topics.get('orders')!.partitions.every(({ leader }) => leader !== first)
       )
     }
-    const answer = follower.createTopic('payments')
+    const response = follower.createTopic('payments')
     await world.runUntil(isMoved, 5000)
     const tookMs = world.scheduler.nowMs - killedAtMs
     assert.ok(tookMs < 100, `${tookMs} ms`)
-    assert.equal((await world.complete(answer)).topics[0]!.errorCode, 0)
+    assert.equal((await world.complete(response)).topics[0]!.errorCode, 0)
   })
 
   it('fences a node that falls silent in under one and a half seconds', async () => {
@@ -134,10 +134,10 @@ describe('node/peers/mesh', () => {
     await world.runUntil(areMet, 2000)
     for (let i = 0; i < 10; i++) {
       const asked = nodes.get(1 + (i % 3))!
-      const answer = asked.createTopic(`topic-${i}`).then(() => {
+      const response = asked.createTopic(`topic-${i}`).then(() => {
         return all.every(({ quorum }) => quorum.image.topics.has(`topic-${i}`))
       })
-      assert.equal(await world.complete(answer), true)
+      assert.equal(await world.complete(response), true)
     }
   })
 
@@ -189,8 +189,8 @@ describe('node/peers/mesh', () => {
     const { world, follower } = cluster
     const leader = cluster.leader!
     const request = statusRequest.encode({ hello: helloOf(follower.self, leader.id) })
-    const answer = follower.mesh.peer(leader.id).call(CLUSTER_STATUS, request, 1000)
-    const status = statusResponse.decode(await world.complete(answer))
+    const response = follower.mesh.peer(leader.id).call(CLUSTER_STATUS, request, 1000)
+    const status = statusResponse.decode(await world.complete(response))
     assert.deepEqual(
       [status.state, status.leaderId, status.hello?.nodeId],
       ['running', leader.id, leader.id],

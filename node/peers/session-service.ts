@@ -11,7 +11,7 @@ import type {
 import type { Controller } from '../../metadata/controller/controller.ts'
 import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
 import { ProtocolError, sessionRequest, sessionResponse } from '../../proto/codecs.ts'
-import type { Heartbeat, HeartbeatAnswer } from '../../proto/generated/messages.ts'
+import type { Heartbeat, HeartbeatResult } from '../../proto/generated/messages.ts'
 import { KAFKA_STORAGE_ERROR, NOT_CONTROLLER } from '../../wire/errors.ts'
 import type { ClusterTime } from './cluster-time.ts'
 import type { RemoteNode } from './hello.ts'
@@ -58,7 +58,7 @@ export class SessionService {
   async #respond(session: Session, heartbeat: Heartbeat): Promise<void> {
     const { remote, stream } = session
     const { sequence } = heartbeat
-    let answer: HeartbeatAnswer
+    let answer: HeartbeatResult
     this.#deps.time.onBrokerTime(remote.nodeId, heartbeat.wallClockMs)
     try {
       const reasonToFence = this.#deps.reasonToFence(remote.nodeId)
@@ -132,7 +132,7 @@ export function heartbeatResponseOf(
   sequence: number,
   response: BrokerHeartbeatResponse,
   metadataOffset: number,
-): HeartbeatAnswer {
+): HeartbeatResult {
   const { errorCode, isCaughtUp, isFenced = true, shouldShutDown } = response
   const clusterTimeMs = 0
   return {

@@ -18,7 +18,7 @@ import type { ControllerPort } from '../../kafka/control.ts'
 import type { Controller } from '../../metadata/controller/controller.ts'
 import { type MetadataQuorum, NotLeaderError } from '../../metadata/quorum/quorum.ts'
 import { ProtocolError, sessionRequest, sessionResponse } from '../../proto/codecs.ts'
-import type { Heartbeat, HeartbeatAnswer } from '../../proto/generated/messages.ts'
+import type { Heartbeat, HeartbeatResult } from '../../proto/generated/messages.ts'
 import { CLUSTER_SESSION } from '../../proto/methods.ts'
 import { DEFAULT_TIMING } from '../../raft/options.ts'
 import {
@@ -326,7 +326,7 @@ export class BrokerSession {
    * Extends the lease. If this node is the controller, it first confirms its leadership with a
    * majority, because an isolated controller would still respond to its own broker.
    */
-  async #extend(answer: HeartbeatAnswer, isOwn: boolean): Promise<void> {
+  async #extend(answer: HeartbeatResult, isOwn: boolean): Promise<void> {
     const { sequence, metadataOffset } = answer
     if (!isOwn) {
       this.lease.isEndless = false
@@ -343,7 +343,7 @@ export class BrokerSession {
     this.lease.acknowledged(sequence, { metadataOffset, atMostMs })
   }
 
-  #onResponse(answer: HeartbeatAnswer, isOwn: boolean): void {
+  #onResponse(answer: HeartbeatResult, isOwn: boolean): void {
     const { sequence, errorCode, isFenced, shouldShutDown } = answer
     if (this.#isClosed || sequence <= this.#sequenceBefore) return
     if (errorCode === STALE_BROKER_EPOCH || errorCode === BROKER_ID_NOT_REGISTERED) {

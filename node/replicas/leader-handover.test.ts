@@ -48,14 +48,14 @@ describe('node/replicas/leader-handover', () => {
       { epoch: 5, endOffset: 20 }, // the leader's log is empty
       { state: 'UNREADABLE', epoch: 4, endOffset: 20 },
     ])
-    const answers = [
+    const responses = [
       yieldOne(0, 4, 10),
       yieldOne(1, 4, 10),
       yieldOne(2, 4, 10),
       yieldOne(3, -1, 0),
       yieldOne(4, 4, 10),
     ]
-    assert.deepEqual(await world.complete(Promise.all(answers)), [true, false, false, true, false])
+    assert.deepEqual(await world.complete(Promise.all(responses)), [true, false, false, true, false])
     assert.equal(state.questions, 1)
     assert.deepEqual(
       state.asked.map((one) => [one.partitionIndex, one.successorId, one.isLacking]),

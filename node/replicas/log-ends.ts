@@ -14,7 +14,7 @@ export type { LogEnd, LogEndQuery } from '../../proto/generated/messages.ts'
 
 const RESPOND_WITHIN_MS = 2000
 /** Maximum number of logs per call. */
-const QUESTIONS_MAX = 5000
+const QUERIES_MAX = 5000
 /** Asks for the log end offset, regardless of the epoch. */
 export const NEWEST_EPOCH = -1
 
@@ -40,8 +40,8 @@ export class LogEnds {
     const { self, peer } = this.#deps
     if (nodeId === self.nodeId) return questions.map((question) => this.#deps.localLogEnd(question))
     const ends: LogEnd[] = []
-    for (let at = 0; at < questions.length; at += QUESTIONS_MAX) {
-      const logs = questions.slice(at, at + QUESTIONS_MAX)
+    for (let at = 0; at < questions.length; at += QUERIES_MAX) {
+      const logs = questions.slice(at, at + QUERIES_MAX)
       const request = logEndsRequest.encode({ hello: helloOf(self, nodeId), logs })
       try {
         const response = await peer(nodeId).call(CLUSTER_ENDS, request, RESPOND_WITHIN_MS)
@@ -65,8 +65,8 @@ export class LogEnds {
         ? 'the request has no handshake that identifies the sending node'
         : rejectionReason(self, hello, { identity })
     if (rejection !== undefined) throw new RpcError('denied', rejection)
-    if (logs.length > QUESTIONS_MAX)
-      throw new RpcError('denied', `the request names more than ${QUESTIONS_MAX} logs`)
+    if (logs.length > QUERIES_MAX)
+      throw new RpcError('denied', `the request names more than ${QUERIES_MAX} logs`)
     return logEndsResponse.encode({
       hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
       logs: logs.map((question) => this.#deps.localLogEnd(question)),

@@ -96,8 +96,8 @@ describe('node/testing', () => {
     while (leaderId === first.id || leaderId === -1) {
       assert.ok(performance.now() < limitMs, 'another one leads in time')
       await delay(clock, 20)
-      const answer = await connection.request(metadata, { topics: [{ name: 't' }] }, 30_000)
-      leaderId = answer.topics[0]!.partitions[0]!.leaderId
+      const response = await connection.request(metadata, { topics: [{ name: 't' }] }, 30_000)
+      leaderId = response.topics[0]!.partitions[0]!.leaderId
     }
     connection.close()
     first.resume()
@@ -113,9 +113,9 @@ describe('node/testing in a directory', () => {
         createPartitioner: Partitioners.DefaultPartitioner,
       })
       await producer.connect()
-      const [answer] = await producer.send({ topic: 't', messages: [{ value }] })
+      const [response] = await producer.send({ topic: 't', messages: [{ value }] })
       await producer.disconnect()
-      return Number(answer?.baseOffset)
+      return Number(response?.baseOffset)
     }
     try {
       {

@@ -149,7 +149,7 @@ export interface SessionRequest {
 
 export interface SessionResponse {
   readonly hello: Hello | null
-  readonly answer: HeartbeatAnswer | null
+  readonly answer: HeartbeatResult | null
 }
 
 export interface Heartbeat {
@@ -163,7 +163,7 @@ export interface Heartbeat {
   readonly wallClockMs: number
 }
 
-export interface HeartbeatAnswer {
+export interface HeartbeatResult {
   readonly sequence: number
   readonly errorCode: number
   readonly isCaughtUp: boolean

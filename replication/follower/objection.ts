@@ -230,7 +230,7 @@ export class ObjectionQueue {
       return LEADER_STAYS.get(errorCode)
     } catch (error) {
       if (this.#deps.isUnsupported(error)) objection.unsupportedCount++
-      this.#deps.logger.debug('Failed to send an objection to the controller', {
+      this.#deps.logger.debug('Failed to report an unreachable leader to the controller', {
         event: 'replica.objection_failed',
         topicId: request.topicId,
         partition: request.partitionIndex,

@@ -17,8 +17,8 @@ import {
 
 const CAPACITY_BYTES = 4 * 1024 * 1024
 /**
- * A smaller batch is cached only while it is the only one of its turn. For several of them, one file
- * read is cheaper than copying each.
+ * A smaller batch is cached only while it is the only one of its turn. For several of them, one
+ * file read is cheaper than copying each.
  */
 const SMALLEST_BYTES = 8 * 1024
 /** A batch may take at most 1 / LARGEST_SHARE of the ring buffer. */

@@ -246,8 +246,8 @@ export class TestController {
     return new Promise((resolve) => {
       this.#later(() => {
         const verdict = this.isReachable ? this.#decide(change) : refused(REQUEST_TIMED_OUT)
-        const answer = this.losesAnswers ? refused(REQUEST_TIMED_OUT) : verdict
-        this.#later(() => resolve(answer))
+        const response = this.losesAnswers ? refused(REQUEST_TIMED_OUT) : verdict
+        this.#later(() => resolve(response))
       })
     })
   }

@@ -2,6 +2,7 @@
  * Aggregation of a table's rows by another key. An update is sent to the row's old group, which
  * subtracts the old value, and to its new group, which adds the new value.
  */
+import { varintBytes, writeVarint } from '../../base/bytes.ts'
 import { type Codec, encodeText } from '../codec.ts'
 import type { Fold } from './cells.ts'
 import type { Edge, Node } from './graph.ts'
@@ -86,8 +87,7 @@ export function changeCodec(value: Codec<unknown>): Codec<RowChange> {
 
 /** Encodes a length as a zigzag varint. */
 function varintOf(length: number): Buffer {
-  const bytes: number[] = []
-  let rest = 2 * length
-  for (; rest >= 0x80; rest >>>= 7) bytes.push((rest & 0x7f) | 0x80)
-  return Buffer.of(...bytes, rest)
+  const bytes = Buffer.allocUnsafe(varintBytes(length))
+  writeVarint(bytes, 0, length)
+  return bytes
 }

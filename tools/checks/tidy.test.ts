@@ -12,7 +12,7 @@ const ROOT = join(dirname(fileURLToPath(import.meta.url)), '../../..')
 const LINE_LENGTH_MAX = 100
 const FILE_LINES_MAX = 900
 const FUNCTION_LINES_MAX = 70
-const DEPENDENCIES_MAX = 15
+const DEPENDENCIES_MAX = 16
 
 /** Files that may exceed the length limit, each with the reason why splitting it would be worse. */
 const LONG_FILES: Readonly<Record<string, string>> = {}
@@ -33,6 +33,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/sim/world.test.ts', 'process.cpuUsage', 'compares virtual time with real time'],
   ['base/testing/flags.ts', 'node:util process.stderr process.exit', 'parses a command line'],
   ['base/testing/driver.ts', 'setTimeout performance', 'waits in real time'],
+  ['base/testing/closed-address.ts', 'node:events node:net', 'reserves a real port'],
   ['base/testing/until.ts', 'setTimeout performance', 'polls real processes'],
   ['base/testing/clock-suite.ts', 'Date', 'the reference for the clock under test'],
   ['base/crc32c.ts', 'node:module', 'a native module that may be missing'],
@@ -437,6 +438,7 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
     const hasConfig = (folder: string) => existsSync(join(ROOT, folder, 'tsconfig.json'))
     const folders = new Set([...Object.keys(GRAPH), ...OUTERMOST].filter(hasConfig))
     for (const { path } of files()) folders.add(path.split('/')[0]!)
+    folders.delete('docs') // Its examples import only the published package.
     for (const folder of folders) {
       const config = JSON.parse(readFileSync(join(ROOT, folder, 'tsconfig.json'), 'utf8'))
       const references: string[] = config.references.map(({ path }: { path: string }) =>

@@ -165,12 +165,12 @@ async function rates(load: Load, prometheus: Prometheus, seconds: number): Promi
 /** Checks that each node's cluster-wide throughput matches the load and the sum of its parts. */
 async function throughputPages(cluster: WatchedCluster, load: Load): Promise<string> {
   const expected = sumOf(await sentDuring(load, PAGE_SECONDS))
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     cluster.httpPorts.map((port) => fetch(`http://127.0.0.1:${port}/api/v1/throughput`)),
   )
   const totals: number[] = []
   for (const [k, port] of cluster.httpPorts.entries()) {
-    const { total, partitions, unheard } = (await answers[k]!.json()) as {
+    const { total, partitions, unheard } = (await responses[k]!.json()) as {
       total: { recordsPerSecond: number }
       partitions: { topic: string; recordsPerSecond: number }[]
       unheard: number[]

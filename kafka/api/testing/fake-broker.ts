@@ -150,9 +150,9 @@ export async function ask<Q extends Struct, S extends Struct>(
   }
   const codec = api.requestCodec(version)
   const whole = codec.decode(codec.encode(request))
-  const answer = await pass(api as unknown as Api, context, whole, (allowed) =>
+  const response = await pass(api as unknown as Api, context, whole, (allowed) =>
     api.handle!(context, allowed as Infer<Q>),
   )
-  const answers = api.responseCodec(version)
-  return answers.decode(answers.encode(answer as Written<S>))
+  const responses = api.responseCodec(version)
+  return responses.decode(responses.encode(response as Written<S>))
 }
