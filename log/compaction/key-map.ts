@@ -24,7 +24,10 @@ export class KeyMap {
 
   /** `slotCount` is the number of slots in the hash table, and must be a power of two. */
   constructor(slotCount: number) {
-    assert(slotCount >= 16 && (slotCount & (slotCount - 1)) === 0, 'the slot count is a power of two')
+    assert(
+      slotCount >= 16 && (slotCount & (slotCount - 1)) === 0,
+      'the slot count is a power of two',
+    )
     this.#words = new Int32Array(slotCount * WORDS)
     this.#offsets = new Float64Array(slotCount)
     this.#mask = slotCount - 1

@@ -55,7 +55,13 @@ describe('node/replicas/leader-handover', () => {
       yieldOne(3, -1, 0),
       yieldOne(4, 4, 10),
     ]
-    assert.deepEqual(await world.complete(Promise.all(responses)), [true, false, false, true, false])
+    assert.deepEqual(await world.complete(Promise.all(responses)), [
+      true,
+      false,
+      false,
+      true,
+      false,
+    ])
     assert.equal(state.questions, 1)
     assert.deepEqual(
       state.asked.map((one) => [one.partitionIndex, one.successorId, one.isLacking]),
