@@ -41,6 +41,7 @@ describe('metadata/partitions/replica-facts', () => {
     assert.equal(isLogGone(partitionIn(GONE), facts, false), true)
     assert.equal(isLogGone(partitionIn(ZERO_UUID), facts, false), false)
     assert.equal(isLogGone(partitionIn(ZERO_UUID), { ...facts, suspectIds }, false), true)
+    assert.equal(isLogGone(partitionIn(HERE), { ...facts, suspectIds }, false), true)
     assert.equal(isLogGone(partitionIn(GONE, [2]), { ...facts, suspectIds }, true), false)
   })
 })

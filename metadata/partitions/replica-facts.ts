@@ -48,9 +48,10 @@ export function isLogGone(
   const known = knownDirectory(partition, nodeId)
   // Mutation test: missing-log-leads
   if (isRemembered) return true
-  // If the metadata does not name a directory, the log may have been in any suspect one.
-  if (known === undefined) return suspectIds.size > 0
-  return suspectIds.has(known) || !directoryIds.has(known)
+  // The log may have been in any suspect directory, even if the metadata names another one: a move
+  // between directories is reported only after the replica has resumed.
+  if (suspectIds.size > 0) return true
+  return known !== undefined && !directoryIds.has(known)
 }
 
 export function stateOfLog(

@@ -128,6 +128,38 @@ describe('node/replicas/directory-moves', () => {
     assert.ok(!names.some(({ name }) => name.startsWith('t-0')))
   })
 
+  it('does not start empty if the target is lost before the controller knows of it', async () => {
+    await filled(6, [1])
+    await bench.world.runFor(6000)
+    const before = bench.partition('t').directories
+    await move(1, B)
+    await bench.world.runUntil(() => !bench.disk(1).exists(`${A}/t-0`), 5000)
+    await bench.world.runFor(150)
+    assert.deepEqual(bench.partition('t').directories, before)
+    bench.kill(1)
+    bench.disk(1).rename(B, '/shelf')
+    await bench.start(1)
+    await bench.world.runFor(2000)
+    assert.equal(bench.nodes.get(1)!.partitions.find('t', 0), undefined)
+    await bench.stop(1)
+    bench.disk(1).rename(B, '/empty')
+    bench.disk(1).rename('/shelf', B)
+    await bench.start(1)
+    assert.equal(await bench.read('t'), 30)
+  })
+
+  it('does not switch a leader while its metadata lags behind its ISR', async () => {
+    await filled(7, IDS)
+    await bench.world.runFor(1000) // The directory reports raise the partition epoch.
+    const { partitions } = bench.nodes.get(1)!
+    // The controller has answered a shrink and an expansion that the image does not show yet.
+    const { isr } = partitions.find('t', 0)!.leader!
+    isr.decided(isr.committed, isr.partitionEpoch + 2)
+    await move(1, B)
+    await bench.world.runFor(2000)
+    assert.deepEqual(await places(1), [A, `future ${B}`])
+  })
+
   it('fails only the move if the target is full', async () => {
     await filled(3, [1])
     bench.disk(1).fault = (operation, path) =>

@@ -814,6 +814,8 @@ function canRestart(partition: Partition, image: PartitionImage): boolean {
   if (partition.isCorrupt || partition.needsRefetch || !watermark.isWhole) return false
   if (log.cutBytes > 0 || log.isEndChanging) return false
   if (state === 'following') return true
+  // An older image may show the same members, and then be followed by one that lacks some of them.
+  if (partition.leader?.isr.partitionEpoch !== image.partitionEpoch) return false
   return image.replicas.every((id) => partition.isInSync(id) === image.isr.includes(id))
 }
 
