@@ -1,4 +1,5 @@
 /** Codecs (serdes) for keys and values, and types that reject what JSON cannot represent. */
+import { UserError } from '../base/errors.ts'
 import { bytesOf, textOf } from './partition.ts'
 import { type StandardSchema, validatorOf } from './standard-schema.ts'
 
@@ -102,7 +103,7 @@ export function json<T>(...[schema]: readonly unknown[]): Codec<T> {
     return { name: 'json', encode: encodeJson, decode: decodeJson as (bytes: Buffer) => T }
   }
   const validate = validatorOf<T>(schema)
-  return {
+  const codec: Codec<T> = {
     name: 'json',
     encode: (value) => {
       const text = jsonOf(value)
@@ -111,4 +112,37 @@ export function json<T>(...[schema]: readonly unknown[]): Codec<T> {
     },
     decode: (bytes) => validate(decodeJson(bytes)),
   }
+  validators.set(codec, validate)
+  return codec
+}
+
+const validators = new WeakMap<object, (value: unknown) => unknown>()
+
+/**
+ * Returns the codec with which a topic's values are kept in stores and repartition topics. Reading
+ * them back applies a schema again, so `encode` throws UserError if that would change a value.
+ */
+export function keptValueOf<T>(topic: { name: string; value: Codec<T> }): Codec<T> {
+  const validate = validators.get(topic.value)
+  if (validate === undefined) return topic.value
+  return {
+    ...topic.value,
+    encode: (value) => {
+      const text = jsonOf(value)
+      const again = validate(JSON.parse(text))
+      const isSame = jsonOf(again) === text || sortedJsonOf(again) === sortedJsonOf(value)
+      if (isSame) return Buffer.from(text)
+      throw new UserError(
+        `the schema of ${topic.name} changes a value that it has already returned, so the value ` +
+          'cannot be stored or repartitioned; transform it with map instead of in the schema',
+      )
+    },
+  }
+}
+
+function sortedJsonOf(value: unknown): string {
+  return JSON.stringify(value, (_, one: unknown) => {
+    if (typeof one !== 'object' || one === null || Array.isArray(one)) return one
+    return Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1)))
+  })
 }

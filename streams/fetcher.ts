@@ -11,6 +11,8 @@ export interface FetcherOptions {
   readonly retryTimeoutMs: number
   readonly log: Log
   readonly onRecords: (topic: string, count: number) => void
+  /** Called with the fetched batches. They are queued once the returned promise has resolved. */
+  readonly prepare: (fetched: readonly Place[]) => Promise<void> | undefined
 }
 
 /** Kept short, because a poll returns no records until every broker has responded. */
@@ -60,7 +62,10 @@ export class Fetcher {
     if (!(await this.#assign())) return false
     const sentMs = this.#cluster.clock.monotonicMs()
     this.#ends.clear()
-    for (const batches of await this.#consumer.pollBatches()) {
+    const fetched = await this.#consumer.pollBatches()
+    const prepared = this.#options.prepare(fetched)
+    if (prepared !== undefined) await prepared
+    for (const batches of fetched) {
       const input = this.#inputOf(batches)
       if (input === undefined) continue
       this.#rewindBefore(input, batches)

@@ -152,6 +152,7 @@ export class Run implements Holder {
       retryTimeoutMs: QUIET_MS,
       log: options.log,
       onRecords: (topic, count) => this.#stats.recordsIn.add(topic, count),
+      prepare: (fetched) => this.#readPartitionersFor(fetched),
     })
     this.#identity = new Identity({ ...options.disk, app: app.name })
     const ids = { group: app.name, transactionalId: `${app.name}-${this.#identity.id}` }
@@ -196,6 +197,13 @@ export class Run implements Holder {
       },
       onReset: () => this.#reset(),
     })
+  }
+
+  /** Repartitioned records may look for the first rows that their table has had. */
+  #readPartitionersFor(fetched: readonly Place[]): Promise<void> | undefined {
+    const { facts } = this.#topics
+    if (!facts.isUndecided || !fetched.some(({ topic }) => facts.isUndecidedFor(topic))) return
+    return this.#withRetries(() => facts.readPartitioners())
   }
 
   #makeOpener(): StoreOpener {

@@ -73,6 +73,13 @@ export class ClusterTopics implements TopicFacts {
     return this.#undecided.some(({ sources }) => sources.some(({ source }) => source!.isOwn))
   }
 
+  /** Whether this is such a repartition topic. */
+  isUndecidedFor(topic: string): boolean {
+    return this.#undecided.some(({ sources }) => {
+      return sources.some(({ source }) => source!.isOwn && source!.topic.name === topic)
+    })
+  }
+
   /** Finds the tables that need a changelog. Call this once, before the topics are created. */
   async readRetention(): Promise<void> {
     for (const { store } of this.#app.parts.flatMap(({ stores }) => stores)) {
@@ -112,18 +119,22 @@ export class ClusterTopics implements TopicFacts {
    */
   async readPartitioners(): Promise<void> {
     for (const part of this.#undecided) {
-      const { source } = part.sources.find((node) => !node.source!.isOwn)!
-      const { name } = source!.topic
-      const rules = await this.#sample(name, (key) => key)
-      if (!rules.isDecided && this.partitionCount(name) > 1) continue
-      this.#undecided = this.#undecided.filter((one) => one !== part)
-      if (rules.other === undefined) continue
-      if (part.sources.some((node) => node.source!.isOwn)) await this.#checkState(part, name)
-      const changelogs = part.stores.map(({ store }) => store!.changelog)
-      for (const topic of [...topicsOf(part), ...changelogs]) {
-        this.#partitioners.set(topic, rules.other)
+      for (const { source } of part.sources) {
+        if (source!.isOwn || !(await this.#readPartitioner(part, source!.topic.name))) continue
+        this.#undecided = this.#undecided.filter((one) => one !== part)
+        break
       }
     }
+  }
+
+  /** Returns false if the keys in the external topic do not tell yet. */
+  async #readPartitioner(part: Part, name: string): Promise<boolean> {
+    const { isDecided, other } = await this.#sample(name, (key) => key)
+    if (other === undefined) return isDecided || this.partitionCount(name) < 2
+    if (part.sources.some((node) => node.source!.isOwn)) await this.#checkState(part, name)
+    const changelogs = part.stores.map(({ store }) => store!.changelog)
+    for (const topic of [...topicsOf(part), ...changelogs]) this.#partitioners.set(topic, other)
+    return true
   }
 
   /** Throws UserError if a sub-topology has state whose keys another partitioner would move. */

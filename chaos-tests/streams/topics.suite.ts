@@ -53,7 +53,6 @@ describe('a table', () => {
           await site.start('b', () => enriching),
         ]
         if (isEmptyAtFirst) await site.write('users', rows)
-        await site.runFor(isEmptyAtFirst ? 2000 : 1)
         await site.write('orders', rowsOf(60))
         await assertFound(site, 60)
         for (const { key, value } of rows) {
@@ -64,6 +63,24 @@ describe('a table', () => {
       })
     })
   }
+
+  it('is not held up by a row whose time is too far ahead', async () => {
+    const timed = app('timed', (t) => {
+      const time = (id: number) => (id < 0 ? Number.MAX_SAFE_INTEGER : 0)
+      const people = t.table('people', users, { time, deadLetter: 'dead' })
+      t.stream(orders)
+        .leftLookup(people, (_, row) => row ?? -1)
+        .to(out)
+    })
+    await Site.play('ahead', async (site) => {
+      await create(site, 1)
+      await site.create('dead', 1)
+      await site.write('users', [{ key: 'future', value: -1 }, ...rowsOf(10)])
+      await site.write('orders', rowsOf(10))
+      await site.start('a', () => timed)
+      await assertFound(site, 10)
+    })
+  })
 
   it('keeps the rows that retention has removed from its topic', async () => {
     await Site.play('retention', async (site) => {

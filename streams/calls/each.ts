@@ -2,7 +2,7 @@
  * The `each` operator: calls a handler for each record, with per-key state, timers and expiry.
  *
  * Invariant: a key's records, its timer and its expiry are handled one at a time, and whatever is
- * due by the time of a record comes before that record.
+ * due by the time of a record comes before that record, unless an earlier one can still arrive.
  */
 import { Heap } from '../../base/heap.ts'
 import type { ConsumedRecord } from '../../kafka/client/fetched-batches.ts'
@@ -311,7 +311,7 @@ export function each(inputs: readonly Edge[], spec: EachSpec): Node {
         const bytes = record === undefined ? spec.key?.encode(key) : record.key
         const id = bytes === undefined || bytes === null ? undefined : textOf(bytes)
         // Topics are read in timestamp order, but after keyBy an earlier record may yet arrive.
-        const timeMs = Math.max(keys.timeMs, spec.isUndecoded ? timestampMs : -1)
+        const timeMs = Math.max(keys.timeMs, task.isInOrder ? timestampMs : -1)
         const arrival = { key, value, timestampMs }
         task.calls.defer((ticket) => ticket.call(new KeyJob(keys, id, timeMs, arrival, ticket)))
       }

@@ -51,6 +51,24 @@ describe('timers of each', () => {
     assert.deepEqual(d.read({ ...unpaid, name: 'dead' }), [{ key: 'broken', value: 13 }])
   })
 
+  for (const isMapped of [false, true]) {
+    it(`fire before a later record of a stream${isMapped ? ' after mapAsync' : ''}`, async () => {
+      const reminding = app('reminding', (t) => {
+        const read = t.stream(orders)
+        const stream = isMapped ? read.mapAsync('same', async (amount) => amount) : read
+        stream.each(
+          'remind',
+          { onTimer: ({ key, send }) => send(unpaid, key, 1) },
+          (n, { timer }) => (n > 0 ? timer.in('10m') : timer.cancel()),
+        )
+      })
+      const d = driver(reminding, { partitions: 1 })
+      await d.send(orders, 'late', 5)
+      await d.send(orders, 'late', -5, { timestampMs: 15 * MINUTE_MS })
+      assert.deepEqual(d.read(unpaid), [{ key: 'late', value: 1 }])
+    })
+  }
+
   it('repeat after keyBy, and follow the wall clock with idle', async () => {
     const ticking = app('ticking', (t) => {
       const all = t.stream(orders, { idle: '1s' }).keyBy('all', () => 'all', string)

@@ -68,7 +68,7 @@ export class Drops {
     const explanation = EXPLANATIONS[reason]
     entry.loggedCount = entry.count
     if (count === 0 || explanation === undefined) return
-    this.#log(`${this.#app} dropped ${count} of the records of ${operator}, which ${explanation}`, {
+    this.#log(`${this.#app} dropped ${count} of the records at ${operator}, which ${explanation}`, {
       event: 'streams.records_dropped',
       operator,
       reason,

@@ -116,3 +116,55 @@ describe('a value that cannot be written', () => {
     assert.ok(letter!.headers!.some(({ key }) => key === 'odradek.omitted.bytes'))
   })
 })
+
+describe('a row that cannot be decoded', () => {
+  const rows = { ...numbers, name: 'rows' }
+  const raw = { ...rows, value: string }
+  const looking = (options: { global: true } | { deadLetter: string }) =>
+    app('looking', (t) => {
+      const table = t.table('table', rows, options as { deadLetter: string })
+      t.stream(numbers, { deadLetter: 'dead' })
+        .lookup(table, (_, row) => row)
+        .to(out)
+    })
+
+  it('stays out of the table when that is restored', async () => {
+    const d = driver(looking({ deadLetter: 'dead-rows' }), { partitions: 1 })
+    for (const text of ['5', '{oops']) await d.send(raw, 'a', text)
+    await d.crash()
+    await d.send(numbers, 'a', 1)
+    assert.deepEqual(values(d.read(out)), [5])
+  })
+
+  it('of a global table fails only the records that look it up', async () => {
+    const d = driver(looking({ global: true }), { partitions: 1 })
+    await d.send(raw, 'a', '{oops')
+    await d.send(raw, 'b', '7')
+    await d.send(numbers, 'a', 1)
+    await d.send(numbers, 'b', 2)
+    assert.deepEqual([values(d.read(dead)), values(d.read(out))], [[1], [7]])
+  })
+})
+
+describe('a schema that transforms its values', () => {
+  const schemaOf = (change: (value: number) => number) => {
+    const validate = (value: unknown) => ({ value: change(value as number) })
+    return { ...numbers, value: json<number>({ '~standard': { version: 1, validate } }) }
+  }
+  const rekeying = (change: (value: number) => number) =>
+    app('rekeying', (t) => t.stream(schemaOf(change)).keyBy('k', String, string).to(out))
+
+  it('is accepted if a second pass changes nothing', async () => {
+    const d = driver(rekeying(Math.round))
+    await d.send(numbers, 'a', 1.2)
+    assert.deepEqual(values(d.read(out)), [1])
+  })
+
+  it('stops the application instead of transforming a value twice', async () => {
+    const toEuros = (cents: number) => cents / 100
+    const keeping = app('keeping', (t) => void t.table('prices', schemaOf(toEuros)))
+    for (const one of [rekeying(toEuros), keeping]) {
+      await assert.rejects(driver(one).send(numbers, 'a', 500), /schema of numbers changes/)
+    }
+  })
+})

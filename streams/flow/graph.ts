@@ -122,6 +122,8 @@ export interface TaskContext {
   readonly partition: number
   readonly undo: UndoLog
   readonly isEager: boolean
+  /** Whether records reach the operator in the order in which the task reads its input topics. */
+  readonly isInOrder: boolean
   /**
    * Returns the stream time to which a record with this timestamp advances the operator. It is
    * lower than the timestamp while another input of the task is behind, and may be -1.

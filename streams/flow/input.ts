@@ -32,6 +32,8 @@ export class Input {
   readonly nodes: readonly Node[]
   readonly isOwn: boolean
   readonly timing: Pick<Source, 'idleMs' | 'quietMs'>
+  /** How far ahead of the wall clock a record can be before one of the nodes rejects it. */
+  readonly maxAheadMs: number
   /** The index of this input's reader in `Activity`. */
   readonly reader: number
   readonly rules = new KeyRules()
@@ -76,6 +78,7 @@ export class Input {
       idleMs: sources.find(({ idleMs }) => idleMs !== undefined)?.idleMs,
       quietMs: sources.find(({ quietMs }) => quietMs !== undefined)?.quietMs,
     }
+    this.maxAheadMs = Math.min(...sources.map(({ maxAheadMs }) => maxAheadMs))
     this.#timed = sources.find(({ time }) => time !== undefined)
     this.topic = position.topic
     this.index = position.partition

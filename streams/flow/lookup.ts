@@ -1,8 +1,9 @@
 /** Stream-table joins. */
 import { UserError } from '../../base/errors.ts'
+import { decodeText } from '../codec.ts'
 import { durationMs } from '../duration.ts'
 import { textOf } from '../partition.ts'
-import { decoded } from './cells.ts'
+import { unreadable } from '../record-error.ts'
 import type { Edge, Node, TaskContext } from './graph.ts'
 import { synchronous } from './operators.ts'
 import type { LookupByOptions } from './source-options.ts'
@@ -58,5 +59,10 @@ function find(task: TaskContext, table: Node, key: unknown): unknown {
   if (!isGlobal(table)) return task.keeperOf(table).find(key)
   const store = table.store!
   const kept = task.global(store).get(textOf(store.key.encode(key)))
-  return kept === undefined ? undefined : decoded(store, kept.value)
+  try {
+    return kept === undefined ? undefined : decodeText(store.value, kept.value)
+  } catch (error) {
+    // The rows of a global table are not decoded when they are read, so the lookup fails instead.
+    throw unreadable(`row that it looks up in ${store.changelog}`, store.value.name, error)
+  }
 }

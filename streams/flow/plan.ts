@@ -16,6 +16,8 @@ export interface ClockPlan {
    * not advance before then.
    */
   readonly isDeferred: boolean
+  /** Whether no record is overtaken on its way to the node, as it can be after a repartition. */
+  readonly isInOrder: boolean
 }
 
 export interface Plan {
@@ -114,7 +116,10 @@ function clockOf(node: Node): ClockPlan {
     }
   }
   visit(node, 0)
-  return { node, lagsMs, isDeferred }
+  const isInOrder =
+    (!isDeferred || lagsMs.size === 1) &&
+    [...visited].every(([{ source }, lagMs]) => lagMs === 0 && source?.isOwn !== true)
+  return { node, lagsMs, isDeferred, isInOrder }
 }
 
 /** Whether an output carries the effects of the current record, rather than of passing time. */

@@ -13,7 +13,7 @@ import type { StoreSource } from '../state/committed-store.ts'
 import { storeKey } from './layout.ts'
 import type { Store } from './store.ts'
 
-export type StoreForm = Pick<Store, 'name' | 'changelog' | 'kind' | 'sizeMs' | 'isCopy'>
+export type StoreForm = Pick<Store, 'name' | 'changelog' | 'kind' | 'sizeMs' | 'isCopy' | 'accepts'>
 
 const HEADER = 'odradek.form'
 
@@ -31,11 +31,12 @@ export function formHeaders(store: StoreForm): ConsumedRecord['headers'] {
 }
 
 export function sourceOf(store: StoreForm): Required<StoreSource> {
-  const { name, changelog, kind, isCopy } = store
+  const { name, changelog, kind, isCopy, accepts = () => true } = store
   const form = formOf(store)
   return {
     name,
     changelog,
+    accepts,
     form: kind === 'table' ? '' : form,
     storeKey: (key, headers) => {
       if (isCopy) return key

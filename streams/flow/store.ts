@@ -24,4 +24,6 @@ export interface Store {
   readonly isCopy: boolean
   /** Whether the operator needs all entries when it opens. */
   readonly isScanned?: boolean
+  /** For a copy, whether a record of its topic became a row instead of being dead-lettered. */
+  readonly accepts?: (key: Buffer, value: Buffer | null) => boolean
 }

@@ -14,7 +14,7 @@ import type { EachSpec } from '../calls/each.ts'
 import type { EachFunction, EachOptions } from '../calls/each-types.ts'
 import { addEach } from '../calls/each-wiring.ts'
 import type { MapAsyncOptions, SinkOptions } from '../calls/options.ts'
-import { type Codec, type Jsonable, json, type NeedsCodec } from '../codec.ts'
+import { type Codec, type Jsonable, json, keptValueOf, type NeedsCodec } from '../codec.ts'
 import { changelogOf } from '../definition.ts'
 import { checkTopicName, type Target, type Topic } from '../topic.ts'
 import type { Fold } from './cells.ts'
@@ -375,13 +375,15 @@ export class Flow {
       return known.stream as Stream<K, V>
     }
     const from = this.#add(source(sourceOf(topic as Topic<unknown, unknown>, false, options)))
-    const stream = this.#streamOf(from, topic.key as AnyCodec | undefined, topic.value as AnyCodec)
+    const value = keptValueOf(topic as AnyTopic)
+    const stream = this.#streamOf(from, topic.key as AnyCodec | undefined, value)
     this.#streams.set(topic.name, { topic: topic as Topic<unknown, unknown>, stream })
     return stream as Stream<K, V>
   }
 
   table<K, V>(name: string, topic: Topic<K, V>, options: TableOptions): Table<K, V> {
-    const { key, value } = topic as Topic<unknown, unknown>
+    const { key } = topic as AnyTopic
+    const value = keptValueOf(topic as AnyTopic)
     if (key === undefined)
       throw new UserError(`cannot read ${topic.name} as a table: it has no key codec`)
     if (options.global === true) return this.#global(name, topic as AnyTopic, options) as never

@@ -83,7 +83,8 @@ export function aggregate(input: Edge, store: Store, fold: Fold): Node {
 }
 
 /** Creates a node that materializes the latest value of each key in a topic. */
-export function tableOf(source: Source, store: Store): Node {
+export function tableOf(source: Source, copy: Store): Node {
+  const store = source.dead === undefined ? copy : { ...copy, accepts: decodesIn(copy) }
   const node: Node = {
     kind: 'table',
     name: store.name,
@@ -97,4 +98,16 @@ export function tableOf(source: Source, store: Store): Node {
     },
   }
   return node
+}
+
+function decodesIn(store: Store): NonNullable<Store['accepts']> {
+  return (key, value) => {
+    try {
+      store.key.decode(key)
+      if (value !== null) store.value.decode(value)
+      return true
+    } catch {
+      return false
+    }
+  }
 }

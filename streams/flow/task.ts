@@ -176,6 +176,7 @@ export class Task implements StepsOwner {
       partition: this.partition,
       undo: steps.undo,
       isEager: this.#deps.isEager,
+      isInOrder: clock?.plan.isInOrder ?? true,
       calls: steps.callsOf(node),
       streamTime: clock === undefined ? (ms) => ms : (ms) => Math.min(ms, clock.passedMs),
       headers: () => steps.headers,
@@ -467,6 +468,9 @@ export class Task implements StepsOwner {
       if (!input.hasRecord) {
         if (!input.isCaughtUp) return -1
         fetchedMs = Math.min(fetchedMs, input.fetchedMs)
+      } else if (this.#isAhead(input.timestampMs, input.maxAheadMs)) {
+        // It is going to fail, so it must not keep the records behind it waiting for its time.
+        return at
       } else if (input.timestampMs + input.waitMs < nextMs) {
         next = at
         nextMs = input.timestampMs + input.waitMs
@@ -493,12 +497,16 @@ export class Task implements StepsOwner {
     }
   }
 
+  #isAhead(timestampMs: number, maxAheadMs: number): boolean {
+    if (timestampMs - maxAheadMs <= this.#nowMs) return false
+    this.#nowMs = this.#deps.clock.nowMs()
+    return timestampMs - maxAheadMs > this.#nowMs
+  }
+
   #checkTimestamp(timestampMs: number, maxAheadMs: number): void {
     if (timestampMs < 0) throw new BadTime('the record has no timestamp')
-    if (timestampMs <= this.#nowMs + maxAheadMs) return
-    this.#nowMs = this.#deps.clock.nowMs()
+    if (!this.#isAhead(timestampMs, maxAheadMs)) return
     const aheadMs = timestampMs - this.#nowMs
-    if (aheadMs <= maxAheadMs) return
     const ahead =
       aheadMs >= HOUR_MS ? `${Math.floor(aheadMs / HOUR_MS)} h` : `${Math.ceil(aheadMs / 1000)} s`
     throw new BadTime(`the timestamp is ${ahead} ahead of this machine's clock`)

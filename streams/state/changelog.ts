@@ -75,7 +75,7 @@ export class TopicChangelog implements Changelog {
   }
 
   async *read(from: number, to: number): AsyncGenerator<Changes> {
-    const { storeKey = (key: string) => key } = this.#source
+    const { storeKey = (key: string) => key, accepts } = this.#source
     const consumer = new Consumer(this.#cluster, {
       startAt: 'earliest',
       isolation: 'committed',
@@ -86,8 +86,8 @@ export class TopicChangelog implements Changelog {
     for (let offset = from; offset < to; ) {
       const changes = new Map<string, Kept | null>()
       for (const { key, value, timestampMs, headers, offset: at } of await consumer.poll()) {
-        const own = key === null || at >= to ? undefined : storeKey(textOf(key), headers)
-        if (own === undefined) continue
+        if (key === null || at >= to || accepts?.(key, value) === false) continue
+        const own = storeKey(textOf(key), headers)
         changes.set(own, value === null ? null : { value: textOf(value), timestampMs })
       }
       const next = Math.min(to, consumer.positions()[0]!.offset)

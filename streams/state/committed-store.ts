@@ -47,4 +47,6 @@ export interface StoreSource {
   readonly form?: string
   /** Converts a changelog key to a store key. Throws UserError if it belongs to another form. */
   readonly storeKey?: (changelogKey: string, headers: ConsumedRecord['headers']) => string
+  /** Returns false for a changelog record that is not part of the store. */
+  readonly accepts?: (key: Buffer, value: Buffer | null) => boolean
 }

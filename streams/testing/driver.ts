@@ -267,14 +267,14 @@ export class Driver<R = unknown> {
   }
 
   #rowsOf(source: StoreSource, partition: number, end = Number.POSITIVE_INFINITY): MemoryStore {
-    const { changelog, storeKey = (key: string) => key } = source
+    const { changelog, storeKey = (key: string) => key, accepts } = source
     const rows = new MemoryStore()
     for (const { key, value, timestampMs, headers, offset } of this.#written(
       changelog,
       partition,
     )) {
       if (offset >= end) break
-      if (key === null) continue
+      if (key === null || accepts?.(key, value) === false) continue
       const kept = value === null ? null : { value: textOf(value), timestampMs }
       rows.write(new Map([[storeKey(textOf(key), headers), kept]]))
     }
