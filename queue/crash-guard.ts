@@ -2,7 +2,8 @@
  * Protects other jobs from one that crashes its worker. A crash costs an attempt of every job that
  * the worker holds, so jobs that were fetched together would run out of attempts together. When a
  * job arrives on one of its last two attempts and no recent handler error explains that, the worker
- * takes one job at a time for a moment.
+ * takes one job at a time for a moment. A new worker starts that way too, because it may replace
+ * one that has crashed, and would otherwise fetch a suspect from every broker at once.
  */
 import type { Clock } from '../base/clock.ts'
 
@@ -12,36 +13,43 @@ const EXPLAINED_MS = 600_000
 const ALONE_MS = 2000
 /** How long after that the worker still takes single jobs, unless an ordinary one arrives. */
 const CAUTION_MS = 2000
+/** The same for a new worker, whose predecessor's jobs arrive only after their backoff. */
+const START_CAUTION_MS = 60_000
 
 export class CrashGuard {
-  readonly #clock: Clock
+  readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #suspectFrom: number
   #explainedUntilMs = Number.NEGATIVE_INFINITY
   #aloneUntilMs = Number.NEGATIVE_INFINITY
-  #isCautious = false
+  #cautiousUntilMs: number
   #suspects = 0
 
-  constructor(clock: Clock, attempts: number) {
+  constructor(clock: Pick<Clock, 'monotonicMs'>, attempts: number) {
     this.#clock = clock
     this.#suspectFrom = Math.max(2, attempts - 1)
+    this.#cautiousUntilMs = clock.monotonicMs() + START_CAUTION_MS
   }
 
   /** The most jobs that the worker should fetch now. */
   get limit(): number {
-    if (this.#suspects === 0 && !this.#isCautious) return Number.POSITIVE_INFINITY
-    const nowMs = this.#clock.monotonicMs()
-    if (this.#suspects > 0 && nowMs < this.#aloneUntilMs) return 0
-    const isOver = !this.#isCautious || nowMs >= this.#aloneUntilMs + CAUTION_MS
-    return isOver ? Number.POSITIVE_INFINITY : 1
+    if (this.#aloneMs > 0) return 0
+    return this.#clock.monotonicMs() < this.#cautiousUntilMs ? 1 : Number.POSITIVE_INFINITY
+  }
+
+  /** Returns how long a job that has been fetched should wait for a suspect that is running. */
+  waitMs(attempt: number): number {
+    return this.#isSuspect(attempt) ? this.#aloneMs : 0
   }
 
   /** Returns true if the job is a suspect, in which case `onSuspectSettled` must follow. */
   onDelivery(attempt: number): boolean {
-    this.#isCautious =
-      attempt >= this.#suspectFrom && this.#clock.monotonicMs() >= this.#explainedUntilMs
-    if (!this.#isCautious) return false
+    if (!this.#isSuspect(attempt)) {
+      this.#cautiousUntilMs = Number.NEGATIVE_INFINITY
+      return false
+    }
     this.#suspects++
     this.#aloneUntilMs = this.#clock.monotonicMs() + ALONE_MS
+    this.#cautiousUntilMs = Math.max(this.#cautiousUntilMs, this.#aloneUntilMs + CAUTION_MS)
     return true
   }
 
@@ -51,5 +59,13 @@ export class CrashGuard {
 
   onHandlerError(): void {
     this.#explainedUntilMs = this.#clock.monotonicMs() + EXPLAINED_MS
+  }
+
+  get #aloneMs(): number {
+    return this.#suspects === 0 ? 0 : Math.max(0, this.#aloneUntilMs - this.#clock.monotonicMs())
+  }
+
+  #isSuspect(attempt: number): boolean {
+    return attempt >= this.#suspectFrom && this.#clock.monotonicMs() >= this.#explainedUntilMs
   }
 }

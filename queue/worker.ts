@@ -49,8 +49,9 @@ export class QueueWorker<T> {
   readonly #guard: CrashGuard
   readonly #deadLetters: DeadLetterWriter
   readonly #running = new Set<Context>()
-  /** Jobs that a broker delivered beyond the number that was asked for. */
-  readonly #waiting: Delivery[] = []
+  /** Jobs that a broker delivered beyond the number asked for, or that the guard holds back. */
+  #waiting: Delivery[] = []
+  #guardTimer: Timer | undefined
   /** The locks that are held until their backoff ends, on a broker that has no backoff. */
   readonly #backoffs = new Map<Lock, Timer>()
   readonly #outageLine = new RepeatedLine()
@@ -74,7 +75,7 @@ export class QueueWorker<T> {
       group: plan.group,
       topic: plan.topic,
       random: deps.random,
-      capacity: () => Math.min(plan.concurrency - this.#running.size, this.#guard.limit),
+      capacity: () => Math.min(plan.concurrency - this.#jobCount, this.#guard.limit),
       onDeliveries: (deliveries) => {
         for (const delivery of deliveries) this.#waiting.push(delivery)
         this.#startJobs()
@@ -97,6 +98,10 @@ export class QueueWorker<T> {
     return this.#closing
   }
 
+  get #jobCount(): number {
+    return this.#running.size + this.#waiting.length
+  }
+
   async #close(): Promise<void> {
     // Jobs from a fetch in flight are run too, because releasing them would use up an attempt.
     let isFetching = true
@@ -104,7 +109,7 @@ export class QueueWorker<T> {
       isFetching = false
       this.#onProgress?.()
     })
-    await this.#until(() => !isFetching && this.#running.size === 0, this.#plan.closeTimeoutMs)
+    await this.#until(() => !isFetching && this.#jobCount === 0, this.#plan.closeTimeoutMs)
     this.#abandon()
     await this.#until(() => this.#unconfirmed === 0, SETTLE_MS)
     await this.#consumer.close()
@@ -116,6 +121,7 @@ export class QueueWorker<T> {
   /** Stops the jobs that are left. Closing the consumer releases them. */
   #abandon(): void {
     this.#isAbandoned = true
+    this.#guardTimer?.cancel()
     for (const timer of this.#backoffs.values()) timer.cancel()
     if (this.#running.size === 0) return
     const { topic, closeTimeoutMs } = this.#plan
@@ -145,10 +151,22 @@ export class QueueWorker<T> {
   }
 
   #startJobs(): void {
-    const free = this.#isAbandoned ? 0 : this.#plan.concurrency - this.#running.size
-    for (const delivery of this.#waiting.splice(0, free)) {
-      if (!delivery.lock.isLost) this.#run(delivery).catch((error) => this.#fail(error))
+    if (this.#isAbandoned || this.#waiting.length === 0) return
+    const deliveries = this.#waiting
+    this.#waiting = []
+    let pauseMs = 0
+    for (const delivery of deliveries) {
+      if (delivery.lock.isLost) continue
+      const waitMs = this.#guard.waitMs(delivery.lock.deliveryCount)
+      pauseMs ||= waitMs
+      if (waitMs > 0 || this.#running.size >= this.#plan.concurrency) this.#waiting.push(delivery)
+      else this.#run(delivery).catch((error) => this.#fail(error))
     }
+    this.#guardTimer?.cancel()
+    if (pauseMs > 0) {
+      this.#guardTimer = this.#deps.cluster.clock.after(pauseMs, () => this.#startJobs())
+    }
+    this.#onProgress?.()
   }
 
   async #run(delivery: Delivery): Promise<void> {
@@ -164,7 +182,7 @@ export class QueueWorker<T> {
       if (result.outcome !== undefined) confirmed = this.#acknowledge(lock, result.outcome)
     } finally {
       this.#running.delete(context)
-      if (this.#waiting.length > 0) this.#startJobs()
+      this.#startJobs()
       this.#consumer.wake()
       this.#onProgress?.()
     }
@@ -172,6 +190,7 @@ export class QueueWorker<T> {
     const isConfirmed = await confirmed
     if (isSuspect) {
       this.#guard.onSuspectSettled()
+      this.#startJobs()
       this.#consumer.wake()
     }
     if (isConfirmed === false && !wasLost) this.#logLost(context)
