@@ -7,7 +7,7 @@ describe('queue/options', () => {
   const mails = queue('mails', json<string>(), options)
 
   it('rejects invalid options of a worker', async () => {
-    const invalid: [object, RegExp][] = [
+    const invalid: [object | undefined, RegExp][] = [
       [{ attempts: 1 }, /attempts must be an integer from 2 to 10, not 1/],
       [{ attempts: 11 }, /attempts/],
       [{ concurrency: 0 }, /concurrency/],
@@ -17,6 +17,9 @@ describe('queue/options', () => {
       [{ deadLetter: 'mails' }, /its own deadLetter/],
       [{ deadLetter: 'a b' }, /invalid name/],
       [{ ordering: true }, /ordering/],
+      [{ backoff: '2s', maxBackoff: '1s' }, /maxBackoff must be at least/],
+      [{ onCompleted: 3 }, /onCompleted must be a function/],
+      [undefined, /needs options and a handler/],
       [{ retries: 3 }, /no option retries/],
     ]
     for (const [given, message] of invalid) {

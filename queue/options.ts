@@ -81,7 +81,7 @@ export function recordOf(value: Uint8Array, options: AddOptions): ProducerRecord
 }
 
 export function planOf<T>(topic: string, options: WorkOptions<T>, handler: Handler<T>): Plan<T> {
-  if (typeof handler !== 'function') {
+  if (typeof options !== 'object' || options === null || typeof handler !== 'function') {
     throw new UserError('work() needs options and a handler, as in work({}, (job) => ...)')
   }
   checkNames('work()', options, WORK_OPTIONS)
@@ -92,7 +92,15 @@ export function planOf<T>(topic: string, options: WorkOptions<T>, handler: Handl
   if (ordering !== 'none' && ordering !== 'key') {
     throw new UserError(`ordering must be 'none' or 'key', not '${ordering}'`)
   }
-  const backoffMs = wholeMs('backoff', options.backoff ?? '1s')
+  if (onCompleted !== undefined && typeof onCompleted !== 'function') {
+    throw new UserError(`onCompleted must be a function, not ${String(onCompleted)}`)
+  }
+  const { backoff = '1s', maxBackoff } = options
+  const backoffMs = wholeMs('backoff', backoff)
+  const maxBackoffMs = wholeMs('maxBackoff', maxBackoff ?? '5m')
+  if (maxBackoff !== undefined && maxBackoffMs < backoffMs) {
+    throw new UserError(`maxBackoff must be at least the backoff of ${backoff}, not ${maxBackoff}`)
+  }
   return {
     topic,
     group,
@@ -103,7 +111,7 @@ export function planOf<T>(topic: string, options: WorkOptions<T>, handler: Handl
     concurrency: between('concurrency', options.concurrency ?? 1, 1, CONCURRENCY_MAX),
     attempts: between('attempts', options.attempts ?? 5, 2, ATTEMPTS_MAX),
     backoffMs,
-    maxBackoffMs: Math.max(backoffMs, wholeMs('maxBackoff', options.maxBackoff ?? '5m')),
+    maxBackoffMs: Math.max(backoffMs, maxBackoffMs),
     delayMs: wholeMs('delay', options.delay ?? 0),
     lockMs: lockDuration === undefined ? undefined : wholeMs('lockDuration', lockDuration),
     closeTimeoutMs: wholeMs('closeTimeout', options.closeTimeout ?? '30s'),
