@@ -3,9 +3,10 @@
  * none may run again after the broker has confirmed its acceptance.
  *
  * QUEUE_JOBS and QUEUE_KILLS set the size. The full run is QUEUE_JOBS=100000 QUEUE_KILLS=50.
+ * QUEUE_SETTINGS is a JSON object of broker settings, such as longer timeouts for a busy machine.
  */
 import assert from 'node:assert/strict'
-import { readFileSync, rmSync } from 'node:fs'
+import { closeSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { sleep, temporaryDirectory } from '../cluster/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../cluster/server-group.ts'
@@ -23,22 +24,39 @@ const SETTINGS = {
   'group.share.heartbeat.interval.ms': '1000',
   'group.share.min.session.timeout.ms': '6000',
   'group.share.session.timeout.ms': '6000',
+  ...JSON.parse(process.env['QUEUE_SETTINGS'] ?? '{}'),
 }
 
-/** Returns the jobs whose handlers finished, and those that ran after a confirmed accept. */
-function historyOf(path: string) {
-  const done = new Set<string>()
-  const accepted = new Set<string>()
-  const repeated: string[] = []
-  let runs = 0
-  for (const line of readFileSync(path, { encoding: 'utf8', flag: 'a+' }).split('\n')) {
-    const [event, job] = line.split(' ') as [string, string]
-    if (event === 'run') runs++
-    if (event === 'done') done.add(job)
-    if (event !== 'done' && accepted.has(job)) repeated.push(line)
-    if (event === 'accepted') accepted.add(job)
+/** The jobs whose handlers finished, and those that ran after a confirmed accept. */
+class History {
+  readonly done = new Set<string>()
+  readonly accepted = new Set<string>()
+  readonly repeated: string[] = []
+  runs = 0
+  readonly #file: number
+  #partialLine = ''
+
+  constructor(path: string) {
+    this.#file = openSync(path, 'a+')
   }
-  return { done, accepted, repeated, runs }
+
+  /** Reads the events that the workers have appended since the last call. */
+  update(): this {
+    const lines = (this.#partialLine + readFileSync(this.#file, 'utf8')).split('\n')
+    this.#partialLine = lines.pop()!
+    for (const line of lines) {
+      const [event, job] = line.split(' ') as [string, string]
+      if (event === 'run') this.runs++
+      if (event === 'done') this.done.add(job)
+      if (event !== 'done' && this.accepted.has(job)) this.repeated.push(line)
+      if (event === 'accepted') this.accepted.add(job)
+    }
+    return this
+  }
+
+  [Symbol.dispose](): void {
+    closeSync(this.#file)
+  }
 }
 
 describe('odradek/queue under kills', function () {
@@ -48,6 +66,7 @@ describe('odradek/queue under kills', function () {
     const nodes = await ServerGroup.start({ peer: 'odradek', count: 3, properties: SETTINGS })
     const directory = temporaryDirectory('queue')
     const path = join(directory, 'events')
+    using history = new History(path)
     const q = new QueueFixture(nodes.bootstrap, { partitions: 6 })
     const programs = new Programs('../queue/counting-worker.js', q.brokers, q.name, path)
     try {
@@ -56,9 +75,9 @@ describe('odradek/queue under kills', function () {
       const workers = Array.from({ length: WORKERS }, () => programs.start())
       const step = Math.ceil(JOBS / KILLS)
       for (let kill = 0; kill < KILLS; kill++) {
-        const { runs } = historyOf(path)
+        const { runs } = history.update()
         const added = q.add(...jobs.slice(1 + kill * step, 1 + (kill + 1) * step))
-        await q.until('the new jobs are running', () => historyOf(path).runs > runs + step / 10)
+        await q.until('the new jobs are running', () => history.update().runs > runs + step / 10)
         await sleep(Math.random() * 100)
         const victim = (kill >> 1) % 3
         if (kill % 2 === 0) {
@@ -71,11 +90,15 @@ describe('odradek/queue under kills', function () {
         }
         await added
       }
+      // A backlog takes as long as it takes, so only a lack of progress is a failure.
+      for (let done = 0; done < JOBS; done = history.done.size) {
+        await q.until(`more than ${done} jobs are done`, () => history.update().done.size > done)
+      }
       await q.until('no job is unfinished', async () => {
         return JSON.parse(await q.cli('describe', '-o', 'json')).unfinished === 0
       })
-      const { done, accepted, repeated, runs } = historyOf(path)
-      console.log(`${runs} attempts and ${accepted.size} confirmed accepts for ${JOBS} jobs`)
+      const { done, accepted, repeated, runs } = history.update()
+      process.stdout.write(`${runs} attempts and ${accepted.size} confirmed accepts\n`)
       assert.deepEqual(
         jobs.filter((job) => !done.has(job)),
         [],
