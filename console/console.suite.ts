@@ -278,6 +278,7 @@ describe('console', () => {
           () => worker.output,
           () => worker.output.includes('sent to user@example.com'),
         )
+        await tab.seesRow('mails-0 · 0', 'Replayed')
       } finally {
         await worker.stop()
       }

@@ -70,7 +70,8 @@ export class DeadLetterWriter {
       } catch (error) {
         if (letter.value !== null && hasCode((error as Error).cause, [MESSAGE_TOO_LARGE])) {
           // The headers still lead to the job, which stays in the queue's topic.
-          letter = deadLetterOf({ ...record, key: null, value: null, headers: [] }, origin)
+          const empty = { ...record, key: null, value: null, headers: [] }
+          letter = deadLetterOf(empty, { ...origin, timestampMs: record.timestampMs })
           continue
         }
         if (lock.isLost) break

@@ -39,6 +39,7 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
         ...QUICK_SETTINGS,
         ...OPEN_ACLS,
         'transaction.state.log.num.partitions': '1',
+        ...(peer === 'odradek' && { 'http.records': 'true', 'http.changes': 'true' }),
       }
       const options = { peer, properties, readyTimeoutMs: 180_000 }
       server = await startServer({ ...options, ...(peer === 'kafka' && (await kafka())) })
@@ -55,6 +56,7 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
     describe('processes', processTests)
     describe('topics', topicTests)
     describe('permissions', permissionTests)
+    if (peer === 'odradek') describe('HTTP API', httpTests)
     describe('ordering and delay', peer === 'kafka' ? missingFeatureTests : featureTests)
   })
 }
@@ -199,6 +201,22 @@ function rejectionTests(): void {
     await q.cli('replay')
     await q.untilCompleted(1)
     assert.equal(q.completed[0]!.length, 3000)
+  })
+
+  it('does not replay another job that has the offset of one that was too large', async () => {
+    await using q = fixture()
+    await createTopic(q.client.cluster, q.deadLetter, 1, { 'max.message.bytes': '2000' })
+    await q.add('x'.repeat(3000))
+    const worker = await q.jobs.work({ deadLetter: q.deadLetter }, () => {
+      throw new Reject('no')
+    })
+    await q.until('the job is dead', () => q.events('queue.dead_lettered').length === 1)
+    await worker.close()
+    await q.client.remove(q.name)
+    await q.add('other')
+    await q.cli('replay')
+    const { partitions } = JSON.parse(await q.cli('describe', '-o', 'json'))
+    assert.equal(partitions[0].endOffset, 1)
   })
 }
 
@@ -410,6 +428,34 @@ function featureTests(): void {
     await q.add('later')
     await q.untilCompleted(1)
     assert.ok(Date.now() - startMs >= 990)
+  })
+}
+
+function httpTests(): void {
+  it('replays each dead letter once, whether by the command or by the HTTP API', async () => {
+    await using q = fixture()
+    const url = `http://127.0.0.1:${server.ports.http}/api/v1/cluster/topics/${q.deadLetter}`
+    const replay = async (offset: number) => {
+      const response = await fetch(`${url}/failed-jobs/replay`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json', 'x-odradek-request': '1' },
+        body: JSON.stringify({ jobs: [{ partition: 0, offset: `${offset}` }] }),
+      })
+      return ((await response.json()) as { isApplied: boolean }).isApplied
+    }
+    await q.add(...numbered(4))
+    const options = { deadLetter: q.deadLetter, onCompleted: q.onCompleted }
+    await q.jobs.work(options, (_, { offset }) => {
+      if (offset < 4) throw new Reject('no')
+    })
+    await q.until('the jobs are dead', () => q.events('queue.dead_lettered').length === 4)
+    assert.deepEqual([await replay(2), await replay(2)], [true, false])
+    await q.cli('replay', '--limit', '1')
+    assert.deepEqual([await replay(0), await replay(2)], [false, false])
+    await q.cli('replay')
+    await q.add('last')
+    await q.until('the last job is completed', () => q.completed.includes('last'))
+    assert.deepEqual(q.completed, ['job-2', 'job-0', 'job-1', 'job-3', 'last'])
   })
 }
 

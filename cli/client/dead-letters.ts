@@ -8,6 +8,7 @@ import { type ConsumedRecord, Consumer } from '../../kafka/client/consumer.ts'
 import { CoordinatorLink, fetchCommitted } from '../../kafka/client/coordinator.ts'
 import { persist } from '../../kafka/client/retry.ts'
 import { type Origin, originOf } from '../../kafka/client/share/dead-letters.ts'
+import { ReplayProgress, replayGroupOf } from '../../kafka/client/share/replay-progress.ts'
 import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
 
 export interface DeadLetter {
@@ -35,7 +36,7 @@ export class DeadLetters {
     this.topic = topic
     this.#cluster = cluster
     this.#source = source
-    this.#replayGroup = `${source.group}.replay.${source.queue}`
+    this.#replayGroup = replayGroupOf({ topic: source.queue, group: source.group })
   }
 
   /**
@@ -47,30 +48,37 @@ export class DeadLetters {
     const consumer = new Consumer(this.#cluster, { startAt: 'earliest', maxWaitMs: WAIT_MS })
     const indexes = (await this.#cluster.topic(topic)).partitions.map((_, index) => index)
     const ends = await Promise.all(indexes.map((index) => consumer.offset(topic, index, 'latest')))
-    const replayed = await this.#replayedOffsets(indexes)
+    const replayed = await this.#progressOf(indexes)
     let left = limit
     for (const [partition, end] of ends.entries()) {
-      const offset = replayed.get(partition) ?? -1
-      const isValid = offset >= 0 && offset <= end
-      await consumer.assign([{ topic, partition, offset: isValid ? offset : undefined }])
+      const stored = replayed.get(partition)
+      // Progress past the end belongs to records that have been truncated.
+      const isValid = stored !== undefined && stored.offset <= end
+      const progress = isValid ? stored : ReplayProgress.of()
+      await consumer.assign([{ topic, partition, offset: progress.offset || undefined }])
       while (left > 0 && consumer.positions()[0]!.offset < end) {
-        const records = (await consumer.poll()).filter((record) => record.offset < end)
+        const records = (await consumer.poll()).filter(
+          ({ offset }) => offset < end && !progress.has(offset),
+        )
         const letters = records.flatMap((record) => this.#letterOf(record) ?? []).slice(0, left)
         left -= letters.length
         const polledTo = Math.min(end, consumer.positions()[0]!.offset)
         const next = left === 0 ? letters.at(-1)!.record.offset + 1 : polledTo
-        yield { letters, markReplayed: () => this.#commit(partition, next) }
+        yield { letters, markReplayed: () => this.#commit(partition, progress.withAllBelow(next)) }
       }
     }
   }
 
   /** Reads the job of a letter that has no copy of it. Returns undefined if it has been deleted. */
   async original({ origin }: DeadLetter): Promise<ConsumedRecord | undefined> {
-    const { topic, partition, offset } = origin
+    const { topic, partition, offset, timestampMs } = origin
+    if ((await this.#cluster.topic(topic)).partitions[partition] === undefined) return undefined
     const options = { startAt: 'earliest', maxWaitMs: WAIT_MS, partitionBytes: 1 } as const
     const consumer = new Consumer(this.#cluster, options)
     await consumer.assign([{ topic, partition, offset }])
-    return (await consumer.poll()).find((record) => record.offset === offset)
+    const found = (await consumer.poll()).find((record) => record.offset === offset)
+    // If the topic has been recreated, the offset holds another job.
+    return timestampMs === undefined || found?.timestampMs === timestampMs ? found : undefined
   }
 
   #letterOf(record: ConsumedRecord): DeadLetter | undefined {
@@ -79,7 +87,7 @@ export class DeadLetters {
     return origin?.topic === queue && origin.group === group ? { record, origin } : undefined
   }
 
-  #replayedOffsets(partitionIndexes: readonly number[]): Promise<Map<number, number>> {
+  #progressOf(partitionIndexes: readonly number[]): Promise<Map<number, ReplayProgress>> {
     const options = { requireStable: false, timeoutMs: this.#cluster.options.timeoutMs }
     const topics = [{ name: this.topic, partitionIndexes }]
     return this.#withCoordinator(async (link) => {
@@ -91,9 +99,9 @@ export class DeadLetters {
           options,
         )
         return new Map(
-          found?.partitions.map(({ partitionIndex, committedOffset, errorCode }) => {
-            check(errorCode, `offsets of group ${this.#replayGroup}`)
-            return [partitionIndex, committedOffset]
+          found?.partitions.map((one) => {
+            check(one.errorCode, `offsets of group ${this.#replayGroup}`)
+            return [one.partitionIndex, ReplayProgress.of(one)]
           }),
         )
       } catch (error) {
@@ -103,8 +111,8 @@ export class DeadLetters {
     })
   }
 
-  #commit(partitionIndex: number, committedOffset: number): Promise<void> {
-    const partitions = [{ partitionIndex, committedOffset, committedMetadata: '' }]
+  #commit(partitionIndex: number, progress: ReplayProgress): Promise<void> {
+    const partitions = [{ partitionIndex, ...progress.toCommit() }]
     const body = {
       groupId: this.#replayGroup,
       generationIdOrMemberEpoch: -1,

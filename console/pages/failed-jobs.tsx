@@ -11,6 +11,7 @@ import { type Column, PAGE_SIZE, Table } from '../ui/table.tsx'
 import { recordHref, Text, Time, TopicLink } from '../ui/text.tsx'
 
 const keyOf = ({ record }: FailedJob) => `${record.partition} ${record.offset}`
+const unreplayed = (jobs: readonly FailedJob[]) => jobs.filter(({ isReplayed }) => !isReplayed)
 
 export function FailedJobsTab({ group }: { group: GroupDetail }) {
   if (group.deadLetterTopic !== null) {
@@ -59,7 +60,12 @@ function columnsOf(topic: string): Column<FailedJob>[] {
     {
       label: 'Action',
       class: 'number',
-      cell: (job) => <ReplayButton topic={topic} jobs={[job]} />,
+      cell: (job) =>
+        job.isReplayed ? (
+          <span class="muted">Replayed</span>
+        ) : (
+          <ReplayButton topic={topic} jobs={[job]} />
+        ),
     },
   ]
 }
@@ -77,7 +83,9 @@ function FailedJobs({ group, topic }: { group: string; topic: string }) {
               <span>
                 Kept in <TopicLink name={topic} />
               </span>
-              {jobs.length > 1 && <ReplayButton topic={topic} jobs={jobs} />}
+              {unreplayed(jobs).length > 1 && (
+                <ReplayButton topic={topic} jobs={unreplayed(jobs)} />
+              )}
             </>
           }
           isFlush
@@ -111,7 +119,7 @@ function FailedJobs({ group, topic }: { group: string; topic: string }) {
 function problemOf({ jobs, isApplied }: Replay): string | undefined {
   const failed = jobs.filter(({ error }) => error !== null)
   if (failed.length === 0) return undefined
-  const outcome = isApplied ? 'were not replayed' : 'cannot be replayed'
+  const outcome = isApplied ? 'had an error' : 'cannot be replayed'
   return `${failed.length} of ${plural(jobs.length, 'job')} ${outcome}: ${failed[0]!.error}`
 }
 
@@ -127,7 +135,7 @@ function ReplayButton({ topic, jobs }: { topic: string; jobs: readonly FailedJob
     >
       <p>
         Each job is produced to its original topic again, so every group that reads that topic
-        receives it. It also stays in the dead-letter topic.
+        receives it. It stays in the dead-letter topic, and is marked as replayed.
       </p>
     </ChangeDialog>
   )

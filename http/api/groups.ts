@@ -110,6 +110,7 @@ export const FailedJob = named('FailedJob', {
   source: nullable(object({ topic: text(), partition: int(), offset: int64() })),
   deliveryCount: nullable(int()),
   message: nullable(text()),
+  isReplayed: nullable(bool(), 'Null if that cannot be determined.'),
 })
 export type FailedJob = Infer<typeof FailedJob>
 
@@ -120,6 +121,7 @@ export const Replay = named('Replay', {
       partition: int('The position in the dead-letter topic.'),
       offset: int64(),
       target: nullable(object({ topic: text(), partition: int(), offset: nullable(int64()) })),
+      isSkipped: bool('True if the job had already been replayed, and was left alone.'),
       error: nullable(text(), 'Why this job was not replayed.'),
     }),
   ),

@@ -66,19 +66,26 @@ export async function listGroups(
   }
 }
 
-/** Asks the group's coordinator. Throws HttpError. */
-export async function findGroup(cluster: UserCluster, group: string): Promise<CoordinatedGroup> {
-  expectPermission(cluster.permissions, 'describe', 'group', group)
-  const notFound = () => kafkaError(GROUP_ID_NOT_FOUND, `Group ${group} does not exist`)
+const notFound = (group: string) => kafkaError(GROUP_ID_NOT_FOUND, `Group ${group} does not exist`)
+
+/** Returns the node that coordinates the group. Throws HttpError. */
+export function coordinatorOf(cluster: UserCluster, group: string): number {
   const partitions = cluster.image.topics.get(OFFSETS_TOPIC)?.partitions
-  if (partitions === undefined) throw notFound()
+  if (partitions === undefined) throw notFound(group)
   const coordinator = leaderOf(cluster.image, partitions[partitionOf(group, partitions.length)]!)
   if (coordinator < 0) {
     throw kafkaError(COORDINATOR_NOT_AVAILABLE, `The coordinator of group ${group} is offline`)
   }
+  return coordinator
+}
+
+/** Asks the group's coordinator. Throws HttpError. */
+export async function findGroup(cluster: UserCluster, group: string): Promise<CoordinatedGroup> {
+  expectPermission(cluster.permissions, 'describe', 'group', group)
+  const coordinator = coordinatorOf(cluster, group)
   const found = await cluster.ask(coordinator, GROUP_DETAIL, { group })
   if (found === undefined) throw unreachable(coordinator)
-  if (found === 'missing') throw notFound()
+  if (found === 'missing') throw notFound(group)
   if (found !== 'not-loaded') return found
   const message = `Node ${coordinator} is still loading group ${group}; try again`
   throw kafkaError(COORDINATOR_LOAD_IN_PROGRESS, message)

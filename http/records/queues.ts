@@ -1,4 +1,5 @@
 /** Lists queues, and reads and replays the failed jobs in their dead-letter topics (KIP-1191). */
+import type { ReplayProgress } from '../../kafka/client/share/replay-progress.ts'
 import type { LogRecord } from '../../log/format/records.ts'
 import type { FailedJob, Replay } from '../api/groups.ts'
 import type { TopicRecord } from '../api/records.ts'
@@ -15,8 +16,11 @@ import type { ApiContext, Handlers } from '../server/handlers.ts'
 import { readPage } from './browse.ts'
 import { produceRecord, type RecordContent, writableTopic } from './produce.ts'
 import type { RecordReader } from './record-reader.ts'
+import { ReplayMarks } from './replay-marks.ts'
 
 const HEADER_PREFIX = '__dlq.errors.'
+
+type Outcome = Pick<Replay['jobs'][number], 'target' | 'isSkipped' | 'error'>
 
 export function queueHandlers(reader: RecordReader): Handlers {
   return {
@@ -26,7 +30,7 @@ export function queueHandlers(reader: RecordReader): Handlers {
       const filter =
         group === undefined ? '' : `header.${HEADER_PREFIX}group = ${JSON.stringify(group)}`
       const { records, end } = await readPage(reader, { ...request, filter }, context)
-      return { jobs: records.map(jobOf), end }
+      return { jobs: await withReplays(records.map(jobOf), request.topic, context), end }
     },
 
     async replayJobs({ topic, jobs, dryRun = false }, context) {
@@ -35,20 +39,19 @@ export function queueHandlers(reader: RecordReader): Handlers {
       const results: Replay['jobs'][number][] = []
       // One at a time, so that jobs with the same key keep their order.
       for (const [job] of distinct.values()) {
-        const target = await settled(replay(reader, { topic, ...job! }, context, dryRun))
-        const hasFailed = target instanceof HttpError
-        results.push({
-          ...job!,
-          target: hasFailed ? null : target,
-          error: hasFailed ? target.message : null,
-        })
+        const outcome = await settled(replay(reader, { topic, ...job! }, context, dryRun))
+        if (outcome instanceof HttpError) {
+          results.push({ ...job!, target: null, isSkipped: false, error: outcome.message })
+        } else results.push({ ...job!, ...outcome })
       }
-      const replayed = results.filter(({ error }) => error === null).length
+      const replayed = results.filter(({ target }) => target !== null).length
+      const skipped = results.filter(({ isSkipped }) => isSkipped).length
       return {
         isApplied: !dryRun && replayed > 0,
         summary:
           `Produce ${replayed} of ${counted(results.length, 'job')} from ${topic} to the ` +
-          'original topics again, where every group that reads those topics receives them.',
+          'original topics again, where every group that reads those topics receives them.' +
+          (skipped === 0 ? '' : ` Skip ${counted(skipped, 'job')} already replayed.`),
         command: '',
         jobs: results,
       }
@@ -99,7 +102,28 @@ function jobOf(record: TopicRecord): FailedJob {
     source: sourceOf(header),
     deliveryCount: integerIn(header('delivery.count')),
     message: header('message') ?? null,
+    isReplayed: null,
   }
+}
+
+function withReplays(
+  jobs: readonly FailedJob[],
+  topic: string,
+  { cluster }: ApiContext,
+): Promise<FailedJob[]> {
+  const reads = new Map<string, Promise<ReplayProgress | HttpError>>()
+  const withReplay = async (job: FailedJob) => {
+    const { group, source, record } = job
+    if (group === null || source === null) return job
+    const marks = new ReplayMarks(cluster, { ...record, topic }, { ...source, group })
+    if (!cluster.permissions.allows('describe', 'group', marks.groupId)) return job
+    const key = `${record.partition} ${marks.groupId}`
+    if (!reads.has(key)) reads.set(key, settled(marks.read()))
+    const progress = await reads.get(key)!
+    if (progress instanceof HttpError) return job
+    return { ...job, isReplayed: progress.has(Number(record.offset)) }
+  }
+  return Promise.all(jobs.map(withReplay))
 }
 
 async function replay(
@@ -107,19 +131,33 @@ async function replay(
   address: { readonly topic: string; readonly partition: number; readonly offset: string },
   context: ApiContext,
   dryRun: boolean,
-): Promise<Replay['jobs'][number]['target']> {
+): Promise<Outcome> {
   const letter = (await reader.readOne(address, context, 'raw')).match.raw!
-  const source = sourceOf((name) =>
-    letter.headers.findLast(({ key }) => key === HEADER_PREFIX + name)?.value?.toString(),
-  )
-  if (source === null) throw invalidRequest(`The record has no ${HEADER_PREFIX}* headers`)
+  const header: HeaderLookup = (name) =>
+    letter.headers.findLast(({ key }) => key === HEADER_PREFIX + name)?.value?.toString()
+  const source = sourceOf(header)
+  const group = header('group')
+  if (source === null || group === undefined) {
+    throw invalidRequest(`The record has no ${HEADER_PREFIX}* headers`)
+  }
   const { topic, partition } = source
   writableTopic(context.cluster, topic)
   context.cluster.leader(topic, partition)
+  const marks = new ReplayMarks(context.cluster, address, { topic, group })
+  const progress = await marks.read()
+  const letterOffset = Number(address.offset)
+  if (progress.has(letterOffset)) return { target: null, isSkipped: true, error: null }
+  marks.expectStorable(progress.with(letterOffset))
   const original = await settled(reader.readOne(source, context, 'raw'))
   const content = contentOf(letter, original instanceof HttpError ? original : original.match.raw!)
   const offset = dryRun ? null : await produceRecord(context.cluster, source, content)
-  return { topic, partition, offset: int64Of(offset) }
+  // The replay is recorded last, so an interruption can repeat a job but cannot skip it.
+  const failure = dryRun ? undefined : await settled(marks.add(letterOffset))
+  const error =
+    failure instanceof HttpError
+      ? `The job was produced, but is not marked as replayed: ${failure.message}`
+      : null
+  return { target: { topic, partition, offset: int64Of(offset) }, isSkipped: false, error }
 }
 
 /** A dead-letter record has the job's key and value only if its group asked for a copy. */

@@ -218,5 +218,15 @@ describe('http/records', () => {
     )
     const { records } = await api.call('records', { topic: 'trimmed', limit: 2 })
     assert.deepEqual([numbers(records), records[0]?.headers], [[1, 9], []])
+    const again = await api.call('replayJobs', { topic: 'dlq.jobs', jobs })
+    assert.deepEqual(
+      [again.isApplied, again.jobs.map(({ isSkipped }) => isSkipped)],
+      [false, [true, true, false]],
+    )
+    const after = await api.call('failedJobs', { topic: 'dlq.jobs' })
+    assert.deepEqual(
+      after.jobs.map(({ isReplayed }) => isReplayed),
+      [false, true, true],
+    )
   })
 })

@@ -12,12 +12,15 @@ export interface Origin {
   readonly group: string
   readonly deliveryCount: number
   readonly message: string
+  /** The job's timestamp, which identifies the job of a letter that has no copy of it. */
+  readonly timestampMs?: number
 }
 
 /** Returns a copy of a record with the headers that a broker would add. */
 export function deadLetterOf(record: LogRecord, origin: Origin): ProducerRecord {
-  const { deliveryCount, ...named } = origin
-  const added = Object.entries({ ...named, 'delivery.count': deliveryCount }).map(
+  const { deliveryCount, timestampMs, ...named } = origin
+  const stamp = timestampMs === undefined ? {} : { timestamp: timestampMs }
+  const added = Object.entries({ ...named, 'delivery.count': deliveryCount, ...stamp }).map(
     ([name, text]) => {
       return { key: PREFIX + name, value: Buffer.from(String(text)) }
     },
@@ -32,6 +35,7 @@ export function originOf({ headers }: LogRecord): Origin | undefined {
     headers.findLast(({ key }) => key === PREFIX + name)?.value?.toString()
   const topic = read('topic')
   const group = read('group')
+  const timestamp = read('timestamp')
   if (topic === undefined || group === undefined) return undefined
   return {
     topic,
@@ -40,6 +44,7 @@ export function originOf({ headers }: LogRecord): Origin | undefined {
     group,
     deliveryCount: Number(read('delivery.count')),
     message: read('message') ?? '',
+    ...(timestamp !== undefined && { timestampMs: Number(timestamp) }),
   }
 }
 

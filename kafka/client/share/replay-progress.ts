@@ -1,0 +1,56 @@
+/**
+ * Records which dead letters of one partition have been replayed, as a committed offset that the
+ * command line and the HTTP API share. All letters below the offset are replayed. The metadata of
+ * the commit lists the later ones that were replayed singly, as in `7,10-12`.
+ */
+
+type Range = readonly [first: number, last: number]
+
+/** Returns the consumer group whose offsets hold the progress for a queue and its share group. */
+export function replayGroupOf({ topic, group }: { topic: string; group: string }): string {
+  return `${group}.replay.${topic}`
+}
+
+export class ReplayProgress {
+  readonly offset: number
+  /** In ascending order, and neither adjacent to each other nor to `offset`. */
+  readonly #ranges: readonly Range[]
+
+  private constructor(offset: number, ranges: readonly Range[]) {
+    const merged: [first: number, last: number][] = [[-1, offset - 1]]
+    for (const [first, last] of [...ranges].sort((a, b) => a[0] - b[0])) {
+      const previous = merged.at(-1)!
+      if (first > previous[1] + 1) merged.push([first, last])
+      else previous[1] = Math.max(previous[1], last)
+    }
+    this.offset = merged[0]![1] + 1
+    this.#ranges = merged.slice(1)
+  }
+
+  /** Parses a committed offset, which is -1 or undefined if nothing has been replayed. */
+  static of(commit?: { committedOffset: number; metadata: string | null }): ReplayProgress {
+    const ranges = (commit?.metadata ?? '').split(',').flatMap((text): Range[] => {
+      const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(text) ?? []
+      return first === undefined ? [] : [[Number(first), Number(last)]]
+    })
+    return new ReplayProgress(Math.max(0, commit?.committedOffset ?? 0), ranges)
+  }
+
+  has(offset: number): boolean {
+    return offset < this.offset || this.#ranges.some(([from, to]) => from <= offset && offset <= to)
+  }
+
+  with(offset: number): ReplayProgress {
+    return new ReplayProgress(this.offset, [...this.#ranges, [offset, offset]])
+  }
+
+  withAllBelow(offset: number): ReplayProgress {
+    return new ReplayProgress(Math.max(this.offset, offset), this.#ranges)
+  }
+
+  /** Returns the fields of a partition in an OffsetCommit request. */
+  toCommit(): { committedOffset: number; committedMetadata: string } {
+    const texts = this.#ranges.map(([from, to]) => (from === to ? `${from}` : `${from}-${to}`))
+    return { committedOffset: this.offset, committedMetadata: texts.join(',') }
+  }
+}
