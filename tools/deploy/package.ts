@@ -62,6 +62,7 @@ export async function checkPackage(report: Report): Promise<void> {
       install(folder),
     )
     if (!isInstalled) return
+    await report.check('package: installed size', async () => checkSize(folder))
     await report.check('package: publint', () => lint(folder))
     const tarball = join(folder, readdirSync(folder).find((name) => name.endsWith('.tgz'))!)
     await checkTestRunners(report, join(folder, 'runners'), [...INSTALL_FLAGS, tarball])
@@ -90,10 +91,14 @@ async function install(folder: string): Promise<string> {
   if (idle !== undefined) throw new Error(`${idle.path} is in the package but is never loaded`)
   writeFileSync(join(folder, 'package.json'), '{ "private": true, "type": "module" }\n')
   await npm('install', ...INSTALL_FLAGS, join(folder, made.filename))
+  return `${made.files.length} files`
+}
+
+function checkSize(folder: string): string {
   const sizeBytes = sizeOf(join(folder, 'node_modules'))
   const size = `${(sizeBytes / 1e6).toFixed(1)} MB installed`
   if (sizeBytes > SIZE_MAX) throw new Error(`${size}, more than ${SIZE_MAX / 1e6}`)
-  return `${made.files.length} files, ${size}`
+  return size
 }
 
 /** Installs the committed sources as `npm install git+https://...` does, and runs the command. */
