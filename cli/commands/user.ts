@@ -41,7 +41,9 @@ export function addUserCommands(program: Command): void {
       'Read the password from the first line of standard input instead of generating one',
     )
     .action((name: string, options: SharedOptions & { passwordStdin?: boolean }) =>
-      withCluster(options, (cluster) => add(cluster, name, options.passwordStdin === true)),
+      withCluster(options, (cluster, format) =>
+        add(cluster, name, options.passwordStdin === true, format),
+      ),
     )
   withSharedOptions(
     group
@@ -104,7 +106,12 @@ async function list(cluster: Cluster, format: Format): Promise<void> {
   )
 }
 
-async function add(cluster: Cluster, name: string, isGiven: boolean): Promise<void> {
+async function add(
+  cluster: Cluster,
+  name: string,
+  isGiven: boolean,
+  format: Format,
+): Promise<void> {
   const password = isGiven
     ? givenPassword()
     : realRandom.bytes(PASSWORD_BYTES).toString('base64url')
@@ -117,7 +124,9 @@ async function add(cluster: Cluster, name: string, isGiven: boolean): Promise<vo
   )
   await alter(cluster, { deletions: [], upsertions })
   printStatus(`user ${name} can now authenticate${isGiven ? '' : ' with this password:'}`)
-  if (!isGiven) print(password)
+  if (format !== 'text' && format !== 'wide')
+    printRows([isGiven ? { name } : { name, password }], [], format)
+  else if (!isGiven) print(password)
 }
 
 function givenPassword(): string {

@@ -100,6 +100,8 @@ describe('cli/dev --secure', () => {
     const access = / -b .*/.exec(produce)![0].trimStart()
     const password = run(`user add carol ${access}`).stdout.trim()
     assert.match(run(`user list ${access}`).stdout, /^carol +SCRAM-SHA-256, SCRAM-SHA-512$/m)
+    const [dave] = JSON.parse(run(`user add dave -o json ${access}`).stdout)
+    assert.deepEqual([dave.name, dave.password.length], ['dave', password.length])
     const carol = join(data, 'carol.properties')
     const login = `username="carol" password="${password}"`
     writeFileSync(carol, readFileSync(file, 'utf8').replace(/username=.*"/, login))
