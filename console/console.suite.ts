@@ -244,6 +244,17 @@ describe('console', () => {
       await until('it is reset', async () => (await committed()) === '310,310,310,310')
     })
 
+    test('says that a consumer has never committed', async () => {
+      await shop.createTopic('unread', 2)
+      await shop.producer.send({ topic: 'unread', messages: [{ value: 'x', partition: 0 }] })
+      const consumer = await shop.consume('silent', 'unread', 'silent-1', { autoCommit: false })
+      await tab.visit('groups/silent')
+      await tab.sees('No offset is committed in 1 assigned partition')
+      await tab.sees('No committed offsets')
+      await tab.assertAccessible()
+      await consumer.disconnect()
+    })
+
     test('What is blocking my consumers?', async () => {
       await shop.createTopic('refunds')
       await shop.producer.send({ topic: 'refunds', messages: [{ value: 'before' }] })
@@ -399,6 +410,8 @@ describe('console', () => {
 
     test('shows the failover when a node is killed. What happened at that time?', async () => {
       await shop.createTopic('unreplicated', 4, 1)
+      const messages = [0, 1, 2, 3].map((partition) => ({ value: 'x', partition }))
+      await shop.producer.send({ topic: 'unreplicated', messages })
       await tab.visit('')
       await tab.press('Kill node 3')
       await tab.seesRow('Node 3', 'Down', 'Leads 0')
@@ -411,6 +424,14 @@ describe('console', () => {
       await tab.visit('topics/unreplicated?filter=anything')
       await tab.sees(/Partition \d was not read in full/)
       await tab.sees('The result is incomplete.')
+      await tab.visit('topics/unreplicated?tail=true')
+      await tab.sees(/\d partitions? cannot be tailed now/)
+      const path = 'api/v1/cluster/topics/unreplicated/export'
+      const response = await fetch(cluster.nodes[0]!.url + path)
+      assert.deepEqual(
+        [response.status, (await response.json()).code],
+        [503, 'LEADER_NOT_AVAILABLE'],
+      )
       await tab.visit('timeline?category=node')
       await tab.seesRow(/Node 3/)
       await tab.follow('Elections')

@@ -2,14 +2,14 @@
 import type { LagTrend } from '../../http/api/diagnosis.ts'
 import type { GroupDetail, GroupMember, GroupPartition, Rebalance } from '../../http/api/groups.ts'
 import { type Resource, useResource } from '../api/hooks.ts'
-import { compact, count, duration, lagTime, rate, UNKNOWN } from '../format.ts'
+import { compact, count, duration, lagTime, plural, rate, UNKNOWN } from '../format.ts'
 import { navigate, route } from '../location.ts'
 import { href } from '../route.ts'
 import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
 import { Chart } from '../ui/chart.tsx'
 import { GroupState } from '../ui/cluster.tsx'
 import { FindingsAbout } from '../ui/findings.tsx'
-import { Card, Empty, Meter, Page, Stat, Stats, Tabs } from '../ui/layout.tsx'
+import { Card, Empty, Meter, Notice, Page, Stat, Stats, Tabs } from '../ui/layout.tsx'
 import { Freshness, Loaded, sentence } from '../ui/resource.tsx'
 import { type Column, currentOrder, PagedTable } from '../ui/table.tsx'
 import { Ago, NodeLink, Text, Time, type Tone, TopicLink } from '../ui/text.tsx'
@@ -64,6 +64,7 @@ export function GroupPage({ name }: { name: string }) {
         {(group) => (
           <>
             <FindingsAbout matches={({ subject }) => subject.group === name} />
+            <Uncommitted group={group} />
             <Totals group={group} trend={trend.data} />
             <LagChart trend={trend} />
             <Tabs label="Group" tabs={tabs} />
@@ -85,7 +86,22 @@ const VERDICTS: Readonly<Record<LagTrend['verdict'], readonly [Tone, string]>> =
   stopped: ['warn', 'Stopped'],
 }
 
-function trendNote({ verdict, catchUpSeconds }: LagTrend): string | undefined {
+/** Without a commit, the broker cannot know where the consumer started or how far it has read. */
+function Uncommitted({ group }: { group: GroupDetail }) {
+  const { length } = group.partitions.filter(
+    ({ committedOffset, endOffset }) => committedOffset === null && Number(endOffset) > 0,
+  )
+  if (length === 0 || group.type === 'share') return null
+  return (
+    <Notice tone="info" title={`No offset is committed in ${plural(length, 'assigned partition')}`}>
+      The lag, the trend and the check for stuck consumers leave out such partitions. The consumer
+      may be failing on its first record, may have started at the end, or may not commit offsets.
+    </Notice>
+  )
+}
+
+function trendNote({ verdict, catchUpSeconds }: LagTrend, group: GroupDetail): string | undefined {
+  if (group.partitions.every((one) => one.committedOffset === null)) return 'No committed offsets'
   if (verdict === 'stopped') return 'The group has no members'
   if (verdict === 'unknown') return 'Too little history'
   return catchUpSeconds === null ? undefined : `Caught up in ${lagTime(catchUpSeconds)}`
@@ -102,7 +118,7 @@ function Totals({ group, trend }: { group: GroupDetail; trend: LagTrend | undefi
       <Stat label="Behind by" note="Oldest unread record">
         {lagTime(group.lagSeconds)}
       </Stat>
-      <Stat label="Trend" tone={tone} note={trend && trendNote(trend)}>
+      <Stat label="Trend" tone={tone} note={trend && trendNote(trend, group)}>
         {verdict}
       </Stat>
       <Stat label="Consumed" note={produced}>

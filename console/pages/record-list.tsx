@@ -232,11 +232,16 @@ function NoRecords({ request, end }: { request: RequestOf<'search'>; end: ScanEn
 export function Tail({ request }: { request: RequestOf<'tail'> }) {
   const incoming = useRef({ records: [] as TopicRecord[], received: 0, skipped: 0n, starts: 0 })
   const [shown, setShown] = useState(incoming.current)
+  const [unavailable, setUnavailable] = useState<readonly number[]>([])
   const change = (changes: Partial<typeof shown>) => {
     incoming.current = { ...incoming.current, ...changes }
   }
   const error = useStream('tail', request, {
-    ready: () => change({ starts: incoming.current.starts + 1 }),
+    ready: () => {
+      change({ starts: incoming.current.starts + 1 })
+      setUnavailable([])
+    },
+    unavailable: ({ partitions }) => setUnavailable(partitions),
     skipped: ({ offsets }) => change({ skipped: incoming.current.skipped + BigInt(offsets) }),
     records: (batch) => {
       const { records, received } = incoming.current
@@ -253,6 +258,15 @@ export function Tail({ request }: { request: RequestOf<'tail'> }) {
   return (
     <>
       {error && <SearchFailure error={error} filter={request.filter} />}
+      {isLive && unavailable.length > 0 && (
+        <Notice
+          tone="warn"
+          title={`${plural(unavailable.length, 'partition')} cannot be tailed now`}
+        >
+          The tail waits for the leader of partition {unavailable.slice(0, 10).join(', ')}
+          {unavailable.length > 10 && ' and others'}.
+        </Notice>
+      )}
       <Card isFlush>
         <div class="scan">
           <span class={`freshness ${isLive ? 'good' : 'warn'}`}>

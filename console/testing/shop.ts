@@ -60,7 +60,12 @@ export class Shop {
   }
 
   /** Starts a member of a group, which reads from the beginning. */
-  async consume(groupId: string, topic: string, clientId: string): Promise<Consumer> {
+  async consume(
+    groupId: string,
+    topic: string,
+    clientId: string,
+    { autoCommit = true } = {},
+  ): Promise<Consumer> {
     const consumer = this.#kafka(clientId).consumer({
       groupId,
       heartbeatInterval: 1000,
@@ -70,7 +75,7 @@ export class Shop {
     })
     this.#clients.push(consumer)
     await consumer.subscribe({ topic, fromBeginning: true })
-    await consumer.run({ eachBatch: async () => {} })
+    await consumer.run({ autoCommit, eachBatch: async () => {} })
     return consumer
   }
 

@@ -234,6 +234,9 @@ const RECORD_ROUTES = {
     events: {
       ready: NOTHING,
       records: list(TopicRecord),
+      unavailable: object({
+        partitions: list(int(), 'The partitions that cannot be read now. Sent when they change.'),
+      }),
       skipped: object({ offsets: int64('How far the tail skipped ahead after falling behind.') }),
     },
   },

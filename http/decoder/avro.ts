@@ -4,7 +4,7 @@
  */
 import avsc, { type Type, type types } from 'avsc'
 import { LosslessNumber } from 'lossless-json'
-import { ByteReader, finite, narrowed } from './byte-reader.ts'
+import { ByteReader, finite, narrowed, shortestFloat } from './byte-reader.ts'
 
 /** Items such as nulls take no bytes, so the size of the data does not limit their number. */
 const ITEMS_MAX = 1_000_000
@@ -55,7 +55,7 @@ class AvroReader {
       case 'long':
         return narrowed(reader.zigzag())
       case 'float':
-        return finite(reader.take(4).readFloatLE())
+        return finite(shortestFloat(reader.take(4).readFloatLE()))
       case 'double':
         return finite(reader.take(8).readDoubleLE())
       case 'string':

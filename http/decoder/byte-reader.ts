@@ -1,6 +1,7 @@
 /** A bounds-checked cursor for the binary encodings of Avro and Protobuf. */
 
 const VARINT_BYTES_MAX = 10
+const FLOAT_DIGITS_MAX = 9
 
 /** An integer that a double can hold exactly becomes a number. */
 export const narrowed = (value: bigint): number | bigint =>
@@ -9,6 +10,15 @@ export const narrowed = (value: bigint): number | bigint =>
 /** JSON has no NaN or infinity, so these become text. */
 export const finite = (value: number): number | string =>
   Number.isFinite(value) ? value : String(value)
+
+/** Returns the shortest decimal that is this 32-bit float: 0.1 rather than 0.10000000149011612. */
+export function shortestFloat(value: number): number {
+  for (let digits = 1; digits <= FLOAT_DIGITS_MAX; digits++) {
+    const rounded = Number(value.toPrecision(digits))
+    if (Math.fround(rounded) === value) return rounded
+  }
+  return value
+}
 
 export class ByteReader {
   readonly #bytes: Buffer

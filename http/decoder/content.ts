@@ -11,6 +11,11 @@ const PARSED_BYTES_MAX = 4 * 1024 * 1024
 const LISTED_CHARACTERS_MAX = 2048
 /** JSON.parse is several times faster, and exact unless a number has this many digits. */
 const LONG_NUMBER = /\d{16}/
+const JSON_ESCAPE = /\\(?:u[0-9a-fA-F]{4}|["\\/bfnrt])/g
+
+/** Many JSON writers escape letters such as `é`, which users still search for as letters. */
+export const unescaped = (text: string): string =>
+  text.includes('\\') ? text.replace(JSON_ESCAPE, (one) => JSON.parse(`"${one}"`)) : text
 
 interface Structured {
   readonly format: 'json' | 'avro' | 'protobuf'

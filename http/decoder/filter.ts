@@ -2,7 +2,7 @@
 import { isLosslessNumber } from 'lossless-json'
 import { searchPatternOf } from '../../base/pattern.ts'
 import type { LogRecord } from '../../log/format/records.ts'
-import type { Content } from './content.ts'
+import { type Content, unescaped } from './content.ts'
 import {
   exactNumber,
   type Filter,
@@ -59,8 +59,13 @@ export async function predicateOf(filter: Filter): Promise<Predicate> {
   }
 }
 
+function spellingsOf(text: string): string[] {
+  const plain = unescaped(text)
+  return plain === text ? [text] : [text, plain]
+}
+
 function containsText(wanted: string): Predicate {
-  const isIn = (text: string | undefined) => text?.toLowerCase().includes(wanted) === true
+  const isIn = (text = '') => spellingsOf(text).some((one) => one.toLowerCase().includes(wanted))
   return ({ key, value, record }) =>
     isIn(value?.searchText) ||
     isIn(key?.searchText) ||
@@ -90,7 +95,8 @@ function valuesAt({ root, steps }: Path, candidate: Candidate): unknown[] {
   }
   if (isLosslessNumber(value)) value = exactNumber(value.value)
   if (steps.length > 0) return [value]
-  return value === undefined || value === null ? [content.searchText] : [content.searchText, value]
+  if (value === undefined || value === null) return [content.searchText]
+  return [...spellingsOf(content.searchText), value]
 }
 
 const isScalar = (value: unknown): boolean => typeof value !== 'object'

@@ -1,7 +1,7 @@
 /** Decodes Protobuf, with a schema or by field numbers. */
 import { isUtf8 } from 'node:buffer'
 import protobuf, { type Field, type Type } from 'protobufjs'
-import { ByteReader, finite, narrowed } from './byte-reader.ts'
+import { ByteReader, finite, narrowed, shortestFloat } from './byte-reader.ts'
 
 /** The wire types. */
 const VARINT = 0
@@ -75,6 +75,7 @@ function fieldValue({ resolvedType, type }: Field, value: unknown): unknown {
   if (resolvedType instanceof protobuf.Type) return value && dataOf(resolvedType, value as object)
   if (resolvedType instanceof protobuf.Enum) return resolvedType.valuesById[Number(value)] ?? value
   if (type.endsWith('64')) return narrowed(BigInt(String(value)))
+  if (type === 'float') return finite(shortestFloat(value as number))
   if (type === 'bytes') return Buffer.from(value as Uint8Array).toString('base64')
   return typeof value === 'number' ? finite(value) : value
 }

@@ -65,6 +65,13 @@ describe('http/decoder: filters', () => {
     assert.equal(await shown('null', { filter: 'value = null' }), undefined)
   })
 
+  it('finds text that the JSON writer escaped', async () => {
+    const value = String.raw`{"name":"Jos\u00e9 \ud83d\ude00","url":"a\/b","path":"c:\\u0041"}`
+    const matching = ['josé 😀', 'a/b', 'u00e9', 'value contains "José"', 'value ~ "a/b"']
+    for (const filter of matching) assert.ok(await shown(value, { filter }), filter)
+    assert.equal(await shown(value, { filter: String.raw`c:\a` }), undefined)
+  })
+
   it('reports the column of a syntax error', async () => {
     for (const [filter, column] of [
       ['key = u-17', 7],
@@ -124,6 +131,10 @@ describe('http/decoder: formats', () => {
       const filter = 'value.price < -1'
       assert.equal((await shown(AVRO_BYTES, { sources, topic: 'a', filter }))?.text, AVRO_TEXT)
       assert.equal((await shown(PROTO_BYTES, { sources, topic: 'p' }))?.text, PROTO_TEXT)
+      writeFileSync(join(directory, 'af-value.avsc'), '"float"')
+      writeFileSync(join(directory, 'pf-value.proto'), 'message F { optional float f = 1; }')
+      assert.equal((await shown(hex('cdcccc3d'), { sources, topic: 'af' }))?.text, '0.1')
+      assert.ok(await shown(hex('0d cdcccc3d'), { sources, topic: 'pf', filter: 'value.f = 0.1' }))
       const huge = await shown(hex('fe ff ff ff 0f 00'), { sources, topic: 'nulls' })
       assert.deepEqual([huge?.format, typeof huge?.error], ['hex', 'string'])
     } finally {

@@ -63,6 +63,7 @@ export function browseHandlers(reader: RecordReader): Handlers {
         bytesMax: Number.POSITIVE_INFINITY,
         durationMsMax: Number.POSITIVE_INFINITY,
         form: 'raw',
+        needsAllPartitions: true,
         async deliver(matches) {
           if (matches.length > 0) await send(matches.map(lineOf).join(''))
         },

@@ -4,11 +4,13 @@ import { partitionForKey } from '../../kafka/client/partitioner.ts'
 import { encodeBatch, type LogRecord } from '../../log/format/records.ts'
 import { leaderOf, type TopicImage } from '../../metadata/image/image.ts'
 import { INTERNAL_TOPICS } from '../../metadata/topics/topic-names.ts'
+import { MESSAGE_TOO_LARGE } from '../../wire/errors.ts'
 import type { NewPayload, NewRecord } from '../api/records.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
+import { topicValue } from '../cluster/placement.ts'
 import { CHANGE_TIMEOUT_MS, type UserCluster } from '../cluster/user-cluster.ts'
 import { commandOf, counted } from '../cluster/wording.ts'
-import { expectSuccess, invalidRequest } from '../server/errors.ts'
+import { expectSuccess, invalidRequest, kafkaError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 
 const ACKS_ALL = -1
@@ -55,6 +57,7 @@ export async function produceHandler(
   }
   const partition = record.partition ?? partitionFor(cluster, topic, content.key)
   cluster.leader(name, partition)
+  if (dryRun) checkSize(cluster, name, content)
   const offset = dryRun ? null : await produceRecord(cluster, { topic: name, partition }, content)
   const what =
     content.value === null ? 'a tombstone' : `a value of ${counted(content.value.length, 'byte')}`
@@ -65,6 +68,14 @@ export async function produceHandler(
     partition,
     offset: offset === null ? null : String(offset),
   }
+}
+
+/** A dry run sends nothing, so the leader cannot reject the record. */
+function checkSize(cluster: UserCluster, topic: string, content: RecordContent): void {
+  const { length } = encodeBatch([{ ...content, timestampMs: cluster.clock.nowMs() }])
+  if (length <= Number(topicValue(cluster, topic, 'max.message.bytes'))) return
+  const message = `The record batch of ${length} bytes exceeds max.message.bytes of topic ${topic}`
+  throw kafkaError(MESSAGE_TOO_LARGE, message)
 }
 
 /** A record without a key may go to any partition that has a leader. */

@@ -38,6 +38,8 @@ export const pageLimits = (matchesMax = MATCHES_DEFAULT): ScanLimits => ({
 
 export interface Reading extends ScanLimits {
   readonly form: View['form']
+  /** Fails before the first record if a partition is already known to be unavailable. */
+  readonly needsAllPartitions?: boolean
   deliver(matches: Match[], progress: () => ScanProgress): Promise<void>
 }
 
@@ -115,6 +117,8 @@ export class RecordReader {
       throw new HttpError(410, 'CURSOR_EXPIRED', 'The cursor belongs to another or a deleted topic')
     }
     const resolved = await rangesOf(cluster, request, cursor.unresolved)
+    const [failure] = reading.needsAllPartitions ? resolved.failures : []
+    if (failure !== undefined) throw new HttpError(503, failure.code, failure.error)
     const key = requiredKey(parseFilter(view.filter))
     const scan = new Scan(context, {
       ...reading,

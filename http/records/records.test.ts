@@ -136,6 +136,21 @@ describe('http/records', () => {
     })
   })
 
+  it('rejects an oversized record in a dry run too', async () => {
+    const record = { value: { encoding: 'text', data: 'x'.repeat(1_100_000) } } as const
+    for (const dryRun of [true, false]) {
+      const sent = api.call('produce', { topic: 'orders', record, dryRun })
+      await assert.rejects(sent, { status: 400, code: 'MESSAGE_TOO_LARGE' })
+    }
+  })
+
+  it('hides records behind a proxy, whichever header it adds', async () => {
+    for (const name of ['x-forwarded-for', 'x-forwarded-host', 'x-forwarded-proto', 'via']) {
+      const read = api.with({ [name]: 'proxy' }).call('records', { topic: 'orders' })
+      await assert.rejects(read, { code: 'FEATURE_DISABLED' }, name)
+    }
+  })
+
   it('hides aborted and open transactions, and can abort an open one', async () => {
     await create('tx')
     const producer = new TransactionalProducer(client, { transactionalId: 'tx-1' })

@@ -24,6 +24,7 @@ export function tailHandler(reader: RecordReader): Handler<'tail'> {
     const first = cluster.topic(view.topic, 'read')
     // Partitions that are added later are read from their start.
     const positions = new Map<number, number>()
+    let reported: readonly number[] = []
     for (let round = 0; ; round++) {
       signal.throwIfAborted()
       const topic = cluster.topic(view.topic, 'read')
@@ -37,7 +38,8 @@ export function tailHandler(reader: RecordReader): Handler<'tail'> {
       const partitions = partitionsOf(topic, request.partitions)
       const lookup = { topic: topic.name, partitions, timestamp: LATEST, isReadCommitted }
       const pending: OffsetRange[] = []
-      for (const [partition, toOffset] of await lookUpOffsets(cluster, lookup)) {
+      const ends = await lookUpOffsets(cluster, lookup)
+      for (const [partition, toOffset] of ends) {
         // An unavailable partition keeps its position until it has a leader again.
         if (toOffset instanceof HttpError) continue
         const initial = partition < first.partitions.length ? toOffset : 0
@@ -45,6 +47,10 @@ export function tailHandler(reader: RecordReader): Handler<'tail'> {
         pending.push({ partition, fromOffset, toOffset })
       }
       if (round === 0) await send('ready', {})
+      const unavailable = partitions.filter((one) => ends.get(one) instanceof HttpError)
+      if (unavailable.join() !== reported.join())
+        await send('unavailable', { partitions: unavailable })
+      reported = unavailable
       const { ranges, skipped } = newest(pending, backlogMax)
       if (skipped > 0) await send('skipped', { offsets: String(skipped) })
       const scan = new Scan(context, { ...ROUND, ranges })

@@ -7,7 +7,7 @@ import { fromText, isObject, violation } from './validation.ts'
 
 /** Enough for a record of 1 MiB in hex. */
 const BODY_BYTES_MAX = 4 * 1024 * 1024
-const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via']
+const PROXY_HEADER = /^(forwarded|x-forwarded-.*|x-real-ip|via)$/
 
 export function callerOf({ headers, socket }: IncomingMessage): HttpCaller {
   return {
@@ -18,7 +18,7 @@ export function callerOf({ headers, socket }: IncomingMessage): HttpCaller {
 }
 
 export const isProxied = ({ headers }: IncomingMessage): boolean =>
-  PROXY_HEADERS.some((name) => name in headers)
+  Object.keys(headers).some((name) => PROXY_HEADER.test(name))
 
 export const isEncrypted = ({ socket }: IncomingMessage): boolean => 'encrypted' in socket
 
