@@ -187,6 +187,23 @@ describe('every version of every API', () => {
     topicPartitions: [],
   })
 
+  const shareJoin = (): Values => ({
+    groupId: newName(),
+    memberId: 'member',
+    subscribedTopicNames: [TOPIC],
+  })
+  const shareMember = async (): Promise<Values> => {
+    const member = shareJoin()
+    await prepare('ShareGroupHeartbeat', member)
+    return { ...member, groupIds: member['groupId'] }
+  }
+  const shareFetch = { maxRecords: 1, acknowledgementBatches: [], forgottenTopicsData: [] }
+  const shareOffsets = async (): Promise<Values> => {
+    const group = { groupId: newName(), topicName: TOPIC }
+    await prepare('AlterShareGroupOffsets', group)
+    return group
+  }
+
   const CASES: Readonly<Record<string, (version: number) => Values | Promise<Values>>> = {
     ConsumerGroupHeartbeat: async () => consumerJoin(),
     ConsumerGroupDescribe: async () => {
@@ -194,6 +211,17 @@ describe('every version of every API', () => {
       await prepare('ConsumerGroupHeartbeat', join)
       return { groupIds: join['groupId'] }
     },
+    ShareGroupHeartbeat: shareJoin,
+    ShareGroupDescribe: shareMember,
+    ShareFetch: async () => ({ ...(await shareMember()), ...shareFetch }),
+    ShareAcknowledge: async () => {
+      const session = { ...(await shareMember()), ...shareFetch }
+      await prepare('ShareFetch', session)
+      return { ...session, shareSessionEpoch: 1 }
+    },
+    DescribeShareGroupOffsets: shareOffsets,
+    AlterShareGroupOffsets: shareOffsets,
+    DeleteShareGroupOffsets: shareOffsets,
     Produce: () => ({ records }),
     Fetch: () => ({ forgottenTopicsData: [] }),
     Metadata: () => ({ topicId: ZERO_UUID }),

@@ -20,6 +20,9 @@ const LIMIT_MS = 60_000
 const SENDS = 80
 /** These nodes do not use TLS, so they export no certificate metrics. */
 const OF_CERTIFICATES = 'odradek_certificate_'
+/** Exported only while a group is rebalancing, or a share group has unfinished records. */
+const TRANSIENT =
+  /^odradek_(group_rebalancing_seconds|share_(in_flight|blocked_dead_letter)_records) /
 /** Exported only while a node has a finding; see chaos-tests/sim/scenarios/health.test.ts. */
 const OF_FINDINGS = 'odradek_health_finding_seconds gauge'
 const TOO_LARGE_BYTES = 2_000_000
@@ -108,7 +111,8 @@ describe('tools/deploy/live-metrics', () => {
     process.kill(lastPid, 'SIGKILL')
     const wanted = listed().filter((family) => !family.startsWith(OF_CERTIFICATES))
     assert.ok(wanted.length > 100)
-    const missing = () => wanted.filter((family) => !families.has(family) && family !== OF_FINDINGS)
+    const lasting = wanted.filter((family) => family !== OF_FINDINGS && !TRANSIENT.test(family))
+    const missing = () => lasting.filter((family) => !families.has(family))
     await eventually('all families', LIMIT_MS, async () => {
       for (const family of await shown(ports.slice(0, -1))) families.add(family)
       return missing().length === 0 ? true : undefined
