@@ -8,6 +8,7 @@ const errors = {
   FENCED: 90,
   INVALID_EPOCH: 47,
   INVALID_MAPPING: 49,
+  INVALID_REQUEST: 42,
   INVALID_STATE: 48,
   INVALID_TIMEOUT: 50,
   NOT_COORDINATOR: 16,
@@ -42,6 +43,13 @@ async function leadNearLastEpoch(w: TransactionWorld): Promise<void> {
 }
 
 describe('the transaction coordinator', () => {
+  it('rejects a transactional ID that does not fit in a record', async () => {
+    const w = new TransactionWorld()
+    await w.lead()
+    assert.equal((await w.init({ id: 'é'.repeat(16_384) })).errorCode, errors.INVALID_REQUEST)
+    assert.equal((await w.init({ id: 'a'.repeat(32_767) })).errorCode, 0)
+  })
+
   it('commits and aborts, and writes the markers', async () => {
     const w = new TransactionWorld()
     await w.lead()

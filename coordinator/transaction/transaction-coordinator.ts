@@ -52,7 +52,9 @@ import { type Coordinator, type CoordinatorPlaces, findCoordinators } from '../c
 import type { Decision } from '../decision.ts'
 import { LateRequestGuard, type RequestOrigin } from '../late-requests.ts'
 import type { CoordinatorLog } from '../log.ts'
+import { PATTERN_COST_MAX, patternCost } from '../pattern-cost.ts'
 import { CoordinatorProbe } from '../probe.ts'
+import { fitsInRecord } from '../record-strings.ts'
 import { CoordinatorRuntime, partitionOf } from '../runtime.ts'
 import type { Shard } from '../shard.ts'
 import {
@@ -116,6 +118,12 @@ const BUMP_SINCE = 5
 /** After waiting this long, a request gets CONCURRENT_TRANSACTIONS and the client retries. */
 const COMPLETE_WITHIN_MS = 1000
 const ANY_ID: Pattern = { matches: () => true }
+
+/** Returns undefined if the pattern is invalid or too expensive. */
+async function idPatternOf(text: string | null): Promise<Pattern | undefined> {
+  if (text === null || text === '') return ANY_ID
+  return patternCost(text) > PATTERN_COST_MAX ? undefined : await patternOf(text)
+}
 /** From this version on, brokers send AddPartitionsToTxn, to add or verify partitions (KIP-890). */
 const BROKERS_SINCE = 4
 
@@ -190,6 +198,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     const { transactionalId, transactionTimeoutMs, producerId, producerEpoch } = request
     const disabled = this.#deps.disabled?.()
     if (disabled !== undefined) return errorResult(disabled.errorCode)
+    if (!fitsInRecord(transactionalId)) return errorResult(INVALID_REQUEST)
     if (transactionTimeoutMs <= 0 || transactionTimeoutMs > this.#deps.options.timeoutMaxMs) {
       return errorResult(INVALID_TRANSACTION_TIMEOUT)
     }
@@ -288,7 +297,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     request: ListTransactionsRequest,
   ): Promise<ListTransactionsResponse> {
     const { transactionalIdPattern: wanted } = request
-    const pattern = wanted === null || wanted === '' ? ANY_ID : await patternOf(wanted)
+    const pattern = await idPatternOf(wanted)
     if (pattern === undefined) {
       const errorCode = INVALID_REGULAR_EXPRESSION
       return { errorCode, unknownStateFilters: [], transactionStates: [] }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { INVALID_REGULAR_EXPRESSION } from '../../wire/errors.ts'
 import { TransactionWorld } from './testing/transaction-world.ts'
 
 const NOT_FOUND = 105
@@ -46,6 +47,14 @@ describe('DescribeTransactions and ListTransactions', () => {
     const unknown = await w.coordinator.list({}, { ...ALL, stateFilters: ['Sleeping'] } as never)
     assert.deepEqual([...unknown.unknownStateFilters], ['Sleeping'])
     assert.deepEqual([...unknown.transactionStates], [])
+  })
+
+  it('rejects a pattern that would block the event loop', async () => {
+    const w = new TransactionWorld()
+    await w.lead()
+    const transactionalIdPattern = `(?i)${'[B-\\x{1e942}]'.repeat(10)}`
+    const { errorCode } = await w.coordinator.list({}, { ...ALL, transactionalIdPattern })
+    assert.equal(errorCode, INVALID_REGULAR_EXPRESSION)
   })
 })
 

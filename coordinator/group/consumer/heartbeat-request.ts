@@ -2,8 +2,8 @@
 import type { ConsumerGroupHeartbeatRequest } from '../../../kafka/api/68-consumer-group-heartbeat.ts'
 import type { Failure } from '../../../kafka/api/define.ts'
 import { INVALID_REQUEST, UNSUPPORTED_ASSIGNOR } from '../../../wire/errors.ts'
+import { fitsInRecord } from '../../record-strings.ts'
 import type { Client } from '../options.ts'
-import { fitsInRecord } from '../record-strings.ts'
 import { JOIN_EPOCH, STATIC_LEAVE_EPOCH } from './reconcile.ts'
 import type { MemberMetadata } from './records.ts'
 

@@ -1,15 +1,16 @@
 import assert from 'node:assert/strict'
 import { patternOf } from '../../../base/pattern.ts'
+import { SimLogger, type SimLogLine } from '../../../base/sim/logger.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { consumerGroupHeartbeat } from '../../../kafka/api/68-consumer-group-heartbeat.ts'
 import { consumerGroupDescribe } from '../../../kafka/api/69-consumer-group-describe.ts'
 import { DENY_ALL } from '../../../kafka/client-permissions.ts'
 import { recordCountAt } from '../../../log/format/batch-layout.ts'
 import * as errors from '../../../wire/errors.ts'
+import { PATTERN_COST_MAX, patternCost } from '../../pattern-cost.ts'
 import { type ConsumerGroupOptions, DEFAULT_GROUP_OPTIONS } from '../options.ts'
 import { type Beat, ConsumerWorld } from '../testing/consumer-world.ts'
 import { context } from '../testing/group-world.ts'
-import { PATTERN_COST_MAX, patternCost } from './patterns.ts'
 
 const orders = (...indexes: number[]) => indexes.map((index) => `orders/${index}`)
 const ALL = orders(0, 1, 2, 3, 4, 5)
@@ -251,6 +252,25 @@ describe('offsets of a consumer group', () => {
     await w.scheduler.runFor(10_000)
     await w.lead()
     assert.deepEqual([...w.coordinator.snapshot()], [])
+  })
+})
+
+describe('a consumer group whose records exceed max.message.bytes', () => {
+  it('logs the limit once, and recovers when it is raised', async () => {
+    const lines: SimLogLine[] = []
+    const w = new ConsumerWorld({ logger: new SimLogger(() => 0, {}, lines) })
+    await w.lead()
+    w.logs[0]!.maxBatchBytes = 500
+    const join = () => w.beat('a', 0, { rackId: 'r'.repeat(600) })
+    assert.equal((await join()).errorCode, errors.UNKNOWN_SERVER_ERROR)
+    await join()
+    const warnings = lines.filter(({ level }) => level === 'warn')
+    assert.deepEqual(
+      warnings.map(({ fields: { event, group, limitBytes } }) => [event, group, limitBytes]),
+      [['group.metadata_too_large', 'group', 500]],
+    )
+    w.logs[0]!.maxBatchBytes = 5000
+    assert.deepEqual((await join()).assigned, ALL)
   })
 })
 

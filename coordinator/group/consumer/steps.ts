@@ -5,11 +5,14 @@
  *
  * Each step returns 0, or the error for the client if the log has rejected its records.
  */
+
+import { RepeatedLine } from '../../../base/repeated-line.ts'
 import { NONE, NOT_COORDINATOR } from '../../../wire/errors.ts'
+import type { Excess } from '../../decision.ts'
 import type { ShardPort } from '../../shard.ts'
 import type { GroupDeps } from '../options.ts'
 import type { RebalanceCause } from '../rebalance-history.ts'
-import type { GroupRecord } from '../records.ts'
+import { type GroupRecord, OFFSETS_TOPIC } from '../records.ts'
 import type { ConsumerGroup } from './consumer-group.ts'
 import { listOf, NO_PARTITIONS, type Partitions, withEpoch } from './partitions.ts'
 import {
@@ -39,6 +42,7 @@ export class ConsumerSteps {
   isActive = false
   readonly #deps: GroupDeps
   readonly #port: ShardPort<GroupRecord>
+  readonly #excessLine = new RepeatedLine()
 
   constructor(deps: GroupDeps, port: ShardPort<GroupRecord>) {
     this.#deps = deps
@@ -47,12 +51,27 @@ export class ConsumerSteps {
 
   write(records: readonly GroupRecord[]): number {
     let rejection: number = NONE
-    const settled = (error: number) => {
+    const settled = (error: number, excess?: Excess) => {
       rejection = error
+      if (excess !== undefined) this.#logExcess(records[0]!.group, excess)
       return undefined
     }
     if (this.isActive) this.#port.apply({ records, response: undefined, isAtomic: true, settled })
     return this.isActive ? rejection : NOT_COORDINATOR
+  }
+
+  /** Clients see only UNKNOWN_SERVER_ERROR, and each of their heartbeats repeats the write. */
+  #logExcess(group: string, excess: Excess): void {
+    const { clock, logger } = this.#deps
+    this.#excessLine.write(clock, (leftOut) => {
+      logger.warn('Group metadata is too large to persist; raise max.message.bytes', {
+        event: 'group.metadata_too_large',
+        group,
+        ...excess,
+        setting: `max.message.bytes of ${OFFSETS_TOPIC.name}`,
+        leftOut,
+      })
+    })
   }
 
   /** Writes `records` together with a new group epoch, which calls for a new target assignment. */

@@ -1,4 +1,4 @@
-/** Flexible requests can carry longer strings than the records of `__consumer_offsets` can. */
+/** Flexible requests can carry longer strings than the records of the coordinators can. */
 
 /** The strings in record keys and in the records of classic groups have an int16 length. */
 const STRING_BYTES_MAX = 32_767
