@@ -80,6 +80,18 @@ describe('ConsumerGroupHeartbeat', () => {
     assert.deepEqual([rejoined.memberEpoch, rejoined.assigned], [3, LOW])
   })
 
+  it('repeats an assignment until it is acknowledged, also after a failover', async () => {
+    const w = await revoking()
+    await w.ack('a', 2, LOW)
+    await w.beat('b', 3) // This response is lost, and the client repeats its request unchanged.
+    assert.deepEqual((await w.beat('b', 3)).assigned, HIGH)
+    await w.lead()
+    assert.deepEqual((await w.beat('b', 3)).assigned, HIGH)
+    assert.deepEqual((await w.ack('b', 3, [])).assigned, HIGH)
+    assert.equal((await w.ack('b', 3, HIGH)).assigned, undefined)
+    assert.equal((await w.beat('b', 3)).assigned, undefined)
+  })
+
   it('does not reveal an unreplicated assignment to a retry', async () => {
     const w = await world()
     w.logs[0]!.hold()
@@ -292,7 +304,8 @@ describe('regular expressions of a consumer group', () => {
     w.addTopic('records', 1)
     assert.deepEqual((await w.beat('a', 2)).assigned, [...ALL, 'ordinals/0'])
     await w.lead()
-    assert.equal((await w.beat('a', 3)).assigned, undefined)
+    const reloaded = await w.beat('a', 3)
+    assert.deepEqual([reloaded.memberEpoch, reloaded.assigned], [3, [...ALL, 'ordinals/0']])
     assert.deepEqual((await w.beat('a', 3, { subscribedTopicRegex: '' })).assigned, [])
   })
 

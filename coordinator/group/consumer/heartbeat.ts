@@ -27,7 +27,7 @@ import { creationRecords, upgradeRecords } from './conversion.ts'
 import { isFullRequest, mergeMetadata } from './heartbeat-request.ts'
 import { type ConsumerMembership, checkMember } from './membership.ts'
 import { isSame, isSubset, listOf, PartitionSet } from './partitions.ts'
-import { JOIN_EPOCH, STABLE, STATIC_LEAVE_EPOCH, UNREVOKED_PARTITIONS } from './reconcile.ts'
+import { JOIN_EPOCH, STABLE, STATIC_LEAVE_EPOCH } from './reconcile.ts'
 import type { Viewer } from './regex-resolver.ts'
 
 type Request = ConsumerGroupHeartbeatRequest
@@ -67,7 +67,7 @@ export class Heartbeats {
     if (rejection !== undefined) return reject(rejection)
     if (memberEpoch < JOIN_EPOCH) return this.#leave(group, request)
 
-    const { steps, resolver } = this.#membership
+    const { steps, resolver, sessions } = this.#membership
     const holder = instanceId === null ? undefined : group.instanceMember(instanceId)
     const replaces = holder === memberId ? undefined : holder
     const metadata = mergeMetadata(group.members.get(memberId), request, client)
@@ -81,12 +81,17 @@ export class Heartbeats {
     error ||= steps.write([])
     if (error !== NONE) return response(heartbeatError(error))
 
-    const { epoch, state, assigned } = group.assignmentOf(memberId)
+    const { epoch, assigned } = group.assignmentOf(memberId)
+    const isChanged = !isSame(before.assigned, assigned)
+    const session = sessions.of(group, memberId)
+    if (owned !== undefined) session.isAcknowledged = isSame(owned, assigned)
+    else if (isChanged) session.isAcknowledged = false
+    // Unlike Kafka, repeat the assignment until it is acknowledged. A released partition arrives
+    // without a new epoch, and librdkafka retries a failed heartbeat unchanged, so nothing else
+    // would show that the response was lost.
     const mayHaveMissed =
-      isFullRequest(request) ||
-      memberEpoch !== before.epoch ||
-      (state === UNREVOKED_PARTITIONS && owned !== undefined)
-    const isSent = mayHaveMissed || !isSame(before.assigned, assigned)
+      !session.isAcknowledged || isFullRequest(request) || memberEpoch !== before.epoch
+    const isSent = mayHaveMissed || isChanged
     return confirm({
       errorCode: NONE,
       memberId,

@@ -21,6 +21,8 @@ export interface Session {
   readonly rebalanceTimeout: ScheduledTask
   /** True if the last response told the member to use the short heartbeat interval. */
   isHurried: boolean
+  /** True once the member has reported that it owns exactly its current assignment. */
+  isAcknowledged: boolean
 }
 
 export class Sessions {
@@ -59,6 +61,7 @@ export class Sessions {
         timeout: this.#task(group, memberId, 'member-expired'),
         rebalanceTimeout: this.#task(group, memberId, 'rebalance-expired'),
         isHurried: false,
+        isAcknowledged: false,
       }
       this.#groups.set(group, sessions.set(memberId, session))
       this.renew(group, memberId)
