@@ -66,6 +66,13 @@ describe('chaos-tests/sim: share groups', () => {
     assert.deepEqual(await offsetsOf(all, other), [0, 2])
   })
 
+  scenario('acquires no records with MaxBytes 0, and a batch with 1', async (all, member) => {
+    await all.write('jobs', 1)
+    const count = async (maxBytes: number) =>
+      (await all.ask(member.fetch(1, [], { maxBytes }))).records.length
+    assert.deepEqual([await count(0), await count(1)], [0, 1])
+  })
+
   scenario('keeps its progress through pruning and a restart', async (all, member) => {
     await all.ask(member.acknowledge(1, [ack(1)]))
     const log = () => all.node(1).running!.partitions.find('__share_group_state', 0)!

@@ -220,7 +220,8 @@ export class ShareFetches implements ShareFetchesPort {
       maxWaitMs,
       minBytes,
       maxBytes: Math.min(maxBytes, bytesMax, this.#deps.fetchBytesMax, RESPONSE_BYTES_MAX),
-      maxRecords,
+      // The first batch may exceed any other limit, but 0 asks for no records, as in Kafka.
+      maxRecords: maxBytes > 0 ? maxRecords : 0,
       isStrict: shareAcquireMode === RECORD_LIMIT_MODE,
       isHurried,
       mayRead,
