@@ -9,7 +9,6 @@ export const aiokafkaSuite: Suite = {
   properties: { 'num.partitions': '2', 'group.min.session.timeout.ms': '1000' },
   limitMs: 15 * 60_000,
   exclusions: [
-    { reason: 'transactions', match: /transaction/i },
     {
       reason: 'TLS, SASL and ACLs',
       match: /sasl|ssl|gssapi|_acl|scram|Unable to connect to "\S+:1"/i,

@@ -8,25 +8,16 @@ export const franzGoSuite: Suite = {
   name: 'franz-go',
   properties: { 'num.partitions': '4', 'min.insync.replicas': '1' },
   limitMs: 15 * 60_000,
-  exclusions: [
-    { reason: 'transactions', match: /Txn|Transaction|ETL/ },
-    { reason: 'SCRAM', match: /Scram|SCRAM/ },
-  ],
+  exclusions: [{ reason: 'SCRAM', match: /Scram|SCRAM/ }],
   command({ checkout, bootstrap, filter }) {
     return {
       command: join(checkout, 'kgo.test'),
-      // The `Txn` tests are not run; see docs/clients.md.
-      commandArguments: [
-        '-test.v',
-        '-test.timeout=14m',
-        '-test.skip=Txn',
-        `-test.run=${filter ?? '.'}`,
-      ],
+      commandArguments: ['-test.v', '-test.timeout=14m', `-test.run=${filter ?? '.'}`],
       cwd: checkout,
       environment: {
         KGO_SEEDS: bootstrap.join(','),
         KGO_TEST_RF: `${Math.min(3, bootstrap.length)}`,
-        KGO_TEST_RECORDS: '20000',
+        KGO_TEST_RECORDS: process.env['KGO_TEST_RECORDS'] ?? '20000',
       },
     }
   },

@@ -16,7 +16,6 @@ export const kafkaPythonSuite: Suite = {
   properties: { 'num.partitions': '4', 'group.min.session.timeout.ms': '1000' },
   limitMs: 12 * 60_000,
   exclusions: [
-    { reason: 'transactions', match: /transaction/i },
     { reason: 'ACLs', match: /_acls/ },
     {
       reason: 'brokers that the suite starts itself (SASL, TLS)',

@@ -27,10 +27,6 @@ export const kafkajsSuite: Suite = {
     { reason: 'TLS and SASL listeners', match: /:909[34679]\b|:9100\b|SASL|SSL connections/ },
     { reason: 'ACLs', match: /[aA]cls? / },
     {
-      reason: 'transactions',
-      match: /transaction|Transactional Id|Txn|control batch|InitProducerId/i,
-    },
-    {
       reason: 'versions that Kafka 4.0 removed (KIP-896)',
       match: /ListOffsets v0 request|max timestamp difference/,
     },

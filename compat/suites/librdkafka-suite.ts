@@ -1,4 +1,7 @@
-/** Runs librdkafka's `tests/test-runner` in quick mode, without the tests that need no broker. */
+/**
+ * Runs librdkafka's `tests/test-runner`, without the tests that need no broker. Without a filter it
+ * uses quick mode, in which most share consumer tests pass without running any of their cases.
+ */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { toolDirectory } from './kafka-tools.ts'
@@ -9,17 +12,19 @@ interface Report {
 }
 
 /** Tests that are not run at all, because a failing test can abort others. */
-const LEFT_OUT = ['0081', '0098', '0103', '0115', '0119', '0129']
+const LEFT_OUT = ['0081', '0115', '0119']
 
 export const librdkafkaSuite: Suite = {
   name: 'librdkafka',
-  properties: { 'num.partitions': '4', 'min.insync.replicas': '1' },
+  properties: {
+    'num.partitions': '4',
+    'min.insync.replicas': '1',
+    'group.share.min.record.lock.duration.ms': '1000',
+  },
   needsKafkaLibs: true,
   limitMs: 12 * 60_000,
   exclusions: [
-    { reason: 'transactions', match: /^(0098|0103|0129)_/ },
     { reason: 'ACLs', match: /^(0081_admin|0109|0115|0119)/ },
-    { reason: 'share groups', match: /_share_/ },
     { reason: 'a build of librdkafka with OpenSSL', match: /^(0064_|0097_)/ },
   ],
   async command({ checkout, bootstrap, outDirectory, kafkaLibs, filter }) {
@@ -29,13 +34,12 @@ export const librdkafkaSuite: Suite = {
     await writeFile(configuration, `metadata.broker.list=${bootstrap.join(',')}\n`)
     return {
       command: join(cwd, 'test-runner'),
-      commandArguments: ['-Q', '-p4', '-L'],
+      commandArguments: [...(filter === undefined ? ['-Q'] : []), '-p4', '-L'],
       cwd,
       environment: {
         RDKAFKA_TEST_CONF: configuration,
         LD_LIBRARY_PATH: `${join(checkout, 'src')}:${join(checkout, 'src-cpp')}`,
-        // From version 4.2 on, the suite would use share groups.
-        TEST_KAFKA_VERSION: '4.1.0',
+        TEST_KAFKA_VERSION: '4.3.0',
         TEST_CONSUMER_GROUP_PROTOCOL: process.env['TEST_CONSUMER_GROUP_PROTOCOL'] ?? 'classic',
         TEST_REPORT: reportFile,
         TEST_LEVEL: '1',

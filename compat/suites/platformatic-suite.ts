@@ -20,11 +20,6 @@ export const platformaticSuite: Suite = {
     { reason: 'SASL', match: /network\/connection\.test\.ts/ },
     { reason: 'quotas', match: /quota/i },
     { reason: 'a schema registry', match: /registry/i },
-    { reason: 'transactions', match: /transaction|AddPartitionsToTxn|EndTxn/i },
-    {
-      reason: 'transactions',
-      match: /(commit|abort|addConsumer|addOffset|consume-transform-produce) .*\n.*FindCoordinator/,
-    },
     { reason: 'the directories of its containers', match: /\/var\/lib\/kafka/ },
     { reason: 'needs external network access', match: /non-existent broker/ },
   ],

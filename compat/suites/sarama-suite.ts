@@ -18,10 +18,7 @@ export const saramaSuite: Suite = {
   },
   propertiesOf: (at) => ({ 'broker.rack': `${at + 1}` }),
   limitMs: 15 * 60_000,
-  exclusions: [
-    { reason: 'transactions', match: /Transaction|InitProducerId3|AllCommitted/ },
-    { reason: 'quotas', match: /Quotas/ },
-  ],
+  exclusions: [{ reason: 'quotas', match: /Quotas/ }],
   async command({ checkout, servers, outDirectory, filter }) {
     if (servers.length !== ADVERTISED_PORTS.length) throw new Error('sarama wants --nodes 5')
     const around = await SaramaSurroundings.open(servers, ADVERTISED_PORTS, outDirectory)
@@ -30,8 +27,8 @@ export const saramaSuite: Suite = {
       commandArguments: [
         '-test.v',
         '-test.timeout=14m',
-        // The transaction tests are not run, nor are those that start Java in a container.
-        '-test.skip=Txn|TestJava',
+        // These tests start Java in a container.
+        '-test.skip=TestJava',
         `-test.run=${filter ?? '.'}`,
       ],
       cwd: checkout,
