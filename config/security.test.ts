@@ -131,7 +131,9 @@ listener.name.elsewhere.ssl.client.auth=none`,
       message.includes('placeholder') && !message.includes('hunter2')
     for (const name of [...passwords, 'listener.name.A.plain.sasl.jaas.config']) {
       for (const inner of ['env:PW', 'file:/etc/secrets:key', 'PW']) {
-        assert.throws(() => load(`${name}=hunter2 \${${inner}}`), isRejection, name)
+        const secret = `hunter2 \${${inner}}`
+        const value = name.endsWith('.endpoint') ? `http://collector/?key=${secret}` : secret
+        assert.throws(() => load(`${name}=${value}`), isRejection, name)
       }
     }
     assert.throws(() => load(`super.users=User:\${env:ADMIN}`), isRejection)

@@ -46,7 +46,7 @@ export function capabilityOf(
   settings: Settings,
   arrival: Arrival,
 ): Capability {
-  const name = `http.${feature}`
+  const name = feature === 'records' ? 'http.records' : 'http.changes'
   const subject = feature === 'records' ? 'Records are hidden' : 'Changes are disabled'
   const choice = settings.text(name)
   if (choice !== 'auto')
