@@ -81,16 +81,22 @@ export async function prepareGroup(cluster: Cluster, plan: GroupPlan): Promise<B
   const current = await readConfigs(cluster, { type: 'group', name: plan.group })
   const support = { hasBackoff: current.has(BACKOFF), hasDeadLetters: current.has(DEAD_LETTER) }
   const settings = settingsOf(plan, support, current)
-  if (plan.deadLetter !== undefined) await prepareDeadLetters(cluster, plan.deadLetter, support)
+  const withLimit = (limit: number) => {
+    return apply(cluster, plan.group, { ...settings, [LIMIT]: `${limit}` }, current)
+  }
+  if (plan.deadLetter !== undefined) {
+    // The broker will probably reject this name, and should do so before the topic is created.
+    if (support.hasDeadLetters && !plan.deadLetter.startsWith('dlq.')) {
+      await withLimit(plan.attempts)
+    }
+    await prepareDeadLetters(cluster, plan.deadLetter, support)
+  }
   if (plan.deadLetter === undefined || support.hasDeadLetters) {
-    await apply(cluster, plan.group, { ...settings, [LIMIT]: `${plan.attempts}` }, current)
+    await withLimit(plan.attempts)
     return support
   }
   // This broker would silently archive a job whose last attempt ends in a crash. Spare deliveries
   // let a worker receive the job once more, and write the dead letter instead of running it.
-  const withLimit = (limit: number) => {
-    return apply(cluster, plan.group, { ...settings, [LIMIT]: `${limit}` }, current)
-  }
   try {
     await withLimit(Math.max(ATTEMPTS_MAX, plan.attempts + 1))
   } catch (error) {

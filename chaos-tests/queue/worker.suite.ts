@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { skip } from '../../base/testing/skip.ts'
 import { deleteRecords } from '../../kafka/api/21-delete-records.ts'
-import { createTopic } from '../../kafka/client/admin.ts'
+import { createTopic, topicExists } from '../../kafka/client/admin.ts'
 import { Producer } from '../../kafka/client/producer.ts'
 import { TransactionalProducer } from '../../kafka/client/transactional-producer.ts'
 import { type JobContext, Reject, type WorkOptions } from '../../queue/queue.ts'
@@ -419,6 +419,16 @@ function featureTests(): void {
     })
     await q.untilCompleted(4)
     assert.deepEqual(q.completed, ['b1', 'a1', 'a2', 'a3'])
+  })
+
+  it('does not create a dead-letter topic whose name the broker rejects', async () => {
+    await using q = fixture()
+    const deadLetter = `dead-${q.name}`
+    await assert.rejects(
+      q.jobs.work({ deadLetter }, () => {}),
+      /must start with 'dlq\.'/,
+    )
+    assert.equal(await topicExists(q.client.cluster, deadLetter), false)
   })
 
   it('delays the first attempt', async () => {
