@@ -73,6 +73,16 @@ describe('chaos-tests/sim: share groups', () => {
     assert.deepEqual([await count(0), await count(1)], [0, 1])
   })
 
+  scenario('ignores a late accept of a record that has been finished', async (all, member) => {
+    await all.cluster.sim.runFor(31_000)
+    const other = memberOf(all, 'b')
+    assert.deepEqual(await offsetsOf(all, other), [0, 1, 2])
+    assert.equal(await all.ask(member.acknowledge(1, [ack(0)])), errors.INVALID_RECORD_STATE)
+    assert.equal(await all.ask(other.acknowledge(1, [ack(0)])), errors.NONE)
+    assert.equal(await all.ask(member.acknowledge(1, [ack(0)])), errors.NONE)
+    assert.deepEqual(await positionsOf(all), [{ startOffset: 1, lag: 2 }])
+  })
+
   scenario('keeps its progress through pruning and a restart', async (all, member) => {
     await all.ask(member.acknowledge(1, [ack(1)]))
     const log = () => all.node(1).running!.partitions.find('__share_group_state', 0)!
