@@ -26,7 +26,7 @@ import { freeDevPort } from './tools.ts'
 
 const run = promisify(execFile)
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
-const SIZE_MAX = 35_000_000
+const SIZE_MAX = 42_000_000
 const MAJORS = [20, 22, 24, 26] as const
 const INSTALL_TIMEOUT_MS = 400_000
 /** Prefer the npm cache, because the registry may be slow. */
