@@ -20,7 +20,7 @@ import { ZERO_UUID } from '../../wire/schema.ts'
 import { produceError, produceFrame, recordBatch } from '../cluster/frames.ts'
 import { type ServerProcess, sleep, startServer } from '../cluster/processes.ts'
 import { ask, makeTopic } from '../cluster/wire.ts'
-import { canMount, mountTmpfs, unmount } from '../hardship/mounts.ts'
+import { canMount, mountTmpfs, unmount } from '../operations/mounts.ts'
 
 const VALUE_BYTES = 60_000
 const TOPICS = ['first', 'second', 'third']

@@ -15,8 +15,8 @@ import { produceError, produceFrame, recordBatch } from '../cluster/frames.ts'
 import { sleep } from '../cluster/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../cluster/server-group.ts'
 import { ask, createTopics } from '../cluster/wire.ts'
-import { canMount, mountTmpfs, resizeTmpfs, unmount } from '../hardship/mounts.ts'
-import { runMain } from '../hardship/nodes.ts'
+import { canMount, mountTmpfs, resizeTmpfs, unmount } from '../operations/mounts.ts'
+import { runMain } from '../operations/nodes.ts'
 
 const PARTITIONS = 6
 const BATCH = recordBatch({ values: [Buffer.alloc(60_000)] })

@@ -28,7 +28,7 @@ const TOPIC = 'full'
 const BALLAST_BYTES = 8 * 1024 * 1024
 const VALUE_BYTES = 60_000
 
-describe('hardship/full-disk', () => {
+describe('operations/full-disk', () => {
   let root = ''
   let mount = ''
   let server: ServerProcess | undefined

@@ -1,5 +1,5 @@
 /**
- * Helpers for the hardship suites: run the CLI and nodes as real processes, and read their HTTP
+ * Helpers for the operations suites: run the CLI and nodes as real processes, and read their HTTP
  * endpoints and CPU usage.
  */
 import { spawn } from 'node:child_process'
@@ -50,7 +50,7 @@ export async function failedStart(
   properties: Record<string, string> | string,
   { logLevel = 'silent', openFiles }: StartLimits = {},
 ): Promise<Ended> {
-  const directory = mkdtempSync(join(tmpdir(), 'odradek-hardship-'))
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-operations-'))
   const file = join(directory, 'server.properties')
   const text = typeof properties === 'string' ? properties : linesOf(properties)
   writeFileSync(file, text)

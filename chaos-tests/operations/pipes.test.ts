@@ -1,8 +1,8 @@
 /** Tests the CLI in pipes: `odradek produce` sends each line without waiting for more input. */
 import assert from 'node:assert/strict'
-import { closedAddress } from '../../base/testing/closed-address.ts'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { closedAddress } from '../../base/testing/closed-address.ts'
 import { until } from '../../base/testing/until.ts'
 import { type ServerProcess, startServer } from '../cluster/processes.ts'
 import { makeTopic } from '../cluster/wire.ts'
@@ -11,7 +11,7 @@ import { metric } from './nodes.ts'
 const MAIN = fileURLToPath(new URL('../../cli/main.js', import.meta.url))
 const TOPIC = 'pipes'
 
-describe('hardship/pipes', () => {
+describe('operations/pipes', () => {
   let server: ServerProcess
   let child: ChildProcess | undefined
 

@@ -15,7 +15,7 @@ const TOPIC = 'orders'
 const GROUPS = ['billing', 'mail', 'search']
 const TABLE_LOADS = 'odradek_coordinator_table_loads_total'
 
-describe('hardship/tables', () => {
+describe('operations/tables', () => {
   let node: ServerProcess
   let cluster: Cluster
 

@@ -9,7 +9,7 @@ import { ServerGroup } from '../cluster/server-group.ts'
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const UNHEALTHY = 7
 
-describe('hardship/majority', () => {
+describe('operations/majority', () => {
   let group: ServerGroup
 
   before(async () => {

@@ -139,7 +139,7 @@ class Operator {
   }
 }
 
-describe('hardship/securing', function () {
+describe('operations/securing', function () {
   this.timeout(10 * LIMIT_MS)
 
   it('enables TLS and SASL and renews certificates without a failed request', async () => {

@@ -11,11 +11,11 @@ import { failedStart, propertiesOf } from './nodes.ts'
 const CLUSTER = 'Zm9vYmFyYmF6cXV4cXV1eA'
 const OTHER = 'b3RoZXJvdGhlcm90aGVybw'
 
-describe('hardship/certificates', () => {
+describe('operations/certificates', () => {
   it('fails to start with invalid certificates, and explains the fix', async function () {
     const reason = whyNoCertificates()
     if (reason !== undefined) skip(this, reason)
-    const root = mkdtempSync(join(tmpdir(), 'odradek-hardship-'))
+    const root = mkdtempSync(join(tmpdir(), 'odradek-operations-'))
     const authority = new TestAuthority()
     const stranger = new TestAuthority()
     try {

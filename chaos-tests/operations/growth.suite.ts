@@ -13,7 +13,7 @@ import { ServerGroup } from '../cluster/server-group.ts'
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const TOPIC = 'growth'
 
-describe('hardship/growth', () => {
+describe('operations/growth', () => {
   let group: ServerGroup
   const more: ServerProcess[] = []
 

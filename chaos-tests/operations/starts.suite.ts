@@ -22,10 +22,10 @@ function listen(port: number): Promise<Server> {
   })
 }
 
-describe('hardship/starts', () => {
+describe('operations/starts', () => {
   let root = ''
   before(() => {
-    root = mkdtempSync(join(tmpdir(), 'odradek-hardship-'))
+    root = mkdtempSync(join(tmpdir(), 'odradek-operations-'))
   })
   after(() => rmSync(root, { recursive: true, force: true }))
 

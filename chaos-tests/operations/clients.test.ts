@@ -12,7 +12,7 @@ import { metric, page, workMs } from './nodes.ts'
 const IDLE_CONNECTIONS = 5000
 const REQUESTS = 20
 const REQUEST_CPU_MS = 25
-const TOPIC = 'hardship'
+const TOPIC = 'operations'
 
 /** Opens a connection, or throws. */
 function open(port: number): Promise<Socket> {
@@ -39,7 +39,7 @@ function residentBytes(pid: number): number {
   return Number(match?.[1]) * 1024
 }
 
-describe('hardship/clients', () => {
+describe('operations/clients', () => {
   let server: ServerProcess
 
   before(async () => {

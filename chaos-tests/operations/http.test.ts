@@ -12,7 +12,7 @@ import { type ServerProcess, sleep, startServer } from '../cluster/processes.ts'
 import { ask, makeTopic } from '../cluster/wire.ts'
 import { page, workMs } from './nodes.ts'
 
-const TOPIC = 'hardship'
+const TOPIC = 'operations'
 /** More than the node's limit of concurrent HTTP connections. */
 const SLOW_CLIENTS = 300
 const SLOW_LIMIT_MS = 60_000
@@ -62,7 +62,7 @@ function openSocket(port: number): Socket {
 const closed = (socket: Socket): Promise<void> =>
   new Promise((resolve) => socket.once('close', () => resolve()))
 
-describe('hardship/http', () => {
+describe('operations/http', () => {
   let server: ServerProcess
   let isOver = false
   let writing: Promise<void>

@@ -21,7 +21,7 @@ const IDENTITY = /^(__cluster_metadata-0|last-run.*|meta\.properties.*|\.lock)$/
 const lines = (from: number, end: number) =>
   Array.from({ length: end - from }, (_, i) => `record ${from + i}\n`).join('')
 
-describe('hardship/lost-records', () => {
+describe('operations/lost-records', () => {
   let group: ServerGroup
 
   const odradek = (args: readonly string[], at = group.bootstrap, input = '') =>

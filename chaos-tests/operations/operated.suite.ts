@@ -56,7 +56,7 @@ class Operator {
 
 const folders = (directory: string) => readdirSync(directory).filter((name) => /-\d+$/.test(name))
 
-describe('hardship/operated: three nodes', function () {
+describe('operations/operated: three nodes', function () {
   this.timeout(180_000)
   let operator: Operator
 
@@ -115,7 +115,7 @@ describe('hardship/operated: three nodes', function () {
   })
 })
 
-describe('hardship/operated: three voters and two more brokers', function () {
+describe('operations/operated: three voters and two more brokers', function () {
   this.timeout(240_000)
 
   it('keeps all surviving records when the disks of two voters are lost', async () => {
