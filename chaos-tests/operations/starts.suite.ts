@@ -80,7 +80,10 @@ describe('operations/starts', () => {
     const allowed = { ...properties, 'http.insecure': 'true' }
     const { stderr } = await failedStart(allowed, { logLevel: 'warn' })
     assert.match(stderr, /http\.unencrypted/)
-    assert.match(await messageOf(properties), /not encrypted.*http\.insecure=true/)
+    assert.match(
+      await messageOf(properties),
+      /not both encrypted and authenticated.*http\.insecure=true/,
+    )
   })
 
   it('settings: a file that is missing, a directory, or not text', async () => {
