@@ -1,6 +1,6 @@
 /**
  * Checks that a million open windows or buffered join records fit in a heap of 256 MB, also when
- * they are loaded after a kill and when they all close at once. KEYS sets another number.
+ * they are loaded after a kill and when they close together. KEYS sets another number.
  */
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'

@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { skip } from '../../base/testing/skip.ts'
 import { TransactionalProducer } from '../../kafka/client/transactional-producer.ts'
 import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
 import { PROGRAM } from '../../node/version.ts'
@@ -59,7 +60,7 @@ describe('cli/commands/produce and consume', () => {
   })
 
   it('does not commit records that it failed to write', async function () {
-    if (process.platform === 'win32') this.skip() // the test needs ulimit
+    if (process.platform === 'win32') skip(this, 'the test needs ulimit')
     const line = `${'x'.repeat(5000)}\n`
     await run('produce full', line)
     const folder = mkdtempSync(join(tmpdir(), 'odradek-consume-'))

@@ -29,7 +29,7 @@ export interface EachSpec {
   readonly run: EachFunction<unknown, unknown, unknown>
 }
 
-/** A record that is decoded anew for each attempt, because a handler may modify its value. */
+/** A record that is decoded again for each attempt, because a handler may modify its value. */
 export interface Undecoded {
   readonly record: ConsumedRecord
   readonly topic: Topic<unknown, unknown>

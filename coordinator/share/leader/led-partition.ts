@@ -188,7 +188,7 @@ export class LedPartition implements Flushable, DataWaiter {
     return delivery.acquired.length > 0 ? delivery : undefined
   }
 
-  /** Calls `reply` once the acknowledgements are replicated or have failed, possibly at once. */
+  /** Calls `reply`, possibly synchronously, once the acknowledgements are replicated or fail. */
   acknowledge(memberId: string, all: readonly Acknowledgement[], reply: Reply): void {
     const state = this.#state
     const failure = state === undefined ? LOCKS_LOST : state.acknowledge(memberId, all)
