@@ -2,7 +2,7 @@
  * Reports the outcome for each of several resources, so that one failure does not hide the rest.
  */
 import { UserError } from '../base/errors.ts'
-import { check } from '../kafka/client/cluster.ts'
+import { check } from '../client/cluster.ts'
 import { exitCodeOf } from './client/session.ts'
 import { printStatus } from './output.ts'
 

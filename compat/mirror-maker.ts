@@ -14,7 +14,7 @@ import {
   textOf,
 } from '../chaos-tests/cluster/java-program.ts'
 import { freePorts, startServer } from '../chaos-tests/cluster/processes.ts'
-import { Producer } from '../kafka/client/producer.ts'
+import { Producer } from '../client/producer.ts'
 import { check, driverSettings, REPLICAS, waitFor } from './driver.ts'
 
 /** One Kafka cluster is both the source and the final target, under two aliases. */

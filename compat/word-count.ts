@@ -15,7 +15,7 @@ import {
   readCommitted,
   textOf,
 } from '../chaos-tests/cluster/java-program.ts'
-import { Producer } from '../kafka/client/producer.ts'
+import { Producer } from '../client/producer.ts'
 import { check, driverSettings, REPLICAS, waitFor } from './driver.ts'
 
 /** The topic names that the demo uses. */

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { realClock } from '../base/real/clock.ts'
 import { realNetwork } from '../base/real/network.ts'
+import { BrokerConnection, ClientError } from '../client/connection.ts'
 import { AUTHORIZER } from '../config/security.ts'
 import { listOffsets } from '../kafka/api/02-list-offsets.ts'
 import { metadata } from '../kafka/api/03-metadata.ts'
@@ -16,7 +17,6 @@ import { alterUserScramCredentials } from '../kafka/api/51-alter-user-scram-cred
 import type { Api } from '../kafka/api/define.ts'
 import { registry } from '../kafka/api/registry.ts'
 import { ask, fakeBroker } from '../kafka/api/testing/fake-broker.ts'
-import { BrokerConnection, ClientError } from '../kafka/client/connection.ts'
 import { RESOURCE } from '../metadata/image/image.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../security/acls.ts'
 import {

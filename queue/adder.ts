@@ -2,10 +2,10 @@
  * Writes jobs to a queue's topic. Each partition has one batch in flight, and the jobs that are
  * added meanwhile form the next one. A job fails only for a reason that concerns it.
  */
-import { type Cluster, hasCode } from '../kafka/client/cluster.ts'
-import { partitionForKey } from '../kafka/client/partitioner.ts'
-import { Producer, type ProducerRecord, sizeOf } from '../kafka/client/producer.ts'
-import { isTransient, persist } from '../kafka/client/retry.ts'
+import { type Cluster, hasCode } from '../client/cluster.ts'
+import { partitionForKey } from '../client/partitioner.ts'
+import { Producer, type ProducerRecord, sizeOf } from '../client/producer.ts'
+import { isTransient, persist } from '../client/retry.ts'
 import {
   MESSAGE_TOO_LARGE,
   OUT_OF_ORDER_SEQUENCE_NUMBER,

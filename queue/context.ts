@@ -1,5 +1,5 @@
 /** What a handler is told about its job. The costly parts are created only if they are used. */
-import type { Delivery } from '../kafka/client/share/locks.ts'
+import type { Delivery } from '../client/share/locks.ts'
 import type { JobContext } from './job.ts'
 
 export class Context implements JobContext {

@@ -6,10 +6,10 @@
  * by a rejection that makes the broker write it.
  */
 import { RepeatedLine } from '../base/repeated-line.ts'
-import { type Cluster, hasCode } from '../kafka/client/cluster.ts'
-import type { ProducerRecord } from '../kafka/client/producer.ts'
-import { deadLetterOf } from '../kafka/client/share/dead-letters.ts'
-import type { Delivery, Outcome } from '../kafka/client/share/locks.ts'
+import { type Cluster, hasCode } from '../client/cluster.ts'
+import type { ProducerRecord } from '../client/producer.ts'
+import { deadLetterOf } from '../client/share/dead-letters.ts'
+import type { Delivery, Outcome } from '../client/share/locks.ts'
 import type { Log } from '../streams/log.ts'
 import { MESSAGE_TOO_LARGE } from '../wire/errors.ts'
 import { Adder } from './adder.ts'

@@ -1,6 +1,6 @@
 /** Validates the options of a queue, a worker and a job. All functions throw UserError. */
 import { UserError } from '../base/errors.ts'
-import type { ProducerRecord } from '../kafka/client/producer.ts'
+import type { ProducerRecord } from '../client/producer.ts'
 import { durationMs } from '../streams/duration.ts'
 import { checkTopicName } from '../streams/topic.ts'
 import type { AddOptions, Handler, QueueOptions, WorkOptions } from './job.ts'

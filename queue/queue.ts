@@ -7,7 +7,7 @@
  */
 import { UserError } from '../base/errors.ts'
 import { realRandom } from '../base/real/random.ts'
-import type { Cluster } from '../kafka/client/cluster.ts'
+import type { Cluster } from '../client/cluster.ts'
 import { type Access, accessOf, clusterOf, untilBrokerIsUp } from '../streams/access.ts'
 import type { Codec } from '../streams/codec.ts'
 import type { Log } from '../streams/log.ts'

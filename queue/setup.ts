@@ -1,8 +1,5 @@
 /** Creates a queue's topics, and applies a worker's options as the settings of its share group. */
 import { UserError } from '../base/errors.ts'
-import { metadata } from '../kafka/api/03-metadata.ts'
-import { apiVersions } from '../kafka/api/18-api-versions.ts'
-import { shareFetch } from '../kafka/api/78-share-fetch.ts'
 import {
   type Configs,
   type ConfigValue,
@@ -10,9 +7,12 @@ import {
   readConfigs,
   topicExists,
   writeConfigs,
-} from '../kafka/client/admin.ts'
-import { type Cluster, check, hasCode } from '../kafka/client/cluster.ts'
-import { isTransient } from '../kafka/client/retry.ts'
+} from '../client/admin.ts'
+import { type Cluster, check, hasCode } from '../client/cluster.ts'
+import { isTransient } from '../client/retry.ts'
+import { metadata } from '../kafka/api/03-metadata.ts'
+import { apiVersions } from '../kafka/api/18-api-versions.ts'
+import { shareFetch } from '../kafka/api/78-share-fetch.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   GROUP_AUTHORIZATION_FAILED,

@@ -3,11 +3,11 @@
  * first and offsets last for at-least-once.
  */
 import { UserError } from '../base/errors.ts'
-import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
-import type { GroupMember } from '../kafka/client/group-member.ts'
-import { Producer, type ProducerRecord } from '../kafka/client/producer.ts'
-import { isTransient } from '../kafka/client/retry.ts'
-import { TransactionalProducer } from '../kafka/client/transactional-producer.ts'
+import { type Cluster, KafkaError } from '../client/cluster.ts'
+import type { GroupMember } from '../client/group-member.ts'
+import { Producer, type ProducerRecord } from '../client/producer.ts'
+import { isTransient } from '../client/retry.ts'
+import { TransactionalProducer } from '../client/transactional-producer.ts'
 import {
   FENCED_INSTANCE_ID,
   ILLEGAL_GENERATION,

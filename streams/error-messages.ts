@@ -1,7 +1,7 @@
 /** User-facing error messages for missing topics, denied access and unreachable brokers. */
 import { messageOf, UserError } from '../base/errors.ts'
-import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
-import { isTransient } from '../kafka/client/retry.ts'
+import { type Cluster, KafkaError } from '../client/cluster.ts'
+import { isTransient } from '../client/retry.ts'
 import { MESSAGE_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
 import { explainConnection } from './connection-errors.ts'
 import type { Definition } from './definition.ts'

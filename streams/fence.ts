@@ -2,9 +2,9 @@
  * Fencing of crashed instances. Ending the transactions that they left open means that their
  * successors need not wait for the transaction timeout.
  */
-import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
-import type { GroupMember } from '../kafka/client/group-member.ts'
-import { TransactionalProducer } from '../kafka/client/transactional-producer.ts'
+import { type Cluster, KafkaError } from '../client/cluster.ts'
+import type { GroupMember } from '../client/group-member.ts'
+import { TransactionalProducer } from '../client/transactional-producer.ts'
 import { transactionalIdIn } from './offset-metadata.ts'
 import { processIdOf } from './task-assignor.ts'
 

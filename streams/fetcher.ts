@@ -1,7 +1,7 @@
 /** Fetches the open partitions of an instance, as far as their buffers have room. */
-import type { Cluster } from '../kafka/client/cluster.ts'
-import { Consumer, type Truncation } from '../kafka/client/consumer.ts'
-import type { FetchedBatches } from '../kafka/client/fetched-batches.ts'
+import type { Cluster } from '../client/cluster.ts'
+import { Consumer, type Truncation } from '../client/consumer.ts'
+import type { FetchedBatches } from '../client/fetched-batches.ts'
 import type { Input } from './flow/input.ts'
 import type { Tasks } from './flow/task-manager.ts'
 import type { Log } from './log.ts'

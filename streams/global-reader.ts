@@ -1,6 +1,6 @@
 /** Reads all partitions of the topics of global tables, outside the consumer group. */
-import type { Cluster } from '../kafka/client/cluster.ts'
-import { Consumer } from '../kafka/client/consumer.ts'
+import type { Cluster } from '../client/cluster.ts'
+import { Consumer } from '../client/consumer.ts'
 import type { GlobalTables } from './flow/global-tables.ts'
 
 const POLL_MS = 200

@@ -7,8 +7,8 @@ import {
   readConfigs,
   topicExists,
   writeConfigs,
-} from '../kafka/client/admin.ts'
-import { type Cluster, hasCode } from '../kafka/client/cluster.ts'
+} from '../client/admin.ts'
+import { type Cluster, hasCode } from '../client/cluster.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   INVALID_CONFIG,

@@ -6,9 +6,9 @@
  * another instance may have owned in the meantime is reopened from its committed offset.
  */
 
-import type { Cluster } from '../kafka/client/cluster.ts'
-import { GroupMember } from '../kafka/client/group-member.ts'
-import { RANGE } from '../kafka/client/range-assignor.ts'
+import type { Cluster } from '../client/cluster.ts'
+import { GroupMember } from '../client/group-member.ts'
+import { RANGE } from '../client/range-assignor.ts'
 import { type Definition, inputsOf } from './definition.ts'
 import { Fence } from './fence.ts'
 import { topicsOf } from './flow/graph.ts'

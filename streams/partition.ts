@@ -1,5 +1,5 @@
 /** Partitions, positions in them and output records, and the conversion of bytes to text. */
-import type { ProducerRecord } from '../kafka/client/producer.ts'
+import type { ProducerRecord } from '../client/producer.ts'
 import type { Processed } from './flow/order/order-time.ts'
 
 export interface Place {

@@ -1,7 +1,7 @@
 /** Identifies the previous owners of the partitions that an instance takes over. */
-import type { Cluster } from '../kafka/client/cluster.ts'
-import { CoordinatorLink, fetchCommitted } from '../kafka/client/coordinator.ts'
-import { isTransient } from '../kafka/client/retry.ts'
+import type { Cluster } from '../client/cluster.ts'
+import { CoordinatorLink, fetchCommitted } from '../client/coordinator.ts'
+import { isTransient } from '../client/retry.ts'
 import type { Definition } from './definition.ts'
 import { topicsOf } from './flow/graph.ts'
 

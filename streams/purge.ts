@@ -2,9 +2,10 @@
  * Purges processed records from repartition topics, and expired windows from changelogs. Both have
  * unlimited retention, because a broker would compare event time with its own clock.
  */
+
+import { type Cluster, check, hasCode } from '../client/cluster.ts'
+import { Consumer } from '../client/consumer.ts'
 import { deleteRecords } from '../kafka/api/21-delete-records.ts'
-import { type Cluster, check, hasCode } from '../kafka/client/cluster.ts'
-import { Consumer } from '../kafka/client/consumer.ts'
 import { POLICY_VIOLATION, TOPIC_AUTHORIZATION_FAILED } from '../wire/errors.ts'
 import type { Definition } from './definition.ts'
 import { timeAt } from './flow/layout.ts'

@@ -1,7 +1,7 @@
 /** Errors for records that cannot be processed, and the dead-letter records made from them. */
 
 import { isError, messageOf, UserError } from '../base/errors.ts'
-import type { ConsumedRecord } from '../kafka/client/consumer.ts'
+import type { ConsumedRecord } from '../client/consumer.ts'
 import type { RecordHeader } from '../log/format/records.ts'
 import type { Log } from './log.ts'
 import { type Output, type Position, recordBytesOf } from './partition.ts'

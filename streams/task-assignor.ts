@@ -13,7 +13,7 @@ import {
   encodeSubscription,
   type JoinedMember,
   type Share,
-} from '../kafka/client/consumer-protocol.ts'
+} from '../client/consumer-protocol.ts'
 import { compile } from '../wire/compile.ts'
 import { array, bool, int16, int32, string, struct } from '../wire/schema.ts'
 

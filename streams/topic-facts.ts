@@ -1,8 +1,8 @@
 /** What the tasks need to know about the topics: size limits, retention and partitioners. */
 import { UserError } from '../base/errors.ts'
-import { readConfigs } from '../kafka/client/admin.ts'
-import { type Cluster, KafkaError } from '../kafka/client/cluster.ts'
-import { Consumer } from '../kafka/client/consumer.ts'
+import { readConfigs } from '../client/admin.ts'
+import { type Cluster, KafkaError } from '../client/cluster.ts'
+import { Consumer } from '../client/consumer.ts'
 import { TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
 import { changelogOf, type Definition } from './definition.ts'
 import { type Part, topicsOf } from './flow/graph.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { FakeCluster } from '../kafka/client/testing/fake-cluster.ts'
+import { FakeCluster } from '../client/testing/fake-cluster.ts'
 import { app, string, topic } from './app.ts'
 import { prepareTopics } from './topic-setup.ts'
 

@@ -1,7 +1,7 @@
 /** Validates an application's topics and creates its internal topics. */
 import { UserError } from '../base/errors.ts'
-import { topicExists } from '../kafka/client/admin.ts'
-import type { Cluster, TopicOptions } from '../kafka/client/cluster.ts'
+import { topicExists } from '../client/admin.ts'
+import type { Cluster, TopicOptions } from '../client/cluster.ts'
 import type { Definition } from './definition.ts'
 import { isUnknownTopic, missingTopic } from './error-messages.ts'
 import type { Store } from './flow/store.ts'

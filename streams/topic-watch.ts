@@ -1,5 +1,5 @@
 /** Detects input topics that gain partitions or are deleted while the application runs. */
-import type { Cluster } from '../kafka/client/cluster.ts'
+import type { Cluster } from '../client/cluster.ts'
 import { type Definition, inputsOf } from './definition.ts'
 import { withExplanation } from './error-messages.ts'
 import type { Log } from './log.ts'

@@ -8,10 +8,10 @@ import { realNetwork } from '../../base/real/network.ts'
 import { until } from '../../base/testing/until.ts'
 import { prepareServer } from '../../chaos-tests/cluster/processes.ts'
 import { createTopics, waitUntilWritable } from '../../chaos-tests/cluster/wire.ts'
+import { Cluster } from '../../client/cluster.ts'
+import { CoordinatorLink } from '../../client/coordinator.ts'
 import { CHROMIUM, launch, Tab } from '../../console/testing/browser.ts'
 import { COMMIT_BY_NAME, offsetCommit } from '../../kafka/api/08-offset-commit.ts'
-import { Cluster } from '../../kafka/client/cluster.ts'
-import { CoordinatorLink } from '../../kafka/client/coordinator.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 
 const TOPICS = Array.from({ length: 100 }, (_, at) => ({ name: `topic-${at}`, partitions: 100 }))

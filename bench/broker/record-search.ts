@@ -9,9 +9,9 @@ import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { prepareServer } from '../../chaos-tests/cluster/processes.ts'
 import { createTopics, waitUntilWritable } from '../../chaos-tests/cluster/wire.ts'
+import { Cluster } from '../../client/cluster.ts'
+import { Producer } from '../../client/producer.ts'
 import { ApiClient } from '../../http/testing/api-client.ts'
-import { Cluster } from '../../kafka/client/cluster.ts'
-import { Producer } from '../../kafka/client/producer.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 
 const TOPICS = [

@@ -6,7 +6,7 @@ import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { RealNetwork } from '../../base/real/network.ts'
 import { realRandom } from '../../base/real/random.ts'
-import { BrokerConnection } from '../../kafka/client/connection.ts'
+import { BrokerConnection } from '../../client/connection.ts'
 import type { PasswordMechanism } from '../../security/mechanisms.ts'
 import { ScramKeys } from '../../security/scram-client.ts'
 

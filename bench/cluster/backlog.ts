@@ -12,7 +12,7 @@ import {
   preparePython,
   run,
 } from '../../chaos-tests/cluster/toolchains.ts'
-import type { Cluster } from '../../kafka/client/cluster.ts'
+import type { Cluster } from '../../client/cluster.ts'
 import type { LoadJob } from '../clients/load-job.ts'
 import { PacedSender, quantile } from '../clients/paced-sender.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'

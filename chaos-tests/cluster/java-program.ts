@@ -8,8 +8,8 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
-import { Cluster } from '../../kafka/client/cluster.ts'
-import { type ConsumedRecord, Consumer } from '../../kafka/client/consumer.ts'
+import { Cluster } from '../../client/cluster.ts'
+import { type ConsumedRecord, Consumer } from '../../client/consumer.ts'
 
 /** The runner keeps this directory when a check fails. */
 export const LOG_DIRECTORY = process.env['INTEROP_LOG_DIRECTORY'] ?? '.'

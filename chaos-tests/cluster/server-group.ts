@@ -3,7 +3,7 @@
  * and a controller.
  */
 import { until } from '../../base/testing/until.ts'
-import type { Cluster } from '../../kafka/client/cluster.ts'
+import type { Cluster } from '../../client/cluster.ts'
 import { LinkMesh } from './link-mesh.ts'
 import { freePorts, type ServerOptions, ServerProcess, temporaryDirectory } from './processes.ts'
 

@@ -1,11 +1,11 @@
 /** The client with which streams tests produce input and read results. */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { Cluster } from '../../client/cluster.ts'
+import { Consumer } from '../../client/consumer.ts'
+import { Producer } from '../../client/producer.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
-import { Cluster } from '../../kafka/client/cluster.ts'
-import { Consumer } from '../../kafka/client/consumer.ts'
-import { Producer } from '../../kafka/client/producer.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 
 export type Pair = readonly [key: string, value: unknown]

@@ -1,8 +1,8 @@
 /** Finds the coordinator of a consumer group. */
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
-import type { BrokerConnection } from '../../kafka/client/connection.ts'
-import { CoordinatorLink, lookUpCoordinator } from '../../kafka/client/coordinator.ts'
-import { persist } from '../../kafka/client/retry.ts'
+import { type Cluster, check } from '../../client/cluster.ts'
+import type { BrokerConnection } from '../../client/connection.ts'
+import { CoordinatorLink, lookUpCoordinator } from '../../client/coordinator.ts'
+import { persist } from '../../client/retry.ts'
 
 /** Returns a connection to the group's coordinator. Throws KafkaError. */
 export async function coordinatorOf(cluster: Cluster, group: string): Promise<BrokerConnection> {

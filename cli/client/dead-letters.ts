@@ -2,12 +2,13 @@
  * Reads the dead letters of one queue and share group from a topic that others may use too. The
  * offsets of the consumer group `GROUP.replay.QUEUE` record which have been replayed.
  */
+
+import { type Cluster, check, hasCode } from '../../client/cluster.ts'
+import { type ConsumedRecord, Consumer } from '../../client/consumer.ts'
+import { fetchCommitted } from '../../client/coordinator.ts'
+import { type Origin, originOf } from '../../client/share/dead-letters.ts'
+import { ReplayProgress, replayGroupOf } from '../../client/share/replay-progress.ts'
 import { COMMIT_BY_NAME, offsetCommit } from '../../kafka/api/08-offset-commit.ts'
-import { type Cluster, check, hasCode } from '../../kafka/client/cluster.ts'
-import { type ConsumedRecord, Consumer } from '../../kafka/client/consumer.ts'
-import { fetchCommitted } from '../../kafka/client/coordinator.ts'
-import { type Origin, originOf } from '../../kafka/client/share/dead-letters.ts'
-import { ReplayProgress, replayGroupOf } from '../../kafka/client/share/replay-progress.ts'
 import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
 import { fromCoordinator } from './coordinator.ts'
 

@@ -1,9 +1,10 @@
 /** Describes a classic group or a consumer group (KIP-848) in one form. */
+
+import { type Cluster, check } from '../../client/cluster.ts'
+import type { BrokerConnection } from '../../client/connection.ts'
+import { decodeAssignment } from '../../client/consumer-protocol.ts'
 import { describeGroups } from '../../kafka/api/15-describe-groups.ts'
 import { consumerGroupDescribe } from '../../kafka/api/69-consumer-group-describe.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
-import type { BrokerConnection } from '../../kafka/client/connection.ts'
-import { decodeAssignment } from '../../kafka/client/consumer-protocol.ts'
 import { GROUP_ID_NOT_FOUND, UNSUPPORTED_VERSION } from '../../wire/errors.ts'
 import { coordinatorOf } from './coordinator.ts'
 

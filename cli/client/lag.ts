@@ -1,8 +1,9 @@
 /** Consumer lag as the commands show it, measured through the Kafka protocol. */
+
+import { type Cluster, check, KafkaError } from '../../client/cluster.ts'
+import { ClientError } from '../../client/connection.ts'
+import { SCAN_READ_BYTES, UnreadRecords } from '../../client/unread-records.ts'
 import { fetch } from '../../kafka/api/01-fetch.ts'
-import { type Cluster, check, KafkaError } from '../../kafka/client/cluster.ts'
-import { ClientError } from '../../kafka/client/connection.ts'
-import { SCAN_READ_BYTES, UnreadRecords } from '../../kafka/client/unread-records.ts'
 
 /** The last version of Fetch that identifies topics by name. */
 const FETCH_VERSION = 12

@@ -1,7 +1,8 @@
 /** Asks each node for its health findings, over the Kafka listener that the client already uses. */
+
+import { type Cluster, check } from '../../client/cluster.ts'
+import { ClientError } from '../../client/connection.ts'
 import { describeCluster } from '../../kafka/api/60-describe-cluster.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
-import { ClientError } from '../../kafka/client/connection.ts'
 import { CLUSTER_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
 
 const RESPONSE_TIMEOUT_MS = 5000

@@ -1,6 +1,7 @@
 /** Queries the state of the metadata quorum. */
+
+import { type Cluster, check } from '../../client/cluster.ts'
 import { describeQuorum } from '../../kafka/api/55-describe-quorum.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
 
 const METADATA_TOPIC = '__cluster_metadata'
 

@@ -1,11 +1,11 @@
 /** odradek acl list|allow|deny|delete */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, check } from '../../client/cluster.ts'
 import { describeAcls } from '../../kafka/api/29-describe-acls.ts'
 import { createAcls } from '../../kafka/api/30-create-acls.ts'
 import { deleteAcls } from '../../kafka/api/31-delete-acls.ts'
 import { topicNameFault } from '../../kafka/api/topic-names.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import {
   type Acl,
   type AclFilter,

@@ -2,8 +2,8 @@
 import type { Command } from 'commander'
 import { hostPort } from '../../base/address.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
+import { Cluster, check } from '../../client/cluster.ts'
 import { describeCluster } from '../../kafka/api/60-describe-cluster.ts'
-import { Cluster, check } from '../../kafka/client/cluster.ts'
 import {
   healthOfNode,
   healthOfUnlistedNode,

@@ -1,10 +1,10 @@
 /** odradek consume TOPIC: prints records as lines of text or as JSON. */
 import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
-import type { Cluster } from '../../kafka/client/cluster.ts'
-import { type ConsumedRecord, Consumer, type ReadPosition } from '../../kafka/client/consumer.ts'
-import { GroupMember } from '../../kafka/client/group-member.ts'
-import { jsonOf } from '../../kafka/client/record-json.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import { type ConsumedRecord, Consumer, type ReadPosition } from '../../client/consumer.ts'
+import { GroupMember } from '../../client/group-member.ts'
+import { jsonOf } from '../../client/record-json.ts'
 import {
   EXIT,
   int32,

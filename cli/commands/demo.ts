@@ -3,13 +3,13 @@
  * the counts every second while the user kills nodes.
  */
 import type { Command } from 'commander'
+import { type Cluster, check, KafkaError } from '../../client/cluster.ts'
+import { ClientError } from '../../client/connection.ts'
+import { Consumer } from '../../client/consumer.ts'
+import { GroupMember } from '../../client/group-member.ts'
+import { Producer } from '../../client/producer.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
-import { type Cluster, check, KafkaError } from '../../kafka/client/cluster.ts'
-import { ClientError } from '../../kafka/client/connection.ts'
-import { Consumer } from '../../kafka/client/consumer.ts'
-import { GroupMember } from '../../kafka/client/group-member.ts'
-import { Producer } from '../../kafka/client/producer.ts'
 import { TOPIC_ALREADY_EXISTS } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import {

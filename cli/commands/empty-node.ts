@@ -1,8 +1,8 @@
 /** odradek node empty NODE: reassigns all of a node's replicas before it is decommissioned. */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, check } from '../../client/cluster.ts'
 import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-reassignments.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { errorName } from '../../wire/errors.ts'
 import {
   EXIT,

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { Cluster } from '../../kafka/client/cluster.ts'
+import type { Cluster } from '../../client/cluster.ts'
 import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
 import { withCluster } from '../client/session.ts'
 import { featuresOf, finalize } from './features.ts'

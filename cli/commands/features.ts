@@ -4,9 +4,9 @@
  */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, check } from '../../client/cluster.ts'
 import { apiVersions } from '../../kafka/api/18-api-versions.ts'
 import { SAFE_DOWNGRADE, UPGRADE, updateFeatures } from '../../kafka/api/57-update-features.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import {
   EXIT,
   numberIn,

@@ -1,11 +1,11 @@
 /** odradek group reset: resets the committed offsets of an inactive group. */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, KafkaError } from '../../client/cluster.ts'
+import { Consumer } from '../../client/consumer.ts'
+import { fetchCommitted } from '../../client/coordinator.ts'
 import { parseIsoTime } from '../../http/decoder/iso-time.ts'
 import { COMMIT_BY_NAME, offsetCommit } from '../../kafka/api/08-offset-commit.ts'
-import { type Cluster, KafkaError } from '../../kafka/client/cluster.ts'
-import { Consumer } from '../../kafka/client/consumer.ts'
-import { fetchCommitted } from '../../kafka/client/coordinator.ts'
 import { errorName, UNKNOWN_MEMBER_ID } from '../../wire/errors.ts'
 import { coordinatorOf } from '../client/coordinator.ts'
 import {

@@ -1,8 +1,9 @@
 /** The parts of `odradek group` that are specific to share groups. */
+
+import { type Cluster, check } from '../../client/cluster.ts'
 import { shareGroupDescribe } from '../../kafka/api/77-share-group-describe.ts'
 import { describeShareGroupOffsets } from '../../kafka/api/90-describe-share-group-offsets.ts'
 import { alterShareGroupOffsets } from '../../kafka/api/91-alter-share-group-offsets.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import type { DescribedShareGroup } from '../../kafka/share-ports.ts'
 import { GROUP_ID_NOT_FOUND, UNSUPPORTED_VERSION } from '../../wire/errors.ts'
 import { coordinatorOf } from '../client/coordinator.ts'

@@ -1,10 +1,10 @@
 /** odradek group list|describe|reset|delete */
 import type { Command } from 'commander'
+import { type Cluster, check } from '../../client/cluster.ts'
+import { Consumer } from '../../client/consumer.ts'
+import { fetchCommitted } from '../../client/coordinator.ts'
 import { listGroups } from '../../kafka/api/16-list-groups.ts'
 import { deleteGroups } from '../../kafka/api/42-delete-groups.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
-import { Consumer } from '../../kafka/client/consumer.ts'
-import { fetchCommitted } from '../../kafka/client/coordinator.ts'
 import { coordinatorOf } from '../client/coordinator.ts'
 import { fromEachNode } from '../client/each-node.ts'
 import { type DescribedMember, describeGroup } from '../client/group-description.ts'

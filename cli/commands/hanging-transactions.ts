@@ -8,14 +8,14 @@
  * transaction hangs if it is open at the same offset before and after its coordinator omits it.
  */
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, check, KafkaError } from '../../client/cluster.ts'
+import { isTransient, persist } from '../../client/retry.ts'
 import { partitionOf } from '../../coordinator/runtime.ts'
 import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
 import { writeTxnMarkers } from '../../kafka/api/27-write-txn-markers.ts'
 import { describeProducers } from '../../kafka/api/61-describe-producers.ts'
 import { describeTransactions } from '../../kafka/api/65-describe-transactions.ts'
 import { listTransactions } from '../../kafka/api/66-list-transactions.ts'
-import { type Cluster, check, KafkaError } from '../../kafka/client/cluster.ts'
-import { isTransient, persist } from '../../kafka/client/retry.ts'
 import {
   errorName,
   LEADER_NOT_AVAILABLE,

@@ -2,9 +2,9 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import type { Cluster } from '../../client/cluster.ts'
 import { DRAIN_HEADER, DRAIN_PATH, DRAIN_TOKEN_HEADER } from '../../http/admin.ts'
 import { readDrainToken } from '../../http/drain-token.ts'
-import type { Cluster } from '../../kafka/client/cluster.ts'
 import { httpUrlOf } from '../client/http-address.ts'
 import { httpHeaders } from '../client/http-auth.ts'
 import {

@@ -1,13 +1,13 @@
 /** odradek partition move|moves|elect|skip-corrupt */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, check } from '../../client/cluster.ts'
 import {
   electLeaders,
   PREFERRED_ELECTION,
   UNCLEAN_ELECTION,
 } from '../../kafka/api/43-elect-leaders.ts'
 import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-reassignments.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { ELECTION_NOT_NEEDED, errorName } from '../../wire/errors.ts'
 import {
   EXIT,

@@ -1,12 +1,12 @@
 /** odradek quota list|set|delete */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, check } from '../../client/cluster.ts'
 import { describeClientQuotas } from '../../kafka/api/48-describe-client-quotas.ts'
 import {
   type AlterQuotasRequest,
   alterClientQuotas,
 } from '../../kafka/api/49-alter-client-quotas.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { type Format, printRows, printStatus } from '../output.ts'
 

@@ -1,6 +1,7 @@
 /** Deletes topics by name and reports the outcome for each. */
+
+import type { Cluster } from '../../client/cluster.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
-import type { Cluster } from '../../kafka/client/cluster.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { reportEach } from '../outcomes.ts'
 

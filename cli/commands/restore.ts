@@ -9,8 +9,8 @@ import type { Command } from 'commander'
 import type { DiskFile } from '../../base/disk.ts'
 import { CorruptionError, UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
-import type { Cluster } from '../../kafka/client/cluster.ts'
-import { Producer, type ProducerRecord } from '../../kafka/client/producer.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import { Producer, type ProducerRecord } from '../../client/producer.ts'
 import {
   batchSizeAt,
   LOG_OVERHEAD_BYTES,

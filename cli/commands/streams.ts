@@ -1,10 +1,10 @@
 /** odradek streams list|describe|lag|reset: manages applications built with odradek/streams. */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, check } from '../../client/cluster.ts'
 import { describeGroups } from '../../kafka/api/15-describe-groups.ts'
 import { listGroups } from '../../kafka/api/16-list-groups.ts'
 import { deleteGroups } from '../../kafka/api/42-delete-groups.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
 import { coordinatorOf } from '../client/coordinator.ts'
 import { fromEachNode } from '../client/each-node.ts'

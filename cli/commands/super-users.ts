@@ -1,6 +1,7 @@
 /** Reads the cluster's `super.users`, for the warnings of the `acl` and `user` commands. */
+
+import type { Cluster } from '../../client/cluster.ts'
 import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
-import type { Cluster } from '../../kafka/client/cluster.ts'
 import { RESOURCE } from '../../metadata/image/image.ts'
 import { NONE } from '../../wire/errors.ts'
 

@@ -1,12 +1,12 @@
 /** odradek topic list|create|describe|alter|delete */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, check, KafkaError } from '../../client/cluster.ts'
+import { ClientError } from '../../client/connection.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
 import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
-import { type Cluster, check, KafkaError } from '../../kafka/client/cluster.ts'
-import { ClientError } from '../../kafka/client/connection.ts'
 import {
   EXIT,
   int32,

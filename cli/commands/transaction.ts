@@ -1,12 +1,12 @@
 /** odradek transaction list|describe|abort */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, check, KafkaError } from '../../client/cluster.ts'
+import { CoordinatorLink, TRANSACTION_KEY } from '../../client/coordinator.ts'
+import { persist } from '../../client/retry.ts'
 import { initProducerId } from '../../kafka/api/22-init-producer-id.ts'
 import { describeTransactions } from '../../kafka/api/65-describe-transactions.ts'
 import { listTransactions } from '../../kafka/api/66-list-transactions.ts'
-import { type Cluster, check, KafkaError } from '../../kafka/client/cluster.ts'
-import { CoordinatorLink, TRANSACTION_KEY } from '../../kafka/client/coordinator.ts'
-import { persist } from '../../kafka/client/retry.ts'
 import { TRANSACTIONAL_ID_NOT_FOUND } from '../../wire/errors.ts'
 import { fromEachNode } from '../client/each-node.ts'
 import {

@@ -1,8 +1,8 @@
 /** odradek node unregister: the last step in decommissioning a node. */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, check } from '../../client/cluster.ts'
 import { unregisterBroker } from '../../kafka/api/64-unregister-broker.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { quorumOf } from '../client/quorum.ts'
 import {
   EXIT,

@@ -3,12 +3,12 @@ import { readFileSync } from 'node:fs'
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { realRandom } from '../../base/real/random.ts'
+import { type Cluster, check } from '../../client/cluster.ts'
 import { describeUserScramCredentials } from '../../kafka/api/50-describe-user-scram-credentials.ts'
 import {
   type AlterUsersRequest,
   alterUserScramCredentials,
 } from '../../kafka/api/51-alter-user-scram-credentials.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import type { ScramMechanism } from '../../security/mechanisms.ts'
 import {
   ITERATIONS_MIN,

@@ -1,9 +1,9 @@
 /** odradek cluster add-voter|remove-voter: changes the voters of a running quorum (KIP-853). */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { type Cluster, check } from '../../client/cluster.ts'
 import { addRaftVoter } from '../../kafka/api/80-add-raft-voter.ts'
 import { removeRaftVoter } from '../../kafka/api/81-remove-raft-voter.ts'
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
 import { quorumOf } from '../client/quorum.ts'
 import {
   EXIT,

@@ -3,13 +3,14 @@
  * topic of its own, and keeps reading that topic from the start, so it also notices a record that
  * disappears after it was first read.
  */
+
+import { createTopic } from '../../client/admin.ts'
+import { type Cluster, KafkaError } from '../../client/cluster.ts'
+import { ClientError } from '../../client/connection.ts'
+import { Consumer } from '../../client/consumer.ts'
+import { Producer } from '../../client/producer.ts'
 import type { LossProbe as Status } from '../../http/api/diagnosis.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
-import { createTopic } from '../../kafka/client/admin.ts'
-import { type Cluster, KafkaError } from '../../kafka/client/cluster.ts'
-import { ClientError } from '../../kafka/client/connection.ts'
-import { Consumer } from '../../kafka/client/consumer.ts'
-import { Producer } from '../../kafka/client/producer.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 
 export const PROBE_TOPIC = 'odradek-fault-probe'

@@ -1,8 +1,8 @@
 /** Sends the records of `produce`, and keeps count so that a failure can say how far it got. */
 import { UserError } from '../../base/errors.ts'
-import { KafkaError } from '../../kafka/client/cluster.ts'
-import { ClientError } from '../../kafka/client/connection.ts'
-import type { Producer, ProducerRecord } from '../../kafka/client/producer.ts'
+import { KafkaError } from '../../client/cluster.ts'
+import { ClientError } from '../../client/connection.ts'
+import type { Producer, ProducerRecord } from '../../client/producer.ts'
 import { MESSAGE_TOO_LARGE } from '../../wire/errors.ts'
 import { exitCodeOf } from '../client/session.ts'
 

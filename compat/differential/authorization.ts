@@ -3,6 +3,8 @@
  * ACLs, so everything is allowed. Each topic, group and transactional ID then gets its own ACLs,
  * and finally the cluster resource is restricted.
  */
+
+import { TRANSACTION_KEY } from '../../client/coordinator.ts'
 import { produce } from '../../kafka/api/00-produce.ts'
 import { fetch } from '../../kafka/api/01-fetch.ts'
 import { listOffsets } from '../../kafka/api/02-list-offsets.ts'
@@ -50,7 +52,6 @@ import { describeTopicPartitions } from '../../kafka/api/75-describe-topic-parti
 import { addRaftVoter } from '../../kafka/api/80-add-raft-voter.ts'
 import { removeRaftVoter } from '../../kafka/api/81-remove-raft-voter.ts'
 import type { Api } from '../../kafka/api/define.ts'
-import { TRANSACTION_KEY } from '../../kafka/client/coordinator.ts'
 import { encodeBatch } from '../../log/format/records.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../security/acls.ts'
 import { type Struct, type Written, ZERO_UUID } from '../../wire/schema.ts'

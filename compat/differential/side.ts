@@ -4,11 +4,11 @@
  */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { BrokerConnection, ClientError } from '../../client/connection.ts'
 import { listOffsets } from '../../kafka/api/02-list-offsets.ts'
 import { metadata } from '../../kafka/api/03-metadata.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import type { Api } from '../../kafka/api/define.ts'
-import { BrokerConnection, ClientError } from '../../kafka/client/connection.ts'
 import { WireError } from '../../wire/reader.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 

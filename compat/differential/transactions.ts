@@ -1,4 +1,6 @@
 /** Compares the transaction APIs, including each error case. */
+
+import { TRANSACTION_KEY } from '../../client/coordinator.ts'
 import { produce } from '../../kafka/api/00-produce.ts'
 import { findCoordinator } from '../../kafka/api/10-find-coordinator.ts'
 import { initProducerId } from '../../kafka/api/22-init-producer-id.ts'
@@ -7,7 +9,6 @@ import { addOffsetsToTxn } from '../../kafka/api/25-add-offsets-to-txn.ts'
 import { endTxn } from '../../kafka/api/26-end-txn.ts'
 import { txnOffsetCommit } from '../../kafka/api/28-txn-offset-commit.ts'
 import { describeTransactions } from '../../kafka/api/65-describe-transactions.ts'
-import { TRANSACTION_KEY } from '../../kafka/client/coordinator.ts'
 import { encodeBatch } from '../../log/format/records.ts'
 import { type Side, versionsOf } from './side.ts'
 

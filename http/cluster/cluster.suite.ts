@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { until } from '../../base/testing/until.ts'
-import type { Cluster } from '../../kafka/client/cluster.ts'
-import { GroupMember } from '../../kafka/client/group-member.ts'
-import { Producer } from '../../kafka/client/producer.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import { GroupMember } from '../../client/group-member.ts'
+import { Producer } from '../../client/producer.ts'
 import type { ApiClient } from '../testing/api-client.ts'
 import { type ApiCluster, startApiCluster } from '../testing/api-cluster.ts'
 

@@ -1,5 +1,5 @@
 /** The messages between a node and its decoder process. */
-import type { AbortedTransaction } from '../../kafka/client/aborted-batches.ts'
+import type { AbortedTransaction } from '../../client/aborted-batches.ts'
 import type { LogRecord } from '../../log/format/records.ts'
 import type { Decoder, TopicRecord } from '../api/records.ts'
 

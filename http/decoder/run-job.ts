@@ -1,6 +1,6 @@
 /** Decompresses, decodes and filters the batches of one job. */
 import { CorruptionError } from '../../base/errors.ts'
-import { AbortedBatches } from '../../kafka/client/aborted-batches.ts'
+import { AbortedBatches } from '../../client/aborted-batches.ts'
 import {
   baseOffsetAt,
   batchSizeAt,

@@ -1,5 +1,5 @@
 /** The routes that return records: a page, a search, an export and a single record. */
-import { jsonOf } from '../../kafka/client/record-json.ts'
+import { jsonOf } from '../../client/record-json.ts'
 import type { TopicRecord } from '../api/records.ts'
 import type { ResponseOf } from '../api/routes.ts'
 import type { Match } from '../decoder/jobs.ts'

@@ -1,7 +1,8 @@
 /** Produces single records as the user. */
+
+import { partitionForKey } from '../../client/partitioner.ts'
 import { produce } from '../../kafka/api/00-produce.ts'
 import { isInternalTopic } from '../../kafka/api/topic-names.ts'
-import { partitionForKey } from '../../kafka/client/partitioner.ts'
 import { encodeBatch, type LogRecord } from '../../log/format/records.ts'
 import { leaderOf, type TopicImage } from '../../metadata/image/image.ts'
 import { MESSAGE_TOO_LARGE } from '../../wire/errors.ts'

@@ -1,6 +1,6 @@
 /** Reads records for the routes: a page, a search or an export, and single records. */
 import type { Random } from '../../base/random.ts'
-import { partitionForKey } from '../../kafka/client/partitioner.ts'
+import { partitionForKey } from '../../client/partitioner.ts'
 import type { ScanEnd, ScanProgress } from '../api/records.ts'
 import { settled } from '../cluster/offsets.ts'
 import type { DecoderProcess } from '../decoder/decoder-process.ts'

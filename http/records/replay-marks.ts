@@ -1,7 +1,8 @@
 /** Reads and records, as the user, which dead letters have been replayed. */
+
+import { ReplayProgress, replayGroupOf } from '../../client/share/replay-progress.ts'
 import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
 import { offsetFetch } from '../../kafka/api/09-offset-fetch.ts'
-import { ReplayProgress, replayGroupOf } from '../../kafka/client/share/replay-progress.ts'
 import { coordinatorOf } from '../cluster/groups.ts'
 import { retried } from '../cluster/offsets.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'

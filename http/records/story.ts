@@ -1,6 +1,7 @@
 /** The story of one record: its batch, its replicas, its transaction, its readers and its end. */
+
+import { AbortedBatches } from '../../client/aborted-batches.ts'
 import { describeProducers } from '../../kafka/api/61-describe-producers.ts'
-import { AbortedBatches } from '../../kafka/client/aborted-batches.ts'
 import { type BatchHeader, readBatchHeader } from '../../log/format/records.ts'
 import type { RecordStory } from '../api/records.ts'
 import { COMMITTED_OFFSETS } from '../cluster/group-queries.ts'

@@ -7,7 +7,7 @@
  */
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
-import { SCAN_READ_BYTES, UnreadRecords } from '../../kafka/client/unread-records.ts'
+import { SCAN_READ_BYTES, UnreadRecords } from '../../client/unread-records.ts'
 import { ReadPlan } from '../../log/partition-log.ts'
 import type { CommittedPosition, PartitionLag } from '../../proto/generated/messages.ts'
 import type { Partition } from '../../replication/partition.ts'

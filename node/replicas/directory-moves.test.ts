@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import type { Cluster } from '../../client/cluster.ts'
+import { Producer } from '../../client/producer.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { alterReplicaLogDirs } from '../../kafka/api/34-alter-replica-log-dirs.ts'
 import { describeLogDirs } from '../../kafka/api/35-describe-log-dirs.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
-import type { Cluster } from '../../kafka/client/cluster.ts'
-import { Producer } from '../../kafka/client/producer.ts'
 import {
   LOG_DIR_NOT_FOUND,
   NONE,

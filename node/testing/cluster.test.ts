@@ -5,8 +5,8 @@ import { type Admin, Kafka, logLevel, Partitioners } from 'kafkajs'
 import { delay } from '../../base/clock.ts'
 import { realClock as clock } from '../../base/real/clock.ts'
 import { realNetwork as network } from '../../base/real/network.ts'
+import { BrokerConnection } from '../../client/connection.ts'
 import { metadata } from '../../kafka/api/03-metadata.ts'
-import { BrokerConnection } from '../../kafka/client/connection.ts'
 import { startCluster, type TestCluster, type TestNode } from './cluster.ts'
 
 function kafkaOf(nodes: readonly TestNode[]): Kafka {

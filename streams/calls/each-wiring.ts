@@ -1,6 +1,6 @@
 /** Adds an `each` handler to a topology, with its sources and stores. */
 import { UserError } from '../../base/errors.ts'
-import type { ConsumedRecord } from '../../kafka/client/fetched-batches.ts'
+import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 import { type Codec, string } from '../codec.ts'
 import { durationMs } from '../duration.ts'
 import type { Edge, Node } from '../flow/graph.ts'

@@ -4,7 +4,7 @@
  * Invariant: a key's records, its timer and its expiry are handled one at a time, and whatever is
  * due by the time of a record comes before that record, unless an earlier one can still arrive.
  */
-import type { ConsumedRecord } from '../../kafka/client/fetched-batches.ts'
+import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 import { type Codec, decodeAt } from '../codec.ts'
 import type { Change } from '../flow/cells.ts'
 import type { Edge, Forward, Keeper, Node, TaskContext } from '../flow/graph.ts'

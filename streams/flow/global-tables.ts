@@ -1,5 +1,5 @@
 /** The rows of the global tables, of which every instance holds a whole copy in memory. */
-import type { ConsumedRecord } from '../../kafka/client/fetched-batches.ts'
+import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 import { textOf } from '../partition.ts'
 import { MemoryStore } from '../state/memory-store.ts'
 import { type Change, decoded } from './cells.ts'

@@ -3,7 +3,7 @@
  * runs one partition of a sub-topology, which is a set of directly connected operators.
  */
 
-import type { ProducerRecord } from '../../kafka/client/producer.ts'
+import type { ProducerRecord } from '../../client/producer.ts'
 import type { RecordHeader } from '../../log/format/records.ts'
 import type { CallContext, CallPolicy } from '../calls/call.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'

@@ -3,7 +3,7 @@
  * librdkafka defaults to CRC-32. Topics are co-partitioned only if they use the same partitioner;
  * otherwise joins would silently miss matches.
  */
-import { partitionForKey } from '../../kafka/client/partitioner.ts'
+import { partitionForKey } from '../../client/partitioner.ts'
 import { textOf } from '../partition.ts'
 
 export type Partitioner = (key: Uint8Array, partitionCount: number) => number

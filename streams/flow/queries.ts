@@ -1,6 +1,6 @@
 /** Interactive queries on a running application's tables. They see rows as of the last commit. */
 import { UserError } from '../../base/errors.ts'
-import { partitionForKey } from '../../kafka/client/partitioner.ts'
+import { partitionForKey } from '../../client/partitioner.ts'
 import { bytesOf, textOf } from '../partition.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import { type Change, decoded } from './cells.ts'

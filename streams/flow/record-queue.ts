@@ -1,5 +1,5 @@
 /** The fetched batches of one input partition, read one record at a time in offset order. */
-import { BatchReader, type FetchedBatches } from '../../kafka/client/fetched-batches.ts'
+import { BatchReader, type FetchedBatches } from '../../client/fetched-batches.ts'
 import type { Position } from '../partition.ts'
 import { isBefore, orderTimeOf, type Processed } from './order/order-time.ts'
 import { isWatermark } from './watermarks.ts'

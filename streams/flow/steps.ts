@@ -6,7 +6,7 @@
  * that failed is dead-lettered.
  */
 import { UserError } from '../../base/errors.ts'
-import type { ProducerRecord } from '../../kafka/client/producer.ts'
+import type { ProducerRecord } from '../../client/producer.ts'
 import type { RecordHeader } from '../../log/format/records.ts'
 import type { CallContext, Ticket } from '../calls/call.ts'
 import type { Calls, Owner } from '../calls/calls.ts'

@@ -7,7 +7,7 @@
  * contain no timestamp.
  */
 import { UserError } from '../../base/errors.ts'
-import type { ConsumedRecord } from '../../kafka/client/fetched-batches.ts'
+import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 import { bytesOf } from '../partition.ts'
 import type { StoreSource } from '../state/committed-store.ts'
 import { storeKey } from './layout.ts'

@@ -5,7 +5,7 @@
 
 import type { Clock, Timer } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
-import type { FetchedBatches } from '../../kafka/client/fetched-batches.ts'
+import type { FetchedBatches } from '../../client/fetched-batches.ts'
 import { Calls, type SlowFunction } from '../calls/calls.ts'
 import { allReadersOf, type Definition } from '../definition.ts'
 import type { Log } from '../log.ts'

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../base/clock.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
-import type { ProducerRecord } from '../../kafka/client/producer.ts'
+import type { ProducerRecord } from '../../client/producer.ts'
 import { bytesOf, isSamePosition, type Output, type Position } from '../partition.ts'
 import { BadTime, failedRecord } from '../record-error.ts'
 import type { CommittedStore } from '../state/committed-store.ts'

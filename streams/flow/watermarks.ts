@@ -6,8 +6,8 @@
  * has no records, it takes on the time that the other inputs had reached before that wait. An input
  * whose task has crashed confirms nothing, and therefore holds time back until it has a new owner.
  */
-import type { BatchReader } from '../../kafka/client/fetched-batches.ts'
-import type { ProducerRecord } from '../../kafka/client/producer.ts'
+import type { BatchReader } from '../../client/fetched-batches.ts'
+import type { ProducerRecord } from '../../client/producer.ts'
 
 /** An input partition, or one upstream task that writes to a repartition topic. */
 export class Feed {

@@ -1,6 +1,6 @@
 /** Reads one partition of a state store's changelog topic. */
-import { type Cluster, check } from '../../kafka/client/cluster.ts'
-import { Consumer } from '../../kafka/client/consumer.ts'
+import { type Cluster, check } from '../../client/cluster.ts'
+import { Consumer } from '../../client/consumer.ts'
 import { textOf } from '../partition.ts'
 import type { Kept, StoreSource } from './committed-store.ts'
 

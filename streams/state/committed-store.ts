@@ -2,7 +2,7 @@
  * The contents of one partition of a state store as of the last commit. Uncommitted changes are
  * held in the task's memory.
  */
-import type { ConsumedRecord } from '../../kafka/client/fetched-batches.ts'
+import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 
 /** A stored value, as returned by `textOf`, with the timestamp of the record that produced it. */
 export interface Kept {

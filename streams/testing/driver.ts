@@ -11,9 +11,9 @@
 
 import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
-import type { ConsumedRecord, FetchedBatches } from '../../kafka/client/fetched-batches.ts'
-import { partitionForKey } from '../../kafka/client/partitioner.ts'
-import type { ProducerRecord } from '../../kafka/client/producer.ts'
+import type { ConsumedRecord, FetchedBatches } from '../../client/fetched-batches.ts'
+import { partitionForKey } from '../../client/partitioner.ts'
+import type { ProducerRecord } from '../../client/producer.ts'
 import { encodeBatch } from '../../log/format/records.ts'
 import type { App } from '../app.ts'
 import { inputsOf } from '../definition.ts'

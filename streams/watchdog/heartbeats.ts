@@ -2,10 +2,11 @@
  * Sends heartbeats on a separate connection for a member whose event loop is blocked. Group errors
  * in the responses are ignored, because the member receives them again when it resumes.
  */
+
+import { KafkaError } from '../../client/cluster.ts'
+import { ClientError } from '../../client/connection.ts'
+import { CoordinatorLink } from '../../client/coordinator.ts'
 import { heartbeat } from '../../kafka/api/12-heartbeat.ts'
-import { KafkaError } from '../../kafka/client/cluster.ts'
-import { ClientError } from '../../kafka/client/connection.ts'
-import { CoordinatorLink } from '../../kafka/client/coordinator.ts'
 import { clusterOf } from '../access.ts'
 import type { MemberIdentity, WatchdogOptions } from './watchdog.ts'
 

@@ -81,7 +81,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['node/version.ts', 'node:fs', 'reads files from its own package'],
   ['http/admin.ts', 'node:http node:net', 'HTTP is not simulated'],
   ['http/decoder/', '*', 'a child process, and the code that starts it'],
-  ['kafka/client/record-json.ts', 'node:buffer', 'isUtf8: pure'],
+  ['client/record-json.ts', 'node:buffer', 'isUtf8: pure'],
   ['http/records/records.test.ts', 'node:stream/consumers', 'reads a download'],
   ['http/testing/', '*', 'runs real nodes and sends them HTTP requests'],
   ['http/server/', 'node:http node:https node:net node:stream/consumers', 'HTTP is not simulated'],
@@ -190,8 +190,9 @@ const GRAPH: Readonly<Record<string, readonly string[]>> = {
   config: ['base', 'wire', 'log', 'security'],
   replication: ['base', 'wire', 'log'],
   kafka: ['base', 'wire', 'log', 'security'],
-  streams: ['base', 'wire', 'log', 'security', 'kafka'],
-  queue: ['base', 'wire', 'log', 'security', 'kafka', 'streams'],
+  client: ['base', 'wire', 'log', 'security', 'kafka'],
+  streams: ['base', 'wire', 'log', 'security', 'kafka', 'client'],
+  queue: ['base', 'wire', 'log', 'security', 'kafka', 'client', 'streams'],
   metadata: ['base', 'wire', 'log', 'raft', 'config', 'kafka', 'security'],
   coordinator: ['base', 'wire', 'log', 'kafka'],
   node: [
@@ -203,6 +204,7 @@ const GRAPH: Readonly<Record<string, readonly string[]>> = {
     'config',
     'replication',
     'kafka',
+    'client',
     'security',
     'metadata',
     'coordinator',
@@ -215,13 +217,25 @@ const GRAPH: Readonly<Record<string, readonly string[]>> = {
     'config',
     'replication',
     'kafka',
+    'client',
     'security',
     'metadata',
     'coordinator',
     'node',
   ],
   console: ['base', 'http'],
-  cli: ['base', 'wire', 'proto', 'config', 'kafka', 'security', 'metadata', 'node', 'http'],
+  cli: [
+    'base',
+    'wire',
+    'proto',
+    'config',
+    'kafka',
+    'client',
+    'security',
+    'metadata',
+    'node',
+    'http',
+  ],
 }
 
 /** Folders that may import everything. */
@@ -462,7 +476,7 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
   })
 
   it('keeps metadata and coordinator away from sockets', () => {
-    const sockets = /^(base\/(real\/|network)|kafka\/(server|client)\/)/
+    const sockets = /^(base\/(real\/|network)|kafka\/server\/)/
     findings((file) => {
       if (!/^(metadata|coordinator)\//.test(file.path)) return []
       return imports(file).flatMap(({ name, line }) => {

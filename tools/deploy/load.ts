@@ -5,11 +5,11 @@
  */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { Cluster, check } from '../../client/cluster.ts'
+import { Consumer } from '../../client/consumer.ts'
+import { GroupMember } from '../../client/group-member.ts'
+import { Producer } from '../../client/producer.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
-import { Cluster, check } from '../../kafka/client/cluster.ts'
-import { Consumer } from '../../kafka/client/consumer.ts'
-import { GroupMember } from '../../kafka/client/group-member.ts'
-import { Producer } from '../../kafka/client/producer.ts'
 import { eventually, pause } from './tools.ts'
 
 const PARTITIONS = 6

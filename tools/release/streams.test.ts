@@ -16,7 +16,7 @@ const ENTRIES = [
 /** The limit on CPU time. The fastest of several runs counts, since the machine may be busy. */
 const LOAD_MS_MAX = 100
 const RUNS = 5
-const BROKER = /^dist\/(?!(base|wire|log|streams|kafka\/(api|client))\/|kafka\/[^/]+$)/
+const BROKER = /^dist\/(?!(base|wire|log|client|streams|kafka\/api)\/|kafka\/[^/]+$)/
 /** The security modules that a client needs, for authentication and the types of the ACL APIs. */
 const CLIENT_SECURITY =
   /^dist\/security\/(scram|acls|quotas|token-source|issuer-keys|client-identity|key-store|der)\b/
@@ -32,7 +32,7 @@ describe('tools/release: odradek/streams', () => {
       metafile: true,
     })
     const loaded = Object.keys(metafile.inputs)
-    assert.ok(loaded.includes('dist/kafka/client/consumer.js'))
+    assert.ok(loaded.includes('dist/client/consumer.js'))
     assert.deepEqual(
       loaded.filter((path) => BROKER.test(path) && !CLIENT_SECURITY.test(path)),
       [],

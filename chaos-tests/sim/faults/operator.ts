@@ -1,5 +1,6 @@
 /** The simulated operator, which performs each action of the plan at its scheduled time. */
 import { StorageError } from '../../../base/errors.ts'
+import { type Cluster, check } from '../../../client/cluster.ts'
 import { createPartitions } from '../../../kafka/api/37-create-partitions.ts'
 import {
   electLeaders,
@@ -8,7 +9,6 @@ import {
 } from '../../../kafka/api/43-elect-leaders.ts'
 import { alterPartitionReassignments } from '../../../kafka/api/45-alter-partition-reassignments.ts'
 import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
-import { type Cluster, check } from '../../../kafka/client/cluster.ts'
 import type { SimCluster, SimNode } from '../runner/cluster.ts'
 import type { ClientContext } from '../workloads/client-context.ts'
 import { addVoter, quorumOf, removeVoter } from '../workloads/voter-changers.ts'

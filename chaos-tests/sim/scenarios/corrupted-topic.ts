@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
+import { Consumer } from '../../../client/consumer.ts'
+import { Producer } from '../../../client/producer.ts'
+import { TransactionalProducer } from '../../../client/transactional-producer.ts'
 import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
-import { Consumer } from '../../../kafka/client/consumer.ts'
-import { Producer } from '../../../kafka/client/producer.ts'
-import { TransactionalProducer } from '../../../kafka/client/transactional-producer.ts'
 import {
   baseOffsetAt,
   batchSizeAt,

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { skipCorrupt } from '../../../cli/commands/skip-corrupt.ts'
+import { Producer } from '../../../client/producer.ts'
+import { TransactionalProducer } from '../../../client/transactional-producer.ts'
 import { partitionOf } from '../../../coordinator/runtime.ts'
-import { Producer } from '../../../kafka/client/producer.ts'
-import { TransactionalProducer } from '../../../kafka/client/transactional-producer.ts'
 import { CorruptedTopic } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'
 

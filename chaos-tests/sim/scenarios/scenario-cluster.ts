@@ -5,9 +5,9 @@
  */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { Cluster } from '../../../client/cluster.ts'
 import { produce } from '../../../kafka/api/00-produce.ts'
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
-import { Cluster } from '../../../kafka/client/cluster.ts'
 import { encodeBatch } from '../../../log/format/records.ts'
 import type { PartitionImage, TopicImage } from '../../../metadata/image/image.ts'
 import { checkAll } from '../../checkers/all.ts'

@@ -3,14 +3,14 @@
  * scenario-cluster.ts verifies after each test that no acknowledged record was lost.
  */
 import assert from 'node:assert/strict'
+import { Cluster } from '../../../client/cluster.ts'
+import { Consumer } from '../../../client/consumer.ts'
 import { fetch } from '../../../kafka/api/01-fetch.ts'
 import { listOffsets } from '../../../kafka/api/02-list-offsets.ts'
 import { describeQuorum } from '../../../kafka/api/55-describe-quorum.ts'
 import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
 import { addRaftVoter } from '../../../kafka/api/80-add-raft-voter.ts'
 import { removeRaftVoter } from '../../../kafka/api/81-remove-raft-voter.ts'
-import { Cluster } from '../../../kafka/client/cluster.ts'
-import { Consumer } from '../../../kafka/client/consumer.ts'
 import {
   FENCED_LEADER_EPOCH,
   NOT_LEADER_OR_FOLLOWER,

@@ -4,9 +4,9 @@
  * must hardly be delayed.
  */
 import assert from 'node:assert/strict'
+import { GroupMember } from '../../../client/group-member.ts'
+import { Producer } from '../../../client/producer.ts'
 import { createPartitions } from '../../../kafka/api/37-create-partitions.ts'
-import { GroupMember } from '../../../kafka/client/group-member.ts'
-import { Producer } from '../../../kafka/client/producer.ts'
 import { app } from '../../../streams/app.ts'
 import {
   numbers,

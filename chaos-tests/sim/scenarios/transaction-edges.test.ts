@@ -4,6 +4,9 @@
  * keeps its epoch between transactions, as librdkafka does.
  */
 import assert from 'node:assert/strict'
+import type { BrokerConnection } from '../../../client/connection.ts'
+import { TRANSACTION_KEY } from '../../../client/coordinator.ts'
+import { TransactionalProducer } from '../../../client/transactional-producer.ts'
 import { produce } from '../../../kafka/api/00-produce.ts'
 import { findCoordinator } from '../../../kafka/api/10-find-coordinator.ts'
 import { deleteRecords } from '../../../kafka/api/21-delete-records.ts'
@@ -15,9 +18,6 @@ import { txnOffsetCommit } from '../../../kafka/api/28-txn-offset-commit.ts'
 import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
 import { SAFE_DOWNGRADE, UPGRADE, updateFeatures } from '../../../kafka/api/57-update-features.ts'
 import type { Api } from '../../../kafka/api/define.ts'
-import type { BrokerConnection } from '../../../kafka/client/connection.ts'
-import { TRANSACTION_KEY } from '../../../kafka/client/coordinator.ts'
-import { TransactionalProducer } from '../../../kafka/client/transactional-producer.ts'
 import { encodeBatch } from '../../../log/format/records.ts'
 import {
   INVALID_TXN_STATE,

@@ -1,4 +1,7 @@
 /** A share group member that sends the requests it is told to, including invalid ones. */
+
+import { type Cluster, check } from '../../../client/cluster.ts'
+import { CoordinatorLink } from '../../../client/coordinator.ts'
 import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
 import {
   type ShareGroupHeartbeatRequest,
@@ -7,8 +10,6 @@ import {
 import { type ShareFetchRequest, shareFetch } from '../../../kafka/api/78-share-fetch.ts'
 import { shareAcknowledge } from '../../../kafka/api/79-share-acknowledge.ts'
 import { describeShareGroupOffsets } from '../../../kafka/api/90-describe-share-group-offsets.ts'
-import { type Cluster, check } from '../../../kafka/client/cluster.ts'
-import { CoordinatorLink } from '../../../kafka/client/coordinator.ts'
 import { RESOURCE } from '../../../metadata/image/image.ts'
 import type { Operated } from '../scenarios/operated-cluster.ts'
 

@@ -4,12 +4,12 @@
  * the cluster heals, the members accept everything, and the invariants of checks.ts must hold.
  */
 import { SimRandom } from '../../../base/sim/random.ts'
+import { KafkaError } from '../../../client/cluster.ts'
+import { ClientError } from '../../../client/connection.ts'
+import { Producer } from '../../../client/producer.ts'
 import { fetch } from '../../../kafka/api/01-fetch.ts'
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { electLeaders } from '../../../kafka/api/43-elect-leaders.ts'
-import { KafkaError } from '../../../kafka/client/cluster.ts'
-import { ClientError } from '../../../kafka/client/connection.ts'
-import { Producer } from '../../../kafka/client/producer.ts'
 import { decodeBatches } from '../../../log/format/records.ts'
 import { Operated } from '../scenarios/operated-cluster.ts'
 import { checkShareHistory, type Held } from './checks.ts'

@@ -2,12 +2,13 @@
  * An admin client that creates, grows, configures, deletes and describes topics, one request at a
  * time. Each topic name belongs to one client, whose requests form a history that can be checked.
  */
+
+import { type Cluster, check, KafkaError } from '../../../client/cluster.ts'
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../../kafka/api/20-delete-topics.ts'
 import { describeConfigs } from '../../../kafka/api/32-describe-configs.ts'
 import { createPartitions } from '../../../kafka/api/37-create-partitions.ts'
 import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
-import { type Cluster, check, KafkaError } from '../../../kafka/client/cluster.ts'
 import { ZERO_UUID } from '../../../wire/schema.ts'
 import type { Admin } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'

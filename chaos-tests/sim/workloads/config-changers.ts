@@ -2,8 +2,9 @@
  * A client that changes the configs of a topic in use: it raises `min.insync.replicas` and changes
  * storage, throttling and retention settings. No change weakens a durability guarantee.
  */
+
+import { type Cluster, check } from '../../../client/cluster.ts'
 import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
-import { type Cluster, check } from '../../../kafka/client/cluster.ts'
 import type { ClientContext } from './client-context.ts'
 
 export interface TunerSpec {

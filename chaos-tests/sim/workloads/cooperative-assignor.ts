@@ -9,7 +9,7 @@ import {
   encodeSubscription,
   type JoinedMember,
   type Share,
-} from '../../../kafka/client/consumer-protocol.ts'
+} from '../../../client/consumer-protocol.ts'
 
 export const COOPERATIVE: Assignor = {
   name: 'cooperative-sticky',

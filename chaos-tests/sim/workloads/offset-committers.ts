@@ -3,11 +3,12 @@
  * manual assignment do. It waits for each response, so the expected state is always known. After a
  * change with an unknown outcome, it abandons that group and uses a new one.
  */
+
+import { type Cluster, check } from '../../../client/cluster.ts'
+import { CoordinatorLink, fetchCommitted } from '../../../client/coordinator.ts'
 import { COMMIT_BY_NAME, offsetCommit } from '../../../kafka/api/08-offset-commit.ts'
 import { deleteGroups } from '../../../kafka/api/42-delete-groups.ts'
 import { offsetDelete } from '../../../kafka/api/47-offset-delete.ts'
-import { type Cluster, check } from '../../../kafka/client/cluster.ts'
-import { CoordinatorLink, fetchCommitted } from '../../../kafka/client/coordinator.ts'
 import { GROUP_ID_NOT_FOUND } from '../../../wire/errors.ts'
 import type { Bookmark } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'

@@ -2,8 +2,9 @@
  * A producer without retries, idempotence or linger that can use any Produce version, like an old
  * client or a script. With acks=0, it never learns whether its records were written.
  */
+
+import type { Cluster } from '../../../client/cluster.ts'
 import { produce } from '../../../kafka/api/00-produce.ts'
-import type { Cluster } from '../../../kafka/client/cluster.ts'
 import { encodeBatch } from '../../../log/format/records.ts'
 import type { Send } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'

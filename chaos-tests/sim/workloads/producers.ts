@@ -1,5 +1,5 @@
 /** A producer with retries, which is either idempotent with acks=all or uses acks=1. */
-import { Producer } from '../../../kafka/client/producer.ts'
+import { Producer } from '../../../client/producer.ts'
 import type { Send } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 import { encodePayload } from './payload.ts'

@@ -2,9 +2,10 @@
  * A client that reassigns the partitions of a topic in use. It changes or reorders replicas,
  * cancels reassignments and runs preferred leader elections.
  */
+
+import type { Cluster } from '../../../client/cluster.ts'
 import { electLeaders } from '../../../kafka/api/43-elect-leaders.ts'
 import { alterPartitionReassignments } from '../../../kafka/api/45-alter-partition-reassignments.ts'
-import type { Cluster } from '../../../kafka/client/cluster.ts'
 import type { ClientContext } from './client-context.ts'
 
 export interface MoverSpec {

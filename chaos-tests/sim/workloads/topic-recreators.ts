@@ -2,11 +2,12 @@
  * A client that repeatedly creates a topic, writes to it, reads it and deletes it, always under the
  * same name. Records of an earlier incarnation must never reappear.
  */
+
+import { type Cluster, check } from '../../../client/cluster.ts'
+import { Consumer } from '../../../client/consumer.ts'
+import { Producer } from '../../../client/producer.ts'
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../../kafka/api/20-delete-topics.ts'
-import { type Cluster, check } from '../../../kafka/client/cluster.ts'
-import { Consumer } from '../../../kafka/client/consumer.ts'
-import { Producer } from '../../../kafka/client/producer.ts'
 import { TOPIC_ALREADY_EXISTS, UNKNOWN_TOPIC_ID } from '../../../wire/errors.ts'
 import type { Remade } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'

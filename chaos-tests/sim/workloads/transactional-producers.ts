@@ -3,10 +3,11 @@
  * transactions. Sometimes a second producer takes over the transactional ID while a transaction is
  * open. The first producer then tries to commit, which must fail.
  */
+
+import { type Cluster, KafkaError } from '../../../client/cluster.ts'
+import { Consumer } from '../../../client/consumer.ts'
+import { TransactionalProducer } from '../../../client/transactional-producer.ts'
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
-import { type Cluster, KafkaError } from '../../../kafka/client/cluster.ts'
-import { Consumer } from '../../../kafka/client/consumer.ts'
-import { TransactionalProducer } from '../../../kafka/client/transactional-producer.ts'
 import { INVALID_TXN_STATE, NONE, TOPIC_ALREADY_EXISTS } from '../../../wire/errors.ts'
 import type { Transacted } from '../../checkers/history.ts'
 import { LateEnds } from '../faults/late-ends.ts'

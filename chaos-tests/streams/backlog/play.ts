@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
-import type { Cluster } from '../../../kafka/client/cluster.ts'
+import type { Cluster } from '../../../client/cluster.ts'
 import { app } from '../../../streams/app.ts'
 import {
   DISORDER_MS,

@@ -1,6 +1,6 @@
 /** Random stream programs, each with a brute-force computation of its results. */
 import type { SimRandom } from '../../../base/sim/random.ts'
-import type { Cluster } from '../../../kafka/client/cluster.ts'
+import type { Cluster } from '../../../client/cluster.ts'
 import {
   type Builder,
   hopping,

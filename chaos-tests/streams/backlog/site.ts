@@ -1,8 +1,8 @@
 /** A simulated cluster with the instances of a streams application and a client for its topics. */
-import { type Configs, createTopic } from '../../../kafka/client/admin.ts'
-import { Cluster } from '../../../kafka/client/cluster.ts'
-import { Consumer } from '../../../kafka/client/consumer.ts'
-import { Producer } from '../../../kafka/client/producer.ts'
+import { type Configs, createTopic } from '../../../client/admin.ts'
+import { Cluster } from '../../../client/cluster.ts'
+import { Consumer } from '../../../client/consumer.ts'
+import { Producer } from '../../../client/producer.ts'
 import type { Definition } from '../../../streams/definition.ts'
 import type { LogFields } from '../../../streams/log.ts'
 import { Run } from '../../../streams/run.ts'

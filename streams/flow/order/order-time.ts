@@ -5,8 +5,8 @@
  *
  * A record carries its order time in a last header only if that differs from its timestamp.
  */
-import type { BatchReader } from '../../../kafka/client/fetched-batches.ts'
-import type { ProducerRecord } from '../../../kafka/client/producer.ts'
+import type { BatchReader } from '../../../client/fetched-batches.ts'
+import type { ProducerRecord } from '../../../client/producer.ts'
 import type { RecordHeader } from '../../../log/format/records.ts'
 
 const HEADER = 'odradek.order'

@@ -10,7 +10,7 @@
  * until it is processed, which happens next.
  */
 import { Heap } from '../../../base/heap.ts'
-import { BatchReader, copyAsBatch } from '../../../kafka/client/fetched-batches.ts'
+import { BatchReader, copyAsBatch } from '../../../client/fetched-batches.ts'
 import type { Place } from '../../partition.ts'
 import type { RecordQueue } from '../record-queue.ts'
 import { isWatermark, type Report, type Reports, reportsOf } from '../watermarks.ts'

@@ -1,0 +1,116 @@
+/** Sends the batches that become ready in one turn of the event loop in one request per broker. */
+
+import { produce } from '../kafka/api/00-produce.ts'
+import type { Infer } from '../wire/schema.ts'
+import type { Cluster } from './cluster.ts'
+import { ClientError } from './connection.ts'
+
+export interface EncodedBatch {
+  readonly topic: string
+  readonly partition: number
+  readonly records: Buffer
+}
+
+type ProduceResponse = Infer<typeof produce.response>
+
+export interface ProduceResult {
+  readonly result: ProduceResponse['responses'][number]['partitionResponses'][number]
+  readonly nodeEndpoints: ProduceResponse['nodeEndpoints']
+}
+
+export interface ProduceSettings {
+  readonly acks: -1 | 1
+  readonly transactionalId: string | null
+}
+
+interface Request {
+  readonly batches: EncodedBatch[]
+  sizeBytes: number
+  /** Keyed by `topic/partition`. */
+  readonly results: Promise<ReadonlyMap<string, ProduceResult>>
+}
+
+/** Delay before asking other nodes whether an unresponsive leader is still the leader. */
+const FIRST_CHECK_MS = 250
+/** The last Produce version that uses topic names rather than IDs. */
+const BY_NAME = 12
+/** The last Produce version that does not implicitly add partitions to a transaction (KIP-890). */
+const TRANSACTIONAL_VERSION = 11
+/** The Java client's default `max.request.size`, which every broker is configured to accept. */
+const REQUEST_BYTES = 1024 * 1024
+
+export class ProduceRequests {
+  readonly #cluster: Cluster
+  readonly #settings: ProduceSettings
+  /** The request that is still collecting batches, by node ID. */
+  readonly #open = new Map<number, Request>()
+
+  constructor(cluster: Cluster, settings: ProduceSettings) {
+    this.#cluster = cluster
+    this.#settings = settings
+  }
+
+  /**
+   * Sends a batch once, and returns its part of the response. A partition may have only one batch
+   * in progress. Throws ClientError.
+   */
+  async send(leaderId: number, batch: EncodedBatch): Promise<ProduceResult> {
+    let request = this.#open.get(leaderId)
+    if (request === undefined || request.sizeBytes + batch.records.length > REQUEST_BYTES) {
+      request = this.#begin(leaderId)
+    }
+    request.batches.push(batch)
+    request.sizeBytes += batch.records.length
+    const name = `${batch.topic}/${batch.partition}`
+    const result = (await request.results).get(name)
+    if (result !== undefined) return result
+    throw new ClientError('malformed', `the Produce response has no result for ${name}`)
+  }
+
+  #begin(leaderId: number): Request {
+    const batches: EncodedBatch[] = []
+    const results = new Promise<void>((resolve) => this.#cluster.clock.soon(resolve)).then(() => {
+      if (this.#open.get(leaderId)?.batches === batches) this.#open.delete(leaderId)
+      return this.#exchange(leaderId, batches)
+    })
+    const request = { batches, sizeBytes: 0, results }
+    this.#open.set(leaderId, request)
+    return request
+  }
+
+  async #exchange(
+    leaderId: number,
+    batches: readonly EncodedBatch[],
+  ): Promise<Map<string, ProduceResult>> {
+    const connection = await this.#cluster.leaderNode(leaderId, batches)
+    const { timeoutMs } = this.#cluster.options
+    const newest = this.#settings.transactionalId === null ? BY_NAME : TRANSACTIONAL_VERSION
+    const asked = connection.request(
+      produce,
+      { ...this.#settings, timeoutMs, topicData: topicDataOf(batches) },
+      timeoutMs * 2,
+      Math.min(connection.version(produce as never), newest),
+    )
+    const { responses, nodeEndpoints } = await this.#cluster.waitFor(connection, asked, {
+      firstLookMs: FIRST_CHECK_MS,
+      looks: 1,
+      isElsewhere: () => this.#cluster.isLedElsewhere(leaderId, batches),
+    })
+    const results = new Map<string, ProduceResult>()
+    for (const { name, partitionResponses } of responses) {
+      for (const result of partitionResponses) {
+        results.set(`${name}/${result.index}`, { result, nodeEndpoints })
+      }
+    }
+    return results
+  }
+}
+
+function topicDataOf(batches: readonly EncodedBatch[]) {
+  const topics = new Map<string, { index: number; records: Buffer }[]>()
+  for (const { topic, partition, records } of batches) {
+    if (!topics.has(topic)) topics.set(topic, [])
+    topics.get(topic)!.push({ index: partition, records })
+  }
+  return [...topics].map(([name, partitionData]) => ({ name, partitionData }))
+}

@@ -1,0 +1,192 @@
+/**
+ * The records of one partition that a share consumer has acquired, and the acknowledgements that it
+ * has yet to send for them.
+ *
+ * Invariant: nothing is sent for a delivery whose lock is lost, because the member may acquire the
+ * same record again, and the broker would apply the acknowledgement to the new delivery.
+ */
+import { INVALID_RECORD_STATE } from '../../wire/errors.ts'
+import type { ConsumedRecord } from '../fetched-batches.ts'
+
+/** The acknowledgement types of KIP-932 and KIP-1222. */
+const TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const
+
+export type Outcome = 'accept' | 'release' | 'reject'
+
+/** One delivery of a record. Its lock is renewed until it is acknowledged or lost. */
+export interface Lock {
+  readonly offset: number
+  /** Starts at 1. */
+  readonly deliveryCount: number
+  readonly isLost: boolean
+  /** Called once if the lock is lost before `acknowledge` is called. */
+  onLost: (() => void) | undefined
+  /** Resolves with true when the broker confirms, or with false if the lock is lost first. */
+  acknowledge(outcome: Outcome): Promise<boolean>
+}
+
+/** The two are separate so that a lock can be kept without keeping the record in memory. */
+export interface Delivery {
+  readonly record: ConsumedRecord
+  readonly lock: Lock
+}
+
+export interface Acknowledgement {
+  readonly firstOffset: number
+  readonly lastOffset: number
+  readonly type: keyof typeof TYPES
+  /** Undefined for a gap. */
+  readonly lock: HeldLock | undefined
+}
+
+/** When the broker granted or renewed a lock, by the monotonic clock, and for how long. */
+export interface Lease {
+  readonly sinceMs: number
+  readonly durationMs: number
+}
+
+class HeldLock implements Lock {
+  readonly offset: number
+  readonly deliveryCount: number
+  readonly #enqueue: (acknowledgement: Acknowledgement) => void
+  /** A change of the group's lock duration affects a lock only from its next renewal. */
+  lease: Lease
+  isLost = false
+  onLost: (() => void) | undefined
+  /** Defined once `acknowledge` has been called. */
+  confirm: ((isConfirmed: boolean) => void) | undefined
+
+  constructor(
+    offset: number,
+    deliveryCount: number,
+    lease: Lease,
+    enqueue: (acknowledgement: Acknowledgement) => void,
+  ) {
+    this.offset = offset
+    this.deliveryCount = deliveryCount
+    this.lease = lease
+    this.#enqueue = enqueue
+  }
+
+  acknowledge(type: Outcome): Promise<boolean> {
+    if (this.isLost || this.confirm !== undefined) return Promise.resolve(false)
+    return new Promise((resolve) => {
+      this.confirm = resolve
+      this.#enqueue({ firstOffset: this.offset, lastOffset: this.offset, type, lock: this })
+    })
+  }
+}
+
+export class PartitionLocks {
+  readonly #held = new Map<number, HeldLock>()
+  readonly #enqueue: (acknowledgement: Acknowledgement) => void
+  #queued: Acknowledgement[] = []
+  /** Acknowledgements that were rejected together, and are sent again one by one. */
+  #suspects: Acknowledgement[] = []
+  #isRenewalDue = false
+
+  /** `onQueued` is called when there is a new acknowledgement to send. */
+  constructor(onQueued: () => void) {
+    this.#enqueue = (acknowledgement) => {
+      this.#queued.push(acknowledgement)
+      onQueued()
+    }
+  }
+
+  get isEmpty(): boolean {
+    return this.#held.size === 0 && !this.hasAcknowledgements
+  }
+
+  get hasAcknowledgements(): boolean {
+    return this.#queued.length > 0 || this.mayRenew
+  }
+
+  /** True if `take` may return renewals, which a request that fetches records cannot carry. */
+  get mayRenew(): boolean {
+    return this.#isRenewalDue || this.#suspects.length > 0
+  }
+
+  acquire(offset: number, deliveryCount: number, lease: Lease): Lock {
+    const expired = this.#held.get(offset)
+    if (expired !== undefined) this.#lose(expired)
+    const lock = new HeldLock(offset, deliveryCount, lease, this.#enqueue)
+    this.#held.set(offset, lock)
+    return lock
+  }
+
+  /** Reports acquired offsets that have no record, such as transaction markers. */
+  addGap(firstOffset: number, lastOffset: number): void {
+    this.#enqueue({ firstOffset, lastOffset, type: 'gap', lock: undefined })
+  }
+
+  /** Gives up the locks that have expired, and renews after a third of the lock duration. */
+  check(nowMs: number): void {
+    for (const lock of this.#held.values()) {
+      if (lock.confirm !== undefined) continue
+      const { sinceMs, durationMs } = lock.lease
+      if (nowMs - sinceMs >= durationMs) this.#lose(lock)
+      else if (nowMs - sinceMs >= durationMs / 3) this.#isRenewalDue = true
+    }
+  }
+
+  /** Removes and returns the acknowledgements for the next request, in offset order. */
+  take(): Acknowledgement[] {
+    for (let one = this.#suspects.shift(); one !== undefined; one = this.#suspects.shift()) {
+      if (one.lock?.isLost !== true) return [one]
+    }
+    const taken = this.#queued.filter(({ lock }) => lock?.isLost !== true)
+    this.#queued = []
+    if (this.#isRenewalDue) {
+      for (const [offset, lock] of this.#held) {
+        if (lock.confirm !== undefined) continue
+        taken.push({ firstOffset: offset, lastOffset: offset, type: 'renew', lock })
+      }
+    }
+    this.#isRenewalDue = false
+    return taken.sort((a, b) => a.firstOffset - b.firstOffset)
+  }
+
+  /** Applies the broker's response to acknowledgements. The renewed locks get `lease`. */
+  settle(sent: readonly Acknowledgement[], errorCode: number, lease: Lease): void {
+    // One expired lock fails all the acknowledgements of its partition.
+    if (errorCode === INVALID_RECORD_STATE && sent.length > 1) {
+      this.#suspects = [...sent]
+      return
+    }
+    for (const { lock, type } of sent) {
+      if (lock === undefined || lock.isLost) continue
+      if (errorCode !== 0) this.#lose(lock)
+      else if (type === 'renew') lock.lease = lease
+      else {
+        this.#held.delete(lock.offset)
+        lock.confirm!(true)
+      }
+    }
+  }
+
+  loseAll(): void {
+    this.#queued = []
+    this.#suspects = []
+    this.#isRenewalDue = false
+    for (const lock of this.#held.values()) this.#lose(lock)
+  }
+
+  #lose(lock: HeldLock): void {
+    this.#held.delete(lock.offset)
+    lock.isLost = true
+    if (lock.confirm === undefined) lock.onLost?.()
+    else lock.confirm(false)
+  }
+}
+
+/** Converts sorted acknowledgements to the wire format, merging neighbours of the same type. */
+export function batchesOf(acknowledgements: readonly Acknowledgement[]) {
+  const batches: { firstOffset: number; lastOffset: number; acknowledgeTypes: number[] }[] = []
+  for (const { firstOffset, lastOffset, type } of acknowledgements) {
+    const last = batches.at(-1)
+    if (last?.lastOffset === firstOffset - 1 && last.acknowledgeTypes[0] === TYPES[type]) {
+      last.lastOffset = lastOffset
+    } else batches.push({ firstOffset, lastOffset, acknowledgeTypes: [TYPES[type]] })
+  }
+  return batches
+}
