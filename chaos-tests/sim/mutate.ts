@@ -3,7 +3,7 @@
  *
  * Applies each deliberate bug to a copy of dist/, and runs either the test that the bug names or
  * seeds until one fails that passes without the bug. Without `--pace`, the runs are short and
- * crowded. Prints the results as a Markdown table.
+ * crowded. Prints the results as a Markdown table. `--shard I --shards N` selects every Nth bug.
  */
 
 import { spawnSync } from 'node:child_process'
@@ -29,13 +29,15 @@ const SAFETY_MS = 8000
 const LIVENESS_MS = 2000
 
 const { values } = checkedArgs(
-  { seeds: whole(1), from: whole(0), pace: oneOf(PACE_NAMES) },
+  { seeds: whole(1), from: whole(0), shard: whole(1), shards: whole(1), pace: oneOf(PACE_NAMES) },
   {
     options: {
       seeds: { type: 'string', default: '200' },
       from: { type: 'string', default: '1' },
       bug: { type: 'string', default: '' },
       pace: { type: 'string' },
+      shard: { type: 'string', default: '1' },
+      shards: { type: 'string', default: '1' },
     },
   },
 )
@@ -141,9 +143,12 @@ async function main(): Promise<number> {
     if (BUGS.some(({ id, name }) => id.includes(part) || name.includes(part))) continue
     exitWithUsage(`--bug '${part}' matches no bug in chaos-tests/sim/bugs.ts`)
   }
+  if (Number(values.shard) > Number(values.shards)) exitWithUsage('--shard exceeds --shards')
   const copy = mkdtempSync(join(tmpdir(), 'odradek-bugs-'))
   const isSelected = ({ id, name }: Bug) =>
     values.bug.split(',').some((part) => id.includes(part) || name.includes(part))
+  const isInShard = (_: Bug, index: number) =>
+    index % Number(values.shards) === Number(values.shard) - 1
   const original = new SimThread()
   let missed = 0
   try {
@@ -152,7 +157,7 @@ async function main(): Promise<number> {
     cpSync(join(DIST, '../proto'), join(copy, 'proto'), { recursive: true })
     writeFileSync(join(copy, 'package.json'), '{"type":"module"}\n')
     process.stdout.write('| bug | found by | seeds | core s |\n|---|---|---|---|\n')
-    for (const bug of BUGS.filter(isSelected)) {
+    for (const bug of BUGS.filter(isSelected).filter(isInShard)) {
       const before = process.cpuUsage()
       const row = await rowOf(copy, bug, original)
       const { user, system } = process.cpuUsage(before)

@@ -2,11 +2,12 @@
 
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { availableParallelism, loadavg, tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { checkedArgs, whole } from '../../base/testing/flags.ts'
+import { filesBelow, ROOT } from './files.ts'
 import { EMPTY_SUMMARY, printSummary, type Summary } from './reporter.ts'
 import type { Job } from './worker.ts'
 
@@ -22,27 +23,14 @@ const HELP = `npm test -- [FILE | FOLDER]... [--grep PATTERN] [--jobs N] [--time
   --timeout    timeout of tests that do not set their own
                (default: ${TEST_TIMEOUT_S}, or ${SUITE_TIMEOUT_S} in *.suite.ts files)`
 
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const WORKER = fileURLToPath(new URL('./worker.js', import.meta.url))
 const TICKS_PER_SECOND = 100
-const NO_SOURCES = ['node_modules', 'dist', 'coverage']
 
-/** Lists the tests in a folder, sorted. Slow suites (`*.suite.ts`) run only when they are named. */
-function testsBelow(folder: string): string[] {
-  return readdirSync(folder, { withFileTypes: true })
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .flatMap((entry) => {
-      const path = join(folder, entry.name)
-      if (entry.isFile()) return entry.name.endsWith('.test.ts') ? [path] : []
-      const isSource = !entry.name.startsWith('.') && !NO_SOURCES.includes(entry.name)
-      return entry.isDirectory() && isSource ? testsBelow(path) : []
-    })
-}
-
+/** Slow suites (`*.suite.ts`) run only when they are named. */
 function testsOf(name: string): string[] {
   const path = resolve(name)
   if (existsSync(path)) {
-    if (statSync(path).isDirectory()) return testsBelow(path)
+    if (statSync(path).isDirectory()) return filesBelow(path, '.test.ts')
     if (/\.(test|suite)\.ts$/.test(path)) return [path]
   }
   process.stderr.write(`${name} is neither a test file nor a folder.\n\n${HELP}\n`)

@@ -1,0 +1,141 @@
+/**
+ * The parts of `.ci/long`. Each part is meant to take less than 30 minutes on two idle cores.
+ * `parts.test.ts` fails if a suite, a check script or a test program belongs to no part.
+ */
+import { relative } from 'node:path'
+import { filesBelow, ROOT } from '../test/files.ts'
+
+export interface Part {
+  readonly name: string
+  readonly description: string
+  /** Selects `*.suite.ts` files by their paths. A suite belongs to the first part that matches. */
+  readonly suites?: RegExp
+  /** Shell commands, which run in the repository's root after the suites. */
+  readonly commands?: readonly string[]
+}
+
+const BUG_SHARDS = 4
+const CROWDED_HOURS = 5
+const SIMULATE = 'npm run chaos -- --twice --parallel 2'
+/** Installs the optional tools of a check, but only on a CI machine, which is disposable. */
+const INSTALL_TOOLS = 'if [ "$CI" = true ]; then .ci/tools; fi'
+
+export const PARTS: readonly Part[] = [
+  {
+    name: 'unit',
+    description: 'Lint, and all quick tests on this Node and on the newest release',
+    commands: ['npm run lint', 'npm test', '.ci/newest-node dist/tools/test/run.js'],
+  },
+  {
+    name: 'models',
+    description: 'The model tests of the log, and the request fuzzer',
+    commands: [
+      'node dist/log/testing/model-run.js --seeds 1000',
+      'node dist/log/testing/model-run.js --seeds 300 --store',
+      'node dist/kafka/api/testing/fuzz-run.js --minutes 5',
+    ],
+  },
+  {
+    name: 'sim-suites',
+    description: "The simulation's saved plans, regression seeds, coverage goals and scenarios",
+    suites: /^chaos-tests\/sim\//,
+  },
+  ...Array.from({ length: CROWDED_HOURS }, (_, index) => ({
+    name: `sim-crowded-${index + 1}`,
+    description: 'One simulated hour of heavy load with faults',
+    commands: [`${SIMULATE} --pace crowded --hours 1 --from ${index * 1000 + 1}`],
+  })),
+  {
+    name: 'sim-quiet',
+    description: 'Simulations of small clusters, of operator actions and of hours of light load',
+    commands: [
+      `${SIMULATE} --pace small --seeds 20`,
+      `${SIMULATE} --pace operated --seeds 40`,
+      `${SIMULATE} --pace hour --seeds 6`,
+    ],
+  },
+  ...Array.from({ length: BUG_SHARDS }, (_, index) => ({
+    name: `bugs-${index + 1}`,
+    description: `Mutation testing, shard ${index + 1} of ${BUG_SHARDS}`,
+    commands: [`npm run chaos:bugs -- --shard ${index + 1} --shards ${BUG_SHARDS}`],
+  })),
+  {
+    name: 'cluster',
+    description: 'Real clusters under every fault that this machine supports',
+    suites: /^chaos-tests\/cluster\//,
+    commands: [INSTALL_TOOLS, 'npm run chaos:cluster -- --preset short --parallel 2 --seed 81001'],
+  },
+  {
+    name: 'durability',
+    description: 'Real nodes under kills, power cuts, full disks and flipped bits',
+    suites: /^chaos-tests\/durability\//,
+    commands: [
+      'node dist/chaos-tests/durability/kill.js --kills 10',
+      'node dist/chaos-tests/durability/copies.js --kills 2 --records 20000',
+      'node dist/chaos-tests/durability/flips.js --flips 200',
+      'node dist/chaos-tests/durability/cluster-flips.js --flips 400 --minutes 5',
+    ],
+  },
+  {
+    name: 'operations',
+    description: 'Operating procedures on real clusters',
+    suites: /^chaos-tests\/(operations|upgrade)\//,
+    commands: ['node dist/chaos-tests/operations/large-restart.js --gigabytes 1 --restarts 1'],
+  },
+  {
+    name: 'streams-kafka',
+    description: 'Stream processing on Apache Kafka, and compared with Kafka Streams',
+    suites: /^chaos-tests\/streams\/(kafka|compared|examples)/,
+    commands: ['node dist/chaos-tests/streams/compared/run.js --cases 10000'],
+  },
+  {
+    name: 'streams-state',
+    description: 'Stream processing with a large state',
+    suites: /^chaos-tests\/streams\/(open-windows|joins|state)/,
+  },
+  {
+    name: 'streams',
+    description: 'The other stream processing suites',
+    suites: /^chaos-tests\/streams\//,
+  },
+  { name: 'queue', description: 'Job queues', suites: /^chaos-tests\/queue\// },
+  {
+    name: 'suites',
+    description: 'Every suite that no other part selects, such as those of the console',
+    suites: /./,
+  },
+  {
+    name: 'interop-1',
+    description: 'Real clients against one node',
+    commands: ['npm run interop'],
+  },
+  {
+    name: 'interop-3',
+    description: 'Real clients against three nodes',
+    commands: ['npm run interop -- --nodes 3'],
+  },
+  {
+    name: 'differential',
+    description: 'The same requests to Apache Kafka and to Odradek',
+    commands: ['npm run differential'],
+  },
+  {
+    name: 'package',
+    description: 'The package as a user installs it',
+    commands: ['npm run package:check'],
+  },
+  {
+    name: 'deploy',
+    description: 'The unit, the chart, the image, Compose, the alerts and the dashboards',
+    commands: [INSTALL_TOOLS, 'npm run deploy:check'],
+  },
+]
+
+/** Returns the commands of a part, beginning with the one that runs its suites. */
+export function commandsOf(part: Part): readonly string[] {
+  const suites = filesBelow(ROOT, '.suite.ts')
+    .map((path) => relative(ROOT, path).replaceAll('\\', '/'))
+    .filter((path) => PARTS.find(({ suites }) => suites?.test(path)) === part)
+  const first = suites.length === 0 ? [] : [`node dist/tools/test/run.js ${suites.join(' ')}`]
+  return [...first, ...(part.commands ?? [])]
+}
