@@ -1,7 +1,7 @@
 /**
  * Folds a long input into a few kilobytes with the same CRC-32C, using only XOR. With 16-byte
  * WebAssembly SIMD, this is twice as fast as the native module
- * (docs/decisions/0015-streamed-fetch-responses.md).
+ * (docs/internals/decisions/0015-streamed-fetch-responses.md).
  *
  * x^209 + x^144 + x^54 + x^39 + x^14 + 1 is a multiple of the CRC-32C polynomial, and so is its
  * 128th power, in which each x stands for a 16-byte lane. Adding a multiple of the polynomial does

@@ -1,6 +1,6 @@
 /**
- * Runs the connection snippets from `odradek dev --secure` and docs/security.md unchanged, each
- * with its client. Every snippet must fail with a wrong password or an unknown user.
+ * Runs the connection snippets from `odradek dev --secure` and docs/operate/security.md unchanged,
+ * each with its client. Every snippet must fail with a wrong password or an unknown user.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -136,6 +136,6 @@ function linesByHeading(said: string): Map<string, string> {
 }
 
 function linesOfPage(): string[] {
-  const page = readFileSync(join(COMPAT_SOURCES, '../../docs/security.md'), 'utf8')
+  const page = readFileSync(join(COMPAT_SOURCES, '../../docs/operate/security.md'), 'utf8')
   return page.split('\n').filter((line) => /^kafka-(configs|acls)\.sh /.test(line))
 }

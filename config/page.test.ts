@@ -7,11 +7,14 @@ import { configurationPage, REJECTED } from './page.ts'
 import { complaintOf } from './settings.ts'
 
 describe('config/page', () => {
-  it('matches the committed docs/configuration.md', () => {
-    const committed = readFileSync(new URL('../../docs/configuration.md', import.meta.url), 'utf8')
+  it('matches the committed docs/reference/configuration.md', () => {
+    const committed = readFileSync(
+      new URL('../../docs/reference/configuration.md', import.meta.url),
+      'utf8',
+    )
     assert.ok(
       committed === configurationPage(),
-      'docs/configuration.md is out of date: node dist/config/docs.js > docs/configuration.md',
+      'run node dist/config/docs.js > docs/reference/configuration.md',
     )
   })
 

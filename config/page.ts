@@ -1,4 +1,4 @@
-/** Generates `docs/configuration.md` from the setting definitions. */
+/** Generates `docs/reference/configuration.md` from the setting definitions. */
 import { BROKER_SETTINGS } from './broker-settings.ts'
 import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
 import type { Setting } from './definition.ts'
@@ -34,13 +34,13 @@ Some of Kafka's settings [have no effect](#broker-settings-that-have-no-effect),
 [rejected](#broker-settings-that-are-rejected).
 
 This page is generated from the tables in \`config/\`. After you change them, run
-\`npm run build && node dist/config/docs.js > docs/configuration.md\`.
+\`npm run build && node dist/config/docs.js > docs/reference/configuration.md\`.
 `
 
 const DYNAMIC = `The "Dynamic" column says whether a setting can be changed at runtime: *no*, for
 one *broker*, or for the whole *cluster* as well as for one broker. A *runtime only* setting is
 rejected at startup. Some settings can differ
-[between listeners](security.md#per-listener-settings).
+[between listeners](../operate/security.md#per-listener-settings).
 `
 
 const REJECTED_INTRODUCTION = `Odradek does not implement these settings. A node does not start if
@@ -161,7 +161,7 @@ export function configurationPage(): string {
     '\n## Client metrics settings\n',
     table(PLAIN_HEAD, CLIENT_METRICS_SETTINGS.map(plainRow)),
     '\n## Quotas\n',
-    'See [quotas](quotas.md) for how to set these limits.\n',
+    'See [quotas](../operate/quotas.md) for how to set these limits.\n',
     table(['Name', 'Default', 'Description'], QUOTA_SETTINGS.map(quotaRow)),
     '\n## Broker settings that are rejected\n',
     REJECTED_INTRODUCTION,

@@ -2,7 +2,7 @@
  * Uses the console in Chromium, against real nodes and real clients. Each question that a page
  * answers is a test. A console error, a CSP violation or a serious axe finding fails it.
  *
- * With UPDATE_SCREENSHOT=1, the suite also rewrites docs/console.png.
+ * With UPDATE_SCREENSHOT=1, the suite also rewrites docs/operate/console.png.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -22,7 +22,7 @@ import { startMailWorker } from './testing/mail-worker.ts'
 import { startProxy } from './testing/proxy.ts'
 import { Shop } from './testing/shop.ts'
 
-const SCREENSHOT = new URL('../../docs/console.png', import.meta.url)
+const SCREENSHOT = new URL('../../docs/operate/console.png', import.meta.url)
 const SCREENSHOT_BYTES_MAX = 200_000
 const markup = (field: string) => `<img src=x onerror=alert(1)><b>${field}</b>"'/&amp;`
 

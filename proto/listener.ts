@@ -14,7 +14,9 @@ export interface ConnectionLimits {
   readonly pendingTimeoutMs: number
 }
 
-/** Documented in docs/security.md. A node opens only a few connections to each other node. */
+/**
+ * Documented in docs/operate/security.md. A node opens only a few connections to each other node.
+ */
 export const CONNECTION_LIMITS: ConnectionLimits = {
   connectionsMax: 2048,
   pendingMax: 256,

@@ -1,4 +1,4 @@
-/** The public types of `odradek/queue`. `docs/queue.md` describes them. */
+/** The public types of `odradek/queue`. `docs/build/queue.md` describes them. */
 import type { ConnectionOptions } from '../streams/connection-options.ts'
 import type { Duration } from '../streams/duration.ts'
 import type { Log } from '../streams/log.ts'

@@ -1,4 +1,4 @@
-/** The log callback of an application. `docs/streams.md` lists the events. */
+/** The log callback of an application. `docs/build/streams.md` lists the events. */
 
 export interface LogFields {
   /** A stable name for what happened, such as `streams.assigned`. The message may be reworded. */

@@ -1,4 +1,4 @@
-/** Checks that the examples of docs/embedding.md run as printed. */
+/** Checks that the examples of docs/build/embedding.md run as printed. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -22,8 +22,8 @@ describe('docs/examples', () => {
 
   it('work with node:test', () => run('--test', 'docs/examples/orders.test.mjs'))
 
-  it('appear verbatim in docs/embedding.md', () => {
-    const page = readFileSync(join(REPOSITORY, 'docs/embedding.md'), 'utf8')
+  it('appear verbatim in docs/build/embedding.md', () => {
+    const page = readFileSync(join(REPOSITORY, 'docs/build/embedding.md'), 'utf8')
     for (const name of EXAMPLES) {
       const text = readFileSync(join(REPOSITORY, 'docs/examples', name), 'utf8')
       assert.ok(page.includes(`\`\`\`js\n${text}\`\`\``), `${name} differs`)

@@ -1,6 +1,6 @@
 /**
- * Secures a running plaintext cluster one node at a time, following docs/security.md. Clients keep
- * producing: no send may fail, and every record must appear exactly once.
+ * Secures a running plaintext cluster one node at a time, following docs/operate/security.md.
+ * Clients keep producing: no send may fail, and every record must appear exactly once.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -68,7 +68,7 @@ class Writer {
   }
 }
 
-/** Applies the steps of docs/security.md to the nodes. */
+/** Applies the steps of docs/operate/security.md to the nodes. */
 class Operator {
   readonly authority = new TestAuthority()
   readonly group: ServerGroup

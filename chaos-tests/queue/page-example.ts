@@ -1,4 +1,6 @@
-/** The example of docs/queue.md, which must compile against the package and run as printed. */
+/**
+ * The example of docs/build/queue.md, which must compile against the package and run as printed.
+ */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -17,7 +19,7 @@ export async function checkExample(bootstrap: string): Promise<void> {
   mkdirSync(PLACE, { recursive: true })
   const folder = mkdtempSync(join(PLACE, 'queue-'))
   try {
-    const page = readFileSync(join(REPOSITORY, 'docs/queue.md'), 'utf8')
+    const page = readFileSync(join(REPOSITORY, 'docs/build/queue.md'), 'utf8')
     const example = /```ts\n([\s\S]*?)```/.exec(page)![1]!
     const source = join(folder, 'mails.mts')
     writeFileSync(source, example.replace('localhost:9092', bootstrap))

@@ -1,11 +1,13 @@
-/** Checks that the example of docs/queue.md compiles against the package and runs as printed. */
+/**
+ * Checks that the example of docs/build/queue.md compiles against the package and runs as printed.
+ */
 import assert from 'node:assert/strict'
 import { startCluster } from '../../node/testing/cluster.ts'
 import { Reject } from '../../queue/queue.ts'
 import { checkExample } from './page-example.ts'
 import { numbered, QueueFixture } from './queue-fixture.ts'
 
-describe('docs/queue.md', () => {
+describe('docs/build/queue.md', () => {
   it('the example prints its job, and ends on Ctrl-C', async () => {
     await using nodes = await startCluster({ nodes: 1 })
     await checkExample(nodes.bootstrap)

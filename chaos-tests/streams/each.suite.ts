@@ -29,7 +29,7 @@ describe('chaos-tests/streams: each', () => {
     await nodes.stop()
   })
 
-  it('runs the first example of docs/streams.md', async () => {
+  it('runs the first example of docs/build/streams.md', async () => {
     const lines: string[] = []
     const shop = app('shop', (t) => {
       const options = { state: json<number>(), tries: 5, dead: 'orders-dead' }

@@ -1,4 +1,6 @@
-/** Compiles the examples of docs/streams.md. They take the brokers as their first argument. */
+/**
+ * Compiles the examples of docs/build/streams.md. They take the brokers as their first argument.
+ */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import {
@@ -17,7 +19,7 @@ const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
  * The output directory. It is inside the package, so the examples can import the package by name.
  */
 const PLACE = join(REPOSITORY, 'dist/examples')
-/** The names of the examples, in the order in which they appear in docs/streams.md. */
+/** The names of the examples, in the order in which they appear in docs/build/streams.md. */
 const PROGRAMS = ['shop', 'spend', 'reminders', 'test']
 const OPTIONS = [
   '--ignoreConfig',
@@ -34,7 +36,7 @@ const OPTIONS = [
 export function compileExamples(): string {
   mkdirSync(PLACE, { recursive: true })
   const folder = mkdtempSync(join(PLACE, 'streams-'))
-  const page = readFileSync(join(REPOSITORY, 'docs/streams.md'), 'utf8')
+  const page = readFileSync(join(REPOSITORY, 'docs/build/streams.md'), 'utf8')
   const examples = [...page.matchAll(/```ts\n([\s\S]*?)```/g)].map((match) => match[1]!)
   assert.equal(examples.length, PROGRAMS.length)
   const files = PROGRAMS.map((name) => join(folder, `${name}.mts`))

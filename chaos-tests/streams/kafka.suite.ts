@@ -1,5 +1,6 @@
 /**
- * Runs two examples of docs/streams.md on Apache Kafka, in two processes, one of which is killed.
+ * Runs two examples of docs/build/streams.md on Apache Kafka, in two processes, one of which is
+ * killed.
  */
 import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
@@ -24,7 +25,7 @@ const PROPERTIES = {
   'transaction.state.log.num.partitions': '2',
 }
 
-describe('docs/streams.md on Apache Kafka', function () {
+describe('docs/build/streams.md on Apache Kafka', function () {
   this.timeout('10m')
   let kafkaLibs: string
   let folder: string | undefined

@@ -1,4 +1,4 @@
-/** Checks that the examples of docs/streams.md compile and behave as documented. */
+/** Checks that the examples of docs/build/streams.md compile and behave as documented. */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -9,7 +9,7 @@ import { startCluster } from '../../node/testing/cluster.ts'
 import { Client } from './client.ts'
 import { compileExamples } from './examples.ts'
 
-describe('docs/streams.md', () => {
+describe('docs/build/streams.md', () => {
   let folder = ''
 
   before(() => {

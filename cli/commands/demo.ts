@@ -32,7 +32,7 @@ interface DemoOptions {
   readonly topic?: string
 }
 
-/** The topic that the examples in docs/streams.md read. */
+/** The topic that the examples in docs/build/streams.md read. */
 const TOPIC = 'orders'
 const PARTITIONS = 6
 const CONSUMERS = 3

@@ -59,7 +59,7 @@ export function addDevCommand(program: Command): void {
         'data',
       ),
     )
-    .option('--secure', 'Enable TLS and SASL authentication; see docs/security.md')
+    .option('--secure', 'Enable TLS and SASL authentication; see docs/operate/security.md')
     .action(dev)
 }
 

@@ -1,4 +1,4 @@
-"""Runs the kafka-python example from docs/clients.md against the node under test."""
+"""Runs the kafka-python example from docs/build/clients.md against the node under test."""
 import common
 
 PROGRAM = '''

@@ -90,7 +90,8 @@ export const OWN_SETTINGS: readonly Setting[] = [
       'node has at most 2,000 partitions, and one per topic above that.',
   ),
   password('telemetry.otlp.endpoint', null, httpUrl, LOW, FIXED).is(
-    'The OTLP/HTTP URL to which [client metrics](operating.md#client-metrics) are forwarded. It ' +
+    'The OTLP/HTTP URL to which [client metrics](../operate/monitor.md#client-metrics) are ' +
+      'forwarded. It ' +
       'may contain `USER:PASSWORD@`. If not set, clients are not asked for metrics.',
   ),
   int('offsets.table.min.bytes', 16_777_216, atLeast(-1), LOW, FIXED).is(
@@ -104,6 +105,7 @@ export const OWN_SETTINGS: readonly Setting[] = [
     'The maximum number of unexpired delegation tokens that one user can own.',
   ),
   text('secrets.key.file', null, null, MEDIUM, FIXED).is(
-    'A file with the keys that encrypt secrets in the metadata log; see [security](security.md).',
+    'A file with the keys that encrypt secrets in the metadata log; see ' +
+      '[security](../operate/security.md).',
   ),
 ]

@@ -21,7 +21,7 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
   ),
   text('authorizer.class.name', '', nonNullText, LOW, FIXED).is(
     'Set to `org.apache.kafka.metadata.authorizer.StandardAuthorizer` to enforce ACLs; see ' +
-      '[security](security.md). If empty, every client can do everything.',
+      '[security](../operate/security.md). If empty, every client can do everything.',
   ),
   int('connection.failed.authentication.delay.ms', 100, atLeast(0), LOW, FIXED).is(
     'How long the response to a failed authentication is delayed.',
@@ -45,7 +45,8 @@ export const SECURITY_SETTINGS: readonly Setting[] = [
       'all nodes. If not set, delegation tokens are disabled.',
   ),
   list('sasl.enabled.mechanisms', 'GSSAPI', anyList('null', 'duplicates'), MEDIUM, PER_BROKER).is(
-    'The SASL mechanisms that clients can use; see [security](security.md). A node with a ' +
+    'The SASL mechanisms that clients can use; see ' +
+      '[security](../operate/security.md). A node with a ' +
       'SASL listener must set this, because the default is not supported. A change takes effect ' +
       'after a restart.',
   ),

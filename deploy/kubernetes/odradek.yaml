@@ -1,5 +1,5 @@
 # Generated from the chart by tools/deploy/write-manifests.ts. Do not edit.
-# Chart 2e93d93b5509d34a2b3728621311c839bf6a82916d8f1e8bf34f4e3ff692c61a
+# Chart c72841cdba6fdd96ba21f40adb7f3f640866c88cad76082f9dbf0beda9104c2e
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: policy/v1

@@ -13,7 +13,7 @@ groups:
         annotations:
           summary: 'Node {{ $labels.instance }} is not responding to Prometheus scrapes.'
           description: 'A three-node cluster tolerates one node being down. If a second one fails, partitions stop accepting writes.'
-          runbook_url: docs/operating.md#nodedown
+          runbook_url: docs/operate/runbooks.md#nodedown
       - alert: NoController
         expr: 'sum by (cluster) (odradek_controller_active) == 0'
         for: 15s
@@ -21,7 +21,7 @@ groups:
         annotations:
           summary: 'The cluster has no active controller.'
           description: 'Topics cannot be created or changed, and the partitions of a failed node get no new leader.'
-          runbook_url: docs/operating.md#nocontroller
+          runbook_url: docs/operate/runbooks.md#nocontroller
       - alert: ManyControllers
         expr: 'sum by (cluster) (odradek_controller_active) > 1'
         for: 15s
@@ -29,7 +29,7 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} nodes report that they are the active controller.'
           description: 'Metadata changes may be rejected until the stale controller steps down.'
-          runbook_url: docs/operating.md#manycontrollers
+          runbook_url: docs/operate/runbooks.md#manycontrollers
       - alert: QuorumAtRisk
         expr: 'count by (cluster) (odradek_raft_state{state!="observer"} == 1) <= floor(max by (cluster) (odradek_raft_voters) / 2) + 1 and max by (cluster) (odradek_raft_voters) > 2'
         for: 1m
@@ -37,7 +37,7 @@ groups:
         annotations:
           summary: 'Only {{ $value | printf "%.0f" }} voters of the metadata quorum are up; one more failure loses the majority.'
           description: 'Without a majority, topics cannot be changed and no partition leaders can be elected.'
-          runbook_url: docs/operating.md#quorumatrisk
+          runbook_url: docs/operate/runbooks.md#quorumatrisk
       - alert: OfflinePartitions
         expr: 'sum by (cluster) (odradek_controller_offline_partitions) > 0'
         for: 10s
@@ -45,7 +45,7 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} partitions have no leader.'
           description: 'Clients cannot produce to or consume from these partitions.'
-          runbook_url: docs/operating.md#offlinepartitions
+          runbook_url: docs/operate/runbooks.md#offlinepartitions
       - alert: MetadataStale
         expr: 'odradek_metadata_lag_entries > 100'
         for: 1m
@@ -53,7 +53,7 @@ groups:
         annotations:
           summary: 'Node {{ $labels.instance }} has not applied {{ $value | printf "%.0f" }} committed metadata log entries.'
           description: 'Its clients receive stale metadata about leaders and topics.'
-          runbook_url: docs/operating.md#metadatastale
+          runbook_url: docs/operate/runbooks.md#metadatastale
       - alert: RaftPeerBehind
         expr: 'odradek_raft_peer_lag_entries > 1000'
         for: 1m
@@ -61,7 +61,7 @@ groups:
         annotations:
           summary: 'Voter {{ $labels.peer }} is {{ $value | printf "%.0f" }} entries behind the leader of the metadata quorum.'
           description: 'If another voter fails, metadata changes may stall until this one has caught up.'
-          runbook_url: docs/operating.md#raftpeerbehind
+          runbook_url: docs/operate/runbooks.md#raftpeerbehind
       - alert: UncleanElection
         expr: 'sum by (cluster, instance) (increase(odradek_leader_elections_total{type="unclean"}[5m])) > 0'
         for: 0s
@@ -69,7 +69,7 @@ groups:
         annotations:
           summary: 'Controller {{ $labels.instance }} performed {{ $value | printf "%.0f" }} unclean leader elections in the last 5 minutes.'
           description: 'The affected partitions may have lost acknowledged records.'
-          runbook_url: docs/operating.md#uncleanelection
+          runbook_url: docs/operate/runbooks.md#uncleanelection
       - alert: RaftLeaderChanges
         expr: 'changes((max by (cluster) (odradek_raft_term))[15m:10s]) > 3'
         for: 0s
@@ -77,7 +77,7 @@ groups:
         annotations:
           summary: 'The leader epoch of the metadata quorum changed {{ $value | printf "%.0f" }} times in the last 15 minutes.'
           description: 'Each controller election briefly delays topic changes and partition failover.'
-          runbook_url: docs/operating.md#raftleaderchanges
+          runbook_url: docs/operate/runbooks.md#raftleaderchanges
 
   # One alert for each kind of finding that `odradek cluster health` reports.
   - name: odradek-health
@@ -89,7 +89,7 @@ groups:
         annotations:
           summary: 'The metadata log of {{ $labels.resource }} does not advance, as seen by {{ $labels.instance }}.'
           description: 'Topic changes and leader elections do not take effect there.'
-          runbook_url: docs/operating.md#metadatalogstalled
+          runbook_url: docs/operate/runbooks.md#metadatalogstalled
       - alert: CoordinatorUnavailable
         expr: 'odradek_health_finding_seconds{kind="coordinator-unavailable"}'
         for: 30s
@@ -97,7 +97,7 @@ groups:
         annotations:
           summary: 'The coordinator of {{ $labels.resource }} on {{ $labels.instance }} is not loaded.'
           description: 'Its groups cannot join or commit offsets, or its transactions cannot begin or end.'
-          runbook_url: docs/operating.md#coordinatorunavailable
+          runbook_url: docs/operate/runbooks.md#coordinatorunavailable
       - alert: CorruptRecords
         expr: 'odradek_health_finding_seconds{kind="corrupt-records"}'
         for: 1m
@@ -105,7 +105,7 @@ groups:
         annotations:
           summary: 'Offsets {{ $labels.offsets }} of {{ $labels.resource }} are corrupt on {{ $labels.instance }}.'
           description: 'This replica cannot serve them. If no replica has them intact, consumers stop at these offsets.'
-          runbook_url: docs/operating.md#corruptrecords
+          runbook_url: docs/operate/runbooks.md#corruptrecords
       - alert: LastStableOffsetStuck
         expr: 'odradek_health_finding_seconds{kind="last-stable-offset-stuck"}'
         for: 1m
@@ -113,7 +113,7 @@ groups:
         annotations:
           summary: 'The last stable offset of {{ $labels.resource }} on {{ $labels.instance }} has not moved for {{ $value | humanizeDuration }}.'
           description: 'Consumers with read_committed receive no further records from this partition.'
-          runbook_url: docs/operating.md#laststableoffsetstuck
+          runbook_url: docs/operate/runbooks.md#laststableoffsetstuck
       - alert: PartitionNotWritable
         expr: 'odradek_health_finding_seconds{kind="partition-not-writable"}'
         for: 30s
@@ -121,7 +121,7 @@ groups:
         annotations:
           summary: '{{ $labels.resource }} on {{ $labels.instance }} rejects or does not complete writes with acks=all.'
           description: 'Producers retry until their delivery timeout and then fail.'
-          runbook_url: docs/operating.md#partitionnotwritable
+          runbook_url: docs/operate/runbooks.md#partitionnotwritable
       - alert: DiskFull
         expr: 'odradek_health_finding_seconds{kind="disk-full"}'
         for: 0s
@@ -129,7 +129,7 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.resource }} on {{ $labels.instance }} is full.'
           description: 'Its replicas accept no records, and metadata changes may fail.'
-          runbook_url: docs/operating.md#diskfull
+          runbook_url: docs/operate/runbooks.md#diskfull
       - alert: ReplicaOffline
         expr: 'odradek_health_finding_seconds{kind="replica-offline"}'
         for: 1m
@@ -137,7 +137,7 @@ groups:
         annotations:
           summary: 'The replica of {{ $labels.resource }} on {{ $labels.instance }} is offline.'
           description: 'The partition has one replica fewer, and is unavailable if this was the last one.'
-          runbook_url: docs/operating.md#replicaoffline
+          runbook_url: docs/operate/runbooks.md#replicaoffline
       - alert: FileDescriptorsExhausted
         expr: 'odradek_health_finding_seconds{kind="file-descriptors-exhausted"}'
         for: 0s
@@ -145,7 +145,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has run out of file descriptors.'
           description: 'New connections and new segments fail.'
-          runbook_url: docs/operating.md#filedescriptorsexhausted
+          runbook_url: docs/operate/runbooks.md#filedescriptorsexhausted
 
   - name: odradek-replication
     rules:
@@ -156,7 +156,7 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} partitions have fewer in-sync replicas than min.insync.replicas.'
           description: 'These partitions reject writes with acks=all.'
-          runbook_url: docs/operating.md#underminisr
+          runbook_url: docs/operate/runbooks.md#underminisr
       - alert: UnderReplicated
         expr: 'sum by (cluster) (odradek_partitions_under_replicated) > 0'
         for: 1m
@@ -164,7 +164,7 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} partitions are under-replicated.'
           description: 'These partitions tolerate fewer failures than their replication factor allows for.'
-          runbook_url: docs/operating.md#underreplicated
+          runbook_url: docs/operate/runbooks.md#underreplicated
       - alert: IsrFlapping
         expr: 'sum by (cluster, instance) (increase(odradek_isr_changes_total{change="shrink"}[10m])) > 5'
         for: 0s
@@ -172,7 +172,7 @@ groups:
         annotations:
           summary: 'Leaders on {{ $labels.instance }} shrank an ISR {{ $value | printf "%.0f" }} times in the last 10 minutes.'
           description: 'Writes with acks=all see latency spikes, and are rejected if an ISR falls below min.insync.replicas.'
-          runbook_url: docs/operating.md#isrflapping
+          runbook_url: docs/operate/runbooks.md#isrflapping
       - alert: ReplicaBehind
         expr: 'odradek_replica_lag_seconds > 30'
         for: 1m
@@ -180,7 +180,7 @@ groups:
         annotations:
           summary: 'Follower {{ $labels.follower }} has been lagging behind its leader for {{ $value | humanizeDuration }}.'
           description: 'While it is out of sync, it cannot take over as leader and does not count towards min.insync.replicas.'
-          runbook_url: docs/operating.md#replicabehind
+          runbook_url: docs/operate/runbooks.md#replicabehind
 
       - alert: LeaderLacksRecords
         expr: 'increase(odradek_leader_objections_total[10m]) > 0'
@@ -189,7 +189,7 @@ groups:
         annotations:
           summary: 'Followers on {{ $labels.instance }} reported {{ $value | printf "%.0f" }} times that their leader is missing committed records.'
           description: 'The disk of the leader lost data or was restored from an older copy. Leadership moves to a replica that has the records, if there is one.'
-          runbook_url: docs/operating.md#leaderlacksrecords
+          runbook_url: docs/operate/runbooks.md#leaderlacksrecords
       - alert: RecordsSetAside
         expr: 'increase(odradek_replica_copies_aside_total[10m]) > 0'
         for: 0s
@@ -197,7 +197,7 @@ groups:
         annotations:
           summary: 'Replicas on {{ $labels.instance }} truncated committed records {{ $value | printf "%.0f" }} times and quarantined a copy.'
           description: 'Consumers can no longer read these records. Use `odradek topic restore` to produce them again.'
-          runbook_url: docs/operating.md#recordssetaside
+          runbook_url: docs/operate/runbooks.md#recordssetaside
       - alert: ReplicaWithoutRoom
         expr: 'odradek_replicas_without_room > 0'
         for: 0s
@@ -205,7 +205,7 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} replicas on {{ $labels.instance }} need disk space to quarantine records before truncating.'
           description: 'Their partitions are under-replicated until disk space is freed.'
-          runbook_url: docs/operating.md#replicawithoutroom
+          runbook_url: docs/operate/runbooks.md#replicawithoutroom
 
   - name: odradek-storage
     rules:
@@ -216,7 +216,7 @@ groups:
         annotations:
           summary: '{{ $labels.dir }} on {{ $labels.instance }} has less than 15% of its disk space free.'
           description: 'When the disk is full, writes to its partitions are rejected.'
-          runbook_url: docs/operating.md#disklow
+          runbook_url: docs/operate/runbooks.md#disklow
       - alert: DiskFullIn4h
         expr: 'predict_linear(odradek_disk_free_bytes[1h], 4 * 3600) < 0'
         for: 5m
@@ -224,7 +224,7 @@ groups:
         annotations:
           summary: '{{ $labels.dir }} on {{ $labels.instance }} is predicted to be full within four hours.'
           description: 'When the disk is full, writes to its partitions are rejected. Reads continue to work.'
-          runbook_url: docs/operating.md#diskfullin4h
+          runbook_url: docs/operate/runbooks.md#diskfullin4h
       - alert: DirReadonly
         expr: 'odradek_disk_readonly > 0'
         for: 0s
@@ -232,7 +232,7 @@ groups:
         annotations:
           summary: 'Log directory {{ $labels.dir }} on {{ $labels.instance }} has had a storage failure.'
           description: 'The affected replicas are offline.'
-          runbook_url: docs/operating.md#dirreadonly
+          runbook_url: docs/operate/runbooks.md#dirreadonly
       - alert: LogCorruption
         expr: 'increase(odradek_log_corruptions_total{action="refused"}[10m]) > 0'
         for: 0s
@@ -240,7 +240,7 @@ groups:
         annotations:
           summary: 'Corrupt records were detected on {{ $labels.instance }}.'
           description: 'This node does not serve them. They are repaired from another replica if one has an intact copy, and are lost otherwise.'
-          runbook_url: docs/operating.md#logcorruption
+          runbook_url: docs/operate/runbooks.md#logcorruption
       - alert: LogFailed
         expr: 'odradek_log_failed > 0'
         for: 0s
@@ -248,7 +248,7 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} logs on {{ $labels.instance }} are offline after a storage failure.'
           description: 'Each affected partition has one replica fewer.'
-          runbook_url: docs/operating.md#logfailed
+          runbook_url: docs/operate/runbooks.md#logfailed
       - alert: ClockOff
         expr: 'abs(odradek_clock_ahead_seconds) > 60'
         for: 5m
@@ -256,7 +256,7 @@ groups:
         annotations:
           summary: 'The clock of {{ $labels.instance }} differs from those of the other nodes by {{ $value | humanizeDuration }}.'
           description: 'Records that get their timestamp from this node may be retained for too long or deleted too early.'
-          runbook_url: docs/operating.md#clockoff
+          runbook_url: docs/operate/runbooks.md#clockoff
       - alert: CertificateEnds
         expr: 'odradek_certificate_expiry_timestamp_seconds - time() < 14 * 86400'
         for: 5m
@@ -264,7 +264,7 @@ groups:
         annotations:
           summary: 'The TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
           description: 'After it expires, clients and other nodes cannot connect to this node.'
-          runbook_url: docs/operating.md#certificateends
+          runbook_url: docs/operate/runbooks.md#certificateends
 
   - name: odradek-service
     rules:
@@ -275,7 +275,7 @@ groups:
         annotations:
           summary: 'The p99 latency of Produce requests is {{ $value | humanizeDuration }}.'
           description: 'Producers may fill their buffers and block.'
-          runbook_url: docs/operating.md#produceslow
+          runbook_url: docs/operate/runbooks.md#produceslow
       - alert: FetchSlow
         expr: 'api:odradek_request_duration_seconds:p99_5m{api="Fetch"} > 1'
         for: 5m
@@ -283,7 +283,7 @@ groups:
         annotations:
           summary: 'The p99 latency of Fetch requests is {{ $value | humanizeDuration }}, including the wait for new records.'
           description: 'Consumers may receive records late.'
-          runbook_url: docs/operating.md#fetchslow
+          runbook_url: docs/operate/runbooks.md#fetchslow
       - alert: RequestErrors
         expr: 'sum by (cluster, api) (rate(odradek_requests_total{result="error"}[5m])) / (sum by (cluster, api) (rate(odradek_requests_total[5m])) > 1) > 0.01'
         for: 5m
@@ -291,7 +291,7 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of {{ $labels.api }} requests are failing.'
           description: 'Clients have to retry these requests or report errors to their applications.'
-          runbook_url: docs/operating.md#requesterrors
+          runbook_url: docs/operate/runbooks.md#requesterrors
       - alert: EventLoopBlocked
         expr: 'nodejs_eventloop_lag_p99_seconds{job="odradek"} > 0.2'
         for: 2m
@@ -299,7 +299,7 @@ groups:
         annotations:
           summary: 'The p99 event loop lag on {{ $labels.instance }} is {{ $value | humanizeDuration }}.'
           description: 'Any request to this node can be delayed by that long.'
-          runbook_url: docs/operating.md#eventloopblocked
+          runbook_url: docs/operate/runbooks.md#eventloopblocked
       - alert: HeapNearLimit
         expr: 'nodejs_heap_size_used_bytes{job="odradek"} / odradek_heap_limit_bytes > 0.9'
         for: 5m
@@ -307,7 +307,7 @@ groups:
         annotations:
           summary: 'The V8 heap of {{ $labels.instance }} is above 90% of its limit.'
           description: 'The process may run out of memory and crash. Its partitions then fail over to other replicas.'
-          runbook_url: docs/operating.md#heapnearlimit
+          runbook_url: docs/operate/runbooks.md#heapnearlimit
       - alert: FdNearLimit
         expr: 'process_open_fds{job="odradek"} / process_max_fds{job="odradek"} > 0.9'
         for: 5m
@@ -315,7 +315,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is using more than 90% of its file descriptor limit.'
           description: 'At the limit, the node cannot accept connections or open new segments.'
-          runbook_url: docs/operating.md#fdnearlimit
+          runbook_url: docs/operate/runbooks.md#fdnearlimit
 
   - name: odradek-groups
     rules:
@@ -326,7 +326,7 @@ groups:
         annotations:
           summary: 'The lag of group {{ $labels.group }} on topic {{ $labels.topic }} is {{ $value | printf "%.0f" }} records and growing.'
           description: 'The group is consuming more slowly than records are produced, so its results are increasingly delayed.'
-          runbook_url: docs/operating.md#consumerlaggrowing
+          runbook_url: docs/operate/runbooks.md#consumerlaggrowing
       - alert: ConsumerStale
         expr: 'odradek_group_lag_seconds > 300'
         for: 5m
@@ -334,7 +334,7 @@ groups:
         annotations:
           summary: 'The oldest record of topic {{ $labels.topic }} that group {{ $labels.group }} has not committed is {{ $value | humanizeDuration }} old.'
           description: 'The results of this group are delayed by that long.'
-          runbook_url: docs/operating.md#consumerstale
+          runbook_url: docs/operate/runbooks.md#consumerstale
       - alert: GroupEmptyWithLag
         expr: '(sum by (cluster, group) (odradek_group_members) == 0) and on (cluster, group) (sum by (cluster, group) (odradek_group_lag_records) > 0)'
         for: 10m
@@ -342,7 +342,7 @@ groups:
         annotations:
           summary: 'Group {{ $labels.group }} has lag but no members.'
           description: 'No consumer is processing its records, and retention may delete them before they are read.'
-          runbook_url: docs/operating.md#groupemptywithlag
+          runbook_url: docs/operate/runbooks.md#groupemptywithlag
       - alert: GroupRebalanceStuck
         expr: 'odradek_group_rebalancing_seconds > 600'
         for: 1m
@@ -350,7 +350,7 @@ groups:
         annotations:
           summary: 'Group {{ $labels.group }} has been rebalancing for {{ $value | humanizeDuration }}.'
           description: 'Some of its partitions may have no consumer, because members keep joining and leaving or do not give partitions up.'
-          runbook_url: docs/operating.md#grouprebalancestuck
+          runbook_url: docs/operate/runbooks.md#grouprebalancestuck
       - alert: DeadLettersBlocked
         expr: 'sum by (cluster, group, topic) (odradek_share_blocked_dead_letter_records) > 0'
         for: 5m
@@ -358,7 +358,7 @@ groups:
         annotations:
           summary: 'Share group {{ $labels.group }} cannot write failed records of topic {{ $labels.topic }} to its dead-letter topic.'
           description: 'The records are kept, but delivery stops once they fill the in-flight limit.'
-          runbook_url: docs/operating.md#deadlettersblocked
+          runbook_url: docs/operate/runbooks.md#deadlettersblocked
       - alert: ShareStateWritesFailing
         expr: 'increase(odradek_share_state_writes_failed_total[2m]) > 0'
         for: 5m
@@ -366,7 +366,7 @@ groups:
         annotations:
           summary: 'Node {{ $labels.instance }} cannot store the acknowledgements of share groups.'
           description: 'The affected partitions deliver no records until the share coordinator is available.'
-          runbook_url: docs/operating.md#sharestatewritesfailing
+          runbook_url: docs/operate/runbooks.md#sharestatewritesfailing
       - alert: TransactionOpenForLong
         expr: 'odradek_transaction_oldest_open_seconds > 900'
         for: 5m
@@ -374,7 +374,7 @@ groups:
         annotations:
           summary: 'A transaction has been open for {{ $value | humanizeDuration }}.'
           description: 'Consumers with read_committed cannot read past it in any of its partitions.'
-          runbook_url: docs/operating.md#transactionopenforlong
+          runbook_url: docs/operate/runbooks.md#transactionopenforlong
 
   - name: odradek-optional
     rules:
@@ -385,4 +385,4 @@ groups:
         annotations:
           summary: 'No records are being produced, although there was traffic an hour ago.'
           description: 'The producers may be down or unable to reach the cluster.'
-          runbook_url: docs/operating.md#notraffic
+          runbook_url: docs/operate/runbooks.md#notraffic

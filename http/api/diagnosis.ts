@@ -38,7 +38,7 @@ export const Finding = named('Finding', {
   action: text('What to do about it.'),
   details: list(object({ label: text(), value: text() })),
   durationMs: int('How long the problem has lasted.'),
-  runbook: nullable(text(), 'A section of the manual, such as `operating.md#disk-full`.'),
+  runbook: nullable(text(), 'A section of the manual, such as `operate/runbooks.md#diskfull`.'),
   causeNode: optional(int('The failed node that explains this finding, and precedes it.')),
   consequences: optional(
     list(

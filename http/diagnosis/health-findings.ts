@@ -57,7 +57,7 @@ function findingOf(finding: HealthFinding, node: number): Guarded<Finding> {
     action,
     details: detailsOf({ 'Reported by': `node ${node}`, Offsets: offsets }),
     durationMs,
-    runbook: `operating.md#${kind.replaceAll('-', '')}`,
+    runbook: `operate/runbooks.md#${kind.replaceAll('-', '')}`,
     needs: [DESCRIBE_CLUSTER, ...(place === undefined ? [] : [describeTopic(place.topic)])],
   }
 }

@@ -1,7 +1,8 @@
 /**
- * The format of a journal file (docs/log-format.md). A file holds one generation: a sequence of
- * frames, each written with one system call and made durable by one fsync. Frames start at sector
- * boundaries, and the last one is followed by an end marker, which the next frame overwrites.
+ * The format of a journal file (docs/internals/log-format.md). A file holds one generation: a
+ * sequence of frames, each written with one system call and made durable by one fsync. Frames start
+ * at sector boundaries, and the last one is followed by an end marker, which the next frame
+ * overwrites.
  *
  * Files are reused without being cleared. Every header repeats the generation's random salt, so
  * neither an earlier generation nor the content of a record can pass for a frame.

@@ -2,7 +2,7 @@
  * The write-ahead journal of one log directory: group commit across partitions. Instead of fsyncing
  * its own segment after a small append, a log copies the new bytes into the journal, and one fsync
  * makes the appends of all logs durable. A checkpoint fsyncs the segments in the background, after
- * which the journal's space is reused. See docs/decisions/0018-journal.md.
+ * which the journal's space is reused. See docs/internals/decisions/0018-journal.md.
  *
  * A log never waits for journal space. If the journal is full, the log fsyncs its segment instead.
  *

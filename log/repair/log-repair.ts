@@ -1,6 +1,6 @@
 /**
  * One attempt to repair all corrupt segments of a log from its other replicas, while the log
- * continues to serve reads and appends (docs/decisions/0017).
+ * continues to serve reads and appends (docs/internals/decisions/0017).
  */
 
 import { discard, Replacement } from '../compaction/replacement.ts'

@@ -50,8 +50,8 @@ export function nextStep(
   const { departedOffset, slowestOffset } = progress
   if (departedOffset === undefined) return 'stay'
   // The `leave` step fences the broker, and new leaders do not wait for a fenced broker's lease to
-  // expire (docs/decisions/0004). The broker must therefore apply the leader changes itself first,
-  // or it could still respond as the leader with a stale end offset.
+  // expire (docs/internals/decisions/0004). The broker must therefore apply the leader changes
+  // itself first, or it could still respond as the leader with a stale end offset.
   const knownOffset = Math.min(slowestOffset, request.currentMetadataOffset)
   return knownOffset >= departedOffset ? 'leave' : 'stay'
 }

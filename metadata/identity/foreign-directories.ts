@@ -119,7 +119,7 @@ function rejection(reason: string): UserError {
   return new UserError(
     `${reason}. Odradek cannot use it and has not changed it. Use new, empty directories ` +
       '(log.dirs and metadata.log.dir, or --data); they need no formatting. To copy the records, ' +
-      'see "Directories of other systems" in docs/operating.md',
+      'see "Directories of other systems" in docs/operate/disks.md',
   )
 }
 

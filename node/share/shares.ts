@@ -1,4 +1,6 @@
-/** Assembles a node's parts of share groups, apart from membership (see docs/share-groups.md). */
+/**
+ * Assembles a node's parts of share groups, apart from membership (see docs/build/share-groups.md).
+ */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Turn } from '../../base/turn.ts'

@@ -1,6 +1,6 @@
 /**
- * The leader objection (docs/decisions/0011) keeps a follower from truncating committed records
- * because its leader has lost them to a corrupt disk or a restored backup.
+ * The leader objection (docs/internals/decisions/0011) keeps a follower from truncating committed
+ * records because its leader has lost them to a corrupt disk or a restored backup.
  *
  * 1. Instead of truncating, the follower objects to the leader of this epoch (`Objection`).
  * 2. Its node sends the objection to the controller until there is a decision (`ObjectionQueue`).

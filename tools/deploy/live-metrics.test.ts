@@ -1,4 +1,6 @@
-/** Compares docs/metrics.md with the metrics that three running nodes export under load. */
+/**
+ * Compares docs/reference/metrics.md with the metrics that three running nodes export under load.
+ */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -27,9 +29,9 @@ const OF_CERTIFICATES = 'odradek_certificate_'
 const OF_FINDINGS = 'odradek_health_finding_seconds gauge'
 const TOO_LARGE_BYTES = 2_000_000
 
-/** Returns the name and type of each metric family in docs/metrics.md. */
+/** Returns the name and type of each metric family in docs/reference/metrics.md. */
 function listed(): string[] {
-  const page = readFileSync(join(ROOT, 'docs/metrics.md'), 'utf8')
+  const page = readFileSync(join(ROOT, 'docs/reference/metrics.md'), 'utf8')
   return [...page.matchAll(/^\| (odradek_\w+) \| (\w+) \|/gm)].map(
     ([, name, type]) => `${name} ${type}`,
   )
@@ -117,7 +119,7 @@ describe('tools/deploy/live-metrics', () => {
     if (dev.exitCode === null && dev.kill('SIGTERM')) await gone
   })
 
-  it('nodes under load export exactly the families in docs/metrics.md', async () => {
+  it('nodes under load export exactly the families in docs/reference/metrics.md', async () => {
     const client = cluster!
     const producer = new Producer(client)
     for (let i = 0; i < SENDS; i++) {
@@ -152,6 +154,6 @@ describe('tools/deploy/live-metrics', () => {
       return missing().length === 0 ? true : undefined
     }).catch((error: unknown) => assert.deepEqual(missing(), [], String(error)))
     const more = [...families].filter((family) => !wanted.includes(family))
-    assert.deepEqual(more, [], 'exported, but not in docs/metrics.md')
+    assert.deepEqual(more, [], 'exported, but not in docs/reference/metrics.md')
   })
 })

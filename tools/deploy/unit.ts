@@ -1,7 +1,7 @@
 /**
  * Runs the unit under a real systemd, the only way to find out whether its hardening breaks a node.
  * systemd runs as PID 1 in separate namespaces, on a Debian built for the purpose. Odradek is
- * installed as docs/operating.md describes.
+ * installed as docs/operate/deploy.md describes.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import {

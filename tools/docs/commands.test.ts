@@ -8,7 +8,9 @@ const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const read = (path: string) => readFileSync(`${ROOT}${path}`, 'utf8')
 
 function pages(): string[] {
-  const docs = readdirSync(`${ROOT}docs`).filter((name) => name.endsWith('.md'))
+  const docs = readdirSync(`${ROOT}docs`, { recursive: true, encoding: 'utf8' }).filter((name) =>
+    name.endsWith('.md'),
+  )
   const parts = readdirSync(`${ROOT}deploy`).map((name) => `deploy/${name}/README.md`)
   const readmes = parts.filter((path) => existsSync(`${ROOT}${path}`))
   return [

@@ -1,4 +1,6 @@
-/** Generates docs/metrics.md from the metric families that a node serves at `/metrics`. */
+/**
+ * Generates docs/reference/metrics.md from the metric families that a node serves at `/metrics`.
+ */
 import { FAMILIES } from '../../http/metrics/all.ts'
 
 const HEAD = `# Metrics
@@ -6,7 +8,7 @@ const HEAD = `# Metrics
 Every node serves the metrics on this page at \`/metrics\`, in the Prometheus text format, together
 with the standard \`process_*\` and \`nodejs_*\` metrics of prom-client. \`/metrics/kafka\` serves
 metrics under the names that Kafka dashboards expect from kafka_exporter and the JMX exporter.
-Recording rules, alerts and dashboards are in [deploy](../deploy/README.md).
+Recording rules, alerts and dashboards are in [deploy](../../deploy/README.md).
 
 Metric names are stable across releases. The units are seconds, bytes and records, and the names of
 counters end in \`_total\`.

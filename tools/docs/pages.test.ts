@@ -13,6 +13,12 @@ import { protocolPage } from './protocol-page.ts'
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const read = (path: string) => readFileSync(`${ROOT}${path}`, 'utf8')
 
+const pagesBelow = (folder: string) =>
+  readdirSync(`${ROOT}${folder}`, { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.md'))
+    .map((name) => `${folder}/${name}`)
+const PAGES = [...pagesBelow('docs'), ...pagesBelow('deploy'), 'CONTRIBUTING.md']
+
 /** Returns the heading anchors of a page, as GitHub generates them. */
 function anchorsOf(page: string): ReadonlySet<string> {
   const headings = [...page.matchAll(/^#+ (.+)$/gm)].map((match) => match[1]!)
@@ -27,27 +33,24 @@ function anchorsOf(page: string): ReadonlySet<string> {
 }
 
 describe('tools/docs/pages', () => {
-  it('docs/operating.md has a runbook for each alert', () => {
-    const anchors = anchorsOf(read('docs/operating.md'))
+  it('docs/operate/runbooks.md has a runbook for each alert', () => {
+    const anchors = anchorsOf(read('docs/operate/runbooks.md'))
     const urls = [...read('deploy/prometheus/alerts.yml').matchAll(/runbook_url: (\S+)/g)]
     const alerts = [...read('deploy/prometheus/alerts.yml').matchAll(/- alert: (\w+)/g)]
     assert.ok(alerts.length > 20)
     assert.equal(urls.length, alerts.length)
     urls.forEach(([, url], at) => {
       const alert = alerts[at]![1]!
-      assert.equal(url, `docs/operating.md#${alert.toLowerCase()}`)
-      assert.ok(anchors.has(alert.toLowerCase()), `docs/operating.md has no heading ${alert}`)
+      assert.equal(url, `docs/operate/runbooks.md#${alert.toLowerCase()}`)
+      assert.ok(
+        anchors.has(alert.toLowerCase()),
+        `docs/operate/runbooks.md has no heading ${alert}`,
+      )
     })
   })
 
   it('links point to existing files and headings', () => {
-    const docs = readdirSync(`${ROOT}docs`).filter((name) => name.endsWith('.md'))
-    const parts = ['', 'deploy/', 'deploy/grafana/', 'deploy/local/', 'deploy/prometheus/']
-    const pages = [
-      ...docs.map((name) => `docs/${name}`),
-      ...parts.map((part) => `${part}README.md`),
-    ]
-    for (const page of [...pages, 'CONTRIBUTING.md', 'SECURITY.md']) {
+    for (const page of [...PAGES, 'README.md', 'CHANGELOG.md', 'SECURITY.md']) {
       const folder = page.slice(0, page.lastIndexOf('/') + 1)
       for (const [, target] of read(page).matchAll(/\]\((?!https?:)([^)]+)\)/g)) {
         const [path, anchor] = target!.split('#')
@@ -59,26 +62,35 @@ describe('tools/docs/pages', () => {
   })
 
   it('modules named in the docs exist', () => {
-    const docs = readdirSync(`${ROOT}docs`, { recursive: true, encoding: 'utf8' })
-    const pages = docs.filter((name) => name.endsWith('.md')).map((name) => `docs/${name}`)
-    for (const page of [...pages, 'CONTRIBUTING.md']) {
+    for (const page of PAGES.filter((name) => !name.startsWith('deploy/'))) {
       for (const [, path] of read(page).matchAll(/`([\w.-]+\/[\w/.-]+\.(?:ts|cts|proto|yml))`/g)) {
         assert.ok(existsSync(`${ROOT}${path}`), `${page}: ${path}`)
       }
     }
   })
 
-  it('docs/protocol.md lists the APIs that are served', () => {
-    assert.equal(read('docs/protocol.md'), protocolPage(), 'run node dist/tools/docs/write.js')
+  it('docs/reference/protocol.md lists the APIs that are served', () => {
+    assert.equal(
+      read('docs/reference/protocol.md'),
+      protocolPage(),
+      'run node dist/tools/docs/write.js',
+    )
   })
 
-  it('docs/comparison.md counts the supported APIs', () => {
-    const page = read('docs/comparison.md')
-    assert.ok(page.includes(`[${registry.length} APIs](protocol.md)`), `${registry.length} APIs`)
+  it('docs/start/comparison.md counts the supported APIs', () => {
+    const page = read('docs/start/comparison.md')
+    assert.ok(
+      page.includes(`[${registry.length} APIs](../reference/protocol.md)`),
+      `${registry.length} APIs`,
+    )
   })
 
-  it('docs/metrics.md lists the families of /metrics', () => {
-    assert.equal(read('docs/metrics.md'), metricsPage(), 'run node dist/tools/docs/write.js')
+  it('docs/reference/metrics.md lists the families of /metrics', () => {
+    assert.equal(
+      read('docs/reference/metrics.md'),
+      metricsPage(),
+      'run node dist/tools/docs/write.js',
+    )
   })
 
   it('the chart has current copies of the rules and dashboards', () => {

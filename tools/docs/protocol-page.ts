@@ -1,4 +1,4 @@
-/** Generates `docs/protocol.md`. Its tables of APIs come from the API registry. */
+/** Generates `docs/reference/protocol.md`. Its tables of APIs come from the API registry. */
 import type { Api } from '../../kafka/api/define.ts'
 import { loginApis } from '../../kafka/api/login-apis.ts'
 import { registry } from '../../kafka/api/registry.ts'
@@ -28,24 +28,24 @@ returns UNSUPPORTED_VERSION so that the client can retry with an older version.
 - **Advertised** is the range that ApiVersions reports, if it differs from the supported range.
   Kafka advertises the same wider range, because some older clients depend on it.
 - **Required ACLs** lists each operation and resource type that the request can be checked against
-  when [authorization](security.md#authorization) is enabled.
+  when [authorization](../operate/security.md#authorization) is enabled.
 
 ${COLUMNS}`
 
 const SASL = `
-Listeners that [authenticate clients](security.md) also serve these APIs:
+Listeners that [authenticate clients](../operate/security.md) also serve these APIs:
 
 ${COLUMNS}`
 
 const TELEMETRY = `
-A node that forwards [client metrics](operating.md#client-metrics) also serves these APIs:
+A node that forwards [client metrics](../operate/monitor.md#client-metrics) also serves these APIs:
 
 ${COLUMNS}`
 
 const TAIL = `
 DescribeCluster has one extension, in tagged fields 10000 and 10001. \`odradek cluster health\` uses
-it to request a node's [health findings](operating.md#health-findings). Other clients never receive
-these fields.
+it to request a node's [health findings](../operate/monitor.md#health-findings). Other clients
+never receive these fields.
 
 ## Closing a fetch session
 
@@ -56,9 +56,9 @@ Odradek reads it immediately and ends the waiting Fetch with INVALID_FETCH_SESSI
 ## Where Kafka would lose records
 
 Odradek responds as Kafka 4.3 does, except as described above, in
-[share groups](share-groups.md#differences-from-kafka), and in the following cases. In each of
-them, Kafka can delete the last or second-to-last complete replica of a partition, or lose track of
-stored data.
+[share groups](../build/share-groups.md#differences-from-kafka), and in the following cases. In
+each of them, Kafka can delete the last or second-to-last complete replica of a partition, or lose
+track of stored data.
 
 **Completing a reassignment.** Kafka completes a reassignment when all added replicas are in sync.
 It waits for all target replicas only if the replication factor decreases. Whenever a reassignment

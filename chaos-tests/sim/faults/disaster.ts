@@ -1,7 +1,7 @@
 /**
  * Simulates the loss of a majority of the voters' disks. With all nodes down, the operator recovers
- * from the newest surviving metadata as docs/operating.md describes, using the same functions as
- * the CLI.
+ * from the newest surviving metadata as docs/operate/recover.md describes, using the same functions
+ * as the CLI.
  */
 import { LogProbe } from '../../../log/probe.ts'
 import { readMetaProperties } from '../../../metadata/identity/meta-properties.ts'

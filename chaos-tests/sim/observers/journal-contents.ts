@@ -1,6 +1,6 @@
 /**
- * Reads the write-ahead journal from a simulated disk, following docs/log-format.md instead of
- * relying on the product's own code.
+ * Reads the write-ahead journal from a simulated disk, following docs/internals/log-format.md
+ * instead of relying on the product's own code.
  */
 import type { SimDisk } from '../../../base/sim/disk.ts'
 

@@ -16,7 +16,7 @@ ports:
   cluster: 9093
   http: 9644
 
-# Settings of every node, as in a properties file; see docs/configuration.md.
+# Settings of every node, as in a properties file; see docs/reference/configuration.md.
 config: {}
 #  log.retention.hours: "72"
 

@@ -50,7 +50,7 @@ export function availabilityFindings(facts: AvailabilityFacts): Finding[] {
       severity: 'critical',
       evidence: 'A partition without a leader can be neither read nor written.',
       action: 'Start the nodes that hold the replicas.',
-      runbook: 'operating.md#offlinepartitions',
+      runbook: 'operate/runbooks.md#offlinepartitions',
     })
   }
   for (const same of groupBy(underReplicated, ({ causeNode }) => causeNode).values()) {
@@ -59,7 +59,7 @@ export function availabilityFindings(facts: AvailabilityFacts): Finding[] {
       severity: 'warning',
       evidence: 'Some replicas are not in the ISR, so fewer further failures can be tolerated.',
       action: 'Start the nodes that are down. If none is, check the disks of the lagging replicas.',
-      runbook: 'operating.md#underreplicated',
+      runbook: 'operate/runbooks.md#underreplicated',
     })
   }
   return findings
@@ -78,7 +78,7 @@ function nodeDown(node: number, isFenced: boolean, durationMs: number): Finding 
     action: `Check that node ${node} is running, and that the other nodes can reach it.`,
     details: [],
     durationMs: Math.round(durationMs),
-    runbook: 'operating.md#nodedown',
+    runbook: 'operate/runbooks.md#nodedown',
   }
 }
 

@@ -71,7 +71,7 @@ export function diskFilling(disk: DiskFacts): Guarded<Finding>[] | 'unknown' {
         })),
       ],
       durationMs: 0,
-      runbook: 'operating.md#disk-filling',
+      runbook: 'operate/diagnosis.md#disk-filling',
       needs: [DESCRIBE_CLUSTER],
     },
   ]

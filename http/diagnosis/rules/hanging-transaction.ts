@@ -49,7 +49,7 @@ export function hangingTransactions(
         'Blocked groups': blocking?.blockedGroups.join(', '),
       }),
       durationMs,
-      runbook: 'operating.md#laststableoffsetstuck',
+      runbook: 'operate/runbooks.md#laststableoffsetstuck',
     }
   })
 }

@@ -58,6 +58,6 @@ function findingOf({ topic, partition, leader, rates }: Inflow, othersRate: numb
       'do not help, because all records with one key go to one partition.',
     details: detailsOf({ Leader: `node ${leader}` }),
     durationMs: HOT_MINUTES * MINUTE_MS,
-    runbook: 'operating.md#hot-partition',
+    runbook: 'operate/diagnosis.md#hot-partition',
   }
 }

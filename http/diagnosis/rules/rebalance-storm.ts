@@ -70,7 +70,7 @@ export function rebalanceStorms(
         "Client's reason": latest.clientReason,
       }),
       durationMs: Math.max(0, Math.round(nowMs - costly[0]!.fromMs)),
-      runbook: 'operating.md#rebalance-storm',
+      runbook: 'operate/diagnosis.md#rebalance-storm',
       needs: [describeGroup(group)],
     },
   ]
