@@ -5,6 +5,7 @@
  * A Settings object is immutable. It stores values as text and parses them on access. The values
  * were validated on entry, so getters do not fail.
  */
+import type { Address } from '../base/address.ts'
 import { assert } from '../base/assert.ts'
 import { UserError } from '../base/errors.ts'
 import type { CertificateDemand } from '../base/network.ts'
@@ -252,8 +253,13 @@ export class Settings {
   }
 
   /** The address of the HTTP server, or undefined if it is disabled. */
-  get httpAddress(): { readonly host: string; readonly port: number } | undefined {
-    const address = this.text('http.address')
+  get httpAddress(): Address | undefined {
+    return this.address('http.address')
+  }
+
+  /** Returns the value of a `host:port` setting, or undefined if it is empty. */
+  address(name: string): Address | undefined {
+    const address = this.text(name)
     if (address === '') return undefined
     const colon = address.lastIndexOf(':')
     const host = address.slice(0, colon).replace(/^\[|\]$/g, '')

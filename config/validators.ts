@@ -212,6 +212,11 @@ export const hostAndPort: Validator = {
   },
 }
 
+export const hostAndPortOrAuto: Validator = {
+  describe: () => 'auto, host:port, or empty',
+  check: (name, value) => (value === 'auto' ? undefined : hostAndPort.check(name, value)),
+}
+
 /** The error message omits the value, which may contain a password. */
 export const httpUrl: Validator = {
   describe: () => 'an http or https URL',

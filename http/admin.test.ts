@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { UserError } from '../base/errors.ts'
 import { SILENT } from '../base/logger.ts'
 import type { HttpCaller, HttpDenial, HttpPermissions } from './access-control.ts'
-import { AdminServer, type AdminSource, isReachable, type Readiness } from './admin.ts'
+import { AdminServer, type AdminSource, type Readiness } from './admin.ts'
 import { DrainToken, readDrainToken } from './drain-token.ts'
 
 class Pages implements AdminSource {
@@ -284,10 +284,19 @@ describe('http/admin', () => {
     for (const host of ['evil.example', `evil.example:${port}`, 'localhost.evil.example', '']) {
       assert.equal((await ask('GET /api/v1/cluster', `Host: ${host}`)).status, 421, host)
     }
-    assert.equal((await ask('GET /livez', 'X: no host at all')).status, 400)
+    assert.equal((await ask('GET /api/v1/cluster', 'X: no host at all')).status, 421)
     for (const host of ['127.0.0.1', `[::1]:${port}`, 'LOCALHOST', `node1.example:${port}`]) {
-      assert.equal((await ask('GET /livez', `Host: ${host}`)).status, 200, host)
+      assert.equal((await ask('GET /api/v1/cluster', `Host: ${host}`)).status, 200, host)
     }
+  })
+
+  it('serves metrics and probes under any Host, or none', async () => {
+    for (const header of ['Host: odradek_cluster', 'Host: node9.example:9644', 'X: no host']) {
+      for (const path of ['/metrics', '/metrics/kafka', '/livez', '/readyz']) {
+        assert.equal((await ask(`GET ${path}`, header)).status, 200, `${path} ${header}`)
+      }
+    }
+    assert.equal((await talk(port, 'OPTIONS /readyz HTTP/1.0\r\n\r\n')).status, 200)
   })
 
   it('rejects oversized headers and data that is not HTTP', async () => {
@@ -354,15 +363,5 @@ describe('http/admin', () => {
       return true
     })
     await other.close()
-  })
-
-  it('listens only on loopback unless http.insecure is set', () => {
-    for (const host of ['127.0.0.1', '127.8.9.1', '::1', 'localhost']) {
-      assert.equal(isReachable(host, 9644, false), false, host)
-    }
-    for (const host of ['', '0.0.0.0', '::', '192.168.1.5', 'node1', '127.0.0.1.example.org']) {
-      assert.throws(() => isReachable(host, 9644, false), /http\.insecure=true/, host)
-      assert.equal(isReachable(host, 9644, true), true, host)
-    }
   })
 })

@@ -2,13 +2,14 @@
  * The HTTP server on each node. It serves health checks, metrics and the node's own state, and
  * passes the routes of the cluster-wide API to `server/api-server.ts`.
  *
- * To prevent DNS rebinding, a request is rejected unless its Host is an IP address, localhost or a
- * configured name. Clients that are slow, send unexpected data or do not read their responses use
- * bounded resources and are disconnected.
+ * Metrics and probes are served under any Host, because scrapers and load balancers send names that
+ * the node cannot know. To prevent DNS rebinding, the Host of any other request must be an IP
+ * address, localhost or a configured name. Clients that are slow, send unexpected data or do not
+ * read their responses use bounded resources and are disconnected.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import { isIP, type Socket } from 'node:net'
-import { listenError, TakenPortError } from '../base/address.ts'
+import { type AddressInfo, isIP, type Socket } from 'node:net'
+import { type Address, hostPort, listenError, TakenPortError } from '../base/address.ts'
 import { UserError } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import { CONTENT_TYPES, type Exposition } from '../base/real/exposition.ts'
@@ -24,7 +25,7 @@ import { consoleAsset } from './console-assets.ts'
 import type { DrainToken } from './drain-token.ts'
 import { type ApiServer, isApiPath } from './server/api-server.ts'
 import { acceptTls } from './server/dual-protocol.ts'
-import { isLoopback, isLoopbackHost } from './server/exposure.ts'
+import { isLoopback, type Scope } from './server/exposure.ts'
 import { callerOf, isEncrypted, isProxied } from './server/requests.ts'
 
 export interface Readiness {
@@ -61,6 +62,19 @@ export interface AdminSource {
   readonly api?: Pick<ApiServer, 'serve' | 'close'>
 }
 
+export interface ListenOptions {
+  /** The setting that the address comes from, for error messages. */
+  readonly setting: string
+  /** Returns what is served on a connection that arrived at this local IP address. */
+  scopeAt(localIp: string): Scope
+}
+
+const MAIN_ADDRESS: ListenOptions = { setting: 'http.address', scopeAt: () => 'all' }
+const PROBE_PATHS = ['/livez', '/readyz']
+const METRICS_PATHS = ['/metrics', '/metrics/kafka']
+/** A rejection that a setting can resolve is logged for this many different subjects. */
+const LOGGED_REJECTIONS_MAX = 100
+const HOST_LENGTH_MAX = 260
 const PATH_LENGTH_MAX = 2048
 export const DRAIN_PATH = '/api/v1/drain'
 export const DRAIN_HEADER = 'x-odradek-drain'
@@ -128,47 +142,41 @@ function forbidden(
   )
 }
 
+const UNKNOWN_HOST = 'unknown Host header: use an IP address, localhost or a name in http.hosts'
+const MONITORING_ONLY =
+  'this address serves only /metrics, /metrics/kafka, /livez and /readyz; the console and the ' +
+  "API are served at the node's http.address"
+const METRICS_PROTECTED =
+  'this node is secured, so other machines can read its metrics only with http.login=true and ' +
+  'http.tls=node, or with http.insecure=true on a trusted network'
+
+const pathOf = (request: IncomingMessage): string => (request.url ?? '/').split('?', 1)[0]!
+
 const STARTING: Readiness = { isReady: false, state: 'starting', reasons: ['starting'] }
 
 export class AdminServer {
   readonly #logger: Logger
   readonly #hosts: ReadonlySet<string>
-  readonly #server: Server
+  readonly #requestTimeoutMs: number
+  /** One server for each address, so that the addresses do not share a connection limit. */
+  readonly #servers: Server[] = []
+  /** Each function closes the connections of one server that are still in their TLS handshake. */
+  readonly #closeHandshakes: (() => void)[] = []
+  readonly #loggedRejections = new Set<string>()
+  #tls: TlsListeners | undefined
   #source: AdminSource | undefined
   #drainToken: DrainToken | undefined
   #port = 0
-  /** Closes the connections that are not HTTP connections yet. Set only if TLS is enabled. */
-  #closeHandshakes: (() => void) | undefined
   #unsentBytes = 0
 
   /** `hosts` are the allowed Host names, in addition to localhost and IP addresses. */
   constructor(logger: Logger, hosts: readonly string[], requestTimeoutMs = REQUEST_TIMEOUT_MS) {
     this.#logger = logger
     this.#hosts = new Set(['localhost', ...hosts.map((host) => host.toLowerCase())])
-    this.#server = createServer(
-      {
-        headersTimeout: requestTimeoutMs / 2,
-        requestTimeout: requestTimeoutMs,
-        connectionsCheckingInterval: requestTimeoutMs / CHECKS,
-        keepAliveTimeout: KEEP_ALIVE_MS,
-        maxHeaderSize: HEADER_BYTES_MAX,
-      },
-      (request, response) => void this.#serve(request, response),
-    )
-    this.#server.maxConnections = CONNECTIONS_MAX
-    this.#server.maxRequestsPerSocket = REQUESTS_PER_CONNECTION_MAX
-    this.#server.setTimeout(IDLE_TIMEOUT_MS)
-    this.#server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
-      const isTooLarge = error.code === 'HPE_HEADER_OVERFLOW'
-      const status = isTooLarge ? '431 Request Header Fields Too Large' : '400 Bad Request'
-      // Browsers open connections in advance, and would read this as their first response.
-      const isUnused = (socket as Socket).bytesRead === 0
-      if (socket.writable && !isUnused)
-        socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\n\r\n`)
-      else socket.destroy()
-    })
+    this.#requestTimeoutMs = requestTimeoutMs
   }
 
+  /** The port of the first address. */
   get port(): number {
     return this.#port
   }
@@ -187,33 +195,38 @@ export class AdminServer {
    * machine, so that probes and shutdown hooks need no certificate. Call it before `listen`.
    */
   useTls(tls: TlsListeners): void {
-    this.#closeHandshakes = acceptTls(this.#server, tls)
+    this.#tls = tls
   }
 
-  listen(host: string, port: number): Promise<void> {
+  listen(host: string, port: number, options = MAIN_ADDRESS): Promise<void> {
+    const server = createBoundedServer(this.#requestTimeoutMs)
+    server.on('request', (request, response) => {
+      const localIp = (request.socket.localAddress ?? '').replace(/^::ffff:/, '')
+      void this.#serve(request, response, options.scopeAt(localIp))
+    })
+    if (this.#tls !== undefined) this.#closeHandshakes.push(acceptTls(server, this.#tls))
     return new Promise((resolve, reject) => {
-      this.#server.once('error', (error: NodeJS.ErrnoException) => {
-        reject(explain(error, host, port))
+      server.once('error', (error: NodeJS.ErrnoException) => {
+        reject(explain(error, options.setting, { host, port }))
       })
-      this.#server.listen({ port, ...(host !== '' && { host }) }, () => {
-        const address = this.#server.address()
-        this.#port = typeof address === 'object' && address !== null ? address.port : port
+      server.listen({ port, ...(host !== '' && { host }) }, () => {
+        this.#port ||= (server.address() as AddressInfo).port
+        this.#servers.push(server)
         resolve()
       })
     })
   }
 
-  close(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#server.close(() => resolve())
-      this.#server.closeAllConnections()
-      this.#closeHandshakes?.()
-      this.#source?.api?.close()
-    })
+  async close(): Promise<void> {
+    const closed = this.#servers.map((server) => new Promise((resolve) => server.close(resolve)))
+    for (const server of this.#servers) server.closeAllConnections()
+    for (const close of this.#closeHandshakes) close()
+    this.#source?.api?.close()
+    await Promise.all(closed)
   }
 
-  async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    let result = this.#rejection(request)
+  async #serve(request: IncomingMessage, response: ServerResponse, scope: Scope): Promise<void> {
+    let result = this.#rejection(request, scope)
     const api = this.#source?.api
     if (result === undefined && api !== undefined && isApiPath(request.url ?? '/')) {
       return api.serve(request, response)
@@ -252,17 +265,35 @@ export class AdminServer {
   }
 
   /** Applies the rules that hold for every path. */
-  #rejection(request: IncomingMessage): HttpResponse | undefined {
-    if (!this.#isKnownHost(request.headers.host)) {
-      return errorResponse(
-        421,
-        'unknown Host header: use an IP address, localhost or a name in http.hosts',
-      )
+  #rejection(request: IncomingMessage, scope: Scope): HttpResponse | undefined {
+    const path = pathOf(request)
+    if (PROBE_PATHS.includes(path)) return undefined
+    if (METRICS_PATHS.includes(path)) {
+      if (scope === 'probes') return this.#reject(request, 403, 'metrics', METRICS_PROTECTED)
+    } else if (scope !== 'all') {
+      return errorResponse(403, MONITORING_ONLY, { connection: 'close' })
+    } else if (!this.#isKnownHost(request.headers.host)) {
+      return this.#reject(request, 421, request.headers.host ?? '', UNKNOWN_HOST)
     }
-    if (this.#closeHandshakes === undefined || isEncrypted(request)) return undefined
-    if (isLoopback(request.socket.remoteAddress)) return undefined
-    if (this.#health((request.url ?? '/').split('?', 1)[0]!) !== undefined) return undefined
-    return errorResponse(403, 'this port requires TLS: use https://', { connection: 'close' })
+    const isPlaintext = this.#tls !== undefined && !isEncrypted(request)
+    if (!isPlaintext || isLoopback(request.socket.remoteAddress)) return undefined
+    return this.#reject(request, 403, 'plaintext', 'this port requires TLS: use https://')
+  }
+
+  /** Logs the first rejection for each subject, because scrapers and proxies hide the response. */
+  #reject(request: IncomingMessage, status: number, subject: string, reason: string): HttpResponse {
+    const key = `${status} ${subject.slice(0, HOST_LENGTH_MAX)}`
+    if (this.#loggedRejections.size < LOGGED_REJECTIONS_MAX && !this.#loggedRejections.has(key)) {
+      this.#loggedRejections.add(key)
+      this.#logger.warn('HTTP request rejected', {
+        event: 'http.request_rejected',
+        status,
+        host: request.headers.host?.slice(0, HOST_LENGTH_MAX) ?? '',
+        remote: callerOf(request).address,
+        reason,
+      })
+    }
+    return errorResponse(status, reason, { connection: 'close' })
   }
 
   #route(request: IncomingMessage): HttpResponse | Promise<HttpResponse> {
@@ -272,7 +303,10 @@ export class AdminServer {
     if (this.#source === undefined && isApiPath(url)) {
       return errorResponse(503, 'the node is starting', { connection: 'close' })
     }
-    if (request.method !== 'GET' && request.method !== 'HEAD') {
+    const path = pathOf(request)
+    // HAProxy probes with OPTIONS by default.
+    const isProbe = request.method === 'OPTIONS' && PROBE_PATHS.includes(path)
+    if (request.method !== 'GET' && request.method !== 'HEAD' && !isProbe) {
       const message = `method ${request.method} is not allowed: this endpoint is read-only`
       return errorResponse(405, message, { allow: 'GET, HEAD', connection: 'close' })
     }
@@ -285,7 +319,6 @@ export class AdminServer {
     if (this.#unsentBytes > UNSENT_BYTES_MAX) {
       return errorResponse(503, 'too many responses are waiting to be read; try again later')
     }
-    const path = url.split('?', 1)[0]!
     return (
       this.#health(path) ??
       consoleAsset(path, request.headers) ??
@@ -366,6 +399,29 @@ export class AdminServer {
   }
 }
 
+function createBoundedServer(requestTimeoutMs: number): Server {
+  const server = createServer({
+    headersTimeout: requestTimeoutMs / 2,
+    requestTimeout: requestTimeoutMs,
+    connectionsCheckingInterval: requestTimeoutMs / CHECKS,
+    keepAliveTimeout: KEEP_ALIVE_MS,
+    maxHeaderSize: HEADER_BYTES_MAX,
+    requireHostHeader: false,
+  })
+  server.maxConnections = CONNECTIONS_MAX
+  server.maxRequestsPerSocket = REQUESTS_PER_CONNECTION_MAX
+  server.setTimeout(IDLE_TIMEOUT_MS)
+  server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
+    const isTooLarge = error.code === 'HPE_HEADER_OVERFLOW'
+    const status = isTooLarge ? '431 Request Header Fields Too Large' : '400 Bad Request'
+    // Browsers open connections in advance, and would read this as their first response.
+    const isUnused = (socket as Socket).bytesRead === 0
+    if (socket.writable && !isUnused) socket.end(`HTTP/1.1 ${status}\r\nConnection: close\r\n\r\n`)
+    else socket.destroy()
+  })
+  return server
+}
+
 function endpoint(
   source: AdminSource,
   path: string,
@@ -423,20 +479,6 @@ async function metrics(
   return { status: 200, type: CONTENT_TYPES[exposition], pieces: await render(exposition) }
 }
 
-/**
- * Returns whether an address that lacks TLS or login is reachable from other machines. Throws
- * UserError if it is and `http.insecure` is not set.
- */
-export function isReachable(host: string, port: number, isAllowed: boolean): boolean {
-  if (isLoopbackHost(host)) return false
-  if (isAllowed) return true
-  throw new UserError(
-    `http.address ${host}:${port} is reachable from other machines, but HTTP is not ` +
-      'both encrypted and authenticated; set http.tls=node and http.login=true, set ' +
-      `http.address=127.0.0.1:${port}, or set http.insecure=true to allow it`,
-  )
-}
-
 function decode(text: string): string | undefined {
   try {
     return decodeURIComponent(text)
@@ -445,12 +487,12 @@ function decode(text: string): string | undefined {
   }
 }
 
-function explain(error: NodeJS.ErrnoException, host: string, port: number): UserError {
-  const place = `http.address ${host}:${port}`
+function explain(error: NodeJS.ErrnoException, setting: string, address: Address): UserError {
   const cause = { cause: error }
   if (error.code === 'EADDRINUSE') {
+    const place = `${setting} ${hostPort(address)}`
     const text = `${place} is already in use by another program; choose another port`
-    return new TakenPortError(text, port, cause)
+    return new TakenPortError(text, address.port, cause)
   }
-  return new UserError(`http.address: ${listenError(error, { host, port }).message}`, 1, cause)
+  return new UserError(`${setting}: ${listenError(error, address).message}`, 1, cause)
 }

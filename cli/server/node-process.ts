@@ -7,19 +7,18 @@ import { realClock } from '../../base/real/clock.ts'
 import { CutList, CutRpc } from '../../base/real/cut-rpc.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
 import { type LogLevel, realLogger } from '../../base/real/logger.ts'
-import type { TlsListeners } from '../../base/real/tls.ts'
 import { realWorld } from '../../base/real/world.ts'
 import { loadSettings, type Profile } from '../../config/load.ts'
 import type { Settings } from '../../config/settings.ts'
-import { AdminServer, isReachable } from '../../http/admin.ts'
+import type { AdminServer } from '../../http/admin.ts'
 import { NodeAdmin } from '../../http/admin-source.ts'
-import { checkSchemaSources } from '../../http/decoder/schema-sources.ts'
 import { DrainToken } from '../../http/drain-token.ts'
-import { hostNames, isSecured } from '../../http/server/exposure.ts'
+import { isSecured } from '../../http/server/exposure.ts'
 import { Node } from '../../node/node.ts'
 import { openFilesFinding, systemText } from '../commands/doctor-checks.ts'
 import { printStatus } from '../output.ts'
 import { devChannel } from './dev-channel.ts'
+import { listenForHttp } from './http-listeners.ts'
 import { withOwner } from './resource-holder.ts'
 import { expectNodeJs } from './runtime.ts'
 import { cutsFileOf, readSettingsFile, splitFlags } from './settings-file.ts'
@@ -135,43 +134,6 @@ function logOpenFileLimit(logger: Logger): void {
 function listenersWithoutHost(settings: Settings): string[] {
   const hostless = settings.advertisedListeners.filter(({ host }) => host === '')
   return hostless.map(({ name, port }) => `${name}://HOST:${port}`)
-}
-
-async function listenForHttp(
-  settings: Settings,
-  logger: Logger,
-  tls: TlsListeners | undefined,
-): Promise<AdminServer | undefined> {
-  if (settings.httpAddress === undefined) return undefined
-  const { host, port } = settings.httpAddress
-  checkSchemaSources(settings)
-  const isProtected = tls !== undefined && settings.boolean('http.login')
-  if (!isProtected && isReachable(host, port, settings.boolean('http.insecure'))) {
-    if (settings.boolean('http.login')) {
-      logger.warn('HTTP endpoints are not encrypted, so passwords can be intercepted', {
-        event: 'http.unencrypted',
-        host,
-        port,
-      })
-    } else {
-      logger.warn('HTTP endpoints are reachable from other machines without authentication', {
-        event: 'http.unauthenticated',
-        host,
-        port,
-      })
-    }
-  }
-  if (isSecured(settings) && !settings.boolean('http.login')) {
-    logger.warn('HTTP endpoints bypass authentication and ACLs; set http.login=true', {
-      event: 'http.login_disabled',
-      host,
-      port,
-    })
-  }
-  const admin = new AdminServer(logger, hostNames(settings))
-  if (tls !== undefined) admin.useTls(tls)
-  await admin.listen(host, port)
-  return admin
 }
 
 function stopOnSignals(

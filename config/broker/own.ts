@@ -11,7 +11,7 @@ import {
   type Setting,
   text,
 } from '../definition.ts'
-import { atLeast, hostAndPort, httpUrl, oneOf } from '../validators.ts'
+import { atLeast, hostAndPort, hostAndPortOrAuto, httpUrl, oneOf } from '../validators.ts'
 
 export const OWN_SETTINGS: readonly Setting[] = [
   text('cluster.id', null, null, MEDIUM, FIXED).is(
@@ -27,24 +27,31 @@ export const OWN_SETTINGS: readonly Setting[] = [
       'The topic setting `flush` overrides this.',
   ),
   text('http.address', '127.0.0.1:9644', hostAndPort, HIGH, FIXED).is(
-    'The address of the HTTP server for health checks, metrics and the admin API. An empty ' +
-      'value disables the server.',
+    'The address of the web console and the HTTP API, which also serves metrics and probes. An ' +
+      'empty value disables HTTP.',
   ),
   text('http.changes', 'auto', oneOf('auto', 'true', 'false'), MEDIUM, FIXED).is(
     'Whether the web console and the HTTP API may change the cluster and produce records. ' +
       '`false` makes them read-only. For `auto`, see [the HTTP API](http-api.md#security).',
   ),
   text('http.hosts', '', null, LOW, FIXED).is(
-    'A comma-separated list of host names that the HTTP server accepts in the `Host` header, ' +
-      'in addition to localhost and IP addresses.',
+    'A comma-separated list of host names under which the console and the HTTP API are served, ' +
+      'in addition to localhost, IP addresses and the hosts of the listeners. Metrics and ' +
+      'probes are served under any name.',
   ),
   bool('http.insecure', false, null, MEDIUM, FIXED).is(
-    'Whether `http.address` may be reachable from other machines without both `http.login` ' +
-      'and `http.tls=node`. It does not enable access to records or changes.',
+    'Whether other machines may reach `http.address`, and the metrics of a secured node, ' +
+      'without both `http.login` and `http.tls=node`. It does not enable access to records or ' +
+      'changes.',
   ),
   bool('http.login', false, null, MEDIUM, FIXED).is(
     "Whether the HTTP endpoints require a SASL user's password or an OAuth token. Health " +
       'checks stay open.',
+  ),
+  text('http.monitoring.address', 'auto', hostAndPortOrAuto, MEDIUM, FIXED).is(
+    'An address that serves only [metrics and probes](../operate/monitor.md). `auto` uses port ' +
+      '9644 on the hosts of `listeners` if `http.address` is not set, and no address if it is. ' +
+      'An empty value disables it.',
   ),
   text('http.records', 'auto', oneOf('auto', 'true', 'false'), MEDIUM, FIXED).is(
     'Whether the web console and the HTTP API show the keys, values and headers of records. ' +

@@ -1,7 +1,8 @@
 /**
- * Decides whether a node offers records and changes over HTTP. By default it does so only where
- * that gives nobody more access than a Kafka client would have, and no password travels in the
- * clear. `http.insecure` plays no part, because containers set it just to expose their metrics.
+ * Decides what a node offers over HTTP. By default it offers records, changes and metrics only
+ * where that gives nobody more access than a Kafka client would have, and no password travels in
+ * the clear. `http.insecure` never enables records or changes, because containers set it just to
+ * expose their metrics.
  */
 import type { Settings } from '../../config/settings.ts'
 import type { Capability } from '../api/session.ts'
@@ -11,6 +12,9 @@ export interface Arrival {
   readonly isEncrypted: boolean
   readonly isProxied: boolean
 }
+
+/** The endpoints that an address serves. Each scope includes those after it. */
+export type Scope = 'all' | 'metrics' | 'probes'
 
 export const ENABLED: Capability = { isEnabled: true, reason: null }
 export const disabled = (reason: string): Capability => ({ isEnabled: false, reason })
@@ -28,6 +32,15 @@ export function hostNames(settings: Settings): string[] {
   return names.map((name) => name.trim().toLowerCase()).filter((name) => name !== '')
 }
 
+/** Returns the names under which the console and the API are served. */
+export function acceptedHosts(settings: Settings): string[] {
+  const listeners = [...settings.clientListeners, ...settings.advertisedListeners]
+  return [
+    ...hostNames(settings),
+    ...listeners.map(({ host }) => host).filter((host) => host !== ''),
+  ]
+}
+
 /** Whether this node authenticates or authorizes any client. */
 export function isSecured(settings: Settings): boolean {
   const authenticates = settings.clientListeners.some(({ name }) => {
@@ -36,6 +49,19 @@ export function isSecured(settings: Settings): boolean {
   })
   const authorizes = settings.text('authorizer.class.name').trim() !== ''
   return authenticates || authorizes || settings.boolean('http.login')
+}
+
+/** Whether the node itself both encrypts and authenticates HTTP. */
+export const isProtected = (settings: Settings): boolean =>
+  settings.text('http.tls') === 'node' && settings.boolean('http.login')
+
+/** Metrics contain the names of topics and groups, so a secured node protects them too. */
+export function monitoringScope(settings: Settings): Scope {
+  if (isProtected(settings) || settings.boolean('http.insecure')) return 'metrics'
+  // A dedicated controller has no client listener that would show whether the cluster is secured.
+  const only = settings.clientListeners.length === 0 ? settings.controllerListener : undefined
+  const isSecuredController = only !== undefined && settings.securityOf(only.name).isEncrypted
+  return isSecured(settings) || isSecuredController ? 'probes' : 'metrics'
 }
 
 export const isUnderTls = (settings: Settings, arrival: Arrival): boolean =>
