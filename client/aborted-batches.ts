@@ -7,7 +7,7 @@ import {
   isTransactionalAt,
   lastOffsetAt,
   producerIdAt,
-} from '../log/format/batch-layout.ts'
+} from '../wire/batch/batch-layout.ts'
 
 export interface AbortedTransaction {
   readonly producerId: number

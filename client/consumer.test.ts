@@ -1,7 +1,7 @@
 /** Tests the consumer against simulated nodes that change leaders, die and stop responding. */
 import assert from 'node:assert/strict'
-import { LEADER_EPOCH_AT, writeInt32 } from '../log/format/batch-layout.ts'
-import { encodeBatch } from '../log/format/records.ts'
+import { LEADER_EPOCH_AT, writeInt32 } from '../wire/batch/batch-layout.ts'
+import { encodeBatch } from '../wire/batch/records.ts'
 import type { Cluster } from './cluster.ts'
 import { KafkaError } from './cluster.ts'
 import { ClientError } from './connection.ts'

@@ -16,7 +16,7 @@ import {
   lastOffsetAt,
   leaderEpochAt,
   RECORDS_AT,
-} from '../log/format/batch-layout.ts'
+} from '../wire/batch/batch-layout.ts'
 import { OFFSET_OUT_OF_RANGE } from '../wire/errors.ts'
 import type { Infer } from '../wire/schema.ts'
 import { ZERO_UUID } from '../wire/schema.ts'

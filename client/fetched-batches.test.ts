@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { encodeBatch, type NewRecord } from '../log/format/records.ts'
+import { encodeBatch, type NewRecord } from '../wire/batch/records.ts'
 import { BatchReader, committedBatches, recordsOf } from './fetched-batches.ts'
 
 const record = (value: string): NewRecord => ({

@@ -21,9 +21,9 @@ import {
   recordCountAt,
   writeInt16,
   writeInt32,
-} from '../log/format/batch-layout.ts'
-import { RecordCursor } from '../log/format/record-cursor.ts'
-import { decodeBatches, type LogRecord, recordBytes, verifyBatch } from '../log/format/records.ts'
+} from '../wire/batch/batch-layout.ts'
+import { RecordCursor } from '../wire/batch/record-cursor.ts'
+import { decodeBatches, type LogRecord, recordBytes, verifyBatch } from '../wire/batch/records.ts'
 import { AbortedBatches, type AbortedTransaction } from './aborted-batches.ts'
 import { sizeOf } from './producer.ts'
 

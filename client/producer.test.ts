@@ -1,7 +1,7 @@
 /** Tests the producer against simulated nodes that change leaders, die, hang and lose responses. */
 import assert from 'node:assert/strict'
-import { decodeBatches } from '../log/format/records.ts'
 import { QuotaTable, quotaKey } from '../security/quotas.ts'
+import { decodeBatches } from '../wire/batch/records.ts'
 import type { Cluster } from './cluster.ts'
 import { KafkaError } from './cluster.ts'
 import { type Delivered, Producer, type ProducerOptions } from './producer.ts'

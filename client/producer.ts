@@ -4,7 +4,7 @@
  */
 
 import { initProducerId } from '../kafka/api/22-init-producer-id.ts'
-import { encodeBatch, type NewRecord } from '../log/format/records.ts'
+import { encodeBatch, type NewRecord } from '../wire/batch/records.ts'
 import { MESSAGE_TOO_LARGE, NOT_LEADER_OR_FOLLOWER } from '../wire/errors.ts'
 import { type Cluster, check, KafkaError, type TopicOptions } from './cluster.ts'
 import { partitionForKey } from './partitioner.ts'

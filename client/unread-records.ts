@@ -18,7 +18,7 @@ import {
   maxTimestampAt,
   RECORDS_AT,
   recordCountAt,
-} from '../log/format/batch-layout.ts'
+} from '../wire/batch/batch-layout.ts'
 import { AbortedBatches, type AbortedTransaction } from './aborted-batches.ts'
 
 /** The scan ends this many bytes after the start of the first deliverable batch. */

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
 import type { Admin, CompressionTypes, KafkaMessage, Message, ProducerConfig } from 'kafkajs'
 import kafkajs from 'kafkajs'
-import { compress, decompress } from '../log/format/compression.ts'
+import { compress, decompress } from '../wire/batch/compression.ts'
 import {
   assignmentOfLine,
   BASE_TIMESTAMP_MS,

@@ -8,6 +8,7 @@
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
 import { CorruptionError, messageOf } from '../base/errors.ts'
+import { readMarker } from '../log/producers/transaction-index.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -17,10 +18,9 @@ import {
   producerEpochAt,
   producerIdAt,
   recordCountAt,
-} from '../log/format/batch-layout.ts'
-import { BATCH_HEADER_BYTES } from '../log/format/batch-validation.ts'
-import { decodeBatch, type LogRecord } from '../log/format/records.ts'
-import { readMarker } from '../log/producers/transaction-index.ts'
+} from '../wire/batch/batch-layout.ts'
+import { BATCH_HEADER_BYTES } from '../wire/batch/batch-validation.ts'
+import { decodeBatch, type LogRecord } from '../wire/batch/records.ts'
 import type { OpenTransaction } from './decision.ts'
 import type { CoordinatorLog } from './log.ts'
 

@@ -13,9 +13,9 @@ import { Backoff } from '../base/backoff.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Flushable, Turn } from '../base/turn.ts'
-import { BATCH_HEADER_BYTES } from '../log/format/batch-validation.ts'
-import { encodeBatch, type NewRecord } from '../log/format/records.ts'
 import { encodeMarker, type Marker } from '../log/producers/transaction-index.ts'
+import { BATCH_HEADER_BYTES } from '../wire/batch/batch-validation.ts'
+import { encodeBatch, type NewRecord } from '../wire/batch/records.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,

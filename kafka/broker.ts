@@ -20,7 +20,7 @@ import type { NodeEndpoint } from './node-endpoint.ts'
 import type { ShareFetchesPort, ShareGroupsPort } from './share-ports.ts'
 import type { TelemetryPort } from './telemetry-port.ts'
 
-export type { NodeEndpoint }
+export type { AppendOutcome, NodeEndpoint, ReadPlan }
 
 /** Waits for an append to be replicated. One object may wait in several slots. */
 export interface AckWaiter {

@@ -1,5 +1,5 @@
 /** The context and outcome of an append. Callers reuse both objects to avoid allocations. */
-import type { RecordError } from './format/batch-validation.ts'
+import type { RecordError } from '../wire/batch/batch-validation.ts'
 
 /** The result of an append. `append` sets every field. */
 export class AppendOutcome {

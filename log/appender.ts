@@ -9,8 +9,6 @@
 import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
 import { CorruptionError, StorageError } from '../base/errors.ts'
-import { KAFKA_STORAGE_ERROR, NONE } from '../wire/errors.ts'
-import type { AppendContext, AppendOutcome } from './append-outcome.ts'
 import {
   ATTRIBUTES_AT,
   BASE_OFFSET_AT,
@@ -26,8 +24,10 @@ import {
   RECORDS_AT,
   writeInt32,
   writeInt64,
-} from './format/batch-layout.ts'
-import { checkBatch } from './format/batch-validation.ts'
+} from '../wire/batch/batch-layout.ts'
+import { checkBatch } from '../wire/batch/batch-validation.ts'
+import { KAFKA_STORAGE_ERROR, NONE } from '../wire/errors.ts'
+import type { AppendContext, AppendOutcome } from './append-outcome.ts'
 import type { LogState } from './log-state.ts'
 import { abortedBy, type ProducerBatch, replayBatch } from './producers/producer-state.ts'
 import { type Marker, readMarker } from './producers/transaction-index.ts'

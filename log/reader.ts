@@ -7,8 +7,7 @@
 import { assert } from '../base/assert.ts'
 import { crc32c } from '../base/crc32c.ts'
 import { CorruptionError, StorageError } from '../base/errors.ts'
-import { CORRUPT_MESSAGE, KAFKA_STORAGE_ERROR, NONE, OFFSET_OUT_OF_RANGE } from '../wire/errors.ts'
-import { areCrcsValid } from './format/batch-crcs.ts'
+import { areCrcsValid } from '../wire/batch/batch-crcs.ts'
 import {
   ATTRIBUTES_AT,
   baseOffsetAt,
@@ -17,7 +16,8 @@ import {
   lastOffsetDeltaAt,
   leaderEpochAt,
   RECORDS_AT,
-} from './format/batch-layout.ts'
+} from '../wire/batch/batch-layout.ts'
+import { CORRUPT_MESSAGE, KAFKA_STORAGE_ERROR, NONE, OFFSET_OUT_OF_RANGE } from '../wire/errors.ts'
 import type { LogState } from './log-state.ts'
 import { Found, Segment } from './segment/segment.ts'
 

@@ -18,8 +18,8 @@ import { Producer } from '../client/producer.ts'
 import { nodeSettings } from '../config/testing/node-settings.ts'
 import { registry } from '../kafka/api/registry.ts'
 import { Fuzzer } from '../kafka/api/testing/fuzz.ts'
-import { encodeBatch } from '../log/format/records.ts'
 import { GrpcRpc } from '../proto/rpc.ts'
+import { encodeBatch } from '../wire/batch/records.ts'
 import { Node } from './node.ts'
 
 const MINUTES = Number(process.env['FUZZ_MINUTES'] ?? '0')

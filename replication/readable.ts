@@ -3,8 +3,9 @@
  * that keep up are served from the in-memory tail, whose batches were validated on append. All
  * others read from the file, where batches are validated again.
  */
-import { RECORDS_AT, recordCountAt } from '../log/format/batch-layout.ts'
+
 import type { PartitionLog, ReadPlan } from '../log/partition-log.ts'
+import { RECORDS_AT, recordCountAt } from '../wire/batch/batch-layout.ts'
 import type { LogTail } from './leader/tail.ts'
 
 export interface DataWaiter {

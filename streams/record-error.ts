@@ -2,7 +2,7 @@
 
 import { isError, messageOf, UserError } from '../base/errors.ts'
 import type { ConsumedRecord } from '../client/consumer.ts'
-import type { RecordHeader } from '../log/format/records.ts'
+import type { RecordHeader } from '../wire/batch/records.ts'
 import type { Log } from './log.ts'
 import { type Output, type Position, recordBytesOf } from './partition.ts'
 

@@ -1,5 +1,5 @@
 /* The messages exchanged with the load generator process (load.ts). */
-import type { Codec } from '../../log/format/compression.ts'
+import type { Codec } from '../../wire/batch/compression.ts'
 
 export interface LoadJob {
   /** `fetch` reads one partition per request; `consume` reads all partitions in each request. */

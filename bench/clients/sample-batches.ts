@@ -1,7 +1,7 @@
 /** The record batch that a produce benchmark sends. */
 import { execFileSync } from 'node:child_process'
 import { recordBatch, sampleValues } from '../../chaos-tests/cluster/frames.ts'
-import { CODECS, type Codec, canCompress, compress } from '../../log/format/compression.ts'
+import { CODECS, type Codec, canCompress, compress } from '../../wire/batch/compression.ts'
 import type { LoadJob } from './load-job.ts'
 
 export function sampleBatch(job: LoadJob): Buffer {

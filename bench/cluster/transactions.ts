@@ -16,7 +16,7 @@ import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { initProducerId } from '../../kafka/api/22-init-producer-id.ts'
 import { addPartitionsToTxn } from '../../kafka/api/24-add-partitions-to-txn.ts'
 import { endTxn } from '../../kafka/api/26-end-txn.ts'
-import { encodeBatch } from '../../log/format/records.ts'
+import { encodeBatch } from '../../wire/batch/records.ts'
 import {
   CONCURRENT_TRANSACTIONS,
   COORDINATOR_LOAD_IN_PROGRESS,

@@ -19,7 +19,7 @@ import { createTopics } from '../../chaos-tests/cluster/wire.ts'
 import { Cluster, check } from '../../client/cluster.ts'
 import { CoordinatorLink, fetchCommitted } from '../../client/coordinator.ts'
 import { produce } from '../../kafka/api/00-produce.ts'
-import { encodeBatch } from '../../log/format/records.ts'
+import { encodeBatch } from '../../wire/batch/records.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSeconds, stealSeconds } from '../harness/measure.ts'
 

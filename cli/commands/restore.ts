@@ -11,20 +11,20 @@ import { CorruptionError, UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { Producer, type ProducerRecord } from '../../client/producer.ts'
+import { resync } from '../../log/segment/resync.ts'
+import { LOG_STARTS, parseOffsets, readChecked } from '../../log/store/checkpoints.ts'
 import {
   batchSizeAt,
   LOG_OVERHEAD_BYTES,
   lastOffsetAt,
   RECORDS_AT,
-} from '../../log/format/batch-layout.ts'
+} from '../../wire/batch/batch-layout.ts'
 import {
   decodeBatch,
   type LogRecord,
   readBatchHeader,
   verifyBatch,
-} from '../../log/format/records.ts'
-import { resync } from '../../log/segment/resync.ts'
-import { LOG_STARTS, parseOffsets, readChecked } from '../../log/store/checkpoints.ts'
+} from '../../wire/batch/records.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { print, printStatus } from '../output.ts'
 import { type StoredBatch, withOutcomes } from './stored-transactions.ts'

@@ -3,8 +3,9 @@
  * belongs to the transaction that its producer's next marker ends, unless data is missing between
  * the two: the missing data may have held an abort marker, so the outcome is then undecided.
  */
-import { readBatchHeader } from '../../log/format/records.ts'
+
 import { readMarker } from '../../log/producers/transaction-index.ts'
+import { readBatchHeader } from '../../wire/batch/records.ts'
 
 /** An undecided transaction was still open at the end of the log, or its marker may be lost. */
 export type Outcome = 'committed' | 'aborted' | 'undecided'

@@ -4,8 +4,8 @@ import {
   batchSizeAt,
   lastOffsetAt,
   RECORDS_AT,
-} from '../../log/format/batch-layout.ts'
-import { decodeBatches, type LogRecord } from '../../log/format/records.ts'
+} from '../../wire/batch/batch-layout.ts'
+import { decodeBatches, type LogRecord } from '../../wire/batch/records.ts'
 import { RECORDS_BYTES_MAX } from '../fetched-batches.ts'
 
 export interface AcquiredRange {

@@ -1,5 +1,5 @@
 /** The headers of a share group's dead-letter records (KIP-1191). */
-import type { LogRecord } from '../../log/format/records.ts'
+import type { LogRecord } from '../../wire/batch/records.ts'
 import type { ProducerRecord } from '../producer.ts'
 
 const PREFIX = '__dlq.errors.'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { encodeBatch } from '../../log/format/records.ts'
+import { encodeBatch } from '../../wire/batch/records.ts'
 import { INVALID_RECORD_STATE } from '../../wire/errors.ts'
 import { visitAcquired } from './acquired.ts'
 import { batchesOf, PartitionLocks } from './locks.ts'

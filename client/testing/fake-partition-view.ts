@@ -5,14 +5,15 @@
 
 import type {
   AckWaiter,
+  AppendOutcome,
   DataWaiter,
   Isolation,
   PartitionPort,
   ProduceOptions,
+  ReadPlan,
 } from '../../kafka/broker.ts'
 import { FakePartition } from '../../kafka/server/testing/fake-partition.ts'
-import { baseOffsetAt, lastOffsetDeltaAt, leaderEpochAt } from '../../log/format/batch-layout.ts'
-import type { AppendOutcome, ReadPlan } from '../../log/partition-log.ts'
+import { baseOffsetAt, lastOffsetDeltaAt, leaderEpochAt } from '../../wire/batch/batch-layout.ts'
 
 const PRODUCER_ID_AT = 43
 const BASE_SEQUENCE_AT = 53

@@ -2,7 +2,7 @@
  * Normalizes the responses of two brokers and finds their differences. IDs, times, addresses and
  * error messages become placeholders, and unordered lists become maps.
  */
-import { decodeBatches } from '../../log/format/records.ts'
+import { decodeBatches } from '../../wire/batch/records.ts'
 import { errorName } from '../../wire/errors.ts'
 import type { Outcome, Side } from './side.ts'
 

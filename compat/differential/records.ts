@@ -10,12 +10,14 @@ import { deleteRecords } from '../../kafka/api/21-delete-records.ts'
 import { initProducerId } from '../../kafka/api/22-init-producer-id.ts'
 import { offsetForLeaderEpoch } from '../../kafka/api/23-offset-for-leader-epoch.ts'
 import { describeProducers } from '../../kafka/api/61-describe-producers.ts'
-import { type BatchOptions, encodeBatch, type NewRecord } from '../../log/format/records.ts'
+import { type BatchOptions, encodeBatch, type NewRecord } from '../../wire/batch/records.ts'
 import { type Written, ZERO_UUID } from '../../wire/schema.ts'
 import { type NewTopic, type Side, versionsOf } from './side.ts'
 import { NO_SUCH_ID } from './topics.ts'
 
-const BROKEN = fileURLToPath(new URL('../../../log/testdata/batches/broken.jsonl', import.meta.url))
+const BROKEN = fileURLToPath(
+  new URL('../../../wire/testdata/batches/broken.jsonl', import.meta.url),
+)
 const LIMIT = { timeoutMs: 10_000 }
 const LONG_AGO_MS = 1_700_000_000_000
 const FAR_AHEAD_MS = 4_000_000_000_000

@@ -9,7 +9,7 @@ import { addOffsetsToTxn } from '../../kafka/api/25-add-offsets-to-txn.ts'
 import { endTxn } from '../../kafka/api/26-end-txn.ts'
 import { txnOffsetCommit } from '../../kafka/api/28-txn-offset-commit.ts'
 import { describeTransactions } from '../../kafka/api/65-describe-transactions.ts'
-import { encodeBatch } from '../../log/format/records.ts'
+import { encodeBatch } from '../../wire/batch/records.ts'
 import { type Side, versionsOf } from './side.ts'
 
 const TOPIC = 'tx'

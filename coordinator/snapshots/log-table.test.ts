@@ -12,8 +12,8 @@ import {
   leaderEpochAt,
   writeInt32,
   writeInt64,
-} from '../../log/format/batch-layout.ts'
-import { decodeBatches, encodeBatch } from '../../log/format/records.ts'
+} from '../../wire/batch/batch-layout.ts'
+import { decodeBatches, encodeBatch } from '../../wire/batch/records.ts'
 import { groupRecords, keyOfThing } from '../group/records.ts'
 import { loadLog } from '../load.ts'
 import type { Mismatch, TableLog } from './log-table.ts'

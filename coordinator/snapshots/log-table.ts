@@ -21,8 +21,8 @@ import {
   lastOffsetAt,
   leaderEpochAt,
   producerIdAt,
-} from '../../log/format/batch-layout.ts'
-import { decodeBatches, type LogRecord } from '../../log/format/records.ts'
+} from '../../wire/batch/batch-layout.ts'
+import { decodeBatches, type LogRecord } from '../../wire/batch/records.ts'
 import { isWithoutGaps } from '../load.ts'
 import type { LoadedRows, TableLoad } from '../log.ts'
 import {

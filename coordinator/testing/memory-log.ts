@@ -11,7 +11,7 @@ import {
   lastOffsetDeltaAt,
   writeInt32,
   writeInt64,
-} from '../../log/format/batch-layout.ts'
+} from '../../wire/batch/batch-layout.ts'
 import type { AppendResult, CoordinatorLog } from '../log.ts'
 
 /** The partition state that survives leader changes. */

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { encodeBatch } from '../../log/format/records.ts'
+import { encodeBatch } from '../../wire/batch/records.ts'
 import { transactionRecords } from './records.ts'
 import { TransactionWorld } from './testing/transaction-world.ts'
 

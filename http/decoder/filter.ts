@@ -1,7 +1,7 @@
 /** Interprets a parsed filter. No part of a filter is ever compiled to JavaScript. */
 import { isLosslessNumber } from 'lossless-json'
 import { searchPatternOf } from '../../base/pattern.ts'
-import type { LogRecord } from '../../log/format/records.ts'
+import type { LogRecord } from '../../wire/batch/records.ts'
 import { type Content, unescaped } from './content.ts'
 import {
   exactNumber,

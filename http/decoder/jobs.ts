@@ -1,6 +1,6 @@
 /** The messages between a node and its decoder process. */
 import type { AbortedTransaction } from '../../client/aborted-batches.ts'
-import type { LogRecord } from '../../log/format/records.ts'
+import type { LogRecord } from '../../wire/batch/records.ts'
 import type { Decoder, TopicRecord } from '../api/records.ts'
 
 /** Where schemas come from. Both are set by the operator, never by a request. */

@@ -7,8 +7,8 @@ import {
   isControlAt,
   lastOffsetAt,
   RECORDS_AT,
-} from '../../log/format/batch-layout.ts'
-import { decodeBatch, type LogRecord } from '../../log/format/records.ts'
+} from '../../wire/batch/batch-layout.ts'
+import { decodeBatch, type LogRecord } from '../../wire/batch/records.ts'
 import type { Decoder } from '../api/records.ts'
 import { Content } from './content.ts'
 import { type Candidate, type Predicate, predicateOf } from './filter.ts'

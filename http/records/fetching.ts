@@ -1,6 +1,6 @@
 /** Fetches batches from a partition's leader as the user, without joining a group. */
 import { fetch } from '../../kafka/api/01-fetch.ts'
-import { batchSizeAt, lastOffsetAt, RECORDS_AT } from '../../log/format/batch-layout.ts'
+import { batchSizeAt, lastOffsetAt, RECORDS_AT } from '../../wire/batch/batch-layout.ts'
 import { OFFSET_NOT_AVAILABLE } from '../../wire/errors.ts'
 import { retried } from '../cluster/offsets.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'

@@ -1,5 +1,5 @@
 /** Scans a range of one partition in steps, forwards or backwards, and buffers the matches. */
-import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../../log/format/batch-layout.ts'
+import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../../wire/batch/batch-layout.ts'
 import { OFFSET_NOT_AVAILABLE } from '../../wire/errors.ts'
 import { EARLIEST, lookUpOffsets } from '../cluster/offsets.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'

@@ -1,6 +1,6 @@
 /** Lists queues, and reads and replays the failed jobs in their dead-letter topics (KIP-1191). */
 import type { ReplayProgress } from '../../client/share/replay-progress.ts'
-import type { LogRecord } from '../../log/format/records.ts'
+import type { LogRecord } from '../../wire/batch/records.ts'
 import type { FailedJob, Replay } from '../api/groups.ts'
 import type { TopicRecord } from '../api/records.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'

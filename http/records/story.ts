@@ -2,7 +2,7 @@
 
 import { AbortedBatches } from '../../client/aborted-batches.ts'
 import { describeProducers } from '../../kafka/api/61-describe-producers.ts'
-import { type BatchHeader, readBatchHeader } from '../../log/format/records.ts'
+import { type BatchHeader, readBatchHeader } from '../../wire/batch/records.ts'
 import type { RecordStory } from '../api/records.ts'
 import { COMMITTED_OFFSETS } from '../cluster/group-queries.ts'
 import { compare } from '../cluster/lists.ts'

@@ -42,10 +42,10 @@ import {
   writeInt16,
   writeInt32,
   writeInt64,
-} from '../format/batch-layout.ts'
-import { CODECS, type Codec, canCompress, compress } from '../format/compression.ts'
-import { RecordCursor } from '../format/record-cursor.ts'
-import { DECODED_BYTES_MAX, recordBytes } from '../format/records.ts'
+} from '../../wire/batch/batch-layout.ts'
+import { CODECS, type Codec, canCompress, compress } from '../../wire/batch/compression.ts'
+import { RecordCursor } from '../../wire/batch/record-cursor.ts'
+import { DECODED_BYTES_MAX, recordBytes } from '../../wire/batch/records.ts'
 import type { KeyMap } from './key-map.ts'
 
 /** Number of records between checks of the time slice. */

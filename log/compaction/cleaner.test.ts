@@ -7,8 +7,8 @@ import {
   BASE_OFFSET_AT,
   BATCH_LENGTH_AT,
   DELETE_HORIZON_BIT,
-} from '../format/batch-layout.ts'
-import { CODECS } from '../format/compression.ts'
+} from '../../wire/batch/batch-layout.ts'
+import { CODECS } from '../../wire/batch/compression.ts'
 import { MemoryLog } from '../testing/cleaner-fixture.ts'
 import { Cleaner, type CleanerCheckpoint } from './cleaner.ts'
 

@@ -15,15 +15,15 @@
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError } from '../../base/errors.ts'
-import { Slices } from '../concurrency.ts'
-import type { LogConfig } from '../config.ts'
 import {
   batchSizeAt,
   LOG_OVERHEAD_BYTES,
   lastOffsetAt,
   RECORDS_AT,
-} from '../format/batch-layout.ts'
-import { verifyBatch } from '../format/records.ts'
+} from '../../wire/batch/batch-layout.ts'
+import { verifyBatch } from '../../wire/batch/records.ts'
+import { Slices } from '../concurrency.ts'
+import type { LogConfig } from '../config.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'
 import type { AbortedRange, LastOfProducer } from './batch-cleaner.ts'
 import { BatchCleaner, CleanedTransactions, type CleaningTally } from './batch-cleaner.ts'

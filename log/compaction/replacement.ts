@@ -10,14 +10,14 @@
 
 import { assert } from '../../base/assert.ts'
 import { isShortage } from '../../base/errors.ts'
-import { Slices } from '../concurrency.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
   lastOffsetDeltaAt,
   maxTimestampAt,
   RECORDS_AT,
-} from '../format/batch-layout.ts'
+} from '../../wire/batch/batch-layout.ts'
+import { Slices } from '../concurrency.ts'
 import type { LogState } from '../log-state.ts'
 import { ensureSnapshots } from '../recovery/rebuild.ts'
 import { scanIntact } from '../segment/scan.ts'

@@ -13,7 +13,7 @@ import {
   writeInt16,
   writeInt32,
   writeInt64,
-} from '../format/batch-layout.ts'
+} from '../../wire/batch/batch-layout.ts'
 import { CACHED_BATCHES, Producer, type Producers } from './producer-state.ts'
 
 const VERSION = 1

@@ -8,13 +8,6 @@
  */
 import { assert } from '../../base/assert.ts'
 import {
-  INVALID_PRODUCER_EPOCH,
-  INVALID_TXN_STATE,
-  NONE,
-  OUT_OF_ORDER_SEQUENCE_NUMBER,
-  TRANSACTION_COORDINATOR_FENCED,
-} from '../../wire/errors.ts'
-import {
   baseSequenceAt,
   isControlAt,
   isTransactionalAt,
@@ -22,7 +15,14 @@ import {
   maxTimestampAt,
   producerEpochAt,
   producerIdAt,
-} from '../format/batch-layout.ts'
+} from '../../wire/batch/batch-layout.ts'
+import {
+  INVALID_PRODUCER_EPOCH,
+  INVALID_TXN_STATE,
+  NONE,
+  OUT_OF_ORDER_SEQUENCE_NUMBER,
+  TRANSACTION_COORDINATOR_FENCED,
+} from '../../wire/errors.ts'
 import { type AbortedEntry, readMarker } from './transaction-index.ts'
 
 export const CACHED_BATCHES = 5

@@ -16,9 +16,9 @@ import {
   writeInt16,
   writeInt32,
   writeInt64,
-} from '../format/batch-layout.ts'
-import { RecordCursor } from '../format/record-cursor.ts'
-import { encodeBatch } from '../format/records.ts'
+} from '../../wire/batch/batch-layout.ts'
+import { RecordCursor } from '../../wire/batch/record-cursor.ts'
+import { encodeBatch } from '../../wire/batch/records.ts'
 
 export const ABORTED_ENTRY_BYTES = 34
 const VERSION = 0

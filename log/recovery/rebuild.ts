@@ -2,8 +2,8 @@
  * Rebuilds indexes, producer state and leader epochs from the records, skipping corrupt batches.
  */
 import { assert } from '../../base/assert.ts'
+import { leaderEpochAt, maxTimestampAt } from '../../wire/batch/batch-layout.ts'
 import { allOf } from '../concurrency.ts'
-import { leaderEpochAt, maxTimestampAt } from '../format/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
 import { encodeSnapshot } from '../producers/producer-snapshot.ts'
 import { Producers, replayBatch } from '../producers/producer-state.ts'

@@ -5,7 +5,7 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Disk } from '../../base/disk.ts'
-import { leaderEpochAt, maxTimestampAt } from '../format/batch-layout.ts'
+import { leaderEpochAt, maxTimestampAt } from '../../wire/batch/batch-layout.ts'
 import type { LogOptions, LogState } from '../log-state.ts'
 import { replayBatch } from '../producers/producer-state.ts'
 import { placeholder } from '../repair/missing-segments.ts'

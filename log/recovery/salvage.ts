@@ -10,7 +10,7 @@
  * log accepts any other records. The log and its salvage therefore never diverge.
  */
 import { isShortage } from '../../base/errors.ts'
-import { batchSizeAt, leaderEpochAt } from '../format/batch-layout.ts'
+import { batchSizeAt, leaderEpochAt } from '../../wire/batch/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
 import type { SalvagedPiece } from '../segment/corrupt-ranges.ts'
 import { resync } from '../segment/resync.ts'

@@ -14,7 +14,7 @@ import {
   MAGIC,
   MAGIC_AT,
   RECORDS_AT,
-} from '../format/batch-layout.ts'
+} from '../../wire/batch/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
 import type { Stretch } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'

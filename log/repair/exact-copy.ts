@@ -10,7 +10,7 @@ import {
   crcAt,
   lastOffsetAt,
   recordCountAt,
-} from '../format/batch-layout.ts'
+} from '../../wire/batch/batch-layout.ts'
 import type { Stretch } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import { storedSums } from '../segment/segment-indexes.ts'

@@ -11,7 +11,7 @@ import {
   producerIdAt,
   writeInt32,
   writeInt64,
-} from '../format/batch-layout.ts'
+} from '../../wire/batch/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
 import { type Producer, Producers } from '../producers/producer-state.ts'
 import { type AbortedEntry, encodeMarker, readMarker } from '../producers/transaction-index.ts'

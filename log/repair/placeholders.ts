@@ -2,9 +2,10 @@
  * Empty batches that stand in for records that were given up, like those that compaction leaves.
  * Being batches, they reach every replica and survive a rebuild of the producer state.
  */
+
+import { NO_TIMESTAMP } from '../../wire/batch/batch-layout.ts'
+import { type BatchOptions, encodeBatch } from '../../wire/batch/records.ts'
 import { emptyBatch } from '../compaction/batch-cleaner.ts'
-import { NO_TIMESTAMP } from '../format/batch-layout.ts'
-import { type BatchOptions, encodeBatch } from '../format/records.ts'
 import type { LogState } from '../log-state.ts'
 import { Producers } from '../producers/producer-state.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'

@@ -1,8 +1,8 @@
 /** Reads a range of offsets for another replica that is repairing its own copy. */
 
 import { CorruptionError, StorageError } from '../../base/errors.ts'
+import { lastOffsetAt } from '../../wire/batch/batch-layout.ts'
 import { CORRUPT_MESSAGE } from '../../wire/errors.ts'
-import { lastOffsetAt } from '../format/batch-layout.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import { ReadPlan } from '../reader.ts'
 import { intactBatches } from './donors.ts'

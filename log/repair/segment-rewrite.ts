@@ -4,8 +4,8 @@
  * replacement is complete and durable.
  */
 
+import { baseOffsetAt } from '../../wire/batch/batch-layout.ts'
 import type { Replacement } from '../compaction/replacement.ts'
-import { baseOffsetAt } from '../format/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
 import type { CorruptRange, Stretch, Verification } from '../segment/corrupt-ranges.ts'
 import { scanSegment } from '../segment/scan.ts'

@@ -8,7 +8,7 @@
  * in that range.
  */
 import { StorageError } from '../../base/errors.ts'
-import { baseOffsetAt, crcAt, lastOffsetAt, leaderEpochAt } from '../format/batch-layout.ts'
+import { baseOffsetAt, crcAt, lastOffsetAt, leaderEpochAt } from '../../wire/batch/batch-layout.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import type { SalvagedPiece } from '../segment/corrupt-ranges.ts'
 import { type Donor, intactBatches } from './donors.ts'

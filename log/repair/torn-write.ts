@@ -7,7 +7,12 @@
  * bytes contain no such sector and valid data follows them, they were once written completely and
  * have been corrupted since.
  */
-import { batchSizeAt, leaderEpochAt, RECORDS_AT, writeInt64 } from '../format/batch-layout.ts'
+import {
+  batchSizeAt,
+  leaderEpochAt,
+  RECORDS_AT,
+  writeInt64,
+} from '../../wire/batch/batch-layout.ts'
 import { resync } from '../segment/resync.ts'
 import type { ScanEnd } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'

@@ -3,7 +3,7 @@
  * a segment had a hole, they have to be derived again once the hole is filled.
  */
 
-import { producerIdAt } from '../format/batch-layout.ts'
+import { producerIdAt } from '../../wire/batch/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
 import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.ts'
 import { Producers, replayBatch } from '../producers/producer-state.ts'

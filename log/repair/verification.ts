@@ -3,7 +3,7 @@
  * ranges). Readers stop at a hole, and a repair fills it.
  */
 
-import { leaderEpochAt } from '../format/batch-layout.ts'
+import { leaderEpochAt } from '../../wire/batch/batch-layout.ts'
 import type { LogState } from '../log-state.ts'
 import type { Stretch, Verification } from '../segment/corrupt-ranges.ts'
 import { resync } from '../segment/resync.ts'

@@ -6,7 +6,7 @@
  * against its batch before use.
  */
 import { assert } from '../../base/assert.ts'
-import { readInt32, writeInt32 } from '../format/batch-layout.ts'
+import { readInt32, writeInt32 } from '../../wire/batch/batch-layout.ts'
 
 export const OFFSET_ENTRY_BYTES = 8
 const FIRST_CAPACITY = 8

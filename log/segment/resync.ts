@@ -13,7 +13,7 @@ import {
   MAGIC,
   MAGIC_AT,
   RECORDS_AT,
-} from '../format/batch-layout.ts'
+} from '../../wire/batch/batch-layout.ts'
 
 const CHUNK_BYTES = 65_536
 

@@ -13,7 +13,7 @@ import {
   MAGIC,
   MAGIC_AT,
   RECORDS_AT,
-} from '../format/batch-layout.ts'
+} from '../../wire/batch/batch-layout.ts'
 import { resync } from './resync.ts'
 import { RELATIVE_OFFSET_MAX, type Segment } from './segment.ts'
 

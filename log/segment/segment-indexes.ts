@@ -19,7 +19,7 @@ import {
   readUint32,
   writeInt32,
   writeInt64,
-} from '../format/batch-layout.ts'
+} from '../../wire/batch/batch-layout.ts'
 import {
   ABORTED_ENTRY_BYTES,
   decodeAborted,

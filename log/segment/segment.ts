@@ -16,7 +16,7 @@ import {
   MAGIC_AT,
   maxTimestampAt,
   RECORDS_AT,
-} from '../format/batch-layout.ts'
+} from '../../wire/batch/batch-layout.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import type { LogFile } from '../store/shared-resources.ts'
 import type { CorruptRange, Stretch, Verification } from './corrupt-ranges.ts'

@@ -6,7 +6,7 @@
  * Invariant: timestamps are strictly increasing, and offsets never decrease.
  */
 import { assert } from '../../base/assert.ts'
-import { readInt32, readInt64, writeInt32, writeInt64 } from '../format/batch-layout.ts'
+import { readInt32, readInt64, writeInt32, writeInt64 } from '../../wire/batch/batch-layout.ts'
 
 export const TIME_ENTRY_BYTES = 12
 const FIRST_CAPACITY = 8

@@ -12,9 +12,9 @@ import {
   leaderEpochAt,
   maxTimestampAt,
   RECORDS_AT,
-} from '../format/batch-layout.ts'
-import { CODECS, DecompressionError, decompress } from '../format/compression.ts'
-import { RecordCursor } from '../format/record-cursor.ts'
+} from '../../wire/batch/batch-layout.ts'
+import { CODECS, DecompressionError, decompress } from '../../wire/batch/compression.ts'
+import { RecordCursor } from '../../wire/batch/record-cursor.ts'
 import type { LogState } from '../log-state.ts'
 import { scanIntact } from './scan.ts'
 import { Found, type Segment } from './segment.ts'

@@ -7,9 +7,9 @@
 import { assert } from '../../base/assert.ts'
 import type { Disk, DiskFile } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
+import { RECORDS_AT } from '../../wire/batch/batch-layout.ts'
+import { BatchVerdict } from '../../wire/batch/batch-validation.ts'
 import { Slots } from '../concurrency.ts'
-import { RECORDS_AT } from '../format/batch-layout.ts'
-import { BatchVerdict } from '../format/batch-validation.ts'
 import type { LogProbe } from '../probe.ts'
 import type { FlushSchedule } from './flush-schedule.ts'
 

@@ -3,9 +3,6 @@
  * read back as a consumer would see them.
  */
 import { assert } from '../../base/assert.ts'
-import type { AbortedRange, LastOfProducer } from '../compaction/batch-cleaner.ts'
-import type { CleanableLog, CleanableSegment, CleanedSegment } from '../compaction/cleaner.ts'
-import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -13,8 +10,8 @@ import {
   CONTROL_COMMIT,
   isControlAt,
   lastOffsetAt,
-} from '../format/batch-layout.ts'
-import type { Codec } from '../format/compression.ts'
+} from '../../wire/batch/batch-layout.ts'
+import type { Codec } from '../../wire/batch/compression.ts'
 import {
   type BatchHeader,
   type BatchOptions,
@@ -22,7 +19,10 @@ import {
   encodeBatch,
   type LogRecord,
   readBatchHeader,
-} from '../format/records.ts'
+} from '../../wire/batch/records.ts'
+import type { AbortedRange, LastOfProducer } from '../compaction/batch-cleaner.ts'
+import type { CleanableLog, CleanableSegment, CleanedSegment } from '../compaction/cleaner.ts'
+import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
 
 type KeyValue = readonly [string | null, string | null]
 

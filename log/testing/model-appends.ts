@@ -4,9 +4,9 @@
  * because a batch that failed on a full disk may stay in the file until the log cleans it up.
  */
 import assert from 'node:assert/strict'
-import { CONTROL_ABORT, CONTROL_COMMIT } from '../format/batch-layout.ts'
-import type { Codec } from '../format/compression.ts'
-import { encodeBatch, type NewRecord } from '../format/records.ts'
+import { CONTROL_ABORT, CONTROL_COMMIT } from '../../wire/batch/batch-layout.ts'
+import type { Codec } from '../../wire/batch/compression.ts'
+import { encodeBatch, type NewRecord } from '../../wire/batch/records.ts'
 import type { ModelBatch, ModelRecord } from './model.ts'
 import { isRefusal, type ModelBench } from './model-bench.ts'
 import type { ModelComparisons } from './model-comparisons.ts'

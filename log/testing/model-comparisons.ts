@@ -1,6 +1,6 @@
 /** Compares the results of a log's queries with the model. */
 import assert from 'node:assert/strict'
-import { decodeBatches } from '../format/records.ts'
+import { decodeBatches } from '../../wire/batch/records.ts'
 import { ReadPlan } from '../partition-log.ts'
 import type { ModelRecord } from './model.ts'
 import { EVERYTHING, type ModelBench } from './model-bench.ts'

@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { StorageError } from '../../base/errors.ts'
+import { encodeBatch } from '../../wire/batch/records.ts'
 import { Cleaner } from '../compaction/cleaner.ts'
-import { encodeBatch } from '../format/records.ts'
 import { ModelAppends } from './model-appends.ts'
 import { Ended, ModelBench } from './model-bench.ts'
 import { ModelComparisons } from './model-comparisons.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { CorruptionError } from '../../base/errors.ts'
-import { decodeBatch, readBatchHeader } from '../../log/format/records.ts'
+import { decodeBatch, readBatchHeader } from '../../wire/batch/records.ts'
 import { type Codec, compile } from '../../wire/compile.ts'
 import type { Struct } from '../../wire/schema.ts'
 import { leaderChange, leaderChangeBatch } from '../quorum/control-records.ts'

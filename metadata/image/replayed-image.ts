@@ -6,8 +6,8 @@
  * `image` has been updated.
  */
 import { assert } from '../../base/assert.ts'
-import { decodeBatches } from '../../log/format/records.ts'
 import { type Entry, endOf } from '../../raft/messages.ts'
+import { decodeBatches } from '../../wire/batch/records.ts'
 import type { AppliedListener } from '../quorum/quorum.ts'
 import type { LoadedCheckpoint } from '../quorum/snapshot-files.ts'
 import { ImageBuilder } from './apply.ts'

@@ -1,7 +1,7 @@
 /** Builds an image from a stored snapshot and log, committed or not, without joining the quorum. */
 import { assert } from '../../base/assert.ts'
-import { decodeBatches } from '../../log/format/records.ts'
 import { endOf } from '../../raft/messages.ts'
+import { decodeBatches } from '../../wire/batch/records.ts'
 import type { RaftLog } from '../quorum/raft-log.ts'
 import { ImageBuilder } from './apply.ts'
 import { EMPTY_IMAGE, type MetadataImage } from './image.ts'

@@ -5,16 +5,16 @@
  */
 import { assert } from '../../base/assert.ts'
 import { CorruptionError } from '../../base/errors.ts'
+import type { Member, Membership } from '../../raft/messages.ts'
+import type { EntryCodec } from '../../raft/options.ts'
 import {
   CONTROL_KRAFT_VERSION,
   CONTROL_KRAFT_VOTERS,
   CONTROL_LEADER_CHANGE,
   CONTROL_SNAPSHOT_FOOTER,
   CONTROL_SNAPSHOT_HEADER,
-} from '../../log/format/batch-layout.ts'
-import { decodeBatch, encodeBatch, type NewRecord } from '../../log/format/records.ts'
-import type { Member, Membership } from '../../raft/messages.ts'
-import type { EntryCodec } from '../../raft/options.ts'
+} from '../../wire/batch/batch-layout.ts'
+import { decodeBatch, encodeBatch, type NewRecord } from '../../wire/batch/records.ts'
 import { compile } from '../../wire/compile.ts'
 import {
   array,

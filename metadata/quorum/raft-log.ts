@@ -13,16 +13,6 @@ import { CorruptionError, isShortage, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { METADATA_BATCH_BYTES_MAX } from '../../base/size-limits.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../../log/config.ts'
-import {
-  baseOffsetAt,
-  batchSizeAt,
-  CONTROL_KRAFT_VOTERS,
-  CONTROL_LEADER_CHANGE,
-  isControlAt,
-  lastOffsetDeltaAt,
-  leaderEpochAt,
-} from '../../log/format/batch-layout.ts'
-import { decodeBatch } from '../../log/format/records.ts'
 import { PartitionLog, ReadPlan } from '../../log/partition-log.ts'
 import type { LogProbe } from '../../log/probe.ts'
 import { ShortageRetries } from '../../log/shortage.ts'
@@ -38,6 +28,16 @@ import {
   type TermStart,
   type Vote,
 } from '../../raft/storage.ts'
+import {
+  baseOffsetAt,
+  batchSizeAt,
+  CONTROL_KRAFT_VOTERS,
+  CONTROL_LEADER_CHANGE,
+  isControlAt,
+  lastOffsetDeltaAt,
+  leaderEpochAt,
+} from '../../wire/batch/batch-layout.ts'
+import { decodeBatch } from '../../wire/batch/records.ts'
 import { errorName, KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
 import { readControlRecord } from './control-records.ts'
 import { NO_VOTE, QuorumState } from './quorum-state.ts'

@@ -1,7 +1,7 @@
 /** Writes an image as a snapshot file: a header batch, the record batches and a footer batch. */
 import { SNAPSHOT_BATCH_BYTES } from '../../base/size-limits.ts'
-import { encodeBatch } from '../../log/format/records.ts'
 import type { Snapshot } from '../../raft/storage.ts'
+import { encodeBatch } from '../../wire/batch/records.ts'
 import { encodeRecord, type MetadataRecord } from '../image/records.ts'
 import { snapshotFooterBatch, snapshotHeaderBatch } from './control-records.ts'
 import type { Checkpoints } from './snapshot-files.ts'

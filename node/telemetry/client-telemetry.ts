@@ -15,9 +15,9 @@ import type {
   TelemetryPush,
   TelemetrySubscription,
 } from '../../kafka/telemetry-port.ts'
-import { CODECS, DecompressionError, decompress } from '../../log/format/compression.ts'
 import { newUuid } from '../../metadata/identity/meta-properties.ts'
 import { configKey, type MetadataImage, RESOURCE } from '../../metadata/image/image.ts'
+import { CODECS, DecompressionError, decompress } from '../../wire/batch/compression.ts'
 import {
   INVALID_RECORD,
   INVALID_REQUEST,

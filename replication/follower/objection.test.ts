@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { decodeBatches } from '../../log/format/records.ts'
+import { decodeBatches } from '../../wire/batch/records.ts'
 import { NOT_ENOUGH_REPLICAS } from '../../wire/errors.ts'
 import { type ClusterOptions, TestCluster, type TestNode } from '../testing/cluster.ts'
 import { copyOf, type DirectoryCopy, putBack, takeOut } from '../testing/copies.ts'

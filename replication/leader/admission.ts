@@ -4,8 +4,8 @@
  */
 import { assert } from '../../base/assert.ts'
 import { CorruptionError } from '../../base/errors.ts'
-import { batchSizeAt, leaderEpochAt, RECORDS_AT } from '../../log/format/batch-layout.ts'
 import type { EpochEnd, PartitionLog } from '../../log/partition-log.ts'
+import { batchSizeAt, leaderEpochAt, RECORDS_AT } from '../../wire/batch/batch-layout.ts'
 import {
   FENCED_LEADER_EPOCH,
   KAFKA_STORAGE_ERROR,

@@ -1,5 +1,5 @@
 /** One call of a handler. Its output and its changes are kept only if it succeeds. */
-import type { RecordHeader } from '../../log/format/records.ts'
+import type { RecordHeader } from '../../wire/batch/records.ts'
 import type { Codec } from '../codec.ts'
 import { durationMs } from '../duration.ts'
 import { decoded } from '../flow/cells.ts'

@@ -1,5 +1,5 @@
 /** The interface between a task and the operators that call user functions asynchronously. */
-import type { RecordHeader } from '../../log/format/records.ts'
+import type { RecordHeader } from '../../wire/batch/records.ts'
 import type { Output } from '../partition.ts'
 import type { Failed } from '../record-error.ts'
 

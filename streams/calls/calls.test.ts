@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { encodeBatch } from '../../log/format/records.ts'
+import { encodeBatch } from '../../wire/batch/records.ts'
 import { app, string, topic } from '../app.ts'
 import { Tasks } from '../flow/task-manager.ts'
 import { VirtualClock } from '../testing/virtual-clock.ts'

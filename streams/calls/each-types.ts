@@ -1,5 +1,5 @@
 /** The public types of `each` handlers. */
-import type { RecordHeader } from '../../log/format/records.ts'
+import type { RecordHeader } from '../../wire/batch/records.ts'
 import type { Codec } from '../codec.ts'
 import type { Duration } from '../duration.ts'
 import type { Topic } from '../topic.ts'

@@ -4,7 +4,7 @@
  */
 
 import type { ProducerRecord } from '../../client/producer.ts'
-import type { RecordHeader } from '../../log/format/records.ts'
+import type { RecordHeader } from '../../wire/batch/records.ts'
 import type { CallContext, CallPolicy } from '../calls/call.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import type { Topic } from '../topic.ts'

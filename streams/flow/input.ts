@@ -7,7 +7,7 @@
 
 import type { Clock } from '../../base/clock.ts'
 import type { BatchReader, ConsumedRecord, FetchedBatches } from '../../client/fetched-batches.ts'
-import type { RecordHeader } from '../../log/format/records.ts'
+import type { RecordHeader } from '../../wire/batch/records.ts'
 import { type Codec, decodeAt } from '../codec.ts'
 import type { Position } from '../partition.ts'
 import { BadTime, unreadable } from '../record-error.ts'

@@ -5,7 +5,7 @@
  * Invariant: output is released in record order, so the released output is exactly that of the
  * records before some offset of each input.
  */
-import type { RecordHeader } from '../../log/format/records.ts'
+import type { RecordHeader } from '../../wire/batch/records.ts'
 import { type Output, type Position, recordBytesOf } from '../partition.ts'
 import type { Input } from './input.ts'
 import type { Turn } from './order/call-order.ts'

@@ -7,7 +7,7 @@
  */
 import { UserError } from '../../base/errors.ts'
 import type { ProducerRecord } from '../../client/producer.ts'
-import type { RecordHeader } from '../../log/format/records.ts'
+import type { RecordHeader } from '../../wire/batch/records.ts'
 import type { CallContext, Ticket } from '../calls/call.ts'
 import type { Calls, Owner } from '../calls/calls.ts'
 import type { Log } from '../log.ts'

@@ -8,14 +8,14 @@ import { Consumer } from '../../../client/consumer.ts'
 import { Producer } from '../../../client/producer.ts'
 import { TransactionalProducer } from '../../../client/transactional-producer.ts'
 import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
+import type { Partition } from '../../../replication/partition.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
   isControlAt,
   LEADER_EPOCH_AT,
   lastOffsetAt,
-} from '../../../log/format/batch-layout.ts'
-import type { Partition } from '../../../replication/partition.ts'
+} from '../../../wire/batch/batch-layout.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import type { Operated } from './operated-cluster.ts'
 

@@ -13,10 +13,10 @@ import { sourceOf } from '../../../http/metrics/all.ts'
 import { HEALTH_FAMILIES } from '../../../http/metrics/health.ts'
 import { describeCluster } from '../../../kafka/api/60-describe-cluster.ts'
 import { AppendOutcome } from '../../../log/append-outcome.ts'
-import { encodeBatch } from '../../../log/format/records.ts'
 import { noOpRecord } from '../../../metadata/image/records.ts'
 import { type FindingKind, LISTED_PER_KIND_MAX, Symptoms } from '../../../node/health/findings.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
+import { encodeBatch } from '../../../wire/batch/records.ts'
 import { Operated } from './operated-cluster.ts'
 
 /** Node 1, which the client asks first, holds no replica of `orders`. */

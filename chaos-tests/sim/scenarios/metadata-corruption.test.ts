@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { baseOffsetAt, batchSizeAt, RECORDS_AT } from '../../../log/format/batch-layout.ts'
 import { newUuid } from '../../../metadata/identity/meta-properties.ts'
 import { quarantineLog, VOTER_ID } from '../../../metadata/identity/voter-identity.ts'
 import { QUORUM_STATE } from '../../../metadata/quorum/quorum-state.ts'
 import { METADATA_LOG } from '../../../metadata/quorum/raft-log.ts'
+import { baseOffsetAt, batchSizeAt, RECORDS_AT } from '../../../wire/batch/batch-layout.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import { Operated, type OperatedOptions } from './operated-cluster.ts'
 

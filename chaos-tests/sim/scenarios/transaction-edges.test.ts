@@ -18,7 +18,7 @@ import { txnOffsetCommit } from '../../../kafka/api/28-txn-offset-commit.ts'
 import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
 import { SAFE_DOWNGRADE, UPGRADE, updateFeatures } from '../../../kafka/api/57-update-features.ts'
 import type { Api } from '../../../kafka/api/define.ts'
-import { encodeBatch } from '../../../log/format/records.ts'
+import { encodeBatch } from '../../../wire/batch/records.ts'
 import {
   INVALID_TXN_STATE,
   NONE,

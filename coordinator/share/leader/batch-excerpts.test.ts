@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { decodeBatch, encodeBatch } from '../../../log/format/records.ts'
+import { decodeBatch, encodeBatch } from '../../../wire/batch/records.ts'
 import { BatchExcerpts } from './batch-excerpts.ts'
 
 const RECORDS = Array.from({ length: 5000 }, (_, i) => ({

@@ -17,9 +17,9 @@ import {
   sealBatch,
   writeInt16,
   writeInt32,
-} from '../../../log/format/batch-layout.ts'
-import { RecordCursor } from '../../../log/format/record-cursor.ts'
-import { recordBytes, verifyBatch } from '../../../log/format/records.ts'
+} from '../../../wire/batch/batch-layout.ts'
+import { RecordCursor } from '../../../wire/batch/record-cursor.ts'
+import { recordBytes, verifyBatch } from '../../../wire/batch/records.ts'
 import { sizeOf } from '../state-batches.ts'
 import type { OffsetRange } from './delivery.ts'
 

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../../base/clock.ts'
 import type { Failure } from '../../../kafka/api/spec.ts'
-import { encodeBatch, type LogRecord, type NewRecord } from '../../../log/format/records.ts'
+import { encodeBatch, type LogRecord, type NewRecord } from '../../../wire/batch/records.ts'
 import { KAFKA_STORAGE_ERROR, MESSAGE_TOO_LARGE } from '../../../wire/errors.ts'
 import { REJECTED, type StateBatch } from '../state-batches.ts'
 import type { LogBatch } from './delivery.ts'

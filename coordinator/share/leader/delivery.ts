@@ -1,5 +1,5 @@
 /** What one ShareFetch request may still acquire, and what it has acquired from one partition. */
-import type { LogRecord } from '../../../log/format/records.ts'
+import type { LogRecord } from '../../../wire/batch/records.ts'
 
 export interface OffsetRange {
   readonly firstOffset: number

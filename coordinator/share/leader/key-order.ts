@@ -7,7 +7,7 @@
  * could deliver the predecessor again after it.
  */
 import { crc32c } from '../../../base/crc32c.ts'
-import type { LogRecord } from '../../../log/format/records.ts'
+import type { LogRecord } from '../../../wire/batch/records.ts'
 import { AVAILABLE, WITHHELD } from '../state-batches.ts'
 import type { InFlight } from './in-flight.ts'
 

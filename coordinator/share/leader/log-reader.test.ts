@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { encodeBatch } from '../../../log/format/records.ts'
 import type { ReadPlan } from '../../../log/partition-log.ts'
+import { encodeBatch } from '../../../wire/batch/records.ts'
 import { NONE } from '../../../wire/errors.ts'
 import { LogReader, type ShareReplica } from './log-reader.ts'
 

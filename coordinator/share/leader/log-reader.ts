@@ -1,6 +1,7 @@
 /** Reads a partition's log for share groups, and classifies the batches that it finds. */
 import { CorruptionError, StorageError } from '../../../base/errors.ts'
 import type { Isolation, PartitionPort } from '../../../kafka/broker.ts'
+import { type PartitionLog, ReadPlan } from '../../../log/partition-log.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -10,9 +11,8 @@ import {
   maxTimestampAt,
   producerIdAt,
   recordCountAt,
-} from '../../../log/format/batch-layout.ts'
-import { decodeBatch, type LogRecord } from '../../../log/format/records.ts'
-import { type PartitionLog, ReadPlan } from '../../../log/partition-log.ts'
+} from '../../../wire/batch/batch-layout.ts'
+import { decodeBatch, type LogRecord } from '../../../wire/batch/records.ts'
 import { KAFKA_STORAGE_ERROR, NONE, OFFSET_OUT_OF_RANGE } from '../../../wire/errors.ts'
 import { BatchExcerpts, DECOMPRESSED_BYTES_MAX } from './batch-excerpts.ts'
 import type { BatchSource, LogBatch, OffsetRange } from './delivery.ts'

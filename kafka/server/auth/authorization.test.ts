@@ -1,7 +1,7 @@
 /** Tests authorization on the Produce and Fetch fast paths, and the caching of its results. */
 import assert from 'node:assert/strict'
-import { encodeBatch } from '../../../log/format/records.ts'
 import { OPERATIONS, RESOURCES } from '../../../security/acls.ts'
+import { encodeBatch } from '../../../wire/batch/records.ts'
 import { type ProduceResponse, produce } from '../../api/00-produce.ts'
 import { fetch } from '../../api/01-fetch.ts'
 import { type ListOffsetsResponse, listOffsets } from '../../api/02-list-offsets.ts'

@@ -9,7 +9,7 @@
 
 import { unsignedVarintBytes, writeUnsignedVarint } from '../../../base/bytes.ts'
 import { CorruptionError, StorageError } from '../../../base/errors.ts'
-import { batchSizeAt, RECORDS_AT, recordCountAt } from '../../../log/format/batch-layout.ts'
+import { batchSizeAt, RECORDS_AT, recordCountAt } from '../../../wire/batch/batch-layout.ts'
 import {
   FENCED_LEADER_EPOCH,
   KAFKA_STORAGE_ERROR,

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { encodeBatch } from '../../../log/format/records.ts'
+import { encodeBatch } from '../../../wire/batch/records.ts'
 import { produce as api, type ProduceResponse } from '../../api/00-produce.ts'
 import type { Api } from '../../api/define.ts'
 import type { Admission } from '../../control.ts'

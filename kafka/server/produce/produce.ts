@@ -11,15 +11,15 @@
  */
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
+import { AppendOutcome } from '../../../log/partition-log.ts'
 import {
   baseSequenceAt,
   producerEpochAt,
   producerIdAt,
   writeInt16,
   writeInt64,
-} from '../../../log/format/batch-layout.ts'
-import { isTransactionalBatch } from '../../../log/format/batch-validation.ts'
-import { AppendOutcome } from '../../../log/partition-log.ts'
+} from '../../../wire/batch/batch-layout.ts'
+import { isTransactionalBatch } from '../../../wire/batch/batch-validation.ts'
 import {
   INVALID_RECORD,
   INVALID_REQUIRED_ACKS,

@@ -1,14 +1,14 @@
 /** An in-memory partition in which the test controls when records are written and replicated. */
 import { CorruptionError } from '../../../base/errors.ts'
+import type { AppendOutcome, ReadPlan } from '../../../log/partition-log.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
   lastOffsetAt,
   lastOffsetDeltaAt,
   writeInt64,
-} from '../../../log/format/batch-layout.ts'
-import { type AppendRules, BatchVerdict, checkBatch } from '../../../log/format/batch-validation.ts'
-import type { AppendOutcome, ReadPlan } from '../../../log/partition-log.ts'
+} from '../../../wire/batch/batch-layout.ts'
+import { type AppendRules, BatchVerdict, checkBatch } from '../../../wire/batch/batch-validation.ts'
 import type {
   AckWaiter,
   DataWaiter,

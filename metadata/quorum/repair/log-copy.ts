@@ -6,6 +6,7 @@
  */
 import { crc32c } from '../../../base/crc32c.ts'
 import { CorruptionError } from '../../../base/errors.ts'
+import { type Entry, endOf } from '../../../raft/messages.ts'
 import {
   ATTRIBUTES_AT,
   baseOffsetAt,
@@ -17,9 +18,8 @@ import {
   MAGIC_AT,
   PRODUCER_ID_AT,
   RECORDS_AT,
-} from '../../../log/format/batch-layout.ts'
-import { decodeBatches, verifyBatch } from '../../../log/format/records.ts'
-import { type Entry, endOf } from '../../../raft/messages.ts'
+} from '../../../wire/batch/batch-layout.ts'
+import { decodeBatches, verifyBatch } from '../../../wire/batch/records.ts'
 import { decodeRecord } from '../../image/records.ts'
 import { parseQuorumState, QUORUM_STATE } from '../quorum-state.ts'
 import { entryOf, METADATA_LOG } from '../raft-log.ts'

@@ -5,9 +5,10 @@
  * All entries of a term come from one leader. Two copies that both have an entry of some term
  * therefore agree on everything before it, and can fill each other's gaps there.
  */
-import { ATTRIBUTES_AT, baseOffsetAt, crcAt } from '../../../log/format/batch-layout.ts'
+
 import { type Entry, endOf, type Membership } from '../../../raft/messages.ts'
 import { countVotes, voterIds } from '../../../raft/quorum.ts'
+import { ATTRIBUTES_AT, baseOffsetAt, crcAt } from '../../../wire/batch/batch-layout.ts'
 import type { MetadataRecord } from '../../image/records.ts'
 import { membershipOf } from '../raft-log.ts'
 import { readCheckpoint } from '../snapshot-files.ts'

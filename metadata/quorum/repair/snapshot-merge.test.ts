@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { RECORDS_AT } from '../../../log/format/batch-layout.ts'
+import { RECORDS_AT } from '../../../wire/batch/batch-layout.ts'
 import type { MetadataRecord } from '../../image/records.ts'
 import { readCheckpoint } from '../snapshot-files.ts'
 import { snapshotBatches } from '../snapshot-writer.ts'

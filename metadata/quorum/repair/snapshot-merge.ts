@@ -5,6 +5,7 @@
  * Another release may not, so copies are combined only if they agree wherever both are intact.
  */
 import { CorruptionError } from '../../../base/errors.ts'
+import type { Membership } from '../../../raft/messages.ts'
 import {
   batchSizeAt,
   isControlAt,
@@ -12,9 +13,8 @@ import {
   MAGIC_AT,
   PRODUCER_ID_AT,
   RECORDS_AT,
-} from '../../../log/format/batch-layout.ts'
-import { decodeBatches, verifyBatch } from '../../../log/format/records.ts'
-import type { Membership } from '../../../raft/messages.ts'
+} from '../../../wire/batch/batch-layout.ts'
+import { decodeBatches, verifyBatch } from '../../../wire/batch/records.ts'
 import { decodeRecord, type MetadataRecord } from '../../image/records.ts'
 import { readControlRecord } from '../control-records.ts'
 import { isIntactCheckpoint } from '../snapshot-files.ts'

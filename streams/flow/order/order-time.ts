@@ -7,7 +7,7 @@
  */
 import type { BatchReader } from '../../../client/fetched-batches.ts'
 import type { ProducerRecord } from '../../../client/producer.ts'
-import type { RecordHeader } from '../../../log/format/records.ts'
+import type { RecordHeader } from '../../../wire/batch/records.ts'
 
 const HEADER = 'odradek.order'
 /** The most that the header adds to the size of a record. */

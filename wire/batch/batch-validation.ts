@@ -16,7 +16,7 @@ import {
   NONE,
   UNKNOWN_SERVER_ERROR,
   UNSUPPORTED_COMPRESSION_TYPE,
-} from '../../wire/errors.ts'
+} from '../errors.ts'
 import {
   ATTRIBUTES_AT,
   attributesAt,

@@ -6,7 +6,7 @@ import {
   INVALID_TIMESTAMP,
   MESSAGE_TOO_LARGE,
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-} from '../../wire/errors.ts'
+} from '../errors.ts'
 import {
   ATTRIBUTES_AT,
   BASE_TIMESTAMP_AT,
@@ -70,7 +70,7 @@ interface Broken {
   verdict: { stage: string; error: string; stored?: string; recordErrors?: number[] }
 }
 
-const file = new URL('../../../log/testdata/batches/broken.jsonl', import.meta.url)
+const file = new URL('../../../wire/testdata/batches/broken.jsonl', import.meta.url)
 const broken = readFileSync(file, 'utf8')
   .trim()
   .split('\n')
@@ -101,7 +101,7 @@ const records = (count: number, key: Buffer | null = Buffer.from('k')) =>
     headers: [{ key: 'h', value: Buffer.from([i]) }],
   }))
 
-describe('log/format/batch-validation', () => {
+describe('wire/batch/batch-validation', () => {
   for (const { name, hex, verdict: expected } of broken) {
     it(`gives the same result as Kafka for ${name}`, () => {
       const batch = Buffer.from(hex, 'hex')

@@ -10,7 +10,7 @@ function batchesOf(sizes: number[]) {
   })
 }
 
-describe('log/format/batch-crcs', () => {
+describe('wire/batch/batch-crcs', () => {
   it('accepts intact batches of any size and number, and leaves them unchanged', () => {
     const random = new SimRandom(1)
     for (const count of [0, 1, 2, 40, 1024, 1025, 2500]) {

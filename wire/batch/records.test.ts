@@ -23,7 +23,7 @@ import {
 } from './records.ts'
 
 const testdata = (name: string) => {
-  const file = new URL(`../../../log/testdata/batches/${name}`, import.meta.url)
+  const file = new URL(`../../../wire/testdata/batches/${name}`, import.meta.url)
   const lines = readFileSync(file, 'utf8').trim().split('\n')
   return lines.map((line) => JSON.parse(line) as Golden)
 }
@@ -140,7 +140,7 @@ const anyRecord: fc.Arbitrary<NewRecord> = fc
   .map(([timestampMs, key, value, headers]) => ({ timestampMs, key, value, headers }))
 const anyRecords = fc.array(anyRecord, { minLength: 1, maxLength: 30 })
 
-describe('log/format/records', () => {
+describe('wire/batch/records', () => {
   for (const golden of [...testdata('data.jsonl'), ...testdata('control.jsonl')]) {
     it(`reads ${golden.name} as Kafka wrote it`, () => {
       const source = Buffer.from(golden.hex, 'hex')

@@ -14,7 +14,7 @@ import { RecordCursor } from './record-cursor.ts'
 
 const INT64_MAX = 2n ** 63n - 1n
 
-describe('log/format/batch-layout', () => {
+describe('wire/batch/batch-layout', () => {
   it('reads and writes integers as Buffer does', () => {
     const expected = Buffer.alloc(24)
     const bytes = Buffer.alloc(24)

@@ -14,7 +14,7 @@ import {
 import { checkZstdFrames, decompressZstd, storeZstd } from './zstd.ts'
 
 const testdata = (name: string) =>
-  readFileSync(new URL(`../../../log/testdata/compressed/${name}`, import.meta.url))
+  readFileSync(new URL(`../../../wire/testdata/compressed/${name}`, import.meta.url))
 
 /** The text that the reference zstd and lz4 tools compressed into testdata/compressed. */
 function plainText(): Buffer {
@@ -53,7 +53,7 @@ function faultOf(run: () => Buffer): string | undefined {
   }
 }
 
-describe('log/format/compression', () => {
+describe('wire/batch/compression', () => {
   for (const codec of CODECS) {
     for (const [name, input] of INPUTS) {
       it(`round-trips ${name} through ${codec}, at the exact limit`, () => {
