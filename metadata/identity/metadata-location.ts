@@ -6,10 +6,11 @@
  */
 import type { Disk } from '../../base/disk.ts'
 import { CorruptionError, UserError } from '../../base/errors.ts'
-import { LAST_RUN } from '../../log/store/checkpoints.ts'
+import { LAST_RUN, readIfThere } from '../../log/store/checkpoints.ts'
 import type { Membership } from '../../raft/messages.ts'
 import type { MetadataImage } from '../image/image.ts'
 import { imageOf } from '../image/stored-image.ts'
+import { parseQuorumState, QUORUM_STATE } from '../quorum/quorum-state.ts'
 import { METADATA_LOG, RaftLog, type RaftLogOptions } from '../quorum/raft-log.ts'
 import { REPAIRED_LOG } from '../quorum/repair/log-files.ts'
 import type { OffsetRange } from '../quorum/repair/merge.ts'
@@ -23,6 +24,11 @@ function hasMetadataLog(disk: Disk, directory: string): boolean {
   return [METADATA_LOG, REPAIRED_LOG].some((name) =>
     hasFiles(disk, `${directory}/${name}`, /\.(log|checkpoint)$/),
   )
+}
+
+function hasTerm(disk: Disk, directory: string): boolean {
+  const bytes = readIfThere(disk, `${directory}/${QUORUM_STATE}`)
+  return bytes !== undefined && (parseQuorumState(bytes)?.term ?? 0) > 0
 }
 
 /** Returns true if the directory holds records of any topic partition. */
@@ -55,9 +61,10 @@ export interface PlaceOptions extends Omit<RaftLogOptions, 'directory'> {
 export async function findMetadataLog(options: PlaceOptions): Promise<string> {
   const { disk, logger, directories, wanted } = options
   // List the configured directory first, so that it wins a tie.
-  const places = [wanted, ...directories.filter((directory) => directory !== wanted)].filter(
-    (directory) => hasMetadataLog(disk, directory),
-  )
+  const all = [wanted, ...directories.filter((directory) => directory !== wanted)]
+  const withLog = all.filter((directory) => hasMetadataLog(disk, directory))
+  // A node can have a term and a vote before it has received any entry.
+  const places = withLog.length > 0 ? withLog : all.filter((one) => hasTerm(disk, one))
   // Mutation test: search-one-directory
   const [first = wanted] = places
   const found = places.length > 1 ? await newestOf(places, options) : first
