@@ -11,6 +11,7 @@ import { withCluster } from '../client/session.ts'
 import { restore, summaryOf, targetOf } from './restore.ts'
 
 const AT_MS = 1_700_000_000_000
+const FOREVER = { nodes: 1, settings: { 'log.retention.ms': -1 } }
 const RECORD = { timestampMs: AT_MS, key: null, value: Buffer.from('x') }
 const target = { topic: 'orders', partition: 0 }
 
@@ -101,7 +102,7 @@ describe('cli/commands/restore', () => {
 
     it('sends neither aborted nor open transactions', async () => {
       writeLog({ 0: 'A B . A- A', 5: 'C B+ A+ B A A- .' })
-      await using nodes = await startCluster({ nodes: 1 })
+      await using nodes = await startCluster(FOREVER)
       const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
       await withCluster(options, async (cluster) => {
         await cluster.leaders('orders', true)
@@ -137,10 +138,10 @@ describe('cli/commands/restore', () => {
   })
 
   it('produces the records unchanged, and skips corrupt ones', async () => {
-    await using nodes = await startCluster({ nodes: 1 })
+    await using nodes = await startCluster(FOREVER)
     const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
     await withCluster(options, async (cluster) => {
-      await assert.rejects(restore(cluster, folder, target), /topic create orders --partitions 1/)
+      await assert.rejects(restore(cluster, folder, target), /--partitions COUNT\n.*at least 1,/)
       const topic = { name: 'orders', numPartitions: 1, replicationFactor: 1 }
       const topics = [{ ...topic, assignments: [], configs: [] }]
       const request = { topics, timeoutMs: 5000, validateOnly: false }

@@ -1,55 +1,25 @@
 /**
- * odradek topic restore FOLDER: appends the records of a quarantined log (`*-stray`) to a topic,
- * after its existing records. The folder is not modified. Only the records that a read_committed
- * consumer would receive are sent.
+ * odradek topic restore FOLDER: appends the records of a partition directory to a topic, after its
+ * existing records. Nothing is sent unless the topic would store every record and keep it.
  */
-import { existsSync, readdirSync, realpathSync } from 'node:fs'
-import { basename, dirname, join, resolve } from 'node:path'
+import { basename, resolve } from 'node:path'
 import type { Command } from 'commander'
-import type { DiskFile } from '../../base/disk.ts'
-import { CorruptionError, UserError } from '../../base/errors.ts'
-import { RealDisk } from '../../base/real/disk.ts'
+import { UserError } from '../../base/errors.ts'
 import type { Cluster } from '../../client/cluster.ts'
-import { Producer, type ProducerRecord } from '../../client/producer.ts'
-import { resync } from '../../log/segment/resync.ts'
-import { LOG_STARTS, parseOffsets, readChecked } from '../../log/store/checkpoints.ts'
-import {
-  batchSizeAt,
-  LOG_OVERHEAD_BYTES,
-  lastOffsetAt,
-  RECORDS_AT,
-} from '../../wire/batch/batch-layout.ts'
-import {
-  decodeBatch,
-  type LogRecord,
-  readBatchHeader,
-  verifyBatch,
-} from '../../wire/batch/records.ts'
+import { Consumer } from '../../client/consumer.ts'
+import { Producer, type ProducerRecord, sizeOf } from '../../client/producer.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { print, printStatus } from '../output.ts'
-import { type StoredBatch, withOutcomes } from './stored-transactions.ts'
+import { dateOf, expiryMsOf, type Obstacle, Survey } from '../restore/obstacles.ts'
+import { originalTopicOf } from '../restore/original-topic.ts'
+import { partitionOf, type Selection, StoredLog, type Target } from '../restore/stored-log.ts'
+import { assess, configOption, type Source } from '../restore/target-topic.ts'
 
-interface Selection {
-  /** Also send the records of transactions whose outcome is not in the log. */
-  readonly includeUndecided?: boolean
+interface RestoreOptions extends Selection {
+  readonly force?: boolean
+  readonly metadataDir?: string
 }
 
-/** Numbers of records that were left out, by reason. */
-interface Skipped {
-  /** Records below the log start offset. */
-  deleted: number
-  aborted: number
-  undecided: number
-}
-
-interface RestoreOptions extends SharedOptions, Selection {
-  readonly to?: string
-  readonly dryRun?: boolean
-}
-
-/** Matches a partition directory such as `orders-0`, with an optional stray or delete suffix. */
-const FOLDER = /^([a-zA-Z0-9._-]{1,249}?)-(\d{1,10})(\.[0-9a-f]{32}-(stray|delete))?$/
-const SEGMENT = /^\d{20}\.log$/
 const SEND_RECORDS = 500
 const SEND_BYTES = 512 * 1024
 
@@ -57,9 +27,7 @@ export function addRestoreCommand(topic: Command): void {
   withSharedOptions(
     topic
       .command('restore <directory>')
-      .description(
-        'Produce the records of a quarantined log directory (*-stray) to their topic again',
-      ),
+      .description('Produce the records of a quarantined or copied partition directory again'),
   )
     .option(
       '--to <partition>',
@@ -67,201 +35,127 @@ export function addRestoreCommand(topic: Command): void {
     )
     .option('--dry-run', 'Summarize the records in the directory without producing them')
     .option('--include-undecided', 'Also send transactions that have no commit or abort marker')
-    .action(async (folder: string, options: RestoreOptions) => {
-      const target = targetOf(folder, options.to)
-      if (options.dryRun === true) print(summaryOf(folder, target, options))
-      else await withCluster(options, (cluster) => restore(cluster, folder, target, options))
-    })
-}
-
-interface Target {
-  readonly topic: string
-  readonly partition: number
+    .option('--force', 'Send the records even if the topic will delete or change some of them')
+    .option(
+      '--metadata-dir <directory>',
+      'Metadata directory that describes the original topic (default: the parent directory)',
+    )
+    .action(
+      async (
+        folder: string,
+        options: SharedOptions & RestoreOptions & { to?: string; dryRun?: boolean },
+      ) => {
+        const target = targetOf(folder, options.to)
+        if (options.dryRun === true) print(summaryOf(folder, target, options))
+        else await withCluster(options, (cluster) => restore(cluster, folder, target, options))
+      },
+    )
 }
 
 export function targetOf(folder: string, to: string | undefined): Target {
-  const found = to === undefined ? FOLDER.exec(basename(resolve(folder))) : /^(.+):(\d+)$/.exec(to)
-  if (found !== null) return { topic: found[1]!, partition: Number(found[2]) }
-  throw new UserError(
-    to === undefined
-      ? `${folder} is not named after a partition; specify the target with --to TOPIC:INDEX`
-      : `--to must be TOPIC:INDEX, not '${to}'`,
-    EXIT.usage,
-  )
+  if (to !== undefined) {
+    const found = /^(.+):(\d+)$/.exec(to)
+    if (found === null) throw new UserError(`--to must be TOPIC:INDEX, not '${to}'`, EXIT.usage)
+    return { topic: found[1]!, partition: Number(found[2]) }
+  }
+  const target = partitionOf(basename(resolve(folder)))
+  if (target !== undefined) return target
+  const message = `${folder} is not named after a partition; name the target with --to TOPIC:INDEX`
+  throw new UserError(message, EXIT.usage)
 }
 
-export function summaryOf(
-  folder: string,
-  { topic, partition }: Target,
-  selection: Selection = {},
-): string {
-  const skipped = { deleted: 0, aborted: 0, undecided: 0 }
-  let count = 0
-  let first: LogRecord | undefined
-  let last: LogRecord | undefined
-  for (const record of recordsOf(folder, selection, skipped)) {
-    count++
-    first ??= record
-    last = record
+function sourceOf(folder: string, options: RestoreOptions): Source {
+  const log = new StoredLog(folder, options)
+  const survey = new Survey()
+  for (const record of log.records()) survey.add(record)
+  return { log, survey, original: originalTopicOf(folder, options.metadataDir) }
+}
+
+export function summaryOf(folder: string, target: Target, options: RestoreOptions = {}): string {
+  const { log, survey, original } = sourceOf(folder, options)
+  const { count, firstOffset, lastOffset, oldestMs, newestMs } = survey
+  const times = oldestMs <= newestMs ? `, ${dateOf(oldestMs)} to ${dateOf(newestMs)}` : ''
+  const records = `${count} records, offsets ${firstOffset} to ${lastOffset}${times}`
+  const lines = [`${nameOf(target)}: ${count === 0 ? 'no records' : records}`, ...log.notes()]
+  if (original.stored !== undefined) {
+    const { partitionCount, replicationFactor, overrides } = original.stored
+    const shape = `--partitions ${partitionCount} --replicas ${replicationFactor}`
+    lines.push(`The original topic had ${shape}${configOption(overrides)}`)
   }
-  if (first === undefined || last === undefined)
-    return `${topic}:${partition}: no records${noteOf(skipped)}`
-  const from = new Date(first.timestampMs).toISOString()
-  const until = new Date(last.timestampMs).toISOString()
-  const range = `offsets ${first.offset} to ${last.offset}, ${from} to ${until}`
-  return `${topic}:${partition}: ${count} records, ${range}${noteOf(skipped)}`
+  return lines.join('\n')
 }
 
 export async function restore(
   cluster: Cluster,
   folder: string,
   target: Target,
-  selection: Selection = {},
+  options: RestoreOptions = {},
 ): Promise<void> {
-  const skipped = { deleted: 0, aborted: 0, undecided: 0 }
-  const { topic, partition } = target
-  const { topics } = await cluster.metadata([topic])
-  const count = topics[0]?.errorCode === 0 ? topics[0].partitions.length : 0
-  if (partition >= count) {
-    const action = count === 0 ? 'create' : 'alter'
-    const command = `odradek topic ${action} ${topic} --partitions ${partition + 1}`
-    const message = `partition ${topic}:${partition} does not exist; create it with: ${command}`
-    throw new UserError(message, EXIT.notFound)
+  const source = sourceOf(folder, options)
+  const { log, survey, original } = source
+  const { obstacles, settings, partitionCount } = await assess(cluster, source, target)
+  const canForce = obstacles.every(({ effect }) => effect !== 'rejected')
+  if (obstacles.length > 0 && !(canForce && options.force === true)) {
+    throw new UserError(rejectionOf(target, obstacles, canForce))
   }
-  const producer = new Producer(cluster)
+  const { count, firstOffset } = await send(cluster, log, target)
+  // The settings may have changed meanwhile, or the broker's clock may differ from this one.
+  const consumer = new Consumer(cluster, { startAt: 'earliest' })
+  const startOffset = await consumer.offset(target.topic, target.partition, 'earliest')
+  if (firstOffset >= 0 && startOffset > firstOffset && options.force !== true) {
+    throw new UserError(
+      `sent ${count} records to ${nameOf(target)} from offset ${firstOffset}, but those below ` +
+        `offset ${startOffset} have already been deleted; check the retention of the topic`,
+    )
+  }
+  const lines = [`sent ${count} records to ${nameOf(target)}`, ...log.notes()]
+  for (const { reason } of obstacles) lines.push(`Warning: ${reason}`)
+  const expiryMs = expiryMsOf(survey, settings)
+  if (obstacles.length === 0 && Number.isFinite(expiryMs)) {
+    lines.push(`Retention will start to delete them at ${dateOf(expiryMs)}`)
+  }
+  const isKeyed = survey.keylessCount < survey.count
+  if (isKeyed && original.stored !== undefined && original.partitionCount !== partitionCount) {
+    lines.push(
+      `Warning: the original topic had ${original.partitionCount} partitions and this one has ` +
+        `${partitionCount}, so producers will send the same keys to other partitions`,
+    )
+  }
+  printStatus(lines.join('\n'))
+}
+
+function rejectionOf(target: Target, obstacles: readonly Obstacle[], canForce: boolean): string {
+  const fixes = configOption(obstacles.flatMap(({ fix }) => (fix === undefined ? [] : [fix])))
+  return [
+    `sent nothing, because ${nameOf(target)} would not keep all records as they are:`,
+    ...obstacles.map(({ reason }) => `  ${reason}`),
+    ...(fixes === '' ? [] : [`Change the topic with: odradek topic alter ${target.topic}${fixes}`]),
+    ...(canForce ? ['To send the records anyway, add --force.'] : []),
+  ].join('\n')
+}
+
+/** Returns the number of records sent, and the new offset of the first one or -1. */
+async function send(cluster: Cluster, log: StoredLog, { topic, partition }: Target) {
+  const producer = new Producer(cluster, { createsTopics: false })
   let waiting: ProducerRecord[] = []
   let bytes = 0
-  let sent = 0
-  const send = async () => {
-    if (waiting.length > 0) sent += (await producer.send(topic, waiting)).length
+  let count = 0
+  let firstOffset = -1
+  const flush = async () => {
+    const delivered = await producer.send(topic, waiting)
+    if (count === 0) firstOffset = delivered[0]!.offset
+    count += delivered.length
     waiting = []
     bytes = 0
   }
-  for (const { key, value, headers, timestampMs } of recordsOf(folder, selection, skipped)) {
-    const named = headers.map((header) => ({ key: header.key, value: header.value }))
-    waiting.push({ key, value, headers: named, timestampMs, partition })
-    bytes += (key?.length ?? 0) + (value?.length ?? 0)
-    if (waiting.length >= SEND_RECORDS || bytes >= SEND_BYTES) await send()
+  for (const { key, value, headers, timestampMs } of log.records()) {
+    const record = { key, value, headers, timestampMs, partition }
+    waiting.push(record)
+    bytes += sizeOf(record)
+    if (waiting.length >= SEND_RECORDS || bytes >= SEND_BYTES) await flush()
   }
-  await send()
-  printStatus(`sent ${sent} records to ${topic}:${partition}${noteOf(skipped)}`)
+  if (waiting.length > 0) await flush()
+  return { count, firstOffset }
 }
 
-function noteOf({ deleted, aborted, undecided }: Skipped): string {
-  let note = ''
-  if (deleted > 0) note += `\nSkipped ${deleted} deleted records below the log start offset`
-  if (aborted > 0) note += `\nSkipped ${aborted} records of aborted transactions`
-  if (undecided > 0) {
-    note += `\nSkipped ${undecided} records of transactions `
-    note += 'that are open or whose marker may be lost'
-    note += '; --include-undecided sends them too'
-  }
-  return note
-}
-
-/** Yields records in log order. Corrupt data is skipped and reported. */
-function* recordsOf(folder: string, selection: Selection, skipped: Skipped): Generator<LogRecord> {
-  const batches = (isLastPass: boolean) => batchesOf(folder, isLastPass ? printStatus : () => {})
-  segmentsOf(folder) // Reports a missing or unreadable folder.
-  const startOffset = logStartOffsetOf(folder)
-  for (const { bytes: batch, outcome } of withOutcomes(batches)) {
-    const { recordCount, baseOffset, lastOffset } = readBatchHeader(batch, 0)
-    if (lastOffset < startOffset) {
-      skipped.deleted += recordCount
-      continue
-    }
-    if (outcome === 'aborted' || (outcome === 'undecided' && selection.includeUndecided !== true)) {
-      skipped[outcome] += recordCount
-      continue
-    }
-    try {
-      for (const record of decodeBatch(batch)) {
-        if (record.offset >= startOffset) yield record
-        else skipped.deleted++
-      }
-    } catch (error) {
-      if (!(error instanceof CorruptionError)) throw error
-      printStatus(`skipped the corrupt batch at offset ${baseOffset}`)
-    }
-  }
-}
-
-/**
- * DeleteRecords leaves records in their segment and only advances the log start offset, which is
- * stored in a checkpoint next to the folder. A quarantined folder contains its own checkpoint,
- * because the one next to it describes the log that has taken its name.
- */
-function logStartOffsetOf(folder: string): number {
-  const real = realpathSync(folder)
-  const isInside = existsSync(join(real, LOG_STARTS))
-  const name = basename(real)
-  if (!isInside && !/-\d+$/.test(name)) return 0
-  const path = join(isInside ? real : dirname(real), LOG_STARTS)
-  const stored = readChecked(new RealDisk(), path)
-  if (stored === undefined) return 0
-  // Kafka writes no checksum file.
-  const isTrusted = stored.isIntact || !existsSync(`${path}.sum`)
-  const offsets = isTrusted ? parseOffsets(stored.text.replaceAll('\r\n', '\n')) : undefined
-  if (offsets !== undefined) return (isInside ? [...offsets.values()][0] : offsets.get(name)) ?? 0
-  if (stored.text !== '')
-    printStatus(`${path} is corrupt, so records that were deleted may be included`)
-  return 0
-}
-
-function segmentsOf(folder: string): string[] {
-  try {
-    const names = readdirSync(folder).filter((name) => SEGMENT.test(name))
-    if (names.length > 0) return names.sort()
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException
-    throw new UserError(`cannot read ${folder} (${code})`, EXIT.notFound, { cause: error })
-  }
-  throw new UserError(`${folder} is not a partition directory: it has no segment files (*.log)`)
-}
-
-/** Yields each intact batch in its own buffer, and reports the corrupt ranges between them. */
-function* batchesOf(folder: string, report: (message: string) => void): Generator<StoredBatch> {
-  let followsCorruption = false
-  const disk = new RealDisk()
-  for (const name of segmentsOf(folder)) {
-    const file = disk.open(join(folder, name), 'read')
-    try {
-      const bounds = { writtenBytes: file.size(), nextOffset: Number.POSITIVE_INFINITY }
-      let offset = 0
-      let segmentOffset: number | undefined = Number.parseInt(name, 10)
-      for (let at = 0; at < bounds.writtenBytes; ) {
-        const batch = batchAt(file, at)
-        if (batch !== undefined) {
-          yield { bytes: batch, segmentOffset, followsCorruption }
-          segmentOffset = undefined
-          followsCorruption = false
-          offset = lastOffsetAt(batch, 0) + 1
-          at += batch.length
-          continue
-        }
-        const end = resync(bounds, file, at + 1, offset)?.position ?? bounds.writtenBytes
-        followsCorruption = true
-        report(`${name}: skipped ${end - at} corrupt bytes at position ${at}`)
-        at = end
-      }
-    } finally {
-      file.close()
-    }
-  }
-}
-
-/** Reads the batch at a file position. Returns undefined if it is corrupt or incomplete. */
-function batchAt(file: DiskFile, at: number): Buffer | undefined {
-  const head = Buffer.alloc(LOG_OVERHEAD_BYTES)
-  if (file.read(head, 0, head.length, at) < head.length) return undefined
-  const sizeBytes = batchSizeAt(head, 0)
-  if (sizeBytes < RECORDS_AT || at + sizeBytes > file.size()) return undefined
-  const batch = Buffer.alloc(sizeBytes)
-  file.read(batch, 0, sizeBytes, at)
-  try {
-    return verifyBatch(batch, 0, sizeBytes) === 0 ? undefined : batch
-  } catch (error) {
-    if (error instanceof CorruptionError) return undefined
-    throw error
-  }
-}
+const nameOf = ({ topic, partition }: Target): string => `${topic}:${partition}`

@@ -32,7 +32,7 @@ export interface IntactBatch {
 /** Finds the first intact batch at or after `from` whose base offset is at least `leastOffset`. */
 export function resync(
   bounds: Bounds,
-  file: DiskFile,
+  file: Pick<DiskFile, 'read'>,
   from: number,
   leastOffset: number,
 ): IntactBatch | undefined {
@@ -56,7 +56,7 @@ export function resync(
 
 function intactAt(
   bounds: Bounds,
-  file: DiskFile,
+  file: Pick<DiskFile, 'read'>,
   chunk: Buffer,
   at: number,
   position: number,

@@ -84,7 +84,7 @@ export function brokersIn(copies: readonly LogCopy[]): MetadataImage['brokers'] 
   return builder.finish(0, 0).image.brokers
 }
 
-function* recordsOf(
+export function* recordsOf(
   snapshot: Buffer | undefined,
   entries: readonly Entry[],
   ofCorruptSnapshot: readonly MetadataRecord[],

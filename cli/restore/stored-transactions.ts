@@ -27,12 +27,12 @@ interface Transaction {
 
 /** Reads the batches three times, and yields each data batch with its outcome. */
 export function* withOutcomes(
-  batches: (isLastPass: boolean) => Iterable<StoredBatch>,
+  batches: () => Iterable<StoredBatch>,
 ): Generator<{ bytes: Buffer; outcome: Outcome }> {
-  const byProducer = findTransactions(batches(false), isCompacted(batches(false)))
+  const byProducer = findTransactions(batches(), isCompacted(batches()))
   for (const transactions of byProducer.values()) transactions.reverse()
   let index = 0
-  for (const { bytes } of batches(true)) {
+  for (const { bytes } of batches()) {
     index++
     const { isControl, isTransactional, producerId } = readBatchHeader(bytes, 0)
     if (isControl) continue

@@ -1,0 +1,57 @@
+/** A read-only view of a segment file as it will be once the journal has been replayed into it. */
+import type { Disk, DiskFile } from '../../base/disk.ts'
+import type { Entry } from '../../log/journal/frames.ts'
+import { LOG_SUFFIX, segmentName } from '../../log/segment/segment.ts'
+
+export class JournaledSegment {
+  readonly name: string
+  readonly #file: DiskFile | undefined
+  /** A log only appends while it uses the journal, so these are ordered by position. */
+  readonly #entries: readonly Entry[]
+  readonly #sizeBytes: number
+
+  /** `journaled` are the entries of all segments of the log, in the order of their writes. */
+  constructor(disk: Disk, folder: string, baseOffset: number, journaled: readonly Entry[]) {
+    this.name = segmentName(baseOffset) + LOG_SUFFIX
+    const path = `${folder}/${this.name}`
+    const entries = journaled.filter((entry) => entry.baseOffset === baseOffset)
+    this.#file = entries.length === 0 || disk.exists(path) ? disk.open(path, 'read') : undefined
+    this.#entries = entries
+    const last = entries.at(-1)
+    this.#sizeBytes = Math.max(this.#file?.size() ?? 0, last ? endOf(last) : 0)
+  }
+
+  size(): number {
+    return this.#sizeBytes
+  }
+
+  /** See `DiskFile.read`. Bytes that neither the file nor the journal has are zero. */
+  read(target: Uint8Array, targetStart: number, length: number, position: number): number {
+    const count = Math.max(0, Math.min(length, this.#sizeBytes - position))
+    const stored = this.#file?.read(target, targetStart, count, position) ?? 0
+    target.fill(0, targetStart + stored, targetStart + count)
+    for (let at = this.#firstEndingAfter(position); at < this.#entries.length; at++) {
+      const { position: from, bytes } = this.#entries[at]!
+      if (from >= position + count) break
+      const part = bytes.subarray(Math.max(0, position - from), position + count - from)
+      target.set(part, targetStart + Math.max(0, from - position))
+    }
+    return count
+  }
+
+  #firstEndingAfter(position: number): number {
+    let low = 0
+    for (let high = this.#entries.length; low < high; ) {
+      const middle = (low + high) >>> 1
+      if (endOf(this.#entries[middle]!) > position) high = middle
+      else low = middle + 1
+    }
+    return low
+  }
+
+  close(): void {
+    this.#file?.close()
+  }
+}
+
+const endOf = ({ position, bytes }: Entry): number => position + bytes.length

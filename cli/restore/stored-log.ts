@@ -1,0 +1,218 @@
+/**
+ * Reads the records of a partition directory without changing it. It yields the records that a
+ * read_committed consumer would receive, including those that a crash has left only in the journal.
+ */
+import { existsSync, readdirSync, realpathSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { CorruptionError, UserError } from '../../base/errors.ts'
+import { RealDisk } from '../../base/real/disk.ts'
+import type { Entry } from '../../log/journal/frames.ts'
+import { readJournal } from '../../log/journal/replay.ts'
+import { resync } from '../../log/segment/resync.ts'
+import {
+  CLEAN_SHUTDOWN,
+  LOG_STARTS,
+  parseOffsets,
+  readChecked,
+} from '../../log/store/checkpoints.ts'
+import { readRunMark } from '../../metadata/identity/run-marks.ts'
+import {
+  batchSizeAt,
+  LOG_OVERHEAD_BYTES,
+  lastOffsetAt,
+  RECORDS_AT,
+} from '../../wire/batch/batch-layout.ts'
+import {
+  decodeBatch,
+  type LogRecord,
+  readBatchHeader,
+  verifyBatch,
+} from '../../wire/batch/records.ts'
+import { EXIT } from '../client/session.ts'
+import { JournaledSegment } from './journaled-segment.ts'
+import { type StoredBatch, withOutcomes } from './stored-transactions.ts'
+
+/** Matches a partition directory such as `orders-0`, with an optional stray or delete suffix. */
+const FOLDER = /^([a-zA-Z0-9._-]{1,249}?)-(\d{1,10})(\.[0-9a-f]{32}-(stray|delete))?$/
+const SEGMENT = /^\d{20}\.log$/
+
+export interface Target {
+  readonly topic: string
+  readonly partition: number
+}
+
+export interface Selection {
+  /** Also send the records of transactions whose outcome is not in the log. */
+  readonly includeUndecided?: boolean
+}
+
+/** Returns the partition that a directory is named after. */
+export function partitionOf(name: string): Target | undefined {
+  const found = FOLDER.exec(name)
+  return found === null ? undefined : { topic: found[1]!, partition: Number(found[2]) }
+}
+
+export class StoredLog {
+  readonly #disk = new RealDisk()
+  readonly #folder: string
+  readonly #selection: Selection
+  readonly #journaled: readonly Entry[]
+  readonly #baseOffsets: readonly number[]
+  readonly #startOffset: number
+  /** Corruption found so far. Each pass over the records finds the same again. */
+  readonly #problems = new Set<string>()
+  /** Numbers of records that the last pass left out, by reason. */
+  #skipped = { deleted: 0, aborted: 0, undecided: 0 }
+
+  /** Throws UserError if the folder is not a readable partition directory. */
+  constructor(folder: string, selection: Selection = {}) {
+    const onDisk = baseOffsetsIn(folder)
+    this.#folder = realpathSync(folder)
+    this.#selection = selection
+    // As in a replay, entries below the oldest segment belong to segments that have expired.
+    this.#journaled = this.#readJournal().filter(({ baseOffset }) => baseOffset >= (onDisk[0] ?? 0))
+    const all = new Set([...onDisk, ...this.#journaled.map(({ baseOffset }) => baseOffset)])
+    this.#baseOffsets = [...all].sort((a, b) => a - b)
+    if (all.size === 0) {
+      throw new UserError(`${folder} is not a partition directory: it has no segment files (*.log)`)
+    }
+    this.#startOffset = this.#readLogStartOffset()
+  }
+
+  /** Yields the records in log order. Corrupt data is skipped, and listed in `notes`. */
+  *records(): Generator<LogRecord> {
+    const skipped = { deleted: 0, aborted: 0, undecided: 0 }
+    this.#skipped = skipped
+    for (const { bytes: batch, outcome } of withOutcomes(() => this.#batches())) {
+      const { recordCount, baseOffset, lastOffset } = readBatchHeader(batch, 0)
+      if (lastOffset < this.#startOffset) {
+        skipped.deleted += recordCount
+        continue
+      }
+      if (outcome === 'aborted' || (outcome === 'undecided' && !this.#selection.includeUndecided)) {
+        skipped[outcome] += recordCount
+        continue
+      }
+      try {
+        for (const record of decodeBatch(batch)) {
+          if (record.offset >= this.#startOffset) yield record
+          else skipped.deleted++
+        }
+      } catch (error) {
+        if (!(error instanceof CorruptionError)) throw error
+        this.#problems.add(`Skipped the corrupt batch at offset ${baseOffset}`)
+      }
+    }
+  }
+
+  /** Describes what the last complete pass over the records has left out. */
+  notes(): string[] {
+    const { deleted, aborted, undecided } = this.#skipped
+    const notes: string[] = []
+    if (deleted > 0) notes.push(`Skipped ${deleted} deleted records below the log start offset`)
+    if (aborted > 0) notes.push(`Skipped ${aborted} records of aborted transactions`)
+    if (undecided > 0) {
+      notes.push(
+        `Skipped ${undecided} records of transactions that are open or whose marker may be ` +
+          'lost; --include-undecided sends them too',
+      )
+    }
+    return [...notes, ...this.#problems]
+  }
+
+  /** Entries carry the name of their log, so a quarantined folder has none. */
+  #readJournal(): readonly Entry[] {
+    const parent = dirname(this.#folder)
+    const name = basename(this.#folder)
+    if (!/-\d+$/.test(name)) return []
+    const lastRun = {
+      id: readRunMark(this.#disk, parent)?.incarnationIds[0],
+      wasClean: this.#disk.exists(join(parent, CLEAN_SHUTDOWN)),
+    }
+    const replay = readJournal(this.#disk, parent, [name], lastRun).replays.get(name)
+    if (replay?.mayHaveLost === true) {
+      this.#problems.add(
+        `The journal in ${parent} is incomplete; the newest records may be missing`,
+      )
+    }
+    return replay?.entries ?? []
+  }
+
+  /**
+   * DeleteRecords leaves records in their segment and only advances the log start offset, which is
+   * stored in a checkpoint next to the folder. A quarantined folder contains its own checkpoint,
+   * because the one next to it describes the log that has taken its name.
+   */
+  #readLogStartOffset(): number {
+    const isInside = existsSync(join(this.#folder, LOG_STARTS))
+    const name = basename(this.#folder)
+    if (!isInside && !/-\d+$/.test(name)) return 0
+    const path = join(isInside ? this.#folder : dirname(this.#folder), LOG_STARTS)
+    const stored = readChecked(this.#disk, path)
+    if (stored === undefined) return 0
+    // Kafka writes no checksum file.
+    const isTrusted = stored.isIntact || !existsSync(`${path}.sum`)
+    const offsets = isTrusted ? parseOffsets(stored.text.replaceAll('\r\n', '\n')) : undefined
+    if (offsets !== undefined) return (isInside ? [...offsets.values()][0] : offsets.get(name)) ?? 0
+    if (stored.text !== '') {
+      this.#problems.add(`${path} is corrupt, so records that were deleted may be included`)
+    }
+    return 0
+  }
+
+  /** Yields each intact batch in its own buffer, and notes the corrupt ranges between them. */
+  *#batches(): Generator<StoredBatch> {
+    let followsCorruption = false
+    for (const baseOffset of this.#baseOffsets) {
+      const file = new JournaledSegment(this.#disk, this.#folder, baseOffset, this.#journaled)
+      try {
+        const bounds = { writtenBytes: file.size(), nextOffset: Number.POSITIVE_INFINITY }
+        let offset = 0
+        let segmentOffset: number | undefined = baseOffset
+        for (let at = 0; at < bounds.writtenBytes; ) {
+          const batch = batchAt(file, at)
+          if (batch !== undefined) {
+            yield { bytes: batch, segmentOffset, followsCorruption }
+            segmentOffset = undefined
+            followsCorruption = false
+            offset = lastOffsetAt(batch, 0) + 1
+            at += batch.length
+            continue
+          }
+          const end = resync(bounds, file, at + 1, offset)?.position ?? bounds.writtenBytes
+          followsCorruption = true
+          this.#problems.add(`Skipped ${end - at} corrupt bytes at position ${at} of ${file.name}`)
+          at = end
+        }
+      } finally {
+        file.close()
+      }
+    }
+  }
+}
+
+function baseOffsetsIn(folder: string): number[] {
+  try {
+    const names = readdirSync(folder).filter((name) => SEGMENT.test(name))
+    return names.sort().map((name) => Number.parseInt(name, 10))
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    throw new UserError(`cannot read ${folder} (${code})`, EXIT.notFound, { cause: error })
+  }
+}
+
+/** Reads the batch at a file position. Returns undefined if it is corrupt or incomplete. */
+function batchAt(file: JournaledSegment, at: number): Buffer | undefined {
+  const head = Buffer.alloc(LOG_OVERHEAD_BYTES)
+  if (file.read(head, 0, head.length, at) < head.length) return undefined
+  const sizeBytes = batchSizeAt(head, 0)
+  if (sizeBytes < RECORDS_AT || at + sizeBytes > file.size()) return undefined
+  const batch = Buffer.alloc(sizeBytes)
+  file.read(batch, 0, sizeBytes, at)
+  try {
+    return verifyBatch(batch, 0, sizeBytes) === 0 ? undefined : batch
+  } catch (error) {
+    if (error instanceof CorruptionError) return undefined
+    throw error
+  }
+}

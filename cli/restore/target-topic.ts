@@ -1,0 +1,154 @@
+/** Checks the topic that a restore writes to, and explains how to create or change it. */
+import { UserError } from '../../base/errors.ts'
+import { type Cluster, check } from '../../client/cluster.ts'
+import { Consumer } from '../../client/consumer.ts'
+import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
+import { KeyMap } from '../../log/compaction/key-map.ts'
+import { RESOURCE } from '../../metadata/image/image.ts'
+import { TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
+import { EXIT } from '../client/session.ts'
+import { hasPolicy, type Obstacle, obstaclesTo, type Settings, type Survey } from './obstacles.ts'
+import type { OriginalTopic } from './original-topic.ts'
+import type { StoredLog, Target } from './stored-log.ts'
+
+/** The key map takes 24 bytes per slot, so this is 200 MB for 7.5 million keys. */
+const KEY_SLOTS_MAX = 2 ** 23
+
+export interface Source {
+  readonly log: StoredLog
+  readonly survey: Survey
+  readonly original: OriginalTopic
+}
+
+export interface Assessment {
+  readonly partitionCount: number
+  readonly settings: Settings
+  readonly obstacles: readonly Obstacle[]
+}
+
+/** Throws UserError, with the command that creates it, if the partition does not exist. */
+export async function assess(cluster: Cluster, source: Source, to: Target): Promise<Assessment> {
+  const { topic, partition } = to
+  const { topics, brokers } = await cluster.metadata([topic])
+  const errorCode = topics[0]?.errorCode ?? UNKNOWN_TOPIC_OR_PARTITION
+  if (errorCode === UNKNOWN_TOPIC_OR_PARTITION) {
+    throw new UserError(await creationAdvice(cluster, source, to, brokers.length), EXIT.notFound)
+  }
+  check(errorCode, topic)
+  const partitionCount = topics[0]!.partitions.length
+  if (partition >= partitionCount) {
+    const count = Math.max(source.original.partitionCount, partition + 1)
+    const command = `odradek topic alter ${topic} --partitions ${count}`
+    const message = `partition ${topic}:${partition} does not exist; create it with: ${command}`
+    throw new UserError(message, EXIT.notFound)
+  }
+  const settings = await settingsOf(cluster, topic)
+  if (settings === undefined) {
+    const reason = `the settings of ${topic} are unknown without the DescribeConfigs permission`
+    return { partitionCount, settings: new Map(), obstacles: [{ effect: 'deleted', reason }] }
+  }
+  const obstacles = obstaclesOf(cluster, source, settings)
+  if (hasPolicy(settings, 'compact')) obstacles.push(...(await overwrites(cluster, source, to)))
+  return { partitionCount, settings, obstacles }
+}
+
+/** Returns the effective settings, or undefined if this user may not read them. */
+async function settingsOf(cluster: Cluster, topic: string): Promise<Settings | undefined> {
+  const { results } = await cluster.request(undefined, describeConfigs, {
+    resources: [{ resourceType: RESOURCE.topic, resourceName: topic, configurationKeys: null }],
+    includeSynonyms: false,
+    includeDocumentation: false,
+  })
+  if (results[0]?.errorCode === TOPIC_AUTHORIZATION_FAILED) return undefined
+  check(results[0]?.errorCode ?? -1, results[0]?.errorMessage ?? topic)
+  return toSettings(results[0]!.configs)
+}
+
+function toSettings(configs: readonly { name: string; value: string | null }[]): Settings {
+  return new Map(configs.flatMap(({ name, value }) => (value === null ? [] : [[name, value]])))
+}
+
+function obstaclesOf(cluster: Cluster, source: Source, settings: Settings): Obstacle[] {
+  const { log, survey, original } = source
+  const wasCompacted = original.stored && hasPolicy(original.stored.overrides, 'compact')
+  let repeatsKeys = false
+  if (hasPolicy(settings, 'compact') && wasCompacted !== true) {
+    const keys = keyMapFor(survey.count)
+    // If the map overflows, repeated keys cannot be ruled out.
+    for (const { key } of log.records()) if (key !== null) keys.set(key, 0)
+    repeatsKeys = keys.size < survey.count
+  }
+  return obstaclesTo(survey, settings, { nowMs: cluster.clock.nowMs(), repeatsKeys })
+}
+
+function keyMapFor(count: number): KeyMap {
+  return new KeyMap(Math.min(2 ** Math.ceil(Math.log2(2 * count + 16)), KEY_SLOTS_MAX))
+}
+
+/** In a compacted topic, a restored record replaces the current value of its key. */
+async function overwrites(cluster: Cluster, source: Source, to: Target): Promise<Obstacle[]> {
+  const consumer = new Consumer(cluster, { startAt: 'earliest' })
+  const endOffset = await consumer.offset(to.topic, to.partition, 'latest')
+  await consumer.assign([to])
+  const isAtEnd = () => consumer.positions()[0]!.offset >= endOffset
+  if (isAtEnd()) return []
+  const keys = keyMapFor(source.survey.count)
+  let isComplete = true
+  for (const { key } of source.log.records()) {
+    if (key !== null && !keys.set(key, 0)) isComplete = false
+  }
+  while (isComplete && !isAtEnd()) {
+    const records = await consumer.poll()
+    if (records.some(({ key }) => key !== null && keys.get(key) >= 0)) break
+    if (isAtEnd()) return []
+  }
+  const reason =
+    `compaction ${isComplete ? 'replaces' : 'may replace'} records that the partition already ` +
+    'has with the restored records of the same keys; restore into another topic with --to'
+  return [{ effect: 'deleted', reason }]
+}
+
+async function creationAdvice(
+  cluster: Cluster,
+  source: Source,
+  { topic, partition }: Target,
+  brokerCount: number,
+): Promise<string> {
+  const { stored, partitionCount } = source.original
+  const wanted = new Map(stored?.overrides)
+  const obstacles = obstaclesOf(
+    cluster,
+    source,
+    new Map([...(await defaults(cluster, topic)), ...wanted]),
+  )
+  for (const { fix } of obstacles) if (fix !== undefined) wanted.set(...fix)
+  const count = Math.max(partitionCount, partition + 1)
+  const replicas = stored && ` --replicas ${Math.min(stored.replicationFactor, brokerCount)}`
+  const options = `--partitions ${stored ? count : 'COUNT'}${replicas ?? ''}${configOption(wanted)}`
+  return [
+    `topic ${topic} does not exist; create it with: odradek topic create ${topic} ${options}`,
+    stored
+      ? 'The partition count and the settings are those of the original topic.'
+      : `Use the partition count of the original topic, which had at least ${count}, and add its ` +
+        'settings. No metadata log next to the directory describes it; --metadata-dir names one.',
+    ...obstacles.map(({ reason, fix }) => `${fix?.[0]} is different, because ${reason}.`),
+  ].join('\n')
+}
+
+/** The settings that a new topic would get, as far as this user may know them. */
+async function defaults(cluster: Cluster, name: string): Promise<Settings> {
+  const { timeoutMs } = cluster.options
+  const topics = [{ name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }]
+  const request = { topics, timeoutMs, validateOnly: true }
+  const response = await (await cluster.controller()).request(createTopics, request, timeoutMs)
+  return toSettings(response.topics[0]?.configs ?? [])
+}
+
+/** Formats settings for `topic create` and `topic alter`, with a leading space. */
+export function configOption(settings: Iterable<readonly [string, string]>): string {
+  const quoted = (word: string) =>
+    /^[\w.,=-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`
+  const words = [...settings].map(([name, value]) => quoted(`${name}=${value}`))
+  return words.length === 0 ? '' : ` --config ${words.join(' ')}`
+}
