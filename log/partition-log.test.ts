@@ -6,9 +6,9 @@ import { SimRandom } from '../base/sim/random.ts'
 import { Scheduler } from '../base/sim/scheduler.ts'
 import { decodeBatches, encodeBatch } from '../wire/batch/records.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
+import { LogShared } from './files/shared-resources.ts'
 import { AppendOutcome, PartitionLog, ReadPlan } from './partition-log.ts'
 import { LogProbe } from './probe.ts'
-import { LogShared } from './store/shared-resources.ts'
 
 const SEEDS = 60
 const STEPS = 80

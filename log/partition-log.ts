@@ -8,11 +8,8 @@
 import { assert } from '../base/assert.ts'
 import { isShortage, StorageError } from '../base/errors.ts'
 import { KAFKA_STORAGE_ERROR } from '../wire/errors.ts'
-import { type AppendContext, type AppendOutcome, rejectAppend } from './append-outcome.ts'
-import { storageErrorCode } from './appender.ts'
 import type { AbortedRange, LastOfProducer } from './compaction/batch-cleaner.ts'
 import type { CleanableLog, CleanableSegment, CleanedSegment } from './compaction/cleaner.ts'
-import { discard, Replacement } from './compaction/replacement.ts'
 import type { LogConfig } from './config.ts'
 import {
   type AbortedTransaction,
@@ -21,37 +18,40 @@ import {
   activeProducersOf,
   lastOfProducersOf,
   recoveryPointOf,
-} from './inspection.ts'
-import type { EpochEnd } from './leader-epochs.ts'
-import type { LogOptions, LogState, NewLogOptions } from './log-state.ts'
-import { LogWork } from './log-work.ts'
-import { LogReader, type ReadPlan } from './reader.ts'
-import type { QuarantineCopy } from './recovery/quarantine.ts'
+} from './read/inspection.ts'
+import { LogReader, type ReadPlan } from './read/reader.ts'
+import { type FoundOffset, searchMaxTimestamp, searchTime } from './read/time-search.ts'
 import { newState, openState } from './recovery/recovery.ts'
 import { discardSalvage, readSalvage } from './recovery/salvage.ts'
-import { removeTruncationMarker } from './recovery/truncated-end.ts'
 import { LogRepair, type RepairOptions, type RepairResult } from './repair/log-repair.ts'
 import { type ScrubPace, scrubSegments } from './repair/scrubber.ts'
-import { isPossibleGap } from './repair/verification.ts'
 import type { CorruptRange, SalvagedPiece } from './segment/corrupt-ranges.ts'
-import { type FoundOffset, searchMaxTimestamp, searchTime } from './segment/time-search.ts'
 import type { ShortageRetries } from './shortage.ts'
+import type { EpochEnd } from './state/leader-epochs.ts'
+import type { LogOptions, LogState, NewLogOptions } from './state/log-state.ts'
+import { removeTruncationMarker } from './state/truncated-end.ts'
+import { isPossibleGap } from './state/verification.ts'
+import { type AppendContext, type AppendOutcome, rejectAppend } from './write/append-outcome.ts'
+import { storageErrorCode } from './write/appender.ts'
+import { LogWork } from './write/log-work.ts'
+import type { QuarantineCopy } from './write/quarantine.ts'
+import { discard, Replacement } from './write/replacement.ts'
 import {
   prepareFullTruncation,
   prepareTruncation,
   type Truncation,
   trustedEnd,
-} from './truncation.ts'
+} from './write/truncation.ts'
 
-export { type AppendContext, AppendOutcome } from './append-outcome.ts'
 export { DEFAULT_LOG_CONFIG, type LogConfig } from './config.ts'
-export type { AbortedTransaction, ActiveProducer } from './inspection.ts'
-export type { EpochEnd } from './leader-epochs.ts'
-export type { LogDeps, LogOptions } from './log-state.ts'
-export { ReadPlan } from './reader.ts'
-export type { QuarantineCopy } from './recovery/quarantine.ts'
+export type { AbortedTransaction, ActiveProducer } from './read/inspection.ts'
+export { ReadPlan } from './read/reader.ts'
+export type { FoundOffset } from './read/time-search.ts'
 export type { CorruptRange } from './segment/corrupt-ranges.ts'
-export type { FoundOffset } from './segment/time-search.ts'
+export type { EpochEnd } from './state/leader-epochs.ts'
+export type { LogDeps, LogOptions } from './state/log-state.ts'
+export { type AppendContext, AppendOutcome } from './write/append-outcome.ts'
+export type { QuarantineCopy } from './write/quarantine.ts'
 
 export class PartitionLog implements CleanableLog {
   readonly #state: LogState

@@ -12,7 +12,6 @@
 import { assert } from '../base/assert.ts'
 import { CorruptionError, messageOf, StorageError } from '../base/errors.ts'
 import type { CorruptRange, PartitionLog } from '../log/partition-log.ts'
-import { copyRange, noCopy } from '../log/repair/range-copy.ts'
 import type { RangeCopy, RangeRequest } from '../log/repair/range-messages.ts'
 import {
   FENCED_LEADER_EPOCH,
@@ -43,12 +42,13 @@ import { LogTail } from './leader/tail.ts'
 import { WritableReplica } from './leader/writable.ts'
 import { offsetForListing } from './list-offsets.ts'
 import type { Isolation } from './readable.ts'
-import { Repair, type RepairOwner } from './repair.ts'
+import { copyRange, noCopy } from './repair/range-copy.ts'
+import { Repair, type RepairOwner } from './repair/range-repair.ts'
+import { TailRepair } from './repair/tail-repair.ts'
 import type { ReplicaDeps } from './role.ts'
 import { type FollowLink, type Leadership, NOBODY, type ReplicaState } from './role.ts'
 import type { Subscribe } from './stream/messages.ts'
 import { SyncLoop, type SyncOwner } from './sync-loop.ts'
-import { TailRepair } from './tail-repair.ts'
 import { Watermark } from './watermark.ts'
 
 /** Bytes per fsync while a follower catches up. A larger fsync would delay other partitions. */

@@ -126,7 +126,7 @@ export const BUGS: readonly Bug[] = [
   {
     id: 'no-deduplication',
     name: 'retried batches are not deduplicated',
-    file: 'log/appender.js',
+    file: 'log/write/appender.js',
     mutation: rewrite(
       'const @ = @ ? @(@) : undefined',
       'if ($2) return true; const $1 = undefined',
@@ -172,7 +172,7 @@ export const BUGS: readonly Bug[] = [
   {
     id: 'forget-failed-fsync',
     name: 'a failed fsync is forgotten after a restart',
-    file: 'log/recovery/failed-sync.js',
+    file: 'log/state/failed-sync.js',
     mutation: never,
     faults: ['sync-error', 'power-loss-all', 'kill-all'],
     nodes: 1,
@@ -236,14 +236,14 @@ export const BUGS: readonly Bug[] = [
   {
     id: 'ignore-fsync-error',
     name: 'a failed fsync is ignored',
-    file: 'log/syncer.js',
+    file: 'log/write/syncer.js',
     mutation: replaceWith('try { $& } catch {}'),
     faults: ['sync-error', 'power-loss-all', 'kill-all'],
   },
   {
     id: 'skip-directory-fsync',
     name: 'the directory is not fsynced after a segment is created',
-    file: 'log/syncer.js',
+    file: 'log/write/syncer.js',
     mutation: never,
     faults: POWER,
   },
@@ -271,7 +271,7 @@ export const BUGS: readonly Bug[] = [
   {
     id: 'serve-corrupt-batch',
     name: 'corrupt records are served',
-    file: 'log/reader.js',
+    file: 'log/read/reader.js',
     mutation: value('false'),
     faults: ['flip', 'client-crash'],
   },
@@ -475,7 +475,7 @@ export const BUGS: readonly Bug[] = [
   {
     id: 'compact-truncated-log',
     name: 'compaction completes in a log that was truncated meanwhile',
-    file: 'log/log-work.js',
+    file: 'log/write/log-work.js',
     mutation: rewrite('@ === @', 'true'),
     test: 'log/model.test.js',
   },
@@ -489,7 +489,7 @@ export const BUGS: readonly Bug[] = [
   {
     id: 'forget-removed-tombstones',
     name: 'compaction does not record that it removed tombstones',
-    file: 'log/compaction/replacement.js',
+    file: 'log/write/replacement.js',
     mutation: rewrite('(@)', '(0)'),
     test: 'log/model.test.js',
   },
@@ -588,14 +588,14 @@ export const BUGS: readonly Bug[] = [
   {
     id: 'missing-segment-is-gap',
     name: 'a missing segment is taken for a compaction gap',
-    file: 'log/repair/missing-segments.js',
+    file: 'log/recovery/missing-segments.js',
     mutation: always,
     test: CORRUPTION,
   },
   {
     id: 'corruption-is-torn-write',
     name: 'corruption after the recovery point is taken for a torn write',
-    file: 'log/repair/torn-write.js',
+    file: 'log/recovery/torn-write.js',
     mutation: value('true'),
     test: CORRUPTION,
   },
@@ -714,7 +714,7 @@ export const BUGS: readonly Bug[] = [
   {
     id: 'ack-before-journal',
     name: 'records are acknowledged before their journal frame is durable',
-    file: 'log/syncer.js',
+    file: 'log/write/syncer.js',
     mutation: rewrite('return @?.then(', 'return ($1 && (async () => true)())?.then('),
     faults: POWER,
   },
@@ -749,14 +749,14 @@ export const BUGS: readonly Bug[] = [
   {
     id: 'truncate-in-journal',
     name: 'a log is truncated without leaving the journal',
-    file: 'log/log-work.js',
+    file: 'log/write/log-work.js',
     mutation: omit,
     test: JOURNAL,
   },
   {
     id: 'replace-in-journal',
     name: 'a segment is compacted without leaving the journal',
-    file: 'log/log-work.js',
+    file: 'log/write/log-work.js',
     mutation: never,
     test: 'log/store/store-model.test.js',
   },

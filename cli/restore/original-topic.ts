@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import { SKIP_RANGES } from '../../config/skip-ranges.ts'
-import { PARTITION_METADATA, readIfThere } from '../../log/store/checkpoints.ts'
+import { PARTITION_METADATA, readIfThere } from '../../log/files/checkpoints.ts'
 import { type StoredTopic, storedTopic } from '../../metadata/image/stored-topic.ts'
 import { partitionOf } from './stored-log.ts'
 

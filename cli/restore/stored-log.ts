@@ -14,7 +14,7 @@ import {
   LOG_STARTS,
   parseOffsets,
   readChecked,
-} from '../../log/store/checkpoints.ts'
+} from '../../log/files/checkpoints.ts'
 import { readRunMark } from '../../metadata/identity/run-marks.ts'
 import {
   batchSizeAt,

@@ -19,11 +19,11 @@ import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Random } from '../../base/random.ts'
 import { allOf, SharedWork, Slots } from '../concurrency.ts'
+import type { JournaledLog, JournalPort } from '../files/journal-port.ts'
 import type { LogProbe } from '../probe.ts'
 import { FrameBuilder, filterBitOf, SALT_BYTES, type Writer } from './frames.ts'
 import { CHECKPOINT_BYTES, Generation, JOURNAL_FILES } from './generation.ts'
 import { MANIFEST_FILES, type Manifest, writeManifest } from './manifest.ts'
-import type { JournaledLog, JournalPort } from './port.ts'
 import { type FoundJournal, type LastRun, type Replay, readJournal, replayLog } from './replay.ts'
 
 /** A log with more unsynced bytes fsyncs its segment, so that bulk data is not written twice. */

@@ -9,7 +9,7 @@
 import { crc32c } from '../../base/crc32c.ts'
 import type { Disk } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
-import { readIfThere } from '../store/checkpoints.ts'
+import { readIfThere } from '../files/checkpoints.ts'
 
 export const MANIFEST_FILES = ['write-ahead-manifest-0', 'write-ahead-manifest-1'] as const
 const BLOCK_BYTES = 4096

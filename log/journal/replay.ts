@@ -6,10 +6,10 @@
  * reported to the controller, which prefers another replica as the leader.
  */
 import type { Disk, DiskFile } from '../../base/disk.ts'
-import { FAILED_SYNC_MARKER } from '../recovery/failed-sync.ts'
-import { TRUNCATION_MARKER } from '../recovery/truncated-end.ts'
+import { readIfThere } from '../files/checkpoints.ts'
 import { LOG_SUFFIX, segmentName } from '../segment/segment.ts'
-import { readIfThere } from '../store/checkpoints.ts'
+import { FAILED_SYNC_MARKER } from '../state/failed-sync.ts'
+import { TRUNCATION_MARKER } from '../state/truncated-end.ts'
 import { Contents, type Entry } from './frames.ts'
 import { JOURNAL_FILES, journalPath } from './generation.ts'
 import { type Manifest, readManifest } from './manifest.ts'

@@ -7,9 +7,9 @@ import { Scheduler } from '../../base/sim/scheduler.ts'
 import { encodeBatch } from '../../wire/batch/records.ts'
 import { INVALID_PRODUCER_EPOCH } from '../../wire/errors.ts'
 import { DEFAULT_LOG_CONFIG } from '../config.ts'
+import { LogShared } from '../files/shared-resources.ts'
 import { AppendOutcome, PartitionLog } from '../partition-log.ts'
 import { LogProbe } from '../probe.ts'
-import { LogShared } from '../store/shared-resources.ts'
 import { encodeMarker } from './transaction-index.ts'
 
 const COORDINATOR_FENCED = 52

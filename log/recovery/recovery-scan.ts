@@ -6,13 +6,14 @@
 import { assert } from '../../base/assert.ts'
 import type { Disk } from '../../base/disk.ts'
 import { leaderEpochAt, maxTimestampAt } from '../../wire/batch/batch-layout.ts'
-import type { LogOptions, LogState } from '../log-state.ts'
 import { replayBatch } from '../producers/producer-state.ts'
-import { placeholder } from '../repair/missing-segments.ts'
-import { isTornWrite } from '../repair/torn-write.ts'
 import { resync } from '../segment/resync.ts'
 import { type ScanEnd, scanSegment, type VisitBatch } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
+import { forgetIndexes, forgetSaved, loadSaved, mayHaveGaps } from '../segment/segment-indexes.ts'
+import { hasFailedSync, removeFailedSyncMarker, rewriteFrom } from '../state/failed-sync.ts'
+import type { LogOptions, LogState } from '../state/log-state.ts'
+import { producersAt } from '../state/rebuild.ts'
 import {
   isFull,
   loadSnapshot,
@@ -25,12 +26,11 @@ import {
   sayFull,
   snapshotPath,
   writeSnapshot,
-} from '../segment/segment-files.ts'
-import { forgetIndexes, forgetSaved, loadSaved, mayHaveGaps } from '../segment/segment-indexes.ts'
-import { hasFailedSync, removeFailedSyncMarker, rewriteFrom } from './failed-sync.ts'
-import { producersAt } from './rebuild.ts'
+} from '../state/segment-files.ts'
+import { markTruncation } from '../state/truncated-end.ts'
+import { placeholder } from './missing-segments.ts'
 import { saveSalvage } from './salvage.ts'
-import { markTruncation } from './truncated-end.ts'
+import { isTornWrite } from './torn-write.ts'
 
 interface TailStart {
   readonly segmentIndex: number

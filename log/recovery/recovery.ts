@@ -9,12 +9,14 @@
 import { assert } from '../../base/assert.ts'
 import { parentOf } from '../../base/directories.ts'
 import { StorageError } from '../../base/errors.ts'
-import { finishSwaps } from '../compaction/replacement.ts'
-import { TOMBSTONES_FROM } from '../compaction/tombstones.ts'
-import { type LogOptions, LogState, type NewLogOptions } from '../log-state.ts'
-import { Corruption } from '../repair/corruption.ts'
-import { findMissingSegments } from '../repair/missing-segments.ts'
+import { LEADER_EPOCHS, readChecked } from '../files/checkpoints.ts'
+import { LogShared } from '../files/shared-resources.ts'
 import type { Segment } from '../segment/segment.ts'
+import { forgetIndexes, loadSaved, readSums } from '../segment/segment-indexes.ts'
+import { Corruption } from '../state/corruption.ts'
+import { hasFailedSync, markFailedSync } from '../state/failed-sync.ts'
+import { type LogOptions, LogState, type NewLogOptions } from '../state/log-state.ts'
+import { rebuildEpochs, rebuildSegment } from '../state/rebuild.ts'
 import {
   isFull,
   loadSnapshot,
@@ -22,16 +24,14 @@ import {
   removeIfThere,
   removeSegment,
   sayFull,
-} from '../segment/segment-files.ts'
-import { forgetIndexes, loadSaved, readSums } from '../segment/segment-indexes.ts'
-import { LEADER_EPOCHS, readChecked } from '../store/checkpoints.ts'
-import { LogShared } from '../store/shared-resources.ts'
-import { hasFailedSync, markFailedSync } from './failed-sync.ts'
-import { rebuildEpochs, rebuildSegment } from './rebuild.ts'
+} from '../state/segment-files.ts'
+import { TOMBSTONES_FROM } from '../state/tombstones.ts'
+import { markedBytes, TRUNCATION_MARKER } from '../state/truncated-end.ts'
+import { finishSwaps } from '../write/replacement.ts'
+import { findMissingSegments } from './missing-segments.ts'
 import type { Listing } from './recovery-scan.ts'
 import { recoverTail } from './recovery-scan.ts'
 import { loadSalvage, saveSalvage } from './salvage.ts'
-import { markedBytes, TRUNCATION_MARKER } from './truncated-end.ts'
 
 const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums)$/
 

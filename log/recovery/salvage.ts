@@ -4,19 +4,19 @@
  * A zeroed sector or a lost file after the recovery point looks exactly like a torn write, so
  * recovery truncates the log there. The later batches may nevertheless be the last copies of
  * acknowledged records. They are kept until the replica has asked the others for the missing range
- * (see replication/tail-repair.ts), and other replicas can read them meanwhile.
+ * (see replication/repair/tail-repair.ts), and other replicas can read them meanwhile.
  *
  * Invariants: the file is durable before the log is truncated, and it is durably removed before the
  * log accepts any other records. The log and its salvage therefore never diverge.
  */
 import { isShortage } from '../../base/errors.ts'
 import { batchSizeAt, leaderEpochAt } from '../../wire/batch/batch-layout.ts'
-import type { LogState } from '../log-state.ts'
 import type { SalvagedPiece } from '../segment/corrupt-ranges.ts'
 import { resync } from '../segment/resync.ts'
 import { scanIntact, scanSegment, type VisitBatch } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
-import { removeIfThere } from '../segment/segment-files.ts'
+import type { LogState } from '../state/log-state.ts'
+import { removeIfThere } from '../state/segment-files.ts'
 
 const SALVAGE_FILE = 'salvage'
 const PIECE_BYTES = 65_536

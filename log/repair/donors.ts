@@ -15,9 +15,9 @@ import {
   MAGIC_AT,
   RECORDS_AT,
 } from '../../wire/batch/batch-layout.ts'
-import type { LogState } from '../log-state.ts'
 import type { Stretch } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
+import type { LogState } from '../state/log-state.ts'
 import { completePrefix, exactCopy } from './exact-copy.ts'
 import type { Donation, RangeCopy } from './range-messages.ts'
 

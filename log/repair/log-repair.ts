@@ -3,20 +3,20 @@
  * continues to serve reads and appends (docs/internals/decisions/0017).
  */
 
-import { discard, Replacement } from '../compaction/replacement.ts'
-import type { LogState } from '../log-state.ts'
-import type { LogWork } from '../log-work.ts'
 import type { CorruptRange, Verification } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
-import { saveEpochs } from '../segment/segment-files.ts'
-import { type Donor, Donors } from './donors.ts'
-import { RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
+import type { LogState } from '../state/log-state.ts'
+import { saveEpochs } from '../state/segment-files.ts'
 import {
   isLaterStateStale,
   rederiveAfter,
   replayTransactions,
   withLostMarkers,
-} from './transaction-state.ts'
+} from '../state/transaction-state.ts'
+import type { LogWork } from '../write/log-work.ts'
+import { discard, Replacement } from '../write/replacement.ts'
+import { type Donor, Donors } from './donors.ts'
+import { RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 
 export interface RepairOptions {
   readonly donors: readonly Donor[]

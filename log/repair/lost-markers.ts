@@ -12,13 +12,13 @@ import {
   writeInt32,
   writeInt64,
 } from '../../wire/batch/batch-layout.ts'
-import type { LogState } from '../log-state.ts'
 import { type Producer, Producers } from '../producers/producer-state.ts'
 import { type AbortedEntry, encodeMarker, readMarker } from '../producers/transaction-index.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import { scanIntact } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
-import { loadSnapshot } from '../segment/segment-files.ts'
+import type { LogState } from '../state/log-state.ts'
+import { loadSnapshot } from '../state/segment-files.ts'
 
 /**
  * The marker batches to write at the start of `range`, which is in `segment`. `before` is the

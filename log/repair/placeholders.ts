@@ -6,11 +6,11 @@
 import { NO_TIMESTAMP } from '../../wire/batch/batch-layout.ts'
 import { type BatchOptions, encodeBatch } from '../../wire/batch/records.ts'
 import { emptyBatch } from '../compaction/batch-cleaner.ts'
-import type { LogState } from '../log-state.ts'
 import { Producers } from '../producers/producer-state.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
-import { loadSnapshot } from '../segment/segment-files.ts'
+import type { LogState } from '../state/log-state.ts'
+import { loadSnapshot } from '../state/segment-files.ts'
 
 type Header = BatchOptions & { readonly timestampMs: number }
 

@@ -8,9 +8,9 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { LogState } from '../log-state.ts'
 import type { LogProbe } from '../probe.ts'
-import { verifySegment } from './verification.ts'
+import type { LogState } from '../state/log-state.ts'
+import { verifySegment } from '../state/verification.ts'
 
 export interface ScrubPace {
   /** Whether a segment last verified at this monotonic time should be read again. */

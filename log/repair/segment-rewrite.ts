@@ -5,18 +5,18 @@
  */
 
 import { baseOffsetAt } from '../../wire/batch/batch-layout.ts'
-import type { Replacement } from '../compaction/replacement.ts'
-import type { LogState } from '../log-state.ts'
 import type { CorruptRange, Stretch, Verification } from '../segment/corrupt-ranges.ts'
 import { scanSegment } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
-import { MISPLACED_BYTES } from '../truncation.ts'
+import type { LogState } from '../state/log-state.ts'
+import { replayTransactions } from '../state/transaction-state.ts'
+import { isPossibleGap } from '../state/verification.ts'
+import type { Replacement } from '../write/replacement.ts'
+import { MISPLACED_BYTES } from '../write/truncation.ts'
 import type { Donors, Miss } from './donors.ts'
 import { lostMarkers } from './lost-markers.ts'
 import { placeholderAt, placeholders } from './placeholders.ts'
 import type { Donation } from './range-messages.ts'
-import { replayTransactions } from './transaction-state.ts'
-import { isPossibleGap } from './verification.ts'
 
 /** Positions in the offset index have 31 bits. */
 const SEGMENT_BYTES_MAX = 2 ** 31 - 2 ** 27

@@ -1,8 +1,8 @@
 /** The parts of a segment that `segment-indexes.ts` needs to save, load and rebuild its indexes. */
 import type { Disk } from '../../base/disk.ts'
+import type { LogFile, LogShared } from '../files/shared-resources.ts'
 import type { LogProbe } from '../probe.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
-import type { LogFile, LogShared } from '../store/shared-resources.ts'
 import type { OffsetIndex } from './offset-index.ts'
 import type { TimeIndex } from './time-index.ts'
 

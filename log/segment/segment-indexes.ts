@@ -20,12 +20,12 @@ import {
   writeInt32,
   writeInt64,
 } from '../../wire/batch/batch-layout.ts'
+import { readIfThere } from '../files/checkpoints.ts'
 import {
   ABORTED_ENTRY_BYTES,
   decodeAborted,
   encodeAborted,
 } from '../producers/transaction-index.ts'
-import { readIfThere } from '../store/checkpoints.ts'
 import type { IndexedSegment, SegmentDeps } from './indexed-segment.ts'
 import { OFFSET_ENTRY_BYTES, OffsetIndex } from './offset-index.ts'
 import { resync } from './resync.ts'

@@ -17,8 +17,8 @@ import {
   maxTimestampAt,
   RECORDS_AT,
 } from '../../wire/batch/batch-layout.ts'
+import type { LogFile } from '../files/shared-resources.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
-import type { LogFile } from '../store/shared-resources.ts'
 import type { CorruptRange, Stretch, Verification } from './corrupt-ranges.ts'
 import type { IndexedSegment, SegmentDeps } from './indexed-segment.ts'
 import { OffsetIndex } from './offset-index.ts'

@@ -9,7 +9,7 @@
 import type { Disk } from '../../base/disk.ts'
 import { isShortage, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import { type Offsets, parseOffsets, readIfThere, renderOffsets } from './checkpoints.ts'
+import { type Offsets, parseOffsets, readIfThere, renderOffsets } from '../files/checkpoints.ts'
 import { bytesOfRecords } from './found-logs.ts'
 import type { LogDirectory } from './log-directory.ts'
 import type { ListedLog } from './log-opener.ts'

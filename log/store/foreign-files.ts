@@ -2,30 +2,14 @@
  * Distinguishes logs from other directories in a log directory. A name such as `broker-1` or
  * `backup-2024` looks like a partition, so the name alone never justifies opening or removing one.
  */
-import type { Disk, DiskEntry } from '../../base/disk.ts'
+import type { Disk } from '../../base/disk.ts'
 import type { Logger } from '../../base/logger.ts'
-import { PARTITION_METADATA, parseTopicId, readIfThere } from './checkpoints.ts'
+import { PARTITION_METADATA, parseTopicId, readIfThere } from '../files/checkpoints.ts'
+import { isForeignEntry } from '../files/names.ts'
 import type { LogDirectory } from './log-directory.ts'
 
-/** The files of a log. Add every new kind of file here. */
-const LOG_FILES = [
-  /^\d{20}\.(log|index|timeindex|txnindex|snapshot|sums)$/,
-  /^(leader-epoch|log-start-offset)-checkpoint$/,
-  /^(partition\.metadata|tombstones-from|sync-failed|end-cut|salvage)$/,
-]
-/** Suffixes that checksum files and temporary files add to the names in LOG_FILES. */
-const SUFFIXES = /(\.(sum|tmp|cleaned|swap|deleted))+$/
-/** Files that macOS, Windows and NFS clients leave in any directory. */
-const SYSTEM_FILE = /^(\.DS_Store$|\._|\.nfs[0-9a-f]+$|Thumbs\.db$)/
 /** Matches a `partition.metadata` written by Kafka. Odradek's has a third line with a checksum. */
 const KAFKA_TOPIC_ID = /^version: 0\r?\ntopic_id: [\w-]{22}(\r?\n)?$/
-
-/** True for a subdirectory, and for a file that no log contains. */
-export function isForeignEntry({ name, isDirectory }: DiskEntry): boolean {
-  if (isDirectory) return true
-  const stem = name.replace(SUFFIXES, '')
-  return !SYSTEM_FILE.test(name) && !LOG_FILES.some((pattern) => pattern.test(stem))
-}
 
 /**
  * Returns the name of a file or directory which shows that the subdirectory `name` is not one of

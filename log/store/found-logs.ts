@@ -8,11 +8,16 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Disk } from '../../base/disk.ts'
-import { LeaderEpochs } from '../leader-epochs.ts'
-import { LEADER_EPOCHS, PARTITION_METADATA, readChecked, readIfThere } from './checkpoints.ts'
+import {
+  LEADER_EPOCHS,
+  PARTITION_METADATA,
+  readChecked,
+  readIfThere,
+} from '../files/checkpoints.ts'
+import { removedStem } from '../files/names.ts'
+import { LeaderEpochs } from '../state/leader-epochs.ts'
 import type { LogDirectory } from './log-directory.ts'
 import type { ListedLog, LogPlace } from './log-opener.ts'
-import { removedStem } from './removed-name.ts'
 
 /** Ranks a copy of a log. The numbers are compared in order, and the larger one wins. */
 export type CopyRank = (copy: ListedLog) => readonly number[]

@@ -6,8 +6,8 @@
  */
 import type { Disk, DiskFile } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
+import { isForeignEntry } from '../files/names.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import { isForeignEntry } from './foreign-files.ts'
 
 export const FUTURE = /\.[0-9a-f]{32}-future$/
 

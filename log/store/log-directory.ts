@@ -11,9 +11,6 @@ import { isShortage, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Random } from '../../base/random.ts'
 import { SharedWork } from '../concurrency.ts'
-import { Journal, type JournalOptions } from '../journal/journal.ts'
-import type { LogProbe } from '../probe.ts'
-import { FullDiskGate } from '../shortage.ts'
 import {
   CheckpointTable,
   CLEAN_SHUTDOWN,
@@ -25,7 +22,10 @@ import {
   readChecked,
   WATERMARKS,
   writeChecked,
-} from './checkpoints.ts'
+} from '../files/checkpoints.ts'
+import { Journal, type JournalOptions } from '../journal/journal.ts'
+import type { LogProbe } from '../probe.ts'
+import { FullDiskGate } from '../shortage.ts'
 import { Reserve } from './reserve.ts'
 
 const LOCK = '.lock'

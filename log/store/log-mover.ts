@@ -13,13 +13,13 @@ import { parentOf } from '../../base/directories.ts'
 import type { Disk } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
+import { removedStem } from '../files/names.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import { FUTURE, FutureLog } from './future-log.ts'
 import type { LogDirectory } from './log-directory.ts'
 import type { ListedLog, LogOpener } from './log-opener.ts'
 import { nameOf, occupied } from './log-paths.ts'
 import type { Removals } from './removals.ts'
-import { removedStem } from './removed-name.ts'
 
 export interface LogMoverDeps {
   readonly disk: Disk

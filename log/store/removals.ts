@@ -14,12 +14,12 @@ import { isShortage, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Random } from '../../base/random.ts'
 import type { Slots } from '../concurrency.ts'
+import { LOG_STARTS, renderOffsets, writeChecked } from '../files/checkpoints.ts'
+import { isForeignEntry, removedStem } from '../files/names.ts'
 import type { PartitionLog } from '../partition-log.ts'
 import { ShortageRetries } from '../shortage.ts'
-import { LOG_STARTS, renderOffsets, writeChecked } from './checkpoints.ts'
-import { foreignEvidenceIn, isForeignEntry } from './foreign-files.ts'
+import { foreignEvidenceIn } from './foreign-files.ts'
 import type { LogDirectory } from './log-directory.ts'
-import { removedStem } from './removed-name.ts'
 
 export const REMOVED = /\.[0-9a-f]{32}-delete$/
 

@@ -15,7 +15,7 @@ import {
   RECOVERY_POINTS,
   readIfThere,
   WATERMARKS,
-} from '../../log/store/checkpoints.ts'
+} from '../../log/files/checkpoints.ts'
 import { QUORUM_STATE } from '../quorum/quorum-state.ts'
 import { METADATA_LOG } from '../quorum/raft-log.ts'
 import { isOfKafka, META_PROPERTIES } from './meta-properties.ts'

@@ -6,7 +6,7 @@
  */
 import type { Disk } from '../../base/disk.ts'
 import { CorruptionError, UserError } from '../../base/errors.ts'
-import { LAST_RUN, readIfThere } from '../../log/store/checkpoints.ts'
+import { LAST_RUN, readIfThere } from '../../log/files/checkpoints.ts'
 import type { Membership } from '../../raft/messages.ts'
 import type { MetadataImage } from '../image/image.ts'
 import { imageOf } from '../image/stored-image.ts'

@@ -18,7 +18,7 @@ import type { Disk } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { parseProperties } from '../../config/properties.ts'
-import { LAST_RUN, readIfThere } from '../../log/store/checkpoints.ts'
+import { LAST_RUN, readIfThere } from '../../log/files/checkpoints.ts'
 import type { BrokerImage, MetadataImage } from '../image/image.ts'
 import { hasValidChecksum, withChecksum } from './meta-properties.ts'
 

@@ -13,11 +13,11 @@ import { CorruptionError, isShortage, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { METADATA_BATCH_BYTES_MAX } from '../../base/size-limits.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../../log/config.ts'
+import { LogShared } from '../../log/files/shared-resources.ts'
 import { PartitionLog, ReadPlan } from '../../log/partition-log.ts'
 import type { LogProbe } from '../../log/probe.ts'
 import { ShortageRetries } from '../../log/shortage.ts'
 import { Reserve } from '../../log/store/reserve.ts'
-import { LogShared } from '../../log/store/shared-resources.ts'
 import type { Entry, EntryKind, SnapshotId } from '../../raft/messages.ts'
 import {
   type MembershipAt,

@@ -1,9 +1,9 @@
 /** The call with which a replica obtains a range of offsets from another one, to repair its log. */
 import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
-import { noCopy } from '../../log/repair/range-copy.ts'
 import type { RangeCopy, RangeRequest } from '../../log/repair/range-messages.ts'
 import { ProtocolError, readRangeRequest, readRangeResponse } from '../../proto/codecs.ts'
 import { CLUSTER_RANGE } from '../../proto/methods.ts'
+import { noCopy } from '../../replication/repair/range-copy.ts'
 import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
 
 const TIMEOUT_MS = 3000

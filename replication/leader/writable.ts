@@ -5,7 +5,11 @@
 import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Flushable } from '../../base/turn.ts'
-import { type AppendContext, type AppendOutcome, rejectAppend } from '../../log/append-outcome.ts'
+import {
+  type AppendContext,
+  type AppendOutcome,
+  rejectAppend,
+} from '../../log/write/append-outcome.ts'
 import { attributesAt, CODEC_MASK } from '../../wire/batch/batch-layout.ts'
 import { DUPLICATE_SEQUENCE_NUMBER, KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
 import { ReadableReplica, type ReplicaIdentity } from '../readable.ts'

@@ -1,7 +1,7 @@
 /** Writing and reading records in tests of replication. */
 import { CorruptionError } from '../../base/errors.ts'
-import { AppendOutcome } from '../../log/append-outcome.ts'
 import { ReadPlan } from '../../log/partition-log.ts'
+import { AppendOutcome } from '../../log/write/append-outcome.ts'
 import { decodeBatches, encodeBatch } from '../../wire/batch/records.ts'
 import type { AckWaiter } from '../leader/delayed-produce.ts'
 import type { Partition } from '../partition.ts'

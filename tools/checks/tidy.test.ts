@@ -238,6 +238,27 @@ const GRAPH: Readonly<Record<string, readonly string[]>> = {
   ],
 }
 
+/**
+ * The layers of log/, from the bottom up. A file may import only its own layer and lower ones.
+ * Tests are exempt.
+ */
+const LOG_LAYERS: readonly string[] = [
+  'concurrency.ts config.ts probe.ts retention.ts shortage.ts',
+  'files',
+  'producers',
+  'segment',
+  'compaction',
+  'integrity',
+  'state',
+  'read',
+  'write',
+  'recovery',
+  'repair',
+  'partition-log.ts',
+  'journal',
+  'store',
+]
+
 /** Folders that may import everything. */
 const OUTERMOST: readonly string[] = ['chaos-tests', 'compat', 'bench', 'tools']
 
@@ -473,6 +494,22 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
       const missing = allowed.filter((name) => folders.has(name) && !references.includes(name))
       assert.deepEqual(missing, [], `${folder} lacks references`)
     }
+  })
+
+  it('imports only downward in the layers of log/', () => {
+    const layerOf = (path: string) => {
+      return LOG_LAYERS.findIndex((layer) => layer.split(' ').includes(path.split('/')[1]!))
+    }
+    findings((file) => {
+      const { path } = file
+      if (!path.startsWith('log/') || isTest(path) || path.endsWith('.suite.ts')) return []
+      if (layerOf(path) < 0) return [`${path}: belongs to no layer`]
+      return imports(file).flatMap(({ name, line }) => {
+        const target = posix.join(posix.dirname(path), name)
+        const isUpward = target.startsWith('log/') && layerOf(target) > layerOf(path)
+        return isUpward ? [`${path}:${line}: ${target} is in a higher layer`] : []
+      })
+    })
   })
 
   it('keeps metadata and coordinator away from sockets', () => {

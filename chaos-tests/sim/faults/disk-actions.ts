@@ -3,7 +3,7 @@
  * `SurvivingCopies` confirms that the data it destroys survives elsewhere.
  */
 import type { SimCopy } from '../../../base/sim/world.ts'
-import { RECOVERY_POINTS } from '../../../log/store/checkpoints.ts'
+import { RECOVERY_POINTS } from '../../../log/files/checkpoints.ts'
 import { META_PROPERTIES } from '../../../metadata/identity/meta-properties.ts'
 import { VOTER_ID } from '../../../metadata/identity/voter-identity.ts'
 import { QUORUM_STATE } from '../../../metadata/quorum/quorum-state.ts'

@@ -1,0 +1,399 @@
+/**
+ * The read path of one log, which serves consumers and followers by offset.
+ *
+ * Invariant: a batch is served only after its CRC, its offsets and its leader epoch (which the CRC
+ * does not cover) have been validated in the same bytes that are sent.
+ */
+import { assert } from '../../base/assert.ts'
+import { crc32c } from '../../base/crc32c.ts'
+import { CorruptionError, StorageError } from '../../base/errors.ts'
+import { areCrcsValid } from '../../wire/batch/batch-crcs.ts'
+import {
+  ATTRIBUTES_AT,
+  baseOffsetAt,
+  batchSizeAt,
+  crcAt,
+  lastOffsetDeltaAt,
+  leaderEpochAt,
+  RECORDS_AT,
+} from '../../wire/batch/batch-layout.ts'
+import {
+  CORRUPT_MESSAGE,
+  KAFKA_STORAGE_ERROR,
+  NONE,
+  OFFSET_OUT_OF_RANGE,
+} from '../../wire/errors.ts'
+import { Found, Segment } from '../segment/segment.ts'
+import type { LogState } from '../state/log-state.ts'
+
+export class ReadPlan {
+  /**
+   * NONE, OFFSET_OUT_OF_RANGE, CORRUPT_MESSAGE if the offset is in a corrupt range, or
+   * KAFKA_STORAGE_ERROR if the file cannot be read.
+   */
+  error = 0
+  segment: unknown = undefined
+  /** The segment's truncation count at the time of the lookup. */
+  cuts = 0
+  position = 0
+  firstBatchBytes = 0
+  /** Estimated bytes below the limit. At least 1 if there is something to read. */
+  availableBytes = 0
+  /** The data is probably not in the page cache and should be read with `copyAsync`. */
+  isCold = false
+  /** Set only by the log's owner, if it has the data in memory and no file read is needed. */
+  isInTail = false
+  /** After a copy: the offset after the last batch copied. */
+  nextOffset = -1
+}
+
+const HINTS = 8
+const LOGGED_MAX = 100
+/** A read this far behind the log end is likely to miss the page cache. */
+const COLD_BYTES = 67_108_864
+
+interface Hint {
+  offset: number
+  segment: Segment
+  position: number
+}
+
+export class LogReader {
+  readonly #state: LogState
+  /** Positions where recent reads ended, and the next ones probably start. Allocated lazily. */
+  #hints: (Hint | undefined)[] | undefined = undefined
+  #nextHint = 0
+  #found: Found | undefined = undefined
+  /** Corrupt positions that have already been logged. Allocated lazily. */
+  #logged: Set<string> | undefined = undefined
+
+  constructor(state: LogState) {
+    this.#state = state
+  }
+
+  locate(fromOffset: number, upTo: number, plan: ReadPlan): void {
+    const state = this.#state
+    plan.error = NONE
+    plan.segment = undefined
+    plan.position = 0
+    plan.firstBatchBytes = 0
+    plan.availableBytes = 0
+    plan.isCold = false
+    plan.isInTail = false
+    plan.nextOffset = fromOffset
+    if (fromOffset < state.logStartOffset || fromOffset > state.logEndOffset) {
+      plan.error = OFFSET_OUT_OF_RANGE
+      return
+    }
+    const limit = Math.min(upTo, state.writtenOffset)
+    if (fromOffset >= limit) return
+    const intactLimit = Math.min(limit, state.corruption.readLimit(fromOffset))
+    try {
+      if (fromOffset < intactLimit) this.#find(fromOffset, intactLimit, plan)
+      if (intactLimit < limit && plan.segment === undefined) plan.error = CORRUPT_MESSAGE
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      plan.error = KAFKA_STORAGE_ERROR
+    }
+  }
+
+  /**
+   * Base offset of the batch that contains the log start offset, which DeleteRecords (KIP-107) can
+   * move into the middle of a batch. Returns the log start offset if no batch can be read there.
+   */
+  firstBatchOffset(): number {
+    const { logStartOffset, logEndOffset } = this.#state
+    const plan = new ReadPlan()
+    this.locate(logStartOffset, logEndOffset, plan)
+    if (plan.segment === undefined) return logStartOffset
+    return Math.min(this.#found!.baseOffset, logStartOffset)
+  }
+
+  #find(fromOffset: number, limit: number, plan: ReadPlan): void {
+    this.#found ??= new Found()
+    const found = this.#found
+    const { segments, deps } = this.#state
+    let i = this.#state.segmentIndexOf(fromOffset)
+    if (deps.maybe('log.hints')) this.forgetHints()
+    if (deps.maybe('log.indexes')) segments[i]!.unloadIndexes()
+    const hint = this.#hintFor(fromOffset)
+    // Check the hint's segment: if a segment ends in garbage bytes, a hint can point there although
+    // the next batch is in the following segment.
+    if (hint !== undefined && hint.segment === segments[i]) {
+      deps.probe.hintHits++
+      hint.segment.load()
+      this.#state.shared.window.reset(hint.segment.file.use(), RECORDS_AT)
+      hint.segment.walk(hint.position, fromOffset, fromOffset, found)
+    } else {
+      deps.probe.hintMisses++
+      segments[i]!.find(fromOffset, found)
+    }
+    // Compaction may have removed the rest of the segment.
+    while (found.outcome === 'beyond' && i + 1 < segments.length) {
+      const { hasGaps, nextOffset, writtenBytes } = segments[i]!
+      if (nextOffset >= limit && hasGaps) return
+      if (!hasGaps && nextOffset > fromOffset) {
+        plan.error = CORRUPT_MESSAGE
+        this.#reportCorruption(
+          segments[i]!,
+          writtenBytes,
+          'the segment ends before its last offset',
+        )
+        return
+      }
+      segments[++i]!.find(fromOffset, found)
+    }
+    if (found.outcome === 'damaged') {
+      plan.error = CORRUPT_MESSAGE
+      this.#reportCorruption(segments[i]!, found.position, 'no valid batch header was found')
+      return
+    }
+    if (found.outcome === 'beyond' || found.baseOffset >= limit) return
+    const segment = segments[i]!
+    plan.segment = segment
+    plan.cuts = segment.cuts
+    plan.position = found.position
+    plan.firstBatchBytes = found.sizeBytes
+    plan.nextOffset = Math.max(fromOffset, found.baseOffset)
+    plan.availableBytes = Math.max(1, this.#estimate(i, found.position, fromOffset, limit))
+    plan.isCold = this.#isCold(i, found.position)
+  }
+
+  /** Returns a valid hint for `offset`, discarding stale ones along the way. */
+  #hintFor(offset: number): Hint | undefined {
+    const hints = this.#hints
+    if (hints === undefined) return undefined
+    for (let i = 0; i < HINTS; i++) {
+      const hint = hints[i]
+      if (hint === undefined || hint.offset !== offset) continue
+      if (!hint.segment.isGone && hint.position < hint.segment.writtenBytes) return hint
+      hints[i] = undefined
+    }
+    return undefined
+  }
+
+  #remember(offset: number, segment: Segment, position: number): void {
+    this.#hints ??= new Array<Hint | undefined>(HINTS).fill(undefined)
+    const hints = this.#hints
+    for (let i = 0; i < HINTS; i++) if (hints[i]?.offset === offset) return
+    const at = this.#nextHint
+    this.#nextHint = (at + 1) % HINTS
+    const hint = hints[at]
+    if (hint === undefined) {
+      hints[at] = { offset, segment, position }
+      return
+    }
+    hint.offset = offset
+    hint.segment = segment
+    hint.position = position
+  }
+
+  forgetHints(): void {
+    this.#hints = undefined
+  }
+
+  /** Counts the bytes up to `limit`, interpolating if the limit falls inside a segment. */
+  #estimate(i: number, position: number, fromOffset: number, limit: number): number {
+    const { segments } = this.#state
+    const segment = segments[i]!
+    const end = Math.min(segment.nextOffset, this.#state.writtenOffset)
+    const bytes = segment.writtenBytes - position
+    if (limit < end) return Math.floor((bytes * (limit - fromOffset)) / (end - fromOffset))
+    if (limit === end || i + 1 === segments.length) return bytes
+    return bytes + this.#estimate(i + 1, 0, segments[i + 1]!.baseOffset, limit)
+  }
+
+  #isCold(i: number, position: number): boolean {
+    const { segments } = this.#state
+    let behind = -position
+    for (let at = i; at < segments.length && behind <= COLD_BYTES; at++) {
+      behind += segments[at]!.writtenBytes
+    }
+    return behind > COLD_BYTES
+  }
+
+  copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
+    const isFew = this.#state.deps.maybe('log.read')
+    const mostBytes = isFew ? Math.min(limitBytes, plan.firstBatchBytes) : limitBytes
+    let copied = 0
+    for (;;) {
+      const segment = this.#segmentOf(plan)
+      const wanted = wantedBytes(segment, plan, mostBytes - copied)
+      if (segment === undefined || wanted < RECORDS_AT) return copied
+      const length = segment.file.use().read(target, at + copied, wanted, plan.position)
+      if (length < wanted && copied === 0) this.#onShortFile(segment, plan)
+      const taken = this.#take(segment, plan, upTo, target, at + copied, length, copied === 0)
+      copied += taken
+      if (taken === 0 || !this.#moveOn(segment, plan, upTo)) return copied
+    }
+  }
+
+  /** See `PartitionLog.wholeBytes`. */
+  wholeBytes(plan: ReadPlan, upTo: number, limitBytes: number): number {
+    const segment = this.#segmentOf(plan)
+    if (segment === undefined) return 0
+    try {
+      const limit = Math.min(upTo, this.#state.corruption.readLimit(plan.nextOffset))
+      return segment.boundaryBefore(plan.position + limitBytes, limit) - plan.position
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      return 0 // The read that follows will report the error.
+    }
+  }
+
+  async copyAsync(
+    plan: ReadPlan,
+    upTo: number,
+    target: Buffer,
+    at: number,
+    limitBytes: number,
+  ): Promise<number> {
+    const segment = this.#segmentOf(plan)
+    const wanted = wantedBytes(segment, plan, limitBytes)
+    if (segment === undefined || wanted < RECORDS_AT) return 0
+    const length = await segment.readAsync(target, at, wanted, plan.position)
+    if (this.#segmentOf(plan) !== segment) return 0
+    if (length < wanted) this.#onShortFile(segment, plan)
+    const taken = this.#take(segment, plan, upTo, target, at, length, true)
+    this.#moveOn(segment, plan, upTo)
+    return taken
+  }
+
+  /** Reports a file that was truncated or removed externally, unless the log is being truncated. */
+  #onShortFile(segment: Segment, plan: ReadPlan): void {
+    if (
+      plan.nextOffset >= this.#state.writtenOffset ||
+      segment.nextOffset > this.#state.logEndOffset
+    )
+      return
+    const fault = 'the file is shorter than what was written to it'
+    this.#reportCorruption(segment, plan.position, fault)
+    throw new CorruptionError(segment.file.path, fault)
+  }
+
+  /** Undefined if there is nothing to read, or the segment has since been removed or truncated. */
+  #segmentOf(plan: ReadPlan): Segment | undefined {
+    const { segment } = plan
+    if (segment === undefined) return undefined
+    assert(segment instanceof Segment, 'the plan was filled in by locate')
+    return segment.isGone || segment.cuts !== plan.cuts ? undefined : segment
+  }
+
+  /** Advances the plan to the next segment if it has reached the end of a closed one. */
+  #moveOn(segment: Segment, plan: ReadPlan, upTo: number): boolean {
+    if (!segment.isSealed || plan.position < segment.writtenBytes) return false
+    const { segments } = this.#state
+    const next = segments[segments.indexOf(segment) + 1]
+    if (next === undefined || plan.nextOffset >= upTo) return false
+    // The next `locate` reports the records that are missing here.
+    if (!segment.hasGaps && plan.nextOffset < segment.nextOffset) return false
+    next.load() // Validation needs the segment's gaps flag and offset index.
+    plan.segment = next
+    plan.cuts = next.cuts
+    plan.position = 0
+    return true
+  }
+
+  /** Validates the bytes that were read and returns the size of the valid batches below `upTo`. */
+  #take(
+    segment: Segment,
+    plan: ReadPlan,
+    upTo: number,
+    target: Buffer,
+    start: number,
+    length: number,
+    isFirst: boolean,
+  ): number {
+    const { deps, writtenOffset, corruption } = this.#state
+    const { probe } = deps
+    const intactLimit = corruption.readLimit(plan.nextOffset)
+    const limit = Math.min(upTo, writtenOffset, intactLimit)
+    let at = start
+    let position = plan.position
+    let expected = plan.nextOffset
+    if (isFirst && expected >= intactLimit) {
+      throw new CorruptionError(segment.file.path, `offset ${expected} is in a corrupt range`)
+    }
+    // Batches are checked one by one only to locate a CRC error.
+    // Mutation test: serve-corrupt-batch
+    const hasCrcError = !areCrcsValid(target, start, start + length)
+    while (at + RECORDS_AT <= start + length && expected < intactLimit) {
+      const size = batchSizeAt(target, at)
+      const isWhole = size >= RECORDS_AT && at + size <= start + length
+      // If the batch fits in the segment, the read merely ended inside it. Any other incomplete
+      // batch has a corrupt length.
+      if (!isWhole && size >= RECORDS_AT && position + size <= segment.writtenBytes) break
+      let fault: string | undefined
+      if (!isWhole) fault = 'a batch has an invalid length'
+      else if (!segment.isPlausible(target, at, position)) fault = 'a batch header is invalid'
+      else if (hasCrcError && !isCrcValid(target, at, size)) fault = 'a batch fails its CRC'
+      else fault = this.#misplaced(segment, target, at, position, expected, at === start && isFirst)
+      if (fault !== undefined) {
+        this.#reportCorruption(segment, position, fault)
+        if (at === start && isFirst) throw new CorruptionError(segment.file.path, fault)
+        break
+      }
+      const lastOffset = baseOffsetAt(target, at) + lastOffsetDeltaAt(target, at)
+      if (lastOffset >= limit) break
+      expected = lastOffset + 1
+      at += size
+      position += size
+      probe.readBatches++
+    }
+    if (at === start) return 0
+    plan.position = position
+    plan.nextOffset = expected
+    probe.readBytes += at - start
+    this.#remember(expected, segment, position)
+    return at - start
+  }
+
+  /** Reports corruption. Each position is logged only once, because readers will retry. */
+  #reportCorruption(segment: Segment, position: number, fault: string): void {
+    const { probe, logger } = this.#state.deps
+    probe.corruptReads++
+    this.#state.corruption.suspect(segment)
+    const place = `${segment.baseOffset}/${position}`
+    this.#logged ??= new Set()
+    if (this.#logged.has(place) || this.#logged.size === LOGGED_MAX) return
+    this.#logged.add(place)
+    const { baseOffset } = segment
+    const fields = { ...this.#state.fields(), baseOffset, position, fault }
+    logger.error('A read found a corrupt batch', { event: 'log.corrupt_read', ...fields })
+  }
+
+  /** Describes what is wrong with the offsets or the epoch of a batch, or returns undefined. */
+  #misplaced(
+    segment: Segment,
+    source: Buffer,
+    at: number,
+    position: number,
+    expected: number,
+    isFirst: boolean,
+  ): string | undefined {
+    const baseOffset = baseOffsetAt(source, at)
+    const lastOffset = baseOffset + lastOffsetDeltaAt(source, at)
+    // Three cases are not out of order: a read that starts in the middle of its first batch, a gap
+    // left by compaction, and a segment's first batch when offsets before the segment are missing.
+    const follows = position === 0 ? segment.baseOffset : expected
+    const isNext = segment.hasGaps ? baseOffset >= expected : baseOffset === follows
+    const isInOrder = lastOffset >= expected && (isNext || (isFirst && baseOffset <= expected))
+    if (!isInOrder) return 'a batch is out of order'
+    if (!segment.agreesWithIndex(position, lastOffset))
+      return 'the offset of a batch does not match the index'
+    if (leaderEpochAt(source, at) !== this.#state.epochs.at(baseOffset)) {
+      const isBeforeStart = baseOffset < this.#state.logStartOffset
+      if (!isBeforeStart) return 'a batch has an unexpected leader epoch'
+    }
+    return undefined
+  }
+}
+
+function isCrcValid(source: Buffer, at: number, size: number): boolean {
+  return crc32c(source, at + ATTRIBUTES_AT, at + size) === crcAt(source, at)
+}
+
+function wantedBytes(segment: Segment | undefined, plan: ReadPlan, limitBytes: number): number {
+  if (segment === undefined) return 0
+  return Math.min(limitBytes, segment.writtenBytes - plan.position)
+}

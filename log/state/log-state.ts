@@ -1,0 +1,259 @@
+/**
+ * The mutable state of one log. PartitionLog owns it and shares it with the modules for recovery,
+ * reading and compaction.
+ *
+ * Invariants: segments are in offset order and the last one is active; logStartOffset <=
+ * syncedOffset, unless the log has just begun there; syncedOffset <= writtenOffset <= logEndOffset.
+ */
+
+import { assert } from '../../base/assert.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { Disk } from '../../base/disk.ts'
+import type { Logger } from '../../base/logger.ts'
+import { allOf } from '../concurrency.ts'
+import type { LogConfig } from '../config.ts'
+import type { JournalPort } from '../files/journal-port.ts'
+import type { LogFile, LogShared } from '../files/shared-resources.ts'
+import type { LogProbe } from '../probe.ts'
+import { Producers } from '../producers/producer-state.ts'
+import type { CorruptRange, SalvagedPiece, Verification } from '../segment/corrupt-ranges.ts'
+import { Segment } from '../segment/segment.ts'
+import { type FullDiskGate, ShortageRetries } from '../shortage.ts'
+import { LeaderEpochs } from './leader-epochs.ts'
+import { Tombstones } from './tombstones.ts'
+
+/** A log's dependencies: a subset of World, plus the resources it shares with other logs. */
+export interface LogDeps {
+  readonly disk: Disk
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly probe: LogProbe
+  maybe(name: string): boolean
+  /** See `World.trackAllocation`. */
+  trackAllocation?(bytes: number): void
+  /** Called when the disk is full. Returns true if the write can be retried immediately. */
+  freeSpace?(): boolean
+  /** Shared by the logs of one log directory. The metadata log has none. */
+  readonly gate?: FullDiskGate
+  readonly journal?: JournalPort
+  /** Resources shared between logs. A standalone log creates its own. */
+  readonly shared?: LogShared
+}
+
+export interface LogOptions {
+  readonly directory: string
+  readonly topic: string
+  readonly partition: number
+  readonly config: LogConfig
+  /** The offset below which everything was durable, or -1 if it is unknown. */
+  readonly recoveryPoint: number
+  readonly logStartOffset: number
+  readonly isCleanShutdown: boolean
+  /** The offset in the cleaner checkpoint, or 0 if the log was never compacted. */
+  readonly compactedTo?: number
+  /**
+   * True if earlier runs made `logStartOffset` durable before they deleted segments. A missing
+   * first segment then means data loss, and not retention.
+   */
+  readonly areStartsKept?: boolean
+  /**
+   * The log is never compacted, so an offset gap is corruption whatever its auxiliary files say.
+   */
+  readonly isContinuous?: boolean
+  /** An fsync may have failed in an earlier attempt to open the log, so the tail is rewritten. */
+  readonly hasFailedSync?: boolean
+  /** See `NewLogOptions.makeDurable`. Absent if the directory is known to be durable. */
+  readonly makeDurable?: () => Promise<void>
+  readonly deps: LogDeps
+}
+
+/** Options for a log in a newly created, empty directory. */
+export interface NewLogOptions {
+  readonly directory: string
+  readonly topic: string
+  readonly partition: number
+  readonly config: LogConfig
+  readonly deps: LogDeps
+  /**
+   * The size of an earlier log with this name that was discarded at startup because none of its
+   * records were durable. Reported as `cutBytes`.
+   */
+  readonly lostBytes?: number
+  /**
+   * Makes the directory and its contents durable. Called before any record is considered durable.
+   */
+  makeDurable(): Promise<void>
+}
+
+/** Tracks a log's corrupt segments. Implemented and documented in `repair/corruption.ts`. */
+export interface CorruptionTracker {
+  onSuspect: (() => void) | undefined
+  readonly suspects: Segment[]
+  readonly ranges: readonly CorruptRange[]
+  readonly unverifiedRanges: readonly CorruptRange[]
+  suspect(segment: Segment): void
+  suspectRange(range: CorruptRange): void
+  readLimit(offset: number): number
+  hasUndecided(fromOffset: number, toOffset: number): boolean
+  verify(segment: Segment): Promise<Verification | undefined>
+}
+
+export class LogState {
+  readonly topic: string
+  readonly partition: number
+  readonly directory: string
+  readonly deps: LogDeps
+  readonly shared: LogShared
+  readonly epochs = new LeaderEpochs()
+  readonly producers = new Producers()
+  readonly tombstones: Tombstones
+  readonly retries: ShortageRetries
+  config: LogConfig
+  segments: Segment[] = []
+  logStartOffset = 0
+  logEndOffset = 0
+  writtenOffset = 0
+  syncedOffset = 0
+  /** The durably checkpointed recovery point. Recovery after a crash scans from here. */
+  savedRecoveryPoint = 0
+  /** The durably checkpointed log start offset. Records below it do not reappear after a crash. */
+  savedLogStart = 0
+  /** Recovery found no segment that contains the first records. */
+  isFrontLost = false
+  readonly corruption: CorruptionTracker
+  /** The cleaner's checkpoint had an offset for this log when it was opened. */
+  wasCompacted = false
+  /** Replacement segments that are being written, by compaction or by a repair. */
+  openReplacements = 0
+  /** See `PartitionLog.cutBytes`. */
+  cutBytes = 0
+  /** See `PartitionLog.salvage`. */
+  salvage: readonly SalvagedPiece[] = []
+  /** Files were created or removed since the directory was last fsynced. */
+  isDirectoryDirty = false
+  /** Number of truncations. Data read before a truncation may belong to a divergent history. */
+  cuts = 0
+  /** Number of times that compacted segments have replaced others. */
+  compactions = 0
+  /** Offset of the newest snapshot file. */
+  snapshotOffset = -1
+  /** Offsets of snapshots written by checkpoints, ascending. They are deleted once superseded. */
+  looseSnapshots: number[] = []
+  /** Makes the log directory itself durable. Undefined once that is done. */
+  makeDurable: (() => Promise<void>) | undefined = undefined
+  /** The most recent directory fsync in flight. */
+  #nameSync: Promise<void> | undefined = undefined
+
+  constructor(
+    options: Omit<NewLogOptions, 'makeDurable'>,
+    shared: LogShared,
+    Tracker: new (state: LogState) => CorruptionTracker,
+  ) {
+    this.corruption = new Tracker(this)
+    this.topic = options.topic
+    this.partition = options.partition
+    this.directory = options.directory
+    this.config = options.config
+    this.deps = options.deps
+    this.shared = shared
+    this.retries = new ShortageRetries(options.deps)
+    this.tombstones = new Tombstones(options.deps.disk, options.directory)
+  }
+
+  get active(): Segment {
+    const active = this.segments[this.segments.length - 1]
+    assert(active !== undefined, 'a log has a segment')
+    return active
+  }
+
+  newSegment(baseOffset: number, file?: LogFile): Segment {
+    const { disk, probe } = this.deps
+    const deps = { disk, probe, shared: this.shared, log: this }
+    return new Segment(this.directory, baseOffset, deps, file)
+  }
+
+  /** Whether compaction can explain a missing offset. */
+  get mayHaveGaps(): boolean {
+    return this.config.isCompacted || this.wasCompacted || this.tombstones.from > 0
+  }
+
+  /** Index of the last segment whose base is at or below the offset; 0 when there is none. */
+  segmentIndexOf(offset: number): number {
+    const { segments } = this
+    // Most reads are near the end of the log.
+    let low = 0
+    let high = segments.length
+    if (high > 0 && segments[high - 1]!.baseOffset <= offset) return high - 1
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (segments[middle]!.baseOffset <= offset) low = middle + 1
+      else high = middle
+    }
+    return Math.max(0, low - 1)
+  }
+
+  /** The log is new and empty, so nothing is lost if its directory does not survive a crash. */
+  get isUntouched(): boolean {
+    return this.makeDurable !== undefined && this.logEndOffset === 0 && this.active.isEmpty
+  }
+
+  sizeBytes(): number {
+    let bytes = 0
+    for (const segment of this.segments) bytes += segment.sizeBytes
+    return bytes
+  }
+
+  /**
+   * Fsyncs the directory to persist created, removed and renamed files. Rejects with StorageError.
+   */
+  async syncNames(): Promise<void> {
+    this.isDirectoryDirty = false
+    const sync = this.#syncDirectory()
+    this.#nameSync = sync
+    try {
+      await sync
+    } catch (error) {
+      this.isDirectoryDirty = true
+      throw error
+    } finally {
+      if (this.#nameSync === sync) this.#nameSync = undefined
+    }
+  }
+
+  async #syncDirectory(): Promise<void> {
+    const { makeDurable } = this
+    const names = this.deps.disk.syncDirectory(this.directory)
+    await (makeDurable === undefined ? names : allOf([names, makeDurable()]))
+    this.makeDurable = undefined
+  }
+
+  /** Whether all directory entries are durable: none has changed and no fsync is in flight. */
+  get areNamesDurable(): boolean {
+    return !this.isDirectoryDirty && this.#nameSync === undefined
+  }
+
+  /** Like `syncNames`, but only waits for the fsync in flight if that covers all changes. */
+  async settleNames(): Promise<void> {
+    await (this.isDirectoryDirty ? this.syncNames() : this.#nameSync)
+  }
+
+  /** Closes the segment files, even if they have unsynced writes. */
+  release(): void {
+    for (const segment of this.segments) {
+      segment.isGone = true
+      segment.file.isDirty = false
+      segment.file.close()
+    }
+  }
+
+  fields(): { topic: string; partition: number; directory: string } {
+    return { topic: this.topic, partition: this.partition, directory: this.directory }
+  }
+
+  checkOrder(): void {
+    assert(this.writtenOffset <= this.logEndOffset, 'written <= end')
+    assert(this.syncedOffset <= this.writtenOffset, 'synced <= written')
+    assert(this.logStartOffset <= this.logEndOffset, 'start <= end')
+    assert(this.active.nextOffset === this.logEndOffset, 'the active segment ends the log')
+  }
+}

@@ -1,0 +1,454 @@
+/**
+ * Orders the operations on one log's files (fsync, truncation, retention, compaction, close) and
+ * handles their failures.
+ *
+ * Invariants: fsyncs are serialized by one lock, and housekeeping and compaction by another, so
+ * neither kind waits for the other. Truncation, repair and close take both locks. Appends continue
+ * during all of these except truncation. After a failed write or fsync the log accepts no more
+ * appends, unless the cause was a shortage of disk space or file descriptors.
+ */
+import { assert } from '../../base/assert.ts'
+import { isShortage, messageOf, StorageError } from '../../base/errors.ts'
+import type { CleanableSegment, CleanedSegment } from '../compaction/cleaner.ts'
+import { Lock } from '../concurrency.ts'
+import type { Flushable } from '../files/flush-schedule.ts'
+import type { JournaledLog } from '../files/journal-port.ts'
+import type { Segment } from '../segment/segment.ts'
+import { markFailedSync } from '../state/failed-sync.ts'
+import type { LogState } from '../state/log-state.ts'
+import { Appender } from './appender.ts'
+import { Housekeeping } from './housekeeping.ts'
+import { copyToQuarantine, type QuarantineCopy } from './quarantine.ts'
+import { discard, prepareReplacement, swapIn } from './replacement.ts'
+import { Syncer } from './syncer.ts'
+import type { Truncation } from './truncation.ts'
+
+export class LogWork {
+  readonly #state: LogState
+  readonly #log: Flushable
+  readonly #syncer: Syncer
+  readonly #journaled: JournaledLog
+  readonly #housekeeping: Housekeeping
+  readonly #lock = new Lock()
+  /** Serializes fsyncs. An operation that needs both locks acquires `#lock` first. */
+  readonly #syncLock = new Lock()
+  #appender: Appender | undefined = undefined
+  #failure: unknown
+  #isClosed = false
+  #isClosing = false
+  #isEndChanging = false
+  #isRepairing = false
+  #shortage: StorageError | undefined = undefined
+  /** The quarantine copy in progress. No segment is replaced or removed until it finishes. */
+  #copying: Promise<QuarantineCopy | undefined> | undefined = undefined
+  /**
+   * A write error that occurred during an append and dropped earlier batches. The next `write`
+   * rethrows it, so that the replica can fail the requests for those batches.
+   */
+  #pendingError: unknown
+  /** The upper limit for retention and compaction. */
+  highWatermark = 0
+
+  constructor(state: LogState, log: Flushable) {
+    this.#state = state
+    this.#log = log
+    const name = state.directory.slice(state.directory.lastIndexOf('/') + 1)
+    const syncJournaled = () => this.#syncLock.run(() => this.#syncJournaled())
+    this.#journaled = { name, syncJournaled }
+    this.#syncer = new Syncer(state, log, this.#journaled)
+    const isAwaited = () => this.#isEndChanging || this.#isClosing
+    this.#housekeeping = new Housekeeping(state, () => this.#writer(), isAwaited)
+  }
+
+  get failure(): unknown {
+    return this.#failure
+  }
+
+  /** See `PartitionLog.shortage`. */
+  get shortage(): StorageError | undefined {
+    const { deps, directory } = this.#state
+    if (deps.gate?.isFull === true && this.#shortage?.code !== 'ENOSPC') {
+      this.#shortage = new StorageError('ENOSPC', directory, 'append to')
+    }
+    return this.#shortage
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** A truncation is in progress, and appends are rejected. */
+  get isEndChanging(): boolean {
+    return this.#isEndChanging
+  }
+
+  /** Returns the appender, or undefined while the log rejects appends. */
+  writable(): Appender | undefined {
+    assert(!this.#isClosed, 'the log is open')
+    if (this.#failure !== undefined || this.#isEndChanging) return undefined
+    if (this.#pendingError !== undefined) return undefined
+    const appender = this.#writer()
+    const { gate, probe } = this.#state.deps
+    if (!appender.needsRepair && gate?.isFull !== true) return appender
+    probe.fullDiskRejections++
+    this.#startRepair()
+    return undefined
+  }
+
+  /** Creates the appender on first use, so that idle logs have none. */
+  #writer(): Appender {
+    this.#appender ??= new Appender(this.#state)
+    return this.#appender
+  }
+
+  /**
+   * Writes the gathered batches to the page cache. On StorageError they are removed from the log.
+   */
+  write(): void {
+    if (this.#pendingError !== undefined) {
+      const error = this.#pendingError
+      this.#pendingError = undefined
+      throw error
+    }
+    const appender = this.#appender
+    if (appender === undefined || this.#failure !== undefined) return
+    try {
+      appender.write()
+    } catch (error) {
+      this.onWriteError(error)
+      throw error
+    }
+    if (!this.#syncer.noteWritten() || this.#syncLock.isBusy) return
+    this.#log.sync().catch(ignoreStorageError)
+  }
+
+  /** Called when a failed append also dropped the batches that were gathered before it. */
+  onAppendError(error: unknown): void {
+    this.#pendingError = error
+  }
+
+  onWriteError(error: unknown): void {
+    if (this.#survives(error)) this.#startRepair()
+  }
+
+  /** Records a shortage and returns true, or takes the log offline for any other error. */
+  #survives(error: unknown): boolean {
+    if (!isShortage(error)) {
+      this.#fail(error)
+      return false
+    }
+    const { gate, probe } = this.#state.deps
+    this.#shortage = error
+    if (error.code !== 'ENOSPC') return true
+    probe.fullDiskRejections++
+    gate?.onFull()
+    return true
+  }
+
+  #fail(error: unknown): void {
+    if (this.#failure !== undefined) return
+    this.#failure = error
+    if (this.#isClosed) return // Its directory was removed.
+    this.#appender?.abandon()
+    markFailedSync(this.#state)
+    const { deps } = this.#state
+    deps.probe.failedLogs++
+    deps.logger.error('Log is offline after a storage failure', {
+      event: 'log.offline',
+      ...this.#state.fields(),
+      error: messageOf(error),
+    })
+  }
+
+  #startRepair(): void {
+    const appender = this.#appender
+    if (appender?.needsRepair !== true || this.#isRepairing || this.#isEndChanging) return
+    this.#isRepairing = true
+    const repair = this.#exclusively(async () => {
+      try {
+        const isOpen = !this.#isClosed && this.#failure === undefined
+        if (isOpen && appender.needsRepair) await appender.repair()
+      } finally {
+        this.#isRepairing = false
+      }
+    })
+    // After a shortage, the next append or maintenance pass starts the repair again.
+    repair.catch((error: unknown) => this.#survives(error))
+  }
+
+  #exclusively<T>(run: () => Promise<T>): Promise<T> {
+    return this.#lock.run(() => this.#syncLock.run(run))
+  }
+
+  /** See `PartitionLog.sync`. */
+  sync(): Promise<void> {
+    const isFree = this.#failure === undefined && !this.#isClosed && !this.#syncLock.isBusy
+    const journaled = isFree ? this.#syncer.syncByJournal() : undefined
+    if (journaled === undefined) return this.#syncFully()
+    this.#syncLock.holdUntil(journaled)
+    return journaled.then((isDurable) => (isDurable ? undefined : this.#syncFully()))
+  }
+
+  #syncFully(): Promise<void> {
+    return this.#state.retries.run(() => this.#trySync())
+  }
+
+  /** Rejects during a shortage instead of waiting for its end. */
+  async #trySync(): Promise<void> {
+    if (this.#failure !== undefined) throw this.#failure
+    await this.#syncLock.run(async () => {
+      if (this.#isClosed) return
+      if (this.#failure !== undefined) throw this.#failure
+      try {
+        await this.#syncer.sync()
+      } catch (error) {
+        this.#survives(error)
+        throw error
+      }
+    })
+  }
+
+  /**
+   * Fsyncs the segments that rely on the journal. The caller holds the sync lock. For a failed log
+   * this throws, so that its entries stay in the journal until the next startup.
+   */
+  async #syncJournaled(): Promise<void> {
+    if (!this.#syncer.hasJournaled) return
+    if (this.#failure !== undefined) throw this.#failure
+    try {
+      await this.#syncer.syncJournaled()
+    } catch (error) {
+      this.#survives(error)
+      throw error
+    } finally {
+      if (this.#isClosed) this.#state.release()
+    }
+  }
+
+  /**
+   * Fsyncs the journaled segments and releases the log from the journal. This must precede any
+   * change to written bytes, because a replay of the journal would undo that change.
+   */
+  async #leaveJournal(): Promise<void> {
+    await this.#syncJournaled()
+    await this.#state.deps.journal?.release(this.#journaled.name)
+  }
+
+  /**
+   * Truncates the log, and retries while disk space or file descriptors are short. The lock is
+   * released between calls to `prepare`, so that retention can free space. If this rejects, the log
+   * is offline or closing.
+   */
+  changeEnd(prepare: () => Promise<Truncation>): Promise<void> {
+    return this.#state.retries.run(() => this.#tryChangeEnd(prepare))
+  }
+
+  async #tryChangeEnd(prepare: () => Promise<Truncation>): Promise<void> {
+    while (this.#isEndChanging) await this.#lock.settled()
+    if (this.#failure !== undefined) throw this.#failure
+    this.#isEndChanging = true
+    let isPrepared = false
+    try {
+      this.#appender?.write()
+      await this.#copying?.catch(ignoreStorageError)
+      await this.#exclusively(async () => {
+        // The directory may now belong to a newer log with the same name.
+        if (this.#isClosed) throw new StorageError('ENOENT', this.#state.directory, 'truncate')
+        // Mutation test: truncate-in-journal
+        await this.#leaveJournal()
+        const truncate = await prepare()
+        isPrepared = true
+        await truncate()
+      })
+    } catch (error) {
+      if (isPrepared) this.#fail(error)
+      else this.#survives(error)
+      throw error
+    } finally {
+      this.#isEndChanging = false
+    }
+  }
+
+  get #mayCopy(): boolean {
+    return !this.#isClosed && !this.#isClosing && !this.#isEndChanging && !this.#failure
+  }
+
+  /** See `PartitionLog.copyToQuarantine`. */
+  async copyToQuarantine(
+    offset: number,
+    goesOn: () => boolean,
+  ): Promise<QuarantineCopy | undefined> {
+    await this.#lock.run(async () => {
+      assert(this.#copying === undefined, 'one copy at a time')
+      if (!this.#mayCopy) return
+      this.write()
+      this.#copying = copyToQuarantine(this.#state, offset, () => this.#mayCopy && goesOn())
+    })
+    try {
+      return await this.#copying
+    } finally {
+      this.#copying = undefined
+    }
+  }
+
+  /** See `PartitionLog.maintain`. */
+  async maintain(nowMs: number): Promise<void> {
+    if (this.#isEndChanging) return
+    this.#startRepair()
+    // Retention must run even if there is no space to sync or roll, because it frees the space.
+    const tolerate = (error: unknown) => {
+      if (!this.#survives(error)) throw error
+    }
+    if (this.#syncer.isDue()) await this.#trySync().catch(tolerate)
+    await this.#runHousekeeping(async () => {
+      try {
+        this.#housekeeping.rollIfOld(nowMs)
+      } catch (error) {
+        tolerate(error)
+      }
+      await this.#housekeeping.retain(nowMs, this.highWatermark)
+    })
+    if (this.#housekeeping.isRebuildDue()) await this.#rebuildIndexes()
+  }
+
+  /** Closes the segment if it is still the active one. Rejects with StorageError. */
+  roll(segment: Segment): Promise<void> {
+    return this.#runHousekeeping(async () => {
+      const appender = this.#writer()
+      // Do not roll while batches are buffered. A roll would write them, and the log's owner would
+      // not learn of a failed write.
+      const isQuiet = !appender.needsRepair && segment.sizeBytes === segment.writtenBytes
+      if (segment !== this.#state.active || segment.isEmpty || !isQuiet) return
+      appender.roll(this.#state.deps.clock.nowMs())
+    })
+  }
+
+  /** Starts rebuilding indexes, so that a reader that found a corrupt one can retry soon. */
+  rebuildSoon(): void {
+    this.#rebuildIndexes().catch(ignoreStorageError)
+  }
+
+  async #rebuildIndexes(): Promise<void> {
+    await this.#runHousekeeping(async () => {
+      await this.#trySync()
+      await this.#housekeeping.rebuildIndexes()
+    })
+  }
+
+  /** See `PartitionLog.checkpoint`. */
+  async checkpoint(): Promise<void> {
+    if (!this.#housekeeping.isCheckpointDue() || this.#state.deps.maybe('log.checkpoint')) return
+    await this.#runHousekeeping(() => this.#housekeeping.checkpoint())
+  }
+
+  #runHousekeeping(run: () => Promise<void>): Promise<void> {
+    return this.#lock.run(async () => {
+      if (this.#isClosed || this.#isClosing) return
+      if (this.#isEndChanging || this.#copying !== undefined) return
+      if (this.#failure !== undefined) return
+      try {
+        await run()
+      } catch (error) {
+        this.onWriteError(error)
+        throw error
+      }
+    })
+  }
+
+  /** See `CleanableLog.replace`. */
+  replace(
+    replaced: readonly CleanableSegment[],
+    cleaned: CleanedSegment,
+    cuts: number,
+    isRepair = false,
+  ): Promise<boolean> {
+    return this.#lock.run(async () => {
+      let isReady = false
+      try {
+        const isUsable = !this.#isClosed && this.#failure === undefined
+        // Mutation test: replace-in-journal
+        if (isUsable) await this.#syncLock.run(() => this.#leaveJournal())
+        // Compaction must wait for repairs, because it would make records lost to corruption look
+        // like a normal compaction gap.
+        const mayReplace = isRepair || this.#state.corruption.suspects.length === 0
+        // Mutation test: compact-truncated-log
+        const isAsRead = this.#state.cuts === cuts && mayReplace
+        const isOpen = !this.#isClosed && this.#failure === undefined
+        const isFree = isOpen && this.#copying === undefined
+        isReady = isFree && isAsRead && (await prepareReplacement(this.#state, replaced, cleaned))
+      } finally {
+        if (!isReady) await discard(this.#state, cleaned)
+      }
+      if (!isReady) return false
+      this.#state.compactions++
+      if (isRepair) this.#state.cuts++
+      try {
+        await swapIn(this.#state, replaced, cleaned, this.#housekeeping.removeLater)
+      } catch (error) {
+        this.#fail(error) // It is no longer known which files make up the log.
+        throw error
+      }
+      return true
+    })
+  }
+
+  updateConfig(): void {
+    this.#appender?.updateRules()
+    this.#syncer.schedule()
+  }
+
+  /** See `PartitionLog.close`. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return
+    this.#isClosing = true
+    this.#state.retries.stop()
+    try {
+      if (this.#failure === undefined && !this.#state.isUntouched) {
+        while (this.#isEndChanging) await this.#lock.settled()
+        if (this.#failure !== undefined) throw this.#failure
+        this.write()
+        await this.#trySync()
+        await this.#exclusively(async () => {
+          if (this.#appender?.needsRepair) await this.#appender.repair()
+          await this.#syncJournaled()
+          await this.#housekeeping.saveAll()
+        })
+      }
+    } finally {
+      await this.settled()
+      this.#release()
+      await this.#housekeeping.removeNow()
+    }
+    if (this.#failure !== undefined) throw this.#failure
+  }
+
+  #release(): void {
+    this.#isClosed = true
+    this.#state.retries.stop()
+    this.#housekeeping.stop()
+    this.#state.shared.flushes?.remove(this.#log)
+    this.#state.release()
+  }
+
+  /** See `PartitionLog.abandon`. */
+  abandon(): void {
+    if (this.#isClosed) return
+    this.#appender?.abandon()
+    this.#release()
+    // An operation in flight may reopen a file, so release the files again afterwards.
+    void this.settled().then(() => this.#state.release())
+  }
+
+  /** Resolves when no file operation is in flight. After `abandon`, no new one starts. */
+  async settled(): Promise<void> {
+    while (this.#lock.isBusy || this.#syncLock.isBusy || this.#copying !== undefined) {
+      await this.#copying?.catch(ignoreStorageError) // The caller of the copy gets the error.
+      await this.#lock.settled()
+      await this.#syncLock.settled()
+    }
+  }
+}
+
+function ignoreStorageError(error: unknown): void {
+  if (!(error instanceof StorageError)) throw error // A failed log reports its own error.
+}

@@ -1,0 +1,207 @@
+/**
+ * Log truncation, which a follower needs when its log diverges from a new leader's.
+ *
+ * Invariants: the recovery point is lowered durably before anything is removed, and the removal is
+ * durable before the log is written again. Otherwise a crash could mix old and new records.
+ */
+import { assert } from '../../base/assert.ts'
+import { isShortage } from '../../base/errors.ts'
+import { LEADER_EPOCHS } from '../files/checkpoints.ts'
+import { Found, type Segment } from '../segment/segment.ts'
+import { forgetSaved } from '../segment/segment-indexes.ts'
+import type { LogState } from '../state/log-state.ts'
+import { rebuildProducers } from '../state/rebuild.ts'
+import {
+  makeFile,
+  makeGapsDurable,
+  removeIfThere,
+  removeIndexes,
+  removeSegment,
+  saveEpochs,
+  snapshotOffsets,
+  snapshotPath,
+} from '../state/segment-files.ts'
+
+/** Assumed maximum size of a misdirected write: one block, or the few a device writes together. */
+export const MISPLACED_BYTES = 64 * 1024
+
+/**
+ * Returns the offset up to which a log that is corrupt or truncated at `offset` can be trusted. The
+ * batches just before it may be misdirected writes from another log, which pass every check.
+ */
+export function trustedEnd(state: LogState, offset: number): number {
+  const { logStartOffset } = state
+  if (offset <= logStartOffset) return logStartOffset
+  const segment = state.segments[state.segmentIndexOf(offset - 1)]!
+  const found = new Found()
+  segment.find(offset, found)
+  const position = found.outcome === 'beyond' ? segment.writtenBytes : found.position
+  const index = segment.index!
+  const entry = position < MISPLACED_BYTES ? -1 : index.floorOfPosition(position - MISPLACED_BYTES)
+  const relativeOffset = entry < 0 ? 0 : index.offsetAt(entry) + 1
+  return Math.max(logStartOffset, segment.baseOffset + relativeOffset)
+}
+
+/**
+ * Performs a prepared truncation. It retries while disk space or file descriptors are short, so any
+ * rejection is a permanent failure that leaves the log unusable.
+ */
+export type Truncation = () => Promise<void>
+
+/**
+ * Prepares to truncate the log. The caller holds the log's lock and has written all buffered
+ * batches. A rejection leaves the records unchanged, so the caller may release the lock and try
+ * again later.
+ */
+export async function prepareTruncation(state: LogState, offset: number): Promise<Truncation> {
+  // Retention may have deleted the segment while this call waited for the lock.
+  if (offset < state.segments[0]!.baseOffset) return prepareFullTruncation(state, offset)
+  const found = new Found()
+  const i = state.segmentIndexOf(offset)
+  const segment = state.segments[i]!
+  segment.load()
+  segment.find(offset, found)
+  // The offset may be past the segment's last batch, or inside a corrupt range.
+  const position = found.outcome === 'beyond' ? segment.writtenBytes : found.position
+  const endOffset = found.endBefore
+  assert(endOffset <= offset, 'a truncation keeps nothing past its offset')
+  state.cuts++
+  await lowerCheckpoints(state, endOffset)
+  return () => truncateSegment(state, i, position, endOffset)
+}
+
+async function truncateSegment(
+  state: LogState,
+  i: number,
+  position: number,
+  endOffset: number,
+): Promise<void> {
+  const { retries, deps } = state
+  const segment = state.segments[i]!
+  await retries.run(() => {
+    segment.load()
+    segment.isMissing = false
+    segment.isSealed = false // Keeps its indexes in memory.
+  })
+  deps.logger.debug('Truncating a log', {
+    event: 'log.truncated',
+    ...state.fields(),
+    offset: endOffset,
+  })
+  state.logEndOffset = state.writtenOffset = endOffset // Readers now stop at the new end.
+  const later = state.segments.splice(i + 1).reverse()
+  await retries.run(async () => {
+    for (const one of later) await removeSegment(state, one)
+    await removeSnapshots(state, endOffset)
+    await removeIndexes(state, segment)
+    await state.syncNames()
+    if (position >= segment.writtenBytes) return
+    const file = segment.file.pin()
+    try {
+      await file.truncate(position)
+      await file.sync()
+    } finally {
+      segment.file.unpin()
+    }
+  })
+  shorten(segment, position, endOffset)
+  await retries.run(async () => {
+    segment.recountFromIndex()
+    if (!segment.hasGaps || segment.isEmpty) return
+    await makeGapsDurable(state, segment)
+    await state.syncNames()
+  })
+  await settle(state, endOffset)
+}
+
+/** Updates the truncated segment, which is active again. Its next save rewrites the indexes. */
+function shorten(segment: Segment, position: number, endOffset: number): void {
+  const index = segment.index!
+  const time = segment.timeIndex!
+  index.truncate(position === 0 ? 0 : index.floorOfPosition(position - 1) + 1)
+  time.truncateAbove(endOffset - 1 - segment.baseOffset)
+  segment.writtenBytes = segment.sizeBytes = position
+  segment.syncedBytes = Math.min(segment.syncedBytes, position)
+  segment.nextOffset = endOffset
+  segment.cuts++
+  segment.aborted = segment.aborted?.filter(({ lastOffset }) => lastOffset < endOffset) ?? []
+  forgetSaved(segment)
+}
+
+/** Like `prepareTruncation`, but empties the log, which then continues at `offset`. */
+export async function prepareFullTruncation(state: LogState, offset: number): Promise<Truncation> {
+  assert(Number.isSafeInteger(offset) && offset >= 0)
+  state.cuts++
+  await lowerCheckpoints(state, 0)
+  return () => truncateFully(state, offset)
+}
+
+/** Empties the log. Readers see it as empty immediately, and `state.segments` is never empty. */
+async function truncateFully(state: LogState, offset: number): Promise<void> {
+  const { retries } = state
+  const { logger, clock } = state.deps
+  logger.info('Truncating a log fully', { event: 'log.truncated_fully', ...state.fields(), offset })
+  const old = state.segments
+  const fresh = state.newSegment(offset)
+  fresh.startEmpty(clock.nowMs())
+  state.segments = [fresh]
+  state.logStartOffset = state.logEndOffset = state.writtenOffset = state.syncedOffset = offset
+  state.epochs.clear()
+  // Delete the oldest segment first. Recovery drops segments whose predecessors are missing, so
+  // after a crash the log has either all its records or none. A log without checkpoints cannot
+  // detect missing predecessors, so it deletes the newest first and a crash leaves a prefix.
+  const order = state.shared.checkpoints === undefined ? old.toReversed() : old
+  for (const [i, segment] of order.entries()) {
+    await retries.run(() => removeSegment(state, segment))
+    if (i === 0) await retries.run(() => state.syncNames())
+  }
+  await retries.run(async () => {
+    await removeSnapshots(state, -1)
+    await state.syncNames()
+    makeFile(state, fresh)
+    await state.syncNames()
+  })
+  await settle(state, offset)
+  await retries.run(() => state.tombstones.reset())
+  await retries.run(() => state.shared.checkpoints?.restart(state.directory, offset))
+  state.savedRecoveryPoint = state.savedLogStart = offset
+}
+
+async function lowerCheckpoints(state: LogState, offset: number): Promise<void> {
+  await state.shared.checkpoints?.lower(state.directory, offset)
+  // Lower these only now, because a checkpoint in flight may have raised them in the meantime.
+  state.savedRecoveryPoint = Math.min(state.savedRecoveryPoint, offset)
+  state.savedLogStart = Math.min(state.savedLogStart, offset)
+}
+
+async function settle(state: LogState, endOffset: number): Promise<void> {
+  state.logEndOffset = state.writtenOffset = endOffset
+  state.logStartOffset = Math.min(state.logStartOffset, endOffset) // It may be inside a batch.
+  state.syncedOffset = Math.min(state.syncedOffset, endOffset)
+  state.epochs.truncateFromEnd(endOffset)
+  await state.retries.run(() => replaceEpochs(state))
+  await state.retries.run(() => rebuildProducers(state))
+}
+
+/**
+ * Saves the leader epoch checkpoint without the truncated epochs. On a full disk the file is
+ * removed instead, because waiting for space would also block the retention that frees it. The next
+ * checkpoint writes the file again, and a startup without it reads the epochs from the records.
+ */
+async function replaceEpochs(state: LogState): Promise<void> {
+  try {
+    await saveEpochs(state)
+  } catch (error) {
+    if (!isShortage(error) || error.code !== 'ENOSPC') throw error
+    await removeIfThere(state, `${state.directory}/${LEADER_EPOCHS}`)
+    await state.syncNames()
+  }
+}
+
+async function removeSnapshots(state: LogState, above: number): Promise<void> {
+  for (const offset of snapshotOffsets(state)) {
+    if (offset > above) await removeIfThere(state, snapshotPath(state, offset))
+  }
+  if (state.snapshotOffset > above) state.snapshotOffset = -1
+  state.looseSnapshots = state.looseSnapshots.filter((offset) => offset <= above)
+}
