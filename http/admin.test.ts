@@ -3,8 +3,10 @@ import { mkdtempSync, rmSync, statSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { delay } from '../base/clock.ts'
 import { UserError } from '../base/errors.ts'
 import { SILENT } from '../base/logger.ts'
+import { realClock } from '../base/real/clock.ts'
 import type { HttpCaller, HttpDenial, HttpPermissions } from './access-control.ts'
 import { AdminServer, type AdminSource, type Readiness } from './admin.ts'
 import { DrainToken, readDrainToken } from './drain-token.ts'
@@ -46,9 +48,11 @@ class Pages implements AdminSource {
   throughput = () => Promise.resolve({})
   config = () => ({})
   readonly drains: number[] = []
-  drain(timeoutMs: number) {
+  drainMs = 0
+  async drain(timeoutMs: number) {
     this.drains.push(timeoutMs)
-    return Promise.resolve(timeoutMs > 1)
+    await delay(realClock, this.drainMs)
+    return timeoutMs > 1
   }
 }
 
@@ -320,6 +324,32 @@ describe('http/admin', () => {
     const received = await connect(impatient.port, '127.0.0.1').toArray()
     await impatient.close()
     assert.deepEqual(received, [])
+  })
+
+  it('responds to a request that takes several idle timeouts', async () => {
+    const impatient = new AdminServer(SILENT, [], 200)
+    await impatient.listen('127.0.0.1', 0)
+    impatient.show(Object.assign(new Pages(), { drainMs: 1000 }))
+    const headers = 'Host: localhost\r\nX-Odradek-Drain: 5000\r\nConnection: close'
+    const { status } = await talk(
+      impatient.port,
+      `POST /api/v1/drain HTTP/1.1\r\n${headers}\r\n\r\n`,
+    )
+    await impatient.close()
+    assert.equal(status, 200)
+  })
+
+  it('disconnects a client that stops reading its response', async () => {
+    const impatient = new AdminServer(SILENT, [], 200)
+    await impatient.listen('127.0.0.1', 0)
+    const metricsBytes = 48 * 1024 * 1024
+    impatient.show(Object.assign(new Pages(), { metricsBytes }))
+    const socket = connect(impatient.port, '127.0.0.1').pause()
+    socket.write('GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n')
+    await delay(realClock, 1500)
+    const received = Buffer.concat(await socket.toArray())
+    await impatient.close()
+    assert.ok(received.length < metricsBytes)
   })
 
   it('applies backpressure while responses are unread', async () => {

@@ -26,6 +26,7 @@ import type { DrainToken } from './drain-token.ts'
 import { type ApiServer, isApiPath } from './server/api-server.ts'
 import { acceptTls } from './server/dual-protocol.ts'
 import { isLoopback, type Scope } from './server/exposure.ts'
+import { limitIdleTime } from './server/idle-timeout.ts'
 import { callerOf, isEncrypted, isProxied } from './server/requests.ts'
 
 export interface Readiness {
@@ -79,14 +80,14 @@ const PATH_LENGTH_MAX = 2048
 export const DRAIN_PATH = '/api/v1/drain'
 export const DRAIN_HEADER = 'x-odradek-drain'
 export const DRAIN_TOKEN_HEADER = 'x-odradek-drain-token'
-const DRAIN_MAX_MS = 600_000
+export const DRAIN_MAX_MS = 600_000
 const HEADER_BYTES_MAX = 8192
 /** Time limit for receiving a request. The headers must arrive within half of it. */
 const REQUEST_TIMEOUT_MS = 10_000
 /** How many times per request timeout the connections are checked. */
 const CHECKS = 10
-/** Idle timeout: no bytes in either direction. */
-const IDLE_TIMEOUT_MS = 15_000
+/** The idle timeout (no bytes in either direction), as a multiple of the request timeout. */
+const IDLE_TIMEOUT_FACTOR = 1.5
 const KEEP_ALIVE_MS = 5_000
 const CONNECTIONS_MAX = 256
 const REQUESTS_PER_CONNECTION_MAX = 1_000
@@ -410,7 +411,7 @@ function createBoundedServer(requestTimeoutMs: number): Server {
   })
   server.maxConnections = CONNECTIONS_MAX
   server.maxRequestsPerSocket = REQUESTS_PER_CONNECTION_MAX
-  server.setTimeout(IDLE_TIMEOUT_MS)
+  limitIdleTime(server, requestTimeoutMs * IDLE_TIMEOUT_FACTOR)
   server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
     const isTooLarge = error.code === 'HPE_HEADER_OVERFLOW'
     const status = isTooLarge ? '431 Request Header Fields Too Large' : '400 Bad Request'

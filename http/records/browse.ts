@@ -9,7 +9,7 @@ import type { ReadRequest } from './ranges.ts'
 import { pageLimits, type RecordReader } from './record-reader.ts'
 
 const PROGRESS_EVERY_MS = 200
-/** A page sends nothing until it is complete, so it must end before the socket's idle timeout. */
+/** A page sends nothing until it is complete, so a long search returns what it has found so far. */
 const PAGE_MS_MAX = 5000
 const EXPORTED_DEFAULT = 10_000
 

@@ -21,7 +21,7 @@ import { EVENT_STREAM_HEADERS, eventText, StreamedResponse, sendJson } from './r
 
 const OPENAPI_PATH = `${API_PREFIX}openapi.json`
 const OWN_PATHS = new RegExp(`^${API_PREFIX}(cluster/|dev/|(session|openapi\\.json)($|\\?))`)
-/** Shorter than the server's idle timeout. */
+/** Keeps proxies from closing an event stream that has nothing to report. */
 const HEARTBEAT_MS = 10_000
 /** Half of the server's connections, so that open tabs cannot lock out probes and scrapes. */
 const STREAMS_MAX = 128
@@ -191,19 +191,16 @@ export class ApiServer {
     const scheduleHeartbeat = () => {
       heartbeat = this.#deps.clock.after(HEARTBEAT_MS, () => {
         scheduleHeartbeat()
-        if (response.writableNeedDrain) return
-        // A download has no filler, so only its socket's idle time is restarted.
-        if (download !== undefined) response.socket?.setTimeout(response.socket.timeout ?? 0)
         // A failure has aborted the signal, so the handler reports it.
-        else send('heartbeat', {}).catch(() => {})
+        if (!response.writableNeedDrain) send('heartbeat', {}).catch(() => {})
       })
     }
-    if (download !== undefined) {
+    if (download === undefined) scheduleHeartbeat()
+    else {
       const name = (match.fields['topic'] ?? 'records').replace(/[^\w.-]/g, '_')
       response.setHeader('content-disposition', `attachment; filename="${name}.jsonl"`)
     }
     this.#streamCount++
-    scheduleHeartbeat()
     try {
       await run(download === undefined ? send : write)
       stream.end()
