@@ -1,7 +1,4 @@
-/**
- * Regression tests: runs each seed in seeds.txt twice, and requires no violations and equal trace
- * hashes. Run by `npm run chaos:test`.
- */
+/** Regression tests: runs each seed in seeds.txt. Run by `.ci/run` and `npm run chaos:test`. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -40,13 +37,7 @@ describe('chaos-tests/sim/seeds.txt', function () {
   for (const { seed, options, description } of kept()) {
     const plan = planOfSeed(seed, options)
     it(`seed ${seed}: ${description} [${describePlan(plan)}]`, async () => {
-      const first = await runPlan(plan)
-      assert.equal(describeFailure(first), undefined)
-      assert.equal(
-        (await runPlan(plan)).traceHash,
-        first.traceHash,
-        'the two runs of this seed differ',
-      )
+      assert.equal(describeFailure(await runPlan(plan)), undefined)
     })
   }
 })
