@@ -253,12 +253,14 @@ export class Node {
   /**
    * Starts a node and resolves when clients can use it. `onFatal` is called on an unrecoverable
    * error, such as a failed fsync of the metadata log, and must end the process. Throws UserError
-   * for problems that an operator can fix.
+   * for problems that an operator can fix. `onRecovered` is called when the journals have been
+   * replayed, which is before the node waits for any other node.
    */
   static async start(
     world: World,
     settings: Settings,
     onFatal: (error: unknown) => void,
+    onRecovered?: () => void,
   ): Promise<Node> {
     const { disk, random, clock } = world
     identifyDirectories(world, settings)
@@ -298,6 +300,8 @@ export class Node {
     try {
       metadataLock = await lockMetadataDirectory(disk, settings.metadataDirectory, directories)
       const { claim, wasMember } = await claimAll(world, settings, logger, store)
+      await store.replayJournals()
+      onRecovered?.()
       const users = settings.optionalText('sasl.first.users')
       member = new ClusterMember({
         world,

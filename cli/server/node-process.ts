@@ -85,7 +85,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const notice = new SystemdNotice(realClock)
   let node: Node
   try {
-    node = await Node.start(world, settings, onFatal)
+    node = await Node.start(world, settings, onFatal, deferSignals())
   } catch (error) {
     notice.cancel()
     await admin?.close()
@@ -134,6 +134,22 @@ function logOpenFileLimit(logger: Logger): void {
 function listenersWithoutHost(settings: Settings): string[] {
   const hostless = settings.advertisedListeners.filter(({ host }) => host === '')
   return hostless.map(({ name, port }) => `${name}://HOST:${port}`)
+}
+
+/**
+ * Delays SIGTERM and SIGINT until the returned function is called. A node that is started and
+ * stopped right away then still completes its segments, which an older release relies on.
+ */
+function deferSignals(): () => void {
+  let received: NodeJS.Signals | undefined
+  const note = (signal: NodeJS.Signals) => {
+    received = signal
+  }
+  process.on('SIGTERM', note).on('SIGINT', note)
+  return () => {
+    process.off('SIGTERM', note).off('SIGINT', note)
+    if (received !== undefined) process.kill(process.pid, received)
+  }
 }
 
 function stopOnSignals(

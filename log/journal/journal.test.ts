@@ -106,6 +106,14 @@ class Fixture {
     return decodeBatches(bytes, 0, bytes.length).map(({ value }) => String(value))
   }
 
+  quarantinedValues() {
+    const strays = this.disk.list('/data').filter(({ name }) => name.endsWith('-stray'))
+    return strays.flatMap(({ name }) => {
+      const bytes = this.disk.readFile(segmentOf(0).replace('t-0', name))
+      return decodeBatches(bytes, 0, bytes.length).map(({ value }) => String(value))
+    })
+  }
+
   /** Records the files that are fsynced from now on. */
   watchSyncs() {
     const paths: string[] = []
@@ -315,6 +323,39 @@ describe('log/journal', () => {
     await fixture.write([0], large)
     await fixture.losePower()
     assert.deepEqual(fixture.values(0), [large])
+  })
+
+  const ORPHANED: Record<string, (fixture: Fixture) => unknown> = {
+    'its directory is gone': (one) => one.done(one.disk.removeDirectory('/data/t-0')),
+    'an older release has run since': (one) => {
+      one.lastRun = 'older'
+    },
+  }
+  for (const [what, inflict] of Object.entries(ORPHANED)) {
+    for (const isFull of [false, true]) {
+      it(`quarantines the entries if ${what}${isFull ? ', on a full disk' : ''}`, async () => {
+        const fixture = await Fixture.start(1)
+        for (const value of ['a', 'b']) await fixture.write([0], value)
+        await fixture.losePower(async () => {
+          await inflict(fixture)
+          fixture.disk.fault = (_, path) => (isFull && /-stray/.test(path) ? 'ENOSPC' : undefined)
+        })
+        fixture.disk.fault = () => undefined
+        await fixture.scheduler.runFor(10_000)
+        assert.deepEqual(fixture.quarantinedValues(), ['a', 'b'])
+      })
+    }
+  }
+
+  it('does not quarantine a log without the entries that its segment lacks', async () => {
+    const fixture = await Fixture.start(1)
+    await fixture.write([0], 'a')
+    fixture.disk.fault = (operation, path) =>
+      operation === 'sync' && path === segmentOf(0) ? 'EIO' : undefined
+    await assert.rejects(fixture.done(fixture.store.quarantine('t', 0)), StorageError)
+    await fixture.losePower()
+    await fixture.done(fixture.store.quarantine('t', 0))
+    assert.deepEqual(fixture.quarantinedValues(), ['first', 'a'])
   })
 
   it('recreates a lost segment from its entries', async () => {

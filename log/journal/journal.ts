@@ -11,6 +11,7 @@
  * - Replaying an entry overwrites part of a segment. A log is therefore "released", which makes
  *   recovery skip its entries, before it changes any written bytes and before another log takes its
  *   name.
+ * - Entries that no segment holds durably are given up only for a log that is being deleted.
  */
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -21,9 +22,10 @@ import type { Random } from '../../base/random.ts'
 import { allOf, SharedWork, Slots } from '../concurrency.ts'
 import type { JournaledLog, JournalPort } from '../files/journal-port.ts'
 import type { LogProbe } from '../probe.ts'
-import { FrameBuilder, filterBitOf, SALT_BYTES, type Writer } from './frames.ts'
+import { type Entry, FrameBuilder, filterBitOf, SALT_BYTES, type Writer } from './frames.ts'
 import { CHECKPOINT_BYTES, Generation, JOURNAL_FILES } from './generation.ts'
 import { MANIFEST_FILES, type Manifest, writeManifest } from './manifest.ts'
+import { quarantineEntries } from './orphans.ts'
 import { type FoundJournal, type LastRun, type Replay, readJournal, replayLog } from './replay.ts'
 
 /** A log with more unsynced bytes fsyncs its segment, so that bulk data is not written twice. */
@@ -103,6 +105,9 @@ export class Journal implements JournalPort {
   /** The previous run's manifest, until all its entries have been replayed. */
   #found: Manifest | undefined = undefined
   readonly #replays = new Map<string, Replay>()
+  /** See `FoundJournal.orphans`. An entry is removed once it has been quarantined. */
+  #orphans = new Map<string, Entry[]>()
+  readonly #orphansSaved = new SharedWork(() => this.#quarantineOrphans())
   #isRecovered = false
 
   #checkpoint: Promise<void> | undefined = undefined
@@ -184,16 +189,11 @@ export class Journal implements JournalPort {
   }
 
   async release(name: string): Promise<void> {
+    assert(!this.#replays.has(name), 'a log is replayed before it is released')
     const writer = this.#writers.get(name)
     this.#writers.delete(name)
     if (writer !== undefined) this.#noteReleased(name, [writer.id], writer.generation)
-    const replay = this.#replays.get(name)
-    this.#replays.delete(name)
-    if (replay !== undefined) {
-      const ids = replay.entries.map(({ writerId }) => writerId)
-      this.#noteReleased(name, ids, Number.POSITIVE_INFINITY)
-    }
-    await this.awaitRelease(name)
+    if (this.#releasing.has(name.toLowerCase())) await this.#manifest.request()
   }
 
   /**
@@ -201,14 +201,39 @@ export class Journal implements JournalPort {
    * used for a new log. Rejects with StorageError.
    */
   async awaitRelease(name: string): Promise<void> {
+    const isOrphan = (other: string) => other.toLowerCase() === name.toLowerCase()
+    if ([...this.#orphans.keys()].some(isOrphan)) await this.#orphansSaved.request()
     if (this.#releasing.has(name.toLowerCase())) await this.#manifest.request()
   }
 
-  /** Releases a log that is about to be deleted or quarantined, even if the disk is failing. */
-  async remove(name: string): Promise<void> {
-    await this.#writers.get(name)?.log.syncJournaled().catch(ignoreStorageError)
+  /**
+   * Releases a log whose directory is about to be quarantined or moved. Rejects with StorageError,
+   * and keeps the entries, if they cannot be made durable in the log's segments.
+   */
+  async detach(name: string): Promise<void> {
+    await this.#replay(name)
+    await this.#writers.get(name)?.log.syncJournaled()
     // If the release fails, `awaitRelease` retries it before the name is used again.
     await this.release(name).catch(ignoreStorageError)
+  }
+
+  /** Releases a log that is about to be deleted, even if the disk is failing. */
+  async discard(name: string): Promise<void> {
+    this.#releaseFound(name, this.#replays.get(name)?.entries ?? [])
+    this.#replays.delete(name)
+    await this.#writers.get(name)?.log.syncJournaled().catch(ignoreStorageError)
+    await this.release(name).catch(ignoreStorageError)
+  }
+
+  /** Releases entries of the previous run. */
+  #releaseFound(name: string, entries: readonly Entry[]): void {
+    const ids = entries.map(({ writerId }) => writerId)
+    this.#noteReleased(name, ids, Number.POSITIVE_INFINITY)
+  }
+
+  /** Whether entries of the previous run are still only in the journal. */
+  get #hasFoundEntries(): boolean {
+    return this.#replays.size > 0 || this.#orphans.size > 0
   }
 
   #noteReleased(name: string, ids: readonly number[], generation: number): void {
@@ -237,6 +262,7 @@ export class Journal implements JournalPort {
 
   /** Starts a checkpoint if one is due. Called every few seconds. */
   maintain(): void {
+    if (this.#orphans.size > 0) void this.#orphansSaved.request().catch(ignoreStorageError)
     const ageMs = this.#deps.clock.monotonicMs() - this.#checkpointedMs
     const isOld = ageMs >= CHECKPOINT_MS && (this.#current?.usedBytes ?? 0) > 0
     const isUnfinished = this.#generations.some((one) => one !== this.#current)
@@ -245,7 +271,7 @@ export class Journal implements JournalPort {
 
   #startCheckpoint(): void {
     if (this.#options?.isEnabled !== true || this.#checkpoint !== undefined) return
-    if (!this.#isRecovered || this.#replays.size > 0 || this.#isClosed) return
+    if (!this.#isRecovered || this.#hasFoundEntries || this.#isClosed) return
     if (this.#deps.clock.monotonicMs() < this.#retryAtMs) return
     this.#checkpoint = this.#runCheckpoint()
       .catch((error: unknown) => this.#onError('Failed to checkpoint the journal', error))
@@ -278,7 +304,7 @@ export class Journal implements JournalPort {
 
   /** Fsyncs the segments, then removes all generations but the current one from the manifest. */
   async #dropOldGenerations(): Promise<void> {
-    assert(this.#replays.size === 0, 'no entry is waiting to be replayed')
+    assert(!this.#hasFoundEntries, 'no entry is waiting to be replayed')
     this.#found = undefined
     const current = this.#current
     const old = this.#generations.filter((one) => one !== current)
@@ -326,9 +352,7 @@ export class Journal implements JournalPort {
     const lastRun = this.#options?.lastRunOf(path)
     this.#runs = [this.#options?.runId ?? [], lastRun ?? []].flat()
     const { manifest, replays, orphans, problem } = this.#read(logs, { id: lastRun, wasClean })
-    for (const { name, writerId } of orphans) {
-      this.#noteReleased(name, [writerId], Number.POSITIVE_INFINITY)
-    }
+    this.#orphans = orphans
     if (problem !== undefined) {
       probe.journalLosses++
       logger.error('Journal is incomplete; its logs may lack their newest records', {
@@ -343,7 +367,7 @@ export class Journal implements JournalPort {
     const slots = new Slots(REPLAY_SYNCS)
     const replay = (name: string) => slots.run(() => this.#replay(name)).catch(ignoreStorageError)
     await Promise.all([...replays.keys()].map(replay))
-    this.#isRecovered = true
+    if (orphans.size > 0) await this.#orphansSaved.request().catch(ignoreStorageError)
     if (replays.size > 0) {
       const failed = this.#replays.size
       logger.info('Replayed the journal', {
@@ -354,6 +378,7 @@ export class Journal implements JournalPort {
       })
     }
     await this.#finishRecovery().catch(ignoreStorageError)
+    this.#isRecovered = true
   }
 
   /**
@@ -379,13 +404,50 @@ export class Journal implements JournalPort {
     if (replay === undefined) return
     await replayLog(this.#deps.disk, `${this.#directory}/${name}`, replay)
     this.#replays.delete(name)
-    const ids = replay.entries.map(({ writerId }) => writerId)
-    this.#noteReleased(name, ids, Number.POSITIVE_INFINITY)
+    this.#releaseFound(name, replay.entries)
+  }
+
+  async #quarantineOrphans(): Promise<void> {
+    for (const [name, entries] of this.#orphans) {
+      const path = await quarantineEntries(
+        this.#deps,
+        { directory: this.#directory, name },
+        entries,
+      )
+      this.#orphans.delete(name)
+      this.#releaseFound(name, entries)
+      if (path === undefined) continue
+      const message =
+        'Quarantined journal records (*-stray) that cannot be replayed into their log; see ' +
+        'odradek topic restore'
+      this.#deps.logger.error(message, { event: 'journal.records_quarantined', path })
+    }
   }
 
   async #finishRecovery(): Promise<void> {
-    if (this.#replays.size === 0) await this.#dropOldGenerations()
-    else if (this.#found !== undefined) await this.#manifest.request()
+    if (!this.#hasFoundEntries) return this.#removeFiles()
+    this.#logKept()
+    if (this.#found !== undefined) await this.#manifest.request()
+  }
+
+  #logKept(): void {
+    const message =
+      'Some records are only in the journal; fix the disk and restart this release before you ' +
+      'roll back or move any files'
+    this.#deps.logger.error(message, { event: 'journal.kept', path: this.#directory })
+  }
+
+  /** Fsyncs the segments and removes the journal, whose absence shows that they are complete. */
+  async #removeFiles(): Promise<void> {
+    await this.#dropOldGenerations()
+    const { disk } = this.#deps
+    for (const names of [JOURNAL_FILES, MANIFEST_FILES]) {
+      const paths = names
+        .map((name) => `${this.#directory}/${name}`)
+        .filter((path) => disk.exists(path))
+      for (const path of paths) await disk.remove(path)
+      if (paths.length > 0) await disk.syncDirectory(this.#directory)
+    }
   }
 
   /**
@@ -401,6 +463,7 @@ export class Journal implements JournalPort {
   async stop(): Promise<void> {
     this.#isClosed = true
     await this.#checkpoint
+    await this.#orphansSaved.current?.catch(ignoreStorageError)
   }
 
   /**
@@ -413,23 +476,18 @@ export class Journal implements JournalPort {
     await this.#manifest.current?.catch(ignoreStorageError)
     this.#current = undefined
     try {
-      if (!this.#isRecovered || this.#replays.size > 0) return false
-      await this.#dropOldGenerations()
-      const { disk } = this.#deps
-      for (const names of [JOURNAL_FILES, MANIFEST_FILES]) {
-        const paths = names
-          .map((name) => `${this.#directory}/${name}`)
-          .filter((path) => disk.exists(path))
-        for (const path of paths) await disk.remove(path)
-        if (paths.length > 0) await disk.syncDirectory(this.#directory)
+      if (!this.#isRecovered) return false
+      if (!this.#hasFoundEntries) {
+        await this.#removeFiles()
+        return true
       }
-      return true
     } catch (error) {
       this.#onError('Failed to remove the journal; the next start replays it', error)
-      return false
     } finally {
       for (const generation of this.#generations) generation.close()
     }
+    this.#logKept()
+    return false
   }
 }
 

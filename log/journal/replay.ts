@@ -36,10 +36,10 @@ export interface FoundJournal {
   /** Keyed by the name of the log's directory. */
   readonly replays: Map<string, Replay>
   /**
-   * The entries of logs that no longer exist. They must not be replayed into a new log with the
-   * same name.
+   * The entries that must not be replayed, by the name of their log. Either that log no longer
+   * exists, or the journal is outdated.
    */
-  readonly orphans: readonly Entry[]
+  readonly orphans: Map<string, Entry[]>
   /** The reason why entries may have been lost, if any. A torn last frame does not count. */
   readonly problem: string | undefined
 }
@@ -52,29 +52,28 @@ export function readJournal(
   lastRun: LastRun,
 ): FoundJournal {
   const contents = new Contents()
-  let manifest = readManifest(disk, directory)
+  const manifest = readManifest(disk, directory)
+  const isUsable = manifest !== undefined && !isOutdated(manifest, lastRun)
   let problem: string | undefined
   if (manifest === undefined) {
     const hasFiles = JOURNAL_FILES.some((name) => disk.exists(`${directory}/${name}`))
     if (hasFiles) problem = 'the manifest is missing or corrupt'
-  } else if (isOutdated(manifest, lastRun)) {
-    problem = 'a release without the journal has used the directory since'
-    manifest = undefined
-  }
+  } else if (!isUsable) problem = 'a release without the journal has used the directory since'
   for (const { number, salt } of manifest?.generations ?? []) {
     const file = readIfThere(disk, journalPath(directory, number))
-    if (file === undefined) problem = 'a journal file is missing'
+    if (file === undefined) problem ??= 'a journal file is missing'
     else contents.read(file, Buffer.from(salt, 'hex'))
   }
   if (problem !== undefined) contents.isIncomplete = true
   const released = new Set(manifest?.released)
   const entries = new Map<string, Entry[]>(logs.map((name) => [name, []]))
-  const orphans: Entry[] = []
+  const orphans = new Map<string, Entry[]>()
   for (const entry of contents.entries) {
     // Mutation test: replay-released-entries
     if (released.has(entry.writerId)) continue
-    const own = entries.get(entry.name) ?? orphans
-    own.push(entry)
+    const own = (isUsable ? entries.get(entry.name) : undefined) ?? orphans.get(entry.name)
+    if (own === undefined) orphans.set(entry.name, [entry])
+    else own.push(entry)
   }
   const replays = new Map<string, Replay>()
   for (const [name, own] of entries) {
@@ -84,7 +83,7 @@ export function readJournal(
   }
   const isCorrupt = contents.isIncomplete || contents.isCorrupt
   if (isCorrupt) problem ??= 'a frame is corrupt'
-  return { manifest, replays, orphans, problem }
+  return { manifest: isUsable ? manifest : undefined, replays, orphans, problem }
 }
 
 /**

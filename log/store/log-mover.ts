@@ -107,7 +107,7 @@ export class LogMover {
       // A full disk is a common reason for a move. Recovery rebuilds what could not be saved.
       if (!(error instanceof StorageError) || log.isFailed) throw error
     }
-    await source.journal.remove(nameOf(log))
+    await source.journal.detach(nameOf(log))
     if (log.isFailed) throw log.failure
   }
 

@@ -72,7 +72,7 @@ export class Removals {
         await this.#deps.leave(name, log)
         const parent = how.parent ?? this.#parentOf(name, log)
         if (parent === undefined) return
-        await parent.journal.remove(name)
+        await (how.keeps ? parent.journal.detach(name) : parent.journal.discard(name))
         if (log !== undefined) parent.logCount--
         const startOffset = log?.logStartOffset ?? parent.logStarts.get(name) ?? 0
         parent.forget(name)

@@ -132,6 +132,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   #areSavesLeft = false
   /** The logs found at startup have been opened. */
   #areOpened = false
+  #replayed: Promise<ListedLog[]> | undefined
   #isClosed = false
 
   private constructor(
@@ -253,16 +254,24 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     return this.#directories.some((directory) => directory.ignoresCase)
   }
 
+  /** Completes the segments after a crash, and lists the logs. This needs no metadata. */
+  replayJournals(): Promise<ListedLog[]> {
+    this.#replayed ??= this.#listing.load().then(async (listed) => {
+      for (const { path, journal, isClean } of this.#directories) {
+        await journal.recover(listed.filter(({ parent }) => parent === path).map(nameOf), isClean)
+      }
+      return listed
+    })
+    return this.#replayed
+  }
+
   /**
    * Opens all logs on disk with limited concurrency. Failures are listed in `failedLogs`. If a log
    * exists in two directories, `rank` helps to choose the newer copy.
    */
   async openLogs(configOf: (topic: string) => LogConfig, rank: CopyRank = () => []): Promise<void> {
     const { disk } = this.#deps
-    const listed = await this.#listing.load()
-    for (const { path, journal, isClean } of this.#directories) {
-      await journal.recover(listed.filter(({ parent }) => parent === path).map(nameOf), isClean)
-    }
+    const listed = await this.replayJournals()
     const { newest, older } = newestCopies(disk, await this.#dropNeverSynced(listed), rank)
     const away = this.#deletedStems()
     this.#missing.scan(this.#directories, newest, new Set(away.map(({ name }) => name)))
