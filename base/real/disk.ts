@@ -11,6 +11,7 @@ import { assert } from '../assert.ts'
 import type { Disk, DiskEntry, DiskFile, DiskLock, DiskSpace, RemovalOptions } from '../disk.ts'
 import { isError, type StorageCode, StorageError } from '../errors.ts'
 import { BoundedQueue } from '../queue.ts'
+import { spaceOf } from './disk-space.ts'
 import { lockFile } from './lock.ts'
 
 const IN_FLIGHT_MAX = 64
@@ -248,8 +249,7 @@ export class RealDisk implements Disk {
 
   async space(path: string): Promise<DiskSpace> {
     const stat = await this.#pool.run<fs.StatsFs>(path, 'stat', (done) => fs.statfs(path, done))
-    const space = { sizeBytes: stat.bsize * stat.blocks, freeBytes: stat.bsize * stat.bavail }
-    return process.geteuid?.() === 0 ? { ...space, writableBytes: stat.bsize * stat.bfree } : space
+    return spaceOf(path, stat)
   }
 
   lock(path: string): DiskLock | undefined {

@@ -10,26 +10,31 @@
  * lock's nonce, and then removes it only if it is unchanged. It therefore cannot remove the new
  * lock of a faster process.
  *
- * A full disk has no block for the file's content. The lock is then a symbolic link whose target
- * names the holder, because file systems store a short target in the inode itself.
+ * A full disk may have no space for a new file. The lock is then a hard link to any file in the
+ * directory, whose name identifies the holder. Every process looks for other holders of both kinds
+ * after it has created its own lock, so at most one of two concurrent processes succeeds.
  */
 
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import {
+  existsSync,
   linkSync,
+  readdirSync,
   readFileSync,
   readlinkSync,
   rmSync,
-  symlinkSync,
   unlinkSync,
   writeFileSync,
 } from 'node:fs'
 import { constants } from 'node:os'
+import { basename, dirname, join } from 'node:path'
 import type { DiskLock } from '../disk.ts'
 import { isError } from '../errors.ts'
 
 const CORRUPT = 'damaged'
+/** Separates the path from the holder in the name of a lock on a full disk. */
+const HELD = '.held-by.'
 /** The timeout for external programs that report on a process. */
 const COMMAND_TIMEOUT_MS = 5000
 
@@ -45,21 +50,52 @@ interface Holder {
  */
 export function lockFile(path: string): DiskLock | undefined {
   const nonce = randomBytes(8).toString('hex')
-  const own = `${path}.${nonce}.new`
   const holder: Holder = { pid: process.pid, started: startOf(process.pid), nonce }
-  let create = () => linkSync(own, path)
+  let release = () => removeIfHeldBy(path, nonce)
   try {
-    try {
-      writeFileSync(own, JSON.stringify(holder), { flag: 'wx' })
-    } catch (error) {
-      if (!isDiskFull(error) || process.platform === 'win32') throw error
-      create = () => symlinkSync(targetOf(holder), path)
-    }
-    if (!link(create) && !(removeDead(path) && link(create))) return undefined
+    if (!lockByContent(path, holder)) return undefined
+  } catch (error) {
+    const name = `${path}${HELD}${nameOf(holder)}`
+    const anchor = isDiskFull(error) ? anyFileIn(dirname(path)) : undefined
+    if (anchor === undefined) throw error
+    linkSync(anchor, name)
+    release = () => rmSync(name, { force: true })
+  }
+  let isAlone = false
+  try {
+    isAlone = liveHolders(path, { removesDead: true }).every((one) => one.nonce === nonce)
+  } finally {
+    if (!isAlone) release()
+  }
+  return isAlone ? { release } : undefined
+}
+
+function lockByContent(path: string, holder: Holder): boolean {
+  const own = `${path}.${holder.nonce}.new`
+  try {
+    writeFileSync(own, JSON.stringify(holder), { flag: 'wx' })
+    return link(own, path) || (removeDead(path) && link(own, path))
   } finally {
     rmSync(own, { force: true })
   }
-  return { release: () => removeIfHeldBy(path, nonce) }
+}
+
+function anyFileIn(directory: string): string | undefined {
+  const file = readdirSync(directory, { withFileTypes: true }).find((entry) => entry.isFile())
+  return file && join(directory, file.name)
+}
+
+/** Returns the live processes that hold a lock of either kind, or are about to take one. */
+function liveHolders(path: string, { removesDead = false } = {}): Holder[] {
+  const stored = read(path)
+  const holders = stored === undefined || stored === CORRUPT || !isAlive(stored) ? [] : [stored]
+  const prefix = basename(path) + HELD
+  for (const name of readdirSync(dirname(path)).filter((name) => name.startsWith(prefix))) {
+    const holder = parseName(name.slice(prefix.length))
+    if (holder !== CORRUPT && isAlive(holder)) holders.push(holder)
+    else if (removesDead) rmSync(join(dirname(path), name), { force: true })
+  }
+  return holders
 }
 
 /**
@@ -88,22 +124,26 @@ function removeIfHeldBy(path: string, nonce: string): void {
 
 /** Returns the holder's PID only if its identity is verified, so that it is safe to signal. */
 export function holderOf(path: string): number | undefined {
-  const holder = read(path)
-  if (holder === undefined || holder === CORRUPT || holder.started === '') return undefined
-  return isAlive(holder) ? holder.pid : undefined
+  if (!existsSync(dirname(path))) return undefined
+  return liveHolders(path).find(({ started }) => started !== '')?.pid
 }
 
-/** Omits the boot ID, because ext4 stores at most 59 bytes in the inode. */
-function targetOf({ pid, started, nonce }: Holder): string {
-  return `${pid},${nonce},${started.slice(started.indexOf('/') + 1)}`
+function nameOf({ pid, started, nonce }: Holder): string {
+  return `${pid},${nonce},${started.replace('/', ',')}`
 }
 
+/** The boot ID is optional. */
+function parseName(name: string): Holder | typeof CORRUPT {
+  const match = /^(\d+),(\w+),(?:([\w-]*),)?(.*)$/.exec(name)
+  if (match === null) return CORRUPT
+  const started = match[4] === '' ? '' : `${match[3] ?? ''}/${match[4]}`
+  return { pid: Number(match[1]), nonce: match[2]!, started }
+}
+
+/** Reads the lock that earlier builds took on a full disk: a symbolic link to the holder's name. */
 function readTarget(path: string): Holder | typeof CORRUPT | undefined {
   try {
-    const match = /^(\d+),(\w+),(.*)$/.exec(readlinkSync(path))
-    if (match === null) return CORRUPT
-    const started = match[3] === '' ? '' : `/${match[3]}`
-    return { pid: Number(match[1]), nonce: match[2]!, started }
+    return parseName(readlinkSync(path))
   } catch (error) {
     // EINVAL: another process has just created a regular lock file.
     if (hasCode(error, 'ENOENT') || hasCode(error, 'EINVAL')) return undefined
@@ -116,9 +156,9 @@ function isDiskFull(error: unknown): boolean {
   return isError(error) && 'errno' in error && error.errno === -constants.errno.EDQUOT
 }
 
-function link(create: () => void): boolean {
+function link(own: string, path: string): boolean {
   try {
-    create()
+    linkSync(own, path)
     return true
   } catch (error) {
     if (hasCode(error, 'EEXIST')) return false

@@ -14,8 +14,9 @@ import { SimWorld } from '../sim/world.ts'
 import { skipWithoutIpv6 } from '../testing/ipv6.ts'
 import { skip } from '../testing/skip.ts'
 import { asStorageError, RealDisk, withRetries } from './disk.ts'
+import { spaceOf } from './disk-space.ts'
 import { realKvStores } from './kv.ts'
-import { isSameStart, startBySystem } from './lock.ts'
+import { holderOf, isSameStart, startBySystem } from './lock.ts'
 import { realLogger } from './logger.ts'
 import { realNetwork } from './network.ts'
 import { realWorld } from './world.ts'
@@ -48,6 +49,27 @@ describe('base/real', () => {
       fs.symlinkSync(`${process.pid},abc,1`, path)
       new RealDisk().lock(path)!.release()
       assert.deepEqual(fs.readdirSync(directory), [])
+    })
+
+    it('respects a lock that is only a name, and removes it once its holder has ended', () => {
+      const path = join(directory, '.lock')
+      const own = new RealDisk().lock(path)!
+      const { started } = JSON.parse(fs.readFileSync(path, 'utf8'))
+      own.release()
+      const held = `${path}.held-by.${process.pid},abc,${started.replace('/', ',')}`
+      fs.writeFileSync(held, '')
+      assert.equal(new RealDisk().lock(path), undefined)
+      assert.equal(holderOf(path), process.pid)
+      fs.renameSync(held, `${held}1`)
+      new RealDisk().lock(path)!.release()
+      assert.deepEqual(fs.readdirSync(directory), [])
+    })
+
+    it('counts space in fragments, whatever the preferred size of a transfer is', function () {
+      if (process.platform !== 'linux') skip(this, 'the two sizes differ only on Linux')
+      const counts = { bsize: 1_048_576, blocks: 1000, bfree: 10, bavail: 10 }
+      assert.equal(spaceOf(directory, { ...counts, frsize: 512 }).freeBytes, 5120)
+      assert.equal(spaceOf(directory, counts).freeBytes, 10 * fs.statfsSync(directory).bsize)
     })
 
     it('gives a dead process’s lock to exactly one of many starters', async () => {

@@ -5,6 +5,7 @@
 import { accessSync, constants, existsSync, readFileSync, statfsSync } from 'node:fs'
 import { connect, createServer, isIP } from 'node:net'
 import { dirname, resolve } from 'node:path'
+import { spaceOf } from '../../base/real/disk-space.ts'
 
 export type Verdict = 'ok' | 'warn' | 'fail'
 
@@ -72,8 +73,7 @@ export function diskFinding(directory: string): Finding {
     const why = code === 'EROFS' ? 'is on a read-only file system' : `is not writable (${code})`
     return finding(check, 'fail', `${place} ${why}; make it writable, or change log.dirs`)
   }
-  const { bavail, blocks, bsize } = statfsSync(place)
-  return spaceFinding(place, { freeBytes: bavail * bsize, sizeBytes: blocks * bsize })
+  return spaceFinding(place, spaceOf(place, statfsSync(place)))
 }
 
 export function spaceFinding(

@@ -98,7 +98,7 @@ export class LogDirectory {
     const time = readChecked(disk, `${path}/${EXPIRY_TIME}`)
     if (time?.isIntact) this.expiryTimeMs = Number(time.text)
     this.areStartsKept = disk.exists(`${path}/${STARTS_KEPT}`)
-    // On a full disk the lock is a dangling symbolic link, which `exists` does not find.
+    // On a full disk the lock has another name.
     this.ignoresCase = [LOCK, RECOVERY_POINTS].some((name) =>
       disk.exists(`${path}/${name.toUpperCase()}`),
     )
