@@ -6,7 +6,15 @@
 
 export class RpcError extends Error {
   override readonly name = 'RpcError'
-  readonly code: 'refused' | 'unavailable' | 'timeout' | 'too-large' | 'denied' | 'cancelled'
+  /** 'denied': the peer rejects this node or request. 'unsupported': it lacks the method. */
+  readonly code:
+    | 'refused'
+    | 'unavailable'
+    | 'timeout'
+    | 'too-large'
+    | 'denied'
+    | 'unsupported'
+    | 'cancelled'
   constructor(code: RpcError['code'], message: string, options?: { cause?: unknown }) {
     super(message, options)
     this.code = code

@@ -1,7 +1,7 @@
 /** Tests cluster-wide metrics on four simulated nodes, where no node hosts every partition. */
+
 import assert from 'node:assert/strict'
 import { PrometheusMetrics } from '../base/real/exposition.ts'
-import { RpcError } from '../base/rpc.ts'
 import { SimWorld } from '../base/sim/world.ts'
 import { parseExposition } from '../base/testing/exposition.ts'
 import { Cluster } from '../client/cluster.ts'
@@ -11,6 +11,7 @@ import { TransactionalProducer } from '../client/transactional-producer.ts'
 import { simNodeSettings } from '../config/testing/node-settings.ts'
 import { createTopics } from '../kafka/api/19-create-topics.ts'
 import { Node } from '../node/node.ts'
+import { CLUSTER_LAG } from '../proto/methods.ts'
 import { NodeAdmin } from './admin-source.ts'
 
 const IDS = [1, 2, 3, 4]
@@ -186,8 +187,11 @@ describe('http/group-lags', () => {
 
   it('uses the high watermark of leaders that run an older version', async () => {
     await start(1)
-    for (const { lags } of nodes) {
-      lags.answer = () => Promise.reject(new RpcError('denied', 'cluster/lag is not served here'))
+    for (const { member } of nodes) {
+      const { server } = member.mesh
+      const onCall = server.onCall.bind(server)
+      server.onCall = (method, ...rest) =>
+        onCall(method === CLUSTER_LAG ? 'unknown' : method, ...rest)
     }
     await run(new Producer(client).send('t', everywhere(10)))
     await commit(4)

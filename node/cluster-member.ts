@@ -246,7 +246,7 @@ export class ClusterMember {
       peer: (id) => this.mesh.peer(id),
       copy: (range) => this.#partitions?.copyRange(range),
     })
-    this.mesh.server.routeCall(CLUSTER_RANGE, (bytes, identity) => reads.answer(bytes, identity))
+    this.mesh.server.routeCall(CLUSTER_RANGE, reads.answer)
     return reads
   }
 
@@ -254,7 +254,7 @@ export class ClusterMember {
   serveReplicas(partitions: Partitions): void {
     this.#partitions = partitions
     const { server } = this.mesh
-    server.routeCall(CLUSTER_ENDS, (request, identity) => this.logEnds.answer(request, identity))
+    server.routeCall(CLUSTER_ENDS, this.logEnds.answer)
     server.routeStream(REPLICATION_FETCH, (remote, stream) =>
       partitions.service.accept(stream, remote.nodeId, remote.protocolMax),
     )
@@ -284,7 +284,7 @@ export class ClusterMember {
       directory: claim.metadataDirectory,
       version: () => this.quorum.filesVersion,
     })
-    this.mesh.server.routeCall(CLUSTER_METADATA, (bytes, identity) => files.serve(bytes, identity))
+    this.mesh.server.routeCall(CLUSTER_METADATA, files.answer)
     return new RaftQuorum({
       repairPeers: files,
       nodeId,

@@ -405,24 +405,12 @@ export class Node {
     isHosted = true
     this.tables.start()
     member.serveReplicas(partitions)
-    member.mesh.server.routeCall(CLUSTER_THROUGHPUT, (request, identity) =>
-      this.throughput.answer(request, identity),
-    )
-    member.mesh.server.routeCall(CLUSTER_RELAY, (request, identity) =>
-      this.relay.answer(request, identity),
-    )
-    member.mesh.server.routeCall(CLUSTER_LAG, (request, identity) =>
-      this.lags.answer(request, identity),
-    )
-    member.mesh.server.routeCall(CLUSTER_TRANSACT, (request, identity) =>
-      this.coordinators.transactionCalls.answer(request, identity),
-    )
-    member.mesh.server.routeCall(CLUSTER_SHARE, (request, identity) =>
-      this.coordinators.shares.calls.answer(request, identity),
-    )
-    member.mesh.server.routeCall(CLUSTER_OWNERS, (request, identity) =>
-      this.health.openTransactions.answer(request, identity),
-    )
+    member.mesh.server.routeCall(CLUSTER_THROUGHPUT, this.throughput.answer)
+    member.mesh.server.routeCall(CLUSTER_RELAY, this.relay.answer)
+    member.mesh.server.routeCall(CLUSTER_LAG, this.lags.answer)
+    member.mesh.server.routeCall(CLUSTER_TRANSACT, this.coordinators.transactionCalls.answer)
+    member.mesh.server.routeCall(CLUSTER_SHARE, this.coordinators.shares.calls.answer)
+    member.mesh.server.routeCall(CLUSTER_OWNERS, this.health.openTransactions.answer)
     this.#justStartedUntilMs = this.#deps.world.clock.monotonicMs() + JUST_STARTED_MS
     member.endpoints = await listen(this.server, settings, this.#deps.world)
     await store.makeRecoveryPoints()

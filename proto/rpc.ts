@@ -62,6 +62,7 @@ const STATUS_OF_CODE: Readonly<Record<RpcError['code'], grpc.status>> = {
   timeout: grpc.status.DEADLINE_EXCEEDED,
   'too-large': grpc.status.RESOURCE_EXHAUSTED,
   denied: grpc.status.PERMISSION_DENIED,
+  unsupported: grpc.status.UNIMPLEMENTED,
   cancelled: grpc.status.CANCELLED,
 }
 
@@ -500,8 +501,9 @@ function codeOf(status: Status): RpcError['code'] {
     case grpc.status.RESOURCE_EXHAUSTED:
       return 'too-large'
     case grpc.status.PERMISSION_DENIED:
-    case grpc.status.UNIMPLEMENTED:
       return 'denied'
+    case grpc.status.UNIMPLEMENTED:
+      return 'unsupported'
     case grpc.status.CANCELLED:
       return 'cancelled'
     default:

@@ -9,10 +9,11 @@
  * - A coordinator adds only partitions that are in its metadata, so a partition that is missing
  *   when the marker is due has been deleted.
  */
+
 import { Backoff } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
-import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import { partitionOf } from '../../coordinator/runtime.ts'
 import { ScheduledTask, Timers } from '../../coordinator/timers.ts'
 import type { MarkerWriter, TransactionEnd } from '../../coordinator/transaction/options.ts'
@@ -56,7 +57,8 @@ import {
   TRANSACTION_ABORTABLE,
 } from '../../wire/errors.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
-import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
+import { type CallRoute, callRoute } from '../peers/call-route.ts'
+import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
 const RESPOND_WITHIN_MS = 10_000
@@ -101,6 +103,8 @@ interface PendingMarker {
 }
 
 export class TransactionCalls implements MarkerWriter {
+  /** Handles the call of another node. */
+  readonly answer: CallRoute
   failed = 0
   readonly #deps: TransactionCallsDeps
   readonly #stalled = new Set<PendingMarker>()
@@ -116,6 +120,9 @@ export class TransactionCalls implements MarkerWriter {
 
   constructor(deps: TransactionCallsDeps) {
     this.#deps = deps
+    this.answer = callRoute(deps.self, [transactRequest, transactResponse], (request, caller) =>
+      this.#answer(request, caller),
+    )
     this.#timers = new Timers(deps.clock)
   }
 
@@ -311,22 +318,13 @@ export class TransactionCalls implements MarkerWriter {
     }
   }
 
-  /** Handles a peer's request. Rejects nodes of another cluster with RpcError. */
-  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self } = this.#deps
-    const { hello, request, sequence, leaderEpochs } = transactRequest.decode(bytes)
-    const rejection =
-      hello === null
-        ? 'the request has no handshake that identifies the sending node'
-        : rejectionReason(self, hello, { identity })
-    if (rejection !== undefined) throw new RpcError('denied', rejection)
+  async #answer({ request, sequence, leaderEpochs }: TransactRequest, caller: Hello) {
     // Mutation test: accept-late-marker
-    if (sequence > 0 && this.#isLate(hello!, sequence)) {
+    if (sequence > 0 && this.#isLate(caller, sequence)) {
       throw new RpcError('denied', 'a newer marker request has already arrived')
     }
     try {
-      const response = await this.#handle(request as Buffer, leaderEpochs)
-      return transactResponse.encode({ hello: helloOf(self, hello?.nodeId ?? ANY_NODE), response })
+      return { response: await this.#handle(request as Buffer, leaderEpochs) }
     } catch (error) {
       if (error instanceof ForwardError) throw new RpcError('denied', error.message)
       throw error

@@ -5,16 +5,22 @@
  * stuck if the transaction is overdue, or if no coordinator knows it (a hanging transaction,
  * KIP-664). While a coordinator cannot be asked, `transaction.max.timeout.ms` is the limit.
  */
+
 import type { Clock } from '../../base/clock.ts'
-import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import { TRANSACTIONS_TOPIC, type Transaction } from '../../coordinator/transaction/records.ts'
 import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts'
 import type { MetadataImage } from '../../metadata/image/image.ts'
 import { ownersRequest, ownersResponse, ProtocolError } from '../../proto/codecs.ts'
-import type { OpenTransaction, TransactionOwner } from '../../proto/generated/messages.ts'
+import type {
+  OpenTransaction,
+  OwnersRequest,
+  TransactionOwner,
+} from '../../proto/generated/messages.ts'
 import { CLUSTER_OWNERS } from '../../proto/methods.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
+import { type CallRoute, callRoute } from '../peers/call-route.ts'
+import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 import type { Explanation, Symptom } from './findings.ts'
 import { nameOf, STALL_MS } from './replicas.ts'
 
@@ -51,12 +57,17 @@ interface Owners {
 }
 
 export class OpenTransactions {
+  /** Handles the call of another node. */
+  readonly answer: CallRoute
   readonly #deps: OpenTransactionsDeps
   #blocked = new Map<Partition, Blocked>()
   #askAtMs = 0
 
   constructor(deps: OpenTransactionsDeps) {
     this.#deps = deps
+    this.answer = callRoute(deps.self, [ownersRequest, ownersResponse], (request) =>
+      this.#answer(request),
+    )
   }
 
   *symptoms(replicas: Iterable<Partition>): Generator<Symptom> {
@@ -137,23 +148,14 @@ export class OpenTransactions {
     }
   }
 
-  /** Handles the call of another node. Rejects nodes of another cluster with RpcError. */
-  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self } = this.#deps
-    const { hello, transactions } = ownersRequest.decode(bytes)
-    if (hello === null) {
-      throw new RpcError('denied', 'the request has no handshake that identifies the sending node')
-    }
-    const rejection = rejectionReason(self, hello, { identity })
-    if (rejection !== undefined) throw new RpcError('denied', rejection)
+  #answer({ transactions }: OwnersRequest) {
     if (transactions.length > QUERIES_MAX) {
       throw new RpcError(
         'denied',
         `the request has ${transactions.length} transactions; the limit is ${QUERIES_MAX}`,
       )
     }
-    const found = this.#search(transactions)
-    return ownersResponse.encode({ hello: helloOf(self, hello.nodeId), ...found })
+    return this.#search(transactions)
   }
 
   #search(transactions: readonly OpenTransaction[]): Owners {

@@ -3,13 +3,15 @@
  * none of the partitions, so it sends each offset to the partition's leader, which measures the
  * lag.
  */
+
 import type { Clock } from '../../base/clock.ts'
-import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import type { MetadataImage } from '../../metadata/image/image.ts'
 import { lagRequest, lagResponse, ProtocolError } from '../../proto/codecs.ts'
-import type { CommittedPosition, PartitionLag } from '../../proto/generated/messages.ts'
+import type { CommittedPosition, LagRequest, PartitionLag } from '../../proto/generated/messages.ts'
 import { CLUSTER_LAG } from '../../proto/methods.ts'
-import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
+import { type CallRoute, callRoute } from '../peers/call-route.ts'
+import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 import { type LogEnds, NEWEST_EPOCH } from '../replicas/log-ends.ts'
 import { type PartitionLags, UNKNOWN_LAG } from './partition-lags.ts'
 
@@ -29,10 +31,15 @@ export interface ClusterLagsDeps {
 }
 
 export class ClusterLags {
+  /** Handles the call of another node. */
+  readonly answer: CallRoute
   readonly #deps: ClusterLagsDeps
 
   constructor(deps: ClusterLagsDeps) {
     this.#deps = deps
+    this.answer = callRoute(deps.self, [lagRequest, lagResponse], (request) =>
+      this.#answer(request),
+    )
   }
 
   /**
@@ -66,23 +73,14 @@ export class ClusterLags {
     return lags.map(({ isKnown, records }) => (isKnown ? records : undefined))
   }
 
-  /** Handles a coordinator's request. Rejects nodes of another cluster with RpcError. */
-  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self, local } = this.#deps
-    const { hello, positions } = lagRequest.decode(bytes)
-    const rejection =
-      hello === null
-        ? 'the request has no handshake that identifies the sending node'
-        : rejectionReason(self, hello, { identity })
-    if (rejection !== undefined) throw new RpcError('denied', rejection)
+  async #answer({ positions }: LagRequest) {
     if (positions.length > REQUEST_POSITIONS_MAX) {
       throw new RpcError(
         'denied',
         `the request has ${positions.length} offsets; the limit is ${REQUEST_POSITIONS_MAX}`,
       )
     }
-    const lags = await local.measure(positions)
-    return lagResponse.encode({ hello: helloOf(self, hello?.nodeId ?? ANY_NODE), lags })
+    return { lags: await this.#deps.local.measure(positions) }
   }
 
   /** Asks the chosen node for each lag that is still unknown. */

@@ -3,12 +3,14 @@
  * the node that serves a request asks the others. The total covers exactly the listed partitions;
  * nodes that did not respond in time are reported separately.
  */
-import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+
+import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import type { MetadataImage } from '../../metadata/image/image.ts'
 import { ProtocolError, throughputRequest, throughputResponse } from '../../proto/codecs.ts'
 import type { ThroughputResponse } from '../../proto/generated/messages.ts'
 import { CLUSTER_THROUGHPUT } from '../../proto/methods.ts'
-import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
+import { type CallRoute, callRoute } from '../peers/call-route.ts'
+import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 import type { PartitionRate, Throughput, ThroughputMeter } from './throughput.ts'
 
 /** Limits how long a stalled node can delay an HTTP response. */
@@ -29,11 +31,16 @@ export interface ThroughputOfCluster extends Throughput {
 }
 
 export class ClusterThroughput {
+  /** Handles the call of another node. */
+  readonly answer: CallRoute
   readonly #deps: ClusterThroughputDeps
   #inFlight: Promise<ThroughputOfCluster> | undefined
 
   constructor(deps: ClusterThroughputDeps) {
     this.#deps = deps
+    this.answer = callRoute(deps.self, [throughputRequest, throughputResponse], () =>
+      this.#answer(),
+    )
   }
 
   /** Never rejects. Concurrent calls share one result. */
@@ -44,23 +51,14 @@ export class ClusterThroughput {
     return this.#inFlight
   }
 
-  /** Returns this node's rates to a peer. Rejects nodes of another cluster with RpcError. */
-  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self, meter } = this.#deps
-    const { hello } = throughputRequest.decode(bytes)
-    const rejection =
-      hello === null
-        ? 'the request has no handshake that identifies the sending node'
-        : rejectionReason(self, hello, { identity })
-    if (rejection !== undefined) throw new RpcError('denied', rejection)
-    const { partitions, history } = meter.read()
-    return throughputResponse.encode({
-      hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
+  #answer() {
+    const { partitions, history } = this.#deps.meter.read()
+    return {
       partitions: partitions.map(({ topic, partition, recordsPerSecond, bytesPerSecond }) => {
         return { topic, partition, recordsPerSecond, bytesPerSecond }
       }),
       history: history.map(({ recordsPerSecond }) => recordsPerSecond),
-    })
+    }
   }
 
   async #read(): Promise<ThroughputOfCluster> {

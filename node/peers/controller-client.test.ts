@@ -36,7 +36,7 @@ function seat(node: StageNode): Seat {
   const { self, peers } = node
   const client = new ControllerClient({ clock, self, peers, quorum, controller })
   const service = new ForwardService({ logger, self, quorum, controller })
-  node.service.routeCall(CLUSTER_FORWARD, (request) => service.handle(request))
+  node.service.routeCall(CLUSTER_FORWARD, service.answer)
   return { node, quorum, client, controller }
 }
 
@@ -378,9 +378,13 @@ function refusalTests(scene: () => Scene): void {
     for (const [bytes, sentence] of [
       [forwardRequest.encode({ hello: helloOf(stranger, 2) }), /node 1 .*cluster-a/],
       [forwardRequest.encode({}), /no handshake/],
+      [Buffer.from('ffff', 'hex'), /ForwardRequest/],
+    ] as const) {
+      await assert.rejects(call(bytes), { code: 'denied', message: sentence })
+    }
+    for (const [bytes, sentence] of [
       [forwardRequest.encode({ hello: helloOf(one!.node.self, 2) }), /message of 0 bytes/],
       [forwardRequest.encode(groupsFrom(one!)), /ListGroups/],
-      [Buffer.from('ffff', 'hex'), /ForwardRequest/],
     ] as const) {
       const response = await call(bytes)
       assert.equal(response.outcome, 'FORBIDDEN')

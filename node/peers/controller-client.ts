@@ -227,7 +227,7 @@ function responseIn<Q extends Struct, S extends Struct>(
 function retryReason(error: unknown, job: Job): string {
   if (error instanceof ProtocolError) throw new ForwardFailure(error.message, { cause: error })
   if (!(error instanceof RpcError)) throw error
-  if (error.code === 'denied' || error.code === 'too-large') {
+  if (error.code === 'denied' || error.code === 'unsupported' || error.code === 'too-large') {
     throw new ForwardFailure(error.message, { cause: error })
   }
   // If the connection was refused, the request was never sent.

@@ -1,7 +1,6 @@
 /** The controller's side of request forwarding. Returns the response, or the reason for failure. */
 import { messageOf, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { RpcIdentity } from '../../base/rpc.ts'
 import type { Api } from '../../kafka/api/define.ts'
 import type { Caller } from '../../kafka/control.ts'
 import { decodeRequest, encodeResponse, ForwardError } from '../../kafka/forward.ts'
@@ -11,7 +10,8 @@ import { reportFailedReplica } from '../../metadata/partitions/replica-apis.ts'
 import { type MetadataQuorum, NotLeaderError } from '../../metadata/quorum/quorum.ts'
 import { forwardRequest, forwardResponse, ProtocolError } from '../../proto/codecs.ts'
 import type { ForwardRequest, ForwardResponse } from '../../proto/generated/messages.ts'
-import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from './hello.ts'
+import { type CallRoute, callRoute } from './call-route.ts'
+import type { SelfIdentity } from './hello.ts'
 
 export interface ForwardServiceDeps {
   readonly logger: Logger
@@ -23,39 +23,21 @@ export interface ForwardServiceDeps {
 type Outcome = Omit<Partial<ForwardResponse>, 'hello' | 'metadataOffset' | 'leaderId'>
 
 export class ForwardService {
+  /** Handles the call of another node. A failure of the request is part of the response. */
+  readonly answer: CallRoute
   readonly #deps: ForwardServiceDeps
 
   constructor(deps: ForwardServiceDeps) {
     this.#deps = deps
-  }
-
-  /** Handles a peer's request. Never rejects. */
-  async handle(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self, quorum } = this.#deps
-    let toNodeId = ANY_NODE
-    let outcome: Outcome
-    try {
-      const request = forwardRequest.decode(bytes)
-      toNodeId = request.hello?.nodeId ?? ANY_NODE
-      outcome = await this.#handle(request, identity)
-    } catch (error) {
-      outcome = this.#outcomeOf(error)
-    }
-    return forwardResponse.encode({
-      ...outcome,
-      hello: helloOf(self, toNodeId),
-      metadataOffset: quorum.image.offset,
-      leaderId: quorum.leaderId,
+    this.answer = callRoute(deps.self, [forwardRequest, forwardResponse], async (request) => {
+      const outcome = await this.#handle(request).catch((error) => this.#outcomeOf(error))
+      const { image, leaderId } = deps.quorum
+      return { ...outcome, metadataOffset: image.offset, leaderId }
     })
   }
 
-  async #handle(request: ForwardRequest, identity?: RpcIdentity): Promise<Outcome> {
+  async #handle(request: ForwardRequest): Promise<Outcome> {
     const { self, quorum, controller } = this.#deps
-    const { hello } = request
-    if (hello === null)
-      return { outcome: 'FORBIDDEN', sentence: 'the forwarded request has no handshake' }
-    const rejection = rejectionReason(self, hello, { identity })
-    if (rejection !== undefined) return { outcome: 'FORBIDDEN', sentence: rejection }
     if (quorum.leaderId !== self.nodeId) {
       const sentence = `node ${self.nodeId} is not the controller`
       return { outcome: 'NOT_CONTROLLER', sentence }

@@ -3,6 +3,7 @@
  * client and the broker session. The mesh is created before the quorum, which needs the transport,
  * then joined to it, and only then starts listening.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -12,7 +13,7 @@ import type { Controller } from '../../metadata/controller/controller.ts'
 import type { MetadataImage } from '../../metadata/image/image.ts'
 import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
 import { statusRequest, statusResponse } from '../../proto/codecs.ts'
-import type { StatusResponse } from '../../proto/generated/messages.ts'
+import type { StatusRequest, StatusResponse } from '../../proto/generated/messages.ts'
 import {
   CLUSTER_FORWARD,
   CLUSTER_SESSION,
@@ -22,11 +23,12 @@ import {
 import type { Message } from '../../raft/messages.ts'
 import { AddressDiscovery } from './address-discovery.ts'
 import { peerAddresses } from './addresses.ts'
+import { callRoute } from './call-route.ts'
 import { ClusterTime } from './cluster-time.ts'
 import { Confirmation } from './confirmation.ts'
 import { ControllerClient } from './controller-client.ts'
 import { ForwardService } from './forward-service.ts'
-import { helloOf, type SelfIdentity } from './hello.ts'
+import type { SelfIdentity } from './hello.ts'
 import type { PeerAddress } from './link.ts'
 import { Peers, unreachableAddressMessage } from './peers.ts'
 import { whenPropagated } from './propagation.ts'
@@ -178,10 +180,11 @@ export class Mesh {
           : unreachableAddressMessage(address)
       },
     })
-    this.server.routeCall(CLUSTER_FORWARD, (request, identity) =>
-      forwards.handle(request, identity),
+    this.server.routeCall(CLUSTER_FORWARD, forwards.answer)
+    this.server.routeCall(
+      CLUSTER_STATUS,
+      callRoute(self, [statusRequest, statusResponse], (request) => this.#status(request)),
     )
-    this.server.routeCall(CLUSTER_STATUS, (request) => this.#status(request))
     this.server.routeStream(CLUSTER_SESSION, (remote, stream) => sessions.accept(remote, stream))
     this.#cleanups = [
       this.peers.onUp(({ nodeId }) => quorum.peerIsUp(nodeId)),
@@ -267,9 +270,9 @@ export class Mesh {
     this.peers.setNodes(this.#addresses)
   }
 
-  async #status(request: Buffer): Promise<Uint8Array> {
-    const { clock, self } = this.#deps
-    const { hello, appliedOffset, withinMs, wantsNodes } = statusRequest.decode(request)
+  async #status(request: StatusRequest): Promise<Omit<StatusResponse, 'hello'>> {
+    const { clock } = this.#deps
+    const { appliedOffset, withinMs, wantsNodes } = request
     assert(this.#membership !== undefined, 'status requests are routed only after join()')
     const { quorum, state } = this.#membership
     if (withinMs > 0 && appliedOffset > quorum.image.offset) {
@@ -278,8 +281,7 @@ export class Mesh {
         .whenApplied(appliedOffset, Math.min(withinMs, STATUS_WAIT_MAX_MS))
         .catch(() => {})
     }
-    const status: StatusResponse = {
-      hello: helloOf(self, hello?.nodeId ?? -1),
+    return {
       state: state(),
       leaderId: quorum.leaderId,
       leaderEpoch: quorum.leaderEpoch,
@@ -290,7 +292,6 @@ export class Mesh {
         ? [...this.#addresses].map(([id, { host, port }]) => ({ id, host, port }))
         : [],
     }
-    return statusResponse.encode(status)
   }
 }
 

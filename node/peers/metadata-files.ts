@@ -1,7 +1,8 @@
 /** The call with which a node downloads the metadata files of another one, to repair its own. */
+
 import type { Disk } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
-import { RpcError, type RpcIdentity } from '../../base/rpc.ts'
+import { RpcError } from '../../base/rpc.ts'
 import type { MetadataImage } from '../../metadata/image/image.ts'
 import { type LogFiles, listLogFiles } from '../../metadata/quorum/repair/log-files.ts'
 import type { RepairPeers } from '../../metadata/quorum/repair/metadata-log-repair.ts'
@@ -12,8 +13,10 @@ import {
   statusRequest,
   statusResponse,
 } from '../../proto/codecs.ts'
+import type { MetadataFilesRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_METADATA, CLUSTER_STATUS } from '../../proto/methods.ts'
-import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from './hello.ts'
+import { type CallRoute, callRoute } from './call-route.ts'
+import { helloOf, type SelfIdentity } from './hello.ts'
 import type { Mesh } from './mesh.ts'
 
 const TIMEOUT_MS = 3000
@@ -30,11 +33,16 @@ export interface MetadataFilesDeps {
 }
 
 export class MetadataFiles implements RepairPeers {
+  /** Handles the call of another node. */
+  readonly answer: CallRoute
   readonly #deps: MetadataFilesDeps
   readonly #downloads = new Map<number, { readonly listing: string; readonly files: LogFiles }>()
 
   constructor(deps: MetadataFilesDeps) {
     this.#deps = deps
+    this.answer = callRoute(deps.self, [metadataFilesRequest, metadataFilesResponse], (request) =>
+      this.#answer(request),
+    )
   }
 
   nodeIds(): number[] {
@@ -103,30 +111,19 @@ export class MetadataFiles implements RepairPeers {
     return metadataFilesResponse.decode(response)
   }
 
-  /** Handles the call for PeerServer. Rejects with RpcError. */
-  async serve(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
+  #answer({ name, position }: MetadataFilesRequest) {
     const { self, disk, directory } = this.#deps
-    const { hello, name, position } = metadataFilesRequest.decode(bytes)
-    const rejection =
-      hello === null
-        ? 'the request has no handshake that identifies the sending node'
-        : rejectionReason(self, hello, { identity })
-    if (rejection !== undefined) throw new RpcError('unavailable', rejection)
-    const common = {
-      hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
-      version: `${self.incarnationId}/${this.#deps.version()}`,
-    }
+    const version = `${self.incarnationId}/${this.#deps.version()}`
     try {
       const files = listLogFiles(disk, directory)
-      if (name === '') return metadataFilesResponse.encode({ ...common, files })
+      if (name === '') return { version, files }
       if (position < 0 || !files.some((file) => file.name === name)) {
         throw new RpcError('unavailable', `no metadata file ${name} with position ${position}`)
       }
       const file = disk.open(`${directory}/${name}`, 'read')
       try {
         const chunk = Buffer.alloc(Math.max(0, Math.min(CHUNK_BYTES, file.size() - position)))
-        const data = chunk.subarray(0, file.read(chunk, 0, chunk.length, position))
-        return metadataFilesResponse.encode({ ...common, data })
+        return { version, data: chunk.subarray(0, file.read(chunk, 0, chunk.length, position)) }
       } finally {
         file.close()
       }

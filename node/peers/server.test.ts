@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { RpcError, type RpcStream } from '../../base/rpc.ts'
 import { SimWorld } from '../../base/sim/world.ts'
-import { firstFrame, statusRequest } from '../../proto/codecs.ts'
+import { firstFrame, statusRequest, statusResponse } from '../../proto/codecs.ts'
 import { CLUSTER_PULSE, CLUSTER_SESSION, CLUSTER_STATUS } from '../../proto/methods.ts'
+import { callRoute } from './call-route.ts'
 import { helloOf, type SelfIdentity } from './hello.ts'
 import { PeerServer } from './server.ts'
 
@@ -111,18 +112,24 @@ describe('node/peers/server', () => {
   })
 
   it('serves a call only to the node that the certificate names', async () => {
-    server.routeCall(CLUSTER_STATUS, async (request) => request)
+    server.routeCall(
+      CLUSTER_STATUS,
+      callRoute(identityOf(1), [statusRequest, statusResponse], () => ({ leaderId: 7 })),
+    )
     const call = (request: Buffer, nodeId: number) =>
       server.onCall(CLUSTER_STATUS, request, 'elsewhere:1', { nodeId, clusterId: 'c' })
     const request = statusRequest.encode({ hello: helloOf(identityOf(2), 1), wantsNodes: true })
-    assert.equal(await call(request, 2), request)
+    const { hello, leaderId } = statusResponse.decode(Buffer.from(await call(request, 2)))
+    assert.deepEqual([hello?.nodeId, hello?.toNodeId, leaderId], [1, 2, 7])
     await assert.rejects(call(request, 3), { code: 'denied' })
     await assert.rejects(call(statusRequest.encode({ wantsNodes: true }), 2), { code: 'denied' })
   })
 
   it('rejects unknown methods', async () => {
     const open = () => server.onStream('raft/unknown', new Caller())
-    assert.throws(open, (error) => error instanceof RpcError && error.code === 'denied')
-    await assert.rejects(server.onCall(CLUSTER_STATUS, hello, 'elsewhere:1'), { code: 'denied' })
+    assert.throws(open, (error) => error instanceof RpcError && error.code === 'unsupported')
+    await assert.rejects(server.onCall(CLUSTER_STATUS, hello, 'elsewhere:1'), {
+      code: 'unsupported',
+    })
   })
 })

@@ -15,6 +15,7 @@ import {
   type RpcStreamHandler,
 } from '../../base/rpc.ts'
 import { CLUSTER_PULSE } from '../../proto/methods.ts'
+import type { CallRoute } from './call-route.ts'
 import { helloIn, ServerHandshake } from './handshake.ts'
 import { certificateMismatch, type RemoteNode, type SelfIdentity } from './hello.ts'
 import { REJECTED, ThrottledWarnings } from './throttled-warnings.ts'
@@ -33,8 +34,6 @@ export interface PeerServerDeps {
 
 /** Throws RpcError to reject the stream. */
 export type StreamRoute = (remote: RemoteNode, stream: RpcStream) => RpcStreamHandler
-/** Rejects with RpcError to deny the call. */
-export type CallRoute = (request: Buffer, identity?: RpcIdentity) => Promise<Uint8Array>
 
 /** Far more than a cluster of hundreds of nodes needs. */
 const STREAMS_MAX = 10_000
@@ -68,7 +67,7 @@ export class PeerServer implements RpcService {
 
   onStream(method: string, stream: RpcStream): RpcStreamHandler {
     const route = this.#streamRoutes.get(method)
-    if (route === undefined) throw new RpcError('denied', `this node does not serve ${method}`)
+    if (route === undefined) throw new RpcError('unsupported', `this node does not serve ${method}`)
     if (this.#streamCount >= (this.#deps.streamsMax ?? STREAMS_MAX))
       throw new RpcError('denied', 'too many streams')
     const { clock, self } = this.#deps
@@ -110,7 +109,7 @@ export class PeerServer implements RpcService {
   ): Promise<Uint8Array> {
     const route = this.#callRoutes.get(method)
     if (route === undefined) {
-      return Promise.reject(new RpcError('denied', `this node does not serve ${method}`))
+      return Promise.reject(new RpcError('unsupported', `this node does not serve ${method}`))
     }
     const reason = identity && certificateMismatch(identity, helloIn(request)?.nodeId)
     if (reason !== undefined) {

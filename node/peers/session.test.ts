@@ -75,7 +75,7 @@ class Seat {
       time: this.time,
       reasonToFence: () => undefined,
     })
-    node.service.routeCall(CLUSTER_FORWARD, (request) => forwards.handle(request))
+    node.service.routeCall(CLUSTER_FORWARD, forwards.answer)
     node.service.routeStream(CLUSTER_SESSION, (remote, stream) => sessions.accept(remote, stream))
   }
 

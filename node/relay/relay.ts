@@ -3,14 +3,17 @@
  * receiver applies its own ACLs and quotas to that user's principal and address. It trusts the
  * sender's word for them, as the controller does with forwarded requests.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
-import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import type { KafkaServer } from '../../kafka/server/listener.ts'
 import { ProtocolError, relayRequest, relayResponse } from '../../proto/codecs.ts'
+import type { RelayRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_RELAY } from '../../proto/methods.ts'
 import type { Subject } from '../../security/authorizer.ts'
-import { helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
+import { type CallRoute, callRoute } from '../peers/call-route.ts'
+import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 import { exchange } from './exchange.ts'
 
 /** The service whose bodies are a Kafka request frame and its response frame. */
@@ -35,11 +38,16 @@ export interface RelayCall {
 }
 
 export class Relay {
+  /** Handles the call of another node. */
+  readonly answer: CallRoute
   readonly #deps: RelayDeps
   readonly #services = new Map<string, RelayService>()
 
   constructor(deps: RelayDeps) {
     this.#deps = deps
+    this.answer = callRoute(deps.self, [relayRequest, relayResponse], (request) =>
+      this.#answer(request),
+    )
     this.serve(KAFKA_SERVICE, (user, frame) => exchange(deps, user, frame))
   }
 
@@ -69,17 +77,8 @@ export class Relay {
     }
   }
 
-  /** Handles the call of another node. Rejects nodes of another cluster with RpcError. */
-  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self } = this.#deps
-    const { hello, principal, clientHost, service, body } = relayRequest.decode(bytes)
-    if (hello === null) {
-      throw new RpcError('denied', 'the request has no handshake that identifies the sending node')
-    }
-    const rejection = rejectionReason(self, hello, { identity })
-    if (rejection !== undefined) throw new RpcError('denied', rejection)
-    const result = await this.#handle(service, { principal, host: clientHost }, asBuffer(body))
-    return relayResponse.encode({ hello: helloOf(self, hello.nodeId), body: result })
+  async #answer({ principal, clientHost, service, body }: RelayRequest) {
+    return { body: await this.#handle(service, { principal, host: clientHost }, asBuffer(body)) }
   }
 
   #within(timeoutMs: number, response: Promise<Buffer>): Promise<Buffer | undefined> {
@@ -91,7 +90,7 @@ export class Relay {
 
   #handle(name: string, user: Subject, body: Buffer): Promise<Buffer> {
     const service = this.#services.get(name)
-    if (service === undefined) throw new RpcError('denied', `this node does not serve ${name}`)
+    if (service === undefined) throw new RpcError('unsupported', `this node does not serve ${name}`)
     return service(user, body)
   }
 }

@@ -2,13 +2,15 @@
  * The call with which nodes ask each other where a log ends and whether the node leads it. A node
  * that keeps a reassigned log asks the new leader; after a recovery, the controller asks all nodes.
  */
-import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+
+import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { logEndsRequest, logEndsResponse, ProtocolError } from '../../proto/codecs.ts'
-import type { LogEnd, LogEndQuery } from '../../proto/generated/messages.ts'
+import type { LogEnd, LogEndQuery, LogEndsRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_ENDS } from '../../proto/methods.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
+import { type CallRoute, callRoute } from '../peers/call-route.ts'
+import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 
 export type { LogEnd, LogEndQuery } from '../../proto/generated/messages.ts'
 
@@ -26,10 +28,15 @@ export interface LogEndsDeps {
 }
 
 export class LogEnds {
+  /** Handles the call of another node. */
+  readonly answer: CallRoute
   readonly #deps: LogEndsDeps
 
   constructor(deps: LogEndsDeps) {
     this.#deps = deps
+    this.answer = callRoute(deps.self, [logEndsRequest, logEndsResponse], (request) =>
+      this.#answer(request),
+    )
   }
 
   /** Returns results in request order; undefined if the node does not respond or lacks the call. */
@@ -56,21 +63,10 @@ export class LogEnds {
     return ends
   }
 
-  /** Handles a peer's request. Rejects nodes of another cluster with RpcError. */
-  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self } = this.#deps
-    const { hello, logs } = logEndsRequest.decode(bytes)
-    const rejection =
-      hello === null
-        ? 'the request has no handshake that identifies the sending node'
-        : rejectionReason(self, hello, { identity })
-    if (rejection !== undefined) throw new RpcError('denied', rejection)
+  #answer({ logs }: LogEndsRequest) {
     if (logs.length > QUERIES_MAX)
       throw new RpcError('denied', `the request names more than ${QUERIES_MAX} logs`)
-    return logEndsResponse.encode({
-      hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
-      logs: logs.map((question) => this.#deps.localLogEnd(question)),
-    })
+    return { logs: logs.map((question) => this.#deps.localLogEnd(question)) }
   }
 }
 

@@ -1,10 +1,13 @@
 /** The call with which a replica obtains a range of offsets from another one, to repair its log. */
-import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+
+import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import type { RangeCopy, RangeRequest } from '../../log/repair/range-messages.ts'
 import { ProtocolError, readRangeRequest, readRangeResponse } from '../../proto/codecs.ts'
+import type { ReadRangeRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_RANGE } from '../../proto/methods.ts'
 import { noCopy } from '../../replication/repair/range-copy.ts'
-import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
+import { type CallRoute, callRoute } from '../peers/call-route.ts'
+import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 
 const TIMEOUT_MS = 3000
 
@@ -16,10 +19,15 @@ export interface RangeReadsDeps {
 }
 
 export class RangeReads {
+  /** Handles the call of another node. */
+  readonly answer: CallRoute
   readonly #deps: RangeReadsDeps
 
   constructor(deps: RangeReadsDeps) {
     this.#deps = deps
+    this.answer = callRoute(deps.self, [readRangeRequest, readRangeResponse], (request) =>
+      this.#answer(request),
+    )
   }
 
   async read(nodeId: number, range: RangeRequest): Promise<RangeCopy> {
@@ -35,25 +43,12 @@ export class RangeReads {
       if (!(error instanceof RpcError)) throw error
       // UNSUPPORTED makes the caller fall back to the replication stream, which also works for a
       // batch that is too large for a call.
-      const isUnsupported = error.code === 'denied' || error.code === 'too-large'
+      const isUnsupported = error.code === 'unsupported' || error.code === 'too-large'
       return noCopy(isUnsupported ? 'UNSUPPORTED' : 'UNAVAILABLE')
     }
   }
 
-  /** Handles a peer's request. Rejects nodes of another cluster with RpcError. */
-  async answer(bytes: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self } = this.#deps
-    const { hello, ...range } = readRangeRequest.decode(bytes)
-    const rejection =
-      hello === null
-        ? 'the request has no handshake that identifies the sending node'
-        : rejectionReason(self, hello, { identity })
-    // Do not use the code 'denied', which the caller interprets as a release without this call.
-    if (rejection !== undefined) throw new RpcError('unavailable', rejection)
-    const copy = await this.#deps.copy(range)
-    return readRangeResponse.encode({
-      hello: helloOf(self, hello?.nodeId ?? ANY_NODE),
-      ...(copy ?? noCopy('UNAVAILABLE')),
-    })
+  async #answer({ hello: _, ...range }: ReadRangeRequest) {
+    return (await this.#deps.copy(range)) ?? noCopy('UNAVAILABLE')
   }
 }

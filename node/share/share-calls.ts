@@ -2,10 +2,11 @@
  * The calls between nodes that share groups need: operations on the share coordinator, and appends
  * to a dead-letter topic. The operations for one node that arise together travel in one call.
  */
+
 import { Backoff } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
-import { RpcError, type RpcIdentity, type RpcPeer } from '../../base/rpc.ts'
+import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import { FORWARD_BYTES_MAX } from '../../base/size-limits.ts'
 import type { CoordinatorPlaces } from '../../coordinator/coordinator.ts'
 import { partitionOf } from '../../coordinator/runtime.ts'
@@ -22,6 +23,7 @@ import { ScheduledTask, Timers } from '../../coordinator/timers.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { AppendOutcome } from '../../log/partition-log.ts'
 import { ProtocolError, shareRequest, shareResponse } from '../../proto/codecs.ts'
+import type { ShareRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_SHARE } from '../../proto/methods.ts'
 import { compile } from '../../wire/compile.ts'
 import {
@@ -36,7 +38,8 @@ import {
 } from '../../wire/errors.ts'
 import { WireError } from '../../wire/reader.ts'
 import { array, bytes, type Infer, int16, int32, struct, uuid } from '../../wire/schema.ts'
-import { ANY_NODE, helloOf, rejectionReason, type SelfIdentity } from '../peers/hello.ts'
+import { type CallRoute, callRoute } from '../peers/call-route.ts'
+import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
 const callSchema = struct({
@@ -84,6 +87,8 @@ interface Gathered {
 }
 
 export class ShareCalls implements ShareStateClient {
+  /** Handles the call of another node. */
+  readonly answer: CallRoute
   readonly #deps: ShareCallsDeps
   readonly #timers: Timers
   /** The call that is about to be sent to each node. */
@@ -92,6 +97,9 @@ export class ShareCalls implements ShareStateClient {
 
   constructor(deps: ShareCallsDeps) {
     this.#deps = deps
+    this.answer = callRoute(deps.self, [shareRequest, shareResponse], (request) =>
+      this.#answer(request),
+    )
     this.#timers = new Timers(deps.clock)
   }
 
@@ -127,20 +135,11 @@ export class ShareCalls implements ShareStateClient {
     return reply?.appendErrors[0] ?? NETWORK_EXCEPTION
   }
 
-  /** Handles a peer's request. Rejects nodes of another cluster with RpcError. */
-  async answer(request: Buffer, identity?: RpcIdentity): Promise<Uint8Array> {
-    const { self, perform } = this.#deps
-    const { hello, call } = shareRequest.decode(request)
-    const rejection =
-      hello === null
-        ? 'the request has no handshake that identifies the sending node'
-        : rejectionReason(self, hello, { identity })
-    if (rejection !== undefined) throw new RpcError('denied', rejection)
+  async #answer({ call }: ShareRequest) {
     const { operations, appends } = decodeCall(call as Buffer)
-    const results = await Promise.all(operations.map((operation) => perform(operation)))
+    const results = await Promise.all(operations.map((operation) => this.#deps.perform(operation)))
     const appendErrors = await Promise.all(appends.map((append) => this.#appendHere(append)))
-    const reply = replies.encode({ results, appendErrors })
-    return shareResponse.encode({ hello: helloOf(self, hello?.nodeId ?? ANY_NODE), reply })
+    return { reply: replies.encode({ results, appendErrors }) }
   }
 
   async #attempt(operation: StateOperation): Promise<StateResult> {

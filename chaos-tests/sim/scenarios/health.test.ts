@@ -3,6 +3,7 @@
  * each kind of finding, the tests check that a fault causes the finding, and that a similar but
  * harmless situation does not.
  */
+
 import assert from 'node:assert/strict'
 import type { Labels } from '../../../base/metrics.ts'
 import { type ClusterHealth, healthOf, summaryOf } from '../../../cli/commands/cluster.ts'
@@ -16,6 +17,7 @@ import { AppendOutcome } from '../../../log/write/append-outcome.ts'
 import { noOpRecord } from '../../../metadata/image/records.ts'
 import { type FindingKind, LISTED_PER_KIND_MAX, Symptoms } from '../../../node/health/findings.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
+import { CLUSTER_OWNERS } from '../../../proto/methods.ts'
 import { encodeBatch } from '../../../wire/batch/records.ts'
 import { Operated } from './operated-cluster.ts'
 
@@ -285,7 +287,10 @@ describe('chaos-tests/sim: health findings', () => {
       async (all) => {
         await all.ask((await openTransaction(all, 10_000)).commit())
         for (const { running } of all.cluster.running) {
-          running!.health.openTransactions.answer = () => new Promise(() => {})
+          const { server } = running!.member.mesh
+          const onCall = server.onCall.bind(server)
+          server.onCall = (method, ...rest) =>
+            method === CLUSTER_OWNERS ? new Promise(() => {}) : onCall(method, ...rest)
         }
         leaveHanging(all)
         await expectQuiet(all, 19)
