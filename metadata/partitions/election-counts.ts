@@ -2,7 +2,7 @@
 import type { Logger } from '../../base/logger.ts'
 import { isActive, type MetadataImage, topicById } from '../image/image.ts'
 import type { MetadataRecord, RecordOf } from '../image/records.ts'
-import { RECOVERING } from './partition-change.ts'
+import { electsLastKnownLeader, RECOVERING } from './partition-change.ts'
 
 export type ElectionKind = 'preferred' | 'failover' | 'reassign' | 'unclean'
 
@@ -24,16 +24,18 @@ export class ElectionCounts {
       const kind = kindOf(record, before)
       if (kind === undefined) continue
       this.#counts[kind]++
-      if (kind !== 'unclean') continue
-      this.#logger.warn(
-        'Unclean leader election: the new leader may be missing acknowledged records',
-        {
-          event: 'controller.unclean_election',
-          topic: before.topicNames.get(record.topicId) ?? record.topicId,
-          partition: record.partitionId,
-          leader: record.leader,
-        },
-      )
+      const isLastKnown = electsLastKnownLeader(record)
+      if (kind !== 'unclean' && !isLastKnown) continue
+      const topic = before.topicNames.get(record.topicId) ?? record.topicId
+      const fields = { topic, partition: record.partitionId, leader: record.leader }
+      if (isLastKnown) {
+        const message = 'Elected the last known leader, because every replica was truncated or lost'
+        this.#logger.warn(message, { event: 'controller.last_known_leader_elected', ...fields })
+      } else {
+        const message =
+          'Unclean leader election: the new leader may be missing acknowledged records'
+        this.#logger.warn(message, { event: 'controller.unclean_election', ...fields })
+      }
     }
   }
 }
@@ -44,6 +46,7 @@ function kindOf(
 ): ElectionKind | undefined {
   const partition = topicById(before, record.topicId)?.partitions[record.partitionId]
   if (partition === undefined) return undefined
+  if (electsLastKnownLeader(record)) return 'failover'
   if (record.leaderRecoveryState === RECOVERING) return 'unclean'
   if (record.leader === partition.leader) return undefined
   if (record.replicas !== null) return 'reassign'

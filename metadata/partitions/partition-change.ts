@@ -128,8 +128,20 @@ export function changePartition(
   target: PartitionTarget,
   rules: PartitionRules,
 ): Change | undefined {
-  return new PartitionChange(before, target, rules).record(topicId)
+  const change = new PartitionChange(before, target, rules)
+  const record = change.record(topicId)
+  if (record !== undefined && change.isDurableResort) durableResorts.add(record)
+  return record
 }
+
+/** The metadata format has no field for this, so only the deciding controller knows it. */
+const durableResorts = new WeakSet<Change>()
+
+/**
+ * Whether the record elects the last known leader of a partition with `flush=group`. That replica
+ * had fsynced every acknowledged record, and is not known to have lost one.
+ */
+export const electsLastKnownLeader = (record: Change): boolean => durableResorts.has(record)
 
 /** Applies a change record to a partition. Used by replay and by dependent decisions. */
 export function changedPartition(before: PartitionImage, change: Change): PartitionImage {
@@ -185,6 +197,7 @@ class PartitionChange {
   #lastKnown: readonly number[] = []
   #leader = NO_LEADER
   #recovery: number
+  isDurableResort = false
 
   constructor(before: PartitionImage, target: PartitionTarget, rules: PartitionRules) {
     this.#before = before
@@ -382,6 +395,7 @@ class PartitionChange {
     if (resort === undefined) this.#lastKnown = []
     this.#forgetLastKnown()
     this.#recovery = RECOVERING
+    this.isDurableResort = resort !== undefined && this.#rules.isDurable
   }
 
   /** Prunes the last known ELR after an election, and clears it once writes can be acknowledged. */
