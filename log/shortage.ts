@@ -85,7 +85,7 @@ const POLL_MS = 100
  * The free space at which appends resume. It exceeds the combined reserves of the metadata log and
  * the checkpoints.
  */
-const RESUME_BYTES = 512 * 1024
+const RESUME_BYTES = 1024 * 1024
 /** On a very small disk, appends resume once this fraction of it is free. */
 const RESUME_SHARE_MAX = 1 / 32
 

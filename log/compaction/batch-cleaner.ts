@@ -7,6 +7,7 @@
  * producer, sequence and type, so the offsets, epochs and producer state derived from the log do
  * not change.
  */
+
 import { assert } from '../../base/assert.ts'
 import { varintBytes, writeVarint } from '../../base/bytes.ts'
 import { CorruptionError } from '../../base/errors.ts'
@@ -44,6 +45,7 @@ import {
   writeInt64,
 } from '../../wire/batch/batch-layout.ts'
 import { CODECS, type Codec, canCompress, compress } from '../../wire/batch/compression.ts'
+import { emptyBatch } from '../../wire/batch/empty-batch.ts'
 import { RecordCursor } from '../../wire/batch/record-cursor.ts'
 import { DECODED_BYTES_MAX, recordBytes } from '../../wire/batch/records.ts'
 import type { KeyMap } from './key-map.ts'
@@ -314,18 +316,6 @@ export class CleanedTransactions {
       }
     }
   }
-}
-
-/** Copies the batch at `position` without its records, to preserve the producer's last sequence. */
-export function emptyBatch(source: Buffer, position: number): Buffer {
-  const batch = Buffer.from(source.subarray(position, position + RECORDS_AT))
-  const attributes = attributesAt(batch, 0) & KNOWN_ATTRIBUTES
-  writeInt32(batch, BATCH_LENGTH_AT, RECORDS_AT - LOG_OVERHEAD_BYTES)
-  writeInt16(batch, ATTRIBUTES_AT, attributes & ~CODEC_MASK & ~DELETE_HORIZON_BIT)
-  writeInt64(batch, BASE_TIMESTAMP_AT, NO_TIMESTAMP)
-  writeInt32(batch, RECORD_COUNT_AT, 0)
-  sealBatch(batch, 0, RECORDS_AT)
-  return batch
 }
 
 export interface Rebuild {

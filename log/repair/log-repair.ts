@@ -3,6 +3,7 @@
  * continues to serve reads and appends (docs/internals/decisions/0017).
  */
 
+import { placeholder } from '../recovery/missing-segments.ts'
 import type { CorruptRange, Verification } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
@@ -16,7 +17,7 @@ import {
 import type { LogWork } from '../write/log-work.ts'
 import { discard, Replacement } from '../write/replacement.ts'
 import { type Donor, Donors } from './donors.ts'
-import { RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
+import { HoleTooWide, RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 
 export interface RepairOptions {
   readonly donors: readonly Donor[]
@@ -61,6 +62,7 @@ export class LogRepair {
         }
       } catch (error) {
         if (!(error instanceof RewriteAbandoned)) throw error
+        if (error instanceof HoleTooWide) this.#split(segment, error.offset, donors)
       }
       if (donors.isIncompatible) result.incompatibleFrom ??= verification.holes[0]!.fromOffset
     }
@@ -123,6 +125,21 @@ export class LogRepair {
     state.logStartOffset = logStartOffset
     state.epochs.truncateFromStart(logStartOffset)
     return true
+  }
+
+  /** Gives the missing offsets from `offset` on a segment of their own, for the next attempt. */
+  #split(segment: Segment, offset: number, donors: Donors): void {
+    const state = this.#state
+    const hole = segment.holes.at(-1)
+    if (segment.isGone || hole === undefined) return
+    if (hole.toOffset < segment.nextOffset || offset < hole.fromOffset) {
+      donors.isIncompatible = true
+      return
+    }
+    const rest = placeholder(state, offset, segment.nextOffset)
+    state.segments.splice(state.segments.indexOf(segment) + 1, 0, rest)
+    segment.nextOffset = offset
+    state.corruption.suspect(segment)
   }
 
   async #replace(segment: Segment, rewrite: SegmentRewrite, donors: Donors): Promise<boolean> {

@@ -4,8 +4,8 @@
  */
 
 import { NO_TIMESTAMP } from '../../wire/batch/batch-layout.ts'
-import { type BatchOptions, encodeBatch } from '../../wire/batch/records.ts'
-import { emptyBatch } from '../compaction/batch-cleaner.ts'
+import { placeholderBatch } from '../../wire/batch/empty-batch.ts'
+import type { BatchOptions } from '../../wire/batch/records.ts'
 import { Producers } from '../producers/producer-state.ts'
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -21,7 +21,7 @@ export function placeholderAt(
   { timestampMs, ...producer }: Header = { timestampMs: NO_TIMESTAMP },
 ): Buffer {
   const options = { ...producer, baseOffset, leaderEpoch: state.epochs.at(baseOffset) }
-  return emptyBatch(encodeBatch([{ timestampMs, key: null, value: null }], options), 0)
+  return placeholderBatch(timestampMs, options)
 }
 
 /**

@@ -4,10 +4,10 @@
  * replacement is complete and durable.
  */
 
-import { baseOffsetAt } from '../../wire/batch/batch-layout.ts'
+import { baseOffsetAt, batchSizeAt, lastOffsetAt } from '../../wire/batch/batch-layout.ts'
 import type { CorruptRange, Stretch, Verification } from '../segment/corrupt-ranges.ts'
 import { scanSegment } from '../segment/scan.ts'
-import type { Segment } from '../segment/segment.ts'
+import { RELATIVE_OFFSET_MAX, type Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
 import { replayTransactions } from '../state/transaction-state.ts'
 import { isPossibleGap } from '../state/verification.ts'
@@ -32,6 +32,16 @@ const FILLER = Buffer.alloc(64)
 /** The segment, or the log around it, changed during the rewrite. */
 export class RewriteAbandoned extends Error {
   override readonly name = 'RewriteAbandoned'
+}
+
+/** A hole spans several lost segments, and the batch at `offset` does not fit the first's index. */
+export class HoleTooWide extends RewriteAbandoned {
+  readonly offset: number
+
+  constructor(offset: number) {
+    super()
+    this.offset = offset
+  }
 }
 
 export interface RewriteDeps {
@@ -294,6 +304,10 @@ export class SegmentRewrite {
     if (target.sizeBytes + batches.length > SEGMENT_BYTES_MAX) {
       this.#deps.donors.isIncompatible = true
       throw new RewriteAbandoned()
+    }
+    for (let at = 0; at < batches.length; at += batchSizeAt(batches, at)) {
+      const fits = lastOffsetAt(batches, at) - target.baseOffset <= RELATIVE_OFFSET_MAX
+      if (!fits) throw new HoleTooWide(baseOffsetAt(batches, at))
     }
     if (baseOffsetAt(batches, 0) > this.#endOffset) target.segment.hasGaps = true
     target.append(batches, 0, batches.length)

@@ -392,6 +392,7 @@ export class Segment implements IndexedSegment {
     if (source[at + MAGIC_AT] !== MAGIC) return false
     const delta = lastOffsetDeltaAt(source, at)
     const base = baseOffsetAt(source, at)
+    if (base + delta - this.baseOffset > RELATIVE_OFFSET_MAX) return false
     return delta >= 0 && base >= this.baseOffset && base + delta < this.nextOffset
   }
 

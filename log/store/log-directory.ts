@@ -30,10 +30,10 @@ import { Reserve } from './reserve.ts'
 
 const LOCK = '.lock'
 /**
- * Disk space reserved for checkpoints. A small reserve is enough, because a checkpoint file takes a
- * few blocks and frees those of its previous version.
+ * Disk space reserved for checkpoints. A checkpoint file takes only a few blocks, but XFS creates
+ * no file unless 200 KiB or more are free.
  */
-const RESERVE = { prefix: '.reserve-', pieces: 4 }
+const RESERVE = { prefix: '.reserve-', pieces: 16 }
 
 /** Marks a directory whose log start offsets are saved before segments are deleted. */
 const STARTS_KEPT = 'log-starts-kept'

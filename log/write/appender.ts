@@ -6,6 +6,7 @@
  * Invariants: a leader assigns offsets without gaps. The remains of a failed write are removed from
  * memory immediately, and from the file before the next append. `source` is never retained.
  */
+
 import { assert } from '../../base/assert.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
@@ -26,6 +27,7 @@ import {
   writeInt64,
 } from '../../wire/batch/batch-layout.ts'
 import { checkBatch } from '../../wire/batch/batch-validation.ts'
+import { placeholderBatch } from '../../wire/batch/empty-batch.ts'
 import { KAFKA_STORAGE_ERROR, NONE } from '../../wire/errors.ts'
 import { GatherBufferPool } from '../files/shared-resources.ts'
 import { abortedBy, type ProducerBatch, replayBatch } from '../producers/producer-state.ts'
@@ -53,6 +55,9 @@ interface Mark {
   abortedCount: number
   hasProducers: boolean
 }
+
+/** The CRC does not cover a batch's offset. A gap of this size takes 65,536 segments to bridge. */
+const GAP_MAX = 2 ** 47
 
 export class Appender {
   readonly #state: LogState
@@ -228,23 +233,52 @@ export class Appender {
       const size = end - at < RECORDS_AT ? 0 : batchSizeAt(source, at)
       const fault = faultOf(source, at, end, size, state.logEndOffset, state.epochs.latest)
       if (fault !== undefined) throw new CorruptionError(state.directory, fault)
-      const firstOffset = baseOffsetAt(source, at)
-      const lastOffsetDelta = lastOffsetDeltaAt(source, at)
-      const lastOffset = firstOffset + lastOffsetDelta
-      const maxTimestampMs = maxTimestampAt(source, at)
-      const reach = lastOffset - state.logEndOffset
-      if (this.#mustRoll(size, reach, maxTimestampMs, nowMs)) {
-        this.#withFreedSpace(() => this.roll(nowMs))
-      }
-      if (firstOffset > state.logEndOffset) this.#noteGap()
-      const epoch = leaderEpochAt(source, at)
-      this.#put(source, at, size, firstOffset, lastOffset, maxTimestampMs, epoch)
-      if (this.#gathered > 0) this.#mark.hasProducers = true
-      const aborted = replayBatch(state.producers, source, at, at + size, firstOffset, nowMs)
-      if (aborted !== undefined) state.active.aborted!.push(aborted)
+      this.#bridgeGap(source, at, nowMs)
+      this.#putFetched(source, at, size, nowMs)
       at += size
       state.deps.probe.appendedBatches++
       state.deps.probe.appendedBytes += size
+    }
+  }
+
+  #putFetched(source: Buffer, at: number, size: number, nowMs: number): void {
+    const state = this.#state
+    const firstOffset = baseOffsetAt(source, at)
+    const lastOffsetDelta = lastOffsetDeltaAt(source, at)
+    const lastOffset = firstOffset + lastOffsetDelta
+    const maxTimestampMs = maxTimestampAt(source, at)
+    const reach = lastOffset - state.logEndOffset
+    if (this.#mustRoll(size, reach, maxTimestampMs, nowMs)) {
+      this.#withFreedSpace(() => this.roll(nowMs))
+    }
+    if (firstOffset > state.logEndOffset) this.#noteGap()
+    const epoch = leaderEpochAt(source, at)
+    this.#put(source, at, size, firstOffset, lastOffset, maxTimestampMs, epoch)
+    if (this.#gathered > 0) this.#mark.hasProducers = true
+    const aborted = replayBatch(state.producers, source, at, at + size, firstOffset, nowMs)
+    if (aborted !== undefined) state.active.aborted!.push(aborted)
+  }
+
+  /**
+   * Compaction can leave a gap that is wider than the offsets that a segment's index can hold. This
+   * ends each segment in such a gap with an empty batch, so that the next one starts further on.
+   * Without that batch, recovery would take the gap at the segment's end for a torn write.
+   */
+  #bridgeGap(source: Buffer, at: number, nowMs: number): void {
+    const state = this.#state
+    const firstOffset = baseOffsetAt(source, at)
+    const lastOffset = firstOffset + lastOffsetDeltaAt(source, at)
+    while (lastOffset - state.logEndOffset > RELATIVE_OFFSET_MAX) {
+      const { epochs, logEndOffset } = state
+      const batch = placeholderBatch(
+        // This timestamp keeps the segment from outliving the records after it.
+        maxTimestampAt(source, at),
+        {
+          baseOffset: Math.min(logEndOffset + RELATIVE_OFFSET_MAX, firstOffset - 1),
+          leaderEpoch: epochs.latest >= 0 ? epochs.latest : leaderEpochAt(source, at),
+        },
+      )
+      this.#putFetched(batch, 0, batch.length, nowMs)
     }
   }
 
@@ -485,6 +519,7 @@ function faultOf(
   if (!Number.isSafeInteger(baseOffset) || baseOffset < least) {
     return 'a fetched batch has an invalid base offset for this log'
   }
+  if (baseOffset - least > GAP_MAX) return 'a fetched batch starts implausibly far after the log'
   if (lastOffsetDeltaAt(source, at) < 0) return 'a fetched batch has a negative last offset delta'
   if (leaderEpochAt(source, at) < epoch)
     return 'a fetched batch has an older leader epoch than the log'

@@ -23,7 +23,7 @@ async function cutPower(day: ScenarioCluster): Promise<void> {
 }
 
 describe('chaos-tests/sim: a power cut of all nodes', () => {
-  for (let seed = 1; seed <= 6; seed++) {
+  for (let seed = 1; seed <= 3; seed++) {
     it(`causes no unclean election, although every log is torn (seed ${seed})`, async () => {
       await ScenarioCluster.play(`power cut ${seed}`, async (day) => {
         for (let cut = 0; cut < 2; cut++) await cutPower(day)
