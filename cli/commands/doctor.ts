@@ -4,18 +4,18 @@
  */
 
 import { readFileSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import { ClientError } from '../../client/connection.ts'
-import { loadSettings } from '../../config/load.ts'
 import type { Settings } from '../../config/settings.ts'
 import { rejectForeignDirectories } from '../../metadata/identity/foreign-directories.ts'
 import { httpUrlOf } from '../client/http-address.ts'
 import { commandConfigOption, DEFAULT_BOOTSTRAP, EXIT, withAnyCluster } from '../client/session.ts'
 import { HTTP_PORT_OFFSET } from '../dev/dev-node.ts'
 import { formatOf, printRows } from '../output.ts'
-import { readSettingsFile } from '../server/settings-file.ts'
+import { type LaunchOptions, settingsOfNode, withLaunchOptions } from '../server/launch.ts'
 import { withStorageHint } from '../server/storage-errors.ts'
 import { certificatesOf } from '../server/transports.ts'
 import { brokersOf } from './cluster.ts'
@@ -34,7 +34,7 @@ import {
 } from './doctor-checks.ts'
 import { diagnosisFindings } from './doctor-diagnosis.ts'
 
-interface DoctorOptions {
+interface DoctorOptions extends LaunchOptions {
   readonly commandConfig?: string
   readonly bootstrap?: string
   readonly http?: string
@@ -45,8 +45,7 @@ interface DoctorOptions {
 const HTTP_TIMEOUT_MS = 2000
 
 export function addDoctorCommand(program: Command): void {
-  program
-    .command('doctor [file]')
+  withLaunchOptions(program.command('doctor [file]'))
     .description(
       'Diagnose a cluster and its consumers, or why the node of a properties file does not start',
     )
@@ -66,12 +65,17 @@ export function addDoctorCommand(program: Command): void {
     .action(doctor)
 }
 
-async function doctor(file: string | undefined, options: DoctorOptions): Promise<void> {
+async function doctor(file: string | undefined, given: DoctorOptions): Promise<void> {
+  // Loading the settings may change the working directory.
+  const options = {
+    ...given,
+    ...(given.commandConfig && { commandConfig: resolve(given.commandConfig) }),
+  }
   const findings = [
     versionFinding(process.versions.node),
     openFilesFinding(systemText('/proc/self/limits')),
   ]
-  const { settings, complaint } = file === undefined ? {} : settingsOf(file)
+  const { settings, complaint } = file === undefined ? {} : settingsOf(file, options)
   if (complaint !== undefined) findings.push(complaint)
   if (settings !== undefined) findings.push(...(await nodeFindings(settings)))
   const nodes = httpNodesOf(settings, options)
@@ -93,11 +97,12 @@ async function doctor(file: string | undefined, options: DoctorOptions): Promise
 }
 
 /** Loads a configuration file, or returns a finding that explains why it is invalid. */
-export function settingsOf(path: string): { settings?: Settings; complaint?: Finding } {
+export function settingsOf(
+  path: string,
+  options: LaunchOptions = {},
+): { settings?: Settings; complaint?: Finding } {
   try {
-    const text = readSettingsFile(path)
-    const given = { file: { path, text }, environment: process.env, flags: {} }
-    return { settings: loadSettings({ ...given, profile: 'prod' }) }
+    return { settings: settingsOfNode(path, options) }
   } catch (error) {
     const says = messageOf(error)
     return { complaint: finding('settings', 'fail', says) }

@@ -7,7 +7,6 @@ import { realClock } from '../../base/real/clock.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import { realLogger } from '../../base/real/logger.ts'
 import { realRandom } from '../../base/real/random.ts'
-import { loadSettings } from '../../config/load.ts'
 import { LogProbe } from '../../log/probe.ts'
 import { rejectForeignDirectories } from '../../metadata/identity/foreign-directories.ts'
 import {
@@ -24,17 +23,16 @@ import { forceQuorum } from '../../metadata/quorum/forced-quorum.ts'
 import { formatRanges } from '../../metadata/quorum/repair/merge.ts'
 import { int32 } from '../client/session.ts'
 import { printStatus } from '../output.ts'
-import { readSettingsFile } from '../server/settings-file.ts'
+import { type LaunchOptions, settingsOfNode, withLaunchOptions } from '../server/launch.ts'
 import { withStorageHint } from '../server/storage-errors.ts'
 
-interface RecoverOptions {
+interface RecoverOptions extends LaunchOptions {
   readonly acceptLoss?: boolean
   readonly lost?: string
 }
 
 export function addRecoverCommand(group: Command): void {
-  group
-    .command('recover <file>')
+  withLaunchOptions(group.command('recover <file>'))
     .description(
       'Recover from the permanent loss of a majority of voters. The node that <file> ' +
         'configures must be stopped, and becomes the only voter',
@@ -58,10 +56,7 @@ export function addRecoverCommand(group: Command): void {
 }
 
 async function recover(file: string, options: RecoverOptions): Promise<void> {
-  const settings = loadSettings({
-    file: { path: file, text: readSettingsFile(file) },
-    environment: process.env,
-  })
+  const settings = settingsOfNode(file, options)
   const { nodeId, logDirectories, metadataDirectory: wanted } = settings
   const disk = new RealDisk()
   const directories = [...new Set([...logDirectories, wanted])].filter((one) => disk.exists(one))

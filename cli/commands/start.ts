@@ -1,26 +1,28 @@
 /** odradek start FILE: runs one node in the foreground. */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { EXIT } from '../client/session.ts'
+import { type LaunchOptions, launchOf, oneOf, withLaunchOptions } from '../server/launch.ts'
 
-interface StartOptions {
-  readonly set?: string[]
-  readonly profile: string
+interface StartOptions extends LaunchOptions {
   readonly logLevel: string
 }
 
 const LEVELS = ['debug', 'info', 'warn', 'error', 'silent'] as const
-const PROFILES = ['dev', 'test', 'prod'] as const
+/** System errors that can go away without a change to the configuration. */
+const TEMPORARY_CODES: ReadonlySet<unknown> = new Set([
+  'EADDRINUSE',
+  'EADDRNOTAVAIL',
+  'EAI_AGAIN',
+  'EIO',
+  'EMFILE',
+  'ENOSPC',
+  'ENOTFOUND',
+])
 
 export function addStartCommand(program: Command): void {
-  program
-    .command('start <file>')
+  withLaunchOptions(program.command('start <file>'))
     .description('Run one node in the foreground, configured by a properties file')
-    .option('--set <key=value...>', 'Settings that override those in the file')
-    .option(
-      '--profile <name>',
-      'Profile that selects the default settings: dev, test or prod',
-      'prod',
-    )
     .option(
       '--log-level <level>',
       `Log level: ${LEVELS.join(', ')}`,
@@ -30,15 +32,20 @@ export function addStartCommand(program: Command): void {
 }
 
 async function start(file: string, options: StartOptions): Promise<void> {
-  const profile = oneOf(PROFILES, options.profile, '--profile')
+  const launch = launchOf(file, options)
   const level = oneOf(LEVELS, options.logLevel, '--log-level')
   // Import lazily, so that other commands do not load the whole server.
   const { runNode } = await import('../server/node-process.ts')
-  await runNode({ file, profile, level, flags: options.set ?? [] })
+  try {
+    await runNode({ ...launch, level })
+  } catch (error) {
+    if (!(error instanceof UserError) || isTemporary(error)) throw error
+    // This exit code tells a supervisor that a restart would fail in the same way.
+    throw new UserError(error.message, EXIT.usage, { cause: error })
+  }
 }
 
-function oneOf<T extends string>(known: readonly T[], text: string, flag: string): T {
-  const found = known.find((one) => one === text)
-  if (found === undefined) throw new UserError(`${flag} must be one of ${known.join(', ')}`, 2)
-  return found
+function isTemporary(error: unknown): boolean {
+  if (!(error instanceof Error)) return false
+  return TEMPORARY_CODES.has((error as NodeJS.ErrnoException).code) || isTemporary(error.cause)
 }

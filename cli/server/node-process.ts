@@ -8,7 +8,6 @@ import { CutList, CutRpc } from '../../base/real/cut-rpc.ts'
 import { PrometheusMetrics } from '../../base/real/exposition.ts'
 import { type LogLevel, realLogger } from '../../base/real/logger.ts'
 import { realWorld } from '../../base/real/world.ts'
-import { loadSettings, type Profile } from '../../config/load.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { AdminServer } from '../../http/admin.ts'
 import { NodeAdmin } from '../../http/admin-source.ts'
@@ -21,18 +20,13 @@ import { devChannel } from './dev-channel.ts'
 import { listenForHttp } from './http-listeners.ts'
 import { withOwner } from './resource-holder.ts'
 import { expectNodeJs } from './runtime.ts'
-import { cutsFileOf, readSettingsFile, splitFlags } from './settings-file.ts'
+import { cutsFileOf, type Launch, settingsOfLaunch } from './settings-file.ts'
 import { withStorageHint } from './storage-errors.ts'
 import { SystemdNotice } from './systemd.ts'
 import { transportsOf } from './transports.ts'
 
-export interface NodeProcessOptions {
-  /** The path of the configuration file. */
-  readonly file: string
-  readonly profile: Profile
+export interface NodeProcessOptions extends Launch {
   readonly level: LogLevel
-  /** `key=value` settings that override the file. */
-  readonly flags: readonly string[]
 }
 
 /** The IPC message that a node sends to its parent process once `/readyz` returns 200. */
@@ -48,12 +42,7 @@ const READY_POLL_MS = 10
 export async function runNode(options: NodeProcessOptions): Promise<void> {
   expectNodeJs(process.versions)
   const { file, profile } = options
-  const settings = loadSettings({
-    file: { path: file, text: readSettingsFile(file) },
-    environment: process.env,
-    flags: splitFlags(options.flags),
-    profile,
-  })
+  const settings = settingsOfLaunch(options)
   const metrics = new PrometheusMetrics(realClock, { hasProcess: true })
   const logger = realLogger({ level: options.level })
   logOpenFileLimit(logger)

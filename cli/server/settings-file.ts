@@ -1,7 +1,29 @@
 /** Reads a node's settings from a properties file and from `--set key=value` flags. */
 import { readFileSync } from 'node:fs'
 import { UserError } from '../../base/errors.ts'
+import { loadSettings, type Profile } from '../../config/load.ts'
 import { textOfFile } from '../../config/properties.ts'
+import type { Settings } from '../../config/settings.ts'
+
+/** Everything that a node's process is started with, and that determines its settings. */
+export interface Launch {
+  readonly file: string
+  readonly environment: Readonly<Record<string, string | undefined>>
+  /** `key=value` settings that override the file. */
+  readonly flags: readonly string[]
+  readonly profile: Profile
+}
+
+/** Loads the settings for `start` and for every command that acts on a node. Throws UserError. */
+export function settingsOfLaunch({ file, environment, flags, profile }: Launch): Settings {
+  const text = readSettingsFile(file)
+  return loadSettings({
+    file: { path: file, text },
+    environment,
+    flags: splitFlags(flags),
+    profile,
+  })
+}
 
 /** Reads a configuration file. Throws UserError with the reason if that fails. */
 export function readSettingsFile(path: string): string {
