@@ -8,6 +8,8 @@ import { addOptionChecks } from './option-checks.ts'
 const COMMANDS: Readonly<Record<string, () => Promise<(program: Command) => void>>> = {
   dev: async () => (await import('./dev/dev.ts')).addDevCommand,
   start: async () => (await import('./commands/start.ts')).addStartCommand,
+  service: async () => (await import('./deploy/service.ts')).addServiceCommands,
+  kubernetes: async () => (await import('./deploy/kubernetes.ts')).addKubernetesCommands,
   topic: async () => (await import('./commands/topic.ts')).addTopicCommands,
   produce: async () => (await import('./commands/produce.ts')).addProduceCommand,
   consume: async () => (await import('./commands/consume.ts')).addConsumeCommand,

@@ -1,5 +1,5 @@
 # Generated from the chart by tools/deploy/write-manifests.ts. Do not edit.
-# Chart c72841cdba6fdd96ba21f40adb7f3f640866c88cad76082f9dbf0beda9104c2e
+# Chart d3fad96251a2c99960d655aed64488bf6a181b7c39c63dfa9043881e35456aa3
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: policy/v1
@@ -16,6 +16,16 @@ spec:
     matchLabels:
       app.kubernetes.io/name: odradek
       app.kubernetes.io/instance: odradek
+---
+# Source: odradek/templates/operator.yaml
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/instance: odradek
+    app.kubernetes.io/name: odradek
+    app.kubernetes.io/version: 0.1.0
+  name: odradek-operator
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: v1
@@ -37,7 +47,8 @@ metadata:
     app.kubernetes.io/instance: odradek
     app.kubernetes.io/version: "0.1.0"
 data:
-  server.properties: |
+  shared.properties: |
+    listeners=PLAINTEXT://:9092,CONTROLLER://:9093
     controller.listener.names=CONTROLLER
     controller.quorum.voters=1@odradek-0.odradek-nodes.odradek.svc:9093,2@odradek-1.odradek-nodes.odradek.svc:9093,3@odradek-2.odradek-nodes.odradek.svc:9093
     listener.security.protocol.map=PLAINTEXT:PLAINTEXT,EXTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT
@@ -45,20 +56,55 @@ data:
     default.replication.factor=3
     http.address=:9644
     http.insecure=true
-  start.sh: |
-    # The node ID is the pod ordinal plus 1.
+  configure.sh: |
     set -eu
     number="${HOSTNAME##*-}"
     id=$((number + 1))
-    own="$HOSTNAME.odradek-nodes.odradek.svc"
-    roles=broker
-    if [ "$id" -le 3 ]; then roles=broker,controller; fi
-    listeners="PLAINTEXT://:9092,CONTROLLER://:9093"
-    advertised="PLAINTEXT://$own:9092"
-    set -- --set "node.id=$id" --set "process.roles=$roles"
-    set -- "$@" --set "listeners=$listeners" --set "advertised.listeners=$advertised"
-    set -- "$@" --set "http.hosts=$own,$HOSTNAME"
-    exec odradek start /etc/odradek/config/server.properties "$@"
+    cat /etc/odradek-chart/shared.properties
+    echo "node.id=$id"
+    if [ "$id" -le 3 ]; then echo process.roles=broker,controller; else echo process.roles=broker; fi
+    advertised="PLAINTEXT://$HOSTNAME.odradek-nodes.odradek.svc:9092"
+    echo "advertised.listeners=$advertised"
+    # The console accepts every form of the names of the pod and its Services.
+    domain=$(sed -n 's/^search.* svc\.\([^ ]*\).*/\1/p' /etc/resolv.conf)
+    hosts=$HOSTNAME
+    for name in odradek odradek-nodes "$HOSTNAME.odradek-nodes"; do
+      for suffix in '' .odradek .odradek.svc ".odradek.svc.${domain:-cluster.local}"; do
+        hosts="$hosts,$name$suffix"
+      done
+    done
+    echo "http.hosts=$hosts"
+---
+# Source: odradek/templates/operator.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/instance: odradek
+    app.kubernetes.io/name: odradek
+    app.kubernetes.io/version: 0.1.0
+  name: odradek-operator
+rules:
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [odradek]
+    verbs: [get, patch]
+  - { apiGroups: [""], resources: [pods], verbs: [list, delete] }
+  - { apiGroups: [""], resources: [pods/eviction], verbs: [create] }
+  - { apiGroups: [""], resources: [persistentvolumeclaims], verbs: [list, patch] }
+---
+# Source: odradek/templates/operator.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/instance: odradek
+    app.kubernetes.io/name: odradek
+    app.kubernetes.io/version: 0.1.0
+  name: odradek-operator
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: odradek-operator }
+subjects:
+  - { kind: ServiceAccount, name: odradek-operator }
 ---
 # Source: odradek/templates/services.yaml
 # DNS names for all pods, including unready ones: nodes must find each other to become ready.
@@ -100,6 +146,88 @@ spec:
     - { name: kafka, port: 9092 }
     - { name: http, port: 9644 }
 ---
+# Source: odradek/templates/operator.yaml
+# Replaces the nodes' pods when the cluster can do without them, and completes resizes. It is ready
+# once a change is complete. The cluster keeps working without it.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: odradek-operator
+  labels:
+    app.kubernetes.io/name: odradek
+    app.kubernetes.io/instance: odradek
+    app.kubernetes.io/version: "0.1.0"
+spec:
+  replicas: 1
+  strategy: { type: Recreate }
+  # A rollout waits for as long as the cluster needs.
+  progressDeadlineSeconds: 2147483647
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: odradek-operator
+      app.kubernetes.io/instance: odradek
+  template:
+    metadata:
+      # These labels must not match the selector of the nodes.
+      labels:
+        app.kubernetes.io/name: odradek-operator
+        app.kubernetes.io/instance: odradek
+    spec:
+      restartPolicy: Always
+      serviceAccountName: odradek-operator
+      automountServiceAccountToken: true
+      # Service link variables such as ODRADEK_PORT would be read as settings.
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        # Otherwise, every start changes the owner of every file on the volume.
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: operator
+          command:
+            - odradek
+            - kubernetes
+            - operate
+            - odradek
+            - --values=16d7a4d0f59ce8cf49769caa9abcf030691effba6b1a47d71d0f151076fcad8c
+            - --voters=3
+            - --storage-size=10Gi
+            - --ready-file=/tmp/ready
+          readinessProbe:
+            exec:
+              command:
+              - test
+              - -e
+              - /tmp/ready
+            failureThreshold: 1
+            periodSeconds: 2
+            timeoutSeconds: 5
+          image: odradek:0.1.0
+          imagePullPolicy: IfNotPresent
+          resources:
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 10m
+              memory: 96Mi
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          env:
+            # V8 accepts the image's code cache only with the flag of its entry point.
+            - { name: NODE_OPTIONS, value: --max-semi-space-size=16 }
+          volumeMounts:
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - name: tmp
+          emptyDir: {}
+---
 # Source: odradek/templates/statefulset.yaml
 apiVersion: apps/v1
 kind: StatefulSet
@@ -109,11 +237,17 @@ metadata:
     app.kubernetes.io/name: odradek
     app.kubernetes.io/instance: odradek
     app.kubernetes.io/version: "0.1.0"
+  annotations:
+    odradek/values: 16d7a4d0f59ce8cf49769caa9abcf030691effba6b1a47d71d0f151076fcad8c
+    odradek/storage-size: "10Gi"
 spec:
   serviceName: odradek-nodes
   replicas: 3
   # With ordered startup, the first pod would wait for a quorum that can never form.
   podManagementPolicy: Parallel
+  # A rolling update would stop a pod even while another one is down, so the operator replaces them.
+  updateStrategy:
+    type: OnDelete
   selector:
     matchLabels:
       app.kubernetes.io/name: odradek
@@ -125,14 +259,15 @@ spec:
         app.kubernetes.io/instance: odradek
         app.kubernetes.io/version: "0.1.0"
       annotations:
-        checksum/config: 9d634d57d87bbb68a662f396d07895385616b4bf7c1727e79b22aab27a9bf308
+        kubectl.kubernetes.io/default-container: odradek
+        checksum/config: 3fe1a3a0dc297bc3a556a678e5d46d6e0c480b1988f976d5087d5577cdb2273d
     spec:
       serviceAccountName: odradek
       automountServiceAccountToken: false
-      # Service link variables such as ODRADEK_PORT would be read as settings.
-      enableServiceLinks: false
       # Allows for a full drain plus the shutdown: 30 s to hand over leadership, and the log fsyncs.
       terminationGracePeriodSeconds: 120
+      # Service link variables such as ODRADEK_PORT would be read as settings.
+      enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -151,19 +286,67 @@ spec:
                   matchLabels:
                     app.kubernetes.io/name: odradek
                     app.kubernetes.io/instance: odradek
+      initContainers:
+        - name: configure
+          command: [sh, -c, "sh /etc/odradek-chart/configure.sh >/etc/odradek/server.properties"]
+          image: odradek:0.1.0
+          imagePullPolicy: IfNotPresent
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 250m
+              memory: 256Mi
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          env:
+            # V8 accepts the image's code cache only with the flag of its entry point.
+            - { name: NODE_OPTIONS, value: --max-semi-space-size=16 }
+          volumeMounts:
+            - mountPath: /etc/odradek
+              name: config
+            - mountPath: /etc/odradek-chart
+              name: chart
+              readOnly: true
+            - { name: tmp, mountPath: /tmp }
       containers:
         - name: odradek
           image: odradek:0.1.0
           imagePullPolicy: IfNotPresent
-          command: [sh, /etc/odradek/config/start.sh]
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 250m
+              memory: 256Mi
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
           env:
-            # The V8 flag of the image's entry point, which `command` replaces. V8 accepts the image's
-            # code cache only with this flag.
+            # V8 accepts the image's code cache only with the flag of its entry point.
             - { name: NODE_OPTIONS, value: --max-semi-space-size=16 }
+            - name: POD
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: ODRADEK_BOOTSTRAP
+              value: $(POD).odradek-nodes.odradek.svc:9092
+          volumeMounts:
+            - mountPath: /etc/odradek
+              name: config
+            - mountPath: /var/lib/odradek
+              name: data
+            - { name: tmp, mountPath: /tmp }
           ports:
             - { name: kafka, containerPort: 9092 }
             - { name: cluster, containerPort: 9093 }
             - { name: http, containerPort: 9644 }
+          command: [odradek, start, /etc/odradek/server.properties]
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 2
@@ -186,25 +369,14 @@ spec:
                   - drain
                   - --http=127.0.0.1:9644
                   - --timeout=60000
-          resources:
-            limits:
-              memory: 1Gi
-            requests:
-              cpu: 250m
-              memory: 256Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
-          volumeMounts:
-            - { name: data, mountPath: /var/lib/odradek }
-            - { name: config, mountPath: /etc/odradek/config, readOnly: true }
-            - { name: tmp, mountPath: /tmp }
       volumes:
-        - name: config
-          configMap: { name: odradek }
         - name: tmp
           emptyDir: {}
+        - name: chart
+          configMap: { name: odradek }
+        # The properties file may contain a password, so it is not stored on the host's disk.
+        - name: config
+          emptyDir: { medium: Memory }
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -212,4 +384,4 @@ spec:
         accessModes:
           - ReadWriteOnce
         resources:
-          requests: { storage: 10Gi }
+          requests: { storage: "10Gi" }

@@ -9,7 +9,7 @@ import { expectPermission, HttpError } from '../server/errors.ts'
 import type { Handlers } from '../server/handlers.ts'
 import { int64Of } from './lists.ts'
 import { settled } from './offsets.ts'
-import { nodeSummaries } from './placement.ts'
+import { minIsrOf, nodeSummaries } from './placement.ts'
 import type { RateCache } from './rates.ts'
 import { restartChecks } from './restart-check.ts'
 import { type NodeQuery, nodeUnion, type UserCluster } from './user-cluster.ts'
@@ -60,7 +60,12 @@ export function nodeHandlers(rates: RateCache, status: NodeQuery<object, NodeSta
         live.filter((_, at) => reports[at]!.roundTripMs === null),
       )
       const summaries: NodeSummary[] = nodeSummaries(cluster, { ...flows, unreachableNodes })
-      const checks = restartChecks(cluster, summaries)
+      const topics = [...cluster.image.topics.values()].map(({ name, partitions }) => {
+        return { name, partitions, minIsr: minIsrOf(cluster, name) }
+      })
+      const checks = restartChecks(summaries, topics, (topic) =>
+        cluster.permissions.allows('describe', 'topic', topic),
+      )
       const nodes = summaries.map((summary) => ({
         ...summary,
         ...(reports[live.indexOf(summary.id)] ?? NO_REPORT),

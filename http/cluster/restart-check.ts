@@ -1,23 +1,33 @@
-/** Answers "can I restart this node?" from the metadata and the state of the other nodes. */
+/**
+ * Decides whether a node can be restarted, from the metadata and the state of the other nodes. The
+ * console, `odradek service install` and the Kubernetes operator all use this rule.
+ */
+import type { PartitionImage } from '../../metadata/image/image.ts'
 import type { NodeSummary, RestartCheck } from '../api/cluster.ts'
-import { minIsrOf } from './placement.ts'
-import type { UserCluster } from './user-cluster.ts'
 import { counted } from './wording.ts'
 
 const LISTED_MAX = 100
 
 type Affected = RestartCheck['affected'][number]
 
-/** Every topic counts towards the verdict, but only those that the user may describe are listed. */
+export type NodeState = Pick<NodeSummary, 'id' | 'state' | 'isVoter'>
+
+export interface TopicState {
+  readonly name: string
+  readonly minIsr: number
+  readonly partitions: readonly Pick<PartitionImage, 'index' | 'isr' | 'replicas'>[]
+}
+
+/** Every topic counts towards the verdict, but only those for which `isListed` holds are named. */
 export function restartChecks(
-  cluster: UserCluster,
-  nodes: readonly NodeSummary[],
+  nodes: readonly NodeState[],
+  topics: readonly TopicState[],
+  isListed: (topic: string) => boolean = () => true,
 ): Map<number, RestartCheck> {
   // A node that does not respond is still in the ISRs for a while, but cannot be relied on.
   const up = new Set(nodes.filter(({ state }) => state === 'up').map(({ id }) => id))
   const affected = new Map<number, Affected[]>(nodes.map(({ id }) => [id, []]))
-  for (const { name: topic, partitions } of cluster.image.topics.values()) {
-    const minIsr = minIsrOf(cluster, topic)
+  for (const { name: topic, minIsr, partitions } of topics) {
     for (const { index: partition, isr, replicas } of partitions) {
       const serving = isr.filter((id) => up.has(id))
       const left = serving.length - 1
@@ -27,19 +37,18 @@ export function restartChecks(
     }
   }
   const voters = nodes.filter(({ isVoter }) => isVoter)
-  const votersLeft = voters.filter(({ id }) => up.has(id)).length - 1
   return new Map(
     nodes.map((node) => {
       const all = affected.get(node.id)!
-      const losesQuorum = node.isVoter && up.has(node.id) && votersLeft <= voters.length / 2
+      // A node that is starting counts as down, but it already votes.
+      const votersLeft = voters.filter(({ id }) => id !== node.id && up.has(id)).length
+      const losesQuorum = node.isVoter && votersLeft <= voters.length / 2
       const reasons = risksOf(all)
       if (losesQuorum) {
         const remaining = `${votersLeft} of ${counted(voters.length, 'voter')}`
         reasons.push(`The metadata quorum would lose its majority: ${remaining} would remain.`)
       }
-      const listed = all.filter(({ topic }) => {
-        return cluster.permissions.allows('describe', 'topic', topic)
-      })
+      const listed = all.filter(({ topic }) => isListed(topic))
       const check: RestartCheck = {
         ...verdictOf(node, reasons),
         losesQuorum,
@@ -68,7 +77,7 @@ function risksOf(affected: readonly Affected[]): string[] {
 }
 
 function verdictOf(
-  { id, state }: NodeSummary,
+  { id, state }: NodeState,
   risks: readonly string[],
 ): Pick<RestartCheck, 'verdict' | 'reasons'> {
   if (state === 'down') return { verdict: 'down', reasons: [`Node ${id} is down.`] }

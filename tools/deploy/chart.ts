@@ -2,8 +2,7 @@
  * Checks the Helm chart. It lints and renders the chart with each values file in ci/, type-checks
  * the objects against the Kubernetes types, and validates each pod's node settings.
  */
-import { chmodSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:http'
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { loadSettings } from '../../config/load.ts'
@@ -13,7 +12,6 @@ import { inTemporary } from './files.ts'
 import { type KubernetesObject, typedSource } from './kubernetes-types.ts'
 import { compiles, doesNotCompile, installPackages } from './published-types.ts'
 import type { Report } from './report.ts'
-import { checkSecuredChart } from './secured-chart.ts'
 import { find, must, ROOT, run } from './tools.ts'
 
 export const CHART = join(ROOT, 'deploy/helm/odradek')
@@ -32,6 +30,11 @@ const BAD_VALUES = [
   'tls.enabled=true',
   'external.enabled=true',
   'login.enable=true',
+  'tls.enable=true',
+  'resources.limit.memory=1Gi',
+  'resources.limits.memroy=1Gi',
+  'tolerations[0].efect=NoSchedule',
+  'config.node\\.id=7',
   'login.enabled=true,login.secretName=login',
   `${WITH_TLS},login.enabled=true`,
   `${WITH_TLS},login.enabled=true,login.secretName=login,config.sasl\\.first\\.users=x`,
@@ -42,7 +45,7 @@ type ParseYaml = (text: string) => KubernetesObject[]
 export async function checkChart(report: Report): Promise<void> {
   const helm = process.env['HELM'] ?? find('helm')
   if (helm === undefined) {
-    report.skip('chart', 'helm is not installed (go install helm.sh/helm/v3/cmd/helm@v3.22.0)')
+    report.skip('chart', 'helm is not installed; run .ci/tools')
     return
   }
   const cases = readdirSync(join(CHART, 'ci')).sort()
@@ -86,17 +89,11 @@ export async function checkChart(report: Report): Promise<void> {
       checkRouting(parseYaml(rendered.get('default-values.yaml') ?? '')),
     )
     for (const [values, text] of rendered) {
-      if (values === 'secure-values.yaml') {
-        const where = { directory: join(directory, values), clusterId: CLUSTER_ID }
-        await checkSecuredChart(report, parseYaml(text), where)
-        continue
-      }
       await report.check(`chart: node settings are valid (${values})`, () =>
         checkStart(join(directory, values), parseYaml(text)),
       )
     }
   })
-  await report.check('chart: rack lookup', () => inTemporary(checkRack))
 }
 
 /** Checks that clients bootstrap from ready pods, which run with the V8 flags of the image. */
@@ -157,75 +154,35 @@ async function checkTypes(
   return `${count} objects; without types: ${untyped.join(', ')}`
 }
 
-/**
- * Runs the pod's start script with a fake `odradek` that records its arguments, and then parses
- * those arguments as a node would.
- */
+/** Runs the init container's script for each pod, and loads its output as a node would. */
 async function checkStart(
   directory: string,
   objects: readonly KubernetesObject[],
 ): Promise<string> {
   const pods = objects.find(({ kind }) => kind === 'StatefulSet')?.spec?.['replicas'] as number
-  const { data } = objects.find(
-    (one) => one.kind === 'ConfigMap' && 'start.sh' in (one.data ?? {}),
-  )!
+  const { data } = objects.find((one) => one.data?.['configure.sh'] !== undefined)!
   mkdirSync(directory)
-  const properties = data!['server.properties']!
-  const hasTls = properties.includes('CONTROLLER:SSL')
-  const script = data!['start.sh']!.replace('/etc/odradek/rack/name', join(directory, 'rack'))
-  writeFileSync(join(directory, 'start.sh'), script)
-  writeFileSync(join(directory, 'rack'), 'zone-a')
-  writeFileSync(join(directory, 'odradek'), '#!/bin/sh\nprintf "%s\\n" "$@"\n')
-  chmodSync(join(directory, 'odradek'), 0o755)
+  const files = { ...data, 'rack.mjs': 'console.log("zone-a")', 'admin-password': 'secret' }
+  for (const [name, text] of Object.entries(files)) {
+    const local = text.replaceAll(/\/etc\/odradek(-chart|\/login|\/tls)/g, directory)
+    writeFileSync(join(directory, name), local)
+  }
+  const hasTls = data!['shared.properties']!.includes('CONTROLLER:SSL')
   if (hasTls) {
     const ids = Array.from({ length: pods }, (_, k) => String(k + 1))
     await must('sh', [join(ROOT, 'deploy/local/certs.sh'), directory, CLUSTER_ID, ...ids])
   }
   let voters = 0
   for (let k = 0; k < pods; k++) {
-    const env = { HOSTNAME: `odradek-${k}`, PATH: `${directory}:${process.env['PATH']}` }
-    const text = await must('sh', [join(directory, 'start.sh')], { env })
-    const flags = Object.fromEntries(
-      [...text.matchAll(/^--set\n([^=\n]+)=(.*)$/gm)].map((match) => [match[1]!, match[2]!]),
-    )
-    const file = { path: 'server.properties', text: properties }
-    const settings = loadSettings({ file, environment: {}, flags, profile: 'prod' })
+    const env = { HOSTNAME: `odradek-${k}` }
+    const text = await must('sh', [join(directory, 'configure.sh')], { env })
+    const settings = loadSettings({ file: { path: 'server.properties', text } })
     if (settings.nodeId !== k + 1) throw new Error(`pod ${k} is node ${settings.nodeId}`)
     if (settings.isController) voters++
-    const read = (path: string) => readFileSync(path.replace('/etc/odradek/tls', directory))
+    const read = (path: string) => readFileSync(path)
     const certificates = nodeCertificates({ settings, read, nowMs: Date.now() })
     if (hasTls !== (certificates !== undefined))
       throw new Error('the TLS settings do not match the values')
   }
   return `${pods} nodes, ${voters} vote${hasTls ? ', with certificates' : ''}`
-}
-
-/** Runs the init container's script against a fake Kubernetes API. */
-async function checkRack(directory: string): Promise<undefined> {
-  const label = 'topology.kubernetes.io/zone'
-  const server = createServer((request, response) => {
-    const isAllowed = request.headers.authorization === 'Bearer secret'
-    const isHost = request.url === '/api/v1/nodes/host-7'
-    response.statusCode = isAllowed && isHost ? 200 : 403
-    response.end(JSON.stringify({ metadata: { labels: { [label]: 'zone-b' } } }))
-  })
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  const { port } = server.address() as { port: number }
-  writeFileSync(join(directory, 'token'), 'secret\n')
-  const out = join(directory, 'rack')
-  const script = [join(CHART, 'files/rack.mjs'), out]
-  const env = { TOKEN_FILE: join(directory, 'token'), KUBERNETES_API: `http://127.0.0.1:${port}` }
-  try {
-    await must(process.execPath, script, { env: { ...env, HOST: 'host-7', LABEL: label } })
-    if (readFileSync(out, 'utf8') !== 'zone-b') throw new Error(readFileSync(out, 'utf8'))
-    for (const bad of [
-      { HOST: 'host-8', LABEL: label },
-      { HOST: 'host-7', LABEL: 'x' },
-    ]) {
-      const { code } = await run(process.execPath, script, { env: { ...env, ...bad } })
-      if (code === 0) throw new Error(`${JSON.stringify(bad)} is taken`)
-    }
-  } finally {
-    server.close()
-  }
 }

@@ -4,13 +4,13 @@
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Engine } from './engine.ts'
+import { docker, tryDocker } from './engine.ts'
 import { inTemporary } from './files.ts'
 import type { ScrapeLogin } from './prometheus.ts'
 import { type Report, Skip } from './report.ts'
 import { rollingRestart } from './rolling.ts'
 import { checkSecured, makeSecrets } from './secured.ts'
-import { eventually, find, freePorts, isOk, must, ROOT, run } from './tools.ts'
+import { eventually, find, freePorts, isOk, must, ROOT } from './tools.ts'
 import { checkWatched } from './watch.ts'
 
 const FILE = 'deploy/compose/compose.yaml'
@@ -22,21 +22,14 @@ const HEALTHY_MS = 120_000
 class Compose {
   readonly #command: readonly string[]
   readonly #environment: NodeJS.ProcessEnv
-  readonly #engine: Engine
   readonly kafkaPorts: readonly number[]
   readonly httpPorts: readonly number[]
 
-  private constructor(
-    engine: Engine,
-    command: readonly string[],
-    variables: NodeJS.ProcessEnv,
-    ports: number[],
-  ) {
-    this.#engine = engine
+  private constructor(command: readonly string[], variables: NodeJS.ProcessEnv, ports: number[]) {
     this.#command = command
     this.kafkaPorts = ports.slice(0, 3)
     this.httpPorts = ports.slice(3)
-    const environment: NodeJS.ProcessEnv = { ...engine.environment, ...variables }
+    const environment: NodeJS.ProcessEnv = { ...variables }
     for (const k of [0, 1, 2]) {
       environment[`KAFKA_PORT_${k + 1}`] = String(this.kafkaPorts[k])
       environment[`HTTP_PORT_${k + 1}`] = String(this.httpPorts[k])
@@ -45,20 +38,15 @@ class Compose {
   }
 
   /** Passing `secrets` selects the secure variant. Throws Skip if Compose is not installed. */
-  static async open(
-    engine: Engine,
-    image: string,
-    project: string,
-    secrets?: string,
-  ): Promise<Compose> {
-    const hasPlugin = (await engine.try(['compose', 'version'])).code === 0
+  static async open(image: string, project: string, secrets?: string): Promise<Compose> {
+    const hasPlugin = (await tryDocker(['compose', 'version'])).code === 0
     if (!hasPlugin && find('docker-compose') === undefined) {
       throw new Skip('neither docker compose nor docker-compose is installed')
     }
     const command = hasPlugin ? ['docker', 'compose'] : ['docker-compose']
     const all = [...command, '-p', project, '-f', join(ROOT, FILE)]
     if (secrets !== undefined) all.push('-f', join(ROOT, SECURE_FILE))
-    return new Compose(engine, all, { ODRADEK_IMAGE: image, SECRETS: secrets }, await freePorts(6))
+    return new Compose(all, { ODRADEK_IMAGE: image, SECRETS: secrets }, await freePorts(6))
   }
 
   do(...args: string[]): Promise<string> {
@@ -68,14 +56,14 @@ class Compose {
 
   async inside(node: string, args: readonly string[], input = ''): Promise<string> {
     const id = (await this.do('ps', '-q', node)).trim()
-    return this.#engine.docker(['exec', '-i', id, 'odradek', ...args], { input })
+    return docker(['exec', '-i', id, 'odradek', ...args], { input })
   }
 
   /** Waits until `docker inspect` with this format prints `wanted` for the service's container. */
   async reaches(service: string, { format, wanted }: { format: string; wanted: string }) {
     const id = (await this.do('ps', '-a', '-q', service)).trim()
     await eventually(`${service} is ${wanted}`, READY_MS, async () => {
-      const state = await this.#engine.docker(['inspect', '--format', format, id])
+      const state = await docker(['inspect', '--format', format, id])
       return state.trim() === wanted ? true : undefined
     })
   }
@@ -90,7 +78,7 @@ class Compose {
     const bootstrap = NODES.map((node) => `${node}:29092`).join(',')
     const args = ['cluster', 'health', '--exit-when-healthy', '-b', bootstrap]
     const id = (await this.do('ps', '-q', askedOf)).trim()
-    await this.#engine.docker(['exec', id, 'odradek', ...args], { limitMs: HEALTHY_MS })
+    await docker(['exec', id, 'odradek', ...args], { limitMs: HEALTHY_MS })
   }
 
   get bootstrap(): string {
@@ -99,19 +87,14 @@ class Compose {
 }
 
 /** Runs the checks under the Compose project `name`, and then removes the project. */
-export async function checkCompose(
-  report: Report,
-  engine: Engine,
-  image: string,
-  name: string,
-): Promise<void> {
+export async function checkCompose(report: Report, image: string, name: string): Promise<void> {
   let compose: Compose | undefined
   const title = 'compose: three nodes are ready'
   try {
     const isUp = await report.check(title, async () => {
-      compose = await Compose.open(engine, image, name)
+      compose = await Compose.open(image, name)
       const startedMs = performance.now()
-      // Prometheus and Grafana need images of their own; see the README.
+      // Prometheus and Grafana need images of their own.
       await compose.do('up', '-d', '--no-build', ...NODES)
       await Promise.all([0, 1, 2].map((k) => compose!.ready(k)))
       return `${((performance.now() - startedMs) / 1000).toFixed(1)} s from up to ready`
@@ -148,7 +131,7 @@ export async function checkCompose(
       await report.check('compose: teardown', async () => {
         await last.do('down', '-v', '--remove-orphans', '-t', '60')
         const filter = `label=com.docker.compose.project=${name}`
-        const left = await engine.docker(['ps', '-aq', '--filter', filter])
+        const left = await docker(['ps', '-aq', '--filter', filter])
         if (left.trim() !== '') throw new Error('some containers were not removed')
         return undefined
       })
@@ -157,12 +140,7 @@ export async function checkCompose(
 }
 
 /** Checks the secure variant, which adds secure.yaml. */
-export function checkSecuredCompose(
-  report: Report,
-  engine: Engine,
-  image: string,
-  name: string,
-): Promise<void> {
+export function checkSecuredCompose(report: Report, image: string, name: string): Promise<void> {
   const form = 'secured compose'
   return inTemporary(async (secrets) => {
     let compose: Compose | undefined
@@ -171,7 +149,7 @@ export function checkSecuredCompose(
         secrets,
         NODES.map((node) => `${node},localhost`),
       )
-      compose = await Compose.open(engine, image, `${name}-secured`, secrets)
+      compose = await Compose.open(image, `${name}-secured`, secrets)
       await compose.do('up', '-d', '--no-build', ...NODES, 'metrics-user')
       for (const node of NODES) {
         await compose.reaches(node, { format: '{{.State.Health.Status}}', wanted: 'healthy' })
@@ -223,7 +201,7 @@ async function bothListeners(compose: Compose): Promise<undefined> {
     ['inside', await inside(read)],
   ] as const) {
     const lines = text.trim().split('\n').sort().join(', ')
-    if (lines !== 'internal and external clients') throw new Error(`${where}, ${lines} was read`)
+    if (lines !== 'from inside, from outside') throw new Error(`${where}, ${lines} was read`)
   }
 }
 
@@ -262,12 +240,4 @@ async function killOne(compose: Compose): Promise<string> {
   await compose.healthy()
   const seconds = ((performance.now() - startedMs) / 1000).toFixed(1)
   return `healthy ${seconds} s after its start; acks=all worked without it`
-}
-
-/** Validates the Prometheus files that Compose mounts, laid out as in the container. */
-export async function composeConfig(): Promise<string> {
-  const { code, stderr } = await run('docker-compose', ['-f', FILE, 'config', '-q'])
-  if (code === 127) throw new Skip('docker-compose is not installed')
-  if (code !== 0) throw new Error(stderr)
-  return 'docker-compose config'
 }

@@ -2,8 +2,7 @@
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Bases } from './base-image.ts'
-import type { Engine } from './engine.ts'
+import { docker, tryDocker } from './engine.ts'
 import type { Report } from './report.ts'
 import { eventually, freePorts, isOk, must, ROOT, run } from './tools.ts'
 
@@ -27,61 +26,43 @@ async function sourceTree(): Promise<{ path: string; revision: string }> {
   return { path, revision: code === 0 ? stdout.trim() : 'unknown' }
 }
 
-export async function buildImage(engine: Engine, bases: Bases, image: string): Promise<string> {
+export async function buildImage(image: string): Promise<string> {
+  const base = process.env['BASE'] ?? 'node:22-bookworm-slim'
+  const runtime = process.env['RUNTIME'] ?? base
   const { path, revision } = await sourceTree()
   try {
-    const values = { BASE: bases.build, RUNTIME: bases.runtime, REVISION: revision }
+    const values = { BASE: base, RUNTIME: runtime, REVISION: revision }
     const flags = Object.entries(values).flatMap(([name, value]) => [
       '--build-arg',
       `${name}=${value}`,
     ])
     const file = ['-f', 'deploy/docker/Dockerfile', '-t', image]
-    await engine.docker(['build', '--network', 'host', ...file, ...flags, '.'], { cwd: path })
+    await docker(['build', '--network', 'host', ...file, ...flags, '.'], { cwd: path })
   } finally {
     rmSync(path, { recursive: true, force: true })
   }
   const format = ['--format', '{{.Size}}']
-  const sizeMb = Math.round(Number(await engine.docker(['inspect', ...format, image])) / 1e6)
-  const baseMb = Math.round(
-    Number(await engine.docker(['inspect', ...format, bases.runtime])) / 1e6,
-  )
+  const sizeMb = Math.round(Number(await docker(['inspect', ...format, image])) / 1e6)
   // The size limit does not apply to a custom base image.
   if (process.env['BASE'] === undefined && sizeMb > SIZE_MAX_MB) {
-    throw new Error(
-      `the image has ${sizeMb} MB (base: ${baseMb} MB); the limit is ${SIZE_MAX_MB} MB`,
-    )
+    throw new Error(`the image has ${sizeMb} MB; the limit is ${SIZE_MAX_MB} MB`)
   }
-  return `${sizeMb} MB, including a base of ${baseMb} MB`
+  return `${sizeMb} MB`
 }
 
 /** Runs all single-container checks, and then removes the container. */
-export async function checkContainer(
-  report: Report,
-  engine: Engine,
-  image: string,
-  name: string,
-): Promise<void> {
-  const inside = (...command: string[]) => engine.docker(['exec', name, ...command])
+export async function checkContainer(report: Report, image: string, name: string): Promise<void> {
+  const inside = (...command: string[]) => docker(['exec', name, ...command])
   const state = (field: string) =>
-    engine.docker(['inspect', '--format', `{{.State.${field}}}`, name]).then((text) => text.trim())
+    docker(['inspect', '--format', `{{.State.${field}}}`, name]).then((text) => text.trim())
   try {
-    await engine.docker(['network', 'create', name])
+    await docker(['network', 'create', name])
     const isUp = await report.check('container: ready with a read-only root', async () => {
       const [port] = await freePorts(1)
       const hardened = ['--read-only', '--tmpfs', '/tmp', '--cap-drop', 'ALL']
       const more = ['--security-opt', 'no-new-privileges', '-p', `127.0.0.1:${port}:9644`]
       const startedMs = performance.now()
-      await engine.docker([
-        'run',
-        '-d',
-        '--name',
-        name,
-        '--network',
-        name,
-        ...hardened,
-        ...more,
-        image,
-      ])
+      await docker(['run', '-d', '--name', name, '--network', name, ...hardened, ...more, image])
       const url = `http://127.0.0.1:${port}/readyz`
       await eventually('ready', READY_MS, () => isOk(url))
       return `${((performance.now() - startedMs) / 1000).toFixed(1)} s from docker run to ready`
@@ -90,7 +71,7 @@ export async function checkContainer(
     await report.check('container: non-root user; only data and /tmp are writable', async () => {
       const user = (await inside('id', '-u')).trim()
       if (user !== USER_ID) throw new Error(`the container runs as user ${user}`)
-      const { code } = await engine.try(['exec', name, 'sh', '-c', 'touch /opt/odradek/x'])
+      const { code } = await tryDocker(['exec', name, 'sh', '-c', 'touch /opt/odradek/x'])
       if (code === 0) throw new Error('the program files are writable')
       return undefined
     })
@@ -102,20 +83,20 @@ export async function checkContainer(
     })
     await report.check('container: a record survives SIGTERM and a restart', async () => {
       await inside('odradek', 'produce', 'checked', 'hello')
-      await engine.docker(['stop', '-t', '60', name])
+      await docker(['stop', '-t', '60', name])
       const code = await state('ExitCode')
       if (code !== '0') throw new Error(`exit code ${code} after SIGTERM`)
-      await engine.docker(['start', name])
+      await docker(['start', name])
       const read = ['odradek', 'consume', 'checked', '--from-beginning', '--exit']
       const text = await eventually('the record', READY_MS, async () => {
-        const { stdout } = await engine.try(['exec', name, ...read])
+        const { stdout } = await tryDocker(['exec', name, ...read])
         return stdout === '' ? undefined : stdout
       })
       if (text !== 'hello\n') throw new Error(`read ${JSON.stringify(text)}`)
       return 'exit code 0'
     })
   } finally {
-    await engine.try(['rm', '-f', '-v', name])
-    await engine.try(['network', 'rm', name])
+    await tryDocker(['rm', '-f', '-v', name])
+    await tryDocker(['network', 'rm', name])
   }
 }

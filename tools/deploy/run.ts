@@ -1,90 +1,108 @@
 /**
  * `npm run deploy:check` tests the deployments in deploy/. Checks whose tools are missing are
- * skipped with the reason. Everything that it creates is removed at the end.
+ * skipped with the reason, but the run fails if it, or a part that was named, checked nothing.
  *
  *   npm run deploy:check -- image compose    runs only these parts
  */
-import { findBases } from './base-image.ts'
+import { fileURLToPath } from 'node:url'
 import { checkChart } from './chart.ts'
-import { checkCompose, checkSecuredCompose, composeConfig } from './compose.ts'
-import { Engine } from './engine.ts'
+import { checkCompose, checkSecuredCompose } from './compose.ts'
+import { hasEngine, tryDocker } from './engine.ts'
 import { checkFiles } from './files.ts'
 import { checkDashboards } from './grafana.ts'
 import { buildImage, checkContainer } from './image.ts'
-import { checkKubernetes } from './kubernetes.ts'
+import { checkKubernetes, fetchMonitoringTypes } from './kubernetes.ts'
+import { LAB_NAME, LAB_SCRIPT, lab, openLab, withHosts } from './lab.ts'
 import { checkNodes } from './nodes.ts'
 import { checkPackage } from './package.ts'
 import { Report } from './report.ts'
-import { checkUnit } from './unit.ts'
+import { checkUnit, UNIT_HOSTS } from './unit.ts'
 
-const PARTS = [
-  'package',
-  'files',
-  'unit',
-  'grafana',
-  'watch',
-  'chart',
-  'kubernetes',
-  'image',
-  'compose',
-  'secured-compose',
-] as const
-type Part = (typeof PARTS)[number]
+type Check = (report: Report) => Promise<void>
 
-function chosen(args: readonly string[]): ReadonlySet<Part> {
-  const unknown = args.find((arg) => !PARTS.some((part) => part === arg))
-  if (unknown !== undefined) {
-    process.stderr.write(
-      `deploy:check: unknown part '${unknown}'; choose from ${PARTS.join(', ')}\n`,
-    )
-    process.exit(2)
-  }
-  return new Set(args.length === 0 ? PARTS : PARTS.filter((part) => args.includes(part)))
+const SELF = fileURLToPath(import.meta.url)
+const NAME = `odradek-check-${process.pid}`
+/** The name that the chart uses by default. */
+const IMAGE = 'odradek:0.1.0'
+const CONTAINER_HOST = 8
+const KUBERNETES_HOST = 9
+
+const CONTAINER_CHECKS = {
+  image: checkContainer,
+  compose: checkCompose,
+  'secured-compose': checkSecuredCompose,
 }
 
-async function checkContainers(report: Report, parts: ReadonlySet<Part>): Promise<void> {
-  const name = `odradek-check-${process.pid}`
-  let engine: Engine | undefined
-  const hasEngine = await report.check('docker: an engine', async () => {
-    engine = await Engine.open()
-    return engine.isOwn ? 'started for this run' : 'already running'
+/** The checks that `--inside PART` runs, in a process that is connected to the lab. */
+const INSIDE: Readonly<Record<string, Check>> = {
+  unit: checkUnit,
+  kubernetes: checkKubernetes,
+  image: (report) => checkContainer(report, IMAGE, NAME),
+  compose: (report) => checkCompose(report, IMAGE, NAME),
+  'secured-compose': (report) => checkSecuredCompose(report, IMAGE, NAME),
+}
+
+const PARTS: Readonly<Record<string, Check>> = {
+  package: checkPackage,
+  files: checkFiles,
+  grafana: checkDashboards,
+  watch: checkNodes,
+  chart: checkChart,
+  async unit(report) {
+    await openLab()
+    const network = `--net=/run/netns/${LAB_NAME}-${UNIT_HOSTS[0]}`
+    await withHosts(UNIT_HOSTS, () =>
+      report.include('nsenter', [network, process.execPath, SELF, '--inside', 'unit']),
+    )
+  },
+  async kubernetes(report) {
+    await openLab('kubelet', 'kube-apiserver', 'etcd', 'coredns', 'helm', 'kubectl')
+    await fetchMonitoringTypes()
+    await onHost(report, 'kubernetes', KUBERNETES_HOST, 'kubernetes')
+  },
+  image: (report) => withContainers(report, 'image'),
+  compose: (report) => withContainers(report, 'compose'),
+  'secured-compose': (report) => withContainers(report, 'secured-compose'),
+}
+
+let labImage: Promise<string> | undefined
+let dockerImage: Promise<boolean> | undefined
+
+async function onHost(report: Report, part: string, host: number, setup: string): Promise<void> {
+  labImage ??= lab('image', IMAGE)
+  await labImage
+  await withHosts([host], async () => {
+    await lab(setup, host)
+    await report.include(LAB_SCRIPT, ['run', String(host), 'node', SELF, '--inside', part])
   })
-  if (!hasEngine || engine === undefined) {
-    report.skip('image and compose', 'there is no Docker engine')
+}
+
+/** Uses the machine's Docker engine if one is running, and podman in the lab otherwise. */
+async function withContainers(report: Report, part: keyof typeof CONTAINER_CHECKS): Promise<void> {
+  if (await hasEngine()) {
+    dockerImage ??= report.check('image: builds', () => buildImage(NAME))
+    if (await dockerImage) await CONTAINER_CHECKS[part](report, NAME, NAME)
     return
   }
-  const docker: Engine = engine
-  const made: string[] = []
-  try {
-    const isBuilt = await report.check('image: builds', async () => {
-      const bases = await findBases(docker, name)
-      made.push(...bases.made, name)
-      return buildImage(docker, bases, name)
-    })
-    if (!isBuilt) {
-      report.skip('container and compose', 'there is no image')
-      return
-    }
-    if (parts.has('image')) await checkContainer(report, docker, name, name)
-    if (parts.has('compose')) await checkCompose(report, docker, name, name)
-    if (parts.has('secured-compose')) await checkSecuredCompose(report, docker, name, name)
-  } finally {
-    for (const image of made) await docker.try(['rmi', '-f', image])
-    await docker.close()
-  }
+  await openLab(...(part === 'image' ? [] : ['docker-compose']))
+  await onHost(report, part, CONTAINER_HOST, 'podman')
 }
 
 const report = new Report()
-const parts = chosen(process.argv.slice(2))
-if (parts.has('package')) await checkPackage(report)
-if (parts.has('files')) await checkFiles(report)
-if (parts.has('unit')) await checkUnit(report)
-if (parts.has('grafana')) await checkDashboards(report)
-if (parts.has('watch')) await checkNodes(report)
-if (parts.has('compose')) await report.check('compose: the file', composeConfig)
-if (parts.has('chart')) await checkChart(report)
-if (parts.has('kubernetes')) await checkKubernetes(report)
-if (parts.has('image') || parts.has('compose') || parts.has('secured-compose')) {
-  await checkContainers(report, parts)
+const args = process.argv.slice(2)
+if (args[0] === '--inside') await report.part(args[1]!, false, () => INSIDE[args[1]!]!(report))
+else {
+  const names = Object.keys(PARTS)
+  const unknown = args.find((arg) => !names.includes(arg))
+  if (unknown !== undefined) {
+    process.stderr.write(
+      `deploy:check: unknown part '${unknown}'; choose from ${names.join(', ')}\n`,
+    )
+    process.exit(2)
+  }
+  for (const name of args.length === 0 ? names : args) {
+    await report.part(name, args.length > 0, () => PARTS[name]!(report))
+  }
+  if (dockerImage !== undefined) await tryDocker(['rmi', '-f', NAME])
+  process.exitCode = report.end()
 }
-process.exitCode = report.end()

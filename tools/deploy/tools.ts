@@ -1,18 +1,22 @@
 /** Finds and runs the external programs that the checks need. */
 import { spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
+import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { get } from 'node:http'
-import { createServer } from 'node:net'
+import { connect, createServer } from 'node:net'
 import { delimiter, join } from 'node:path'
+import { pipeline } from 'node:stream'
 import { fileURLToPath } from 'node:url'
 import { planNodes } from '../../cli/dev/dev-node.ts'
 import { Skip } from './report.ts'
 
 /** The repository root. The compiled file is in dist/tools/deploy. */
 export const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+/** The directory of `lab/lab.sh`, in which .ci/tools also installs programs. */
+export const LAB = process.env['LAB'] ?? '/var/tmp/odradek-lab'
 /** Directories of administration tools that may be missing from PATH. */
-const MORE_FOLDERS = ['/usr/sbin', '/sbin', '/usr/local/bin']
+const MORE_FOLDERS = ['/usr/sbin', '/sbin', '/usr/local/bin', join(LAB, 'tools/bin')]
 const LIMIT_MS = 600_000
 const ASK_MS = 2000
 const SAID_LINES = 12
@@ -154,4 +158,23 @@ export function isOk(url: string): Promise<true | undefined> {
     request.on('timeout', () => request.destroy())
     request.on('error', () => resolve(undefined)) // not listening yet
   })
+}
+
+/** Forwards a loopback port to `port` on each host while `work` runs. */
+export async function withForwardedPorts(
+  hosts: readonly string[],
+  port: number,
+  work: (ports: number[]) => Promise<void>,
+): Promise<void> {
+  const servers = hosts.map((host) =>
+    createServer((socket) => {
+      pipeline(socket.unref(), connect(port, host).unref(), socket, () => {})
+    }).listen(0, '127.0.0.1'),
+  )
+  try {
+    await Promise.all(servers.map((server) => once(server, 'listening')))
+    await work(servers.map((server) => (server.address() as { port: number }).port))
+  } finally {
+    for (const server of servers) server.close()
+  }
 }

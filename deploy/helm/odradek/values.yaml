@@ -1,9 +1,18 @@
 # The chart's values. values.schema.json defines what is allowed.
 nodes: 3
 # The first `voters` nodes form the metadata quorum, and the rest are only brokers. Three voters
-# tolerate one failure, and five tolerate two. Set this once: an installed release can gain nodes,
-# but not voters.
+# tolerate one failure, and five tolerate two.
 voters: 3
+
+# The operator replaces one pod at a time, and only while the cluster can do without it.
+rollout:
+  # Also restart a node that partitions depend on, such as those with a single replica.
+  allowDowntime: false
+  image: ""          # the image of the operator and the upgrade hook; by default, that of the nodes
+  resources: {}      # of the operator and the Jobs; by default, 10m CPU and 96Mi to 512Mi of memory
+
+# Stops all nodes but keeps their pods, for commands such as `odradek cluster recover`.
+maintenance: false
 
 image:
   repository: odradek
@@ -21,7 +30,7 @@ config: {}
 #  log.retention.hours: "72"
 
 storage:
-  size: 10Gi
+  size: 10Gi         # can be raised if the storage class allows volume expansion
   className: ""      # the cluster's default
   accessModes: [ReadWriteOnce]
 
@@ -56,7 +65,7 @@ tls:
 # Requires SASL_SSL with SCRAM-SHA-512 from clients, enforces ACLs (the super user is admin), and
 # enables HTTP authentication. This needs tls, with certificates that name the hosts. The Secret
 # must contain admin-password, metrics-password and client.properties from deploy/local/secrets.sh;
-# see deploy/README.md.
+# see docs/operate/deploy-kubernetes.md.
 login:
   enabled: false
   secretName: ""

@@ -1,7 +1,6 @@
-// Writes the value of a label of this pod's host to a file. Pods cannot read host labels directly,
-// so this queries the Kubernetes API. Usage: `node rack.mjs FILE`, with the environment variables
-// HOST, LABEL, TOKEN_FILE and KUBERNETES_API.
-import { readFileSync, writeFileSync } from 'node:fs'
+// Prints the value of a label of this pod's host. Pods cannot read host labels directly, so this
+// queries the Kubernetes API. It needs the variables HOST, LABEL, TOKEN_FILE and KUBERNETES_API.
+import { readFileSync } from 'node:fs'
 
 const { HOST, LABEL, TOKEN_FILE, KUBERNETES_API } = process.env
 const response = await fetch(`${KUBERNETES_API}/api/v1/nodes/${encodeURIComponent(HOST)}`, {
@@ -11,5 +10,4 @@ if (!response.ok) throw new Error(`the Kubernetes API returned ${response.status
 const { metadata } = await response.json()
 const rack = metadata.labels?.[LABEL]
 if (rack === undefined) throw new Error(`host ${HOST} has no label ${LABEL}`)
-writeFileSync(process.argv[2], rack)
-console.log(`host ${HOST} is in ${rack}`)
+console.log(rack)

@@ -35,7 +35,8 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end -}}
 {{- end -}}
 
-{{/* (.Values.login) is always in parentheses, because helm upgrade --reuse-values may leave it unset. */}}
+{{/* (.Values.login) and (.Values.rollout) are always in parentheses, because helm upgrade
+--reuse-values may leave them unset. */}}
 
 {{/* The security protocol of the client listeners, which is also the name of the internal one. */}}
 {{- define "odradek.protocol" -}}
@@ -47,26 +48,12 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ include "odradek.name" . }}{{ if (.Values.login).enabled }}.{{ .Release.Namespace }}.svc{{ end }}:{{ .Values.ports.kafka }}
 {{- end -}}
 
-{{/* The keys are listed so that Kubernetes reports any that is missing. */}}
-{{- define "odradek.loginVolume" -}}
-- name: login
-  secret:
-    secretName: {{ required "login.secretName: the Secret with the passwords" .Values.login.secretName }}
-    items:
-      - { key: admin-password, path: admin-password }
-      - { key: metrics-password, path: metrics-password }
-      - { key: client.properties, path: client.properties }
+{{/* The installed StatefulSet as JSON, which is empty at installation and under `helm template`. */}}
+{{- define "odradek.installed" -}}
+{{ lookup "apps/v1" "StatefulSet" .Release.Namespace (include "odradek.name" .) | default dict | toJson }}
 {{- end -}}
 
-{{/* The value of a setting, given its name and value. Helm reads every number in a values file as a
-float, which it would print as 6.048e+08, and which is not exact from 2^53 on. */}}
-{{- define "odradek.setting" -}}
-{{- $value := index . 1 -}}
-{{- if not (kindIs "float64" $value) -}}
-{{ $value }}
-{{- else if or (ge $value 9007199254740992.0) (le $value -9007199254740992.0) -}}
-{{ fail (printf "config: put the value of %s in quotes, because Helm rounds numbers of this size" (index . 0)) }}
-{{- else -}}
-{{ toJson $value }}
-{{- end -}}
+{{/* Changes whenever the StatefulSet may change. */}}
+{{- define "odradek.checksum" -}}
+{{ list .Values .Chart.Version .Chart.AppVersion (include "odradek.configure" .) (include "odradek.settings" .) | toJson | sha256sum }}
 {{- end -}}

@@ -1,47 +1,68 @@
+{{- $config := dict "name" "config" "mountPath" "/etc/odradek" -}}
+{{- $initMounts := list $config (dict "name" "chart" "mountPath" "/etc/odradek-chart" "readOnly" true) -}}
+{{- $initEnv := list -}}
+{{- if .Values.rackLabel }}
+{{- $initMounts = append $initMounts (dict "name" "api" "mountPath" "/etc/odradek-api" "readOnly" true) -}}
+{{- $initEnv = list
+  (dict "name" "HOST" "valueFrom" (dict "fieldRef" (dict "fieldPath" "spec.nodeName")))
+  (dict "name" "LABEL" "value" .Values.rackLabel)
+  (dict "name" "TOKEN_FILE" "value" "/etc/odradek-api/token")
+  (dict "name" "KUBERNETES_API" "value" "https://kubernetes.default.svc")
+  (dict "name" "NODE_EXTRA_CA_CERTS" "value" "/etc/odradek-api/ca.crt") -}}
+{{- end -}}
+{{- $mounts := list $config (dict "name" "data" "mountPath" "/var/lib/odradek") -}}
+{{- if .Values.tls.enabled }}
+{{- $mounts = append $mounts (dict "name" "tls" "mountPath" "/etc/odradek/tls" "readOnly" true) -}}
+{{- end -}}
+{{- /* Commands that are run with kubectl exec connect to the pod's own node. */ -}}
+{{- $env := list
+  (dict "name" "POD" "valueFrom" (dict "fieldRef" (dict "fieldPath" "metadata.name")))
+  (dict "name" "ODRADEK_BOOTSTRAP" "value" (printf "$(POD).%s:%d" (include "odradek.domain" .) (int .Values.ports.kafka))) -}}
+{{- /* The claim template cannot change, so it keeps its size, and the claims are expanded instead. */ -}}
+{{- $size := .Values.storage.size -}}
+{{- with include "odradek.installed" . | fromJson }}
+{{- $claim := (first .spec.volumeClaimTemplates).spec -}}
+{{- $size = $claim.resources.requests.storage -}}
+{{- if or (ne ($claim.storageClassName | default "") ($.Values.storage.className | default "")) (not (deepEqual $claim.accessModes $.Values.storage.accessModes)) }}
+{{- fail (printf "storage.className and storage.accessModes cannot change on existing volumes. To replace the volumes, run `kubectl delete statefulset %s --cascade=orphan`, which keeps the pods, and repeat the upgrade. Then follow \"Replace a volume\" in docs/operate/deploy-kubernetes.md for one node at a time" .metadata.name) }}
+{{- end }}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "odradek.name" . }}
   labels: {{- include "odradek.labels" . | nindent 4 }}
+  annotations:
+    odradek/values: {{ include "odradek.checksum" . }}
+    odradek/storage-size: {{ .Values.storage.size | quote }}
 spec:
   serviceName: {{ include "odradek.name" . }}-nodes
   replicas: {{ .Values.nodes }}
   # With ordered startup, the first pod would wait for a quorum that can never form.
   podManagementPolicy: Parallel
+  # A rolling update would stop a pod even while another one is down, so the operator replaces them.
+  updateStrategy:
+    type: OnDelete
   selector:
     matchLabels: {{- include "odradek.selector" . | nindent 6 }}
   template:
     metadata:
       labels: {{- include "odradek.labels" . | nindent 8 }}
       annotations:
+        kubectl.kubernetes.io/default-container: odradek
         checksum/config: {{ include (print $.Template.BasePath "/configmap.yaml") . | sha256sum }}
+        {{- if .Values.maintenance }}
+        odradek/maintenance: "true"
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
       serviceAccountName: {{ include "odradek.serviceAccount" . }}
       automountServiceAccountToken: false
-      # Service link variables such as ODRADEK_PORT would be read as settings.
-      enableServiceLinks: false
       # Allows for a full drain plus the shutdown: 30 s to hand over leadership, and the log fsyncs.
       terminationGracePeriodSeconds: {{ max (int .Values.terminationGracePeriodSeconds) (add (int .Values.drainTimeoutSeconds) 60) }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        # Otherwise, every start changes the owner of every file on the volume.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+      {{- include "odradek.pod" . | nindent 6 }}
       affinity:
         podAntiAffinity:
           {{- if eq .Values.antiAffinity "hard" }}
@@ -65,43 +86,13 @@ spec:
           labelSelector:
             matchLabels: {{- include "odradek.selector" $ | nindent 14 }}
       {{- end }}
-      {{- if .Values.rackLabel }}
       initContainers:
-        - name: rack
-          image: {{ include "odradek.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [node, /etc/odradek/config/rack.mjs, /etc/odradek/rack/name]
-          env:
-            - name: HOST
-              valueFrom:
-                fieldRef: { fieldPath: spec.nodeName }
-            - { name: LABEL, value: {{ .Values.rackLabel | quote }} }
-            - { name: TOKEN_FILE, value: /etc/odradek/api/token }
-            - { name: KUBERNETES_API, value: "https://kubernetes.default.svc" }
-            - { name: NODE_EXTRA_CA_CERTS, value: /etc/odradek/api/ca.crt }
-          resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
-          volumeMounts:
-            - { name: config, mountPath: /etc/odradek/config, readOnly: true }
-            - { name: rack, mountPath: /etc/odradek/rack }
-            - { name: api, mountPath: /etc/odradek/api, readOnly: true }
-      {{- end }}
+        - name: configure
+          command: [sh, -c, "sh /etc/odradek-chart/configure.sh >/etc/odradek/server.properties"]
+          {{- include "odradek.container" (dict "root" . "env" $initEnv "mounts" $initMounts) | nindent 10 }}
       containers:
         - name: odradek
-          image: {{ include "odradek.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          command: [sh, /etc/odradek/config/start.sh]
-          env:
-            # The V8 flag of the image's entry point, which `command` replaces. V8 accepts the image's
-            # code cache only with this flag.
-            - { name: NODE_OPTIONS, value: --max-semi-space-size=16 }
-          {{- if (.Values.login).enabled }}
-            # Authenticates commands that are run with kubectl exec.
-            - { name: ODRADEK_COMMAND_CONFIG, value: /etc/odradek/login/client.properties }
-          {{- end }}
+          {{- include "odradek.container" (dict "root" . "env" $env "mounts" $mounts) | nindent 10 }}
           ports:
             - { name: kafka, containerPort: {{ .Values.ports.kafka }} }
             - { name: cluster, containerPort: {{ .Values.ports.cluster }} }
@@ -109,6 +100,10 @@ spec:
             {{- if .Values.external.enabled }}
             - { name: external, containerPort: {{ .Values.external.port }} }
             {{- end }}
+          {{- if .Values.maintenance }}
+          command: [sh, -c, "trap exit TERM; sleep infinity & wait"]
+          {{- else }}
+          command: [odradek, start, /etc/odradek/server.properties]
           startupProbe:
             httpGet: { path: /livez, port: http }
             periodSeconds: 2
@@ -131,32 +126,15 @@ spec:
                   - drain
                   - --http=127.0.0.1:{{ .Values.ports.http }}
                   - --timeout={{ mul .Values.drainTimeoutSeconds 1000 }}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
-          volumeMounts:
-            - { name: data, mountPath: /var/lib/odradek }
-            - { name: config, mountPath: /etc/odradek/config, readOnly: true }
-            - { name: tmp, mountPath: /tmp }
-            {{- if .Values.rackLabel }}
-            - { name: rack, mountPath: /etc/odradek/rack, readOnly: true }
-            {{- end }}
-            {{- if .Values.tls.enabled }}
-            - { name: tls, mountPath: /etc/odradek/tls, readOnly: true }
-            {{- end }}
-            {{- if (.Values.login).enabled }}
-            - { name: login, mountPath: /etc/odradek/login, readOnly: true }
-            {{- end }}
+          {{- end }}
       volumes:
-        - name: config
+        {{- include "odradek.volumes" . | nindent 8 }}
+        - name: chart
           configMap: { name: {{ include "odradek.name" . }} }
-        - name: tmp
-          emptyDir: {}
+        # The properties file may contain a password, so it is not stored on the host's disk.
+        - name: config
+          emptyDir: { medium: Memory }
         {{- if .Values.rackLabel }}
-        - name: rack
-          emptyDir: {}
         # Only the init container mounts this volume.
         - name: api
           projected:
@@ -171,9 +149,6 @@ spec:
           secret:
             secretName: {{ required "tls.secretName: the Secret with the certificates" .Values.tls.secretName }}
         {{- end }}
-        {{- if (.Values.login).enabled }}
-        {{- include "odradek.loginVolume" . | nindent 8 }}
-        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -183,4 +158,4 @@ spec:
         storageClassName: {{ . }}
         {{- end }}
         resources:
-          requests: { storage: {{ .Values.storage.size }} }
+          requests: { storage: {{ $size | quote }} }

@@ -1,3 +1,8 @@
+{{- define "odradek.test" -}}
+b={{ include "odradek.bootstrap" . }}
+odradek produce helm-test hello -b "$b"
+odradek consume helm-test --from-beginning --exit -b "$b" | grep -q hello
+{{- end -}}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -9,34 +14,4 @@ metadata:
 spec:
   backoffLimit: 3
   template:
-    spec:
-      restartPolicy: Never
-      automountServiceAccountToken: false
-      enableServiceLinks: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        seccompProfile: { type: RuntimeDefault }
-      containers:
-        - name: test
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
-          image: {{ include "odradek.image" . }}
-          command:
-            - sh
-            - -c
-            - |
-              set -eu
-              b={{ include "odradek.bootstrap" . }}
-              odradek produce helm-test hello -b "$b"
-              odradek consume helm-test --from-beginning --exit -b "$b" | grep -q hello
-      {{- if (.Values.login).enabled }}
-          env:
-            - { name: ODRADEK_COMMAND_CONFIG, value: /etc/odradek/login/client.properties }
-          volumeMounts:
-            - { name: login, mountPath: /etc/odradek/login, readOnly: true }
-      volumes:
-        {{- include "odradek.loginVolume" . | nindent 8 }}
-      {{- end }}
+    {{- include "odradek.toolPod" (dict "root" . "name" "test" "command" (list "sh" "-ec" (include "odradek.test" .))) | nindent 4 }}

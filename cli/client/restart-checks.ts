@@ -1,0 +1,73 @@
+/** Applies the restart check to the state of a cluster, as a Kafka client sees it. */
+import { type Cluster, check } from '../../client/cluster.ts'
+import type { RestartCheck } from '../../http/api/cluster.ts'
+import { type NodeState, restartChecks } from '../../http/cluster/restart-check.ts'
+import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
+import { brokersOf } from '../commands/cluster.ts'
+import { healthOfNode, healthOfUnlistedNode } from './node-health.ts'
+import { quorumOf } from './quorum.ts'
+
+const TOPIC_RESOURCE = 2
+const MIN_ISR = 'min.insync.replicas'
+const NAMED_MAX = 5
+
+export interface Restarts {
+  readonly leaderId: number
+  readonly voterIds: readonly number[]
+  /** The result for each node that is registered or is a voter. */
+  readonly checks: ReadonlyMap<number, RestartCheck>
+}
+
+/** The user must be allowed to describe every topic. Throws if the quorum has no leader. */
+export async function restartsOf(cluster: Cluster): Promise<Restarts> {
+  const { leaderId, currentVoters } = await quorumOf(cluster)
+  const voterIds = currentVoters.map(({ replicaId }) => replicaId)
+  const minIsrs = await minIsrsOf(cluster)
+  // What changes quickly is read last.
+  const { brokers, unlistedNodes } = await brokersOf(cluster)
+  const healths = await Promise.all(brokers.map((broker) => healthOfNode(cluster, broker)))
+  const { topics } = await cluster.metadata([...minIsrs.keys()])
+  const states = new Map<number, NodeState['state']>(voterIds.map((id) => [id, 'down']))
+  for (const { node, status } of [...healths, ...unlistedNodes.map(healthOfUnlistedNode)]) {
+    const isFenced = brokers.find(({ brokerId }) => brokerId === node)?.isFenced ?? true
+    states.set(node, status !== 'unreachable' ? 'up' : isFenced ? 'down' : 'unreachable')
+  }
+  const checks = restartChecks(
+    [...states].map(([id, state]) => ({ id, state, isVoter: voterIds.includes(id) })),
+    topics.map(({ name, partitions }) => ({
+      name: name!,
+      minIsr: minIsrs.get(name!)!,
+      partitions: partitions.map(({ partitionIndex, isrNodes, replicaNodes }) => {
+        return { index: partitionIndex, isr: [...isrNodes], replicas: [...replicaNodes] }
+      }),
+    })),
+  )
+  return { leaderId, voterIds, checks }
+}
+
+async function minIsrsOf(cluster: Cluster): Promise<Map<string, number>> {
+  const { topics } = await cluster.metadata(null)
+  const { results } = await cluster.request(undefined, describeConfigs, {
+    resources: topics.map(({ name }) => {
+      return { resourceType: TOPIC_RESOURCE, resourceName: name!, configurationKeys: [MIN_ISR] }
+    }),
+    includeSynonyms: false,
+    includeDocumentation: false,
+  })
+  return new Map(
+    results.map(({ resourceName, errorCode, errorMessage, configs }) => {
+      check(errorCode, errorMessage ?? resourceName)
+      return [resourceName, Number(configs[0]?.value)]
+    }),
+  )
+}
+
+/** Explains why a node must keep running. Returns undefined if it can be restarted. */
+export function riskOf({ checks }: Restarts, nodeId: number): string | undefined {
+  const check = checks.get(nodeId)
+  if (check?.verdict === 'down' && check.losesQuorum) return 'The metadata quorum needs its vote.'
+  if (check?.verdict !== 'unsafe') return undefined
+  const topics = [...new Set(check.affected.map(({ topic }) => topic))]
+  const named = topics.length > NAMED_MAX ? [...topics.slice(0, NAMED_MAX), '...'] : topics
+  return [...check.reasons, ...(named.length > 0 ? [`Topics: ${named.join(', ')}.`] : [])].join(' ')
+}

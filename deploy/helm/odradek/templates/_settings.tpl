@@ -1,0 +1,99 @@
+{{/* The settings that all nodes share. */}}
+{{- define "odradek.settings" -}}
+{{- $protocol := include "odradek.protocol" . -}}
+listeners={{ $protocol }}://:{{ .Values.ports.kafka }},CONTROLLER://:{{ .Values.ports.cluster }}{{ if .Values.external.enabled }},EXTERNAL://:{{ .Values.external.port }}{{ end }}
+controller.listener.names=CONTROLLER
+controller.quorum.voters={{ include "odradek.voters" . }}
+listener.security.protocol.map={{ $protocol }}:{{ $protocol }},EXTERNAL:{{ $protocol }},CONTROLLER:{{ ternary "SSL" "PLAINTEXT" .Values.tls.enabled }}
+log.dirs=/var/lib/odradek/data
+default.replication.factor={{ min 3 (int .Values.nodes) }}
+http.address=:{{ .Values.ports.http }}
+http.insecure=true
+{{- if .Values.tls.enabled }}
+cluster.id={{ required "tls.clusterId: the id that the certificates name" .Values.tls.clusterId }}
+ssl.keystore.type=PEM
+ssl.truststore.type=PEM
+ssl.truststore.location=/etc/odradek/tls/ca.pem
+{{- end }}
+{{- if (.Values.login).enabled }}
+{{- if not .Values.tls.enabled }}
+{{- fail "login.enabled needs tls.enabled, because the client listeners use the node certificates" }}
+{{- end }}
+{{- if hasKey (.Values.config | default dict) "sasl.first.users" }}
+{{- fail "config: remove sasl.first.users, which would be in a ConfigMap: the first user comes from login.secretName" }}
+{{- end }}
+sasl.enabled.mechanisms=SCRAM-SHA-512
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users=User:admin
+http.login=true
+{{- end }}
+{{- range $name, $value := .Values.config }}
+{{- if or (has $name (list "node.id" "broker.id" "process.roles" "listeners" "advertised.listeners")) (and $.Values.rackLabel (eq $name "broker.rack")) (and $.Values.tls.enabled (eq $name "ssl.keystore.location")) }}
+{{- fail (printf "config: remove %s, which the chart sets for each node" $name) }}
+{{- end }}
+{{- if ne $name "http.hosts" }}
+{{ $name }}={{ include "odradek.setting" (list $name $value) }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* A script that prints a node's complete properties file, so that `odradek doctor` and
+`odradek cluster recover` see what the node sees. */}}
+{{- define "odradek.configure" -}}
+{{- $name := include "odradek.name" . -}}
+set -eu
+number="${HOSTNAME##*-}"
+id=$((number + 1))
+cat /etc/odradek-chart/shared.properties
+echo "node.id=$id"
+if [ "$id" -le {{ min (int .Values.voters) (int .Values.nodes) }} ]; then echo process.roles=broker,controller; else echo process.roles=broker; fi
+advertised="{{ include "odradek.protocol" . }}://$HOSTNAME.{{ include "odradek.domain" . }}:{{ .Values.ports.kafka }}"
+{{- if .Values.external.enabled }}
+{{- if lt (len .Values.external.hosts) (int .Values.nodes) }}
+{{- fail (printf "external.hosts has %d entries for %d nodes" (len .Values.external.hosts) (int .Values.nodes)) }}
+{{- end }}
+case "$number" in
+{{- range $k, $host := .Values.external.hosts }}
+  {{ $k }}) advertised="$advertised,EXTERNAL://{{ $host }}" ;;
+{{- end }}
+  *) echo "external.hosts has no entry for pod $number" >&2; exit 2 ;;
+esac
+{{- end }}
+echo "advertised.listeners=$advertised"
+# The console accepts every form of the names of the pod and its Services.
+domain=$(sed -n 's/^search.* svc\.\([^ ]*\).*/\1/p' /etc/resolv.conf)
+hosts=$HOSTNAME
+for name in {{ $name }} {{ $name }}-nodes "$HOSTNAME.{{ $name }}-nodes"; do
+  for suffix in '' .{{ .Release.Namespace }} .{{ .Release.Namespace }}.svc ".{{ .Release.Namespace }}.svc.${domain:-cluster.local}"; do
+    hosts="$hosts,$name$suffix"
+  done
+done
+{{- with get (.Values.config | default dict) "http.hosts" }}
+hosts="$hosts",{{ toString . | replace "'" "" | squote }}
+{{- end }}
+echo "http.hosts=$hosts"
+{{- if .Values.rackLabel }}
+rack=$(node /etc/odradek-chart/rack.mjs)
+echo "broker.rack=$rack"
+{{- end }}
+{{- if .Values.tls.enabled }}
+echo "ssl.keystore.location=/etc/odradek/tls/node-$id.pem"
+{{- end }}
+{{- if (.Values.login).enabled }}
+password=$(sed 's/\\/&&/g' /etc/odradek/login/admin-password)
+printf 'sasl.first.users=SCRAM-SHA-512=[name=admin,password=%s]\n' "$password"
+{{- end }}
+{{- end -}}
+
+{{/* The value of a setting, given its name and value. Helm reads every number in a values file as a
+float, which it would print as 6.048e+08, and which is not exact from 2^53 on. */}}
+{{- define "odradek.setting" -}}
+{{- $value := index . 1 -}}
+{{- if not (kindIs "float64" $value) -}}
+{{ $value }}
+{{- else if or (ge $value 9007199254740992.0) (le $value -9007199254740992.0) -}}
+{{ fail (printf "config: put the value of %s in quotes, because Helm rounds numbers of this size" (index . 0)) }}
+{{- else -}}
+{{ toJson $value }}
+{{- end -}}
+{{- end -}}
