@@ -9,8 +9,8 @@ import { startCluster, type TestCluster } from '../node/testing/cluster.ts'
 import { coordinatorOf } from './client/coordinator.ts'
 import { withCluster } from './client/session.ts'
 import { isAtEnd } from './commands/consume.ts'
-import { withoutNode } from './commands/empty-node.ts'
 import { placeOf } from './commands/group-reset.ts'
+import { bytesPerSecond } from './commands/placement/rebalance.ts'
 
 const PROGRAM = fileURLToPath(new URL('./main.js', import.meta.url))
 
@@ -199,7 +199,10 @@ describe('cli/commands', () => {
 
   it('commands without a controller name the unreachable nodes and show the rest', async () => {
     const health = await run('cluster health --timeout 4000')
-    assert.match(health.out, /the metadata quorum has no leader; unreachable nodes: 2, 3/)
+    assert.match(
+      health.out,
+      /quorum has no leader that these nodes can reach: 1; unreachable nodes: 2, 3/,
+    )
     const groups = await run('group list --timeout 4000')
     assert.match(groups.out, /GROUP/)
     assert.match(groups.err, /omits the groups .*: 2, 3.*cluster health/)
@@ -225,18 +228,12 @@ describe('cli: command logic', () => {
     assert.ok(isAtEnd(at(5), ends) && isAtEnd(at(9), ends))
   })
 
-  it('node empty spreads replicas over the others, and keeps their order', () => {
-    const placed = Array.from({ length: 6 }, (_, partition) => {
-      return { topic: 't', partition, replicas: [3, 1] }
-    })
-    const { moves, stuck } = withoutNode(placed, 3, [1, 2, 4])
-    assert.deepEqual(stuck, [])
-    assert.deepEqual(
-      moves.map(({ replicas }) => replicas[0]),
-      [2, 4, 2, 4, 2, 4],
-    )
-    assert.ok(moves.every(({ replicas }) => replicas[1] === 1))
-    assert.equal(withoutNode(placed, 3, [1]).stuck.length, 6)
+  it('--throttle accepts sizes with units, and none', () => {
+    const rates = ['20MB', '1.5m', '64MiB/s', '5000', 'none'].map(bytesPerSecond)
+    assert.deepEqual(rates, [20e6, 1.5e6, 64 * 2 ** 20, 5000, Number.MAX_SAFE_INTEGER])
+    for (const text of ['', '0', '50', '-1MB', 'fast', '1e99', '10MBit']) {
+      assert.throws(() => bytesPerSecond(text), /--throttle/, text)
+    }
   })
 
   it('group reset accepts beginning, end, offsets and timestamps', () => {

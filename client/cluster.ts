@@ -13,11 +13,18 @@ import {
 } from '../wire/errors.ts'
 import type { Infer, Struct, Written } from '../wire/schema.ts'
 import { type BrokerConnection, type ClientDeps, ClientError } from './connection.ts'
+import { type IsolatedNode, Majority } from './majority.ts'
 import { Nodes, type NodesOptions } from './nodes.ts'
 import { NO_LEADER, type PartitionLeader, TopicTable, type TopicView } from './topic-table.ts'
 import { type WatchOptions, watched } from './watch.ts'
 
-export type ClusterOptions = NodesOptions
+export interface ClusterOptions extends NodesOptions {
+  /**
+   * If set, requests for any node go to one that is in contact with the metadata quorum, and this
+   * is called once for each node that is found to be cut off from it.
+   */
+  readonly onIsolated?: ((node: IsolatedNode) => void) | undefined
+}
 
 /** An error code from a response, with a message such as 'UNKNOWN_TOPIC_OR_PARTITION: topic x'. */
 export class KafkaError extends Error {
@@ -59,6 +66,7 @@ export class Cluster {
   readonly deps: ClientDeps
   readonly options: ClusterOptions
   readonly #nodes: Nodes
+  readonly #majority: Majority | undefined
   readonly #topics = new TopicTable()
   /** In-flight metadata requests, shared by all callers that need the same topic. */
   readonly #asked = new Map<string, Promise<TopicView>>()
@@ -70,6 +78,8 @@ export class Cluster {
     this.deps = deps
     this.options = options
     this.#nodes = new Nodes(deps, options)
+    const { onIsolated } = options
+    this.#majority = onIsolated && new Majority(deps, options, this.#nodes, onIsolated)
   }
 
   get clock(): Clock {
@@ -92,7 +102,7 @@ export class Cluster {
 
   /** Connects to any node except `exceptId`. Throws ClientError 'unreachable' if none responds. */
   any(exceptId?: number): Promise<BrokerConnection> {
-    return this.#nodes.any(exceptId)
+    return (this.#majority ?? this.#nodes).any(exceptId)
   }
 
   /** See Nodes.node. */
@@ -102,7 +112,8 @@ export class Cluster {
 
   /** Connects to the controller if it is known, otherwise to any node. */
   async controller(): Promise<BrokerConnection> {
-    if (this.#controllerId === -1) await this.metadata([])
+    // The node that was the controller may have been cut off since.
+    if (this.#controllerId === -1 || this.#majority !== undefined) await this.metadata([])
     return this.#nodes.knows(this.#controllerId) ? this.node(this.#controllerId) : this.any()
   }
 

@@ -41,6 +41,8 @@ export class Nodes {
   readonly #failures = new Map<string, number>()
   /** Number of times that each address was passed over in favour of another. */
   readonly #passes = new Map<string, number>()
+  /** The addresses of nodes that are cut off from the metadata quorum. */
+  #avoided: readonly string[] = []
   readonly #keys = new ScramKeys()
   #lastAddress = ''
   #isClosed = false
@@ -122,6 +124,11 @@ export class Nodes {
     this.#passes.set(this.#lastAddress, (this.#passes.get(this.#lastAddress) ?? 0) + 1)
   }
 
+  /** Makes `any` use these addresses, in place of earlier ones, only if no other responds. */
+  avoid(addresses: readonly string[]): void {
+    this.#avoided = addresses
+  }
+
   /** Returns the timeout for a request to this node when other nodes could be tried instead. */
   attemptTimeoutMs(connection: BrokerConnection): number {
     return this.#timeoutMs(connection.address)
@@ -153,9 +160,13 @@ export class Nodes {
     const all = new Set([...this.#addresses.values(), ...this.#options.bootstrap])
     if (except !== undefined) all.delete(except)
     const passes = (address: string) => this.#passes.get(address) ?? 0
+    const avoided = (address: string) => Number(this.#avoided.includes(address))
     // The sort is stable, so addresses that tie keep their order.
     return [...all].sort(
-      (a, b) => this.#failuresOf(a) - this.#failuresOf(b) || passes(a) - passes(b),
+      (a, b) =>
+        avoided(a) - avoided(b) ||
+        this.#failuresOf(a) - this.#failuresOf(b) ||
+        passes(a) - passes(b),
     )
   }
 

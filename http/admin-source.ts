@@ -102,7 +102,11 @@ export class NodeAdmin implements AdminSource {
 
   findings() {
     const report = this.#node.health.report()
-    return { isHealthy: report.findings.length === 0, ...report }
+    return {
+      isHealthy: report.findings.length === 0,
+      ...report,
+      warnings: this.#node.health.warnings(),
+    }
   }
 
   cluster() {

@@ -123,6 +123,7 @@ export interface NodeHealth {
     readonly evidence: string
     readonly action: string
   }[]
+  readonly warnings?: readonly Omit<NodeHealth['findings'][number], 'durationMs' | 'offsets'>[]
 }
 
 /** The cluster according to this node's current metadata. */

@@ -3,6 +3,7 @@
  * controller client and the broker registration. All of these start before the first client is
  * served and stop after the last one has disconnected.
  */
+
 import type { Logger } from '../base/logger.ts'
 import type { World } from '../base/world.ts'
 import { authorizerOptionsOf } from '../config/security.ts'
@@ -31,6 +32,7 @@ import { RpcReplicaTransport } from '../replication/stream/transport.ts'
 import type { Vault } from '../security/vault.ts'
 import { ImageAuthorizer } from './adapters/image-authorizer.ts'
 import { NodeUsers } from './adapters/users.ts'
+import { internalReplicasOf } from './coordination/internal-replicas.ts'
 import type { ControllerClient } from './peers/controller-client.ts'
 import type { SelfIdentity } from './peers/hello.ts'
 import { Mesh } from './peers/mesh.ts'
@@ -143,6 +145,7 @@ export class ClusterMember {
       silentFor: () => this.mesh.peers.silentFor(),
       runningAs: (id) => (id === self.nodeId ? self.incarnationId : this.mesh.peers.runningAs(id)),
       askLogEnds: (id, places) => this.logEnds.ask(id, places),
+      internalReplicas: (topic) => internalReplicasOf(settings, topic),
       maybe: world.maybe,
     })
     const { quorum, controller } = this

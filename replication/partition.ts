@@ -439,7 +439,8 @@ export class Partition
 
   /** The effective min.insync.replicas, capped at the number of replicas (KIP-966). */
   get minIsr(): number {
-    return Math.min(this.minInsyncReplicas, this.#leadership.replicas.length)
+    const { replicas, replicationFactor = replicas.length } = this.#leadership
+    return Math.min(this.minInsyncReplicas, replicationFactor)
   }
 
   isReplicated(lastOffset: number): boolean {

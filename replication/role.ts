@@ -25,6 +25,8 @@ export interface Leadership {
   readonly leaderEpoch: number
   readonly partitionEpoch: number
   readonly replicas: readonly number[]
+  /** The number of replicas without those that a reassignment is adding. Default: all. */
+  readonly replicationFactor?: number
   readonly isr: readonly number[]
   /** Eligible leader replicas (KIP-966): outside the ISR, but with all committed records. */
   readonly eligible?: readonly number[]

@@ -20,17 +20,22 @@ export interface NodeFinding {
   readonly action: string
 }
 
+export type ClusterWarning = Pick<NodeFinding, 'kind' | 'resource' | 'evidence' | 'action'>
+
 export interface NodeHealth {
   readonly node: number
   /**
+   * `isolated`: the node responds, but is cut off from a quorum that works.
    * `unsupported`: the node runs a release that lacks the health API.
    * `denied`: an ACL is missing.
    * `no-listener`: the node is alive, but does not have the listener that the client uses.
    */
-  readonly status: 'checked' | 'unreachable' | 'unsupported' | 'denied' | 'no-listener'
+  readonly status: 'checked' | 'unreachable' | 'isolated' | 'unsupported' | 'denied' | 'no-listener'
   /** Includes the findings that the node did not list. */
   readonly findingCount: number
   readonly findings: readonly NodeFinding[]
+  /** Only the controller reports any. */
+  readonly warnings?: readonly ClusterWarning[]
 }
 
 interface Broker {
@@ -48,15 +53,22 @@ export async function healthOfNode(cluster: Cluster, broker: Broker): Promise<No
     findingCount: 0,
     findings: [],
   })
-  const health = broker.isFenced ? undefined : await ask(cluster, broker)
-  if (health === undefined) return without('unreachable')
+  const response = broker.isFenced ? undefined : await ask(cluster, broker)
+  if (response === undefined) return without('unreachable')
+  const { health, warnings } = response
   if (health.nodeId < 0) return without('unsupported')
   // The advertised address leads to another node, so clients cannot reach this one.
   if (health.nodeId !== node) return without('unreachable')
   if (health.errorCode === CLUSTER_AUTHORIZATION_FAILED) return without('denied')
   check(health.errorCode, `health of node ${node}`)
   const findings = health.findings.map((finding) => ({ node, ...finding }))
-  return { node, status: 'checked', findingCount: health.findingCount, findings }
+  return {
+    node,
+    status: 'checked',
+    findingCount: health.findingCount,
+    findings,
+    warnings,
+  }
 }
 
 /** A node that the client cannot ask is judged by its heartbeats to the controller. */
@@ -73,7 +85,7 @@ async function ask(cluster: Cluster, { brokerId: nodeId, host, port }: Broker) {
   for (let attempt = 0; attempt < ATTEMPTS && clock.monotonicMs() < deadlineMs; attempt++) {
     cluster.learnNode({ nodeId, host, port })
     try {
-      return (await cluster.request(nodeId, describeCluster, request, timeoutMs)).health
+      return await cluster.request(nodeId, describeCluster, request, timeoutMs)
     } catch (error) {
       if (!(error instanceof ClientError) || error.code === 'denied') throw error
     }

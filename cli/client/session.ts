@@ -5,7 +5,7 @@ import { realClock } from '../../base/real/clock.ts'
 import { Cluster, KafkaError } from '../../client/cluster.ts'
 import { ClientError } from '../../client/connection.ts'
 import { errorOf, THROTTLING_QUOTA_EXCEEDED } from '../../wire/errors.ts'
-import { type Format, formatOf } from '../output.ts'
+import { type Format, formatOf, printStatus } from '../output.ts'
 import { accessOf } from './client-properties.ts'
 
 export interface SharedOptions {
@@ -81,6 +81,11 @@ export async function withAnyCluster(options: SharedOptions, work: Work): Promis
       bootstrap: addressesOf(options.bootstrap),
       clientId: 'odradek-cli',
       timeoutMs: timeoutOf(options.timeout),
+      onIsolated: ({ nodeId, address }) => {
+        printStatus(
+          `warning: node ${nodeId} (${address}) is running, but is cut off from the quorum`,
+        )
+      },
     },
   )
   try {

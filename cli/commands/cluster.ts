@@ -1,10 +1,14 @@
-/** odradek cluster info|health|quorum|features|finalize|add-voter|remove-voter|recover */
+/** odradek cluster info|health|rebalance|quorum|features|finalize|add-voter|remove-voter|recover */
+
 import type { Command } from 'commander'
 import { hostPort } from '../../base/address.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
-import { Cluster, check } from '../../client/cluster.ts'
+import { type Cluster, check, KafkaError } from '../../client/cluster.ts'
+import { ClientError } from '../../client/connection.ts'
+import { viewAt } from '../../client/majority.ts'
 import { describeCluster } from '../../kafka/api/60-describe-cluster.ts'
 import {
+  type ClusterWarning,
   healthOfNode,
   healthOfUnlistedNode,
   type NodeFinding,
@@ -14,18 +18,20 @@ import { quorumOf } from '../client/quorum.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { type Format, print, printRows, printStatus, yamlOf } from '../output.ts'
 import { addFeatureCommands } from './features.ts'
+import { movesOf } from './placement/reassignments.ts'
+import { addRebalanceCommand } from './placement/rebalance.ts'
+import { addVoterCommands } from './placement/voter.ts'
 import { addRecoverCommand } from './recover.ts'
-import { addVoterCommands } from './voter.ts'
 
 const BROKERS = 1
 const WATCH_MS = 1000
-/** How long each bootstrap address may take to report its cluster ID. */
-const ADDRESS_TIMEOUT_MS = 2000
+const MOVES_TIMEOUT_MS = 2000
+const NO_LEADER = 'the metadata quorum has no leader'
 
 export function addClusterCommands(program: Command): void {
   const group = program
     .command('cluster')
-    .description('Inspect the cluster, and manage its features and metadata quorum')
+    .description('Inspect and rebalance the cluster, and manage its features and metadata quorum')
   withSharedOptions(
     group.command('info').description('Show the cluster ID, the controller and the brokers'),
   ).action((options: SharedOptions) => withCluster(options, info))
@@ -44,6 +50,7 @@ export function addClusterCommands(program: Command): void {
       .command('quorum')
       .description('Show the leader, voters and observers of the metadata quorum, with their lag'),
   ).action((options: SharedOptions) => withCluster(options, quorum))
+  addRebalanceCommand(group)
   addFeatureCommands(group)
   addVoterCommands(group)
   addRecoverCommand(group)
@@ -63,23 +70,30 @@ export async function brokersOf(cluster: Cluster) {
   if (response.controllerId >= 0) return response
   const brokers = await Promise.all(
     [...response.brokers].map(async (one) => {
-      return { ...one, isFenced: one.isFenced || !(await isReachable(cluster, hostPort(one))) }
+      const isSilent = (await viewAt(cluster.deps, cluster.options, hostPort(one))) === undefined
+      return { ...one, isFenced: isSilent }
     }),
   )
   return { ...response, brokers }
 }
 
-async function isReachable({ deps, options }: Cluster, address: string): Promise<boolean> {
-  const timeoutMs = Math.min(options.timeoutMs, ADDRESS_TIMEOUT_MS)
-  const alone = new Cluster(deps, { ...options, bootstrap: [address], timeoutMs })
-  try {
-    await alone.any()
-    return true
-  } catch {
-    return false
-  } finally {
-    await alone.close()
-  }
+/** Returns every registered node, including those that lack the client's listener. */
+export async function registeredNodes(cluster: Cluster) {
+  const { brokers, unlistedNodes } = await brokersOf(cluster)
+  return [
+    ...brokers.map(({ brokerId: id, isFenced }) => ({ id, isFenced })),
+    ...unlistedNodes.map(({ nodeId: id, isFenced }) => ({ id, isFenced })),
+  ]
+}
+
+/** Returns the fenced brokers that respond, but know no controller. */
+export async function isolatedAmong(
+  { deps, options }: Cluster,
+  brokers: Awaited<ReturnType<typeof describe>>['brokers'],
+): Promise<number[]> {
+  const fenced = brokers.filter(({ isFenced }) => isFenced)
+  const views = await Promise.all(fenced.map((one) => viewAt(deps, options, hostPort(one))))
+  return fenced.filter((_, at) => views[at]?.controllerId === -1).map(({ brokerId }) => brokerId)
 }
 
 async function describe(cluster: Cluster) {
@@ -120,15 +134,8 @@ async function info(cluster: Cluster, format: Format): Promise<void> {
 async function mixedClusters({ deps, options }: Cluster): Promise<string[]> {
   if (options.bootstrap.length < 2) return []
   const ask = async (address: string) => {
-    const timeoutMs = Math.min(options.timeoutMs, ADDRESS_TIMEOUT_MS)
-    const alone = new Cluster(deps, { ...options, bootstrap: [address], timeoutMs })
-    try {
-      return { address, clusterId: (await describe(alone)).clusterId }
-    } catch {
-      return undefined
-    } finally {
-      await alone.close()
-    }
+    const view = await viewAt(deps, options, address)
+    return view && { address, clusterId: view.clusterId }
   }
   const responses = await Promise.all(options.bootstrap.map(ask))
   const heard = responses.filter((one) => one !== undefined)
@@ -142,11 +149,13 @@ export interface ClusterHealth {
   /** One short phrase for each kind of problem. */
   readonly problems: readonly string[]
   readonly findings: readonly NodeFinding[]
-  readonly nodes: readonly Omit<NodeHealth, 'findings'>[]
+  /** Ways in which a cluster that works could be safer or more even. */
+  readonly warnings: readonly ClusterWarning[]
+  readonly nodes: readonly Omit<NodeHealth, 'findings' | 'warnings'>[]
 }
 
 function unhealthy(problems: readonly string[]): ClusterHealth {
-  return { isHealthy: false, problems, findings: [], nodes: [] }
+  return { isHealthy: false, problems, findings: [], warnings: [], nodes: [] }
 }
 
 /** Combines the metadata with what each node observes. */
@@ -155,27 +164,61 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
   // Any further result would describe only one of the clusters, without saying which.
   if (mixed.length > 0) return unhealthy(mixed)
   const { brokers, controllerId, unlistedNodes } = await brokersOf(cluster)
-  const { topics } = await cluster.metadata(null)
-  const nodes = await Promise.all(brokers.map((broker) => healthOfNode(cluster, broker)))
-  nodes.push(...unlistedNodes.map(healthOfUnlistedNode))
-  const partitions = topics.flatMap((topic) => topic.partitions)
-  const offline = partitions.filter((one) => one.leaderId < 0).length
-  const behind = partitions.filter((one) => one.isrNodes.length < one.replicaNodes.length).length
+  const [checked, isolated] = await Promise.all([
+    Promise.all(brokers.map((broker) => healthOfNode(cluster, broker))),
+    isolatedAmong(cluster, controllerId < 0 ? [] : brokers),
+  ])
+  const nodes = [...checked, ...unlistedNodes.map(healthOfUnlistedNode)].map(
+    (one): NodeHealth => (isolated.includes(one.node) ? { ...one, status: 'isolated' } : one),
+  )
   const silent = idsOf(nodes, 'unreachable')
   const findings = nodes.flatMap((one) => one.findings)
   const kinds = [...new Set(findings.map(({ kind }) => kind))]
+  const asked = brokers.flatMap(({ brokerId, isFenced }) => (isFenced ? [] : [brokerId]))
   const problems = [
-    ...(controllerId < 0 ? ['the metadata quorum has no leader'] : []),
+    ...(controllerId < 0 ? [`${NO_LEADER} that these nodes can reach: ${asked.join(', ')}`] : []),
+    ...(isolated.length > 0 ? [`nodes cut off from the quorum: ${isolated.join(', ')}`] : []),
     ...(silent !== '' ? [`unreachable nodes: ${silent}`] : []),
-    ...(offline > 0 ? [`${offline} of ${partitions.length} partitions have no leader`] : []),
-    ...(behind > 0 ? [`${behind} of ${partitions.length} partitions are under-replicated`] : []),
+    // Without a controller, the metadata of the partitions is out of date.
+    ...(controllerId < 0 ? [] : await partitionProblems(cluster)),
     ...(kinds.length > 0 ? [`nodes report ${kinds.join(', ')}`] : []),
   ]
   return {
     isHealthy: problems.length === 0,
     problems,
     findings,
+    warnings: nodes.flatMap((one) => one.warnings ?? []),
     nodes: nodes.map(({ node, status, findingCount }) => ({ node, status, findingCount })),
+  }
+}
+
+async function partitionProblems(cluster: Cluster): Promise<string[]> {
+  const { topics } = await cluster.metadata(null)
+  const partitions = topics.flatMap(({ name, partitions: all }) =>
+    all.map((one) => ({ ...one, key: `${name}:${one.partitionIndex}` })),
+  )
+  const offline = partitions.filter((one) => one.leaderId < 0).length
+  const lagging = partitions.filter((one) => one.isrNodes.length < one.replicaNodes.length)
+  const adding = await addingCounts(cluster, lagging.length > 0)
+  const behind = lagging.filter(
+    ({ key, isrNodes, replicaNodes }) =>
+      isrNodes.length < replicaNodes.length - (adding.get(key) ?? 0),
+  ).length
+  return [
+    ...(offline > 0 ? [`${offline} of ${partitions.length} partitions have no leader`] : []),
+    ...(behind > 0 ? [`${behind} of ${partitions.length} partitions are under-replicated`] : []),
+  ]
+}
+
+/** Counts the replicas that reassignments are adding. Returns none if they cannot be listed. */
+async function addingCounts(cluster: Cluster, isNeeded: boolean): Promise<Map<string, number>> {
+  const timeoutMs = Math.min(cluster.options.timeoutMs, MOVES_TIMEOUT_MS)
+  try {
+    const moves = isNeeded ? await movesOf(cluster, undefined, timeoutMs) : []
+    return new Map(moves.map((move) => [`${move.topic}:${move.partition}`, move.adding.length]))
+  } catch (error) {
+    if (error instanceof KafkaError || error instanceof ClientError) return new Map()
+    throw error
   }
 }
 
@@ -183,8 +226,11 @@ function idsOf(nodes: ClusterHealth['nodes'], status: NodeHealth['status']): str
   return nodes.flatMap((one) => (one.status === status ? [one.node] : [])).join(', ')
 }
 
-/** The first line of the output. It is `healthy` only if every node was checked. */
-export function summaryOf({ isHealthy, problems, nodes }: ClusterHealth): string {
+/**
+ * The first line of the output. It is `healthy` only if every node was checked, and none is
+ * indispensable.
+ */
+export function summaryOf({ isHealthy, problems, warnings, nodes }: ClusterHealth): string {
   const old = idsOf(nodes, 'unsupported')
   const denied = idsOf(nodes, 'denied')
   const unlisted = idsOf(nodes, 'no-listener')
@@ -194,6 +240,9 @@ export function summaryOf({ isHealthy, problems, nodes }: ClusterHealth): string
     ...(denied !== '' ? [`nodes not checked (needs Describe on the cluster): ${denied}`] : []),
   ]
   if (!isHealthy) return [...problems, ...gaps].join('; ')
+  if (warnings.some(({ kind }) => kind === 'single-point-of-failure')) {
+    return ['working, but cannot survive the failure of a node', ...gaps].join('; ')
+  }
   return gaps.length === 0 ? 'healthy' : ['no problems found', ...gaps].join('; ')
 }
 
@@ -210,6 +259,17 @@ function printHealth(health: ClusterHealth, format: Format): void {
     const total = health.nodes.reduce((sum, { findingCount }) => sum + findingCount, 0)
     const omitted = total - health.findings.length
     if (omitted > 0) print(`\n${omitted} more findings of these kinds are not listed.`)
+    const silent = idsOf(health.nodes, 'unreachable')
+    if (silent !== '' && health.problems[0]?.startsWith(NO_LEADER) === true) {
+      print(
+        `\nThe nodes that did not respond (${silent}) may still have a working quorum. ` +
+          'Before you change anything, check whether they are running, and run this ' +
+          'command on one of them.',
+      )
+    }
+    for (const { kind, evidence, action } of health.warnings) {
+      printStatus(`\nwarning: ${kind}\n  ${evidence}\n  ${action}`)
+    }
   }
 }
 

@@ -6,20 +6,20 @@ import { type SharedOptions, withCluster, withSharedOptions } from '../client/se
 import { type Format, printRows } from '../output.ts'
 import { brokersOf } from './cluster.ts'
 import { addDrainCommand } from './drain.ts'
-import { addEmptyCommand } from './empty-node.ts'
-import { addUnregisterCommand } from './unregister.ts'
+import { addResizeCommands } from './placement/resize.ts'
+import { addUnregisterCommand } from './placement/unregister.ts'
 
 export function addNodeCommands(program: Command): void {
   const group = program
     .command('node')
-    .description('Show the status of nodes, or drain, empty or unregister a node')
+    .description('Show the status of nodes, or add, remove, drain or empty them')
   withSharedOptions(
     group
       .command('status')
       .description('Show the state of each node and its leader and replica counts'),
   ).action((options: SharedOptions) => withCluster(options, status))
   addDrainCommand(group)
-  addEmptyCommand(group)
+  addResizeCommands(group)
   addUnregisterCommand(group)
 }
 

@@ -6,9 +6,9 @@ import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-
 import { startCluster } from '../../node/testing/cluster.ts'
 import { withCluster } from '../client/session.ts'
 import { brokersOf } from './cluster.ts'
-import { empty } from './empty-node.ts'
 import { elect } from './partition.ts'
-import { type Move, movesOf, progressOf } from './reassignments.ts'
+import { type Move, movesOf, progressOf } from './placement/reassignments.ts'
+import { emptyNodes } from './placement/resize.ts'
 
 const WITHIN_MS = 50_000
 
@@ -88,10 +88,13 @@ describe('cli/commands/partition', () => {
       await nodes.nodes[3]!.kill()
       await seen(async () => ((await partitionOf(cluster))?.leaderId === -1 ? true : undefined))
       await assert.rejects(elect(cluster, [], lost), /odradek node empty NODE/)
-      await assert.rejects(empty(cluster, 4, { yes: true, wait: true }), /elect --unclean --lost 4/)
+      await assert.rejects(
+        emptyNodes(cluster, 'text', [4], { yes: true, wait: true }),
+        /elect --unclean --lost 4/,
+      )
       await elect(cluster, [], lost)
       await seen(async () => ((await partitionOf(cluster))!.leaderId > 0 ? true : undefined))
-      await empty(cluster, 4, { yes: true, wait: true })
+      await emptyNodes(cluster, 'text', [4], { yes: true, wait: true })
     })
   })
 

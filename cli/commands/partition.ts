@@ -1,4 +1,5 @@
 /** odradek partition move|moves|elect|skip-corrupt */
+
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { type Cluster, check } from '../../client/cluster.ts'
@@ -9,6 +10,7 @@ import {
 } from '../../kafka/api/43-elect-leaders.ts'
 import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-reassignments.ts'
 import { ELECTION_NOT_NEEDED, errorName } from '../../wire/errors.ts'
+import { rebalanceStatus } from '../client/rebalance.ts'
 import {
   EXIT,
   int32,
@@ -18,8 +20,8 @@ import {
 } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { type Format, printRows, printStatus } from '../output.ts'
-import { brokersOf } from './cluster.ts'
-import { awaited, movesOf, progressOf } from './reassignments.ts'
+import { brokersOf, isolatedAmong } from './cluster.ts'
+import { awaited, movesOf, progressOf } from './placement/reassignments.ts'
 import { addSkipCorruptCommand } from './skip-corrupt.ts'
 
 const POLL_MS = 500
@@ -36,11 +38,14 @@ export function addPartitionCommands(program: Command): void {
   )
     .option('--cancel', 'Cancel the reassignment in progress; no node IDs are needed')
     .option('--wait', 'Wait until the reassignment completes')
+    .option('--yes', 'Do not ask before lowering the replication factor')
     .action((text: string, nodes: string | undefined, options: SharedOptions & MoveOptions) =>
       withCluster(options, (cluster) => move(cluster, parsePartition(text), nodes, options)),
     )
   withSharedOptions(
-    group.command('moves').description('List the reassignments in progress'),
+    group
+      .command('moves')
+      .description('List the reassignments in progress, and those of a rebalance'),
   ).action((options: SharedOptions) => withCluster(options, printMoves))
   withSharedOptions(
     group
@@ -74,6 +79,7 @@ export interface ElectOptions {
 interface MoveOptions {
   readonly cancel?: boolean
   readonly wait?: boolean
+  readonly yes?: boolean
 }
 
 interface TopicPartition {
@@ -100,6 +106,7 @@ async function move(
     options.cancel === true || nodes === undefined
       ? null
       : nodes.split(',').map((text) => int32(text.trim(), 'a node ID'))
+  if (replicas !== null) await confirmFewer(cluster, { topic, index }, replicas, options)
   const controller = await cluster.controller()
   const response = await controller.request(
     alterPartitionReassignments,
@@ -115,6 +122,26 @@ async function move(
   if (replicas === null) printStatus(`cancelled the reassignment of ${topic}:${index}`)
   else printStatus(`reassigning ${topic}:${index} to ${replicas.join(',')}`)
   await follow(cluster, { topic, index }, options.wait === true)
+}
+
+/** A script is warned but not stopped, because it has no way to respond. */
+async function confirmFewer(
+  cluster: Cluster,
+  { topic, index }: TopicPartition,
+  replicas: readonly number[],
+  { yes }: MoveOptions,
+): Promise<void> {
+  const [described] = (await cluster.metadata([topic])).topics
+  const present = described?.partitions.find((one) => one.partitionIndex === index)?.replicaNodes
+  if (present === undefined || present.length <= replicas.length) return
+  const moving = (await movesOf(cluster, topic)).find(({ partition }) => partition === index)
+  const count = present.length - (moving?.removing.length ?? 0)
+  if (count <= replicas.length) return
+  printStatus(
+    `warning: this lowers the replication factor of ${topic}:${index} from ${count} to ` +
+      `${replicas.length}, and deletes the other copies`,
+  )
+  await ask('lower the replication factor?', yes === true || process.stdin.isTTY !== true)
 }
 
 /** Prints what a reassignment is waiting for and, with `isWaiting`, follows it to the end. */
@@ -144,12 +171,19 @@ async function waitingFor(cluster: Cluster, text: string): Promise<TopicPartitio
   const { brokers, controllerId } = await brokersOf(cluster)
   if (controllerId < 0) {
     throw new UserError(
-      'the metadata quorum has no leader, so no election is possible; start its voters, or see ' +
-        '`odradek cluster recover --help`',
+      'the metadata quorum has no leader that can be reached, so no election is possible; run ' +
+        '`odradek cluster health` for details',
     )
   }
   const unknown = lost.find((id) => brokers.every(({ brokerId }) => brokerId !== id))
   if (unknown !== undefined) throw new UserError(`node ${unknown} does not exist`, EXIT.notFound)
+  const isolated = (await isolatedAmong(cluster, brokers)).filter((id) => lost.includes(id))
+  if (isolated.length > 0) {
+    throw new UserError(
+      `these nodes are not lost, but running and cut off from the quorum: ${isolated.join(',')}. ` +
+        'Repair the network, which loses no records',
+    )
+  }
   const others = brokers.filter(({ brokerId, isFenced }) => isFenced && !lost.includes(brokerId))
   if (others.length > 0) {
     const ids = others.map(({ brokerId }) => brokerId).join(',')
@@ -167,15 +201,35 @@ async function waitingFor(cluster: Cluster, text: string): Promise<TopicPartitio
 }
 
 async function printMoves(cluster: Cluster, format: Format): Promise<void> {
+  const queued = (await rebalanceStatus(cluster)).moves
+  const started = await movesOf(cluster)
+  const keys = new Set(started.map(({ topic, partition }) => `${topic}:${partition}`))
+  const waiting = queued
+    .filter(({ topic, partition }) => !keys.has(`${topic}:${partition}`))
+    .map(({ topic, partition, from, to }) => {
+      const adding = to.filter((id) => !from.includes(id))
+      const removing = from.filter((id) => !to.includes(id))
+      const replicas = [...to, ...removing]
+      return {
+        topic,
+        partition,
+        replicas,
+        adding,
+        removing,
+        waitsFor: [],
+        away: [],
+        isQueued: true,
+      }
+    })
   printRows(
-    await movesOf(cluster),
+    [...started.map((move) => ({ ...move, isQueued: false })), ...waiting],
     [
       { title: 'TOPIC', value: (row) => row.topic },
       { title: 'PARTITION', value: (row) => row.partition },
       { title: 'REPLICAS', value: (row) => row.replicas.join(',') },
       { title: 'ADDING', value: (row) => row.adding.join(',') || '-' },
       { title: 'REMOVING', value: (row) => row.removing.join(',') || '-' },
-      { title: 'WAITING FOR', value: (row) => awaited(row) || '-' },
+      { title: 'WAITING FOR', value: (row) => (row.isQueued ? 'its turn' : awaited(row) || '-') },
     ],
     format,
   )

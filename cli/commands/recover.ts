@@ -21,14 +21,16 @@ import {
 } from '../../metadata/identity/metadata-location.ts'
 import { forceQuorum } from '../../metadata/quorum/forced-quorum.ts'
 import { formatRanges } from '../../metadata/quorum/repair/merge.ts'
-import { int32 } from '../client/session.ts'
+import { commandConfigOption, int32 } from '../client/session.ts'
 import { printStatus } from '../output.ts'
 import { type LaunchOptions, settingsOfNode, withLaunchOptions } from '../server/launch.ts'
 import { withStorageHint } from '../server/storage-errors.ts'
+import { expectQuorumLost } from './running-quorum.ts'
 
 interface RecoverOptions extends LaunchOptions {
   readonly acceptLoss?: boolean
   readonly lost?: string
+  readonly commandConfig?: string
 }
 
 export function addRecoverCommand(group: Command): void {
@@ -46,6 +48,7 @@ export function addRecoverCommand(group: Command): void {
       'IDs of nodes whose disks are lost, comma-separated; leader elections do not wait ' +
         'for them',
     )
+    .addOption(commandConfigOption())
     .action(async (file: string, options: RecoverOptions) => {
       try {
         await recover(file, options)
@@ -82,8 +85,12 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
     if (meta === undefined) {
       throw new UserError(`${directory} contains no metadata to recover from`)
     }
+    const stored = await readStored({ ...deps, directory })
+    await expectQuorumLost(
+      { settings, ...meta, clusterId: meta.clusterId ?? stored.image.clusterId, stored },
+      options.commandConfig,
+    )
     if (options.acceptLoss !== true) {
-      const stored = await readStored({ ...deps, directory })
       if (stored.lost.length > 0) printStatus(describeLost(stored.lost))
       throw new UserError(lossOf(nodeId, stored))
     }

@@ -18,7 +18,7 @@ import {
 import { ask } from '../confirm.ts'
 import { reportEach } from '../outcomes.ts'
 import { print, printRows, printStatus, yamlOf } from '../output.ts'
-import { type Move, movesOf, progressOf } from './reassignments.ts'
+import { type Move, movesOf, progressOf } from './placement/reassignments.ts'
 import { removeTopics } from './remove-topics.ts'
 import { addRestoreCommand } from './restore.ts'
 

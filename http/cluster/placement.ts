@@ -1,4 +1,5 @@
 /** Derives the health of partitions and the state of nodes from the metadata. */
+
 import { effectiveValue, topicSetting } from '../../config/topic-log-config.ts'
 import {
   leaderOf,
@@ -7,6 +8,7 @@ import {
   type PartitionImage,
   RESOURCE,
 } from '../../metadata/image/image.ts'
+import { isUnderReplicated, requiredIsr } from '../../metadata/partitions/partition-change.ts'
 import type { NodeSummary, PartitionHealth } from '../api/cluster.ts'
 import type { Rates } from './rates.ts'
 import type { UserCluster } from './user-cluster.ts'
@@ -29,10 +31,6 @@ export function topicValue({ node, image }: UserCluster, topic: string, name: st
 export const minIsrOf = (cluster: UserCluster, topic: string): number =>
   Number(topicValue(cluster, topic, 'min.insync.replicas'))
 
-/** The replicas that a partition has once any reassignment is complete or cancelled. */
-export const replicationFactorOf = ({ replicas, addingReplicas }: PartitionImage): number =>
-  replicas.length - addingReplicas.length
-
 /** The metadata alone is not enough: without a quorum, it keeps dead nodes in every ISR. */
 export function placementOf(
   image: MetadataImage,
@@ -45,8 +43,8 @@ export function placementOf(
   let health: PartitionHealth = 'healthy'
   if (leader < 0) health = 'offline'
   else if (isr.some((id) => unreachableNodes.includes(id))) health = 'unresponsive'
-  else if (isr.length < Math.min(minIsr, replicas.length)) health = 'under-min-isr'
-  else if (isr.length < replicationFactorOf(partition)) health = 'under-replicated'
+  else if (isr.length < requiredIsr(minIsr, partition)) health = 'under-min-isr'
+  else if (isUnderReplicated(partition)) health = 'under-replicated'
   return { partition: index, leader: leader < 0 ? null : leader, replicas, isr, health }
 }
 

@@ -2,6 +2,7 @@
  * Decides whether a node can be restarted, from the metadata and the state of the other nodes. The
  * console, `odradek service install` and the Kubernetes operator all use this rule.
  */
+import { requiredIsr } from '../../metadata/partitions/partition-change.ts'
 import type { PartitionImage } from '../../metadata/image/image.ts'
 import type { NodeSummary, RestartCheck } from '../api/cluster.ts'
 import { counted } from './wording.ts'
@@ -15,7 +16,8 @@ export type NodeState = Pick<NodeSummary, 'id' | 'state' | 'isVoter'>
 export interface TopicState {
   readonly name: string
   readonly minIsr: number
-  readonly partitions: readonly Pick<PartitionImage, 'index' | 'isr' | 'replicas'>[]
+  readonly partitions: readonly (Pick<PartitionImage, 'index' | 'isr' | 'replicas'> &
+    Partial<Pick<PartitionImage, 'addingReplicas'>>)[]
 }
 
 /** Every topic counts towards the verdict, but only those for which `isListed` holds are named. */
@@ -28,10 +30,10 @@ export function restartChecks(
   const up = new Set(nodes.filter(({ state }) => state === 'up').map(({ id }) => id))
   const affected = new Map<number, Affected[]>(nodes.map(({ id }) => [id, []]))
   for (const { name: topic, minIsr, partitions } of topics) {
-    for (const { index: partition, isr, replicas } of partitions) {
+    for (const { index: partition, isr, replicas, addingReplicas = [] } of partitions) {
       const serving = isr.filter((id) => up.has(id))
       const left = serving.length - 1
-      if (left >= Math.min(minIsr, replicas.length)) continue
+      if (left >= requiredIsr(minIsr, { replicas, addingReplicas })) continue
       const effect = left === 0 ? 'offline' : 'under-min-isr'
       for (const id of serving) affected.get(id)!.push({ topic, partition, effect })
     }

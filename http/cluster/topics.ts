@@ -1,10 +1,12 @@
 /** Lists, describes, creates, configures and deletes topics. */
+
 import { describeTopic } from '../../config/describe.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { isInternalTopic } from '../../kafka/api/topic-names.ts'
 import { overridesOf, RESOURCE, type TopicImage } from '../../metadata/image/image.ts'
+import { replicationFactorOf } from '../../metadata/partitions/partition-change.ts'
 import type { Operation } from '../../security/acls.ts'
 import type { PartitionDetail, Setting, TopicDetail, TopicSummary } from '../api/cluster.ts'
 import type { Change } from '../api/common.ts'
@@ -14,13 +16,7 @@ import type { ApiContext, Handlers } from '../server/handlers.ts'
 import { GROUP_SUMMARIES } from './group-queries.ts'
 import { int64Of, numberOf, pageOf, searchFor, sumOf } from './lists.ts'
 import { type LogSizes, logSizes } from './log-sizes.ts'
-import {
-  HEALTH_ORDER,
-  minIsrOf,
-  placementOf,
-  replicationFactorOf,
-  topicValue,
-} from './placement.ts'
+import { HEALTH_ORDER, minIsrOf, placementOf, topicValue } from './placement.ts'
 import type { RateCache, Rates } from './rates.ts'
 import { CHANGE_TIMEOUT_MS, nodeUnion, type UserCluster } from './user-cluster.ts'
 import { counted } from './wording.ts'

@@ -1,5 +1,5 @@
 /** Presents the findings of `odradek cluster health` in the form of the other findings. */
-import type { FindingKind, Finding as HealthFinding } from '../../node/health/findings.ts'
+import type { FindingKind, Finding as HealthFinding, Warning } from '../../node/health/findings.ts'
 import type { Node } from '../../node/node.ts'
 import type { Finding } from '../api/diagnosis.ts'
 import type { Stall } from './rules/hanging-transaction.ts'
@@ -22,6 +22,13 @@ const ABOUT_NODES: readonly FindingKind[] = [
   'metadata-log-stalled',
 ]
 
+const WARNING_TITLES: Readonly<Record<Warning['kind'], string>> = {
+  'single-point-of-failure': 'The cluster cannot survive the failure of a node',
+  'too-few-replicas': 'Some topics cannot survive the failure of a node',
+  'uneven-placement': 'The load is spread unevenly over the nodes',
+  'node-leaving': 'A node is being removed',
+}
+
 export interface Health {
   readonly findings: readonly Guarded<Finding>[]
   readonly stalls: readonly Stall[]
@@ -36,7 +43,22 @@ export function healthOf(node: Node): Health {
     const { lastStableOffset: offset, highWatermark: endOffset } = replica
     return [{ ...place, offset, endOffset, durationMs: finding.durationMs }]
   })
-  return { findings: reported.map((finding) => findingOf(finding, nodeId)), stalls }
+  const findings = reported.map((finding) => findingOf(finding, nodeId))
+  return { findings: [...findings, ...node.health.warnings().map(warningOf)], stalls }
+}
+
+function warningOf(warning: Warning): Guarded<Finding> {
+  const { kind } = warning
+  return {
+    ...warning,
+    severity: kind === 'single-point-of-failure' ? 'warning' : 'info',
+    title: WARNING_TITLES[kind],
+    subject: {},
+    details: [],
+    durationMs: 0,
+    runbook: 'operate/resize.md#health-warnings',
+    needs: [DESCRIBE_CLUSTER],
+  }
 }
 
 function placeOf({ kind, resource }: HealthFinding) {

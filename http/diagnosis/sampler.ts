@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { stackOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { World } from '../../base/world.ts'
-import { FINDING_KINDS } from '../../node/health/findings.ts'
+import { FINDING_KINDS, WARNING_KINDS } from '../../node/health/findings.ts'
 import type { Node } from '../../node/node.ts'
 import type { Finding } from '../api/diagnosis.ts'
 import { DiskSamples } from './disk-samples.ts'
@@ -20,7 +20,7 @@ import { diskFilling } from './rules/disk-filling.ts'
 import { SAMPLE_MS } from './series.ts'
 import type { Guarded } from './visibility.ts'
 
-const HEALTH_KINDS: readonly string[] = FINDING_KINDS
+const HEALTH_KINDS: readonly string[] = [...FINDING_KINDS, ...WARNING_KINDS]
 
 export class Sampler {
   readonly groups: GroupSamples

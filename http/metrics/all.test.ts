@@ -39,7 +39,7 @@ const UNITS = new RegExp(
 )
 const COUNTED = new RegExp(
   [
-    '^odradek_(health_findings|raft_voters|controller_(nodes|topics|partitions|',
+    '^odradek_(health_(findings|warnings)|raft_voters|controller_(nodes|topics|partitions|',
     'offline_partitions)|connections|client_software_connections|requests_in_flight|replicas|',
     'replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|',
     'share_sessions|transaction_stalled_markers|producer_states|log_(segments|failed|open_files)|',
@@ -65,7 +65,7 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
     settings: nodeSettings({ 'log.dirs': '/data', 'metrics.partition.level': level }),
     identity: { clusterId: 'c' },
     state: 'running',
-    health: { report: () => new Symptoms().report(1, 0) },
+    health: { report: () => new Symptoms().report(1, 0), warnings: () => [] },
     partitions: {
       image: { ...EMPTY_IMAGE, topics, partitionCount },
       all: () => partitions,

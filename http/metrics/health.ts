@@ -1,5 +1,5 @@
 /** The health findings of this node, as `odradek cluster health` reports them. */
-import { LISTED_PER_KIND_MAX } from '../../node/health/findings.ts'
+import { LISTED_PER_KIND_MAX, WARNING_KINDS } from '../../node/health/findings.ts'
 import type { Family } from './source.ts'
 
 export const HEALTH_FAMILIES: readonly Family[] = [
@@ -20,6 +20,17 @@ export const HEALTH_FAMILIES: readonly Family[] = [
     collect({ node }, emit) {
       for (const { kind, resource, offsets, durationMs } of node.health.report().findings) {
         emit({ kind, resource, ...(offsets !== '' && { offsets }) }, durationMs / 1000)
+      }
+    },
+  },
+  {
+    name: 'odradek_health_warnings',
+    type: 'gauge',
+    help: 'Number of health warnings about the cluster, by kind. Only the controller counts any.',
+    collect({ node }, emit) {
+      const warnings = node.health.warnings()
+      for (const kind of WARNING_KINDS) {
+        emit({ kind }, warnings.filter((warning) => warning.kind === kind).length)
       }
     },
   },

@@ -5,8 +5,10 @@
  * reports its partition metrics, and only the controller its cluster metrics. The JMX exporter's
  * metrics are reported by every broker for itself.
  */
+
 import type { MetricType } from '../../base/metrics.ts'
 import type { PartitionImage } from '../../metadata/image/image.ts'
+import { isUnderReplicated } from '../../metadata/partitions/partition-change.ts'
 import { type Family, type ScrapedPartition, type Source, single } from './source.ts'
 
 type Row = readonly [partition: ScrapedPartition, image: PartitionImage]
@@ -67,7 +69,7 @@ const EXPORTER_PARTITIONS: readonly Family[] = [
   atLeader(
     'under_replicated_partition',
     '1 if the partition is under-replicated, otherwise 0.',
-    ([, { isr, replicas }]) => (isr.length < replicas.length ? 1 : 0),
+    ([, partition]) => (isUnderReplicated(partition) ? 1 : 0),
   ),
 ]
 
@@ -129,7 +131,7 @@ const REPLICA_MANAGER: readonly Family[] = [
   gauge(
     'kafka_server_replicamanager_underreplicatedpartitions',
     'Number of under-replicated partitions led by this broker.',
-    (source) => count(source.ledImages(), ({ isr, replicas }) => isr.length < replicas.length),
+    (source) => count(source.ledImages(), isUnderReplicated),
   ),
   gauge(
     'kafka_server_replicamanager_underminisrpartitioncount',

@@ -2,7 +2,9 @@
  * Topic and partition metrics. Only the leader of a partition reports its traffic, so a sum over
  * the nodes gives the throughput of the cluster at any replication factor.
  */
+
 import type { MetricType } from '../../base/metrics.ts'
+import { isUnderReplicated } from '../../metadata/partitions/partition-change.ts'
 import {
   CORRUPT_MESSAGE,
   DUPLICATE_SEQUENCE_NUMBER,
@@ -155,7 +157,7 @@ const COUNTS: readonly Family[] = [
     'gauge',
     'Number of partitions led by this node with fewer in-sync replicas than assigned ' +
       'replicas.',
-    (source) => count(source.ledImages(), ({ isr, replicas }) => isr.length < replicas.length),
+    (source) => count(source.ledImages(), isUnderReplicated),
   ),
   single(
     'odradek_partitions_under_min_isr',

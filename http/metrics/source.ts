@@ -19,7 +19,7 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import type { LogProbe } from '../../log/probe.ts'
 import type { MetadataImage, PartitionImage } from '../../metadata/image/image.ts'
 import type { ElectionKind } from '../../metadata/partitions/election-counts.ts'
-import type { HealthReport } from '../../node/health/findings.ts'
+import type { HealthReport, Warning } from '../../node/health/findings.ts'
 import type { ClusterLags } from '../../node/monitoring/cluster-lags.ts'
 import type { RpcProbe } from '../../node/peers/rpc-probe.ts'
 import type { RaftRole } from '../../raft/driver.ts'
@@ -85,7 +85,7 @@ export interface ScrapedNode {
   }
   readonly identity: { readonly clusterId: string }
   readonly state: string
-  readonly health: { report(): HealthReport }
+  readonly health: { report(): HealthReport; warnings(): readonly Warning[] }
   readonly partitions: {
     readonly image: MetadataImage
     all(): Iterable<ScrapedPartition>

@@ -1,5 +1,6 @@
 // AlterPartitionReassignments, v0-1 (KIP-455)
 // v1 may reject a change of the replication factor (KIP-860)
+// The tagged fields are Odradek extensions; see messages/rebalance.ts.
 import {
   array,
   bool,
@@ -12,6 +13,7 @@ import {
   type Written,
 } from '../../wire/schema.ts'
 import { type Api, defineApi } from './define.ts'
+import { rebalanceChange, rebalanceOutcome } from './messages/rebalance.ts'
 
 const request = struct({
   timeoutMs: int32({ default: 60_000 }),
@@ -24,6 +26,7 @@ const request = struct({
       replicas: array(int32(), { nullable: true, default: null }),
     }),
   }),
+  rebalance: rebalanceChange,
 })
 
 const response = struct({
@@ -39,6 +42,7 @@ const response = struct({
       errorMessage: nullableString(),
     }),
   }),
+  rebalance: rebalanceOutcome,
 })
 
 export type AlterPartitionReassignmentsRequest = Infer<typeof request>

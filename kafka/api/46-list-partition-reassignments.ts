@@ -1,4 +1,5 @@
 // ListPartitionReassignments, v0 (KIP-455)
+// The tagged fields are Odradek extensions; see messages/rebalance.ts.
 import {
   array,
   type Infer,
@@ -10,6 +11,12 @@ import {
   type Written,
 } from '../../wire/schema.ts'
 import { type Api, defineApi } from './define.ts'
+import {
+  includeRebalance,
+  planRequest,
+  planResponse,
+  rebalanceStatus,
+} from './messages/rebalance.ts'
 import { excessRepeats } from './request-limits.ts'
 
 const request = struct({
@@ -19,6 +26,8 @@ const request = struct({
     { name: string(), partitionIndexes: array(int32()) },
     { nullable: true, default: null },
   ),
+  includeRebalance,
+  plan: planRequest,
 })
 
 const response = struct({
@@ -34,6 +43,8 @@ const response = struct({
       removingReplicas: array(int32()),
     }),
   }),
+  rebalance: rebalanceStatus,
+  plan: planResponse,
 })
 
 export type ListPartitionReassignmentsRequest = Infer<typeof request>

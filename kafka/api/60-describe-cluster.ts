@@ -1,6 +1,6 @@
 // DescribeCluster, v0-2
 // v1 endpoint type (KIP-919); v2 fenced brokers (KIP-1073)
-// Tags 10000 and 10001 are Odradek extensions for health checks. Kafka and older nodes ignore them.
+// Tags from 10000 are Odradek extensions for health checks. Kafka and older nodes ignore them.
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   MISMATCHED_ENDPOINT_TYPE,
@@ -24,6 +24,7 @@ import { livenessOf, reportedController } from './leaders.ts'
 
 const HEALTH_TAG = 10_000
 const UNLISTED_TAG = 10_001
+const WARNINGS_TAG = 10_002
 
 const request = struct({
   includeClusterAuthorizedOperations: bool(),
@@ -66,6 +67,10 @@ const response = struct({
   ),
   /** Registered nodes that are missing from `brokers` because they do not have this listener. */
   unlistedNodes: array({ nodeId: int32(), isFenced: bool() }, { tag: UNLISTED_TAG }),
+  warnings: array(
+    { kind: string(), resource: string(), evidence: string(), action: string() },
+    { tag: WARNINGS_TAG },
+  ),
 })
 
 /** Endpoint types (KIP-919). */
@@ -117,7 +122,7 @@ export const describeCluster = defineApi({
       ...(request.includeUnlistedNodes && {
         unlistedNodes: cluster.nodesWithout?.(context.listener) ?? [],
       }),
-      ...(request.includeHealth && { health: healthOf(context) }),
+      ...(request.includeHealth && healthOf(context)),
     }
   },
 })
@@ -125,6 +130,9 @@ export const describeCluster = defineApi({
 /** Findings name topics and directories, so they need the same ACL as DescribeLogDirs. */
 function healthOf({ broker: { cluster }, permissions }: HandlerContext) {
   const { nodeId } = cluster
-  if (permissions.check('describe', 'cluster')) return { nodeId, ...cluster.health() }
-  return { nodeId, errorCode: CLUSTER_AUTHORIZATION_FAILED, findings: [] }
+  if (!permissions.check('describe', 'cluster')) {
+    return { health: { nodeId, errorCode: CLUSTER_AUTHORIZATION_FAILED, findings: [] } }
+  }
+  const { warnings = [], ...found } = cluster.health()
+  return { health: { nodeId, ...found }, warnings }
 }

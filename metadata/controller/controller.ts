@@ -38,7 +38,10 @@ import {
   type AlterPartitionReassignmentsRequest,
   alterPartitionReassignments,
 } from '../../kafka/api/45-alter-partition-reassignments.ts'
-import { listPartitionReassignments } from '../../kafka/api/46-list-partition-reassignments.ts'
+import {
+  type ListPartitionReassignmentsRequest,
+  listPartitionReassignments,
+} from '../../kafka/api/46-list-partition-reassignments.ts'
 import { alterClientQuotas } from '../../kafka/api/49-alter-client-quotas.ts'
 import { alterUserScramCredentials } from '../../kafka/api/51-alter-user-scram-credentials.ts'
 import { describeQuorum } from '../../kafka/api/55-describe-quorum.ts'
@@ -65,7 +68,7 @@ import type { AuthorizerPort, Caller, ControllerPort } from '../../kafka/control
 import { pass } from '../../kafka/gate.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { Vault } from '../../security/vault.ts'
-import { NONE } from '../../wire/errors.ts'
+import { INVALID_REQUEST, NONE } from '../../wire/errors.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import { BrokerSessions } from '../brokers/broker-sessions.ts'
 import { decideDiskGeneration } from '../brokers/broker-states.ts'
@@ -94,6 +97,9 @@ import {
 import { decideReplicaReport } from '../partitions/replica-reports.ts'
 import { type MetadataQuorum, NotLeaderError } from '../quorum/quorum.ts'
 import { QuorumRequests } from '../quorum/quorum-requests.ts'
+import { overridingPlan, statusOf } from '../rebalance/decisions.ts'
+import type { PlanningContext } from '../rebalance/planning.ts'
+import { Rebalancer } from '../rebalance/rebalancer.ts'
 import { decideCreateAcls, decideDeleteAcls } from '../security/acls.ts'
 import {
   decideCreateToken,
@@ -144,6 +150,7 @@ export interface ControllerDeps {
   readonly maybe?: (name: string) => boolean
   /** Asks a node for the log end offsets of its replicas after a forced quorum recovery. */
   readonly askLogEnds?: AskLogEnds
+  readonly internalReplicas?: PlanningContext['internalReplicas']
 }
 
 /** Interval between session expiry checks: a twelfth of the default session timeout. */
@@ -172,6 +179,7 @@ export class Controller implements ControllerPort {
   readonly #decisions: Decisions
   readonly #sessions: BrokerSessions
   readonly #recovered: RecoveredPartitions
+  readonly #rebalancer: Rebalancer
   readonly #audit: Audit
   /** Request handlers by API key. */
   readonly #apis = new Map<number, Handler>()
@@ -218,6 +226,13 @@ export class Controller implements ControllerPort {
       decisions: this.#decisions,
       image: () => quorum.image,
       ask: deps.askLogEnds ?? (() => Promise.resolve(undefined)),
+    })
+    this.#rebalancer = new Rebalancer({
+      ...{ clock, logger, quorum },
+      decisions: this.#decisions,
+      sessions: this.#sessions,
+      settings: () => deps.settings(),
+      internalReplicas: deps.internalReplicas ?? (() => undefined),
     })
     this.#registerHandlers()
   }
@@ -326,10 +341,7 @@ export class Controller implements ControllerPort {
     this.#decide(deleteAcls, decideDeleteAcls)
     this.#register(electLeaders, (request) => this.#elect(request))
     this.#register(alterPartitionReassignments, (request) => this.#reassign(request))
-    this.#decide(listPartitionReassignments, ({ image }, request) => ({
-      records: [],
-      result: listReassignments(image, request),
-    }))
+    this.#register(listPartitionReassignments, (request) => this.#listReassignments(request))
     this.#register(unregisterBroker, (request) => sessions.unregister(request))
     this.#register(describeQuorum, () => voters.describeQuorum())
     this.#register(addRaftVoter, (request) => voters.addRaftVoter(request))
@@ -432,10 +444,34 @@ export class Controller implements ControllerPort {
     return this.#decisions.add((view) => decideElectLeaders(view, request, this.#recovered))
   }
 
+  async #listReassignments(request: ListPartitionReassignmentsRequest) {
+    const result = await this.#decisions.add(({ image }) => {
+      const rebalance = request.includeRebalance && { rebalance: statusOf(image) }
+      return { records: [], result: { ...listReassignments(image, request), ...rebalance } }
+    })
+    if (request.plan.goal === '') return result
+    return { ...result, plan: await this.#rebalancer.plan(request.plan) }
+  }
+
+  async #changeRebalance({ rebalance, topics }: AlterPartitionReassignmentsRequest) {
+    const outcome =
+      topics.length > 0
+        ? 'A request cannot both change a rebalance and reassign partitions.'
+        : await this.#rebalancer.change(rebalance)
+    if (typeof outcome === 'string') {
+      return { errorCode: INVALID_REQUEST, errorMessage: outcome, responses: [] }
+    }
+    const result = { isSupported: true, moveCount: outcome }
+    return { errorCode: NONE, errorMessage: null, responses: [], rebalance: result }
+  }
+
   async #reassign(request: AlterPartitionReassignmentsRequest) {
+    if (request.rebalance.action !== '') return this.#changeRebalance(request)
     // Mutation test: reassign-to-silent-node
     await this.#sessions.confirm(remainingNodes(this.#deps.quorum.image, request))
-    const result = await this.#decisions.add((view) => decideReassignments(view, request))
+    const result = await this.#decisions.add((view) =>
+      overridingPlan(view, decideReassignments(view, request)),
+    )
     const nodes = absentNodes(this.#deps.quorum.image, request)
     if (nodes.length > 0) {
       this.#deps.logger.warn(
@@ -538,6 +574,7 @@ export class Controller implements ControllerPort {
     if (this.#deps.quorum.image.clusterId === undefined) this.#bootstrap()
     this.#sessions.check()
     this.#recovered.check().catch((error: unknown) => this.#onError(error))
+    this.#rebalancer.check().catch((error: unknown) => this.#onError(error))
     this.#balance(nowMs)
     this.#reencryptSecrets(nowMs)
     this.#expireTokens(nowMs)

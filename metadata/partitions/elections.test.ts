@@ -3,6 +3,7 @@ import { electLeaders } from '../../kafka/api/43-elect-leaders.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-reassignments.ts'
 import { ControllerFixture } from '../testing/controller-fixture.ts'
+import { NO_REBALANCE } from '../testing/requests.ts'
 
 const elect = async (
   fixture: ControllerFixture,
@@ -129,6 +130,7 @@ describe('metadata/partitions/elections', () => {
     await fixture.join(3)
     await fixture.complete(
       fixture.controller.ask(alterPartitionReassignments, {
+        ...NO_REBALANCE,
         timeoutMs: 1000,
         allowReplicationFactorChange: true,
         topics: [{ name: 'a', partitions: [{ partitionIndex: 1, replicas: [3] }] }],

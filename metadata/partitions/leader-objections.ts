@@ -26,7 +26,12 @@ import type { Decision, View } from '../controller/decision.ts'
 import { type MetadataImage, type PartitionImage, topicById } from '../image/image.ts'
 import { NO_LEADER } from '../image/records.ts'
 import { ClusterRules } from './cluster-rules.ts'
-import { changedPartition, changePartition, type PartitionRules } from './partition-change.ts'
+import {
+  changedPartition,
+  changePartition,
+  type PartitionRules,
+  requiredIsr,
+} from './partition-change.ts'
 import type { LeaderObjection, LeaderYield } from './replica-apis.ts'
 
 /**
@@ -102,14 +107,14 @@ function objectionError(
   brokerId: number,
   rules: PartitionRules,
 ): number {
-  const { isr, eligibleLeaderReplicas, lastKnownElr, leader, replicas } = partition
+  const { isr, eligibleLeaderReplicas, lastKnownElr, leader } = partition
   const outside = [...eligibleLeaderReplicas, ...lastKnownElr].filter((id) => {
     return id !== leader && image.brokers.has(id)
   })
   if (isr.includes(brokerId) || outside.includes(brokerId)) return NONE
   // Below the minimum ISR, no write is acknowledged until a replica in `outside` returns. That
   // replica may report the leader too, so the follower is told to wait.
-  const hasMinIsr = isr.length >= Math.min(rules.minInsyncReplicas, replicas.length)
+  const hasMinIsr = isr.length >= requiredIsr(rules.minInsyncReplicas, partition)
   const isAwaited = !hasMinIsr && outside.length > 0 && !rules.isUncleanAllowed
   return isAwaited ? ELIGIBLE_LEADERS_NOT_AVAILABLE : ELECTION_NOT_NEEDED
 }

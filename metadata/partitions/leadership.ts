@@ -7,7 +7,7 @@
 import type { PartitionImage } from '../image/image.ts'
 import { type MetadataRecord, NO_LEADER } from '../image/records.ts'
 import type { ClusterRules } from './cluster-rules.ts'
-import { changePartition, type PartitionRules } from './partition-change.ts'
+import { changePartition, type PartitionRules, requiredIsr } from './partition-change.ts'
 
 /**
  * The limit on partition changes per batch. It is small because each node applies a batch in a
@@ -46,7 +46,7 @@ function isHealthy(partition: PartitionImage, rules: PartitionRules): boolean {
   }
   if (leader === NO_LEADER || !isr.every((id) => rules.isActive(partition, id))) return false
   if (partition.addingReplicas.length > 0 || partition.removingReplicas.length > 0) return false
-  const minIsr = Math.min(rules.minInsyncReplicas, replicas.length)
+  const minIsr = requiredIsr(rules.minInsyncReplicas, partition)
   const hasNoElr = eligibleLeaderReplicas.length === 0 && lastKnownElr.length === 0
   return hasNoElr || (rules.isElrEnabled && isr.length < minIsr)
 }
@@ -71,6 +71,6 @@ function isNeededIn(partition: PartitionImage, rules: PartitionRules, brokerId: 
   if (!isr.includes(brokerId)) return false
   const others = replicas.filter((id) => id !== brokerId && rules.isActive(partition, id))
   if (leader === brokerId && others.length > 0) return true
-  const minIsr = Math.min(rules.minInsyncReplicas, replicas.length)
+  const minIsr = requiredIsr(rules.minInsyncReplicas, partition)
   return isr.length - 1 < minIsr && others.some((id) => !isr.includes(id))
 }

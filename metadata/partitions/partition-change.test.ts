@@ -272,7 +272,7 @@ describe('metadata/partitions/partition-change', () => {
       wanted: [2, 5],
     })
     const led = after(after(first, { isr: [1, 2] }), {}, { active: [2] })
-    assert.equal(brief(led), 'leader 2.6 isr 2 elr 1 last ')
+    assert.equal(brief(led), 'leader 2.6 isr 2 elr  last ')
     const cancel = { wanted: [1], isCancel: true }
     const back = after(led, cancel, { active: [2] })
     assert.deepEqual(

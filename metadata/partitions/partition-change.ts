@@ -99,11 +99,29 @@ const NOBODY: ReadonlySet<number> = new Set()
 /** Kafka lists adding and removing replicas in ascending order. */
 const byId = (one: number, other: number) => one - other
 
+type Settled = Pick<PartitionImage, 'replicas' | 'addingReplicas'>
 type Reassignment = Pick<PartitionImage, 'replicas' | 'addingReplicas' | 'removingReplicas'>
 
 /** Returns the original replicas of a reassignment: all except those being added. */
 export function settledReplicas({ replicas, addingReplicas }: Reassignment): number[] {
   return replicas.filter((id) => !addingReplicas.includes(id))
+}
+
+/** The number of replicas, not counting those that a reassignment is adding. */
+export function replicationFactorOf({ replicas, addingReplicas }: Settled): number {
+  return Math.max(1, replicas.length - addingReplicas.length)
+}
+
+export const isUnderReplicated = (partition: PartitionImage): boolean =>
+  partition.isr.length < replicationFactorOf(partition)
+
+/**
+ * Returns the size of the ISR that acks=all needs. If `min.insync.replicas` exceeds the replication
+ * factor, all replicas are required. New replicas do not raise the minimum, so a partition that
+ * accepts writes still does so while it is reassigned.
+ */
+export function requiredIsr(minInsyncReplicas: number, partition: Settled): number {
+  return Math.min(minInsyncReplicas, replicationFactorOf(partition))
 }
 
 /** Returns the replicas that remain once the reassignment completes. */
@@ -371,7 +389,8 @@ class PartitionChange {
   }
 
   #minIsr(): number {
-    return Math.min(this.#rules.minInsyncReplicas, this.#replicas.length)
+    const partition = { replicas: this.#replicas, addingReplicas: this.#adding }
+    return requiredIsr(this.#rules.minInsyncReplicas, partition)
   }
 
   #elect(): void {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-reassignments.ts'
 import { listPartitionReassignments } from '../../kafka/api/46-list-partition-reassignments.ts'
 import { ControllerFixture } from '../testing/controller-fixture.ts'
+import { NO_PLAN_REQUEST, NO_REBALANCE } from '../testing/requests.ts'
 import { absentNodes } from './reassignments.ts'
 
 const move = async (
@@ -11,6 +12,7 @@ const move = async (
 ) => {
   const result = await fixture.complete(
     fixture.controller.ask(alterPartitionReassignments, {
+      ...NO_REBALANCE,
       timeoutMs: 1000,
       allowReplicationFactorChange: more.mayResize ?? true,
       topics: [
@@ -26,7 +28,7 @@ const move = async (
 
 const underWay = async (fixture: ControllerFixture, name?: string, indexes: number[] = [0]) => {
   const topics = name === undefined ? null : [{ name, partitionIndexes: indexes }]
-  const request = { timeoutMs: 1000, topics }
+  const request = { timeoutMs: 1000, topics, ...NO_PLAN_REQUEST }
   const asked = fixture.controller.ask(listPartitionReassignments, request)
   const result = await fixture.complete(asked)
   return result.topics.flatMap(({ partitions }) =>
@@ -167,6 +169,7 @@ describe('metadata/partitions/reassignments', () => {
     assert.deepEqual(await underWay(fixture), ['1,2,3 adding  removing 3'])
     const partitions = [{ partitionIndex: 0, replicas: [1, 2] }]
     const asked = {
+      ...NO_REBALANCE,
       timeoutMs: 1,
       allowReplicationFactorChange: true,
       topics: [{ name: 'a', partitions }],

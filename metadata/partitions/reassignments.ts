@@ -111,7 +111,7 @@ function reassign(requested: Requested, records: MetadataRecord[]): Refused | un
   const ofTopic = rules.of(name)
   const target =
     replicas === null
-      ? cancelled(before, ofTopic)
+      ? cancellation(before, ofTopic)
       : (validateAssignment(replicas, before, image, mayResize) ?? { wanted: replicas })
   if ('error' in target) return target
   const record = changePartition(topic.id, before, target, ofTopic)
@@ -119,7 +119,11 @@ function reassign(requested: Requested, records: MetadataRecord[]): Refused | un
   return undefined
 }
 
-function cancelled(before: PartitionImage, rules: PartitionRules): PartitionTarget | Refused {
+/** Returns the change that reverts a partition's reassignment, or the reason why there is none. */
+export function cancellation(
+  before: PartitionImage,
+  rules: PartitionRules,
+): PartitionTarget | Refused {
   const { addingReplicas, removingReplicas, isr, eligibleLeaderReplicas } = before
   if (addingReplicas.length === 0 && removingReplicas.length === 0) {
     return {
@@ -140,7 +144,7 @@ function cancelled(before: PartitionImage, rules: PartitionRules): PartitionTarg
   return { wanted, isCancel: true }
 }
 
-function validateAssignment(
+export function validateAssignment(
   wanted: readonly number[],
   before: PartitionImage,
   image: MetadataImage,
@@ -238,11 +242,17 @@ export function remainingNodes(
     for (const { partitionIndex, replicas } of partitions) {
       const partition = image.topics.get(name)?.partitions[partitionIndex]
       if (partition === undefined) continue
-      const wanted = replicas ?? settledReplicas(partition)
-      const isFewer = wanted.length < partition.replicas.length
-      if (!isFewer || !wanted.every((id) => partition.isr.includes(id))) continue
-      for (const id of wanted) nodes.add(id)
+      for (const id of remainingAfter(partition, replicas ?? settledReplicas(partition)))
+        nodes.add(id)
     }
   }
   return [...nodes]
+}
+
+/** Like `remainingNodes`, for one partition. */
+export function remainingAfter(
+  { replicas, isr }: PartitionImage,
+  wanted: readonly number[],
+): readonly number[] {
+  return wanted.length < replicas.length && wanted.every((id) => isr.includes(id)) ? wanted : []
 }

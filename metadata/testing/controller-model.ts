@@ -4,6 +4,7 @@
  * against the acknowledged records: a cleanly elected leader has all of them, and removing a
  * replica (and so its log) never loses any.
  */
+
 import { assert } from '../../base/assert.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { loadSettings } from '../../config/load.ts'
@@ -44,6 +45,7 @@ import { decideCreateTopics, decideDeleteTopics } from '../topics/topic-changes.
 import { checkImage, checkLeaders } from './invariants.ts'
 import { type Log, ModelDisks } from './model-disks.ts'
 import { idOf } from './records.ts'
+import { NO_REBALANCE } from './requests.ts'
 
 const BROKERS = 5
 const TOPICS = 3
@@ -554,7 +556,7 @@ export class ControllerModel {
     if (held === undefined) return
     const partitions = [{ partitionIndex: held.partition.index, replicas }]
     const topics = [{ name: held.topic.name, partitions }]
-    const request = { timeoutMs: 1, allowReplicationFactorChange: true, topics }
+    const request = { timeoutMs: 1, allowReplicationFactorChange: true, topics, ...NO_REBALANCE }
     this.#write(decideReassignments(this.#view, request).records)
   }
 

@@ -2,6 +2,7 @@
  * Pure functions that turn CreateTopics, DeleteTopics and CreatePartitions requests into records
  * and responses.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { Refused } from '../../config/alter.ts'
@@ -33,10 +34,13 @@ import {
   topicById,
 } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
+import { wantedReplicas } from '../partitions/partition-change.ts'
+import { lazyLayout } from '../placement/cluster-layout.ts'
 import { LowerCaseNames } from './topic-names.ts'
 import {
   checkAssignments,
   PARTITIONS_PER_REQUEST_MAX,
+  type PlanContext,
   partitionRecords,
   placeOn,
   planTopic,
@@ -124,7 +128,8 @@ export function decideCreateTopics(
   const planned = new Map<string, string>()
   const lowerCase = ignoresCase ? new LowerCaseNames(image.topics.keys()) : undefined
   const described = new Map<string, readonly DescribedSetting[]>()
-  const context = { image, settings, random, planned, lowerCase, described }
+  const layout = lazyLayout(image, settings)
+  const context = { image, settings, random, layout, planned, lowerCase, described }
   const records: MetadataRecord[] = []
   const topics: CreateTopicsResponse['topics'][number][] = []
   let partitionsLeft = PARTITIONS_PER_REQUEST_MAX
@@ -272,13 +277,14 @@ export function decideCreatePartitions(
   const handled = new Set<string>()
   const records: MetadataRecord[] = []
   const results: CreatePartitionsResponse['results'][number][] = []
+  const layout = lazyLayout(view.image, view.settings)
   let partitionsLeft = PARTITIONS_PER_REQUEST_MAX
   for (const growth of requested) {
     if (handled.has(growth.name)) continue
     handled.add(growth.name)
     const grown = duplicates.has(growth.name)
       ? DUPLICATE_NAME
-      : grow(view, random, growth, partitionsLeft)
+      : grow({ image: view.image, random, layout, partitionsLeft }, growth)
     const rejection = 'error' in grown ? grown : mutations.change(grown.length)
     if (rejection !== undefined) {
       const { error: errorCode, message: errorMessage } = rejection
@@ -294,12 +300,10 @@ export function decideCreatePartitions(
 }
 
 function grow(
-  view: View,
-  random: Random,
+  context: Pick<PlanContext, 'image' | 'random' | 'layout' | 'partitionsLeft'>,
   growth: Growth,
-  partitionsLeft: number,
 ): MetadataRecord[] | Refused {
-  const { image } = view
+  const { image, random, layout, partitionsLeft } = context
   const topic = image.topics.get(growth.name)
   if (topic === undefined) return UNKNOWN_NAME
   // Mutation test: grow-offsets-topic
@@ -320,9 +324,10 @@ function grow(
       `${PARTITIONS_PER_REQUEST_MAX}.`
     return { error: POLICY_VIOLATION, message }
   }
-  const replicationFactor = topic.partitions[0]!.replicas.length
+  const existing = topic.partitions.map(wantedReplicas)
+  const replicationFactor = existing[0]!.length
   if (growth.assignments === null) {
-    const placed = placeOn(view, added, replicationFactor, random)
+    const placed = placeOn(layout(), { count: added, replicationFactor, existing, random })
     return 'error' in placed ? placed : partitionRecords(topic.id, length, placed, image)
   }
   const given = [...growth.assignments].map(({ brokerIds }) => [...brokerIds])

@@ -12,10 +12,11 @@ import {
   POLICY_VIOLATION,
   TOPIC_ALREADY_EXISTS,
 } from '../../wire/errors.ts'
-import { type BrokerImage, isActive, type MetadataImage, RESOURCE } from '../image/image.ts'
+import { isActive, type MetadataImage, RESOURCE } from '../image/image.ts'
 import { type MetadataRecord, NO_LEADER } from '../image/records.ts'
 import { directoryOn } from '../partitions/cluster-rules.ts'
-import { placeReplicas } from './placement.ts'
+import type { Layout } from '../placement/layout.ts'
+import { type PlacementRequest, placePartitions } from '../placement/planner.ts'
 import { checkCollision, checkTopicName, type LowerCaseNames } from './topic-names.ts'
 
 export type NewTopic = CreateTopicsRequest['topics'][number]
@@ -34,6 +35,8 @@ export interface PlanContext {
   readonly image: MetadataImage
   readonly settings: Settings
   readonly random: Random
+  /** The load of the nodes, including the topics created earlier in the same decision. */
+  layout(): Layout
   /** Topics created earlier in the same decision, keyed by normalized name. */
   readonly planned: ReadonlyMap<string, string>
   /** Undefined if the file system is case-sensitive. */
@@ -104,7 +107,7 @@ function checkIsNew(name: string, image: MetadataImage): Refused | undefined {
 
 /** Assigns replicas automatically. A count of -1 selects the broker's default. */
 function placed(topic: NewTopic, context: PlanContext): Assignments | Refused {
-  const { settings, image, random } = context
+  const { settings, random } = context
   if (topic.replicationFactor === 0 || topic.replicationFactor < -1) {
     const message = 'Replication factor must be larger than 0, or -1 to use the default value.'
     return { error: INVALID_REPLICATION_FACTOR, message }
@@ -119,46 +122,14 @@ function placed(topic: NewTopic, context: PlanContext): Assignments | Refused {
     topic.replicationFactor === -1
       ? settings.number('default.replication.factor')
       : topic.replicationFactor
-  return placeOn({ image, settings }, count, replicationFactor, random)
+  return placeOn(context.layout(), { count, replicationFactor, existing: [], random })
 }
 
-/**
- * Chooses brokers for `count` new partitions. A dedicated controller cannot serve clients, so it
- * gets replicas only if there are too few other nodes, and is never chosen as the leader.
- */
-export function placeOn(
-  { image, settings }: Pick<PlanContext, 'image' | 'settings'>,
-  count: number,
-  replicationFactor: number,
-  random: Random,
-): Assignments | Refused {
-  const controllerListeners = settings.list('controller.listener.names')
-  const isDedicated = (endpoints: BrokerImage['endpoints']) =>
-    endpoints.length > 0 && endpoints.every(({ name }) => controllerListeners.includes(name))
-  const nodes = [...image.brokers.values()].filter((broker) => !isCordoned(broker))
-  const serving = nodes.filter(({ endpoints }) => !isDedicated(endpoints))
-  const brokers = serving.length >= replicationFactor ? serving : nodes
-  const assignments = placeReplicas({
-    count,
-    replicationFactor,
-    random,
-    brokers: brokers.map(({ id, rack, endpoints, isFenced, isInControlledShutdown }) => ({
-      id,
-      rack,
-      host: endpoints[0]?.host ?? null,
-      isFenced: isFenced || isInControlledShutdown || isDedicated(endpoints),
-    })),
-  })
+/** Chooses the replicas of new partitions. */
+export function placeOn(layout: Layout, request: PlacementRequest): Assignments | Refused {
+  const assignments = placePartitions(layout, request)
   if (typeof assignments !== 'string') return assignments
   return { error: INVALID_REPLICATION_FACTOR, message: assignments }
-}
-
-/** Returns true if all of the broker's directories are closed to new replicas (KIP-1066). */
-function isCordoned(broker: BrokerImage): boolean {
-  return (
-    broker.logDirs.length > 0 &&
-    broker.logDirs.every((directory) => broker.cordonedLogDirs.includes(directory))
-  )
 }
 
 function manualAssignments(topic: NewTopic, image: MetadataImage): Assignments | Refused {

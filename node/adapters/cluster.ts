@@ -106,7 +106,8 @@ export class NodeCluster implements ClusterPort {
 
   health(): NodeHealth {
     const { findings, counts } = this.#health.report()
-    return { findings, findingCount: Object.values(counts).reduce((sum, count) => sum + count) }
+    const findingCount = Object.values(counts).reduce((sum, count) => sum + count)
+    return { findings, findingCount, warnings: this.#health.warnings() }
   }
 
   moveReplica(topic: string, index: number, directory: string): number {

@@ -17,6 +17,19 @@ export const FINDING_KINDS = [
 
 export type FindingKind = (typeof FINDING_KINDS)[number]
 
+/** A warning concerns a cluster that serves its clients. These names are an interface too. */
+export const WARNING_KINDS = [
+  'single-point-of-failure',
+  'too-few-replicas',
+  'uneven-placement',
+  'node-leaving',
+] as const
+
+export interface Warning extends Omit<Explanation, 'offsets'> {
+  readonly kind: (typeof WARNING_KINDS)[number]
+  readonly resource: string
+}
+
 export interface Explanation {
   /** A description of the problem that the node observed. */
   readonly evidence: string

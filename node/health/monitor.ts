@@ -2,6 +2,7 @@
  * Computes the health findings of this node. The monitor only reads state, once per second and for
  * each report, so it adds nothing to the path of a record.
  */
+
 import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
 import type { Settings } from '../../config/settings.ts'
@@ -9,9 +10,11 @@ import type { LogStore } from '../../log/store/store.ts'
 import type { RaftQuorum } from '../../metadata/quorum/raft-quorum.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
+import { internalReplicasOf } from '../coordination/internal-replicas.ts'
 import type { Partitions } from '../replicas/partitions.ts'
-import { type HealthReport, type Symptom, Symptoms } from './findings.ts'
+import { type HealthReport, type Symptom, Symptoms, type Warning } from './findings.ts'
 import { OpenTransactions } from './open-transactions.ts'
+import { PlacementReview } from './placement.ts'
 import { replicaSymptoms, STALL_MS } from './replicas.ts'
 import { Shortages } from './shortages.ts'
 
@@ -37,6 +40,7 @@ export class HealthMonitor {
   readonly #deps: HealthMonitorDeps
   readonly #symptoms = new Symptoms()
   readonly #shortages: Shortages
+  readonly #placement: PlacementReview
 
   constructor(deps: HealthMonitorDeps) {
     const { clock, disk, settings, store, partitions, coordinators, member } = deps
@@ -50,6 +54,14 @@ export class HealthMonitor {
       directories,
       probe: store.probe,
       isRejectingClients: () => deps.isRejectingClients(),
+    })
+    this.#placement = new PlacementReview({
+      ...{ nodeId, clock, quorum: member.quorum },
+      context: () => ({
+        image: member.quorum.image,
+        settings: member.settings(),
+        internalReplicas: (topic) => internalReplicasOf(settings, topic),
+      }),
     })
     this.openTransactions = new OpenTransactions({
       self: member.self,
@@ -66,6 +78,12 @@ export class HealthMonitor {
     this.#shortages.sample()
     this.#symptoms.update(this.#observe(), this.#deps.clock.monotonicMs())
     this.openTransactions.investigate()
+    this.#placement.warnings()
+  }
+
+  /** Empty unless this node is the active controller. */
+  warnings(): readonly Warning[] {
+    return this.#placement.warnings()
   }
 
   report(): HealthReport {

@@ -14,7 +14,7 @@ import {
 const RATE = 'follower.replication.throttled.rate'
 const REPLICAS = 'follower.replication.throttled.replicas'
 
-const isListed = (replicas: readonly string[], index: number, nodeId: number): boolean =>
+export const isListed = (replicas: readonly string[], index: number, nodeId: number): boolean =>
   replicas[0] === '*' || replicas.includes(`${index}:${nodeId}`)
 
 export class FollowerThrottles {

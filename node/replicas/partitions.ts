@@ -5,6 +5,7 @@
  * The image changes immediately, but logs are created asynchronously. A partition is undefined in
  * its topic's list until its log exists; `settled` resolves when all logs do.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { isShortage, StorageError, shortageOf } from '../../base/errors.ts'
@@ -25,7 +26,7 @@ import {
   type TopicImage,
   topicById,
 } from '../../metadata/image/image.ts'
-import { RECOVERED } from '../../metadata/partitions/partition-change.ts'
+import { RECOVERED, replicationFactorOf } from '../../metadata/partitions/partition-change.ts'
 import { objectToLeader } from '../../metadata/partitions/replica-apis.ts'
 import { Fetchers } from '../../replication/follower/fetcher-manager.ts'
 import { ObjectionQueue } from '../../replication/follower/objection.ts'
@@ -39,11 +40,12 @@ import type { ReplicaTransport } from '../../replication/stream/transport.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
 import { DirectoryMoves } from './directory-moves.ts'
 import { type Departure, DisownedLogs } from './disowned-logs.ts'
-import { FollowerThrottles } from './follower-throttles.ts'
+import { FollowerThrottles, isListed } from './follower-throttles.ts'
 import { HostedTopic, type TopicSettings } from './hosted-topic.ts'
 import { Yields } from './leader-handover.ts'
 import { endOfReplica, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
 import { PeriodicChecks } from './periodic-checks.ts'
+import { RebalanceThrottle } from './rebalance-throttle.ts'
 import { type DirectoryFacts, ReplicaEvidence } from './replica-evidence.ts'
 import { ReplicaFailures } from './replica-failures.ts'
 import { ControllerIsr } from './replica-isr.ts'
@@ -207,11 +209,10 @@ export class Partitions implements DataPort {
       ...shared,
       find: (topicId, index) => this.#byId.get(topicId)?.partitions[index],
       throttleRate: () => deps.throttleRate?.(),
-      isThrottled: ({ topicId, index }) => {
-        const throttled = this.#byId.get(topicId)?.settings.throttledReplicas ?? []
-        return throttled[0] === '*' || throttled.includes(`${index}:${nodeId}`)
-      },
+      isThrottled: ({ topicId, index }) =>
+        isListed(this.#byId.get(topicId)?.settings.throttledReplicas ?? [], index, nodeId),
       followerThrottles: new FollowerThrottles(() => this.#image),
+      rebalance: new RebalanceThrottle(() => this.#image),
     })
   }
 
@@ -712,7 +713,8 @@ export class Partitions implements DataPort {
       partition.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
       return
     }
-    partition.lead({ leaderId: leader, leaderEpoch, partitionEpoch, replicas, isr, eligible })
+    const roles = { leaderId: leader, replicas, replicationFactor: replicationFactorOf(image) }
+    partition.lead({ ...roles, leaderEpoch, partitionEpoch, isr, eligible })
   }
 
   /**

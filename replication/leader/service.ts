@@ -10,7 +10,7 @@ import { RecentReads } from '../stream/message-buffers.ts'
 import { type Subscribe, TOMBSTONES_SINCE } from '../stream/messages.ts'
 import type { Parked, ReplicaServiceDeps, SessionHost } from './session.ts'
 import { FollowerSession } from './session.ts'
-import { Throttle } from './throttle.ts'
+import { BacklogPacer, type Pacer, Throttle } from './throttle.ts'
 
 const NO_THROTTLES: readonly Throttle[] = []
 
@@ -23,6 +23,10 @@ export class ReplicaService implements SessionHost {
   /** The leader-side throttle, shared by all followers. */
   readonly throttle: Throttle
   readonly #ofFollowers = new Map<number, Throttle>()
+  /** The throttles of a rebalance: for this leader, by follower, and by partition and follower. */
+  readonly #sending: Throttle
+  readonly #receiving = new Map<number, Throttle>()
+  readonly #pacers = new WeakMap<Partition, Map<number, Pacer>>()
   readonly #sessions = new Set<FollowerSession>()
   /** The latest session of each follower. */
   readonly #latest = new Map<number, FollowerSession>()
@@ -33,21 +37,37 @@ export class ReplicaService implements SessionHost {
     this.#deps = deps
     const rate = () => deps.throttleRate?.() ?? Number.MAX_SAFE_INTEGER
     this.throttle = new Throttle(deps.clock, rate)
+    this.#sending = new Throttle(deps.clock, () => deps.rebalance?.sendRate() ?? 0)
   }
 
-  /** The throttles that apply to a follower catching up on this partition (KIP-73), if any. */
-  throttlesOf(partition: Partition, followerId: number): readonly Throttle[] {
+  /** The throttles that apply to a follower catching up on this partition, if any. */
+  throttlesOf(partition: Partition, followerId: number): readonly Pacer[] {
+    const configured = this.#configuredThrottles(partition, followerId)
+    const { rebalance, clock } = this.#deps
+    if (rebalance?.isMoving(partition.topicId, partition.index, followerId) !== true) {
+      return configured
+    }
+    const pacers = entryOf(this.#pacers, partition, () => new Map<number, Pacer>())
+    const pacer = entryOf(pacers, followerId, () => {
+      const receiving = () => new Throttle(clock, () => rebalance.rateTo(followerId))
+      return new BacklogPacer(partition, [
+        this.#sending,
+        entryOf(this.#receiving, followerId, receiving),
+      ])
+    })
+    return [...configured, pacer]
+  }
+
+  /** The throttles that the settings of the topic and the brokers define (KIP-73). */
+  #configuredThrottles(partition: Partition, followerId: number): readonly Throttle[] {
     const { isThrottled, followerThrottles, clock } = this.#deps
     const isOurs = isThrottled?.(partition) === true
     const { topic, index } = partition
     if (followerThrottles?.isThrottled(topic, index, followerId) !== true) {
       return isOurs ? [this.throttle] : NO_THROTTLES
     }
-    let own = this.#ofFollowers.get(followerId)
-    if (own === undefined) {
-      own = new Throttle(clock, () => followerThrottles.rateOf(followerId))
-      this.#ofFollowers.set(followerId, own)
-    }
+    const rate = () => followerThrottles.rateOf(followerId)
+    const own = entryOf(this.#ofFollowers, followerId, () => new Throttle(clock, rate))
     return isOurs ? [this.throttle, own] : [own]
   }
 
@@ -115,6 +135,19 @@ export class ReplicaService implements SessionHost {
   close(): void {
     for (const session of [...this.#sessions]) session.close()
   }
+}
+
+function entryOf<K, V>(
+  map: { get(key: K): V | undefined; set(key: K, value: V): unknown },
+  key: K,
+  create: () => V,
+): V {
+  let value = map.get(key)
+  if (value === undefined) {
+    value = create()
+    map.set(key, value)
+  }
+  return value
 }
 
 function keyOf(topicId: string, index: number): string {

@@ -36,7 +36,7 @@ import {
 } from '../stream/messages.ts'
 import { isBeforeAll } from './admission.ts'
 import { type FeedStream, SendQueue, Subscription } from './subscription.ts'
-import type { Throttle } from './throttle.ts'
+import type { Pacer, RebalanceRates } from './throttle.ts'
 
 /** Maximum bytes in flight to one follower. */
 const WINDOW_BYTES = 2 * 1024 * 1024
@@ -72,6 +72,7 @@ export interface ReplicaServiceDeps {
     isThrottled(topic: string, index: number, followerId: number): boolean
     rateOf(followerId: number): number
   }
+  readonly rebalance?: RebalanceRates
 }
 
 /** A subscription that waits for this node's metadata to catch up with the follower's. */
@@ -86,7 +87,7 @@ export interface SessionHost {
   readonly deps: ReplicaServiceDeps
   readonly live: { bytes: number; atMs: number }
   readonly recent: RecentReads
-  throttlesOf(partition: Partition, followerId: number): readonly Throttle[]
+  throttlesOf(partition: Partition, followerId: number): readonly Pacer[]
   park(session: FollowerSession, subscribe: Subscribe): Parked
   unpark(parked: Parked): void
   introduce(session: FollowerSession): void

@@ -11,6 +11,17 @@ import type { Clock } from '../../base/clock.ts'
 /** After a pause, this many milliseconds' worth of bytes may be sent in a burst. */
 const BURST_MS = 100
 
+/** Decides when a follower that is catching up may be sent its next message. */
+export type Pacer = Pick<Throttle, 'isOpen' | 'spend' | 'waitMs'>
+
+/** The throttle of the rebalance in progress, in bytes per second. */
+export interface RebalanceRates {
+  isMoving(topicId: string, index: number, followerId: number): boolean
+  /** The rate of this leader to all followers together. */
+  sendRate(): number
+  rateTo(followerId: number): number
+}
+
 export class Throttle {
   readonly #clock: Clock
   readonly #bytesPerSecond: () => number
@@ -54,5 +65,40 @@ export class Throttle {
     // A rate of 0 stops all throttled traffic.
     this.#balance = rate <= 0 ? Math.min(this.#balance, -1) : Math.min(most, this.#balance + more)
     this.#filledMs = nowMs
+  }
+}
+
+/** Limits the burst after a follower has been down. */
+const ALLOWANCE_BYTES_MAX = 8 * 1024 * 1024
+
+/**
+ * Throttles only the backlog of a partition. The follower may also be sent as much as producers
+ * append, so it catches up at the throttled rate however busy the partition is.
+ */
+export class BacklogPacer implements Pacer {
+  readonly #partition: { readonly bytesIn: number }
+  readonly #throttles: readonly Throttle[]
+  /** The appended bytes that have been used up. It exceeds `bytesIn` after a large message. */
+  #usedBytes: number
+
+  constructor(partition: { readonly bytesIn: number }, throttles: readonly Throttle[]) {
+    this.#partition = partition
+    this.#throttles = throttles
+    this.#usedBytes = partition.bytesIn
+  }
+
+  isOpen(): boolean {
+    return this.#partition.bytesIn > this.#usedBytes || this.#throttles.every((one) => one.isOpen())
+  }
+
+  spend(bytes: number): void {
+    const { bytesIn } = this.#partition
+    if (bytesIn > this.#usedBytes) {
+      this.#usedBytes = Math.max(this.#usedBytes, bytesIn - ALLOWANCE_BYTES_MAX) + bytes
+    } else for (const throttle of this.#throttles) throttle.spend(bytes)
+  }
+
+  waitMs(): number {
+    return Math.min(BURST_MS, Math.max(...this.#throttles.map((throttle) => throttle.waitMs())))
   }
 }

@@ -43,9 +43,13 @@ A node that forwards [client metrics](../operate/monitor.md#client-metrics) also
 ${COLUMNS}`
 
 const TAIL = `
-DescribeCluster has one extension, in tagged fields 10000 and 10001. \`odradek cluster health\` uses
-it to request a node's [health findings](../operate/monitor.md#health-findings). Other clients
-never receive these fields.
+Three APIs have extensions in tagged fields from 10000, which other clients never receive.
+DescribeCluster returns a node's [health findings](../operate/monitor.md#health-findings).
+ListPartitionReassignments and AlterPartitionReassignments plan and run a
+[rebalance](../operate/resize.md#rebalance).
+
+Unlike in Kafka, the replicas that a reassignment is adding do not raise the minimum ISR, so a
+partition with one replica accepts acks=all while it moves.
 
 ## Closing a fetch session
 

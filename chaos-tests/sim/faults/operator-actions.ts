@@ -30,6 +30,13 @@ interface ForceLeader extends Place {
   readonly name: 'force-leader'
 }
 
+/** Starts a rebalance, or cancels one. If `nodes` has any, they are emptied instead. */
+export interface Rebalance {
+  readonly name: 'rebalance' | 'cancel-rebalance'
+  readonly nodes: readonly number[]
+  readonly throttleBytesPerSecond: number
+}
+
 /** Increases a topic's partition count to `count`. */
 export interface Grow {
   readonly name: 'grow'
@@ -124,6 +131,7 @@ export type Act =
   | Cancel
   | Prefer
   | ForceLeader
+  | Rebalance
   | Grow
   | RemoveVoter
   | AddVoter
@@ -132,7 +140,8 @@ export type Act =
   | LoseQuorum
   | DiskAct
   | SetClock
-export type ActName = Act['name']
+/** The actions that a pace chooses from. A plan that may move partitions may also rebalance. */
+export type ActName = Exclude<Act['name'], Rebalance['name']>
 
 /** An action and its time, measured from the creation of the topics. */
 export type ActStep = Act & { readonly atMs: number }
@@ -194,12 +203,25 @@ export function makeActs(random: SimRandom, site: Site): ActStep[] {
   const generator = new ActGenerator(random, site.nodes)
   for (let atMs = 0; ; ) {
     atMs += Math.ceil(-Math.log(1 - random.unit()) * gapMs)
-    if (atMs >= safetyMs) return steps
+    if (atMs >= safetyMs) break
     const name = random.pick(deck)
     const isFavourite = name === 'force-leader' || random.chance(0.8)
     const place = isFavourite ? favourite : random.pick(places)
     steps.push({ ...generator.draw(name, { place, atMs }), atMs })
   }
+  if (names.includes('move')) steps.push(...makeRebalances(random.split('rebalance'), site))
+  return steps.sort((one, other) => one.atMs - other.atMs)
+}
+
+/** Half of the plans rebalance. Emptying a node gives the next rebalance something to do. */
+function makeRebalances(random: SimRandom, { nodes, safetyMs }: Site): ActStep[] {
+  const count = random.chance(0.5) ? 1 + random.below(5) : 0
+  return Array.from({ length: count }, () => ({
+    name: random.chance(0.2) ? 'cancel-rebalance' : 'rebalance',
+    nodes: random.chance(0.4) ? [1 + random.below(nodes)] : [],
+    throttleBytesPerSecond: random.pick([200_000, 20_000_000]),
+    atMs: random.below(safetyMs),
+  }))
 }
 
 class ActGenerator {
@@ -304,7 +326,7 @@ export function withinNodes(steps: readonly ActStep[], nodes: number): ActStep[]
       return replicas.length > 0 ? [{ ...step, replicas }] : []
     }
     if ('node' in step) return isThere(step.node) ? [step] : []
-    if (!('nodes' in step)) return [step]
+    if (!('nodes' in step) || step.nodes.length === 0) return [step]
     return isThere(step.nodes[0]!) ? [{ ...step, nodes: step.nodes.filter(isThere) }] : []
   })
 }

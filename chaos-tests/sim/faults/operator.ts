@@ -1,5 +1,7 @@
 /** The simulated operator, which performs each action of the plan at its scheduled time. */
+
 import { StorageError } from '../../../base/errors.ts'
+import { cancelRebalance, planRebalance, startRebalance } from '../../../cli/client/rebalance.ts'
 import { type Cluster, check } from '../../../client/cluster.ts'
 import { createPartitions } from '../../../kafka/api/37-create-partitions.ts'
 import {
@@ -22,6 +24,7 @@ import type {
   LoseQuorum,
   Outage,
   Place,
+  Rebalance,
   SetClock,
 } from './operator-actions.ts'
 import type { SurvivingCopies } from './surviving-copies.ts'
@@ -105,6 +108,7 @@ export class Operator {
     else if (act.name === 'cancel') this.#move(act, null)
     else if (act.name === 'prefer') this.#elect(act.name, PREFERRED_ELECTION, act)
     else if (act.name === 'force-leader') this.#elect(FORCED, UNCLEAN_ELECTION, act)
+    else if ('throttleBytesPerSecond' in act) this.#rebalance(act)
     else if (act.name === 'grow') this.#grow(act)
     else if (act.name === 'remove-voter') this.#removeVoter(act.node)
     else if (act.name === 'add-voter') this.#addVoter(act.node)
@@ -181,6 +185,17 @@ export class Operator {
         }
         this.#addUntilItVotes(id)
       })
+    })
+  }
+
+  #rebalance({ name, nodes: leavingNodes, throttleBytesPerSecond }: Rebalance): void {
+    const goal = leavingNodes.length === 0 ? 'rebalance' : 'empty'
+    this.#send(name, `${goal} ${leavingNodes.join(', ')}`.trim(), async () => {
+      if (name === 'cancel-rebalance') return void (await cancelRebalance(this.#client))
+      const request = { leavingNodes, joiningNodes: [], replicationFactor: 0 }
+      const { moves } = await planRebalance(this.#client, { ...request, goal })
+      const nodes = { leavingNodes: [], joiningNodes: [] }
+      await startRebalance(this.#client, { ...nodes, moves, throttleBytesPerSecond })
     })
   }
 

@@ -201,9 +201,11 @@ export class SimCluster {
     })
   }
 
-  /** Returns a running node that considers itself the Raft leader. */
+  /** Returns a running node that considers itself the Raft leader, in the highest epoch. */
   controller(): SimNode | undefined {
-    return this.running.find(({ id, running }) => running!.quorum.leaderId === id)
+    const epochOf = ({ running }: SimNode) => running!.quorum.leaderEpoch
+    const leaders = this.running.filter(({ id, running }) => running!.quorum.leaderId === id)
+    return leaders.sort((one, other) => epochOf(other) - epochOf(one))[0]
   }
 
   /**

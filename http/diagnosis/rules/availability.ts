@@ -1,5 +1,7 @@
 /** The problems that the metadata shows: nodes that are down, and the partitions they affect. */
+
 import { leaderOf, type MetadataImage, type PartitionImage } from '../../../metadata/image/image.ts'
+import { isUnderReplicated } from '../../../metadata/partitions/partition-change.ts'
 import type { Finding } from '../../api/diagnosis.ts'
 import { groupBy } from '../../cluster/lists.ts'
 import { counted } from '../../cluster/wording.ts'
@@ -35,9 +37,9 @@ export function availabilityFindings(facts: AvailabilityFacts): Finding[] {
   const underReplicated: Affected[] = []
   for (const { name, partitions } of image.topics.values()) {
     for (const state of partitions) {
-      const { index, isr, replicas, addingReplicas } = state
+      const { index, isr } = state
       const isOffline = leaderOf(image, state) < 0
-      if (!isOffline && isr.length >= replicas.length - addingReplicas.length) continue
+      if (!isOffline && !isUnderReplicated(state)) continue
       if (!isVisible(name)) continue
       const causes = isOffline ? failed : failed.filter((id) => !isr.includes(id))
       const affected = { name: `${name}-${index}`, causeNode: failedReplicaOf(state, causes) }

@@ -68,6 +68,14 @@ groups:
           summary: 'Only {{ $value | printf "%.0f" }} voters of the metadata quorum are up; one more failure loses the majority.'
           description: 'Without a majority, topics cannot be changed and no partition leaders can be elected.'
           runbook_url: docs/operate/runbooks.md#quorumatrisk
+      - alert: SinglePointOfFailure
+        expr: 'max by (cluster) (odradek_health_warnings{kind="single-point-of-failure"}) > 0'
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The cluster cannot survive the failure of a node, although it has enough nodes to do so.'
+          description: 'It has too few voters, or an internal topic has too few replicas.'
+          runbook_url: docs/operate/runbooks.md#singlepointoffailure
       - alert: OfflinePartitions
         expr: 'sum by (cluster) (odradek_controller_offline_partitions) > 0'
         for: 10s

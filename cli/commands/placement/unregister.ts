@@ -1,19 +1,22 @@
 /** odradek node unregister: the last step in decommissioning a node. */
+
 import type { Command } from 'commander'
-import { UserError } from '../../base/errors.ts'
-import { type Cluster, check } from '../../client/cluster.ts'
-import { unregisterBroker } from '../../kafka/api/64-unregister-broker.ts'
-import { quorumOf } from '../client/quorum.ts'
+import { UserError } from '../../../base/errors.ts'
+import { type Cluster, hasCode } from '../../../client/cluster.ts'
+import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
+import { BROKER_ID_NOT_REGISTERED } from '../../../wire/errors.ts'
+import { askController } from '../../client/controller.ts'
+import { quorumOf } from '../../client/quorum.ts'
 import {
   EXIT,
   int32,
   type SharedOptions,
   withCluster,
   withSharedOptions,
-} from '../client/session.ts'
-import { ask } from '../confirm.ts'
-import { printStatus } from '../output.ts'
-import { brokersOf } from './cluster.ts'
+} from '../../client/session.ts'
+import { ask } from '../../confirm.ts'
+import { printStatus } from '../../output.ts'
+import { registeredNodes } from '../cluster.ts'
 
 export function addUnregisterCommand(group: Command): void {
   withSharedOptions(
@@ -23,29 +26,28 @@ export function addUnregisterCommand(group: Command): void {
   )
     .option('--yes', 'Do not ask for confirmation')
     .action((node: string, options: SharedOptions & { yes?: boolean }) =>
-      withCluster(options, (cluster) =>
-        unregister(cluster, int32(node, 'node'), options.yes === true),
-      ),
+      withCluster(options, async (cluster) => {
+        const nodeId = int32(node, 'node')
+        await expectRemovable(cluster, nodeId)
+        await ask(`unregister node ${nodeId}?`, options.yes === true)
+        await unregister(cluster, nodeId)
+      }),
     )
 }
 
-async function unregister(cluster: Cluster, nodeId: number, isConfirmed: boolean): Promise<void> {
-  await expectRemovable(cluster, nodeId)
-  await ask(`unregister node ${nodeId}?`, isConfirmed)
-  const controller = await cluster.controller()
-  const response = await controller.request(
-    unregisterBroker,
-    { brokerId: nodeId },
-    cluster.options.timeoutMs,
-  )
-  check(response.errorCode, response.errorMessage ?? 'unregister')
-  printStatus(`unregistered node ${nodeId}`)
+export async function unregister(cluster: Cluster, brokerId: number): Promise<void> {
+  try {
+    await askController(cluster, unregisterBroker, { brokerId })
+  } catch (error) {
+    // The controller unregisters a removed node by itself, and may have been faster.
+    if (!hasCode(error, [BROKER_ID_NOT_REGISTERED])) throw error
+  }
+  printStatus(`unregistered node ${brokerId}`)
 }
 
 /** Throws UserError if the cluster still needs the node, or if it would register again. */
 async function expectRemovable(cluster: Cluster, nodeId: number): Promise<void> {
-  const { brokers } = await brokersOf(cluster)
-  const broker = brokers.find(({ brokerId }) => brokerId === nodeId)
+  const broker = (await registeredNodes(cluster)).find(({ id }) => id === nodeId)
   if (broker === undefined) throw new UserError(`node ${nodeId} does not exist`, EXIT.notFound)
   const { currentVoters } = await quorumOf(cluster)
   const { topics } = await cluster.metadata(null)

@@ -1,7 +1,7 @@
 /** Lists partition reassignments in progress and the replicas that each is waiting for. */
 
-import { type Cluster, check } from '../../client/cluster.ts'
-import { listPartitionReassignments } from '../../kafka/api/46-list-partition-reassignments.ts'
+import { type Cluster, check } from '../../../client/cluster.ts'
+import { listPartitionReassignments } from '../../../kafka/api/46-list-partition-reassignments.ts'
 
 export interface Move {
   readonly topic: string

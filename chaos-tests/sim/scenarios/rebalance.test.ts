@@ -1,0 +1,241 @@
+/** Tests the commands that rebalance and resize a cluster, on simulated nodes. */
+import assert from 'node:assert/strict'
+import { cancelRebalance, rebalanceStatus } from '../../../cli/client/rebalance.ts'
+import { healthOf, summaryOf } from '../../../cli/commands/cluster.ts'
+import { rebalance } from '../../../cli/commands/placement/rebalance.ts'
+import { addNodes, emptyNodes, removeNodes } from '../../../cli/commands/placement/resize.ts'
+import { silenceOutput } from '../../../cli/testing/silence.ts'
+import { Producer } from '../../../client/producer.ts'
+import { createTopics } from '../../../kafka/api/19-create-topics.ts'
+import { COPIES_PER_NODE_MAX } from '../../../metadata/rebalance/decisions.ts'
+import { storedPlan } from '../../../metadata/rebalance/stored-plan.ts'
+import { Operated } from './operated-cluster.ts'
+
+const NOW = { yes: true, wait: true }
+const RECORD_BYTES = 50_000
+const FOURTH_LATER = { nodes: 4, startIds: [1, 2, 3] }
+
+async function create(all: Operated, name: string, numPartitions: number, replicas: number) {
+  const topic = { name, numPartitions, replicationFactor: replicas, assignments: [], configs: [] }
+  const request = { topics: [topic], timeoutMs: 5000, validateOnly: false }
+  const response = await all.withClient((one) => one.request(undefined, createTopics, request))
+  assert.equal(response.topics[0]!.errorCode, 0)
+}
+
+/** Writes `count` large records to each partition. */
+async function fill(all: Operated, topic: string, count: number, deliveryTimeoutMs = 30_000) {
+  await all.withClient(async (client) => {
+    const producer = new Producer(client, { deliveryTimeoutMs })
+    const value = Buffer.alloc(RECORD_BYTES)
+    const { partitions } = await client.topic(topic)
+    for (let round = 0; round < count; round++) {
+      await producer.send(
+        topic,
+        partitions.map((_, partition) => ({ value, partition })),
+      )
+    }
+  })
+}
+
+const partitionsOf = (all: Operated) =>
+  [...(all.image?.topics.values() ?? [])].flatMap(({ partitions }) => partitions)
+const replicaCounts = (all: Operated, ids: number[]) =>
+  ids.map((id) => partitionsOf(all).filter(({ replicas }) => replicas.includes(id)).length)
+const leaderCounts = (all: Operated, ids: number[]) =>
+  ids.map((id) => partitionsOf(all).filter(({ leader }) => leader === id).length)
+const votersOf = (all: Operated) =>
+  all.cluster
+    .controller()!
+    .running!.quorum.voters.map(({ nodeId }) => nodeId)
+    .sort()
+const isMoving = (all: Operated) => partitionsOf(all).some((one) => one.addingReplicas.length > 0)
+const untilDone = (all: Operated) =>
+  all.until('the plan is done', () => all.image !== undefined && !storedPlan(all.image))
+
+async function warningsOf(all: Operated) {
+  await all.cluster.sim.runFor(1500)
+  const { warnings } = await all.withClient(healthOf)
+  return warnings.map(({ kind, resource }) => `${kind} ${resource}`)
+}
+
+describe('rebalancing and resizing', () => {
+  silenceOutput()
+
+  it('gives a new node its share at the throttled rate, a few partitions at a time', async () => {
+    const play = async (all: Operated) => {
+      await create(all, 'orders', 16, 3)
+      await fill(all, 'orders', 20)
+      assert.deepEqual(await warningsOf(all), [])
+      await all.start(4)
+      assert.deepEqual(await warningsOf(all), ['uneven-placement cluster'])
+      const startedMs = all.cluster.nowMs
+      await all.withClient((one) => rebalance(one, 'text', { yes: true, throttle: '1MB' }))
+      await all.until('copying', () => isMoving(all))
+      assert.equal(summaryOf(await all.withClient(healthOf)), 'healthy')
+      await all.until('the plan is done', () => {
+        const copying = partitionsOf(all).filter((one) => one.addingReplicas.length > 0)
+        assert.ok(copying.length <= COPIES_PER_NODE_MAX)
+        return storedPlan(all.image!) === undefined
+      })
+      const idealMs = ((12 * 20 * RECORD_BYTES) / 1_000_000) * 1000
+      const ratio = (all.cluster.nowMs - startedMs) / idealMs
+      assert.ok(ratio > 0.7 && ratio < 1.5, `took ${ratio} of the time at the throttled rate`)
+      assert.deepEqual(replicaCounts(all, [1, 2, 3, 4]), [12, 12, 12, 12])
+      assert.deepEqual(leaderCounts(all, [1, 2, 3, 4]), [4, 4, 4, 4])
+      assert.deepEqual(await warningsOf(all), [])
+    }
+    await Operated.play('share', play, FOURTH_LATER)
+  })
+
+  it('grows one node to a cluster that survives a failure, while it accepts writes', async () => {
+    const play = async (all: Operated) => {
+      await create(all, 'orders', 3, 1)
+      await fill(all, 'orders', 10)
+      await all.commit('readers', 'orders', 7)
+      await all.start(2, 3)
+      assert.deepEqual((await warningsOf(all)).slice(0, 3), [
+        'single-point-of-failure quorum',
+        'single-point-of-failure internal-topics',
+        'too-few-replicas topics',
+      ])
+      assert.match(summaryOf(await all.withClient(healthOf)), /cannot survive/)
+      const options = { yes: true, replicationFactor: '3', throttle: '100KB' }
+      await all.withClient((one) => addNodes(one, 'text', [2, 3], options))
+      await all.until('copying', () => all.partition('orders')!.addingReplicas.length > 0)
+      await fill(all, 'orders', 1, 1000)
+      assert.ok(all.partition('orders')!.addingReplicas.length > 0, 'written during the copy')
+      await untilDone(all)
+      assert.deepEqual(votersOf(all), [1, 2, 3])
+      assert.deepEqual(await warningsOf(all), [])
+      all.kill(1)
+      await all.until('node 1 is fenced', () => all.image?.brokers.get(1)?.isFenced === true)
+      assert.equal(await all.committed('readers'), 7)
+      assert.equal((await all.read('orders')).length, 11)
+    }
+    const settingsOf = () => ({
+      'offsets.topic.num.partitions': '3',
+      'offsets.topic.replication.factor': '3',
+      'min.insync.replicas': '2',
+    })
+    await Operated.play('grow', play, { nodes: 3, voterIds: [1], startIds: [1], settingsOf })
+  })
+
+  it('catches up with a partition that is written faster than the throttle', async () => {
+    const play = async (all: Operated) => {
+      await all.make('orders', [1, 2, 3], 2)
+      await fill(all, 'orders', 4)
+      await all.withClient((one) => emptyNodes(one, 'text', [1], { yes: true, throttle: '50KB' }))
+      for (let round = 0; all.partition('orders')!.replicas.includes(1); round++) {
+        assert.ok(round < 60, 'the backlog shrinks')
+        await fill(all, 'orders', 1)
+        await all.cluster.sim.runFor(200)
+      }
+    }
+    await Operated.play('busy', play, { nodes: 4 })
+  })
+
+  it('continues under a new controller, and can be cancelled and run again', async () => {
+    const play = async (all: Operated) => {
+      await create(all, 'orders', 16, 3)
+      await fill(all, 'orders', 20)
+      await all.start(4)
+      const slowly = () =>
+        all.withClient((one) => rebalance(one, 'text', { yes: true, throttle: '500KB' }))
+      await slowly()
+      await all.until('copying', () => isMoving(all))
+      assert.ok((await all.withClient(cancelRebalance)) >= 12)
+      await all.cluster.sim.runFor(2000)
+      assert.deepEqual([isMoving(all), replicaCounts(all, [1, 2, 3, 4])], [false, [16, 16, 16, 0]])
+      await slowly()
+      await all.until('copying', () => isMoving(all))
+      await slowly()
+      const { id } = all.cluster.controller()!
+      all.kill(id)
+      await all.cluster.sim.runFor(3000)
+      await all.start(id)
+      assert.ok((await all.withClient(rebalanceStatus)).moves.length > 0)
+      await untilDone(all)
+      assert.deepEqual(replicaCounts(all, [1, 2, 3, 4]), [12, 12, 12, 12])
+      assert.equal((await all.read('orders')).length, 20)
+    }
+    await Operated.play('cancel', play, FOURTH_LATER)
+  })
+
+  it('returns leadership to the nodes after a rolling restart', async () => {
+    const play = async (all: Operated) => {
+      await create(all, 'orders', 12, 3)
+      all.kill(3)
+      await all.until(
+        'node 3 leads nothing',
+        () => leaderCounts(all, [1, 2]).reduce((a, b) => a + b) === 12,
+      )
+      await assert.rejects(
+        all.withClient((one) => rebalance(one, 'text', NOW)),
+        /node 3 is down/,
+      )
+      await all.start(3)
+      await all.until('in sync', () => partitionsOf(all).every(({ isr }) => isr.length === 3))
+      assert.deepEqual(await warningsOf(all), ['uneven-placement cluster'])
+      await all.withClient((one) => rebalance(one, 'text', NOW))
+      assert.deepEqual(leaderCounts(all, [1, 2, 3]), [4, 4, 4])
+    }
+    await Operated.play('leaders', play, { nodes: 3 })
+  })
+
+  for (const state of ['running', 'dead', 'the controller']) {
+    it(`removes a voter that is ${state}, and gives its vote to another node`, async () => {
+      const play = async (all: Operated) => {
+        await create(all, 'orders', 8, 3)
+        const written = await all.write('orders', 5)
+        const controller = all.cluster.controller()!.id
+        const id = state === 'the controller' ? controller : (controller % 3) + 1
+        const others = [1, 2, 3, 4].filter((one) => one !== id)
+        if (state === 'dead') all.kill(id)
+        await all.withClient((one) => removeNodes(one, 'text', [id], NOW))
+        assert.deepEqual(votersOf(all), others)
+        if (state !== 'dead') {
+          await create(all, 'later', 4, 3)
+          assert.deepEqual(replicaCounts(all, [id]), [0])
+          assert.deepEqual(await warningsOf(all), [`node-leaving node-${id}`])
+          all.kill(id)
+        }
+        await all.until('it is unregistered', () => all.image?.brokers.has(id) === false)
+        assert.equal(summaryOf(await all.withClient(healthOf)), 'healthy')
+        assert.deepEqual(await all.read('orders'), written)
+        await all.start(id)
+        await all.withClient((one) => addNodes(one, 'text', [id], NOW))
+        assert.ok(replicaCounts(all, [id])[0]! >= 6)
+      }
+      await Operated.play(state, play, { nodes: 4 })
+    })
+  }
+
+  it('changes nothing if a removed node has replicas that no other node can take', async () => {
+    const play = async (all: Operated) => {
+      await create(all, 'orders', 2, 3)
+      const { offset } = all.image!
+      await assert.rejects(
+        all.withClient((one) => removeNodes(one, 'text', [3], NOW)),
+        /2 replicas cannot be moved/,
+      )
+      assert.equal(all.image!.offset, offset)
+    }
+    await Operated.play('stuck', play, { nodes: 3 })
+  })
+
+  it('does not fill a node that is still being emptied, or undo a manual move', async () => {
+    const play = async (all: Operated) => {
+      await create(all, 'orders', 10, 2)
+      await fill(all, 'orders', 2)
+      const slowly = { yes: true, throttle: '20KB' }
+      await all.withClient((one) => emptyNodes(one, 'text', [4], slowly))
+      await all.withClient((one) => emptyNodes(one, 'text', [5], slowly))
+      await all.move('orders', [2, 1])
+      await untilDone(all)
+      await all.until('the manual move is done', () => !isMoving(all))
+      assert.deepEqual(replicaCounts(all, [4, 5]), [0, 0])
+      assert.deepEqual(all.partition('orders')!.replicas, [2, 1])
+    }
+    await Operated.play('two', play)
+  })
+})

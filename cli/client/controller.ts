@@ -1,0 +1,20 @@
+/** Sends requests to the controller, through whichever node is in contact with it. */
+import { type Cluster, check } from '../../client/cluster.ts'
+import { persist } from '../../client/retry.ts'
+import type { Api } from '../../kafka/api/define.ts'
+import type { Infer, Struct, Written } from '../../wire/schema.ts'
+
+/** The request must be safe to repeat, and its response must have an error code at the top. */
+export function askController<Q extends Struct, S extends Struct>(
+  cluster: Cluster,
+  api: Api<Q, S>,
+  body: Written<Q>,
+): Promise<Infer<S>> {
+  const { timeoutMs } = cluster.options
+  return persist(cluster, cluster.clock.monotonicMs() + timeoutMs, async () => {
+    const response = await (await cluster.controller()).request(api, body, timeoutMs)
+    const { errorCode, errorMessage } = response as { errorCode: number; errorMessage?: string }
+    check(errorCode, errorMessage ?? api.name)
+    return response
+  })
+}

@@ -1,0 +1,93 @@
+/** Prints a rebalance plan: its moves, its bytes and the resulting spread. */
+import { bytesText, durationText } from '../../../http/diagnosis/units.ts'
+import type { RebalancePlan } from '../../../kafka/api/messages/rebalance.ts'
+import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'
+
+/** `-o wide` lists all moves. */
+const LISTED_MOVES_MAX = 20
+
+/** A backlog that one node sends to another. */
+export interface Copy {
+  readonly from: number
+  readonly to: number
+  readonly bytes: number
+}
+
+export const totalBytes = (copies: readonly Copy[]): number =>
+  copies.reduce((sum, { bytes }) => sum + bytes, 0)
+
+/** The busiest sender or receiver determines how long the copies take. */
+export function copyTimeMs(copies: readonly Copy[], bytesPerSecond: number): number {
+  const loads = new Map<string, number>()
+  for (const { from, to, bytes } of copies) {
+    for (const key of [`from ${from}`, `to ${to}`]) loads.set(key, (loads.get(key) ?? 0) + bytes)
+  }
+  return (Math.max(0, ...loads.values()) / bytesPerSecond) * 1000
+}
+
+export const counted = (count: number, noun: string): string =>
+  `${count} ${noun}${count === 1 ? '' : 's'}`
+
+export function printPlan(plan: RebalancePlan, bytesPerSecond: number, format: Format): void {
+  const { moves, nodes, omittedCount } = plan
+  if (format === 'json') print(JSON.stringify({ moves, nodes }, null, 2))
+  else if (format === 'ndjson') print(JSON.stringify({ moves, nodes }))
+  else if (format === 'yaml') print(yamlOf({ moves, nodes }, '').join('\n'))
+  else printTables(plan, format)
+  if (moves.length === 0) return
+  const copies = moves.flatMap(({ from, to, sizeBytes: bytes }) =>
+    to.filter((id) => !from.includes(id)).map((id) => ({ from: from[0]!, to: id, bytes })),
+  )
+  const timeMs = copyTimeMs(copies, bytesPerSecond)
+  const time = timeMs < 1000 ? '' : `, about ${durationText(timeMs)}`
+  const rate =
+    bytesPerSecond === Number.MAX_SAFE_INTEGER
+      ? 'without a throttle'
+      : `at ${bytesText(bytesPerSecond)}/s per node`
+  const leaderOnly = moves.filter(({ from, to }) => to.every((id) => from.includes(id))).length
+  printStatus(
+    `${counted(moves.length, 'move')}: ${counted(copies.length, 'replica')} to copy ` +
+      `(${bytesText(totalBytes(copies))} ${rate}${time}), ` +
+      `and ${leaderOnly} that only change the leader`,
+  )
+  if (omittedCount > 0) {
+    printStatus(`${omittedCount} more moves do not fit into one plan; run the command again later`)
+  }
+}
+
+function printTables({ moves, nodes }: RebalancePlan, format: Format): void {
+  const listed = format === 'wide' ? moves : moves.slice(0, LISTED_MOVES_MAX)
+  if (listed.length > 0) {
+    const isCopied = ({ from, to }: (typeof moves)[number]) => to.some((id) => !from.includes(id))
+    printRows(
+      listed,
+      [
+        { title: 'PARTITION', value: (move) => `${move.topic}:${move.partition}` },
+        { title: 'FROM', value: (move) => move.from.join(',') },
+        { title: 'TO', value: (move) => move.to.join(',') },
+        { title: 'COPY', value: (move) => (isCopied(move) ? bytesText(move.sizeBytes) : '-') },
+      ],
+      format,
+    )
+    const hidden = moves.length - listed.length
+    print(hidden > 0 ? `... and ${hidden} more, which -o wide lists\n` : '')
+  }
+  const change = (before: string | number, after: string | number) =>
+    before === after ? before : `${before} -> ${after}`
+  printRows(
+    nodes,
+    [
+      { title: 'NODE', value: (node) => node.nodeId },
+      { title: 'RACK', value: (node) => node.rack || '-' },
+      { title: 'STATE', value: (node) => node.state },
+      { title: 'REPLICAS', value: ({ before, after }) => change(before.replicas, after.replicas) },
+      { title: 'LEADERS', value: ({ before, after }) => change(before.leaders, after.leaders) },
+      {
+        title: 'DISK',
+        value: ({ before, after }) =>
+          change(bytesText(before.sizeBytes), bytesText(after.sizeBytes)),
+      },
+    ],
+    format,
+  )
+}

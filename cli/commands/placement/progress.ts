@@ -1,0 +1,105 @@
+/** Follows a rebalance to its end, and reports the progress and the time that is left. */
+import { UserError } from '../../../base/errors.ts'
+import type { Cluster } from '../../../client/cluster.ts'
+import { bytesText, durationText } from '../../../http/diagnosis/units.ts'
+import type { RebalancePlan, RebalanceStatus } from '../../../kafka/api/messages/rebalance.ts'
+import { diskUsage, rebalanceStatus } from '../../client/rebalance.ts'
+import { printStatus } from '../../output.ts'
+import { type Copy, copyTimeMs, counted, totalBytes } from './plan-output.ts'
+
+const POLL_MS = 250
+/** The interval between progress lines grows with the time that has passed. */
+const REPORT_MS_MIN = 2000
+const REPORT_MS_MAX = 30_000
+/** A move takes about as long as copying this many bytes, even if the partition is empty. */
+const MOVE_OVERHEAD_BYTES = 1_000_000
+
+/** Resolves when the rebalance has ended. Throws UserError if it cannot, or has been cancelled. */
+export async function followRebalance(
+  cluster: Cluster,
+  planned: RebalancePlan['moves'],
+): Promise<void> {
+  const { clock } = cluster
+  const startedMs = clock.monotonicMs()
+  let reportAtMs = startedMs + POLL_MS
+  let first: { atMs: number; work: number } | undefined
+  for (;;) {
+    const status = await rebalanceStatus(cluster)
+    if (status.moves.length === 0) return expectMoved(cluster, planned)
+    const atMs = clock.monotonicMs()
+    if (atMs >= reportAtMs) {
+      const { copies, downIds } = await remainingWork(cluster, status)
+      const work = totalBytes(copies) + status.moves.length * MOVE_OVERHEAD_BYTES
+      first ??= { atMs, work }
+      const observedMs = work < first.work ? ((atMs - first.atMs) * work) / (first.work - work) : 0
+      const leftMs = Math.max(1000, observedMs, copyTimeMs(copies, status.throttleBytesPerSecond))
+      const outlook =
+        downIds.length > 0
+          ? `waiting for nodes that are down: ${downIds.join(', ')}`
+          : `about ${durationText(leftMs)} left`
+      const { moveCount, moves } = status
+      const done = `${moveCount - moves.length} of ${counted(moveCount, 'move')} done`
+      printStatus(`${done}, ${bytesText(totalBytes(copies))} to copy, ${outlook}`)
+      reportAtMs = atMs + Math.min(REPORT_MS_MAX, Math.max(REPORT_MS_MIN, (atMs - startedMs) / 10))
+    }
+    await cluster.pause(POLL_MS)
+  }
+}
+
+/** Throws UserError if every remaining move has started but has no leader to copy from. */
+async function remainingWork(cluster: Cluster, { moves }: RebalanceStatus) {
+  const { replicas } = await diskUsage(cluster)
+  const { brokers, partitions } = await partitionsOf(cluster, moves)
+  const live = new Set(brokers.map(({ nodeId }) => nodeId))
+  const down = (ids: readonly number[]) =>
+    [...new Set(ids)].filter((id) => !live.has(id)).sort((a, b) => a - b)
+  const lostIds = down(moves.flatMap(({ from }) => from))
+  const isStranded = (move: (typeof moves)[number]) =>
+    move.hasStarted && (partitions.get(keyOf(move))?.leaderId ?? 0) < 0
+  if (lostIds.length > 0 && moves.every(isStranded)) {
+    throw new UserError(
+      `${counted(moves.length, 'partition')} cannot be copied without a leader; start the nodes ` +
+        `that are down (${lostIds.join(', ')}). If their disks are permanently lost, \`odradek ` +
+        `partition elect --unclean --lost ${lostIds.join(',')}\` brings the partitions back ` +
+        'without their records',
+    )
+  }
+  const copies = moves.flatMap((move): Copy[] => {
+    const sizes = replicas.get(move.topic)?.[move.partition] ?? new Map<number, number>()
+    const from = partitions.get(keyOf(move))?.leaderId ?? move.from[0]!
+    const missingOn = (id: number) => Math.max(0, (sizes.get(from) ?? 0) - (sizes.get(id) ?? 0))
+    const added = move.to.filter((id) => !move.from.includes(id))
+    return added.map((to) => ({ from, to, bytes: missingOn(to) }))
+  })
+  return { copies, downIds: down(moves.flatMap(({ to }) => to)) }
+}
+
+/** The end of a rebalance looks the same whether it was completed or cancelled. */
+async function expectMoved(cluster: Cluster, planned: RebalancePlan['moves']): Promise<void> {
+  const { partitions } = await partitionsOf(cluster, planned)
+  const missed = planned.filter((move) => {
+    const replicas = partitions.get(keyOf(move))?.replicaNodes
+    return replicas !== undefined && replicas.join() !== move.to.join()
+  })
+  if (missed.length === 0) return
+  throw new UserError(
+    `${missed.length} of ${counted(planned.length, 'move')} were cancelled or replaced by ` +
+      'another command; run this command again to see what is left',
+  )
+}
+
+interface Named {
+  readonly topic: string
+  readonly partition: number
+}
+
+const keyOf = ({ topic, partition }: Named): string => `${topic}:${partition}`
+
+/** Leaves out the topics that have been deleted, or that the user may not describe. */
+async function partitionsOf(cluster: Cluster, moves: readonly Named[]) {
+  const { brokers, topics } = await cluster.metadata([...new Set(moves.map(({ topic }) => topic))])
+  const entries = topics.flatMap(({ name, partitions }) =>
+    partitions.map((one) => [`${name}:${one.partitionIndex}`, one] as const),
+  )
+  return { brokers, partitions: new Map<string, (typeof entries)[number][1]>(entries) }
+}

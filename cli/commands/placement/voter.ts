@@ -1,0 +1,113 @@
+/** odradek cluster add-voter|remove-voter: changes the voters of a running quorum (KIP-853). */
+
+import type { Command } from 'commander'
+import { hostPort } from '../../../base/address.ts'
+import { UserError } from '../../../base/errors.ts'
+import { type Cluster, hasCode } from '../../../client/cluster.ts'
+import { addRaftVoter } from '../../../kafka/api/80-add-raft-voter.ts'
+import { removeRaftVoter } from '../../../kafka/api/81-remove-raft-voter.ts'
+import { DUPLICATE_VOTER, INVALID_REQUEST, VOTER_NOT_FOUND } from '../../../wire/errors.ts'
+import { askController } from '../../client/controller.ts'
+import { quorumOf } from '../../client/quorum.ts'
+import {
+  EXIT,
+  int32,
+  type SharedOptions,
+  withCluster,
+  withSharedOptions,
+} from '../../client/session.ts'
+import { printStatus } from '../../output.ts'
+
+const RETRY_MS = 200
+const RETRY_FOR_MS = 5000
+/** The last two mean that an earlier attempt has succeeded. */
+const MOMENTARY = [INVALID_REQUEST, DUPLICATE_VOTER, VOTER_NOT_FOUND]
+
+export function addVoterCommands(group: Command): void {
+  withSharedOptions(
+    group
+      .command('add-voter <node>')
+      .description('Promote an observer to a voter of the metadata quorum'),
+  ).action((node: string, options: SharedOptions) =>
+    withCluster(options, (cluster) => addVoter(cluster, int32(node, 'node'))),
+  )
+  withSharedOptions(
+    group
+      .command('remove-voter <node>')
+      .description('Remove a voter from the metadata quorum, for example to decommission it'),
+  ).action((node: string, options: SharedOptions) =>
+    withCluster(options, (cluster) => removeVoter(cluster, int32(node, 'node'))),
+  )
+}
+
+async function addVoter(cluster: Cluster, id: number): Promise<void> {
+  const { currentVoters } = await quorumOf(cluster)
+  if (currentVoters.some(({ replicaId }) => replicaId === id)) {
+    throw new UserError(`node ${id} is already a voter`, EXIT.usage)
+  }
+  await changeVoters(cluster, [id], [])
+}
+
+async function removeVoter(cluster: Cluster, id: number): Promise<void> {
+  const { currentVoters } = await quorumOf(cluster)
+  if (!currentVoters.some(({ replicaId }) => replicaId === id)) {
+    throw new UserError(`node ${id} is not a voter`, EXIT.usage)
+  }
+  await changeVoters(cluster, [], [id])
+}
+
+/** Adds and then removes voters, one at a time, and prints the resulting setting. */
+export async function changeVoters(
+  cluster: Cluster,
+  added: readonly number[],
+  removed: readonly number[],
+): Promise<void> {
+  if (added.length + removed.length === 0) return
+  for (const id of added) await setVoter(cluster, id, true)
+  for (const id of removed) await setVoter(cluster, id, false)
+  const { currentVoters, nodes } = await quorumOf(cluster)
+  const ids = currentVoters.map(({ replicaId }) => replicaId).sort((a, b) => a - b)
+  const changes = [
+    ...added.map((id) => `node ${id} is now a voter`),
+    ...removed.map((id) => `node ${id} is no longer a voter`),
+  ]
+  printStatus(`${changes.join('; ')}; voters: ${ids.join(', ')}`)
+  const addresses = ids.map((id) => {
+    const listener = nodes.find(({ nodeId }) => nodeId === id)?.listeners[0]
+    return `${id}@${listener === undefined ? 'HOST:PORT' : hostPort(listener)}`
+  })
+  printStatus(
+    'write this to the settings of every node, so that one with a new disk finds the cluster ' +
+      `(no restart is needed):\n  controller.quorum.voters=${addresses.join(',')}`,
+  )
+}
+
+/** The leader rejects a change for a moment after an election, and while a new voter catches up. */
+async function setVoter(cluster: Cluster, voterId: number, shouldVote: boolean): Promise<void> {
+  const { timeoutMs } = cluster.options
+  const deadlineMs = cluster.clock.monotonicMs() + Math.min(timeoutMs, RETRY_FOR_MS)
+  for (;;) {
+    const { currentVoters, observers } = await quorumOf(cluster)
+    const voter = currentVoters.find(({ replicaId }) => replicaId === voterId)
+    if ((voter !== undefined) === shouldVote) return
+    const member = voter ?? observers.findLast(({ replicaId }) => replicaId === voterId)
+    if (member === undefined) {
+      throw new UserError(
+        `node ${voterId} is not an observer of the metadata quorum; start it, and check that ` +
+          '`odradek cluster quorum` lists it',
+        EXIT.usage,
+      )
+    }
+    const request = { clusterId: null, voterId, voterDirectoryId: member.replicaDirectoryId }
+    // The other nodes get the address of a new voter from its registration.
+    const adding = { ...request, timeoutMs, listeners: [], ackWhenCommitted: true }
+    try {
+      if (shouldVote) await askController(cluster, addRaftVoter, adding)
+      else await askController(cluster, removeRaftVoter, request)
+      return
+    } catch (error) {
+      if (!hasCode(error, MOMENTARY) || cluster.clock.monotonicMs() >= deadlineMs) throw error
+      await cluster.pause(RETRY_MS)
+    }
+  }
+}

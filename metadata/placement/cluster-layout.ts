@@ -1,0 +1,54 @@
+/** Describes a metadata image to the planner. */
+import type { Settings } from '../../config/settings.ts'
+import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
+import { wantedReplicas } from '../partitions/partition-change.ts'
+import { leavingNodes } from '../rebalance/stored-plan.ts'
+import { Layout, type NodeState, type PlacementNode } from './layout.ts'
+
+/** Returns the registered nodes, sorted by ID. */
+export function placementNodes(
+  image: MetadataImage,
+  settings: Settings,
+  leaving: readonly number[] = leavingNodes(image),
+): PlacementNode[] {
+  const controllerListeners = settings.list('controller.listener.names')
+  const stateOf = (broker: BrokerImage): NodeState => {
+    const { id, endpoints } = broker
+    if (leaving.includes(id)) return 'leaving'
+    if (isCordoned(broker)) return 'cordoned'
+    const isDedicated = endpoints.every(({ name }) => controllerListeners.includes(name))
+    if (endpoints.length > 0 && isDedicated) return 'dedicated'
+    return isActive(image, id) ? 'available' : 'down'
+  }
+  return [...image.brokers.values()]
+    .sort((one, other) => one.id - other.id)
+    .map((broker) => {
+      const { id, rack, endpoints } = broker
+      return { id, rack, host: endpoints[0]?.host ?? null, state: stateOf(broker) }
+    })
+}
+
+/** Returns a function that counts the load on first use, and then always returns that layout. */
+export function lazyLayout(image: MetadataImage, settings: Settings): () => Layout {
+  let layout: Layout | undefined
+  return () => {
+    layout ??= currentLayout(image, settings)
+    return layout
+  }
+}
+
+function currentLayout(image: MetadataImage, settings: Settings): Layout {
+  const layout = new Layout(placementNodes(image, settings))
+  for (const { partitions } of image.topics.values()) {
+    for (const partition of partitions) {
+      const isSettled = partition.removingReplicas.length === 0
+      layout.count(layout.totals, isSettled ? partition.replicas : wantedReplicas(partition))
+    }
+  }
+  return layout
+}
+
+/** Returns true if all of the broker's directories are closed to new replicas (KIP-1066). */
+function isCordoned({ logDirs, cordonedLogDirs }: BrokerImage): boolean {
+  return logDirs.length > 0 && logDirs.every((directory) => cordonedLogDirs.includes(directory))
+}

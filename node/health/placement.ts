@@ -1,0 +1,191 @@
+/**
+ * Warns about a cluster that works, but is less safe or less even than its nodes allow. Only the
+ * active controller reports these warnings, because they describe the whole cluster.
+ */
+import type { Clock } from '../../base/clock.ts'
+import { isInternalTopic } from '../../kafka/api/topic-names.ts'
+import { ClusterRules } from '../../metadata/partitions/cluster-rules.ts'
+import { replicationFactorOf } from '../../metadata/partitions/partition-change.ts'
+import { placementNodes } from '../../metadata/placement/cluster-layout.ts'
+import type { PlacementNode } from '../../metadata/placement/layout.ts'
+import type { Steps } from '../../metadata/placement/spread.ts'
+import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
+import {
+  type ClusterPlan,
+  type PlanningContext,
+  planCluster,
+} from '../../metadata/rebalance/planning.ts'
+import { storedPlan } from '../../metadata/rebalance/stored-plan.ts'
+import type { Warning } from './findings.ts'
+
+/** The smallest quorum that survives a failure. */
+const VOTERS_MIN = 3
+/** A node is uneven if a rebalance would change its count by this share, and by this number. */
+const UNEVEN_SHARE = 0.2
+const UNEVEN_COUNT = 3
+/** How long a review may hold the event loop. It continues at the next call. */
+const TURN_MS = 10
+/** A large cluster is reviewed less often, so that reviews take a constant share of the time. */
+const PAUSE_MS_PER_PARTITION = 2
+const SMALL_CLUSTER_PARTITIONS = 500
+const LISTED_MAX = 5
+
+export interface PlacementReviewDeps {
+  readonly nodeId: number
+  readonly clock: Clock
+  readonly quorum: Pick<MetadataQuorum, 'image' | 'leaderId' | 'voters'>
+  context(): PlanningContext
+}
+
+export class PlacementReview {
+  readonly #deps: PlacementReviewDeps
+  #warnings: readonly Warning[] = []
+  #steps: Steps<Warning[]> | undefined
+  /** Identifies the metadata that the last review began with. */
+  #reviewed = ''
+  #nextReviewMs = 0
+
+  constructor(deps: PlacementReviewDeps) {
+    this.#deps = deps
+  }
+
+  /** Continues the review, and returns the result of the last complete one. */
+  warnings(): readonly Warning[] {
+    const { nodeId, clock, quorum, context } = this.#deps
+    if (quorum.leaderId !== nodeId || storedPlan(quorum.image) !== undefined) {
+      this.#warnings = []
+      this.#steps = undefined
+      this.#reviewed = ''
+      return []
+    }
+    const voterIds = quorum.voters.map((voter) => voter.nodeId)
+    const state = `${quorum.image.offset} ${voterIds}`
+    const isDue = state !== this.#reviewed && clock.monotonicMs() >= this.#nextReviewMs
+    if (this.#steps === undefined && isDue) {
+      this.#reviewed = state
+      this.#steps = review(context(), voterIds)
+    }
+    const pauseAtMs = clock.monotonicMs() + TURN_MS
+    while (this.#steps !== undefined && clock.monotonicMs() < pauseAtMs) {
+      const step = this.#steps.next()
+      if (step.done !== true) continue
+      this.#warnings = step.value
+      this.#steps = undefined
+      const excess = Math.max(0, quorum.image.partitionCount - SMALL_CLUSTER_PARTITIONS)
+      this.#nextReviewMs = clock.monotonicMs() + excess * PAUSE_MS_PER_PARTITION
+    }
+    return this.#warnings
+  }
+}
+
+function* review(context: PlanningContext, voterIds: readonly number[]): Steps<Warning[]> {
+  const nodes = placementNodes(context.image, context.settings)
+  const request = { leavingNodes: [], joiningNodes: [], replicationFactor: 0, sizes: [], disks: [] }
+  const plan = yield* planCluster(context, { ...request, goal: 'rebalance' })
+  return [
+    ...voterWarnings(nodes, voterIds),
+    ...(yield* replicationWarnings(context, nodes)),
+    ...unevenWarnings(plan),
+    ...leavingWarnings(nodes, plan),
+  ]
+}
+
+function voterWarnings(nodes: readonly PlacementNode[], voterIds: readonly number[]): Warning[] {
+  const staying = nodes.filter(({ state }) => state !== 'leaving').map(({ id }) => id)
+  if (voterIds.length >= VOTERS_MIN || staying.length < VOTERS_MIN) return []
+  const added = staying
+    .filter((id) => !voterIds.includes(id))
+    .slice(0, VOTERS_MIN - voterIds.length)
+  return [
+    {
+      kind: 'single-point-of-failure',
+      resource: 'quorum',
+      evidence:
+        `The cluster has ${staying.length} nodes, but only ${voterIds.length} can vote ` +
+        `(${voterIds.join(', ')}), so it stops if a voter fails.`,
+      action: `Run \`odradek node add ${added.join(' ')}\`.`,
+    },
+  ]
+}
+
+/** Finds the topics that accept no writes after one failure, although more replicas would. */
+function* replicationWarnings(
+  { image, settings, internalReplicas }: PlanningContext,
+  nodes: readonly PlacementNode[],
+): Steps<Warning[]> {
+  const brokerCount = nodes.filter(({ state }) => state === 'available' || state === 'down').length
+  const rules = new ClusterRules(image, settings)
+  const weak: { name: string; needed: number }[] = []
+  for (const { name, partitions } of image.topics.values()) {
+    yield
+    const needed = rules.of(name).minInsyncReplicas + 1
+    const isWeak = partitions.some((partition) => replicationFactorOf(partition) < needed)
+    if (isWeak && needed <= brokerCount) weak.push({ name, needed })
+  }
+  return [true, false].flatMap((isInternal): Warning[] => {
+    const topics = weak.filter(({ name }) => isInternalTopic(name) === isInternal)
+    if (topics.length === 0) return []
+    const needed = topics.reduce((most, topic) => Math.max(most, topic.needed), 0)
+    const isConfigured = topics.every((one) => (internalReplicas(one.name) ?? 0) >= one.needed)
+    const option = isConfigured ? '' : ` --replication-factor ${needed}`
+    const consequence = isInternal
+      ? 'groups or transactions stop'
+      : 'some of their partitions accept no writes'
+    return [
+      {
+        kind: isInternal ? 'single-point-of-failure' : 'too-few-replicas',
+        resource: isInternal ? 'internal-topics' : 'topics',
+        evidence:
+          `These topics have too few replicas, so ${consequence} if one node fails: ` +
+          `${listOf(topics.map(({ name }) => name).sort())}.`,
+        action: `Run \`odradek cluster rebalance${option}\`.`,
+      },
+    ]
+  })
+}
+
+/** The planner decides what is even, so a rebalance always resolves the warning. */
+function unevenWarnings({ nodes, crowdedCount }: ClusterPlan): Warning[] {
+  const facts = (['replicas', 'leaders'] as const).flatMap((name) => {
+    const isUneven = nodes.some(({ before, after }) => {
+      const change = Math.abs(before[name] - after[name])
+      return change >= UNEVEN_COUNT && change >= UNEVEN_SHARE * after[name]
+    })
+    if (!isUneven) return []
+    const sorted = nodes.toSorted((one, other) => other.before[name] - one.before[name])
+    const [most, fewest] = [
+      sorted[0]!,
+      sorted.findLast(({ after }) => after[name] > 0) ?? sorted[0]!,
+    ]
+    return (
+      `Node ${most.nodeId} has ${most.before[name]} ${name}, and node ${fewest.nodeId} has ` +
+      `${fewest.before[name]}.`
+    )
+  })
+  if (crowdedCount > 0) {
+    facts.push(`${crowdedCount} partitions have replicas that share a rack or host needlessly.`)
+  }
+  if (facts.length === 0) return []
+  const action = 'Run `odradek cluster rebalance`.'
+  return [{ kind: 'uneven-placement', resource: 'cluster', evidence: facts.join(' '), action }]
+}
+
+function leavingWarnings(nodes: readonly PlacementNode[], plan: ClusterPlan): Warning[] {
+  return nodes
+    .filter(({ state }) => state === 'leaving')
+    .map(({ id }) => {
+      const count = plan.nodes.find(({ nodeId }) => nodeId === id)?.before.replicas
+      const next = count === 0 ? 'Stop the node' : `Run \`odradek node remove ${id}\` again`
+      return {
+        kind: 'node-leaving',
+        resource: `node-${id}`,
+        evidence: `Node ${id} is being removed, and receives no replicas.`,
+        action: `${next}, or run \`odradek node add ${id}\` to keep it.`,
+      }
+    })
+}
+
+function listOf(names: readonly string[]): string {
+  const more = names.length > LISTED_MAX ? ` and ${names.length - LISTED_MAX} more` : ''
+  return `${names.slice(0, LISTED_MAX).join(', ')}${more}`
+}
