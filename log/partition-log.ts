@@ -293,7 +293,7 @@ export class PartitionLog implements CleanableLog {
    */
   isPossibleGap(offset: number): boolean {
     const state = this.#state
-    return isPossibleGap(state, state.segments[state.segmentIndexOf(offset)]!, offset)
+    return isPossibleGap(state, state.segmentAt(offset), offset)
   }
 
   /** Whether the log is or was compacted, which makes offset gaps legitimate. */
@@ -318,7 +318,7 @@ export class PartitionLog implements CleanableLog {
 
   /** True if the first segment file is lost, and its offset range is waiting for repair. */
   get isFirstSegmentMissing(): boolean {
-    return this.#state.segments[0]!.isMissing
+    return this.#state.first.state === 'missing'
   }
 
   /** Accepts the loss of the first records and clears `isFrontLost`. */
@@ -528,9 +528,7 @@ export class PartitionLog implements CleanableLog {
   advanceLogStart(offset: number): void {
     const state = this.#state
     assert(offset <= state.logEndOffset, 'the log start offset is at most the log end offset')
-    if (offset <= state.logStartOffset) return
-    state.logStartOffset = offset
-    state.epochs.truncateFromStart(offset)
+    state.advanceStart(offset)
   }
 
   /**
@@ -608,7 +606,7 @@ export class PartitionLog implements CleanableLog {
    * that replaces another under the same name has a different `identity`.
    */
   segmentFiles(): { name: string; sizeBytes: number; identity: object }[] {
-    return this.#state.segments.map((segment) => ({
+    return this.#state.segmentsFrom().map((segment) => ({
       name: segment.file.path.slice(this.directory.length + 1),
       sizeBytes: segment.writtenBytes,
       identity: segment,
@@ -616,7 +614,7 @@ export class PartitionLog implements CleanableLog {
   }
 
   segmentCount(): number {
-    return this.#state.segments.length
+    return this.#state.segmentCount
   }
 
   updateConfig(config: LogConfig): void {
@@ -676,8 +674,8 @@ export class PartitionLog implements CleanableLog {
 
   closedSegments(): readonly CleanableSegment[] {
     if (this.isClosed) return []
-    const closed = this.#state.segments.slice(0, -1)
-    for (const segment of closed) segment.knowTimestamps()
+    const closed = this.#state.segmentsFrom().slice(0, -1)
+    for (const segment of closed) segment.largestTimestampMs()
     return closed
   }
 
@@ -701,7 +699,7 @@ export class PartitionLog implements CleanableLog {
   }
 
   reportCorrupt(segment: CleanableSegment): void {
-    const found = this.#state.segments.find((one) => one === segment)
+    const found = this.#state.segmentsFrom().find((one) => one === segment)
     if (found !== undefined) this.#state.corruption.suspect(found)
   }
 

@@ -6,15 +6,15 @@ import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { CorruptionError, UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
-import type { Entry } from '../../log/journal/frames.ts'
-import { readJournal } from '../../log/journal/replay.ts'
-import { resync } from '../../log/segment/resync.ts'
 import {
   CLEAN_SHUTDOWN,
   LOG_STARTS,
   parseOffsets,
   readChecked,
 } from '../../log/files/checkpoints.ts'
+import type { Entry } from '../../log/journal/frames.ts'
+import { readJournal } from '../../log/journal/replay.ts'
+import { resync } from '../../log/segment/resync.ts'
 import { readRunMark } from '../../metadata/identity/run-marks.ts'
 import {
   batchSizeAt,
@@ -179,7 +179,7 @@ export class StoredLog {
             at += batch.length
             continue
           }
-          const end = resync(bounds, file, at + 1, offset)?.position ?? bounds.writtenBytes
+          const end = resync({ ...bounds, file }, at + 1, offset)?.position ?? bounds.writtenBytes
           followsCorruption = true
           this.#problems.add(`Skipped ${end - at} corrupt bytes at position ${at} of ${file.name}`)
           at = end

@@ -27,11 +27,12 @@ const INDEX_MEMORY_BYTES = 67_108_864
 export class LogFile {
   readonly path: string
   /** 'write' creates the file if it is missing. */
-  mode: 'read' | 'write'
+  readonly mode: 'read' | 'write'
   /** The file has bytes that have not been fsynced. */
   isDirty = false
   isRecent = false
   pins = 0
+  isClosing = false
   open: DiskFile | undefined = undefined
   readonly #cache: FileCache
 
@@ -60,7 +61,28 @@ export class LogFile {
     if (this.pins === 0 && this.isClosing) this.close()
   }
 
-  isClosing = false
+  /** Like `DiskFile.read`. */
+  read(target: Uint8Array, start: number, length: number, position: number): number {
+    this.isRecent = true
+    return (this.open ?? this.#cache.openFile(this)).read(target, start, length, position)
+  }
+
+  /** Fsyncs the file. With `sizeBytes`, truncates it first. Rejects with StorageError. */
+  async sync(sizeBytes?: number): Promise<void> {
+    const file = this.pin()
+    try {
+      if (sizeBytes !== undefined) await file.truncate(sizeBytes)
+      await file.sync()
+    } finally {
+      this.unpin()
+    }
+  }
+
+  /** Closes the file, even if it has unsynced bytes. */
+  release(): void {
+    this.isDirty = false
+    this.close()
+  }
 
   /** Closes the file now, or when its last pin is released. */
   close(): void {
@@ -190,13 +212,13 @@ export class GatherBufferPool {
 /** A read buffer for batch headers. Each lookup starts with `reset`, because files change. */
 class HeaderWindow {
   readonly buffer = Buffer.allocUnsafeSlow(WINDOW_BYTES)
-  #file: DiskFile | undefined
+  #file: LogFile | undefined
   #start = 0
   #length = 0
   #readBytes = WINDOW_READ_BYTES
 
   /** `firstBytes` is the size of the first read. It can be small if one header is enough. */
-  reset(file: DiskFile, firstBytes = WINDOW_READ_BYTES): void {
+  reset(file: LogFile, firstBytes = WINDOW_READ_BYTES): void {
     this.#file = file
     this.#readBytes = firstBytes
     this.#start = 0
@@ -218,7 +240,7 @@ class HeaderWindow {
 }
 
 interface UnloadableSegment {
-  indexBytes(): number
+  readonly indexes: { readonly memoryBytes: number }
   unloadIndexes(): void
 }
 
@@ -229,10 +251,10 @@ class IndexMemory {
 
   admit(segment: UnloadableSegment): void {
     this.#segments.push(segment)
-    this.#bytes += segment.indexBytes()
+    this.#bytes += segment.indexes.memoryBytes
     while (this.#bytes > INDEX_MEMORY_BYTES && this.#segments.length > 1) {
       const oldest = this.#segments.shift()!
-      this.#bytes -= oldest.indexBytes()
+      this.#bytes -= oldest.indexes.memoryBytes
       oldest.unloadIndexes()
     }
   }

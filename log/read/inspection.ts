@@ -1,6 +1,8 @@
 /** Queries that need no record reads: producers, aborted transactions and the recovery point. */
+
 import { CorruptionError } from '../../base/errors.ts'
 import type { AbortedRange, LastOfProducer } from '../compaction/batch-cleaner.ts'
+import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
 
 export interface AbortedTransaction {
@@ -48,19 +50,18 @@ export function abortedRangesOf(
   fromOffset: number,
   toOffset: number,
 ): AbortedRange[] {
-  const { segments } = state
   if (state.corruption.hasUndecided(fromOffset, toOffset)) {
     throw new CorruptionError(state.directory, 'a transaction marker may be in a corrupt range')
   }
   const ranges: AbortedRange[] = []
-  for (let i = state.segmentIndexOf(fromOffset); i < segments.length; i++) {
-    const segment = segments[i]!
-    if (segment.aborted === undefined) segment.load()
-    if (segment.aborted === undefined) {
-      segment.needsRebuild = true
+  let segment: Segment | undefined = state.segmentAt(fromOffset)
+  for (; segment !== undefined; segment = segment.next) {
+    if (segment.indexes.aborted === undefined) segment.load()
+    if (segment.indexes.aborted === undefined) {
+      segment.indexes.needsRebuild = true
       throw new CorruptionError(segment.stem, 'the transaction index is corrupt')
     }
-    for (const entry of segment.aborted) {
+    for (const entry of segment.indexes.aborted) {
       if (entry.lastOffset >= fromOffset && entry.firstOffset < toOffset) ranges.push(entry)
       if (entry.lastStableOffset >= toOffset) return ranges
     }
@@ -70,13 +71,9 @@ export function abortedRangesOf(
 
 /** The offset below which the records, leader epochs and closed segments' indexes are durable. */
 export function recoveryPointOf(state: LogState): number {
-  const { segments, epochs, syncedOffset } = state
-  let point = Math.min(syncedOffset, epochs.unsavedFrom ?? syncedOffset)
-  for (const segment of segments) {
-    if (segment.isSealed && !segment.areIndexesDurable) {
-      point = Math.min(point, segment.baseOffset)
-      break
-    }
-  }
-  return point
+  const { epochs, syncedOffset } = state
+  const point = Math.min(syncedOffset, epochs.unsavedFrom ?? syncedOffset)
+  let segment = state.first
+  while (segment.next !== undefined && segment.indexes.isDurable) segment = segment.next
+  return segment.next === undefined ? point : Math.min(point, segment.baseOffset)
 }

@@ -112,51 +112,47 @@ export class LogReader {
   #find(fromOffset: number, limit: number, plan: ReadPlan): void {
     this.#found ??= new Found()
     const found = this.#found
-    const { segments, deps } = this.#state
-    let i = this.#state.segmentIndexOf(fromOffset)
+    const { deps } = this.#state
+    let segment = this.#state.segmentAt(fromOffset)
     if (deps.maybe('log.hints')) this.forgetHints()
-    if (deps.maybe('log.indexes')) segments[i]!.unloadIndexes()
+    if (deps.maybe('log.indexes')) segment.unloadIndexes()
     const hint = this.#hintFor(fromOffset)
     // Check the hint's segment: if a segment ends in garbage bytes, a hint can point there although
     // the next batch is in the following segment.
-    if (hint !== undefined && hint.segment === segments[i]) {
+    if (hint !== undefined && hint.segment === segment) {
       deps.probe.hintHits++
-      hint.segment.load()
-      this.#state.shared.window.reset(hint.segment.file.use(), RECORDS_AT)
-      hint.segment.walk(hint.position, fromOffset, fromOffset, found)
+      segment.load()
+      this.#state.shared.window.reset(segment.file, RECORDS_AT)
+      segment.walk(hint.position, fromOffset, fromOffset, found)
     } else {
       deps.probe.hintMisses++
-      segments[i]!.find(fromOffset, found)
+      segment.find(fromOffset, found)
     }
     // Compaction may have removed the rest of the segment.
-    while (found.outcome === 'beyond' && i + 1 < segments.length) {
-      const { hasGaps, nextOffset, writtenBytes } = segments[i]!
+    while (found.outcome === 'beyond' && segment.next !== undefined) {
+      const { hasGaps, nextOffset, writtenBytes } = segment
       if (nextOffset >= limit && hasGaps) return
       if (!hasGaps && nextOffset > fromOffset) {
         plan.error = CORRUPT_MESSAGE
-        this.#reportCorruption(
-          segments[i]!,
-          writtenBytes,
-          'the segment ends before its last offset',
-        )
+        this.#reportCorruption(segment, writtenBytes, 'the segment ends before its last offset')
         return
       }
-      segments[++i]!.find(fromOffset, found)
+      segment = segment.next
+      segment.find(fromOffset, found)
     }
     if (found.outcome === 'damaged') {
       plan.error = CORRUPT_MESSAGE
-      this.#reportCorruption(segments[i]!, found.position, 'no valid batch header was found')
+      this.#reportCorruption(segment, found.position, 'no valid batch header was found')
       return
     }
     if (found.outcome === 'beyond' || found.baseOffset >= limit) return
-    const segment = segments[i]!
     plan.segment = segment
     plan.cuts = segment.cuts
     plan.position = found.position
     plan.firstBatchBytes = found.sizeBytes
     plan.nextOffset = Math.max(fromOffset, found.baseOffset)
-    plan.availableBytes = Math.max(1, this.#estimate(i, found.position, fromOffset, limit))
-    plan.isCold = this.#isCold(i, found.position)
+    plan.availableBytes = Math.max(1, this.#estimate(segment, found.position, fromOffset, limit))
+    plan.isCold = this.#isCold(segment, found.position)
   }
 
   /** Returns a valid hint for `offset`, discarding stale ones along the way. */
@@ -166,7 +162,7 @@ export class LogReader {
     for (let i = 0; i < HINTS; i++) {
       const hint = hints[i]
       if (hint === undefined || hint.offset !== offset) continue
-      if (!hint.segment.isGone && hint.position < hint.segment.writtenBytes) return hint
+      if (hint.segment.state !== 'gone' && hint.position < hint.segment.writtenBytes) return hint
       hints[i] = undefined
     }
     return undefined
@@ -193,21 +189,19 @@ export class LogReader {
   }
 
   /** Counts the bytes up to `limit`, interpolating if the limit falls inside a segment. */
-  #estimate(i: number, position: number, fromOffset: number, limit: number): number {
-    const { segments } = this.#state
-    const segment = segments[i]!
+  #estimate(segment: Segment, position: number, fromOffset: number, limit: number): number {
+    const { next } = segment
     const end = Math.min(segment.nextOffset, this.#state.writtenOffset)
     const bytes = segment.writtenBytes - position
     if (limit < end) return Math.floor((bytes * (limit - fromOffset)) / (end - fromOffset))
-    if (limit === end || i + 1 === segments.length) return bytes
-    return bytes + this.#estimate(i + 1, 0, segments[i + 1]!.baseOffset, limit)
+    if (limit === end || next === undefined) return bytes
+    return bytes + this.#estimate(next, 0, next.baseOffset, limit)
   }
 
-  #isCold(i: number, position: number): boolean {
-    const { segments } = this.#state
-    let behind = -position
-    for (let at = i; at < segments.length && behind <= COLD_BYTES; at++) {
-      behind += segments[at]!.writtenBytes
+  #isCold(segment: Segment, position: number): boolean {
+    let behind = segment.writtenBytes - position
+    for (let { next } = segment; next !== undefined && behind <= COLD_BYTES; next = next.next) {
+      behind += next.writtenBytes
     }
     return behind > COLD_BYTES
   }
@@ -220,7 +214,7 @@ export class LogReader {
       const segment = this.#segmentOf(plan)
       const wanted = wantedBytes(segment, plan, mostBytes - copied)
       if (segment === undefined || wanted < RECORDS_AT) return copied
-      const length = segment.file.use().read(target, at + copied, wanted, plan.position)
+      const length = segment.file.read(target, at + copied, wanted, plan.position)
       if (length < wanted && copied === 0) this.#onShortFile(segment, plan)
       const taken = this.#take(segment, plan, upTo, target, at + copied, length, copied === 0)
       copied += taken
@@ -276,14 +270,13 @@ export class LogReader {
     const { segment } = plan
     if (segment === undefined) return undefined
     assert(segment instanceof Segment, 'the plan was filled in by locate')
-    return segment.isGone || segment.cuts !== plan.cuts ? undefined : segment
+    return segment.state === 'gone' || segment.cuts !== plan.cuts ? undefined : segment
   }
 
   /** Advances the plan to the next segment if it has reached the end of a closed one. */
   #moveOn(segment: Segment, plan: ReadPlan, upTo: number): boolean {
-    if (!segment.isSealed || plan.position < segment.writtenBytes) return false
-    const { segments } = this.#state
-    const next = segments[segments.indexOf(segment) + 1]
+    if (plan.position < segment.writtenBytes) return false
+    const { next } = segment
     if (next === undefined || plan.nextOffset >= upTo) return false
     // The next `locate` reports the records that are missing here.
     if (!segment.hasGaps && plan.nextOffset < segment.nextOffset) return false

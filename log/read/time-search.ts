@@ -36,9 +36,9 @@ export async function searchTime(
 ): Promise<FoundOffset | undefined> {
   const limit = Math.min(upTo, state.writtenOffset)
   const least = state.logStartOffset
-  for (const segment of state.segments.slice(state.segmentIndexOf(least))) {
+  for (const segment of state.segmentsFrom(least)) {
     if (segment.baseOffset >= limit) return undefined
-    if (segment.isEmpty || segment.isGone) continue
+    if (segment.isEmpty || segment.state === 'gone') continue
     segment.load()
     if (segment.maxTimestampMs < timestampMs) continue
     let found: FoundOffset | undefined
@@ -56,7 +56,7 @@ export async function searchTime(
 
 /** Position of the batch of the last time index entry at or before `timestampMs`, or 0. */
 function startOf(segment: Segment, timestampMs: number): number {
-  const time = segment.timeIndex!
+  const time = segment.indexes.times!
   const entry = time.floor(timestampMs)
   if (entry < 0) return 0
   const found = new Found()
@@ -72,11 +72,11 @@ export async function searchMaxTimestamp(
   const limit = Math.min(upTo, state.writtenOffset)
   const least = state.logStartOffset
   let best: FoundOffset | undefined
-  for (const segment of state.segments.slice(state.segmentIndexOf(least))) {
-    if (segment.baseOffset >= limit || segment.isEmpty || segment.isGone) continue
+  for (const segment of state.segmentsFrom(least)) {
+    if (segment.baseOffset >= limit || segment.isEmpty || segment.state === 'gone') continue
     segment.load()
     if (best !== undefined && segment.maxTimestampMs <= best.timestampMs) continue
-    const { maxTimestampOffset } = segment
+    const { maxTimestampOffset } = segment.indexes
     const isWithin = maxTimestampOffset >= least && maxTimestampOffset < limit
     const candidate = isWithin
       ? await atOffset(segment, maxTimestampOffset, least)

@@ -5,27 +5,25 @@
  */
 
 import type { Segment } from '../segment/segment.ts'
-import { storedSums } from '../segment/segment-indexes.ts'
 import type { LogOptions, LogState } from '../state/log-state.ts'
 
 /** Inserts a placeholder for each lost range, and reports files that have become shorter. */
 export function findMissingSegments(state: LogState, options: LogOptions): void {
-  const segments: Segment[] = []
-  const first = state.segments[0]!
+  const { first } = state
+  const found = state.segmentsFrom()
   const { logStartOffset, recoveryPoint } = options
   // Check that the first records were really lost, because retention on a full disk may delete
   // segments without saving the new log start offset.
   const hadFront = state.isFrontLost && state.epochs.at(logStartOffset) >= 0
   if (hadFront && first.baseOffset > logStartOffset && first.baseOffset <= recoveryPoint) {
-    segments.push(placeholder(state, logStartOffset, first.baseOffset))
+    state.replaceSegments([first], placeholder(state, logStartOffset, first.baseOffset), first)
     state.logStartOffset = logStartOffset
     state.isFrontLost = false
   }
-  for (const segment of state.segments) {
-    segments.push(segment)
+  for (const segment of found) {
     // After the recovery point, a power loss explains missing data.
-    if (!segment.isSealed || segment.nextOffset > recoveryPoint) continue
-    const sums = storedSums(segment, state.deps.disk)
+    if (segment.state === 'active' || segment.nextOffset > recoveryPoint) continue
+    const sums = segment.indexes.storedSums()
     if (sums === undefined) {
       if (state.mayHaveGaps) state.corruption.suspect(segment)
       continue
@@ -37,19 +35,16 @@ export function findMissingSegments(state: LogState, options: LogOptions): void 
     // Mutation test: missing-segment-is-gap
     if (sums.nextOffset >= nextOffset) continue
     segment.nextOffset = sums.nextOffset
-    segments.push(placeholder(state, sums.nextOffset, nextOffset))
+    state.replaceSegments([segment], segment, placeholder(state, sums.nextOffset, nextOffset))
   }
-  state.segments = segments
 }
 
 /** A closed segment without a file, which stands for lost offsets until they are repaired. */
 export function placeholder(state: LogState, fromOffset: number, toOffset: number): Segment {
-  const segment = state.newSegment(fromOffset)
-  segment.startEmpty(state.deps.clock.nowMs())
+  const segment = state.emptySegment(fromOffset)
   segment.nextOffset = toOffset
-  segment.isSealed = true
-  segment.isMissing = true
-  segment.areIndexesDurable = true
+  segment.become('missing')
+  segment.indexes.isDurable = true
   state.deps.probe.corruptSegments++
   state.corruption.suspect(segment)
   return segment

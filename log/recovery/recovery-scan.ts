@@ -3,14 +3,14 @@
  * is truncated at the first torn write. Any other bad data is corruption, which is kept and
  * reported for repair.
  */
+
 import { assert } from '../../base/assert.ts'
-import type { Disk } from '../../base/disk.ts'
 import { leaderEpochAt, maxTimestampAt } from '../../wire/batch/batch-layout.ts'
 import { replayBatch } from '../producers/producer-state.ts'
 import { resync } from '../segment/resync.ts'
 import { type ScanEnd, scanSegment, type VisitBatch } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
-import { forgetIndexes, forgetSaved, loadSaved, mayHaveGaps } from '../segment/segment-indexes.ts'
+import type { Sums } from '../segment/segment-indexes.ts'
 import { hasFailedSync, removeFailedSyncMarker, rewriteFrom } from '../state/failed-sync.ts'
 import type { LogOptions, LogState } from '../state/log-state.ts'
 import { producersAt } from '../state/rebuild.ts'
@@ -22,7 +22,7 @@ import {
   removeIfThere,
   removeIndexes,
   removeSegment,
-  saveLater,
+  saveSealedOrLater,
   sayFull,
   snapshotPath,
   writeSnapshot,
@@ -33,7 +33,7 @@ import { saveSalvage } from './salvage.ts'
 import { isTornWrite } from './torn-write.ts'
 
 interface TailStart {
-  readonly segmentIndex: number
+  readonly segment: Segment
   readonly position: number
   readonly offset: number
   /** The saved indexes, including the aborted transaction index, are complete below this offset. */
@@ -47,16 +47,13 @@ export async function recoverTail(
 ): Promise<void> {
   const recoveryPoint = Math.max(0, options.recoveryPoint)
   const isKnown = options.recoveryPoint >= 0
-  state.segments.at(-1)!.nextOffset = Number.MAX_SAFE_INTEGER
-  const start = await findStart(state, recoveryPoint)
-  for (const segment of state.segments.slice(start.segmentIndex + 1)) {
-    forgetIndexes(segment)
-    forgetSaved(segment)
-    listing.summed.delete(segment.baseOffset)
-    segment.aborted = []
-    segment.hasGaps = mayHaveGaps(segment, state.deps.disk)
+  state.active.nextOffset = Number.MAX_SAFE_INTEGER
+  const start = findStart(state, recoveryPoint)
+  for (let { next } = start.segment; next !== undefined; next = next.next) {
+    resetIndexes(next)
+    listing.summed.delete(next.baseOffset)
   }
-  if (options.isContinuous === true) for (const segment of state.segments) segment.hasGaps = false
+  if (options.isContinuous === true) for (const one of state.segmentsFrom()) one.hasGaps = false
   const replayFrom = await restoreProducers(state, start, listing.snapshots)
   // Keep the saved epochs below the recovery point: they also cover compacted and lost records.
   if (isKnown) state.epochs.truncateFromEnd(recoveryPoint)
@@ -73,38 +70,36 @@ export async function recoverTail(
     if (offset > state.logEndOffset) await removeIfThere(state, snapshotPath(state, offset))
   }
   const mustRewrite = options.hasFailedSync === true || hasFailedSync(state)
-  if (mustRewrite) rewriteFrom(state, start.segmentIndex, start.position)
-  await syncAll(state, start.segmentIndex)
+  if (mustRewrite) rewriteFrom(state, start.segment, start.position)
+  await syncAll(state, start.segment)
   if (mustRewrite) await removeFailedSyncMarker(state)
   state.syncedOffset = state.logEndOffset
 }
 
 /** Finds the last position at or below the recovery point from which the indexes can be resumed. */
-async function findStart(state: LogState, recoveryPoint: number): Promise<TailStart> {
-  const { disk } = state.deps
-  const next = state.segments.findIndex(({ baseOffset }) => baseOffset === recoveryPoint)
-  const before = state.segments[next - 1]
-  if (before !== undefined && isComplete(before, disk)) {
-    before.areIndexesDurable = false // It may have been closed after the checkpoint.
-    resetIndexes(state.segments[next]!, disk)
-    return { segmentIndex: next, position: 0, offset: recoveryPoint, savedOffset: recoveryPoint }
+function findStart(state: LogState, recoveryPoint: number): TailStart {
+  const next = state.segmentAt(recoveryPoint)
+  if (next.baseOffset === recoveryPoint && next.previous && isComplete(next.previous)) {
+    next.previous.indexes.isDurable = false // It may have been closed after the checkpoint.
+    return fromStartOf(next)
   }
   // A segment that ends at the recovery point is scanned too if its indexes are incomplete.
-  const segmentIndex = state.segmentIndexOf(Math.max(0, recoveryPoint - 1))
-  const segment = state.segments[segmentIndex]!
-  const sums = loadSaved(segment, disk)
-  if (sums !== undefined && segment.aborted !== undefined) {
-    const savedOffset = Math.min(recoveryPoint, sums.nextOffset)
-    const start = continueIndex(segment, savedOffset)
-    if (start !== undefined) {
-      forgetSaved(segment)
-      segment.needsRebuild = false
-      return { segmentIndex, ...start, savedOffset }
-    }
-  }
-  resetIndexes(segment, disk)
-  const { baseOffset } = segment
-  return { segmentIndex, position: 0, offset: baseOffset, savedOffset: baseOffset }
+  const segment = state.segmentAt(recoveryPoint - 1)
+  const sums = loadSaved(segment)
+  const savedOffset = Math.min(recoveryPoint, sums?.nextOffset ?? 0)
+  const start = sums && continueIndex(segment, savedOffset)
+  return start === undefined ? fromStartOf(segment) : { segment, ...start, savedOffset }
+}
+
+function fromStartOf(segment: Segment): TailStart {
+  resetIndexes(segment)
+  return { segment, position: 0, offset: segment.baseOffset, savedOffset: segment.baseOffset }
+}
+
+/** Loads the saved parts of all three indexes. Returns undefined if any is invalid. */
+function loadSaved({ indexes }: Segment): Sums | undefined {
+  const sums = indexes.usableSums()
+  return sums && indexes.load(sums) && indexes.aborted !== undefined ? sums : undefined
 }
 
 /**
@@ -124,23 +119,19 @@ async function restoreProducers(
 }
 
 /** Whether the saved indexes and checksums of a closed segment are complete and valid. */
-function isComplete(segment: Segment, disk: Disk): boolean {
-  const sums = loadSaved(segment, disk)
-  const isValid =
-    sums !== undefined &&
-    sums.logBytes === segment.writtenBytes &&
-    sums.nextOffset === segment.nextOffset &&
-    segment.aborted !== undefined
+function isComplete(segment: Segment): boolean {
+  const sums = loadSaved(segment)
   segment.unloadIndexes()
-  return isValid
+  return sums?.logBytes === segment.writtenBytes && sums.nextOffset === segment.nextOffset
 }
 
-function resetIndexes(segment: Segment, disk: Disk): void {
-  forgetIndexes(segment)
-  forgetSaved(segment)
-  segment.aborted = []
-  segment.hasGaps = mayHaveGaps(segment, disk)
-  segment.needsRebuild = false
+function resetIndexes(segment: Segment): void {
+  const { indexes } = segment
+  indexes.clear()
+  indexes.forgetSaved()
+  indexes.aborted = []
+  indexes.needsRebuild = false
+  segment.hasGaps = indexes.allowsGaps()
 }
 
 /** Rewinds the indexes to the last entry below `limit`, whose batch is then scanned again. */
@@ -148,7 +139,7 @@ function continueIndex(
   segment: Segment,
   limit: number,
 ): { position: number; offset: number } | undefined {
-  const index = segment.index!
+  const index = segment.indexes.offsets!
   const entry = index.floor(limit - 1 - segment.baseOffset)
   if (entry < 0) return undefined
   const position = index.positionAt(entry)
@@ -157,14 +148,11 @@ function continueIndex(
   if (batch === undefined || batch.lastOffset !== segment.baseOffset + relativeOffset) {
     return undefined
   }
-  const time = segment.timeIndex!
-  index.truncate(entry)
-  time.truncateAbove(relativeOffset)
-  const isTimed = time.count > 0
-  segment.maxTimestampMs = isTimed ? time.timestampAt(time.count - 1) : -1
-  segment.maxTimestampOffset = isTimed ? segment.baseOffset + time.offsetAt(time.count - 1) : -1
-  segment.bytesSinceIndexEntry = Number.MAX_SAFE_INTEGER // The scan adds the entry again.
-  segment.aborted = segment.aborted!.filter(({ lastOffset }) => lastOffset < limit)
+  const { indexes } = segment
+  indexes.rewind(entry, batch.lastOffset)
+  indexes.bytesSinceEntry = Number.MAX_SAFE_INTEGER // The scan adds the entry again.
+  indexes.aborted = indexes.aborted!.filter(({ lastOffset }) => lastOffset < limit)
+  indexes.needsRebuild = false
   return { position, offset: batch.baseOffset }
 }
 
@@ -198,13 +186,12 @@ class Tail {
 
   /** Scans the segments and returns the log end offset. */
   async scan(start: TailStart): Promise<number> {
-    const { segments } = this.#state
     let { position, offset } = start
     let epoch = -1
-    for (let i = start.segmentIndex; i < segments.length; i++) {
-      const end = await this.#scanOne(i, position, offset, epoch)
+    for (const segment of this.#state.segmentsFrom(start.segment.baseOffset)) {
+      const end = await this.#scanOne(segment, position, offset, epoch)
       if (end === undefined) return this.#state.active.nextOffset
-      const next = segments[i + 1]
+      const { next } = segment
       epoch = end.epoch
       offset = end.offset
       position = 0
@@ -215,7 +202,7 @@ class Tail {
         continue
       }
       if (offset >= this.#recoveryPoint && this.#isKnown) {
-        await this.#truncate(i, end.position, offset)
+        await this.#truncate(segment, end.position, offset)
         return offset
       }
       if (!this.#segment.hasGaps && offset < next.baseOffset) {
@@ -228,24 +215,23 @@ class Tail {
 
   /** Scans one segment. Returns undefined if the log was truncated in it. */
   async #scanOne(
-    i: number,
+    segment: Segment,
     position: number,
     offset: number,
     epoch: number,
   ): Promise<ScanEnd | undefined> {
-    const segment = this.#state.segments[i]!
     this.#segment = segment
     this.#expected = offset
-    const isLast = i === this.#state.segments.length - 1
+    const isLast = segment.next === undefined
     let from = { position, offset, epoch, allowsGaps: segment.hasGaps }
     for (;;) {
       const end = await scanSegment(segment, from, this.#visit)
       this.#state.deps.probe.recoveredBytes += end.position - from.position
       if (!end.isCorrupt) return end
       const isTorn = this.#isTorn(segment, end, isLast)
-      const next = isTorn ? undefined : this.#resync(segment, end)
+      const next = isTorn ? undefined : resync(segment, end.position + 1, end.offset)
       if (next === undefined && (isTorn || (isLast && !this.#isKnown))) {
-        await this.#truncate(i, end.position, end.offset)
+        await this.#truncate(segment, end.position, end.offset)
         return undefined
       }
       if (next === undefined) {
@@ -265,17 +251,11 @@ class Tail {
     return this.#state.shared.checkpoints === undefined || isTornWrite(segment, end, isLast)
   }
 
-  #resync(segment: Segment, end: ScanEnd) {
-    return resync(segment, segment.file.use(), end.position + 1, end.offset)
-  }
-
   readonly #visit: VisitBatch = (buffer, at, end, position, baseOffset, lastOffset) => {
     const { epochs, producers, config, deps } = this.#state
     const segment = this.#segment
-    const { nextOffset } = segment
     const maxTimestampMs = maxTimestampAt(buffer, at)
-    segment.note(position, end - at, lastOffset, maxTimestampMs, config.indexIntervalBytes)
-    segment.nextOffset = nextOffset
+    segment.indexes.note(position, end - at, lastOffset, maxTimestampMs, config.indexIntervalBytes)
     if (baseOffset > this.#expected) segment.hasGaps = true
     this.#expected = lastOffset + 1
     // Mutation test: forget-epochs
@@ -283,7 +263,8 @@ class Tail {
     if (baseOffset < this.#replayFrom) return
     // Mutation test: forget-sequences
     const aborted = replayBatch(producers, buffer, at, end, baseOffset, deps.clock.nowMs())
-    if (aborted !== undefined && baseOffset >= this.#savedOffset) segment.aborted!.push(aborted)
+    if (aborted !== undefined && baseOffset >= this.#savedOffset)
+      segment.indexes.aborted!.push(aborted)
   }
 
   /**
@@ -291,37 +272,30 @@ class Tail {
    */
   #reportCorrupt(fromOffset: number, toOffset: number): void {
     assert(fromOffset <= toOffset, 'a corrupt range does not end before it starts')
-    if (!this.#segment.isMissing) this.#state.deps.probe.corruptSegments++
-    this.#segment.mayLackAborts ||= toOffset > this.#savedOffset
+    if (this.#segment.state !== 'missing') this.#state.deps.probe.corruptSegments++
+    this.#segment.indexes.mayLackAborts ||= toOffset > this.#savedOffset
     this.#state.corruption.suspect(this.#segment)
   }
 
   /**
-   * Truncates segment `i` at `position`. Later segments are deleted first, so that recovery repeats
+   * Truncates the segment at `position`. Later segments are deleted first, so that recovery repeats
    * the truncation after another crash.
    */
-  async #truncate(i: number, position: number, offset: number): Promise<void> {
+  async #truncate(segment: Segment, position: number, offset: number): Promise<void> {
     const state = this.#state
     const { probe, logger } = state.deps
-    const segment = state.segments[i]!
     const lostBytes = segment.writtenBytes - position
     await markTruncation(state, state.cutBytes + lostBytes)
-    const sources = state.segments.slice(i).map((one) => {
-      return { segment: one, position: one === segment ? position : 0 }
-    })
+    const later = state.segmentsFrom(segment.baseOffset).slice(1)
+    const sources = [{ segment, position }, ...later.map((one) => ({ segment: one, position: 0 }))]
     await saveSalvage(state, sources, offset)
-    for (const later of state.segments.splice(i + 1).reverse()) await removeSegment(state, later)
+    state.replaceSegments(later)
+    for (const one of later.toReversed()) await removeSegment(state, one)
     await state.syncNames()
-    const file = segment.file.pin()
-    try {
-      await file.truncate(position)
-      await file.sync()
-    } finally {
-      segment.file.unpin()
-    }
-    segment.writtenBytes = segment.sizeBytes = segment.syncedBytes = position
-    segment.isSealed = segment.isMissing = false
+    await segment.file.sync(position)
+    segment.setDurableSize(position)
     segment.nextOffset = offset
+    segment.become('active')
     probe.truncatedTails++
     probe.truncatedTailBytes += lostBytes
     state.cutBytes += lostBytes
@@ -360,13 +334,12 @@ function continueAtRecoveryPoint(state: LogState, recoveryPoint: number, end: nu
     state.corruption.suspect(old)
   }
   if (old.isEmpty && !deps.disk.exists(old.file.path)) makeFile(state, old)
-  const fresh = state.newSegment(recoveryPoint)
-  fresh.startEmpty(deps.clock.nowMs())
+  const fresh = state.emptySegment(recoveryPoint)
   makeFile(state, fresh)
-  saveLater(state, old, () => old.saveSealed())
-  old.isSealed = true
-  if (isSeparate) state.segments.push(placeholder(state, end, recoveryPoint))
-  state.segments.push(fresh)
+  saveSealedOrLater(state, old)
+  old.become('sealed')
+  if (isSeparate) state.replaceSegments([], placeholder(state, end, recoveryPoint))
+  state.replaceSegments([], fresh)
   state.logEndOffset = recoveryPoint
 }
 
@@ -374,23 +347,15 @@ function continueAtRecoveryPoint(state: LogState, recoveryPoint: number, end: nu
  * Fsyncs the recovered segments and the directory. The previous process's writes, truncations and
  * file creations and removals may exist only in the page cache.
  */
-async function syncAll(state: LogState, first: number): Promise<void> {
-  for (const segment of state.segments.slice(first)) {
-    if (segment.isMissing) continue
+async function syncAll(state: LogState, first: Segment): Promise<void> {
+  for (const segment of state.segmentsFrom(first.baseOffset)) {
+    if (segment.state === 'missing') continue
     // The indexes may now be shorter than their files, so the files are rewritten.
     await removeIndexes(state, segment)
-    if (segment.isSealed) {
-      segment.noteTimeAtClose()
-      saveLater(state, segment, () => segment.saveIndexes())
-    }
+    if (segment.state !== 'active') saveSealedOrLater(state, segment)
     if (!state.deps.disk.exists(segment.file.path)) continue
     if (segment.hasGaps) await makeGapsDurable(state, segment)
-    const file = segment.file.pin()
-    try {
-      await file.sync()
-    } finally {
-      segment.file.unpin()
-    }
+    await segment.file.sync()
     segment.syncedBytes = segment.writtenBytes
   }
   await state.syncNames()

@@ -12,7 +12,6 @@ import { StorageError } from '../../base/errors.ts'
 import { LEADER_EPOCHS, readChecked } from '../files/checkpoints.ts'
 import { LogShared } from '../files/shared-resources.ts'
 import type { Segment } from '../segment/segment.ts'
-import { forgetIndexes, loadSaved, readSums } from '../segment/segment-indexes.ts'
 import { Corruption } from '../state/corruption.ts'
 import { hasFailedSync, markFailedSync } from '../state/failed-sync.ts'
 import { type LogOptions, LogState, type NewLogOptions } from '../state/log-state.ts'
@@ -100,11 +99,9 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
 
 /** Creates the state of a new log without any I/O. The first fsync makes the log durable. */
 export function newState(options: NewLogOptions): LogState {
-  const { disk, probe, clock } = options.deps
+  const { disk, probe } = options.deps
   const state = new LogState(options, options.deps.shared ?? new LogShared(disk, probe), Corruption)
-  const first = state.newSegment(0)
-  first.startEmpty(clock.nowMs())
-  state.segments.push(first)
+  state.replaceSegments([], state.emptySegment(0))
   state.cutBytes = options.lostBytes ?? 0
   state.makeDurable = () => options.makeDurable()
   state.isDirectoryDirty = true
@@ -152,24 +149,18 @@ function createSegments(state: LogState, listing: Listing, options: LogOptions):
   for (const baseOffset of listing.segmentBases) {
     const segment = state.newSegment(baseOffset)
     segment.createdMs = clock.nowMs()
-    segment.writtenBytes = disk.sizeOf(segment.file.path)
-    segment.sizeBytes = segment.writtenBytes
-    segment.syncedBytes = segment.writtenBytes
-    const before = state.segments.at(-1)
-    if (before !== undefined) {
-      before.nextOffset = baseOffset
-      before.isSealed = true
-      before.areIndexesDurable = true
-    }
-    state.segments.push(segment)
+    segment.setDurableSize(disk.sizeOf(segment.file.path))
+    state.replaceSegments([], segment)
+    if (segment.previous === undefined) continue
+    segment.previous.nextOffset = baseOffset
+    segment.previous.indexes.isDurable = true
+    segment.previous.become('sealed')
   }
-  if (state.segments.length === 0) {
-    const first = state.newSegment(Math.max(0, options.logStartOffset))
-    first.startEmpty(clock.nowMs())
-    state.segments.push(first)
-    if (first.baseOffset > 0) makeFile(state, first)
+  if (state.segmentCount === 0) {
+    state.replaceSegments([], state.emptySegment(Math.max(0, options.logStartOffset)))
+    if (state.first.baseOffset > 0) makeFile(state, state.first)
   }
-  const { baseOffset } = state.segments[0]!
+  const { baseOffset } = state.first
   state.logStartOffset = Math.max(options.logStartOffset, baseOffset)
   // Compaction keeps the first segment even if it becomes empty, so a missing one was lost.
   state.isFrontLost = options.areStartsKept === true && baseOffset > options.logStartOffset
@@ -182,50 +173,47 @@ function createSegments(state: LogState, listing: Listing, options: LogOptions):
  * without checkpoints.
  */
 async function dropNeverSynced(state: LogState, options: LogOptions): Promise<void> {
-  const first = state.segments[0]!
+  const first = state.first
   const least = options.logStartOffset
   if (state.shared.checkpoints === undefined || options.recoveryPoint < 0) return
   if (options.recoveryPoint > least || first.baseOffset <= least) return
-  const { clock, logger } = state.deps
-  logger.info('Dropped segments whose predecessors did not survive a crash', {
+  state.deps.logger.info('Dropped segments whose predecessors did not survive a crash', {
     event: 'log.unsynced_segments_dropped',
     ...state.fields(),
     baseOffset: first.baseOffset,
   })
   state.active.nextOffset = Number.MAX_SAFE_INTEGER
-  const sources = state.segments.map((segment) => ({ segment, position: 0 }))
+  const old = state.segmentsFrom()
+  const sources = old.map((segment) => ({ segment, position: 0 }))
   await saveSalvage(state, sources, least)
-  for (const segment of state.segments.splice(0).reverse()) await removeSegment(state, segment)
+  for (const segment of old.toReversed()) await removeSegment(state, segment)
   await state.syncNames()
-  const fresh = state.newSegment(least)
-  fresh.startEmpty(clock.nowMs())
+  const fresh = state.emptySegment(least)
   if (least > 0) makeFile(state, fresh)
-  state.segments.push(fresh)
+  state.replaceSegments(old, fresh)
   state.logStartOffset = least
 }
 
 /** Opens the log from the files of a clean shutdown. Returns false if they are not sufficient. */
 function openClean(state: LogState, listing: Listing, options: LogOptions): boolean {
   const { active } = state
-  const { disk, clock } = state.deps
+  const { clock } = state.deps
   let endOffset = active.baseOffset
   if (active.writtenBytes === 0) {
     active.startEmpty(clock.nowMs())
   } else {
     // Indexes are loaded on the first read or append, so that thousands of idle logs open quickly.
-    const sums = readSums(active, disk)
-    if (sums === undefined || sums.logBytes !== active.writtenBytes) return reset(active)
-    if (sums.abortedBytes > 0) loadSaved(active, disk)
-    else active.aborted = []
-    if (active.aborted === undefined) return reset(active)
-    active.maxTimestampMs = sums.maxTimestampMs
-    active.maxTimestampOffset = sums.maxTimestampOffset
-    active.hasGaps = sums.gaps === 1
+    const { indexes } = active
+    const sums = indexes.storedSums()
+    if (sums?.logBytes !== active.writtenBytes) return reset(active)
+    if (sums.abortedBytes > 0) indexes.load(sums)
+    else indexes.aborted = []
+    if (indexes.aborted === undefined) return reset(active)
+    indexes.adopt(sums)
     endOffset = sums.nextOffset
-    active.nextOffset = endOffset
-    if (active.isIndexLoaded()) active.countSinceLastEntry()
   }
-  if (endOffset < options.recoveryPoint) return reset(active)
+
+  if (endOffset < Math.max(options.recoveryPoint, active.baseOffset)) return reset(active)
   active.nextOffset = endOffset
   const newest = listing.snapshots.at(-1)
   const isKnown = newest === endOffset && loadSnapshot(state, newest)
@@ -237,8 +225,8 @@ function openClean(state: LogState, listing: Listing, options: LogOptions): bool
 }
 
 function reset(active: Segment): false {
-  forgetIndexes(active)
-  active.aborted = undefined
+  active.indexes.clear()
+  active.indexes.aborted = undefined
   return false
 }
 
@@ -260,21 +248,19 @@ function areEpochsIntact(state: LogState): boolean {
 
 /** Restarts the log, empty, at a log start offset that is past all surviving records. */
 async function restartAtLogStart(state: LogState): Promise<void> {
-  const { logger, clock } = state.deps
-  logger.warn('No records remain after the log start offset; restarting the log there', {
+  state.deps.logger.warn('No records remain after the log start offset; restarting the log there', {
     event: 'log.restarted_at_start_offset',
     ...state.fields(),
     logStartOffset: state.logStartOffset,
     logEndOffset: state.logEndOffset,
   })
-  const old = state.segments
-  const fresh = state.newSegment(state.logStartOffset)
-  fresh.startEmpty(clock.nowMs())
+  const old = state.segmentsFrom()
+  const fresh = state.emptySegment(state.logStartOffset)
   makeFile(state, fresh)
   await state.syncNames()
   for (const segment of old) await removeSegment(state, segment)
   await state.syncNames()
-  state.segments = [fresh]
+  state.replaceSegments(old, fresh)
   state.producers.clear()
   state.epochs.clear()
   state.logEndOffset = state.logStartOffset
@@ -284,15 +270,15 @@ async function restartAtLogStart(state: LogState): Promise<void> {
 
 /** Rebuilds the indexes of closed segments without a `.sums` file (from Kafka, or a crash). */
 async function rebuildMissing(state: LogState, listing: Listing): Promise<void> {
-  for (const segment of state.segments) {
-    if (!segment.isSealed || listing.summed.has(segment.baseOffset)) continue
-    if (segment.isIndexLoaded() && segment.aborted !== undefined) continue
+  for (const segment of state.segmentsFrom()) {
+    if (segment.state === 'active' || listing.summed.has(segment.baseOffset)) continue
+    if (segment.indexes.isLoaded && segment.indexes.aborted !== undefined) continue
     try {
       await rebuildSegment(state, segment)
     } catch (error) {
       // If the indexes are in memory and only the files are missing, maintenance writes them.
-      const isKept = segment.isIndexLoaded() && segment.needsRebuild
-      const areGapsLost = segment.hasGaps && !segment.areGapsSaved
+      const isKept = segment.indexes.isLoaded && segment.indexes.needsRebuild
+      const areGapsLost = segment.hasGaps && segment.indexes.gapsRecord === 'absent'
       if (!isFull(error) || !isKept || areGapsLost) throw error
       sayFull(state, error)
     }

@@ -78,12 +78,10 @@ async function copyIntact(
     }
     await scanSalvage(state, copy)
     if (sizeBytes === 0) return 0
-    const file = target.pin()
-    await file.sync().finally(() => target.unpin())
+    await target.sync()
     return sizeBytes
   } finally {
-    target.isDirty = false
-    target.close()
+    target.release()
   }
 }
 
@@ -105,7 +103,7 @@ async function scanConsecutive(
       from = end
       continue
     }
-    const next = resync(segment, segment.file.use(), end.position + 1, end.offset)
+    const next = resync(segment, end.position + 1, end.offset)
     if (next === undefined) return
     from = { position: next.position, offset: next.baseOffset }
   }
@@ -135,14 +133,11 @@ async function scanSalvage(state: LogState, visit: VisitBatch): Promise<boolean>
   const { disk } = state.deps
   const path = pathOf(state)
   if (!disk.exists(path)) return false
-  const file = state.shared.files.file(path, 'read')
-  const segment = state.newSegment(state.segments[0]!.baseOffset, file)
-  segment.writtenBytes = disk.sizeOf(path)
-  segment.nextOffset = Number.MAX_SAFE_INTEGER
+  const segment = state.fileSegment(state.first.baseOffset, path)
   try {
     await scanIntact(segment, 0, visit)
   } finally {
-    file.close()
+    segment.file.close()
   }
   return true
 }

@@ -26,12 +26,11 @@ const BAD_BYTES_MAX = 64 * 1024 * 1024
  * Whether the invalid bytes at which a scan stopped (`end`) are a torn write. Throws StorageError.
  */
 export function isTornWrite(segment: Segment, end: ScanEnd, isLastSegment: boolean): boolean {
-  const file = segment.file.use()
-  const next = resync(segment, file, end.position + 1, end.offset)
+  const next = resync(segment, end.position + 1, end.offset)
   const length = (next?.position ?? segment.writtenBytes) - end.position
   if (length < RECORDS_AT || length > BAD_BYTES_MAX) return true
   const bytes = Buffer.alloc(length + RECORDS_AT)
-  file.read(bytes, 0, next === undefined ? length : bytes.length, end.position)
+  segment.file.read(bytes, 0, next === undefined ? length : bytes.length, end.position)
   // A corrupt epoch before this position makes all later batches look wrong.
   if (next !== undefined && leaderEpochAt(bytes, length) < end.epoch) return true
   if (next === undefined && (isLastSegment || batchSizeAt(bytes, 0) !== length)) return true

@@ -109,7 +109,7 @@ export class Donors {
       // A replica without the segment knows nothing about its transactions and producers, so it
       // lets the leader skip the range first and then copies the result.
       awaitsLeader ||=
-        copy.state === 'CORRUPT' && donor.isLeader === true && wanted?.segment.isMissing === true
+        copy.state === 'CORRUPT' && donor.isLeader === true && wanted?.segment.state === 'missing'
       if (copy.state !== 'INTACT') {
         if (copy.nextOffset > fromOffset) retryOffset = Math.min(retryOffset, copy.nextOffset)
         continue
@@ -150,7 +150,7 @@ export class Donors {
     // donor, so it requires `isDonorAhead`.
     const isDonorAhead = copy.tombstonesFrom >= state.tombstones.from
     const safe =
-      exactCopy(wanted.segment, wanted.hole, copy, fromOffset, state.deps.disk) ??
+      exactCopy(wanted.segment, wanted.hole, copy, fromOffset) ??
       (isDonorAhead ? completePrefix(copy, fromOffset) : undefined)
     if (safe !== undefined || wanted.isLossAccepted !== true) return safe
     return this.#state.mayHaveGaps ? copy : untilFirstGap(copy, fromOffset)

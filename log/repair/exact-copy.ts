@@ -2,7 +2,6 @@
  * Extracts from a donor's copy exactly the batches that a hole used to hold. Restoring those is
  * safe however differently the two replicas have been compacted.
  */
-import type { Disk } from '../../base/disk.ts'
 import {
   ATTRIBUTES_AT,
   baseOffsetAt,
@@ -13,7 +12,6 @@ import {
 } from '../../wire/batch/batch-layout.ts'
 import type { Stretch } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
-import { storedSums } from '../segment/segment-indexes.ts'
 import type { Donation } from './range-messages.ts'
 
 /** Larger holes are not compared with a copy, since a response could not cover them anyway. */
@@ -28,9 +26,8 @@ export function exactCopy(
   hole: Stretch,
   copy: Donation,
   fromOffset: number,
-  disk: Disk,
 ): Donation | undefined {
-  if (segment.isMissing) return undefined
+  if (segment.state === 'missing') return undefined
   const batches: Buffer[] = []
   for (let at = 0; at < copy.records.length; at += batchSizeAt(copy.records, at)) {
     const batch = copy.records.subarray(at, at + batchSizeAt(copy.records, at))
@@ -40,7 +37,7 @@ export function exactCopy(
   const span = { fromOffset, nextOffset }
   const kept = segment.hasGaps
     ? (indexedBatches(segment, hole, batches, span) ??
-      recognizedBatches(segment, hole, batches, span, disk))
+      recognizedBatches(segment, hole, batches, span))
     : uncompactedBatches(batches, span)
   return kept && { records: Buffer.concat(kept), nextOffset }
 }
@@ -85,9 +82,9 @@ function indexedBatches(
   span: Span,
 ): Buffer[] | undefined {
   segment.load()
-  const index = segment.index!
+  const index = segment.indexes.offsets!
   const first = index.floorOfPosition(hole.fromPosition)
-  const isFromFile = segment.saved.logBytes === segment.writtenBytes
+  const isFromFile = segment.indexes.coverFile
   if (!isFromFile || first < 0 || index.positionAt(first) !== hole.fromPosition) return undefined
   const byLastOffset = new Map(batches.map((batch) => [lastOffsetAt(batch, 0), batch]))
   const kept: Buffer[] = []
@@ -114,20 +111,19 @@ function recognizedBatches(
   hole: Stretch,
   batches: Buffer[],
   span: Span,
-  disk: Disk,
 ): Buffer[] | undefined {
   const sizeBytes = hole.toPosition - hole.fromPosition
   if (sizeBytes === 0 || sizeBytes > COMPARED_BYTES_MAX) return undefined
   if (span.nextOffset < hole.toOffset) return undefined
   // The hole may also have held batches that were truncated from the end of the file.
   const isAtEnd = hole.toPosition === segment.writtenBytes
-  if (isAtEnd && storedSums(segment, disk)?.logBytes !== segment.writtenBytes) return undefined
+  if (isAtEnd && segment.indexes.storedSums()?.logBytes !== segment.writtenBytes) return undefined
   // An uncompacted copy with exactly the size of the hole must be what the hole held.
   const copyBytes = batches.reduce((sum, { length }) => sum + length, 0)
   const isWholeHole = span.fromOffset <= hole.fromOffset
   if (isWholeHole && copyBytes === sizeBytes && uncompactedBatches(batches, span)) return batches
   const bytes = Buffer.alloc(sizeBytes)
-  segment.file.use().read(bytes, 0, sizeBytes, hole.fromPosition)
+  segment.file.read(bytes, 0, sizeBytes, hole.fromPosition)
   let at = 0
   const kept = batches.filter((batch) => {
     if (!isRemnantOf(batch, bytes.subarray(at, at + batch.length))) return false

@@ -81,7 +81,7 @@ export class LogRepair {
       state.epochs.assign(epoch, offset)
       return state.retries.run(() => saveEpochs(state))
     })
-    const segment = state.segments[state.segmentIndexOf(offset)]!
+    const segment = state.segmentAt(offset)
     state.deps.probe.corruptSegments++
     state.corruption.suspect(segment)
     await state.corruption.verify(segment)
@@ -89,16 +89,17 @@ export class LogRepair {
 
   async #verified(segment: Segment): Promise<Verification | undefined> {
     const known = segment.verification
-    const isCurrent = known?.cuts === segment.cuts && known.isSealed === segment.isSealed
+    const isCurrent =
+      known?.cuts === segment.cuts && known.isSealed === (segment.state !== 'active')
     if (isCurrent && !segment.needsVerification) return known
     return this.#work.isClosed ? undefined : this.#state.corruption.verify(segment)
   }
 
   /** Only a closed and durable segment can be replaced, so an active one is rolled first. */
   async #sealed(segment: Segment): Promise<Verification | undefined> {
-    if (segment.isGone) return undefined
-    if (!segment.isSealed && segment.holes.length > 0) await this.#work.roll(segment)
-    if (!segment.isSealed || this.#work.isClosed) return undefined
+    if (segment.state === 'gone') return undefined
+    if (segment.state === 'active' && segment.holes.length > 0) await this.#work.roll(segment)
+    if (segment.state === 'active' || this.#work.isClosed) return undefined
     if (segment.syncedBytes < segment.writtenBytes) await this.#work.sync()
     return this.#verified(segment)
   }
@@ -110,11 +111,11 @@ export class LogRepair {
    */
   async #dropDeletedFront(segment: Segment, donors: Donors): Promise<boolean> {
     const state = this.#state
-    if (!segment.isMissing || segment !== state.segments[0]) return false
+    if (segment.state !== 'missing' || segment !== state.first) return false
     const fromOffset = state.logStartOffset
     const range = { fromOffset, toOffset: segment.nextOffset, leastOffset: segment.baseOffset }
     const result = await donors.fetch(range, { segment, hole: segment.holes[0]! })
-    if (result.records !== undefined || !result.isDeleted || segment.isGone) return false
+    if (result.records !== undefined || !result.isDeleted || segment !== state.first) return false
     const logStartOffset = Math.max(result.retryOffset, state.logStartOffset)
     state.deps.logger.error('The first records of the log are missing on every replica', {
       event: 'log.start_advanced',
@@ -122,8 +123,7 @@ export class LogRepair {
       fromOffset,
       logStartOffset,
     })
-    state.logStartOffset = logStartOffset
-    state.epochs.truncateFromStart(logStartOffset)
+    state.advanceStart(logStartOffset)
     return true
   }
 
@@ -131,13 +131,13 @@ export class LogRepair {
   #split(segment: Segment, offset: number, donors: Donors): void {
     const state = this.#state
     const hole = segment.holes.at(-1)
-    if (segment.isGone || hole === undefined) return
+    if (segment.state === 'gone' || hole === undefined) return
     if (hole.toOffset < segment.nextOffset || offset < hole.fromOffset) {
       donors.isIncompatible = true
       return
     }
     const rest = placeholder(state, offset, segment.nextOffset)
-    state.segments.splice(state.segments.indexOf(segment) + 1, 0, rest)
+    state.replaceSegments([segment], segment, rest)
     segment.nextOffset = offset
     state.corruption.suspect(segment)
   }
@@ -167,7 +167,7 @@ export class LogRepair {
     }
     const { holes } = segment
     if (!(await this.#work.replace([segment], target, cuts, true))) return false
-    const repaired = state.segments[state.segmentIndexOf(segment.baseOffset)]!
+    const repaired = state.segmentAt(segment.baseOffset)
     this.#report(holes, rewrite, donors)
     if (rewrite.unavailable.length > 0) {
       state.corruption.suspect(repaired)
@@ -194,11 +194,15 @@ export class LogRepair {
     target.segment.nextOffset = segment.nextOffset
     const replayed = await replayTransactions(this.#state, target.segment, [])
     if (lost.length > 0) {
-      target.segment.mayLackAborts = segment.mayLackAborts
-      target.segment.aborted = withLostMarkers(replayed.aborted, segment.aborted ?? [], lost)
+      target.segment.indexes.mayLackAborts = segment.indexes.mayLackAborts
+      target.segment.indexes.aborted = withLostMarkers(
+        replayed.aborted,
+        segment.indexes.aborted ?? [],
+        lost,
+      )
       return false
     }
-    target.segment.aborted = replayed.aborted
+    target.segment.indexes.aborted = replayed.aborted
     return isLaterStateStale(this.#state, segment, replayed)
   }
 

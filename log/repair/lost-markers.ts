@@ -32,7 +32,7 @@ export async function lostMarkers(
 ): Promise<Buffer> {
   const open = [...before.values()].filter(({ transactionStart }) => transactionStart >= 0)
   if (open.length === 0) return Buffer.alloc(0)
-  const later = state.segments.slice(state.segments.indexOf(segment))
+  const later = state.segmentsFrom(segment.baseOffset)
   const committing = await committedNext(later, range.toOffset, open)
   const atEnd = new Producers()
   loadSnapshot(state, segment.nextOffset, atEnd)
@@ -47,7 +47,7 @@ export async function lostMarkers(
       if (aborted.lastOffset < range.toOffset) markers.push({ producer, isAbort: true })
     } else if (startAtEnd < 0 || startAtEnd > transactionStart) {
       // If the transaction index was lost too, the outcome is unknown, and aborting is safer.
-      const isAbort = segment.mayLackAborts
+      const isAbort = segment.indexes.mayLackAborts
       const isLost = isAbort
         ? !(await heldOnlyData(segment, range, producer))
         : !committing.has(producerId)
@@ -87,7 +87,7 @@ function abortOf(segments: readonly Segment[], producer: Producer): AbortedEntry
   const { producerId, transactionStart } = producer
   for (const segment of segments) {
     segment.load()
-    const entry = segment.aborted?.find((one) => {
+    const entry = segment.indexes.aborted?.find((one) => {
       const covers = one.firstOffset <= transactionStart && transactionStart < one.lastOffset
       return one.producerId === producerId && covers
     })
@@ -131,8 +131,8 @@ function abortsWithin(
 ): boolean {
   return segments.some((segment) => {
     if (segment.baseOffset >= toOffset) return false
-    if (segment.aborted === undefined) segment.load()
-    return segment.aborted?.some((entry) => {
+    if (segment.indexes.aborted === undefined) segment.load()
+    return segment.indexes.aborted?.some((entry) => {
       const isWithin = entry.lastOffset >= fromOffset && entry.lastOffset < toOffset
       return isWithin && entry.producerId === producerId
     })

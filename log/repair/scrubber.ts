@@ -25,9 +25,10 @@ export interface ScrubPace {
  * began. Rejects with StorageError.
  */
 export async function* scrubSegments(state: LogState, pace: ScrubPace): AsyncGenerator<number> {
-  for (const segment of [...state.segments]) {
-    if (segment.isGone) continue
-    if (segment.isSealed ? segment.nextOffset <= state.logStartOffset : segment.isEmpty) continue
+  for (const segment of state.segmentsFrom()) {
+    if (segment.state === 'gone') continue
+    if (segment.state !== 'active' ? segment.nextOffset <= state.logStartOffset : segment.isEmpty)
+      continue
     // A corrupt segment is read in every round, in case the fault was transient.
     const known = segment.holes
     if (known.length === 0 && !pace.isDue(segment.scrubbedMs)) continue
@@ -35,7 +36,7 @@ export async function* scrubSegments(state: LogState, pace: ScrubPace): AsyncGen
     if (verification === undefined) continue
     if (verification.holes.length === 0 && known.length === 0) {
       // If the segment was closed during the scan, its end has not been read.
-      const isRead = verification.isSealed === segment.isSealed
+      const isRead = verification.isSealed === (segment.state !== 'active')
       if (isRead) segment.scrubbedMs = state.deps.clock.monotonicMs()
       continue
     }

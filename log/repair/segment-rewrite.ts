@@ -320,6 +320,6 @@ export class SegmentRewrite {
 
   #checkCurrent(): void {
     const { state, segment } = this.#deps
-    if (segment.isGone || state.cuts !== this.#cuts) throw new RewriteAbandoned()
+    if (segment.state === 'gone' || state.cuts !== this.#cuts) throw new RewriteAbandoned()
   }
 }

@@ -3,7 +3,6 @@
  * candidate is accepted only if its CRC is valid and its offsets fit the segment.
  */
 import { crc32c } from '../../base/crc32c.ts'
-import type { DiskFile } from '../../base/disk.ts'
 import {
   ATTRIBUTES_AT,
   baseOffsetAt,
@@ -14,10 +13,12 @@ import {
   MAGIC_AT,
   RECORDS_AT,
 } from '../../wire/batch/batch-layout.ts'
+import type { LogFile } from '../files/shared-resources.ts'
 
 const CHUNK_BYTES = 65_536
 
 export interface Bounds {
+  readonly file: Pick<LogFile, 'read'>
   readonly writtenBytes: number
   readonly nextOffset: number
 }
@@ -30,22 +31,17 @@ export interface IntactBatch {
 }
 
 /** Finds the first intact batch at or after `from` whose base offset is at least `leastOffset`. */
-export function resync(
-  bounds: Bounds,
-  file: Pick<DiskFile, 'read'>,
-  from: number,
-  leastOffset: number,
-): IntactBatch | undefined {
+export function resync(bounds: Bounds, from: number, leastOffset: number): IntactBatch | undefined {
   const chunk = Buffer.allocUnsafe(CHUNK_BYTES)
   let start = from
   while (start + RECORDS_AT <= bounds.writtenBytes) {
     const wanted = Math.min(CHUNK_BYTES, bounds.writtenBytes - start)
-    const length = file.read(chunk, 0, wanted, start)
+    const length = bounds.file.read(chunk, 0, wanted, start)
     if (length < RECORDS_AT) return undefined
     const last = length - RECORDS_AT
     let at = chunk.indexOf(MAGIC, MAGIC_AT) - MAGIC_AT
     while (at >= 0 && at <= last) {
-      const batch = intactAt(bounds, file, chunk, at, start + at, leastOffset)
+      const batch = intactAt(bounds, chunk, at, start + at, leastOffset)
       if (batch !== undefined) return batch
       at = chunk.indexOf(MAGIC, at + MAGIC_AT + 1) - MAGIC_AT
     }
@@ -56,7 +52,6 @@ export function resync(
 
 function intactAt(
   bounds: Bounds,
-  file: Pick<DiskFile, 'read'>,
   chunk: Buffer,
   at: number,
   position: number,
@@ -69,7 +64,7 @@ function intactAt(
   if (baseOffset < leastOffset || lastOffset < baseOffset) return undefined
   if (lastOffset >= bounds.nextOffset) return undefined
   const bytes = Buffer.allocUnsafe(sizeBytes)
-  if (file.read(bytes, 0, sizeBytes, position) < sizeBytes) return undefined
+  if (bounds.file.read(bytes, 0, sizeBytes, position) < sizeBytes) return undefined
   if (crc32c(bytes, ATTRIBUTES_AT, sizeBytes) !== crcAt(bytes, 0)) return undefined
   return { position, baseOffset, lastOffset, sizeBytes }
 }

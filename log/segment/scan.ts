@@ -125,7 +125,7 @@ export async function scanIntact(
       from = { position: end.position, offset: end.offset, epoch: -1, allowsGaps: true }
       continue
     }
-    const next = resync(segment, segment.file.use(), end.position + 1, end.offset)
+    const next = resync(segment, end.position + 1, end.offset)
     damagedBytes += (next?.position ?? segment.writtenBytes) - end.position
     if (next === undefined) return damagedBytes
     from = { position: next.position, offset: next.baseOffset, epoch: -1, allowsGaps: true }

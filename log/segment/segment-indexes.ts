@@ -10,10 +10,6 @@ import { assert } from '../../base/assert.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { Disk } from '../../base/disk.ts'
 import {
-  baseOffsetAt,
-  batchSizeAt,
-  lastOffsetDeltaAt,
-  maxTimestampAt,
   readInt32,
   readInt64,
   readUint32,
@@ -23,14 +19,14 @@ import {
 import { readIfThere } from '../files/checkpoints.ts'
 import {
   ABORTED_ENTRY_BYTES,
+  type AbortedEntry,
   decodeAborted,
   encodeAborted,
 } from '../producers/transaction-index.ts'
-import type { IndexedSegment, SegmentDeps } from './indexed-segment.ts'
 import { OFFSET_ENTRY_BYTES, OffsetIndex } from './offset-index.ts'
-import { resync } from './resync.ts'
 import { TIME_ENTRY_BYTES, TimeIndex } from './time-index.ts'
 
+export const RELATIVE_OFFSET_MAX = 2_147_483_647
 const INDEX_SUFFIX = '.index'
 const TIME_INDEX_SUFFIX = '.timeindex'
 const ABORTED_SUFFIX = '.txnindex'
@@ -50,231 +46,279 @@ const SUMS_OF_NOTHING: Sums = {
   abortedBytes: 0,
   abortedCrc: 0,
 }
-/** Index interval for rebuilt indexes, whose original interval is unknown. */
-const REBUILD_INTERVAL_BYTES = 4096
+/** The segment that the indexes describe. Its members are documented in `Segment`. */
+interface Indexed {
+  readonly baseOffset: number
+  readonly stem: string
+  readonly writtenBytes: number
+  readonly nextOffset: number
+  hasGaps: boolean
+}
 
-/** Appends the unsaved index entries and writes `.sums`, without an fsync. Throws StorageError. */
-export function saveIndexes(segment: IndexedSegment, disk: Disk, suffix: string): void {
-  const { index, timeIndex, saved } = segment
-  assert(index !== undefined && timeIndex !== undefined, 'only loaded indexes are saved')
-  const isSaved =
-    saved.logBytes === segment.writtenBytes &&
-    saved.index === index.count &&
-    saved.time === timeIndex.count &&
-    saved.aborted === (segment.aborted?.length ?? 0)
-  if (isSaved && suffix === '') return
-  const indexTail = index.encode(saved.index)
-  const timeTail = timeIndex.encode(saved.time)
-  // Kafka's tools need both files next to a segment, even if they are empty.
-  writeTail(disk, segment.stem + INDEX_SUFFIX + suffix, indexTail, saved.index * OFFSET_ENTRY_BYTES)
-  writeTail(
-    disk,
-    segment.stem + TIME_INDEX_SUFFIX + suffix,
-    timeTail,
-    saved.time * TIME_ENTRY_BYTES,
-  )
-  saved.indexCrc = crc32c(indexTail, 0, indexTail.length, saved.indexCrc)
-  saved.index = index.count
-  saved.timeCrc = crc32c(timeTail, 0, timeTail.length, saved.timeCrc)
-  saved.time = timeIndex.count
-  const aborted = segment.aborted ?? []
-  if (aborted.length > saved.aborted) {
-    const tail = encodeAborted(aborted.slice(saved.aborted))
-    writeTail(
-      disk,
-      segment.stem + ABORTED_SUFFIX + suffix,
-      tail,
-      saved.aborted * ABORTED_ENTRY_BYTES,
-    )
-    saved.abortedCrc = crc32c(tail, 0, tail.length, saved.abortedCrc)
-    saved.aborted = aborted.length
+/** The part of an index that has been written to its file. */
+interface Saved {
+  readonly count: number
+  readonly crc: number
+}
+
+const UNSAVED: Saved = { count: 0, crc: 0 }
+
+export class SegmentIndexes {
+  /** The offset and time indexes are loaded and unloaded together. */
+  offsets: OffsetIndex | undefined = undefined
+  times: TimeIndex | undefined = undefined
+  /** The aborted transaction index. Undefined if it is not loaded, or corrupt and not rebuilt. */
+  aborted: AbortedEntry[] | undefined = undefined
+  /** Max timestamp of the first batch, or undefined if it has not been read. */
+  firstTimestampMs: number | undefined = undefined
+  maxTimestampMs = -1
+  /** Last offset of the first batch that has `maxTimestampMs`. */
+  maxTimestampOffset = -1
+  bytesSinceEntry = 0
+  /**
+   * How far the `.sums` file records that the segment has gaps. Recovery needs that record, or it
+   * would mistake a compaction gap for a torn write.
+   */
+  gapsRecord: 'absent' | 'written' | 'durable' = 'absent'
+  /** The files of a closed segment's indexes have been fsynced. */
+  isDurable = false
+  /** An index is invalid or missing, and maintenance will rebuild it. */
+  needsRebuild = false
+  /** The transaction index may be incomplete, because it was rebuilt across a corrupt range. */
+  mayLackAborts = false
+  #savedOffsets = UNSAVED
+  #savedTimes = UNSAVED
+  #savedAborted = UNSAVED
+  /** Segment bytes that the `.sums` file covers, or -1 if that is not known. */
+  #savedBytes = -1
+  readonly #segment: Indexed
+  readonly #disk: Disk
+
+  constructor(segment: Indexed, disk: Disk) {
+    this.#segment = segment
+    this.#disk = disk
   }
-  writeSums(segment, disk, sumsOf(segment), suffix)
-  saved.logBytes = segment.writtenBytes
-}
 
-function writeSums(segment: IndexedSegment, disk: Disk, sums: Sums, suffix = ''): void {
-  const file = disk.open(segment.stem + SUMS_SUFFIX + suffix, 'write')
-  const bytes = encodeSums(sums)
-  try {
-    file.write(bytes, 0, bytes.length, 0)
-  } finally {
-    file.close()
+  get isLoaded(): boolean {
+    return this.offsets !== undefined
   }
-  segment.areGapsSaved = sums.gaps === 1
-}
 
-/** Sets the gaps flag in the `.sums` file, keeping its other fields. Does not fsync. */
-export function saveGaps(segment: IndexedSegment, disk: Disk): void {
-  if (segment.areGapsSaved) return
-  const before = readSums(segment, disk)
-  writeSums(segment, disk, before === undefined ? SUMS_OF_NOTHING : { ...before, gaps: 1 })
-}
-
-/** Invalidates the saved indexes by overwriting the `.sums` file. */
-export function forgetSums(segment: IndexedSegment, disk: Disk): void {
-  writeSums(segment, disk, SUMS_OF_NOTHING)
-}
-
-/** Whether the `.sums` file allows offset gaps, so that recovery must not truncate at one. */
-export function mayHaveGaps(segment: IndexedSegment, disk: Disk): boolean {
-  const bytes = readIfThere(disk, segment.stem + SUMS_SUFFIX)
-  return bytes !== undefined && decodeSums(bytes)?.gaps !== 0
-}
-
-function writeTail(disk: Disk, path: string, tail: Buffer, position: number): void {
-  const file = disk.open(path, 'write')
-  try {
-    if (tail.length > 0) file.write(tail, 0, tail.length, position)
-  } finally {
-    file.close()
+  /** Whether the indexes in memory were saved or loaded at the segment's present size. */
+  get coverFile(): boolean {
+    return this.#savedBytes === this.#segment.writtenBytes
   }
-}
 
-function sumsOf(segment: IndexedSegment): Sums {
-  const { saved } = segment
-  return {
-    logBytes: segment.writtenBytes,
-    nextOffset: segment.nextOffset,
-    maxTimestampMs: segment.maxTimestampMs,
-    maxTimestampOffset: segment.maxTimestampOffset,
-    gaps: segment.hasGaps ? 1 : 0,
-    indexBytes: saved.index * OFFSET_ENTRY_BYTES,
-    indexCrc: saved.indexCrc,
-    timeIndexBytes: saved.time * TIME_ENTRY_BYTES,
-    timeIndexCrc: saved.timeCrc,
-    // If the transaction index may be incomplete, store a wrong length on purpose, so that it fails
-    // verification at the next startup.
-    abortedBytes: saved.aborted * ABORTED_ENTRY_BYTES + (segment.mayLackAborts ? 1 : 0),
-    abortedCrc: saved.abortedCrc,
+  get unsavedEntries(): number {
+    return this.offsets!.count - this.#savedOffsets.count
   }
-}
 
-/** Reads the first `bytes` bytes of a file. Returns undefined if they do not match `crc`. */
-function prefix(disk: Disk, path: string, bytes: number, crc: number): Buffer | undefined {
-  if (bytes === 0) return Buffer.alloc(0)
-  const content = readIfThere(disk, path)
-  if (content === undefined || content.length < bytes) return undefined
-  return crc32c(content, 0, bytes) === crc ? content.subarray(0, bytes) : undefined
-}
-
-/** The contents of the `.sums` file, even if the segment has since become shorter. */
-export function storedSums(segment: IndexedSegment, disk: Disk): Sums | undefined {
-  const bytes = readIfThere(disk, segment.stem + SUMS_SUFFIX)
-  return bytes === undefined ? undefined : decodeSums(bytes)
-}
-
-export function readSums(segment: IndexedSegment, disk: Disk): Sums | undefined {
-  const sums = storedSums(segment, disk)
-  if (sums === undefined || sums.logBytes > segment.writtenBytes) return undefined
-  return sums
-}
-
-/**
- * Loads the parts of the indexes that the `.sums` file covers, which may be only the start of the
- * segment. Returns undefined without loading the offset and time indexes in two cases: they fail
- * their checksums, or they cover only part of the segment and `isPartWanted` is false.
- */
-export function loadSaved(
-  segment: IndexedSegment,
-  disk: Disk,
-  isPartWanted = true,
-): Sums | undefined {
-  const sums = readSums(segment, disk)
-  if (sums === undefined) return undefined
-  if (!isPartWanted && sums.logBytes !== segment.writtenBytes) return undefined
-  const { stem, saved } = segment
-  const aborted = loadAborted(segment, disk, sums)
-  const index = prefix(disk, stem + INDEX_SUFFIX, sums.indexBytes, sums.indexCrc)
-  const time = prefix(disk, stem + TIME_INDEX_SUFFIX, sums.timeIndexBytes, sums.timeIndexCrc)
-  if (index === undefined || time === undefined) return undefined
-  segment.index = OffsetIndex.decode(index, segment.writtenBytes)
-  segment.timeIndex = TimeIndex.decode(time)
-  segment.maxTimestampMs = sums.maxTimestampMs
-  segment.maxTimestampOffset = sums.maxTimestampOffset
-  segment.hasGaps = sums.gaps === 1
-  saved.index = segment.index.count
-  saved.indexCrc = sums.indexCrc
-  saved.time = segment.timeIndex.count
-  saved.timeCrc = sums.timeIndexCrc
-  saved.logBytes = sums.logBytes
-  if (aborted) {
-    saved.aborted = segment.aborted?.length ?? 0
-    saved.abortedCrc = sums.abortedCrc
+  get memoryBytes(): number {
+    return (this.offsets?.memoryBytes ?? 0) + (this.times?.memoryBytes ?? 0)
   }
-  return sums
-}
 
-function loadAborted(segment: IndexedSegment, disk: Disk, sums: Sums): boolean {
-  if (segment.aborted !== undefined) return false
-  const path = segment.stem + ABORTED_SUFFIX
-  const bytes = prefix(disk, path, sums.abortedBytes, sums.abortedCrc)
-  segment.aborted = bytes === undefined ? undefined : decodeAborted(bytes)
-  if (segment.aborted === undefined) segment.needsRebuild = true
-  return segment.aborted !== undefined
-}
-
-/** Loads the indexes from their files, or else rebuilds them from the batch headers (slow). */
-export function loadIndexes(segment: IndexedSegment, deps: SegmentDeps): void {
-  if (loadSaved(segment, deps.disk, false) !== undefined) {
-    segment.countSinceLastEntry()
-    return
+  /** Empties the offset and time indexes. */
+  clear(): void {
+    this.offsets = new OffsetIndex()
+    this.times = new TimeIndex()
+    this.maxTimestampMs = this.maxTimestampOffset = -1
+    this.bytesSinceEntry = 0
+    this.#savedOffsets = this.#savedTimes = UNSAVED
+    this.#savedBytes = -1
   }
-  deps.probe.rebuiltIndexes++
-  segment.needsRebuild = segment.needsRebuild || segment.isSealed
-  rebuildFromHeaders(segment, deps)
-}
 
-/** Rebuilds the offset and time indexes from the batch headers, skipping corrupt ranges. */
-function rebuildFromHeaders(segment: IndexedSegment, deps: SegmentDeps): void {
-  const { window } = deps.shared
-  const end = segment.nextOffset
-  forgetIndexes(segment)
-  const sums = storedSums(segment, deps.disk)
-  segment.hasGaps = sums === undefined ? deps.log.mayHaveGaps : sums.gaps === 1
-  if (segment.writtenBytes === 0) return
-  window.reset(segment.file.use())
-  let position = 0
-  let expected = segment.baseOffset
-  while (position < segment.writtenBytes) {
-    const at = window.headerAt(position, segment.writtenBytes)
-    if (at < 0 || !segment.continues(window.buffer, at, position, expected)) {
-      const next = resync(segment, segment.file.use(), position + 1, expected)
-      if (next === undefined) break
-      window.reset(segment.file.use())
-      position = next.position
-      expected = next.baseOffset
-      continue
+  /** Marks all indexes as unsaved, because their files are gone or invalid. */
+  forgetSaved(): void {
+    this.#savedOffsets = this.#savedTimes = this.#savedAborted = UNSAVED
+    this.#savedBytes = -1
+    this.isDurable = false
+    this.gapsRecord = 'absent'
+  }
+
+  /** Indexes the batch at `position`. */
+  note(
+    position: number,
+    batchBytes: number,
+    lastOffset: number,
+    maxTimestampMs: number,
+    intervalBytes: number,
+  ): void {
+    const relativeOffset = lastOffset - this.#segment.baseOffset
+    assert(relativeOffset <= RELATIVE_OFFSET_MAX, 'offsets fit the index')
+    if (position === 0) this.firstTimestampMs = maxTimestampMs
+    if (maxTimestampMs > this.maxTimestampMs) {
+      this.maxTimestampMs = maxTimestampMs
+      this.maxTimestampOffset = lastOffset
     }
-    const last = baseOffsetAt(window.buffer, at) + lastOffsetDeltaAt(window.buffer, at)
-    const size = batchSizeAt(window.buffer, at)
-    const maxTimestampMs = maxTimestampAt(window.buffer, at)
-    segment.note(position, size, last, maxTimestampMs, REBUILD_INTERVAL_BYTES)
-    segment.nextOffset = end
-    position += size
-    expected = last + 1
+    if (this.bytesSinceEntry > intervalBytes) {
+      this.offsets!.append(relativeOffset, position)
+      this.noteTime()
+      this.bytesSinceEntry = 0
+    }
+    this.bytesSinceEntry += batchBytes
   }
-}
 
-export function forgetIndexes(segment: IndexedSegment): void {
-  const { saved } = segment
-  segment.index = new OffsetIndex()
-  segment.timeIndex = new TimeIndex()
-  segment.maxTimestampMs = -1
-  segment.maxTimestampOffset = -1
-  segment.bytesSinceIndexEntry = 0
-  saved.index = saved.indexCrc = saved.time = saved.timeCrc = 0
-  saved.logBytes = -1
-}
+  /** Adds the largest timestamp to the time index, which a closed segment's must end with. */
+  noteTime(): void {
+    const relativeOffset = this.maxTimestampOffset - this.#segment.baseOffset
+    this.times!.appendIfLater(this.maxTimestampMs, relativeOffset)
+  }
 
-/** Marks all indexes as unsaved, because their files are gone or invalid. */
-export function forgetSaved(segment: IndexedSegment): void {
-  const { saved } = segment
-  saved.index = saved.time = saved.aborted = 0
-  saved.indexCrc = saved.timeCrc = saved.abortedCrc = 0
-  saved.logBytes = -1
-  segment.areIndexesDurable = false
-  segment.areGapsSaved = segment.areGapsDurable = false
+  /**
+   * Keeps `count` entries of the offset index, and the time index up to `lastOffset`. The largest
+   * timestamp becomes that of the time index.
+   */
+  rewind(count: number, lastOffset: number): void {
+    const { baseOffset } = this.#segment
+    const times = this.times!
+    this.offsets!.truncate(count)
+    times.truncateAbove(lastOffset - baseOffset)
+    const last = times.count - 1
+    this.maxTimestampMs = last < 0 ? -1 : times.timestampAt(last)
+    this.maxTimestampOffset = last < 0 ? -1 : baseOffset + times.offsetAt(last)
+    this.countSinceLastEntry()
+    this.forgetSaved()
+  }
+
+  countSinceLastEntry(): void {
+    const offsets = this.offsets!
+    const last = offsets.count === 0 ? 0 : offsets.positionAt(offsets.count - 1)
+    this.bytesSinceEntry = this.#segment.writtenBytes - last
+  }
+
+  /**
+   * Appends the unsaved entries and writes `.sums`, without an fsync. `suffix` is `.cleaned` for a
+   * replacement that is still being written. Throws StorageError.
+   */
+  save(suffix = ''): void {
+    const { offsets, times, aborted = [] } = this
+    assert(offsets !== undefined && times !== undefined, 'only loaded indexes are saved')
+    const isSaved =
+      this.coverFile &&
+      this.#savedOffsets.count === offsets.count &&
+      this.#savedTimes.count === times.count &&
+      this.#savedAborted.count === aborted.length
+    if (isSaved && suffix === '') return
+    const append = (kind: string, entryBytes: number, { count, crc }: Saved, tail: Buffer) => {
+      this.#write(kind + suffix, tail, count * entryBytes)
+      return { count: count + tail.length / entryBytes, crc: crc32c(tail, 0, tail.length, crc) }
+    }
+    // Kafka's tools need both files next to a segment, even if they are empty.
+    const offsetsTail = offsets.encode(this.#savedOffsets.count)
+    this.#savedOffsets = append(INDEX_SUFFIX, OFFSET_ENTRY_BYTES, this.#savedOffsets, offsetsTail)
+    const timesTail = times.encode(this.#savedTimes.count)
+    this.#savedTimes = append(TIME_INDEX_SUFFIX, TIME_ENTRY_BYTES, this.#savedTimes, timesTail)
+    if (aborted.length > this.#savedAborted.count) {
+      const tail = encodeAborted(aborted.slice(this.#savedAborted.count))
+      this.#savedAborted = append(ABORTED_SUFFIX, ABORTED_ENTRY_BYTES, this.#savedAborted, tail)
+    }
+    this.#writeSums(this.#currentSums(), suffix)
+    this.#savedBytes = this.#segment.writtenBytes
+  }
+
+  /** Sets the gaps flag in the `.sums` file, keeping its other fields. Does not fsync. */
+  saveGaps(): void {
+    if (this.gapsRecord !== 'absent') return
+    this.#writeSums({ ...(this.usableSums() ?? SUMS_OF_NOTHING), gaps: 1 })
+  }
+
+  /** Overwrites the `.sums` file with one that covers no index and allows gaps. */
+  invalidateSums(): void {
+    this.#writeSums(SUMS_OF_NOTHING)
+  }
+
+  #writeSums(sums: Sums, suffix = ''): void {
+    this.#write(SUMS_SUFFIX + suffix, encodeSums(sums), 0)
+    if (sums.gaps === 0) this.gapsRecord = 'absent'
+    else if (this.gapsRecord === 'absent') this.gapsRecord = 'written'
+  }
+
+  #write(suffix: string, bytes: Buffer, position: number): void {
+    const file = this.#disk.open(this.#segment.stem + suffix, 'write')
+    try {
+      if (bytes.length > 0) file.write(bytes, 0, bytes.length, position)
+    } finally {
+      file.close()
+    }
+  }
+
+  #currentSums(): Sums {
+    const { writtenBytes, nextOffset, hasGaps } = this.#segment
+    return {
+      logBytes: writtenBytes,
+      nextOffset,
+      maxTimestampMs: this.maxTimestampMs,
+      maxTimestampOffset: this.maxTimestampOffset,
+      gaps: hasGaps ? 1 : 0,
+      indexBytes: this.#savedOffsets.count * OFFSET_ENTRY_BYTES,
+      indexCrc: this.#savedOffsets.crc,
+      timeIndexBytes: this.#savedTimes.count * TIME_ENTRY_BYTES,
+      timeIndexCrc: this.#savedTimes.crc,
+      // If the transaction index may be incomplete, store a wrong length on purpose, so that it
+      // fails verification at the next startup.
+      abortedBytes: this.#savedAborted.count * ABORTED_ENTRY_BYTES + (this.mayLackAborts ? 1 : 0),
+      abortedCrc: this.#savedAborted.crc,
+    }
+  }
+
+  #read(suffix: string): Buffer | undefined {
+    return readIfThere(this.#disk, this.#segment.stem + suffix)
+  }
+
+  /** Whether the `.sums` file allows offset gaps, so that recovery must not truncate at one. */
+  allowsGaps(): boolean {
+    const bytes = this.#read(SUMS_SUFFIX)
+    return bytes !== undefined && decodeSums(bytes)?.gaps !== 0
+  }
+
+  /** The contents of the `.sums` file, even if the segment has since become shorter. */
+  storedSums(): Sums | undefined {
+    const bytes = this.#read(SUMS_SUFFIX)
+    return bytes && decodeSums(bytes)
+  }
+
+  /** The contents of the `.sums` file, if the segment has all the bytes that it covers. */
+  usableSums(): Sums | undefined {
+    const sums = this.storedSums()
+    return sums !== undefined && sums.logBytes <= this.#segment.writtenBytes ? sums : undefined
+  }
+
+  /** Takes the largest timestamp and the gaps flag from `sums`, without loading an index. */
+  adopt(sums: Sums): void {
+    this.maxTimestampMs = sums.maxTimestampMs
+    this.maxTimestampOffset = sums.maxTimestampOffset
+    this.#segment.hasGaps = sums.gaps === 1
+  }
+
+  /**
+   * Loads the parts of the indexes that `sums` covers, which may be only the start of the segment.
+   * Returns false if the offset or time index fails its checksum.
+   */
+  load(sums: Sums): boolean {
+    if (this.aborted === undefined) {
+      const bytes = this.#prefix(ABORTED_SUFFIX, sums.abortedBytes, sums.abortedCrc)
+      this.aborted = bytes && decodeAborted(bytes)
+      if (this.aborted === undefined) this.needsRebuild = true
+      else this.#savedAborted = { count: this.aborted.length, crc: sums.abortedCrc }
+    }
+    const offsets = this.#prefix(INDEX_SUFFIX, sums.indexBytes, sums.indexCrc)
+    const times = this.#prefix(TIME_INDEX_SUFFIX, sums.timeIndexBytes, sums.timeIndexCrc)
+    if (offsets === undefined || times === undefined) return false
+    this.offsets = OffsetIndex.decode(offsets, this.#segment.writtenBytes)
+    this.times = TimeIndex.decode(times)
+    this.#savedOffsets = { count: this.offsets.count, crc: sums.indexCrc }
+    this.#savedTimes = { count: this.times.count, crc: sums.timeIndexCrc }
+    this.#savedBytes = sums.logBytes
+    this.adopt(sums)
+    this.countSinceLastEntry()
+    return true
+  }
+
+  /** Reads the first `bytes` bytes of an index. Returns undefined if they do not match `crc`. */
+  #prefix(suffix: string, bytes: number, crc: number): Buffer | undefined {
+    const content = bytes === 0 ? Buffer.alloc(0) : this.#read(suffix)
+    if (content === undefined || content.length < bytes) return undefined
+    return bytes === 0 || crc32c(content, 0, bytes) === crc ? content.subarray(0, bytes) : undefined
+  }
 }
 
 const MARK = 0x6f647261

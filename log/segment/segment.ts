@@ -8,26 +8,27 @@
  */
 
 import { assert } from '../../base/assert.ts'
+import type { Disk } from '../../base/disk.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
+  lastOffsetAt,
   lastOffsetDeltaAt,
   MAGIC,
   MAGIC_AT,
   maxTimestampAt,
   RECORDS_AT,
 } from '../../wire/batch/batch-layout.ts'
-import type { LogFile } from '../files/shared-resources.ts'
-import type { AbortedEntry } from '../producers/transaction-index.ts'
+import type { LogFile, LogShared } from '../files/shared-resources.ts'
+import type { LogProbe } from '../probe.ts'
 import type { CorruptRange, Stretch, Verification } from './corrupt-ranges.ts'
-import type { IndexedSegment, SegmentDeps } from './indexed-segment.ts'
-import { OffsetIndex } from './offset-index.ts'
 import { resync } from './resync.ts'
-import { loadIndexes, readSums, saveIndexes } from './segment-indexes.ts'
-import { TimeIndex } from './time-index.ts'
+import { RELATIVE_OFFSET_MAX, SegmentIndexes } from './segment-indexes.ts'
 
+export { RELATIVE_OFFSET_MAX }
 export const LOG_SUFFIX = '.log'
-export const RELATIVE_OFFSET_MAX = 2_147_483_647
+/** Index interval for rebuilt indexes, whose original interval is unknown. */
+const REBUILD_INTERVAL_BYTES = 4096
 
 export function segmentName(baseOffset: number): string {
   return String(baseOffset).padStart(20, '0')
@@ -54,76 +55,63 @@ export class Found {
 
 const NONE: readonly never[] = []
 
-export class Segment implements IndexedSegment {
+/**
+ * The life cycle of a segment:
+ * - `active`: accepts appends. Only this state has batches that are not written to the file yet.
+ * - `sealed`: is closed. A truncation can make it active again.
+ * - `missing`: has no file, and stands for lost offsets until a repair replaces it.
+ * - `gone`: has left the log, so readers must repeat their lookup. This state is final.
+ */
+export type SegmentState = 'active' | 'sealed' | 'missing' | 'gone'
+
+const NEXT_STATES: Readonly<Record<SegmentState, readonly SegmentState[]>> = {
+  active: ['sealed', 'missing', 'gone'],
+  sealed: ['active', 'gone'],
+  missing: ['active', 'gone'],
+  gone: [],
+}
+
+export interface SegmentDeps {
+  readonly disk: Disk
+  readonly probe: LogProbe
+  readonly shared: LogShared
+  readonly log: { readonly mayHaveGaps: boolean }
+}
+
+export class Segment {
   readonly baseOffset: number
   /** The path of the segment's files, without a suffix. */
   readonly stem: string
   readonly file: LogFile
+  readonly indexes: SegmentIndexes
+  /** The neighbours in the log, which `LogState` maintains. */
+  previous: Segment | undefined = undefined
+  next: Segment | undefined = undefined
+  /** The bytes of all batches, including those that are buffered but not yet written. */
+  sizeBytes = 0
   /** Bytes written to the page cache. */
   writtenBytes = 0
-  /** `writtenBytes` plus the batches that are buffered but not yet written to the file. */
-  sizeBytes = 0
   syncedBytes = 0
   /** Some of the synced bytes are durable only in the journal. */
   isJournaled = false
-  /**
-   * The first offset after the segment, including batches that are buffered but not yet written to
-   * the file.
-   */
+  /** The first offset after the segment, including buffered batches. */
   nextOffset: number
-  maxTimestampMs = -1
-  /** Last offset of the first batch that has `maxTimestampMs`. */
-  maxTimestampOffset = -1
-  bytesSinceIndexEntry = 0
-  createdMs: number
   /** Offsets may be missing between batches, because this replica or the leader compacted them. */
   hasGaps = false
-  /**
-   * True if the `.sums` file records `hasGaps`, so that recovery does not mistake a compaction gap
-   * for a torn write.
-   */
-  areGapsSaved = false
-  areGapsDurable = false
-  /** The segment is closed and accepts no more appends. */
-  isSealed = false
-  /** The segment was removed from the log, so readers must repeat their lookup. */
-  isGone = false
-  /** The index files and the `.sums` file of this closed segment have been fsynced. */
-  areIndexesDurable = false
+  createdMs = -1
   /** Number of times the segment has been truncated. */
   cuts = 0
   /** Monotonic time at which the whole segment was last read without an error. */
   scrubbedMs = Number.NEGATIVE_INFINITY
-  index: OffsetIndex | undefined = undefined
-  timeIndex: TimeIndex | undefined = undefined
-  /** The aborted transaction index. Undefined if it is not loaded, or corrupt and not rebuilt. */
-  aborted: AbortedEntry[] | undefined = undefined
-  /** An index is invalid or missing, and maintenance will rebuild it. */
-  needsRebuild = false
-  /** The file is lost, and this object is only a placeholder for its offsets. */
-  isMissing = false
   /** The result of the last verification, if it found corrupt or missing ranges. */
   verification: Verification | undefined = undefined
   /** A reader has found corruption that the last verification does not cover. */
   needsVerification = false
-  /** The transaction index may be incomplete, because it was rebuilt across a corrupt range. */
-  mayLackAborts = false
   /** The offset ranges of transactions whose commit or abort marker may be in a corrupt range. */
   undecided: readonly CorruptRange[] = NONE
-  /** The length and CRC of the part of each index that has been written to its file. */
-  readonly saved = {
-    index: 0,
-    indexCrc: 0,
-    time: 0,
-    timeCrc: 0,
-    aborted: 0,
-    abortedCrc: 0,
-    /** Segment bytes that the `.sums` file covers, or -1 if there is no such file. */
-    logBytes: -1,
-  }
-  #firstTimestampMs: number | undefined = undefined
-  #modifiedMs: number | undefined = undefined
-  #areTimestampsKnown = false
+  #state: SegmentState = 'active'
+  /** The timestamp for retention, cached once the segment is closed. */
+  #retentionMs: number | undefined = undefined
   readonly #deps: SegmentDeps
 
   constructor(directory: string, baseOffset: number, deps: SegmentDeps, file?: LogFile) {
@@ -131,17 +119,47 @@ export class Segment implements IndexedSegment {
     this.baseOffset = baseOffset
     this.nextOffset = baseOffset
     this.stem = `${directory}/${segmentName(baseOffset)}`
-    this.createdMs = -1
     this.#deps = deps
     this.file = file ?? deps.shared.files.file(this.stem + LOG_SUFFIX, 'write')
+    this.indexes = new SegmentIndexes(this, deps.disk)
+  }
+
+  get state(): SegmentState {
+    return this.#state
+  }
+
+  /**
+   * Changes the state. Does nothing to a segment that is gone, because an operation may still be in
+   * flight when its log is deleted.
+   */
+  become(state: SegmentState): void {
+    if (this.#state === 'gone' || this.#state === state) return
+    assert(NEXT_STATES[this.#state].includes(state), 'the segment may enter this state')
+    this.#state = state
+    this.#retentionMs = undefined
+    this.scrubbedMs = Number.NEGATIVE_INFINITY
+    if (state === 'gone') this.file.release()
+    else this.check()
+  }
+
+  check(): void {
+    const { sizeBytes, writtenBytes, state } = this
+    assert(this.syncedBytes <= writtenBytes && writtenBytes <= sizeBytes, 'sizes are in order')
+    assert(this.nextOffset >= this.baseOffset, 'a segment does not end before it starts')
+    if (state === 'sealed') assert(writtenBytes === sizeBytes, 'a closed segment is written')
+    if (state === 'missing') assert(sizeBytes === 0, 'a missing segment has no bytes')
   }
 
   /** Initializes a new segment with empty indexes. No files are created yet. */
   startEmpty(nowMs: number): void {
-    this.index = new OffsetIndex()
-    this.timeIndex = new TimeIndex()
-    this.aborted = []
+    this.indexes.clear()
+    this.indexes.aborted = []
     this.createdMs = nowMs
+  }
+
+  /** Sets the size of a segment whose file has been found, recovered or installed. */
+  setDurableSize(bytes: number): void {
+    this.sizeBytes = this.writtenBytes = this.syncedBytes = bytes
   }
 
   /** The known corrupt or missing ranges, in order. */
@@ -155,141 +173,121 @@ export class Segment implements IndexedSegment {
 
   /** Max timestamp of the first batch, used for time-based rolling, or -1 if there is none. */
   get firstTimestampMs(): number {
-    if (this.#firstTimestampMs === undefined) {
+    if (this.indexes.firstTimestampMs === undefined) {
       if (this.writtenBytes < RECORDS_AT) return -1
       const { window } = this.#deps.shared
-      window.reset(this.file.use())
+      window.reset(this.file)
       const at = window.headerAt(0, this.writtenBytes)
-      this.#firstTimestampMs = at < 0 ? -1 : maxTimestampAt(window.buffer, at)
+      this.indexes.firstTimestampMs = at < 0 ? -1 : maxTimestampAt(window.buffer, at)
     }
-    return this.#firstTimestampMs
+    return this.indexes.firstTimestampMs
   }
 
-  /** The timestamp for retention: the largest record timestamp, or else the file's mtime. */
+  get maxTimestampMs(): number {
+    return this.indexes.maxTimestampMs
+  }
+
+  /**
+   * The timestamp for retention: the largest record timestamp, or else the file's mtime. Also sets
+   * `maxTimestampMs`, from the `.sums` file if possible.
+   */
   largestTimestampMs(): number {
-    this.knowTimestamps()
-    if (this.maxTimestampMs >= 0) return this.maxTimestampMs
-    if (this.#modifiedMs === undefined || !this.isSealed) {
-      const { disk } = this.#deps
-      this.#modifiedMs = disk.exists(this.file.path)
-        ? disk.modifiedMs(this.file.path)
-        : this.createdMs
-    }
-    return this.#modifiedMs
-  }
-
-  /** Loads a closed segment's largest timestamp, from its `.sums` file if possible. */
-  knowTimestamps(): void {
-    if (this.isIndexLoaded() || this.#areTimestampsKnown) return
-    const sums = readSums(this, this.#deps.disk)
-    if (sums === undefined || sums.logBytes !== this.writtenBytes) {
-      this.load()
-      return
-    }
-    this.maxTimestampMs = sums.maxTimestampMs
-    this.maxTimestampOffset = sums.maxTimestampOffset
-    this.#areTimestampsKnown = true
-  }
-
-  /** Indexes a batch that was appended at `position`. The caller updates the sizes. */
-  note(
-    position: number,
-    batchBytes: number,
-    lastOffset: number,
-    maxTimestampMs: number,
-    indexIntervalBytes: number,
-  ): void {
-    assert(lastOffset - this.baseOffset <= RELATIVE_OFFSET_MAX, 'offsets fit the index')
-    if (position === 0) this.#firstTimestampMs = maxTimestampMs
-    if (maxTimestampMs > this.maxTimestampMs) {
-      this.maxTimestampMs = maxTimestampMs
-      this.maxTimestampOffset = lastOffset
-    }
-    if (this.bytesSinceIndexEntry > indexIntervalBytes) {
-      this.index!.append(lastOffset - this.baseOffset, position)
-      this.#noteTime()
-      this.bytesSinceIndexEntry = 0
-    }
-    this.bytesSinceIndexEntry += batchBytes
-    this.nextOffset = lastOffset + 1
-  }
-
-  #noteTime(): void {
-    if (this.maxTimestampMs < 0) return
-    this.timeIndex!.appendIfLater(this.maxTimestampMs, this.maxTimestampOffset - this.baseOffset)
+    if (this.#retentionMs !== undefined) return Math.max(this.maxTimestampMs, this.#retentionMs)
+    const sums = this.indexes.isLoaded ? undefined : this.indexes.storedSums()
+    if (sums?.logBytes === this.writtenBytes) this.indexes.adopt(sums)
+    else this.load()
+    const { disk } = this.#deps
+    const { path } = this.file
+    let largestMs = this.maxTimestampMs
+    if (largestMs < 0) largestMs = disk.exists(path) ? disk.modifiedMs(path) : this.createdMs
+    if (this.#state !== 'active') this.#retentionMs = largestMs
+    return largestMs
   }
 
   /** Saves the indexes of a closing segment, ending the time index with the largest timestamp. */
-  saveSealed(): void {
-    this.load()
-    this.#noteTime()
-    this.saveIndexes()
-  }
-
-  /** `suffix` is `.cleaned` for a replacement segment that is still being written. */
-  saveIndexes(suffix = ''): void {
+  saveSealed(suffix = ''): void {
     assert(this.sizeBytes === this.writtenBytes, 'indexes are saved for what is written')
-    saveIndexes(this, this.#deps.disk, suffix)
+    this.load()
+    this.indexes.noteTime()
+    this.indexes.save(suffix)
   }
 
-  /** Ends the time index with the largest timestamp, for a segment that is no longer written. */
-  noteTimeAtClose(): void {
-    this.#noteTime()
+  /** Updates the segment after its file was truncated. The next save rewrites the indexes. */
+  shorten(position: number, endOffset: number): void {
+    const { indexes } = this
+    this.writtenBytes = this.sizeBytes = position
+    this.syncedBytes = Math.min(this.syncedBytes, position)
+    this.nextOffset = endOffset
+    this.cuts++
+    indexes.rewind(indexes.offsets!.floorOfPosition(position - 1) + 1, endOffset - 1)
+    indexes.aborted = indexes.aborted?.filter(({ lastOffset }) => lastOffset < endOffset) ?? []
+    if (position === 0) indexes.firstTimestampMs = undefined
+    this.check()
   }
 
-  /** Recomputes the largest timestamp after a truncation, from the indexes and the last batches. */
-  recountFromIndex(): void {
-    const time = this.timeIndex!
-    const index = this.index!
-    const isTimed = time.count > 0
-    this.maxTimestampMs = isTimed ? time.timestampAt(time.count - 1) : -1
-    this.maxTimestampOffset = isTimed ? this.baseOffset + time.offsetAt(time.count - 1) : -1
-    const last = index.count === 0 ? 0 : index.positionAt(index.count - 1)
-    this.countSinceLastEntry()
-    if (this.writtenBytes === 0) this.#firstTimestampMs = undefined
+  /** Raises the largest timestamp to that of the batches from the last index entry on. */
+  recountTimestamp(): void {
+    const { indexes } = this
     const { window } = this.#deps.shared
-    window.reset(this.file.use())
-    // Scan the batches from the last index entry on.
-    for (let position = last; position < this.writtenBytes; ) {
+    window.reset(this.file)
+    for (let position = this.writtenBytes - indexes.bytesSinceEntry; ; ) {
       const at = window.headerAt(position, this.writtenBytes)
       if (at < 0 || !this.isPlausible(window.buffer, at, position)) return
-      const maxTimestampMs = maxTimestampAt(window.buffer, at)
-      if (maxTimestampMs > this.maxTimestampMs) {
-        this.maxTimestampMs = maxTimestampMs
-        this.maxTimestampOffset =
-          baseOffsetAt(window.buffer, at) + lastOffsetDeltaAt(window.buffer, at)
+      if (maxTimestampAt(window.buffer, at) > indexes.maxTimestampMs) {
+        indexes.maxTimestampMs = maxTimestampAt(window.buffer, at)
+        indexes.maxTimestampOffset = lastOffsetAt(window.buffer, at)
       }
       position += batchSizeAt(window.buffer, at)
     }
   }
 
-  isIndexLoaded(): boolean {
-    return this.index !== undefined
-  }
-
-  /** Restores `bytesSinceIndexEntry` after the index was loaded from its file. */
-  countSinceLastEntry(): void {
-    const index = this.index!
-    const last = index.count === 0 ? 0 : index.positionAt(index.count - 1)
-    this.bytesSinceIndexEntry = this.writtenBytes - last
-  }
-
-  indexBytes(): number {
-    return (this.index?.memoryBytes ?? 0) + (this.timeIndex?.memoryBytes ?? 0)
-  }
-
   unloadIndexes(): void {
-    if (!this.isSealed || this.needsRebuild || this.isMissing) return
-    this.index = undefined
-    this.timeIndex = undefined
+    if (this.#state === 'active' || this.#state === 'missing' || this.indexes.needsRebuild) return
+    this.indexes.offsets = this.indexes.times = undefined
   }
 
-  /** Loads the indexes. Any that fail their checksum are rebuilt from the batch headers. */
+  /** Loads the indexes. Any that fail their checksum are rebuilt from the batch headers (slow). */
   load(): void {
-    if (this.isIndexLoaded()) return
-    loadIndexes(this, this.#deps)
-    if (this.isSealed) this.#deps.shared.indexes.admit(this)
-    assert(this.index !== undefined && this.timeIndex !== undefined, 'indexes are loaded')
+    const { indexes } = this
+    if (indexes.offsets !== undefined) return
+    const sums = indexes.storedSums()
+    if (sums?.logBytes !== this.writtenBytes || !indexes.load(sums)) {
+      this.#deps.probe.rebuiltIndexes++
+      indexes.needsRebuild ||= this.#state !== 'active'
+      this.hasGaps = sums === undefined ? this.#deps.log.mayHaveGaps : sums.gaps === 1
+      this.#indexHeaders()
+    }
+    if (this.#state !== 'active') this.#deps.shared.indexes.admit(this)
+  }
+
+  /** Rebuilds the offset and time indexes from the batch headers, skipping corrupt ranges. */
+  #indexHeaders(): void {
+    const { window } = this.#deps.shared
+    // Open the file first, so that a lack of descriptors leaves the indexes unloaded.
+    if (this.writtenBytes > 0) this.file.use()
+    this.indexes.clear()
+    window.reset(this.file)
+    const found = new Found()
+    for (let position = 0, offset = this.baseOffset; position < this.writtenBytes; ) {
+      this.walk(position, offset, offset, found)
+      if (found.outcome === 'batch') {
+        const { sizeBytes, lastOffset, maxTimestampMs } = found
+        this.indexes.note(
+          found.position,
+          sizeBytes,
+          lastOffset,
+          maxTimestampMs,
+          REBUILD_INTERVAL_BYTES,
+        )
+        position = found.position + sizeBytes
+        offset = lastOffset + 1
+        continue
+      }
+      const next = resync(this, position + 1, offset)
+      if (next === undefined) return
+      position = next.position
+      offset = next.baseOffset
+    }
   }
 
   /**
@@ -302,7 +300,7 @@ export class Segment implements IndexedSegment {
     found.outcome = 'beyond'
     found.endBefore = this.baseOffset
     if (this.writtenBytes < RECORDS_AT) return
-    window.reset(this.file.use())
+    window.reset(this.file)
     const start = this.#startOf(offset)
     // Start after any corrupt range that precedes the offset, because the batch lengths in that
     // range cannot be trusted.
@@ -314,7 +312,7 @@ export class Segment implements IndexedSegment {
 
   /** Returns the last index entry below `offset` that matches the batch it points to. */
   #startOf(offset: number): { position: number; offset: number } {
-    const index = this.index!
+    const index = this.indexes.offsets!
     const { window } = this.#deps.shared
     let entry = index.floor(Math.min(offset - 1 - this.baseOffset, RELATIVE_OFFSET_MAX))
     for (let step = 1; entry >= 0; entry -= step, step *= 2) {
@@ -327,7 +325,7 @@ export class Segment implements IndexedSegment {
         if (last - this.baseOffset === index.offsetAt(entry)) return { position, offset: base }
       }
       this.#deps.probe.distrustedIndexEntries++
-      this.needsRebuild = true
+      this.indexes.needsRebuild = true
     }
     return { position: 0, offset: this.baseOffset }
   }
@@ -335,7 +333,7 @@ export class Segment implements IndexedSegment {
   /** Returns the offsets of the batch at `position`, or undefined if its header is implausible. */
   batchAt(position: number): { baseOffset: number; lastOffset: number } | undefined {
     const { window } = this.#deps.shared
-    window.reset(this.file.use())
+    window.reset(this.file)
     const at = window.headerAt(position, this.writtenBytes)
     if (at < 0 || !this.isPlausible(window.buffer, at, position)) return undefined
     const baseOffset = baseOffsetAt(window.buffer, at)
@@ -354,7 +352,7 @@ export class Segment implements IndexedSegment {
     while (position < this.writtenBytes) {
       const at = window.headerAt(position, this.writtenBytes)
       if (at < 0 || !this.continues(window.buffer, at, position, expected)) {
-        const next = resync(this, this.file.use(), position + 1, expected)
+        const next = resync(this, position + 1, expected)
         const nextOffset = next?.baseOffset ?? this.nextOffset
         if (offset < nextOffset) {
           found.outcome = 'damaged'
@@ -362,7 +360,6 @@ export class Segment implements IndexedSegment {
           return
         }
         if (next === undefined) return
-        window.reset(this.file.use())
         position = next.position
         expected = next.baseOffset
         continue
@@ -407,7 +404,7 @@ export class Segment implements IndexedSegment {
   boundaryBefore(position: number, upTo: number): number {
     if (position >= this.writtenBytes && this.nextOffset <= upTo) return this.writtenBytes
     this.load()
-    const index = this.index!
+    const index = this.indexes.offsets!
     const entry = Math.min(
       index.floorOfPosition(position),
       index.floor(Math.min(upTo - 1 - this.baseOffset, RELATIVE_OFFSET_MAX)),
@@ -417,7 +414,7 @@ export class Segment implements IndexedSegment {
 
   /** False if the index has an entry for `position` and the batch does not end at its offset. */
   agreesWithIndex(position: number, lastOffset: number): boolean {
-    return this.needsRebuild || !this.contradictsIndex(position, lastOffset)
+    return this.indexes.needsRebuild || !this.contradictsIndex(position, lastOffset)
   }
 
   /**
@@ -425,15 +422,15 @@ export class Segment implements IndexedSegment {
    * segments with compaction gaps, where the previous batch does not determine the offset.
    */
   contradictsIndex(position: number, lastOffset: number): boolean {
-    if (!this.hasGaps || this.index === undefined) return false
-    const entry = this.index.floorOfPosition(position)
-    if (entry < 0 || this.index.positionAt(entry) !== position) return false
-    return this.index.offsetAt(entry) !== lastOffset - this.baseOffset
+    if (!this.hasGaps || this.indexes.offsets === undefined) return false
+    const entry = this.indexes.offsets.floorOfPosition(position)
+    if (entry < 0 || this.indexes.offsets.positionAt(entry) !== position) return false
+    return this.indexes.offsets.offsetAt(entry) !== lastOffset - this.baseOffset
   }
 
   /** See `CleanableSegment.isInPlace`. */
   isInPlace(source: Uint8Array, at: number, position: number, expected: number): boolean {
-    if (this.isGone) return true // A removed segment is not read again.
+    if (this.#state === 'gone') return true // A removed segment is not read again.
     this.load() // Loads `hasGaps`.
     const lastOffset = baseOffsetAt(source, at) + lastOffsetDeltaAt(source, at)
     return (
@@ -449,10 +446,9 @@ export class Segment implements IndexedSegment {
     position: number,
   ): Promise<number> {
     const room = Math.max(0, Math.min(length, this.writtenBytes - position))
-    if (room === 0 || this.isGone) return 0
-    if (room <= SMALL_BYTES && room === this.writtenBytes - position) {
-      return this.file.use().read(target, targetStart, room, position)
-    }
+    if (room === 0 || this.#state === 'gone') return 0
+    const isSmallTail = room <= SMALL_BYTES && room === this.writtenBytes - position
+    if (isSmallTail) return this.file.read(target, targetStart, room, position)
     const file = this.file.pin()
     try {
       return await file.readAsync(target, targetStart, room, position)

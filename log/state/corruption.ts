@@ -26,7 +26,7 @@ export class Corruption {
 
   /** Reports a fault outside the known holes, so the segment has to be verified again. */
   suspect(segment: Segment): void {
-    if (segment.isGone) return
+    if (segment.state === 'gone') return
     const isNew = this.#suspects?.has(segment) !== true || !segment.needsVerification
     this.#suspects ??= new Set()
     this.#suspects.add(segment)
@@ -36,7 +36,7 @@ export class Corruption {
 
   /** Has the segments that overlap the range verified, without any sign of a fault. */
   suspectRange({ fromOffset, toOffset }: CorruptRange): void {
-    for (const segment of this.#state.segments) {
+    for (const segment of this.#state.segmentsFrom()) {
       if (segment.baseOffset < toOffset && this.#endOf(segment) > fromOffset) this.suspect(segment)
     }
   }
@@ -49,17 +49,16 @@ export class Corruption {
   }
 
   #endOf(segment: Segment): number {
-    const state = this.#state
-    const next = state.segments[state.segmentIndexOf(segment.baseOffset) + 1]
-    return next?.baseOffset ?? state.writtenOffset
+    return segment.next?.baseOffset ?? this.#state.writtenOffset
   }
 
   /** The segments that are corrupt or await verification, in offset order. */
   get suspects(): Segment[] {
     if (this.#suspects === undefined) return []
     for (const segment of this.#suspects) {
-      const isDeleted = segment.isSealed && segment.nextOffset <= this.#state.logStartOffset
-      if (segment.isGone || isDeleted) this.#suspects.delete(segment)
+      const isDeleted =
+        segment.state !== 'active' && segment.nextOffset <= this.#state.logStartOffset
+      if (segment.state === 'gone' || isDeleted) this.#suspects.delete(segment)
     }
     const suspects = [...this.#suspects].sort((a, b) => a.baseOffset - b.baseOffset)
     if (suspects.length === 0) this.#suspects = undefined
@@ -112,13 +111,14 @@ export class Corruption {
       return verification
     }
     const { aborted, undecided } = await replayTransactions(state, segment, verification.holes)
-    if (segment.isGone || segment.cuts !== verification.cuts) return undefined
+    if (segment.state === 'gone' || segment.cuts !== verification.cuts) return undefined
     const known = segment.holes
     segment.verification = verification
     segment.needsVerification = false
     segment.undecided = undecided
-    segment.mayLackAborts ||= segment.isMissing || segment.aborted === undefined
-    segment.aborted ??= aborted
+    segment.indexes.mayLackAborts ||=
+      segment.state === 'missing' || segment.indexes.aborted === undefined
+    segment.indexes.aborted ??= aborted
     const isNew = this.#suspects?.has(segment) !== true
     this.#suspects ??= new Set()
     this.#suspects.add(segment)

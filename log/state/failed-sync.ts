@@ -7,7 +7,9 @@
  * only needs to last as long as the page cache. If recovery finds it, the suspect bytes are
  * rewritten.
  */
+
 import { StorageError } from '../../base/errors.ts'
+import type { Segment } from '../segment/segment.ts'
 import type { LogState } from './log-state.ts'
 import { removeIfThere } from './segment-files.ts'
 
@@ -37,12 +39,12 @@ export function hasFailedSync(state: LogState): boolean {
  * Rewrites the log from `position` in segment `first` on, so that the kernel marks those pages
  * dirty again. The caller fsyncs.
  */
-export function rewriteFrom(state: LogState, first: number, position: number): void {
+export function rewriteFrom(state: LogState, first: Segment, position: number): void {
   const { disk, logger } = state.deps
   let from = position
   let bytes = 0
   const chunk = Buffer.allocUnsafe(CHUNK_BYTES)
-  for (const { file, writtenBytes } of state.segments.slice(first)) {
+  for (const { file, writtenBytes } of state.segmentsFrom(first.baseOffset)) {
     // Mutation test: forget-failed-fsync
     if (disk.exists(file.path)) {
       const opened = disk.open(file.path, 'write')

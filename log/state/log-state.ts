@@ -109,7 +109,6 @@ export class LogState {
   readonly tombstones: Tombstones
   readonly retries: ShortageRetries
   config: LogConfig
-  segments: Segment[] = []
   logStartOffset = 0
   logEndOffset = 0
   writtenOffset = 0
@@ -141,6 +140,7 @@ export class LogState {
   looseSnapshots: number[] = []
   /** Makes the log directory itself durable. Undefined once that is done. */
   makeDurable: (() => Promise<void>) | undefined = undefined
+  readonly #segments: Segment[] = []
   /** The most recent directory fsync in flight. */
   #nameSync: Promise<void> | undefined = undefined
 
@@ -161,9 +161,74 @@ export class LogState {
   }
 
   get active(): Segment {
-    const active = this.segments[this.segments.length - 1]
+    const active = this.#segments[this.#segments.length - 1]
     assert(active !== undefined, 'a log has a segment')
     return active
+  }
+
+  get first(): Segment {
+    return this.#segments[0]!
+  }
+
+  get segmentCount(): number {
+    return this.#segments.length
+  }
+
+  /** The last segment whose base is at or below `offset`, or the first one if there is none. */
+  segmentAt(offset: number): Segment {
+    const segments = this.#segments
+    let low = 0
+    let high = segments.length
+    // Most reads are near the end of the log.
+    if (segments[high - 1]!.baseOffset <= offset) return segments[high - 1]!
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (segments[middle]!.baseOffset <= offset) low = middle + 1
+      else high = middle
+    }
+    return segments[Math.max(0, low - 1)]!
+  }
+
+  /** A copy of the list of segments, from `segmentAt(offset)` on. */
+  segmentsFrom(offset = 0): Segment[] {
+    return this.#segments.slice(this.#segments.indexOf(this.segmentAt(offset)))
+  }
+
+  /**
+   * Replaces the adjacent segments `old` with `fresh`, or appends `fresh` if `old` is empty. This is
+   * the only way in which the list of segments changes. The caller removes the old files.
+   */
+  replaceSegments(old: readonly Segment[], ...fresh: Segment[]): void {
+    const segments = this.#segments
+    const from = old.length === 0 ? segments.length : segments.indexOf(old[0]!)
+    assert(
+      old.every((one, i) => segments[from + i] === one),
+      'the old segments are adjacent',
+    )
+    segments.splice(from, old.length, ...fresh)
+    assert(segments.length > 0, 'a log has a segment')
+    for (const one of old) one.previous = one.next = undefined
+    for (let i = from; i <= from + fresh.length; i++) {
+      const [before, after] = [segments[i - 1], segments[i]]
+      if (before !== undefined) before.next = after
+      if (after !== undefined) after.previous = before
+      assert(!before || !after || before.baseOffset < after.baseOffset, 'segments are in order')
+    }
+  }
+
+  /** Returns an active segment without records. It has no files and is not in the log yet. */
+  emptySegment(baseOffset: number): Segment {
+    const segment = this.newSegment(baseOffset)
+    segment.startEmpty(this.deps.clock.nowMs())
+    return segment
+  }
+
+  /** Returns a segment for scanning a file of batches that is not in the log. */
+  fileSegment(baseOffset: number, path: string): Segment {
+    const segment = this.newSegment(baseOffset, this.shared.files.file(path, 'read'))
+    segment.setDurableSize(this.deps.disk.sizeOf(path))
+    segment.nextOffset = Number.MAX_SAFE_INTEGER
+    return segment
   }
 
   newSegment(baseOffset: number, file?: LogFile): Segment {
@@ -172,24 +237,16 @@ export class LogState {
     return new Segment(this.directory, baseOffset, deps, file)
   }
 
+  /** Advances the log start offset in memory, unless it is at or past `offset` already. */
+  advanceStart(offset: number): void {
+    if (offset <= this.logStartOffset) return
+    this.logStartOffset = offset
+    this.epochs.truncateFromStart(offset)
+  }
+
   /** Whether compaction can explain a missing offset. */
   get mayHaveGaps(): boolean {
     return this.config.isCompacted || this.wasCompacted || this.tombstones.from > 0
-  }
-
-  /** Index of the last segment whose base is at or below the offset; 0 when there is none. */
-  segmentIndexOf(offset: number): number {
-    const { segments } = this
-    // Most reads are near the end of the log.
-    let low = 0
-    let high = segments.length
-    if (high > 0 && segments[high - 1]!.baseOffset <= offset) return high - 1
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (segments[middle]!.baseOffset <= offset) low = middle + 1
-      else high = middle
-    }
-    return Math.max(0, low - 1)
   }
 
   /** The log is new and empty, so nothing is lost if its directory does not survive a crash. */
@@ -199,7 +256,7 @@ export class LogState {
 
   sizeBytes(): number {
     let bytes = 0
-    for (const segment of this.segments) bytes += segment.sizeBytes
+    for (const segment of this.#segments) bytes += segment.sizeBytes
     return bytes
   }
 
@@ -239,10 +296,9 @@ export class LogState {
 
   /** Closes the segment files, even if they have unsynced writes. */
   release(): void {
-    for (const segment of this.segments) {
-      segment.isGone = true
-      segment.file.isDirty = false
-      segment.file.close()
+    for (const segment of this.#segments) {
+      segment.become('gone')
+      segment.file.release() // An operation in flight may have reopened it.
     }
   }
 
@@ -255,5 +311,6 @@ export class LogState {
     assert(this.syncedOffset <= this.writtenOffset, 'synced <= written')
     assert(this.logStartOffset <= this.logEndOffset, 'start <= end')
     assert(this.active.nextOffset === this.logEndOffset, 'the active segment ends the log')
+    this.active.check()
   }
 }

@@ -9,7 +9,6 @@ import { Producers, replayBatch } from '../producers/producer-state.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import { scanIntact } from '../segment/scan.ts'
 import { Found, type Segment } from '../segment/segment.ts'
-import { forgetIndexes } from '../segment/segment-indexes.ts'
 import type { LogState } from './log-state.ts'
 import {
   loadSnapshot,
@@ -34,11 +33,10 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
     ...state.fields(),
   })
   epochs.clear()
-  const first = state.segmentIndexOf(state.logStartOffset)
   let corruptBytes = 0
   // The CRC does not cover a batch's epoch, so trust it only if the next batch's is not lower.
   let last = { epoch: -1, baseOffset: -1 }
-  for (const segment of state.segments.slice(first)) {
+  for (const segment of state.segmentsFrom(state.logStartOffset)) {
     corruptBytes += await scanIntact(segment, 0, (buffer, at, _end, _position, baseOffset) => {
       const epoch = leaderEpochAt(buffer, at)
       if (epoch < epochs.latest) return
@@ -55,7 +53,7 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
 
 /** Rebuilds the offset, time and transaction indexes of a closed segment from its records. */
 export async function rebuildSegment(state: LogState, segment: Segment): Promise<void> {
-  assert(segment.isSealed, 'only a closed segment has its indexes rebuilt')
+  assert(segment.state !== 'active', 'only a closed segment has its indexes rebuilt')
   // Running out of file descriptors must not interrupt the scan and leave partial indexes.
   const isPinned = !segment.isEmpty
   if (isPinned) segment.file.pin()
@@ -73,7 +71,7 @@ async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> 
   const verification = await state.corruption.verify(segment)
   if (verification === undefined) return
   if (verification.holes.length > 0) {
-    segment.needsRebuild = false
+    segment.indexes.needsRebuild = false
     return
   }
   deps.probe.rebuiltIndexes++
@@ -85,29 +83,24 @@ async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> 
   const producers = await producersAt(state, segment.baseOffset)
   const { nextOffset } = segment
   await removeIndexes(state, segment)
-  forgetIndexes(segment)
-  segment.saved.aborted = 0
-  segment.saved.abortedCrc = 0
+  segment.indexes.clear()
   segment.hasGaps = false
   const aborted: AbortedEntry[] = []
   let expected = segment.baseOffset
   await scanIntact(segment, 0, (buffer, at, end, position, base, last) => {
     const interval = state.config.indexIntervalBytes
-    segment.note(position, end - at, last, maxTimestampAt(buffer, at), interval)
-    segment.nextOffset = nextOffset
+    segment.indexes.note(position, end - at, last, maxTimestampAt(buffer, at), interval)
     if (base > expected) segment.hasGaps = true
     expected = last + 1
     const entry = replayBatch(producers, buffer, at, end, base, deps.clock.nowMs())
     if (entry !== undefined) aborted.push(entry)
   })
   if (expected < nextOffset) segment.hasGaps = true
-  segment.aborted = aborted
-  segment.mayLackAborts = false
-  segment.noteTimeAtClose()
-  segment.areIndexesDurable = false
-  segment.needsRebuild = true
-  segment.saveIndexes()
-  segment.needsRebuild = false
+  segment.indexes.aborted = aborted
+  segment.indexes.mayLackAborts = false
+  segment.indexes.needsRebuild = true
+  segment.saveSealed()
+  segment.indexes.needsRebuild = false
 }
 
 /** Computes the producer state at `offset` from the newest usable snapshot and later records. */
@@ -118,7 +111,7 @@ export async function producersAt(
   snapshots: readonly number[] = snapshotOffsets(state),
 ): Promise<Producers> {
   const nowMs = state.deps.clock.nowMs()
-  let from = state.segments[0]!.baseOffset
+  let from = state.first.baseOffset
   for (const snapshot of snapshots.toReversed()) {
     if (snapshot > offset || snapshot < from) continue
     if (!loadSnapshot(state, snapshot, producers)) continue
@@ -132,8 +125,7 @@ export async function producersAt(
     break
   }
   const found = new Found()
-  for (let i = state.segmentIndexOf(from); i < state.segments.length; i++) {
-    const segment = state.segments[i]!
+  for (const segment of state.segmentsFrom(from)) {
     if (segment.baseOffset >= offset || from >= offset) break
     let position = 0
     if (from > segment.baseOffset) {
@@ -145,7 +137,7 @@ export async function producersAt(
       if (base >= from && base < offset) replayBatch(producers, buffer, at, end, base, nowMs)
     })
   }
-  const isBeforeLog = state.segments[0]!.baseOffset > offset
+  const isBeforeLog = state.first.baseOffset > offset
   assert(from <= offset || isBeforeLog, 'the snapshot is not newer than the requested offset')
   return producers
 }
@@ -156,7 +148,7 @@ export async function producersAt(
  */
 export async function rebuildProducers(state: LogState): Promise<void> {
   const rebuilt = await producersAt(state, state.writtenOffset)
-  state.producers.replaceWith(rebuilt, state.segments[0]!.baseOffset, state.writtenOffset)
+  state.producers.replaceWith(rebuilt, state.first.baseOffset, state.writtenOffset)
 }
 
 /**

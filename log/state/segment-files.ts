@@ -5,7 +5,7 @@ import { LEADER_EPOCHS, readIfThere, writeRebuildable } from '../files/checkpoin
 import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.ts'
 import type { Producers } from '../producers/producer-state.ts'
 import { LOG_SUFFIX, type Segment, segmentName } from '../segment/segment.ts'
-import { forgetSums, INDEX_SUFFIXES, SUMS_SUFFIX, saveGaps } from '../segment/segment-indexes.ts'
+import { INDEX_SUFFIXES, SUMS_SUFFIX } from '../segment/segment-indexes.ts'
 import type { LogState } from './log-state.ts'
 
 const SNAPSHOT_SUFFIX = '.snapshot'
@@ -15,7 +15,6 @@ const SNAPSHOT_SUFFIX = '.snapshot'
  * the next directory fsync.
  */
 export function makeFile(state: LogState, segment: Segment): void {
-  segment.file.mode = 'write'
   segment.file.use()
   state.isDirectoryDirty = true
 }
@@ -45,14 +44,10 @@ export function loadSnapshot(
 
 /** Deletes a segment's files immediately. The caller fsyncs the directory. */
 export async function removeSegment(state: LogState, segment: Segment): Promise<void> {
-  segment.isGone = true
-  segment.file.isDirty = false
-  segment.file.close()
-  const { disk } = state.deps
+  segment.become('gone')
   for (const suffix of [LOG_SUFFIX, ...INDEX_SUFFIXES]) {
     await removeIfThere(state, segment.stem + suffix)
   }
-  assert(!disk.exists(segment.stem + LOG_SUFFIX), 'a removed file is gone')
 }
 
 /**
@@ -62,12 +57,12 @@ export async function removeSegment(state: LogState, segment: Segment): Promise<
 export async function removeIndexes(state: LogState, segment: Segment): Promise<void> {
   const { disk } = state.deps
   const keepsSums = segment.hasGaps && disk.exists(segment.stem + SUMS_SUFFIX)
-  if (keepsSums) forgetSums(segment, disk)
+  if (keepsSums) segment.indexes.invalidateSums()
   for (const suffix of INDEX_SUFFIXES) {
     if (suffix !== SUMS_SUFFIX || !keepsSums) await removeIfThere(state, segment.stem + suffix)
   }
-  segment.areGapsSaved = keepsSums
-  segment.areGapsDurable = false
+  segment.indexes.forgetSaved()
+  if (keepsSums) segment.indexes.gapsRecord = 'written'
 }
 
 export async function removeIfThere(state: LogState, path: string): Promise<void> {
@@ -98,10 +93,10 @@ export async function syncFile(state: LogState, path: string): Promise<void> {
  * concurrently.
  */
 export async function makeGapsDurable(state: LogState, segment: Segment): Promise<void> {
-  saveGaps(segment, state.deps.disk)
+  segment.indexes.saveGaps()
   state.isDirectoryDirty = true
   await syncFile(state, segment.stem + SUMS_SUFFIX)
-  segment.areGapsDurable = true
+  segment.indexes.gapsRecord = 'durable'
 }
 
 /** Offsets of the snapshot files, in ascending order. */
@@ -132,15 +127,15 @@ export function sayFull(state: LogState, error: StorageError): void {
  * Saves indexes while a log is being opened. If the disk is full, they stay in memory and
  * maintenance rebuilds the files later. Other StorageErrors are thrown.
  */
-export function saveLater(state: LogState, segment: Segment, save: () => void): void {
+export function saveSealedOrLater(state: LogState, segment: Segment): void {
   try {
-    save()
+    segment.saveSealed()
   } catch (error) {
     if (!isFull(error)) throw error
     sayFull(state, error)
-    assert(segment.isIndexLoaded(), 'the indexes are in memory')
-    segment.needsRebuild = true
-    segment.areIndexesDurable = false
+    assert(segment.indexes.isLoaded, 'the indexes are in memory')
+    segment.indexes.needsRebuild = true
+    segment.indexes.isDurable = false
   }
 }
 

@@ -10,7 +10,7 @@ import { type AbortedEntry, encodeAborted } from '../producers/transaction-index
 import type { CorruptRange } from '../segment/corrupt-ranges.ts'
 import { scanIntact } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
-import { forgetSaved, INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
+import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
 import type { LogState } from './log-state.ts'
 import { producersAt } from './rebuild.ts'
 import {
@@ -111,10 +111,10 @@ export function isLaterStateStale(state: LogState, segment: Segment, replayed: R
  * not accept appends meanwhile. Rejects with StorageError.
  */
 export async function rederiveAfter(state: LogState, repaired: Segment): Promise<void> {
-  if (repaired.isGone) return
+  if (repaired.state === 'gone') return
   const { disk, clock } = state.deps
   const producers = await producersAt(state, repaired.baseOffset)
-  for (const segment of state.segments.slice(state.segments.indexOf(repaired))) {
+  for (const segment of state.segmentsFrom(repaired.baseOffset)) {
     if (state.corruption.suspects.includes(segment)) return
     const { aborted, hasBadBytes } = await replayTransactions(state, segment, [], producers)
     if (hasBadBytes) return state.corruption.suspect(segment)
@@ -138,17 +138,16 @@ async function replaceAborted(
   aborted: AbortedEntry[],
 ): Promise<void> {
   segment.load()
-  const known = segment.aborted
+  const known = segment.indexes.aborted
   if (known !== undefined && encodeAborted(known).equals(encodeAborted(aborted))) return
-  segment.aborted = aborted
+  segment.indexes.aborted = aborted
   // Keeps the indexes in memory while their files are gone.
-  segment.needsRebuild = true
+  segment.indexes.needsRebuild = true
   await removeIndexes(state, segment)
-  forgetSaved(segment)
-  segment.saveIndexes()
+  segment.indexes.save()
   for (const suffix of INDEX_SUFFIXES) await syncFile(state, segment.stem + suffix)
   await state.syncNames()
-  segment.areIndexesDurable = segment.isSealed
-  segment.areGapsDurable = segment.hasGaps
-  segment.needsRebuild = false
+  segment.indexes.isDurable = segment.state !== 'active'
+  if (segment.hasGaps) segment.indexes.gapsRecord = 'durable'
+  segment.indexes.needsRebuild = false
 }

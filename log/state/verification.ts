@@ -8,7 +8,6 @@ import type { Stretch, Verification } from '../segment/corrupt-ranges.ts'
 import { resync } from '../segment/resync.ts'
 import { scanSegment } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
-import { storedSums } from '../segment/segment-indexes.ts'
 import type { LogState } from './log-state.ts'
 
 /** Intact data is split into stretches of about this size, which a repair replaces one by one. */
@@ -30,10 +29,11 @@ export async function verifySegment(
   rest?: Rest,
 ): Promise<Verification | undefined> {
   segment.load()
-  const { writtenBytes, cuts, isSealed, hasGaps: allowsGaps } = segment
+  const { file, writtenBytes, cuts, hasGaps: allowsGaps } = segment
+  const isSealed = segment.state !== 'active'
   const endOffset = isSealed ? segment.nextOffset : state.writtenOffset
   const isCurrent = () =>
-    !segment.isGone && segment.cuts === cuts && state.writtenOffset >= endOffset
+    segment.state !== 'gone' && segment.cuts === cuts && state.writtenOffset >= endOffset
   const map = new StretchMap(segment.baseOffset)
   while (map.position < writtenBytes) {
     const start = map.position
@@ -54,8 +54,8 @@ export async function verifySegment(
     )
     if (!isCurrent()) return undefined
     if ((isMisplaced || end.isCorrupt) && map.position < writtenBytes) {
-      const bounds = { writtenBytes, nextOffset: endOffset }
-      const next = resync(bounds, segment.file.use(), map.position + 1, map.offset)
+      const bounds = { file, writtenBytes, nextOffset: endOffset }
+      const next = resync(bounds, map.position + 1, map.offset)
       map.addHole(next?.position ?? writtenBytes, next?.baseOffset ?? endOffset)
     }
     if (rest !== undefined && !((await rest(map.position - start)) && isCurrent())) return undefined
@@ -76,9 +76,9 @@ function hasExpectedEpoch(state: LogState, epoch: number, baseOffset: number): b
  * is shorter than its `.sums` file records.
  */
 function mayEndEarly(state: LogState, segment: Segment): boolean {
-  if (!segment.hasGaps || segment.isMissing) return false
+  if (!segment.hasGaps || segment.state === 'missing') return false
   if (isEndUnproven(state, segment)) return false
-  return (storedSums(segment, state.deps.disk)?.logBytes ?? 0) <= segment.writtenBytes
+  return (segment.indexes.storedSums()?.logBytes ?? 0) <= segment.writtenBytes
 }
 
 /**
@@ -87,8 +87,9 @@ function mayEndEarly(state: LogState, segment: Segment): boolean {
  */
 function isEndUnproven(state: LogState, segment: Segment): boolean {
   const isReplica = state.shared.checkpoints !== undefined
-  if (!isReplica || !state.mayHaveGaps || !segment.isSealed || segment.isMissing) return false
-  return storedSums(segment, state.deps.disk) === undefined
+  if (!isReplica || !state.mayHaveGaps || segment.state === 'active' || segment.state === 'missing')
+    return false
+  return segment.indexes.storedSums() === undefined
 }
 
 /** True if the offset is in a hole at the segment's end that may just be a compaction gap. */

@@ -35,7 +35,6 @@ import { type Marker, readMarker } from '../producers/transaction-index.ts'
 import { rollAfterMs } from '../retention.ts'
 import { OFFSET_ENTRY_BYTES } from '../segment/offset-index.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'
-import { saveGaps } from '../segment/segment-indexes.ts'
 import { TIME_ENTRY_BYTES } from '../segment/time-index.ts'
 import type { LogState } from '../state/log-state.ts'
 import { rebuildProducers } from '../state/rebuild.ts'
@@ -51,7 +50,7 @@ interface Mark {
   timeCount: number
   maxTimestampMs: number
   maxTimestampOffset: number
-  bytesSinceIndexEntry: number
+  bytesSinceEntry: number
   abortedCount: number
   hasProducers: boolean
 }
@@ -72,7 +71,7 @@ export class Appender {
     timeCount: 0,
     maxTimestampMs: -1,
     maxTimestampOffset: -1,
-    bytesSinceIndexEntry: 0,
+    bytesSinceEntry: 0,
     abortedCount: 0,
     hasProducers: false,
   }
@@ -157,7 +156,7 @@ export class Appender {
     const size = verdict.sizeBytes
     const lastOffsetDelta = verdict.lastOffsetDelta
     if (this.#mustRoll(size, lastOffsetDelta, verdict.maxTimestampMs, context.nowMs)) {
-      this.#withFreedSpace(() => this.roll(context.nowMs))
+      this.#withFreedSpace(() => this.roll())
     }
     const firstOffset = state.logEndOffset
     const lastOffset = firstOffset + lastOffsetDelta
@@ -216,7 +215,7 @@ export class Appender {
     if (marker !== undefined) {
       const ended = producers.replayMarker(marker, firstOffset, nowMs)
       const aborted = abortedBy(ended, producers)
-      if (aborted !== undefined) active.aborted!.push(aborted)
+      if (aborted !== undefined) active.indexes.aborted!.push(aborted)
       return
     }
     if (!shared.verdict.isControl) producers.replay(this.#batch, firstOffset, lastOffset, nowMs)
@@ -249,14 +248,14 @@ export class Appender {
     const maxTimestampMs = maxTimestampAt(source, at)
     const reach = lastOffset - state.logEndOffset
     if (this.#mustRoll(size, reach, maxTimestampMs, nowMs)) {
-      this.#withFreedSpace(() => this.roll(nowMs))
+      this.#withFreedSpace(() => this.roll())
     }
     if (firstOffset > state.logEndOffset) this.#noteGap()
     const epoch = leaderEpochAt(source, at)
     this.#put(source, at, size, firstOffset, lastOffset, maxTimestampMs, epoch)
     if (this.#gathered > 0) this.#mark.hasProducers = true
     const aborted = replayBatch(state.producers, source, at, at + size, firstOffset, nowMs)
-    if (aborted !== undefined) state.active.aborted!.push(aborted)
+    if (aborted !== undefined) state.active.indexes.aborted!.push(aborted)
   }
 
   /**
@@ -287,10 +286,10 @@ export class Appender {
    * `makeGapsDurable`.
    */
   #noteGap(): void {
-    const { active, deps } = this.#state
+    const { active } = this.#state
     active.hasGaps = true
-    if (active.areGapsSaved) return
-    saveGaps(active, deps.disk)
+    if (active.indexes.gapsRecord !== 'absent') return
+    active.indexes.saveGaps()
     this.#state.isDirectoryDirty = true
   }
 
@@ -324,9 +323,9 @@ export class Appender {
       this.#gathered += size
     }
     active.sizeBytes = position + size
-    active.note(position, size, lastOffset, maxTimestampMs, state.config.indexIntervalBytes)
+    active.indexes.note(position, size, lastOffset, maxTimestampMs, state.config.indexIntervalBytes)
     state.epochs.assign(leaderEpoch, firstOffset)
-    state.logEndOffset = lastOffset + 1
+    state.logEndOffset = active.nextOffset = lastOffset + 1
     if (isDirect) state.writtenOffset = state.logEndOffset
   }
 
@@ -349,12 +348,12 @@ export class Appender {
     const { active } = this.#state
     active.load()
     const mark = this.#mark
-    mark.indexCount = active.index!.count
-    mark.timeCount = active.timeIndex!.count
-    mark.maxTimestampMs = active.maxTimestampMs
-    mark.maxTimestampOffset = active.maxTimestampOffset
-    mark.bytesSinceIndexEntry = active.bytesSinceIndexEntry
-    mark.abortedCount = active.aborted!.length
+    mark.indexCount = active.indexes.offsets!.count
+    mark.timeCount = active.indexes.times!.count
+    mark.maxTimestampMs = active.indexes.maxTimestampMs
+    mark.maxTimestampOffset = active.indexes.maxTimestampOffset
+    mark.bytesSinceEntry = active.indexes.bytesSinceEntry
+    mark.abortedCount = active.indexes.aborted!.length
     mark.hasProducers = false
   }
 
@@ -422,12 +421,12 @@ export class Appender {
     this.#releaseGather()
     active.sizeBytes = active.writtenBytes
     active.nextOffset = state.writtenOffset
-    active.index!.truncate(mark.indexCount)
-    active.timeIndex!.truncate(mark.timeCount)
-    active.maxTimestampMs = mark.maxTimestampMs
-    active.maxTimestampOffset = mark.maxTimestampOffset
-    active.bytesSinceIndexEntry = mark.bytesSinceIndexEntry
-    active.aborted!.length = mark.abortedCount
+    active.indexes.offsets!.truncate(mark.indexCount)
+    active.indexes.times!.truncate(mark.timeCount)
+    active.indexes.maxTimestampMs = mark.maxTimestampMs
+    active.indexes.maxTimestampOffset = mark.maxTimestampOffset
+    active.indexes.bytesSinceEntry = mark.bytesSinceEntry
+    active.indexes.aborted!.length = mark.abortedCount
     state.epochs.truncateFromEnd(state.writtenOffset)
     state.logEndOffset = state.writtenOffset
     if (mark.hasProducers) this.areProducersWrong = true
@@ -448,13 +447,7 @@ export class Appender {
     const { active } = state
     assert(this.#gathered === 0, 'nothing is gathered while a log is repaired')
     if (this.isTorn) {
-      const file = active.file.pin()
-      try {
-        await file.truncate(active.writtenBytes)
-        await file.sync()
-      } finally {
-        active.file.unpin()
-      }
+      await active.file.sync(active.writtenBytes)
       active.syncedBytes = active.writtenBytes
       this.isTorn = false
     }
@@ -473,7 +466,8 @@ export class Appender {
     if (logEndOffset + reach - active.baseOffset > RELATIVE_OFFSET_MAX) return true
     const indexRoom = Math.floor(config.segmentIndexBytes / OFFSET_ENTRY_BYTES)
     const timeRoom = Math.floor(config.segmentIndexBytes / TIME_ENTRY_BYTES) - 1
-    if (active.index!.count >= indexRoom || active.timeIndex!.count >= timeRoom) return true
+    if (active.indexes.offsets!.count >= indexRoom || active.indexes.times!.count >= timeRoom)
+      return true
     const firstMs = active.firstTimestampMs
     const isTimed = firstMs >= 0 && maxTimestampMs >= 0
     const ageMs = isTimed ? maxTimestampMs - firstMs : nowMs - active.createdMs
@@ -481,7 +475,7 @@ export class Appender {
   }
 
   /** Closes the active segment and starts a new one at the log end offset. Throws StorageError. */
-  roll(nowMs: number): void {
+  roll(): void {
     const state = this.#state
     this.write()
     // Do not roll before a failed write has been cleaned up: its bytes would remain in the closed
@@ -494,12 +488,10 @@ export class Appender {
     if (!state.deps.maybe('log.snapshot')) writeSnapshot(state, state.logEndOffset)
     // A failure before the new file exists leaves the old segment active and no stray file.
     old.saveSealed()
-    const fresh = state.newSegment(state.logEndOffset)
-    fresh.startEmpty(nowMs)
+    const fresh = state.emptySegment(state.logEndOffset)
     makeFile(state, fresh)
-    old.isSealed = true
-    old.scrubbedMs = Number.NEGATIVE_INFINITY
-    state.segments.push(fresh)
+    old.become('sealed')
+    state.replaceSegments([], fresh)
     state.snapshotOffset = state.logEndOffset
     state.deps.probe.rolledSegments++
   }

@@ -60,7 +60,7 @@ export class Housekeeping {
     if (active.isEmpty) return
     const firstMs = active.firstTimestampMs >= 0 ? active.firstTimestampMs : active.createdMs
     if (nowMs - firstMs <= rollAfterMs(config, topic, active.baseOffset)) return
-    this.#appender().roll(nowMs)
+    this.#appender().roll()
   }
 
   /** Deletes the segments that retention has expired. Rejects with StorageError. */
@@ -69,15 +69,15 @@ export class Housekeeping {
     const reasons = this.#expired(nowMs, highWatermark)
     const count = reasons.length
     if (count === 0) return
-    if (count < state.segments.length) return this.#drop(reasons)
+    if (count < state.segmentCount) return this.#drop(reasons)
     // Delete the closed segments first, which frees space for the roll on a full disk.
     if (count > 1) {
       await this.#drop(reasons.slice(0, -1))
       // Check again, because records may have been appended to the active segment meanwhile.
-      const isStill = this.#expired(nowMs, highWatermark).length === state.segments.length
+      const isStill = this.#expired(nowMs, highWatermark).length === state.segmentCount
       if (this.#mustEnd() || !isStill) return
     }
-    this.#appender().roll(nowMs)
+    this.#appender().roll()
     // The new segment's name holds the log end offset, so it must be durable before the deletion.
     await state.syncNames()
     await this.#drop(reasons.slice(-1))
@@ -85,16 +85,19 @@ export class Housekeeping {
 
   async #drop(reasons: readonly DeletionReason[]): Promise<void> {
     const state = this.#state
-    await this.#begin(state.segments[reasons.length]!.baseOffset)
+    const starts = state
+      .segmentsFrom()
+      .map(({ baseOffset }) => baseOffset)
+      .slice(1, reasons.length + 1)
+    await this.#begin(starts.at(-1)!)
     for (let at = 0; at < reasons.length && !this.#mustEnd(); at += GROUP_SEGMENTS) {
-      const group = state.segments.slice(1, Math.min(reasons.length - at, GROUP_SEGMENTS) + 1)
-      const bases = group.map(({ baseOffset }) => baseOffset)
+      const bases = starts.slice(at, at + GROUP_SEGMENTS)
       await ensureSnapshots(state, bases)
       for (let i = 0; i < bases.length && !this.#mustEnd(); i++) {
         await this.#dropOldest(reasons[at + i]!)
       }
     }
-    const least = state.segments[0]!.baseOffset
+    const least = state.first.baseOffset
     for (const offset of snapshotOffsets(state)) {
       if (offset < least) await removeIfThere(state, snapshotPath(state, offset))
     }
@@ -108,10 +111,7 @@ export class Housekeeping {
     const state = this.#state
     if (offset <= state.savedLogStart) return
     // DeleteRecords may already have advanced it further, though not durably.
-    if (offset > state.logStartOffset) {
-      state.logStartOffset = offset
-      state.epochs.truncateFromStart(offset)
-    }
+    state.advanceStart(offset)
     try {
       await state.shared.checkpoints?.saveStart(state.directory, offset)
     } catch (error) {
@@ -120,9 +120,9 @@ export class Housekeeping {
   }
 
   #expired(nowMs: number, highWatermark: number): DeletionReason[] {
-    const { segments, config, logStartOffset, savedRecoveryPoint } = this.#state
-    const isNew = (segment: Segment) => segment.isEmpty && !segment.isSealed
-    const facts = segments.map((segment) => ({
+    const { config, logStartOffset, savedRecoveryPoint } = this.#state
+    const isNew = (segment: Segment) => segment.isEmpty && segment.state === 'active'
+    const facts = this.#state.segmentsFrom().map((segment) => ({
       baseOffset: segment.baseOffset,
       nextOffset: segment.nextOffset,
       sizeBytes: segment.sizeBytes,
@@ -136,13 +136,10 @@ export class Housekeeping {
   /** Deletes the oldest segment durably before the next one, so that a crash leaves no hole. */
   async #dropOldest(reason: DeletionReason): Promise<void> {
     const state = this.#state
-    assert(state.segments.length > 1, 'the active segment is never deleted')
-    const segment = state.segments.shift()!
-    const { baseOffset } = state.segments[0]!
-    if (baseOffset > state.logStartOffset) {
-      state.logStartOffset = baseOffset
-      state.epochs.truncateFromStart(baseOffset)
-    }
+    const segment = state.first
+    state.replaceSegments([segment])
+    const { baseOffset } = state.first
+    state.advanceStart(baseOffset)
     state.syncedOffset = Math.max(state.syncedOffset, baseOffset)
     await markSegmentDeleted(state, segment, this.removeLater)
     state.deps.probe.deletedSegments[reason]++
@@ -150,7 +147,7 @@ export class Housekeeping {
 
   /** Rebuilds the indexes that readers found to be invalid. */
   async rebuildIndexes(): Promise<void> {
-    for (const segment of [...this.#state.segments]) {
+    for (const segment of this.#state.segmentsFrom()) {
       if (this.#mustEnd()) return
       if (!isRebuildable(segment)) continue
       await rebuildSegment(this.#state, segment)
@@ -158,15 +155,16 @@ export class Housekeeping {
   }
 
   isRebuildDue(): boolean {
-    return this.#state.segments.some(({ needsRebuild, isSealed }) => needsRebuild && isSealed)
+    return this.#state
+      .segmentsFrom()
+      .some((one) => one.indexes.needsRebuild && one.state !== 'active')
   }
 
   /** Whether `checkpoint` may have something to save. Most logs have nothing. */
   isCheckpointDue(): boolean {
-    const { epochs, segments, active } = this.#state
+    const { epochs, segmentCount, active } = this.#state
     if (epochs.unsavedFrom !== undefined) return true
-    if (segments.length === 1 && active.sizeBytes < this.#snapshotBytes()) return false
-    return true
+    return segmentCount > 1 || active.sizeBytes >= this.#snapshotBytes()
   }
 
   /** Bytes written between saves of the producer snapshot and the active segment's indexes. */
@@ -179,25 +177,27 @@ export class Housekeeping {
   async checkpoint(snapshotBytes = this.#snapshotBytes()): Promise<void> {
     const state = this.#state
     await saveEpochs(state)
-    const unsaved = state.segments.filter((segment) => {
-      return segment.isSealed && !segment.areIndexesDurable && !segment.needsRebuild
+    const unsaved = state.segmentsFrom().filter((segment) => {
+      return (
+        segment.state !== 'active' && !segment.indexes.isDurable && !segment.indexes.needsRebuild
+      )
     })
     for (let at = 0; at < unsaved.length; at += GROUP_SEGMENTS) {
       if (this.#mustEnd()) return
       const group = unsaved.slice(at, at + GROUP_SEGMENTS)
       await allOf(group.map((segment) => syncIndexes(state, segment)))
       await state.syncNames()
-      for (const segment of group) segment.areIndexesDurable = true
+      for (const segment of group) segment.indexes.isDurable = true
     }
     const { active } = state
     const isSaved = active.isEmpty || active.writtenBytes !== active.sizeBytes
-    if (isSaved || !active.isIndexLoaded()) return
+    if (isSaved || !active.indexes.isLoaded) return
     // After a failed write, the producer state includes batches that are not in the log.
     if (this.#appender().needsRepair) return
     const size = state.sizeBytes()
     if (Math.abs(size - this.#bytesAtSnapshot) < snapshotBytes) return
     this.#bytesAtSnapshot = size
-    active.saveIndexes()
+    active.indexes.save()
     // Recovery resumes from these indexes, so fsync them. Saving the snapshot also fsyncs the
     // directory, which makes their directory entries durable.
     const { upkeepSyncs } = state.shared
@@ -226,7 +226,7 @@ export class Housekeeping {
     const { looseSnapshots, savedRecoveryPoint } = state
     const needed = looseSnapshots.findLastIndex((offset) => offset <= savedRecoveryPoint)
     for (const offset of looseSnapshots.splice(0, Math.max(0, needed))) {
-      const isOfSegment = state.segments.some(({ baseOffset }) => baseOffset === offset)
+      const isOfSegment = state.segmentAt(offset).baseOffset === offset
       if (!isOfSegment) await removeIfThere(state, snapshotPath(state, offset))
     }
   }
@@ -240,10 +240,7 @@ export class Housekeeping {
     const state = this.#state
     this.#isLast = true
     const { active } = state
-    if (!active.isEmpty && active.isIndexLoaded()) {
-      active.noteTimeAtClose()
-      active.saveIndexes()
-    }
+    if (!active.isEmpty && active.indexes.isLoaded) active.saveSealed()
     await this.rebuildIndexes() // Startup after a clean shutdown does not check them.
     await this.checkpoint(Number.POSITIVE_INFINITY)
     const offset = state.logEndOffset
@@ -289,8 +286,10 @@ export class Housekeeping {
  * because a rebuild may change the `hasGaps` flag that the syncer relies on.
  */
 function isRebuildable(segment: Segment): boolean {
-  const { needsRebuild, isSealed, isGone, syncedBytes, writtenBytes } = segment
-  return needsRebuild && isSealed && !isGone && syncedBytes >= writtenBytes
+  const { indexes, state, syncedBytes, writtenBytes } = segment
+  return (
+    indexes.needsRebuild && state !== 'active' && state !== 'gone' && syncedBytes >= writtenBytes
+  )
 }
 
 /**

@@ -319,7 +319,7 @@ export class LogWork {
       // not learn of a failed write.
       const isQuiet = !appender.needsRepair && segment.sizeBytes === segment.writtenBytes
       if (segment !== this.#state.active || segment.isEmpty || !isQuiet) return
-      appender.roll(this.#state.deps.clock.nowMs())
+      appender.roll()
     })
   }
 

@@ -75,13 +75,12 @@ export async function copyToQuarantine(
 
 function partsFrom(state: LogState, offset: number): Part[] {
   assert(offset <= state.logEndOffset, 'the offset is within the log')
-  const at = state.segmentIndexOf(offset)
-  const first = state.segments[at]!
+  const first = state.segmentAt(offset)
   const found = new Found()
   first.find(offset, found)
   const position = found.outcome === 'beyond' ? first.writtenBytes : found.position
   const baseOffset = found.outcome === 'batch' ? found.baseOffset : found.endBefore
-  const parts = state.segments.slice(at).map((segment, i): Part => {
+  const parts = state.segmentsFrom(offset).map((segment, i): Part => {
     const { writtenBytes: endPosition } = segment
     if (i === 0) return { segment, position, endPosition, baseOffset }
     return { segment, position: 0, endPosition, baseOffset: segment.baseOffset }

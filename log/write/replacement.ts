@@ -23,7 +23,7 @@ import { Slices } from '../concurrency.ts'
 import { isForeignEntry } from '../files/names.ts'
 import { scanIntact } from '../segment/scan.ts'
 import { LOG_SUFFIX, type Segment } from '../segment/segment.ts'
-import { forgetSums, INDEX_SUFFIXES, SUMS_SUFFIX } from '../segment/segment-indexes.ts'
+import { INDEX_SUFFIXES, SUMS_SUFFIX } from '../segment/segment-indexes.ts'
 import type { LogState } from '../state/log-state.ts'
 import { ensureSnapshots } from '../state/rebuild.ts'
 import { removeIfThere, snapshotPath, syncFile } from '../state/segment-files.ts'
@@ -98,29 +98,30 @@ export class Replacement implements CleanedSegment {
       assert(baseOffset >= segment.nextOffset, 'batches are appended in order')
       const lastOffset = baseOffset + lastOffsetDeltaAt(source, at)
       const maxTimestampMs = maxTimestampAt(source, at)
-      segment.note(segment.writtenBytes, size, lastOffset, maxTimestampMs, this.#indexIntervalBytes)
+      segment.indexes.note(
+        segment.writtenBytes,
+        size,
+        lastOffset,
+        maxTimestampMs,
+        this.#indexIntervalBytes,
+      )
+      segment.nextOffset = lastOffset + 1
       segment.writtenBytes += size
       segment.sizeBytes = segment.writtenBytes
       at += size
     }
-    if (segment.index!.count - segment.saved.index >= ENTRIES_PER_SAVE) {
-      segment.saveIndexes(CLEANED_SUFFIX)
+    if (segment.indexes.unsavedEntries >= ENTRIES_PER_SAVE) {
+      segment.indexes.save(CLEANED_SUFFIX)
     }
   }
 
-  async sync(): Promise<void> {
-    const { file } = this.segment
-    const opened = file.pin()
-    try {
-      await opened.sync()
-    } finally {
-      file.unpin()
-    }
+  sync(): Promise<void> {
+    return this.segment.file.sync()
   }
 
   appendAborted(range: AbortedRange): void {
     const { producerId, firstOffset, lastOffset, lastStableOffset } = range
-    this.segment.aborted!.push({ producerId, firstOffset, lastOffset, lastStableOffset })
+    this.segment.indexes.aborted!.push({ producerId, firstOffset, lastOffset, lastStableOffset })
   }
 }
 
@@ -135,21 +136,18 @@ export async function prepareReplacement(
 ): Promise<boolean> {
   assert(cleaned instanceof Replacement, 'the replacement was created by this log')
   assert(replaced.length > 0 && replaced[0]!.baseOffset === cleaned.baseOffset)
-  const segments: readonly CleanableSegment[] = state.segments
-  const from = segments.indexOf(replaced[0]!)
-  const isThere = replaced.every((segment, i) => segments[from + i] === segment)
-  if (from < 0 || !isThere || from + replaced.length >= segments.length) return false
+  const segments = state.segmentsFrom(cleaned.baseOffset)
+  const isThere = replaced.every((segment, i) => segments[i] === segment)
+  if (!isThere || replaced.length >= segments.length) return false
   const { segment } = cleaned
   segment.nextOffset = replaced.at(-1)!.nextOffset
-  segment.noteTimeAtClose()
-  segment.saveIndexes(CLEANED_SUFFIX)
+  segment.saveSealed(CLEANED_SUFFIX)
   await syncFiles(state, segment.stem, CLEANED_SUFFIX)
   // Compaction may remove a producer's last five batches, so a snapshot must preserve them.
   await ensureSnapshots(state, [segment.nextOffset])
   // Mutation test: forget-removed-tombstones
   await state.tombstones.raise(cleaned.deletionsGoneTo)
-  segment.file.isDirty = false
-  segment.file.close()
+  segment.file.release()
   return true
 }
 
@@ -167,9 +165,8 @@ export async function swapIn(
   const { retries } = state
   const { disk } = state.deps
   const { segment } = cleaned
-  const from = (state.segments as readonly CleanableSegment[]).indexOf(replaced[0]!)
-  const old = state.segments.slice(from, from + replaced.length)
-  assert(from >= 0 && old.at(-1) === replaced.at(-1), 'the replaced segments are in the log')
+  const old = state.segmentsFrom(segment.baseOffset).slice(0, replaced.length)
+  assert(old.at(-1) === replaced.at(-1), 'the replaced segments are in the log')
   // Rename the log file last, so that a `.log.swap` implies that its indexes were renamed too.
   for (const suffix of [...INDEX_SUFFIXES, LOG_SUFFIX]) {
     const path = segment.stem + suffix
@@ -190,14 +187,13 @@ export async function swapIn(
     await retries.run(() => state.syncNames())
     assert(disk.exists(segment.stem + LOG_SUFFIX + SWAP_SUFFIX), 'the .swap file exists')
     await retries.run(() => renameSwapped(state, segment.stem))
-    assert(state.segments[from] === old[0], 'segments do not change while the lock is held')
-    state.segments.splice(from, old.length, placed(state, segment))
+    state.replaceSegments(old, placed(state, segment))
     state.deps.probe.deletedSegments.compaction += old.length - 1
   } finally {
     cleaned.finish(state)
     for (const gone of old) {
       gone.file.unpin()
-      letGo(gone)
+      gone.become('gone')
     }
   }
   for (const { baseOffset } of old.slice(1)) {
@@ -208,12 +204,12 @@ export async function swapIn(
 /** Returns a Segment for the replacement under its final name. */
 function placed(state: LogState, cleaned: Segment): Segment {
   const segment = state.newSegment(cleaned.baseOffset)
-  segment.writtenBytes = segment.sizeBytes = segment.syncedBytes = cleaned.writtenBytes
+  segment.setDurableSize(cleaned.writtenBytes)
   segment.nextOffset = cleaned.nextOffset
   segment.createdMs = cleaned.createdMs
   segment.hasGaps = cleaned.hasGaps
-  segment.isSealed = true
-  segment.areIndexesDurable = true
+  segment.become('sealed')
+  segment.indexes.isDurable = true
   return segment
 }
 
@@ -227,16 +223,10 @@ export async function markSegmentDeleted(
   segment: Segment,
   remove: (path: string) => void,
 ): Promise<void> {
-  letGo(segment)
+  segment.become('gone')
   renameToDeleted(state, segment.stem + LOG_SUFFIX, remove)
   await state.syncNames()
   for (const suffix of INDEX_SUFFIXES) renameToDeleted(state, segment.stem + suffix, remove)
-}
-
-function letGo(segment: Segment): void {
-  segment.isGone = true
-  segment.file.isDirty = false
-  segment.file.close()
 }
 
 function renameToDeleted(state: LogState, path: string, remove: (path: string) => void): void {
@@ -250,9 +240,7 @@ function renameToDeleted(state: LogState, path: string, remove: (path: string) =
 export async function discard(state: LogState, cleaned: CleanedSegment): Promise<void> {
   assert(cleaned instanceof Replacement, 'the replacement was created by this log')
   const { segment } = cleaned
-  segment.isGone = true
-  segment.file.isDirty = false
-  segment.file.close()
+  segment.become('gone')
   try {
     for (const suffix of FILE_SUFFIXES) {
       await removeIfThere(state, segment.stem + suffix + CLEANED_SUFFIX)
@@ -322,7 +310,7 @@ function vouchForGaps(state: LogState): void {
   for (const name of logs.slice(0, -1)) {
     const segment = state.newSegment(Number(name.slice(0, 20)))
     try {
-      if (!disk.exists(segment.stem + SUMS_SUFFIX)) forgetSums(segment, disk)
+      if (!disk.exists(segment.stem + SUMS_SUFFIX)) segment.indexes.invalidateSums()
     } catch (error) {
       // If the file cannot be written, the gaps are checked against other replicas instead.
       if (!isShortage(error)) throw error
@@ -335,20 +323,16 @@ async function finishSwap(
   baseOffset: number,
   names: readonly string[],
 ): Promise<void> {
-  const { disk } = state.deps
   const { stem } = state.newSegment(baseOffset)
   const path = stem + LOG_SUFFIX + SWAP_SUFFIX
   let endOffset = baseOffset + 1
-  const reader = state.shared.files.file(path, 'read')
-  const probe = state.newSegment(baseOffset, reader)
-  probe.writtenBytes = disk.sizeOf(path)
-  probe.nextOffset = Number.MAX_SAFE_INTEGER
+  const swap = state.fileSegment(baseOffset, path)
   try {
-    await scanIntact(probe, 0, (_buffer, _at, _end, _position, _base, last) => {
+    await scanIntact(swap, 0, (_buffer, _at, _end, _position, _base, last) => {
       endOffset = last + 1
     })
   } finally {
-    reader.close()
+    swap.file.close()
   }
   for (const name of names) {
     const base = /^\d{20}\.log$/.test(name) ? Number(name.slice(0, 20)) : -1

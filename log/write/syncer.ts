@@ -91,13 +91,12 @@ export class Syncer {
     const startedMs = clock.monotonicMs()
     const work: Promise<void>[] = []
     try {
-      for (let i = state.segments.length - 1; i >= 0; i--) {
-        const segment = state.segments[i]!
+      for (let segment: Segment | undefined = state.active; segment; segment = segment.previous) {
         if (segment.writtenBytes > segment.syncedBytes) {
           work.push(this.#makeDurable(segment))
-          const areGapsUnsaved = segment.hasGaps && !segment.areGapsDurable
+          const areGapsUnsaved = segment.hasGaps && segment.indexes.gapsRecord !== 'durable'
           if (areGapsUnsaved) work.push(makeGapsDurable(state, segment))
-        } else if (segment.isSealed && segment.isJournaled) work.push(syncFile(segment))
+        } else if (segment.state !== 'active' && segment.isJournaled) work.push(syncFile(segment))
         else if (segment.nextOffset <= state.syncedOffset) break
       }
       // Mutation test: skip-directory-fsync
@@ -153,12 +152,12 @@ export class Syncer {
   }
 
   get #isOnlyActiveUnsynced(): boolean {
-    const { active, areNamesDurable, config, segments, syncedOffset, tombstones } = this.#state
+    const { active, areNamesDurable, config, syncedOffset, tombstones } = this.#state
     if (config.flush !== 'group' || !areNamesDurable || !tombstones.isSaved) return false
-    if (active.isSealed || active.writtenBytes <= active.syncedBytes) return false
-    if (active.hasGaps && !active.areGapsDurable) return false
-    if (segments.length === 1) return true
-    const { isJournaled, nextOffset, syncedBytes, writtenBytes } = segments[segments.length - 2]!
+    if (active.state !== 'active' || active.writtenBytes <= active.syncedBytes) return false
+    if (active.hasGaps && active.indexes.gapsRecord !== 'durable') return false
+    if (active.previous === undefined) return true
+    const { isJournaled, nextOffset, syncedBytes, writtenBytes } = active.previous
     return !isJournaled && writtenBytes <= syncedBytes && nextOffset <= syncedOffset
   }
 
@@ -166,7 +165,8 @@ export class Syncer {
   async #makeDurable(segment: Segment): Promise<void> {
     const { config, deps } = this.#state
     const { baseOffset, syncedBytes, writtenBytes } = segment
-    const journal = config.flush === 'group' && !segment.isSealed ? deps.journal : undefined
+    const journal =
+      config.flush === 'group' && segment.state === 'active' ? deps.journal : undefined
     const file = segment.file.use()
     const commit = journal?.append(this.#journaled, baseOffset, file, syncedBytes, writtenBytes)
     if (commit !== undefined && (await commit)) segment.isJournaled = true
@@ -175,12 +175,17 @@ export class Syncer {
   }
 
   get hasJournaled(): boolean {
-    return this.#state.segments.some(({ isJournaled }) => isJournaled)
+    return this.#state.segmentsFrom().some(({ isJournaled }) => isJournaled)
   }
 
   /** Fsyncs the segments that rely on the journal. The rules of `sync` apply. */
   syncJournaled(): Promise<void> {
-    return allOf(this.#state.segments.filter(({ isJournaled }) => isJournaled).map(syncFile))
+    return allOf(
+      this.#state
+        .segmentsFrom()
+        .filter(({ isJournaled }) => isJournaled)
+        .map(syncFile),
+    )
   }
 }
 

@@ -8,7 +8,6 @@ import { assert } from '../../base/assert.ts'
 import { isShortage } from '../../base/errors.ts'
 import { LEADER_EPOCHS } from '../files/checkpoints.ts'
 import { Found, type Segment } from '../segment/segment.ts'
-import { forgetSaved } from '../segment/segment-indexes.ts'
 import type { LogState } from '../state/log-state.ts'
 import { rebuildProducers } from '../state/rebuild.ts'
 import {
@@ -32,11 +31,11 @@ export const MISPLACED_BYTES = 64 * 1024
 export function trustedEnd(state: LogState, offset: number): number {
   const { logStartOffset } = state
   if (offset <= logStartOffset) return logStartOffset
-  const segment = state.segments[state.segmentIndexOf(offset - 1)]!
+  const segment = state.segmentAt(offset - 1)
   const found = new Found()
   segment.find(offset, found)
   const position = found.outcome === 'beyond' ? segment.writtenBytes : found.position
-  const index = segment.index!
+  const index = segment.indexes.offsets!
   const entry = position < MISPLACED_BYTES ? -1 : index.floorOfPosition(position - MISPLACED_BYTES)
   const relativeOffset = entry < 0 ? 0 : index.offsetAt(entry) + 1
   return Math.max(logStartOffset, segment.baseOffset + relativeOffset)
@@ -55,33 +54,30 @@ export type Truncation = () => Promise<void>
  */
 export async function prepareTruncation(state: LogState, offset: number): Promise<Truncation> {
   // Retention may have deleted the segment while this call waited for the lock.
-  if (offset < state.segments[0]!.baseOffset) return prepareFullTruncation(state, offset)
+  if (offset < state.first.baseOffset) return prepareFullTruncation(state, offset)
   const found = new Found()
-  const i = state.segmentIndexOf(offset)
-  const segment = state.segments[i]!
-  segment.load()
+  const segment = state.segmentAt(offset)
   segment.find(offset, found)
   // The offset may be past the segment's last batch, or inside a corrupt range.
-  const position = found.outcome === 'beyond' ? segment.writtenBytes : found.position
   const endOffset = found.endBefore
+  const keptBytes = found.outcome === 'beyond' ? segment.writtenBytes : found.position
+  const position = endOffset === segment.baseOffset ? 0 : keptBytes
   assert(endOffset <= offset, 'a truncation keeps nothing past its offset')
   state.cuts++
   await lowerCheckpoints(state, endOffset)
-  return () => truncateSegment(state, i, position, endOffset)
+  return () => truncateSegment(state, segment, position, endOffset)
 }
 
 async function truncateSegment(
   state: LogState,
-  i: number,
+  segment: Segment,
   position: number,
   endOffset: number,
 ): Promise<void> {
   const { retries, deps } = state
-  const segment = state.segments[i]!
   await retries.run(() => {
     segment.load()
-    segment.isMissing = false
-    segment.isSealed = false // Keeps its indexes in memory.
+    segment.become('active') // Keeps its indexes in memory.
   })
   deps.logger.debug('Truncating a log', {
     event: 'log.truncated',
@@ -89,43 +85,24 @@ async function truncateSegment(
     offset: endOffset,
   })
   state.logEndOffset = state.writtenOffset = endOffset // Readers now stop at the new end.
-  const later = state.segments.splice(i + 1).reverse()
+  const later = state.segmentsFrom(segment.baseOffset).slice(1)
+  state.replaceSegments(later)
   await retries.run(async () => {
-    for (const one of later) await removeSegment(state, one)
+    for (const one of later.toReversed()) await removeSegment(state, one)
     await removeSnapshots(state, endOffset)
     await removeIndexes(state, segment)
+    if (segment.isEmpty) makeFile(state, segment)
     await state.syncNames()
-    if (position >= segment.writtenBytes) return
-    const file = segment.file.pin()
-    try {
-      await file.truncate(position)
-      await file.sync()
-    } finally {
-      segment.file.unpin()
-    }
+    if (position < segment.writtenBytes) await segment.file.sync(position)
   })
-  shorten(segment, position, endOffset)
+  segment.shorten(position, endOffset)
   await retries.run(async () => {
-    segment.recountFromIndex()
+    segment.recountTimestamp()
     if (!segment.hasGaps || segment.isEmpty) return
     await makeGapsDurable(state, segment)
     await state.syncNames()
   })
   await settle(state, endOffset)
-}
-
-/** Updates the truncated segment, which is active again. Its next save rewrites the indexes. */
-function shorten(segment: Segment, position: number, endOffset: number): void {
-  const index = segment.index!
-  const time = segment.timeIndex!
-  index.truncate(position === 0 ? 0 : index.floorOfPosition(position - 1) + 1)
-  time.truncateAbove(endOffset - 1 - segment.baseOffset)
-  segment.writtenBytes = segment.sizeBytes = position
-  segment.syncedBytes = Math.min(segment.syncedBytes, position)
-  segment.nextOffset = endOffset
-  segment.cuts++
-  segment.aborted = segment.aborted?.filter(({ lastOffset }) => lastOffset < endOffset) ?? []
-  forgetSaved(segment)
 }
 
 /** Like `prepareTruncation`, but empties the log, which then continues at `offset`. */
@@ -136,15 +113,14 @@ export async function prepareFullTruncation(state: LogState, offset: number): Pr
   return () => truncateFully(state, offset)
 }
 
-/** Empties the log. Readers see it as empty immediately, and `state.segments` is never empty. */
+/** Empties the log. Readers see it as empty immediately. */
 async function truncateFully(state: LogState, offset: number): Promise<void> {
   const { retries } = state
-  const { logger, clock } = state.deps
+  const { logger } = state.deps
   logger.info('Truncating a log fully', { event: 'log.truncated_fully', ...state.fields(), offset })
-  const old = state.segments
-  const fresh = state.newSegment(offset)
-  fresh.startEmpty(clock.nowMs())
-  state.segments = [fresh]
+  const old = state.segmentsFrom()
+  const fresh = state.emptySegment(offset)
+  state.replaceSegments(old, fresh)
   state.logStartOffset = state.logEndOffset = state.writtenOffset = state.syncedOffset = offset
   state.epochs.clear()
   // Delete the oldest segment first. Recovery drops segments whose predecessors are missing, so
