@@ -61,7 +61,7 @@ describe("log over Kafka's files", () => {
   it('reads a partition with transactions, and writes the files that Kafka wrote', async () => {
     const { log, disk } = await openCopy(TRANSACTIONS)
     assert.equal(log.logEndOffset, 4)
-    assert.deepEqual(log.corruptRanges, [])
+    assert.deepEqual(log.integrity.holes, [])
     assert.deepEqual(valuesOf(log), ['abort', 'commit'])
     assert.deepEqual(log.abortedTransactions(0, 4), [{ producerId: 12, firstOffset: 0 }])
     assert.deepEqual(log.abortedTransactions(2, 4), [])

@@ -304,13 +304,13 @@ describe('log/partition-log', () => {
     await bench.log.sync()
     bench.disk.killProcess()
     await bench.reopen(6)
-    assert.equal(bench.log.cutBytes, 0)
+    assert.equal(bench.log.integrity.has('truncated'), false)
     const path = `${DIRECTORY}/00000000000000000000.log`
     bench.disk.flip(path, bench.disk.sizeOf(path) - 1)
     bench.disk.killProcess()
     await bench.reopen(4)
     assert.equal(bench.log.logEndOffset, 4)
-    assert.ok(bench.log.cutBytes > 0)
+    assert.ok(bench.log.integrity.has('truncated'))
   })
 
   it('reports a truncation if only corrupt records had the lost epochs', async () => {
@@ -324,7 +324,7 @@ describe('log/partition-log', () => {
     bench.disk.killProcess()
     await bench.open()
     assert.deepEqual(
-      [bench.log.corruptRanges.length, bench.log.cutBytes],
+      [bench.log.integrity.holes.length, bench.log.integrity.find('truncated')?.bytes ?? 0],
       [1, 0],
       'the epochs are known',
     )
@@ -332,7 +332,7 @@ describe('log/partition-log', () => {
     bench.disk.killProcess()
     await bench.open()
     assert.equal(bench.log.logEndOffset, 6)
-    assert.ok(bench.log.cutBytes > 0)
+    assert.ok(bench.log.integrity.has('truncated'))
   })
 
   it('deletes old segments by size, and advances the log start offset', async () => {

@@ -5,12 +5,14 @@
  * Invariants: offsets below `syncedOffset` survive a power loss. Reads validate the same bytes that
  * are then sent.
  */
+
 import { assert } from '../base/assert.ts'
 import { isShortage, StorageError } from '../base/errors.ts'
 import { KAFKA_STORAGE_ERROR } from '../wire/errors.ts'
 import type { AbortedRange, LastOfProducer } from './compaction/batch-cleaner.ts'
 import type { CleanableLog, CleanableSegment, CleanedSegment } from './compaction/cleaner.ts'
 import type { LogConfig } from './config.ts'
+import type { Integrity } from './integrity/integrity.ts'
 import {
   type AbortedTransaction,
   type ActiveProducer,
@@ -25,11 +27,10 @@ import { newState, openState } from './recovery/recovery.ts'
 import { discardSalvage, readSalvage } from './recovery/salvage.ts'
 import { LogRepair, type RepairOptions, type RepairResult } from './repair/log-repair.ts'
 import { type ScrubPace, scrubSegments } from './repair/scrubber.ts'
-import type { CorruptRange, SalvagedPiece } from './segment/corrupt-ranges.ts'
+import type { SalvagedPiece } from './segment/corrupt-ranges.ts'
 import type { ShortageRetries } from './shortage.ts'
 import type { EpochEnd } from './state/leader-epochs.ts'
 import type { LogOptions, LogState, NewLogOptions } from './state/log-state.ts'
-import { removeTruncationMarker } from './state/truncated-end.ts'
 import { isPossibleGap } from './state/verification.ts'
 import { type AppendContext, type AppendOutcome, rejectAppend } from './write/append-outcome.ts'
 import { storageErrorCode } from './write/appender.ts'
@@ -54,12 +55,15 @@ export { type AppendContext, AppendOutcome } from './write/append-outcome.ts'
 export type { QuarantineCopy } from './write/quarantine.ts'
 
 export class PartitionLog implements CleanableLog {
+  /** The doubts about the log. */
+  readonly integrity: Integrity
   readonly #state: LogState
   readonly #reader: LogReader
   readonly #work: LogWork
 
   private constructor(state: LogState) {
     this.#state = state
+    this.integrity = state.integrity
     this.#reader = new LogReader(state)
     this.#work = new LogWork(state, this)
   }
@@ -234,31 +238,6 @@ export class PartitionLog implements CleanableLog {
     return this.#state.retries
   }
 
-  /** The offset ranges that are known to be corrupt or missing. They are not served. */
-  get corruptRanges(): readonly CorruptRange[] {
-    return this.#state.corruption.ranges
-  }
-
-  /** A segment is corrupt, or is suspected to be and has not been verified yet. */
-  get needsRepair(): boolean {
-    return this.#state.corruption.suspects.length > 0
-  }
-
-  /** Has the next repair verify the segments that overlap the range. */
-  suspectRange(range: CorruptRange): void {
-    this.#state.corruption.suspectRange(range)
-  }
-
-  /** The offsets of the suspect segments that have not been verified yet. */
-  get unverifiedRanges(): readonly CorruptRange[] {
-    return this.#state.corruption.unverifiedRanges
-  }
-
-  /** Sets the function that is called when a reader of any kind finds corruption. */
-  onCorruption(listener: (() => void) | undefined): void {
-    this.#state.corruption.onSuspect = listener
-  }
-
   /** One attempt to repair the log from other replicas. Rejects with StorageError. */
   repair(options: RepairOptions): Promise<RepairResult> {
     return new LogRepair(this.#state, this.#work).run(options)
@@ -266,7 +245,7 @@ export class PartitionLog implements CleanableLog {
 
   /** The intact batches that recovery found after a torn write, in offset order. */
   get salvage(): readonly SalvagedPiece[] {
-    return this.#state.salvage
+    return this.integrity.find('salvage')?.pieces ?? []
   }
 
   /** Reads one piece of `salvage`. Throws StorageError. */
@@ -299,42 +278,6 @@ export class PartitionLog implements CleanableLog {
   /** Whether the log is or was compacted, which makes offset gaps legitimate. */
   get mayHaveGaps(): boolean {
     return this.#state.mayHaveGaps
-  }
-
-  /**
-   * The number of bytes that recovery truncated as an incomplete write, at this startup or at an
-   * earlier one whose truncation was never reported to the controller. Those bytes may have been
-   * valid records, because corruption above the recovery point looks like an incomplete write. Also
-   * counts corrupt bytes that were dropped because their leader epochs are unknown.
-   */
-  get cutBytes(): number {
-    return this.#state.cutBytes
-  }
-
-  /** The first records were lost rather than deleted. A follower refetches them from the leader. */
-  get isFrontLost(): boolean {
-    return this.#state.isFrontLost
-  }
-
-  /** True if the first segment file is lost, and its offset range is waiting for repair. */
-  get isFirstSegmentMissing(): boolean {
-    return this.#state.first.state === 'missing'
-  }
-
-  /** Accepts the loss of the first records and clears `isFrontLost`. */
-  acceptStart(): void {
-    this.#state.isFrontLost = false
-  }
-
-  /** Adds to `cutBytes` the size of an earlier log of this name that startup removed. */
-  noteCut(bytes: number): void {
-    this.#state.cutBytes += bytes
-  }
-
-  /** Resets `cutBytes` once the truncation has been handled. */
-  async forgetCut(): Promise<void> {
-    this.#state.cutBytes = 0
-    await removeTruncationMarker(this.#state)
   }
 
   /**
@@ -667,7 +610,7 @@ export class PartitionLog implements CleanableLog {
     const { active, savedRecoveryPoint } = this.#state
     const stable = this.lastStableOffset(this.#work.highWatermark)
     // Wait for the repair, because compaction would make lost records look like a normal gap.
-    if (this.needsRepair) return this.logStartOffset
+    if (this.integrity.needsRepair) return this.logStartOffset
     // Stay below the recovery point, because recovery expects no gaps in the range it scans.
     return Math.min(stable, active.baseOffset, savedRecoveryPoint)
   }
@@ -700,7 +643,7 @@ export class PartitionLog implements CleanableLog {
 
   reportCorrupt(segment: CleanableSegment): void {
     const found = this.#state.segmentsFrom().find((one) => one === segment)
-    if (found !== undefined) this.#state.corruption.suspect(found)
+    if (found !== undefined) this.#state.integrity.suspect(found)
   }
 
   replace(

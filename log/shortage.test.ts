@@ -132,7 +132,7 @@ class Bench {
     this.disk.powerLoss()
     await this.open()
     assert.deepEqual(this.values(), all)
-    assert.deepEqual(this.log.corruptRanges, [])
+    assert.deepEqual(this.log.integrity.holes, [])
     assert.equal(this.log.latestEpoch, this.epoch)
   }
 }

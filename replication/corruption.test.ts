@@ -34,7 +34,7 @@ function checkWhole(cluster: TestCluster, count: number): void {
   for (const node of cluster.nodes) {
     const found = [...readAll(node.partition()).values()]
     assert.deepEqual(found, values(0, count), `node ${node.nodeId}`)
-    assert.equal(node.partition().isCorrupt, false)
+    assert.equal(node.partition().log.integrity.needsRepair, false)
   }
 }
 
@@ -98,10 +98,10 @@ describe('replication of corrupt logs', () => {
       await cluster.boot(1)
       await cluster.world.runUntil(() => cluster.node(1).partitions[0] !== undefined, 1000)
       const { log } = cluster.node(1).partition()
-      assert.deepEqual([log.cutBytes > 0, log.corruptRanges.length], [false, 1])
+      assert.deepEqual([log.integrity.has('truncated'), log.integrity.holes.length], [false, 1])
       await cluster.settled()
       checkWhole(cluster, isTail ? 15 : 10)
-      assert.equal(log.cutBytes, 0, 'nothing is left to tell')
+      assert.equal(log.integrity.has('truncated'), false, 'nothing is left to tell')
     })
   }
 
@@ -149,7 +149,7 @@ describe('replication of corrupt logs', () => {
     leader.onCorruption(caught(() => readAll(leader)))
     await cluster.run(500)
     assert.equal(cluster.leaderOf(), leader)
-    assert.equal(leader.isCorrupt, true)
+    assert.equal(leader.log.integrity.needsRepair, true)
     // The replica that was offline has the rest, but may not lead until it is in sync.
     assert.equal(leader.highWatermark, 10)
   })

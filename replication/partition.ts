@@ -11,9 +11,16 @@
 
 import { assert } from '../base/assert.ts'
 import { CorruptionError, messageOf, StorageError } from '../base/errors.ts'
-import type { CorruptRange, PartitionLog } from '../log/partition-log.ts'
+import type { PartitionLog } from '../log/partition-log.ts'
 import type { RangeCopy, RangeRequest } from '../log/repair/range-messages.ts'
 import {
+  type AppendContext,
+  type AppendOutcome,
+  rejectAppend,
+} from '../log/write/append-outcome.ts'
+import { attributesAt, CODEC_MASK } from '../wire/batch/batch-layout.ts'
+import {
+  DUPLICATE_SEQUENCE_NUMBER,
   FENCED_LEADER_EPOCH,
   KAFKA_STORAGE_ERROR,
   NOT_ENOUGH_REPLICAS,
@@ -25,28 +32,26 @@ import {
 import { Deletions } from './deletions.ts'
 import { FollowerRole } from './follower/follower-role.ts'
 import { LogEnd } from './follower/truncation.ts'
-import type { TruncationPort } from './follower/truncation-port.ts'
-import { Impairment } from './impairment.ts'
-import {
-  type Admission,
-  type Admitting,
-  admit,
-  checkEpochs,
-  endOfEpoch,
-} from './leader/admission.ts'
+import { type Admission, admit, checkEpochs, endOfEpoch } from './leader/admission.ts'
+import { type AckWaiter, AckWaiters } from './leader/delayed-produce.ts'
 import { Hold, LEASE_GRACE_MS } from './leader/former-leaders.ts'
-import { type Yielder, Yielding } from './leader/handover.ts'
+import { Yielding } from './leader/handover.ts'
 import { Leader, type Led } from './leader/leader.ts'
-import type { Feed, RemoteReplica } from './leader/remote-replica.ts'
-import { LogTail } from './leader/tail.ts'
-import { WritableReplica } from './leader/writable.ts'
 import { offsetForListing } from './list-offsets.ts'
 import type { Isolation } from './readable.ts'
+import { ReadableReplica } from './readable.ts'
 import { copyRange, noCopy } from './repair/range-copy.ts'
-import { Repair, type RepairOwner } from './repair/range-repair.ts'
-import { TailRepair } from './repair/tail-repair.ts'
+import { Remedies } from './repair/remedies.ts'
 import type { ReplicaDeps } from './role.ts'
-import { type FollowLink, type Leadership, NOBODY, type ReplicaState } from './role.ts'
+import {
+  type FollowLink,
+  type Leadership,
+  NOBODY,
+  type ProduceOptions,
+  type Replica,
+  type ReplicaState,
+} from './role.ts'
+import { StorageWarnings } from './storage-warnings.ts'
 import type { Subscribe } from './stream/messages.ts'
 import { SyncLoop, type SyncOwner } from './sync-loop.ts'
 import { Watermark } from './watermark.ts'
@@ -58,23 +63,6 @@ const CATCH_UP_SYNC_BYTES = 200_000
 export interface PartitionDeps extends ReplicaDeps {
   /** The replica went offline. The node reports its directory and gives up the leadership. */
   onFailure(partition: Partition, error: unknown): void
-  /**
-   * Asks the controller to move leadership away and remove this replica from the ISR. The reason is
-   * that records are corrupt ('damaged'), that records are about to be dropped and refetched
-   * ('dropping'), or that the disk is full. The replica keeps running meanwhile. Resolves with true
-   * if the controller confirms, in this epoch, that it will not elect this replica.
-   */
-  onImpairment(partition: Partition, reason: 'damaged' | 'dropping' | 'full'): Promise<boolean>
-  /**
-   * Reports that this epoch's leader lacks committed records, waiting for a controller if needed.
-   * Resolves with true if there is no better leader, and false if the epoch has ended.
-   */
-  onLeaderLacks(partition: Partition): Promise<boolean>
-  /**
-   * Offers leadership to a replica that appears to have all of this leader's records and more.
-   * Resolves with false if it does not have them or cannot lead in this epoch.
-   */
-  onYield(partition: Partition, nodeId: number): Promise<boolean>
   /** A request is delayed, so the owner must call `expire` periodically. */
   onWaiting(partition: Partition): void
   /** The ISR may need to change, so the owner must call `watch` periodically. */
@@ -86,17 +74,23 @@ export interface PartitionDeps extends ReplicaDeps {
   onRole(partition: Partition, ledEpoch: number): void
 }
 
-export class Partition
-  extends WritableReplica
-  implements SyncOwner, TruncationPort, Led, Yielder, RepairOwner
-{
+export class Partition extends ReadableReplica implements Replica, SyncOwner, Led {
   minInsyncReplicas: number
-  override readonly tail: LogTail
+  /** The replica is in the queue for `flush` at the end of this turn. */
+  queued = false
   readonly #syncs: SyncLoop
-  readonly #nodeId: number
   readonly #deps: PartitionDeps
   readonly #deletions: Deletions
-  readonly #impairment: Impairment
+  readonly #warnings: StorageWarnings
+  /** The requests that wait for their records to be committed, and to be written. */
+  readonly #replicated = new AckWaiters()
+  readonly #written = new AckWaiters()
+  readonly #context: AppendContext = {
+    leaderEpoch: -1,
+    nowMs: 0,
+    origin: 'client',
+    allowsZstd: true,
+  }
   /** Handles truncation. A role change from the metadata image waits until it has finished. */
   readonly end: LogEnd
   readonly watermark: Watermark
@@ -107,9 +101,9 @@ export class Partition
   /** Holds back the high watermark while a former leader may still be serving consumers. */
   readonly hold: Hold
   readonly #yielding: Yielding
-  readonly #repair: Repair
-  readonly #tailRepair: TailRepair
-  skippable: readonly CorruptRange[] = []
+  readonly remedies: Remedies
+  /** The leader epoch in which a full disk was reported to the controller. */
+  #fullInEpoch = -1
   #failure: unknown
   #isClosed = false
 
@@ -118,7 +112,6 @@ export class Partition
     topicId: string
     index: number
     log: PartitionLog
-    nodeId: number
     /** The checkpointed high watermark, or 0 if there is none. */
     highWatermark: number
     minInsyncReplicas: number
@@ -126,29 +119,29 @@ export class Partition
     hold?: Hold | undefined
     deps: PartitionDeps
   }) {
-    super(options, options.deps)
+    super(options, options.deps.tails)
     assert(options.minInsyncReplicas >= 1, 'min.insync.replicas is at least 1')
     this.minInsyncReplicas = options.minInsyncReplicas
-    this.#nodeId = options.nodeId
     this.#deps = options.deps
     const { logStartOffset, logEndOffset } = options.log
     this.watermark = new Watermark(
       Math.min(Math.max(options.highWatermark, logStartOffset), logEndOffset),
     )
-    this.#yielding = new Yielding(this)
-    this.#impairment = new Impairment(options, options.deps)
-    this.end = new LogEnd(this, this.#impairment, options.deps)
-    this.hold = options.hold ?? new Hold(options.nodeId, options.deps)
-    this.#syncs = new SyncLoop(this, options.deps.turn)
-    this.#deletions = new Deletions(options.log, () => {
-      this.wake()
+    const { deps } = options
+    this.#yielding = new Yielding(this, deps, () => deps.onRole(this, this.leaderEpoch))
+    this.#warnings = new StorageWarnings(this, deps)
+    this.end = new LogEnd(this, deps)
+    this.hold = options.hold ?? new Hold(deps.nodeId, deps)
+    this.#syncs = new SyncLoop(this, deps.turn)
+    this.#deletions = new Deletions(options.log, () => this.wake())
+    this.remedies = new Remedies(this, deps, {
+      end: this.end,
+      leaveIsr: () => this.#following.link?.onRefetch(),
+      onRepaired: () => {
+        this.wake()
+        this.wakeReaders()
+      },
     })
-    this.tail = new LogTail(options.deps.tails)
-    this.#repair = new Repair(this, options.nodeId, options.deps)
-    this.#tailRepair = new TailRepair(this, options.nodeId, options.deps)
-    options.log.onCorruption(() => this.#repair.start())
-    this.#impairment.isEndUncertain = options.log.cutBytes > 0
-    this.#impairment.isFrontLost = options.log.isFrontLost
   }
 
   get state(): ReplicaState {
@@ -161,7 +154,7 @@ export class Partition
   /** Whether other nodes may read the log and ask where it ends. */
   get isLogReadable(): boolean {
     const { state } = this
-    if (state === 'truncating') return this.#tailRepair.isRunning
+    if (state === 'truncating') return this.remedies.isRestoringTail
     return state === 'leading' || state === 'following'
   }
 
@@ -173,21 +166,6 @@ export class Partition
   /** The storage error that took this replica offline, if any. */
   get failure(): unknown {
     return this.#failure
-  }
-
-  /** Whether some of the replica's records are corrupt. */
-  get isCorrupt(): boolean {
-    return this.#impairment.corruptFrom !== undefined || this.log.needsRepair
-  }
-
-  /** Whether this replica, as a follower, has to refetch records from the leader. */
-  get needsRefetch(): boolean {
-    return !this.#impairment.isNone
-  }
-
-  /** Whether this follower is waiting for disk space to quarantine records (see objection.ts). */
-  get isWaitingForSpace(): boolean {
-    return this.end.isWaitingForSpace
   }
 
   get leaderId(): number {
@@ -238,18 +216,17 @@ export class Partition
     if (known === NOBODY) this.hold.begin(next)
     else if (isNewEpoch) this.hold.note(known.leaderId, known.leaderEpoch, next.leaderEpoch)
     if (isNewEpoch) this.#following.forgetWatermark()
-    const isIn = (isr: readonly number[]) => isr.includes(this.#nodeId)
+    const isIn = (isr: readonly number[]) => isr.includes(this.#deps.nodeId)
     if (isIn(next.isr) && !isIn(known.isr)) this.watermark.join(this.log.writtenOffset)
-    if (known === NOBODY && this.#tailRepair.isNeeded) this.end.repair(() => this.#tailRepair.run())
-    else this.#tailRepair.wake()
+    if (isNewEpoch) this.log.integrity.onNewEpoch()
+    if (known === NOBODY) this.remedies.begin()
     if (isNewEpoch) this.#changeRole()
     else if (this.#leader !== undefined) {
       const { replicas, isr, partitionEpoch } = next
       this.#leader.update(replicas, isr, partitionEpoch, NOT_LEADER_OR_FOLLOWER)
       this.#deps.onRole(this, this.leaderEpoch)
     } else this.#deps.onRole(this, -1)
-    if (this.#impairment.corruptFrom !== undefined) this.#handleCorruption()
-    this.#repair.start()
+    this.remedies.applyAll()
   }
 
   #changeRole(): void {
@@ -258,8 +235,9 @@ export class Partition
     this.tail.clear()
     before?.end(NOT_LEADER_OR_FOLLOWER)
     // During a truncation the log end offset is unknown, so leadership starts afterwards.
-    if (this.#leadership.leaderId === this.#nodeId && !this.end.isChanging) this.#startLeading()
-    if (before !== undefined && this.leaderId !== this.#nodeId) {
+    if (this.#leadership.leaderId === this.#deps.nodeId && !this.end.isChanging)
+      this.#startLeading()
+    if (before !== undefined && this.leaderId !== this.#deps.nodeId) {
       this.#failWaiters(NOT_LEADER_OR_FOLLOWER)
     }
     this.#deps.onRole(this, before?.epoch ?? -1)
@@ -268,28 +246,24 @@ export class Partition
 
   #startLeading(): void {
     const { leaderEpoch, replicas, isr, partitionEpoch } = this.#leadership
-    this.end.trust()
     assert(this.#leader === undefined, 'the previous term has ended')
     assert(!this.end.isChanging, 'no truncation is in progress')
     // Committed records missing here were lost to an unclean election or to corruption.
     // Mutation test: new-leader-exposes-tail
     this.watermark.lead(this.log.logEndOffset)
-    const hasFutureEpochs = this.log.latestEpoch > leaderEpoch
-    if (hasFutureEpochs) {
-      this.#impairment.markCorruptFrom(this.log.endOffsetForEpoch(leaderEpoch).endOffset)
-    }
+    const startOffset = this.log.logEndOffset
     const term = {
-      nodeId: this.#nodeId,
+      nodeId: this.#deps.nodeId,
       epoch: leaderEpoch,
-      startOffset: this.log.logEndOffset,
+      startOffset,
       replicas,
       isr,
       partitionEpoch,
-      hasFutureEpochs,
     }
     this.#leader = new Leader(term, this, this.#deps)
+    this.remedies.onLeading()
     if (this.#deps.hasCrashed === true) {
-      this.#yielding.onLeadingAfterCrash(this.#leadership, this.minIsr, this.#deps.clock)
+      this.#yielding.onLeadingAfterCrash(this.#leadership, this.minIsr)
     }
     this.wake()
     if (this.hold.check()) this.#deps.onWatch(this)
@@ -328,54 +302,28 @@ export class Partition
   /** Whether it is certain that no record past this log's end was ever committed. */
   get isSureOfEnd(): boolean {
     if (!this.holdsLease) return false
-    return this.#leadership.replicas.length === 1 || this.#yielding.isOver(this.#deps.clock)
+    return this.#leadership.replicas.length === 1 || this.#yielding.isOver()
   }
 
   /** Decides whether a follower may resume fetching from the end of its log. */
   admit(followerId: number, subscribe: Subscribe): Admission {
-    // Followers must not truncate to match a log with corrupt epochs.
-    const canServe = this.state !== 'failed' && this.#leader?.hasFutureEpochs === false
+    const { log, leader, leaderEpoch } = this
+    const canServe = this.state === 'leading' && !log.integrity.rejectsWrites
     if (subscribe.leaderEpoch === this.leaderEpoch) {
       this.#yielding.onEndReported(followerId)
       if (this.hold.forget(followerId)) this.wake()
     }
-    const admission = admit({ ...this.#roleAs(), canServe }, followerId, subscribe)
+    const isLeading = this.leaderId === this.#deps.nodeId
+    const admission = admit(
+      { log, leader, leaderEpoch, isLeading, canServe },
+      followerId,
+      subscribe,
+    )
     const hasParted = admission.kind === 'diverged' || admission.kind === 'refused'
     const isFollower = hasParted && canServe && this.#leader?.remote(followerId) !== undefined
     if (!isFollower || subscribe.leaderEpoch !== this.leaderEpoch) return admission
     // Mutation test: never-hand-over
     return this.#yielding.mustWait(followerId, subscribe) ? { kind: 'deferred' } : admission
-  }
-
-  yieldTo(nodeId: number): Promise<boolean> {
-    return this.#deps.onYield(this, nodeId)
-  }
-
-  onYieldRejected(): void {
-    this.#deps.onRole(this, this.leaderEpoch)
-  }
-
-  #roleAs(): Pick<Admitting, 'log' | 'leader' | 'leaderEpoch' | 'isLeading'> {
-    const isLeading = this.leaderId === this.#nodeId
-    return { log: this.log, leader: this.#leader, leaderEpoch: this.leaderEpoch, isLeading }
-  }
-
-  attach(remote: RemoteReplica, feed: Feed, subscribe: Subscribe, brokerEpoch: number): void {
-    assert(this.#leader !== undefined, 'only a leader has followers')
-    assert(this.#leader.remote(remote.nodeId) === remote, 'a follower is a replica')
-    this.#leader.attach(remote, feed, subscribe, brokerEpoch)
-  }
-
-  detach(remote: RemoteReplica, feed: Feed, isFailed: boolean): void {
-    this.#leader?.detach(remote, feed, isFailed)
-  }
-
-  onReplicaPosition(remote: RemoteReplica, position: number, logStartOffset: number): void {
-    this.#leader?.onPosition(remote, position, logStartOffset)
-  }
-
-  onIsrOrPosition(): void {
-    this.wake()
   }
 
   onWatch(): void {
@@ -393,7 +341,7 @@ export class Partition
   }
 
   /** The error code with which a client's append would be rejected now, or 0. */
-  override appendError(acks: number): number {
+  appendError(acks: number): number {
     const error = this.#replicaError(acks)
     if (error !== 0 || !this.#isLeaseLongExpired) return error
     // Another node may be the leader by now. An acks=all write is still safe while an in-sync
@@ -402,16 +350,10 @@ export class Partition
     return acks !== -1 || this.#hasNoConnectedFollower ? NOT_LEADER_OR_FOLLOWER : 0
   }
 
-  protected override coordinatorAppendError(): number {
-    // Skip the lease check. NOT_LEADER_OR_FOLLOWER would make the coordinator resign, although this
-    // replica may still be the leader.
-    return this.#replicaError(-1)
-  }
-
   #replicaError(acks: number): number {
     if (this.#leader === undefined) return NOT_LEADER_OR_FOLLOWER
-    if (this.state === 'failed' || this.#leader.hasFutureEpochs) return KAFKA_STORAGE_ERROR
-    if (this.#yielding.holdsWrites(this.#deps.clock)) return NOT_ENOUGH_REPLICAS
+    if (this.state === 'failed' || this.log.integrity.rejectsWrites) return KAFKA_STORAGE_ERROR
+    if (this.#yielding.holdsWrites()) return NOT_ENOUGH_REPLICAS
     if (acks === -1 && this.#leader.isr.committed.length < this.minIsr) {
       this.#deps.probe.rejectedNotEnoughReplicas++
       return NOT_ENOUGH_REPLICAS
@@ -443,6 +385,109 @@ export class Partition
     return Math.min(this.minInsyncReplicas, replicationFactor)
   }
 
+  /** Schedules `flush` for the end of this turn. */
+  wake(): void {
+    if (!this.queued) this.#deps.turn.stores(this)
+  }
+
+  get waitingProduces(): number {
+    return this.#replicated.size + this.#written.size
+  }
+
+  append(
+    source: Buffer,
+    start: number,
+    end: number,
+    options: ProduceOptions,
+    outcome: AppendOutcome,
+  ): void {
+    const error = this.appendError(options.acks)
+    if (error !== 0) {
+      rejectAppend(outcome, error)
+      this.countRejection(error, source, start, end)
+      return
+    }
+    const context = this.#context
+    context.nowMs = options.nowMs
+    context.allowsZstd = options.allowsZstd
+    context.origin = 'client'
+    this.#append(source, start, end, outcome)
+  }
+
+  /** Appends for one of this node's coordinators, which may write markers and internal records. */
+  appendAsCoordinator(batch: Buffer, outcome: AppendOutcome): void {
+    // Skip the lease check. NOT_LEADER_OR_FOLLOWER would make the coordinator resign, although this
+    // replica may still be the leader.
+    const error = this.#replicaError(-1)
+    if (error !== 0) {
+      rejectAppend(outcome, error)
+      return
+    }
+    const context = this.#context
+    context.nowMs = this.#deps.clock.nowMs()
+    context.allowsZstd = true
+    context.origin = 'coordinator'
+    this.#append(batch, 0, batch.length, outcome)
+  }
+
+  #append(source: Buffer, start: number, end: number, outcome: AppendOutcome): void {
+    this.#context.leaderEpoch = this.leaderEpoch
+    this.log.append(source, start, end, this.#context, outcome)
+    if (outcome.error !== 0) {
+      this.countRejection(outcome.error, source, start, end)
+      if (this.log.isFailed) {
+        this.onStorageFailed(new StorageError('EIO', this.log.directory, 'append to'))
+      } else if (outcome.error === KAFKA_STORAGE_ERROR) {
+        this.#onFull()
+        this.wake()
+      }
+      return
+    }
+    if (outcome.isDuplicate) {
+      this.countRejection(DUPLICATE_SEQUENCE_NUMBER, source, start, end)
+      return
+    }
+    this.batchesIn[attributesAt(source, start) & CODEC_MASK]!++
+    this.#keepTail(source, start, end, outcome)
+    this.recordsIn += outcome.recordCount
+    this.bytesIn += outcome.sizeBytes
+    this.wake()
+  }
+
+  /** Caches the batch for followers and delayed fetches, which read it at the end of this turn. */
+  #keepTail(source: Buffer, start: number, end: number, outcome: AppendOutcome): void {
+    const isAwaited = this.replicas.length > 1 || this.waitingReaders > 0
+    if (!isAwaited || outcome.isRewritten) return
+    assert(end - start === outcome.sizeBytes, 'the batch was appended unchanged')
+    const { firstOffset, lastOffset } = outcome
+    const { leaderEpoch } = this
+    const isFirstOfTurn = firstOffset <= this.log.writtenOffset
+    this.tail.append(source, start, end, { firstOffset, lastOffset, leaderEpoch, isFirstOfTurn })
+  }
+
+  awaitReplication(lastOffset: number, deadlineMs: number, waiter: AckWaiter, slot: number): void {
+    this.#replicated.add(lastOffset, deadlineMs, waiter, slot)
+    this.#deps.onWaiting(this)
+    this.wake()
+  }
+
+  /** Resolves when all records below `offset` are committed, or on an error or timeout. */
+  committed(offset: number, timeoutMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const deadlineMs = this.#deps.clock.monotonicMs() + timeoutMs
+      this.awaitReplication(offset - 1, deadlineMs, { onAck: () => resolve() }, 0)
+    })
+  }
+
+  /**
+   * Completes an acks=1 request at the end of this event loop iteration, once its records are in
+   * the page cache.
+   */
+  awaitWrite(lastOffset: number, waiter: AckWaiter, slot: number): void {
+    this.#written.add(lastOffset, Number.POSITIVE_INFINITY, waiter, slot)
+    this.wake()
+  }
+
   isReplicated(lastOffset: number): boolean {
     // Mutation test: ack-without-followers
     return lastOffset < this.highWatermark
@@ -459,7 +504,7 @@ export class Partition
     if (state === 'closed' || state === 'failed') return
     this.#write()
     if (this.state === 'failed') return
-    if (this.written.size > 0) this.written.release(this.log.writtenOffset)
+    if (this.#written.size > 0) this.#written.release(this.log.writtenOffset)
     const isBehind = this.#following.isBehind(this.log.writtenOffset)
     if (!isBehind || this.log.unsyncedBytes >= CATCH_UP_SYNC_BYTES) this.#syncs.start()
     if (this.#leader !== undefined) this.#advance(this.#leader)
@@ -473,32 +518,25 @@ export class Partition
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       if (this.log.isFailed) {
-        this.#fail(error)
+        this.onStorageFailed(error)
         return
       }
       // The disk is full, and the batches gathered in this turn were removed from the log.
       this.tail.clear()
-      this.onFull()
-      this.written.failFrom(this.log.logEndOffset, KAFKA_STORAGE_ERROR)
-      this.replicated.failFrom(this.log.logEndOffset, KAFKA_STORAGE_ERROR)
+      this.#onFull()
+      this.#written.failFrom(this.log.logEndOffset, KAFKA_STORAGE_ERROR)
+      this.#replicated.failFrom(this.log.logEndOffset, KAFKA_STORAGE_ERROR)
       this.#following.link?.onSetBack()
     }
   }
 
   /** Asks the controller, once per epoch, to move leadership to a replica that may have space. */
-  protected override onFull(): void {
-    this.#impairment.logShortage(this.log.shortage)
+  #onFull(): void {
+    this.#warnings.logShortage(this.log.shortage)
     if (this.#leader === undefined || this.isr.length < 2) return
-    if (!this.#impairment.shouldReportFull(this.leaderEpoch)) return
+    if (this.#fullInEpoch === this.leaderEpoch) return
+    this.#fullInEpoch = this.leaderEpoch
     void this.#deps.onImpairment(this, 'full')
-  }
-
-  onStorageFailed(error: unknown): void {
-    this.#fail(error)
-  }
-
-  protected override onWaiting(): void {
-    this.#deps.onWaiting(this)
   }
 
   /** The offset this replica can acknowledge: fsynced with `flush=group`, otherwise written. */
@@ -524,11 +562,11 @@ export class Partition
     const isUnderMin = leader.isr.committed.length < minIsr
     if (isUnderMin !== leader.isUnderMin) {
       leader.isUnderMin = isUnderMin
-      this.replicated.release(this.highWatermark)
+      this.#replicated.release(this.highWatermark)
       // The records may still be replicated later, but that cannot be guaranteed.
-      if (isUnderMin) this.replicated.failAll(NOT_ENOUGH_REPLICAS_AFTER_APPEND)
+      if (isUnderMin) this.#replicated.failAll(NOT_ENOUGH_REPLICAS_AFTER_APPEND)
     }
-    if (this.replicated.size > 0) this.replicated.release(this.highWatermark)
+    if (this.#replicated.size > 0) this.#replicated.release(this.highWatermark)
     this.#releaseDeletions()
   }
 
@@ -574,7 +612,7 @@ export class Partition
     try {
       this.log.appendAsFollower(source, start, end)
     } finally {
-      if (this.log.isFailed) this.#fail(this.log.failure)
+      if (this.log.isFailed) this.onStorageFailed(this.log.failure)
       if (this.log.logEndOffset > before) this.wake()
     }
   }
@@ -587,34 +625,27 @@ export class Partition
     this.wake()
   }
 
-  reportDropping(): Promise<boolean> {
-    return this.#deps.onImpairment(this, 'dropping')
-  }
-
-  objectToLeader(): Promise<boolean> {
-    return this.#deps.onLeaderLacks(this)
-  }
-
   onEndChanged(): void {
     this.watermark.raise(this.log.logStartOffset)
-    if (this.#leader === undefined && this.leaderId === this.#nodeId) {
+    if (this.#leader === undefined && this.leaderId === this.#deps.nodeId) {
       this.#startLeading()
       this.#deps.onRole(this, -1)
+      this.remedies.applyAll()
     } else this.#following.link?.onTruncated()
   }
 
   /** Times out delayed produce and DeleteRecords requests. Returns true if some still wait. */
   expire(monotonicMs: number): boolean {
-    const before = this.replicated.size
-    this.replicated.expire(monotonicMs, REQUEST_TIMED_OUT)
-    this.#deps.probe.producesExpired += before - this.replicated.size
+    const before = this.#replicated.size
+    this.#replicated.expire(monotonicMs, REQUEST_TIMED_OUT)
+    this.#deps.probe.producesExpired += before - this.#replicated.size
     // NOT_LEADER_OR_FOLLOWER makes clients refresh their metadata, whereas after REQUEST_TIMED_OUT
     // they would retry on this node.
     if (this.#isLeaseLongExpired && this.#hasNoConnectedFollower)
-      this.replicated.failTimed(NOT_LEADER_OR_FOLLOWER)
+      this.#replicated.failTimed(NOT_LEADER_OR_FOLLOWER)
     if (this.#leader !== undefined) this.#releaseDeletions()
     this.#deletions.expire(monotonicMs, REQUEST_TIMED_OUT)
-    return this.replicated.size > 0 || this.#deletions.waiting > 0
+    return this.#replicated.size > 0 || this.#deletions.waiting > 0
   }
 
   checkReader(currentLeaderEpoch: number, mayFollow = false): number {
@@ -666,7 +697,7 @@ export class Partition
     const leader = this.#leader
     if (leader === undefined || rackOf === undefined || rack === '') return -1
     const isNear = (nodeId: number) => rackOf(nodeId) === rack
-    return isNear(this.#nodeId) ? -1 : leader.furthestOf(isNear, fetchOffset)
+    return isNear(this.#deps.nodeId) ? -1 : leader.furthestOf(isNear, fetchOffset)
   }
 
   /** The lowest log start offset in the ISR (KIP-107). A follower returns its own. */
@@ -692,7 +723,7 @@ export class Partition
     if (offset === 0 || isDeleted) return Promise.resolve(0)
     this.#deletions.save()
     const deleted = this.#deletions.wait(offset, this.#deps.clock.monotonicMs() + timeoutMs)
-    this.onWaiting()
+    this.#deps.onWaiting(this)
     return deleted
   }
 
@@ -703,7 +734,7 @@ export class Partition
   onCorruption(error: unknown): void {
     const known = error instanceof CorruptionError || error instanceof StorageError
     if (!known) throw error
-    this.#impairment.logReadError(error)
+    this.#warnings.logReadError(error)
   }
 
   /** Reads a range of records for another replica that is repairing its log. */
@@ -713,52 +744,11 @@ export class Partition
     return isVerifyOnly ? noCopy(copy.state, copy.nextOffset) : copy
   }
 
-  /** Sets the ranges that may be dropped if no replica has an intact copy. */
-  allowSkipping(ranges: readonly CorruptRange[]): void {
-    const added = ranges.filter(({ fromOffset, toOffset }) => {
-      return !this.skippable.some(
-        (one) => one.fromOffset === fromOffset && one.toOffset === toOffset,
-      )
-    })
-    this.skippable = ranges
-    // No reader may have come across the corruption since this node started.
-    for (const range of added) this.log.suspectRange(range)
-    if (ranges.length > 0) this.#repair.start()
-  }
-
-  handOver(): void {
-    void this.#deps.onImpairment(this, 'damaged')
-  }
-
-  refetchFrom(offset: number): void {
-    const isNews = this.#impairment.corruptFrom === undefined
-    this.#impairment.markCorruptFrom(offset)
-    if (isNews) this.#handleCorruption()
-  }
-
-  onRepaired(): void {
-    this.wake()
-    this.wakeReaders()
-  }
-
-  checkLeader(fromOffset: number) {
-    return this.#repair.checkLeader(fromOffset)
-  }
-
-  /** On corruption, a leader asks for a successor, and a follower leaves the ISR to refetch. */
-  #handleCorruption(): void {
-    if (this.state === 'closed' || this.state === 'failed') return
-    if (this.#leader === undefined) this.#following.link?.onCorruption()
-    else if (this.isr.length > 1) this.handOver()
-  }
-
   /** Fails all delayed requests and rejects new ones. The owner closes the log. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#repair.stop()
-    this.#tailRepair.stop()
-    this.log.onCorruption(undefined)
+    this.remedies.close()
     this.#syncs.close()
     this.tail.clear()
     const leader = this.#leader
@@ -769,9 +759,11 @@ export class Partition
     this.wakeReaders()
   }
 
-  #fail(error: unknown): void {
+  /** Takes the replica offline, because the state of its written data is unknown. */
+  onStorageFailed(error: unknown): void {
     if (this.#failure !== undefined) return
     this.#failure = error
+    if (!this.#isClosed) this.log.integrity.report({ kind: 'storage-failed', error })
     this.tail.clear()
     this.#deps.probe.failedReplicas++
     this.#deps.logger.error('Replica is offline after a storage failure', {
@@ -787,8 +779,8 @@ export class Partition
   }
 
   #failWaiters(error: number): void {
-    this.written.failAll(error)
-    this.replicated.failAll(error)
+    this.#written.failAll(error)
+    this.#replicated.failAll(error)
     this.#deletions.failAll(error)
   }
 }

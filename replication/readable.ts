@@ -6,7 +6,7 @@
 
 import type { PartitionLog, ReadPlan } from '../log/partition-log.ts'
 import { RECORDS_AT, recordCountAt } from '../wire/batch/batch-layout.ts'
-import type { LogTail } from './leader/tail.ts'
+import { LogTail, type TailMemory } from './leader/tail.ts'
 
 export interface DataWaiter {
   onData(): void
@@ -21,13 +21,13 @@ export interface ReplicaIdentity {
   readonly log: PartitionLog
 }
 
-export abstract class ReadableReplica implements ReplicaIdentity {
+export class ReadableReplica implements ReplicaIdentity {
   readonly topic: string
   readonly topicId: string
   readonly index: number
   readonly log: PartitionLog
   /** A cache of the latest batches appended as the leader, for followers and delayed fetches. */
-  abstract readonly tail: LogTail
+  readonly tail: LogTail
   recordsIn = 0
   bytesIn = 0
   recordsOut = 0
@@ -40,7 +40,8 @@ export abstract class ReadableReplica implements ReplicaIdentity {
   /** The log's count of segment replacements when the cache was last checked. */
   #compactions = 0
 
-  constructor({ topic, topicId, index, log }: ReplicaIdentity) {
+  constructor({ topic, topicId, index, log }: ReplicaIdentity, tails: TailMemory) {
+    this.tail = new LogTail(tails)
     this.topic = topic
     this.topicId = topicId
     this.index = index

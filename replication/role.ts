@@ -1,11 +1,14 @@
 /** The states and roles of a replica, and what it needs of its node (`ReplicaDeps`). */
+
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Turn } from '../base/turn.ts'
+import type { PartitionLog } from '../log/partition-log.ts'
 import type { RangeCopy, RangeRequest } from '../log/repair/range-messages.ts'
 import type { IsrPort } from './leader/isr.ts'
 import type { TailMemory } from './leader/tail.ts'
 import type { ReplicationProbe } from './probe.ts'
+import type { Watermark } from './watermark.ts'
 
 /**
  * The state of a replica:
@@ -44,8 +47,8 @@ export interface FollowLink {
   onTruncated(): void
   /** The disk is full, and the log end offset was rolled back to the written offset. */
   onSetBack(): void
-  /** Records are corrupt. The replica leaves the ISR and then refetches them. */
-  onCorruption(): void
+  /** The replica has to leave the ISR, and then refetch corrupt records. */
+  onRefetch(): void
   onFailed(): void
 }
 
@@ -57,7 +60,22 @@ export const NOBODY: Leadership = {
   isr: [],
 }
 
+/** A replica, as the parts of `Partition` and its node see it. */
+export interface Replica {
+  readonly topic: string
+  readonly topicId: string
+  readonly index: number
+  readonly log: PartitionLog
+  readonly watermark: Watermark
+  readonly state: ReplicaState
+  readonly leaderId: number
+  readonly leaderEpoch: number
+  readonly replicas: readonly number[]
+  readonly isr: readonly number[]
+}
+
 export interface ReplicaDeps {
+  readonly nodeId: number
   readonly clock: Clock
   readonly turn: Turn
   readonly logger: Logger
@@ -89,6 +107,23 @@ export interface ReplicaDeps {
   currentLeaderEpoch?(topicId: string, index: number): number
   /** All brokers that are not fenced. */
   brokerIds?(): readonly number[]
+  /**
+   * Asks the controller to move leadership away and remove this replica from the ISR. The reason is
+   * that records are corrupt ('damaged'), that records are about to be dropped and refetched
+   * ('dropping'), or that the disk is full. The replica keeps running meanwhile. Resolves with true
+   * if the controller confirms, in this epoch, that it will not elect this replica.
+   */
+  onImpairment(replica: Replica, reason: 'damaged' | 'dropping' | 'full'): Promise<boolean>
+  /**
+   * Reports that this epoch's leader lacks committed records, waiting for a controller if needed.
+   * Resolves with true if there is no better leader, and false if the epoch has ended.
+   */
+  onLeaderLacks(replica: Replica): Promise<boolean>
+  /**
+   * Offers leadership to a replica that appears to have all of this leader's records and more.
+   * Resolves with false if it does not have them or cannot lead in this epoch.
+   */
+  onYield(replica: Replica, nodeId: number): Promise<boolean>
 }
 
 export interface ProduceOptions {

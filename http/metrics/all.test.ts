@@ -41,6 +41,7 @@ const COUNTED = new RegExp(
   [
     '^odradek_(health_(findings|warnings)|raft_voters|controller_(nodes|topics|partitions|',
     'offline_partitions)|connections|client_software_connections|requests_in_flight|replicas|',
+    'replicas_in_doubt|',
     'replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|',
     'share_sessions|transaction_stalled_markers|producer_states|log_(segments|failed|open_files)|',
     'compaction_uncleanable_logs|disk_readonly|partition_(leader|replicas)|',
@@ -69,6 +70,7 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
     partitions: {
       image: { ...EMPTY_IMAGE, topics, partitionCount },
       all: () => partitions,
+      doubts: () => [],
       find: (_topic, index) => partitions[index],
       reassignedLogCount: 0,
       moves: { remainingBytes: 2, results: { failed: 1 } },
@@ -117,7 +119,6 @@ function partition(index: number): ScrapedPartition {
     index,
     isLeader: index % 4 !== 3,
     state: index % 4 === 3 ? 'following' : 'leading',
-    isWaitingForSpace: false,
     leaderEpoch: 5,
     isr: [1, 2, 3],
     minIsr: 2,

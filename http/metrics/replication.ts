@@ -1,4 +1,6 @@
 /** Metrics for partition replication and for the metadata quorum. */
+
+import { RULES } from '../../log/integrity/doubts.ts'
 import { type Family, type ScrapedPartition, type Source, single } from './source.ts'
 
 interface Follower {
@@ -87,12 +89,18 @@ const REPLICAS: readonly Family[] = [
     'gauge',
     'Number of replicas that cannot follow their leader until there is disk space to ' +
       'quarantine committed records before truncation.',
-    ({ node }) => {
-      let count = 0
-      for (const { isWaitingForSpace } of node.partitions.all()) if (isWaitingForSpace) count++
-      return count
-    },
+    (source) => replicasInDoubt(source).get('quarantine-blocked')!,
   ),
+  {
+    name: 'odradek_replicas_in_doubt',
+    type: 'gauge',
+    help:
+      'Number of replicas on this node whose integrity is in doubt, by kind of doubt. Each kind ' +
+      'has an automatic remedy, except for storage-failed and missing-log.',
+    collect(source, emit) {
+      for (const [kind, count] of replicasInDoubt(source)) emit({ kind }, count)
+    },
+  },
   single(
     'odradek_replica_fetch_errors_total',
     'counter',
@@ -160,4 +168,14 @@ function* followers({ node }: Source): Generator<Follower> {
 function raftState({ node: { quorum, settings } }: Source): (typeof RAFT_STATES)[number] {
   const isVoter = quorum.voters.some(({ nodeId }) => nodeId === settings.nodeId)
   return isVoter || quorum.role !== 'follower' ? quorum.role : 'observer'
+}
+
+function replicasInDoubt({ node }: Source): Map<string, number> {
+  const counts = new Map(Object.keys(RULES).map((kind) => [kind, 0]))
+  for (const doubts of node.partitions.doubts()) {
+    if (doubts.length === 0) continue
+    for (const kind of new Set(doubts.map((one) => one.kind)))
+      counts.set(kind, counts.get(kind)! + 1)
+  }
+  return counts
 }

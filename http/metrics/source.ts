@@ -2,6 +2,7 @@
  * The read-only view of a node from which metric families are collected, and the few values that
  * are cached between scrapes.
  */
+
 import type { Clock } from '../../base/clock.ts'
 import type { Disk, DiskSpace } from '../../base/disk.ts'
 import type { Histogram, Labels, MetricType } from '../../base/metrics.ts'
@@ -15,6 +16,7 @@ import type { TablesProbe } from '../../coordinator/snapshots/table-store.ts'
 import type { MarkerProbe, TransactionProbe } from '../../coordinator/transaction/options.ts'
 import type { Transaction } from '../../coordinator/transaction/records.ts'
 import type { ServerProbe } from '../../kafka/server/probe.ts'
+import type { Doubt } from '../../log/integrity/doubts.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { LogProbe } from '../../log/probe.ts'
 import type { MetadataImage, PartitionImage } from '../../metadata/image/image.ts'
@@ -46,7 +48,6 @@ export type ScrapedPartition = Pick<
   | 'index'
   | 'isLeader'
   | 'state'
-  | 'isWaitingForSpace'
   | 'leaderEpoch'
   | 'isr'
   | 'recordsIn'
@@ -87,6 +88,7 @@ export interface ScrapedNode {
   readonly state: string
   readonly health: { report(): HealthReport; warnings(): readonly Warning[] }
   readonly partitions: {
+    doubts(): Iterable<readonly Doubt[]>
     readonly image: MetadataImage
     all(): Iterable<ScrapedPartition>
     find(topic: string, index: number): ScrapedPartition | undefined

@@ -107,7 +107,7 @@ export interface CleanableLog {
     cuts: number,
   ): Promise<boolean>
   /** A repair may be writing a replacement segment, so compaction must not start one. */
-  readonly needsRepair: boolean
+  readonly integrity: { readonly needsRepair: boolean }
   /** Reports that the segment contains bytes that are not a valid batch. */
   reportCorrupt(segment: CleanableSegment): void
   /** Removes the files of an aborted attempt. */
@@ -383,7 +383,7 @@ class Pass {
 
   async #cleanGroup(cleaner: BatchCleaner, group: readonly CleanableSegment[]): Promise<void> {
     const log = this.#log
-    if (log.needsRepair) throw new LogChanged()
+    if (log.integrity.needsRepair) throw new LogChanged()
     const cleaned = log.startCleaned(group[0]!.baseOffset)
     const writer = new Writer(cleaned, this.#tally)
     const before = cleaner.deletionsGoneTo

@@ -1,6 +1,14 @@
 /** The names of the files in a log's directory, and of a directory that is removed. */
 import type { DiskEntry } from '../../base/disk.ts'
 
+/** Created when an fsync fails. See state/failed-sync.ts. */
+export const FAILED_SYNC_MARKER = 'sync-failed'
+/**
+ * Made durable before recovery truncates a log, and holds the number of bytes. It keeps the doubts
+ * `truncated` and `uncertain-end` across a crash.
+ */
+export const TRUNCATION_MARKER = 'end-cut'
+
 /** The files of a log. Add every new kind of file here. */
 const LOG_FILES = [
   /^\d{20}\.(log|index|timeindex|txnindex|snapshot|sums)$/,

@@ -132,7 +132,7 @@ describe('log/journal', () => {
     await fixture.losePower()
     for (const partition of all) {
       assert.deepEqual(fixture.values(partition), ['first', 'second'])
-      assert.equal(fixture.log(partition).cutBytes, 0)
+      assert.equal(fixture.log(partition).integrity.has('truncated'), false)
     }
   })
 
@@ -224,7 +224,7 @@ describe('log/journal', () => {
     assert.equal(syncs.at(-1), '/data/.journal-1')
     await fixture.losePower()
     assert.deepEqual(fixture.values(0), ['first', 'a', 'b', 'c'])
-    assert.equal(fixture.log(0).cutBytes, 0)
+    assert.equal(fixture.log(0).integrity.has('truncated'), false)
   })
 
   it('keeps the entries of a log whose fsync has failed until the next start', async () => {
@@ -382,7 +382,7 @@ describe('log/journal', () => {
     const before = fixture.disk.readFile(JOURNAL).subarray(512, 1024)
     await fixture.write([0], 'a')
     await fixture.losePower(() => fixture.disk.corrupt(JOURNAL, 512, before))
-    assert.equal(fixture.log(0).cutBytes, 0)
+    assert.equal(fixture.log(0).integrity.has('truncated'), false)
   })
 
   const LOSSES: Record<string, (fixture: Fixture) => unknown> = {
@@ -409,7 +409,7 @@ describe('log/journal', () => {
       assert.equal(fixture.store.probe.journalLosses, 1)
       assert.ok(!fixture.values(0).includes('b'))
       await fixture.losePower()
-      assert.ok(fixture.log(0).cutBytes > 0)
+      assert.ok(fixture.log(0).integrity.has('truncated'))
       assert.equal(fixture.store.probe.journalLosses, 0)
     })
   }
@@ -420,7 +420,7 @@ describe('log/journal', () => {
       await fixture.write([0], 'a')
       await fixture.losePower(() => fixture.disk.flip(path, 20))
       assert.deepEqual(fixture.values(0), ['first', 'a'])
-      assert.equal(fixture.log(0).cutBytes, 0)
+      assert.equal(fixture.log(0).integrity.has('truncated'), false)
     })
   }
 
@@ -434,7 +434,7 @@ describe('log/journal', () => {
       await fixture.losePower(() => fixture.disk.flip(JOURNAL, position))
       for (const [partition, endOffset] of [3, 2, 2].entries()) {
         const log = fixture.log(partition)
-        if (log.cutBytes > 0) losses++
+        if (log.integrity.has('truncated')) losses++
         else assert.equal(log.logEndOffset, endOffset, `byte ${position}, partition ${partition}`)
       }
     }

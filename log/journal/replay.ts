@@ -5,11 +5,11 @@
  * A log whose entries may be lost gets the marker of a truncated log (truncated-end.ts). It is then
  * reported to the controller, which prefers another replica as the leader.
  */
+
 import type { Disk, DiskFile } from '../../base/disk.ts'
 import { readIfThere } from '../files/checkpoints.ts'
+import { FAILED_SYNC_MARKER, TRUNCATION_MARKER } from '../files/names.ts'
 import { LOG_SUFFIX, segmentName } from '../segment/segment.ts'
-import { FAILED_SYNC_MARKER } from '../state/failed-sync.ts'
-import { TRUNCATION_MARKER } from '../state/truncated-end.ts'
 import { Contents, type Entry } from './frames.ts'
 import { JOURNAL_FILES, journalPath } from './generation.ts'
 import { type Manifest, readManifest } from './manifest.ts'

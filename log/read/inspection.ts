@@ -50,7 +50,7 @@ export function abortedRangesOf(
   fromOffset: number,
   toOffset: number,
 ): AbortedRange[] {
-  if (state.corruption.hasUndecided(fromOffset, toOffset)) {
+  if (state.integrity.hasUndecided(fromOffset, toOffset)) {
     throw new CorruptionError(state.directory, 'a transaction marker may be in a corrupt range')
   }
   const ranges: AbortedRange[] = []

@@ -87,7 +87,7 @@ export class LogReader {
     }
     const limit = Math.min(upTo, state.writtenOffset)
     if (fromOffset >= limit) return
-    const intactLimit = Math.min(limit, state.corruption.readLimit(fromOffset))
+    const intactLimit = Math.min(limit, state.integrity.readLimit(fromOffset))
     try {
       if (fromOffset < intactLimit) this.#find(fromOffset, intactLimit, plan)
       if (intactLimit < limit && plan.segment === undefined) plan.error = CORRUPT_MESSAGE
@@ -227,7 +227,7 @@ export class LogReader {
     const segment = this.#segmentOf(plan)
     if (segment === undefined) return 0
     try {
-      const limit = Math.min(upTo, this.#state.corruption.readLimit(plan.nextOffset))
+      const limit = Math.min(upTo, this.#state.integrity.readLimit(plan.nextOffset))
       return segment.boundaryBefore(plan.position + limitBytes, limit) - plan.position
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
@@ -297,9 +297,9 @@ export class LogReader {
     length: number,
     isFirst: boolean,
   ): number {
-    const { deps, writtenOffset, corruption } = this.#state
+    const { deps, writtenOffset, integrity } = this.#state
     const { probe } = deps
-    const intactLimit = corruption.readLimit(plan.nextOffset)
+    const intactLimit = integrity.readLimit(plan.nextOffset)
     const limit = Math.min(upTo, writtenOffset, intactLimit)
     let at = start
     let position = plan.position
@@ -345,7 +345,7 @@ export class LogReader {
   #reportCorruption(segment: Segment, position: number, fault: string): void {
     const { probe, logger } = this.#state.deps
     probe.corruptReads++
-    this.#state.corruption.suspect(segment)
+    this.#state.integrity.suspect(segment)
     const place = `${segment.baseOffset}/${position}`
     this.#logged ??= new Set()
     if (this.#logged.has(place) || this.#logged.size === LOGGED_MAX) return

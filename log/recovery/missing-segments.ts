@@ -14,22 +14,22 @@ export function findMissingSegments(state: LogState, options: LogOptions): void 
   const { logStartOffset, recoveryPoint } = options
   // Check that the first records were really lost, because retention on a full disk may delete
   // segments without saving the new log start offset.
-  const hadFront = state.isFrontLost && state.epochs.at(logStartOffset) >= 0
+  const hadFront = state.integrity.has('lost-start') && state.epochs.at(logStartOffset) >= 0
   if (hadFront && first.baseOffset > logStartOffset && first.baseOffset <= recoveryPoint) {
     state.replaceSegments([first], placeholder(state, logStartOffset, first.baseOffset), first)
     state.logStartOffset = logStartOffset
-    state.isFrontLost = false
+    state.integrity.settle('lost-start')
   }
   for (const segment of found) {
     // After the recovery point, a power loss explains missing data.
     if (segment.state === 'active' || segment.nextOffset > recoveryPoint) continue
     const sums = segment.indexes.storedSums()
     if (sums === undefined) {
-      if (state.mayHaveGaps) state.corruption.suspect(segment)
+      if (state.mayHaveGaps) state.integrity.suspect(segment)
       continue
     }
     const { nextOffset } = segment
-    if (sums.logBytes > segment.writtenBytes) state.corruption.suspect(segment)
+    if (sums.logBytes > segment.writtenBytes) state.integrity.suspect(segment)
     const isComplete = sums.logBytes === segment.writtenBytes
     if (!isComplete || sums.nextOffset <= segment.baseOffset) continue
     // Mutation test: missing-segment-is-gap
@@ -46,6 +46,6 @@ export function placeholder(state: LogState, fromOffset: number, toOffset: numbe
   segment.become('missing')
   segment.indexes.isDurable = true
   state.deps.probe.corruptSegments++
-  state.corruption.suspect(segment)
+  state.integrity.suspect(segment)
   return segment
 }

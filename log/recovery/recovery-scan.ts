@@ -13,12 +13,13 @@ import type { Segment } from '../segment/segment.ts'
 import type { Sums } from '../segment/segment-indexes.ts'
 import { hasFailedSync, removeFailedSyncMarker, rewriteFrom } from '../state/failed-sync.ts'
 import type { LogOptions, LogState } from '../state/log-state.ts'
-import { producersAt } from '../state/rebuild.ts'
+import { producersAt } from '../state/rebuild-producers.ts'
 import {
   isFull,
   loadSnapshot,
   makeFile,
   makeGapsDurable,
+  markTruncation,
   removeIfThere,
   removeIndexes,
   removeSegment,
@@ -27,7 +28,6 @@ import {
   snapshotPath,
   writeSnapshot,
 } from '../state/segment-files.ts'
-import { markTruncation } from '../state/truncated-end.ts'
 import { placeholder } from './missing-segments.ts'
 import { saveSalvage } from './salvage.ts'
 import { isTornWrite } from './torn-write.ts'
@@ -274,7 +274,7 @@ class Tail {
     assert(fromOffset <= toOffset, 'a corrupt range does not end before it starts')
     if (this.#segment.state !== 'missing') this.#state.deps.probe.corruptSegments++
     this.#segment.indexes.mayLackAborts ||= toOffset > this.#savedOffset
-    this.#state.corruption.suspect(this.#segment)
+    this.#state.integrity.suspect(this.#segment)
   }
 
   /**
@@ -285,7 +285,7 @@ class Tail {
     const state = this.#state
     const { probe, logger } = state.deps
     const lostBytes = segment.writtenBytes - position
-    await markTruncation(state, state.cutBytes + lostBytes)
+    await markTruncation(state, lostBytes)
     const later = state.segmentsFrom(segment.baseOffset).slice(1)
     const sources = [{ segment, position }, ...later.map((one) => ({ segment: one, position: 0 }))]
     await saveSalvage(state, sources, offset)
@@ -298,7 +298,6 @@ class Tail {
     segment.become('active')
     probe.truncatedTails++
     probe.truncatedTailBytes += lostBytes
-    state.cutBytes += lostBytes
     logger.info('Truncated the log at a torn write', {
       event: 'log.torn_write',
       ...state.fields(),
@@ -331,7 +330,7 @@ function continueAtRecoveryPoint(state: LogState, recoveryPoint: number, end: nu
   if (!isSeparate) {
     old.hasGaps = false
     deps.probe.corruptSegments++
-    state.corruption.suspect(old)
+    state.integrity.suspect(old)
   }
   if (old.isEmpty && !deps.disk.exists(old.file.path)) makeFile(state, old)
   const fresh = state.emptySegment(recoveryPoint)

@@ -9,13 +9,13 @@
 import { assert } from '../../base/assert.ts'
 import { parentOf } from '../../base/directories.ts'
 import { StorageError } from '../../base/errors.ts'
-import { LEADER_EPOCHS, readChecked } from '../files/checkpoints.ts'
+import { LEADER_EPOCHS, readChecked, readIfThere } from '../files/checkpoints.ts'
+import { TRUNCATION_MARKER } from '../files/names.ts'
 import { LogShared } from '../files/shared-resources.ts'
 import type { Segment } from '../segment/segment.ts'
-import { Corruption } from '../state/corruption.ts'
 import { hasFailedSync, markFailedSync } from '../state/failed-sync.ts'
 import { type LogOptions, LogState, type NewLogOptions } from '../state/log-state.ts'
-import { rebuildEpochs, rebuildSegment } from '../state/rebuild.ts'
+import { rebuildEpochs, rebuildSegment } from '../state/rebuild-indexes.ts'
 import {
   isFull,
   loadSnapshot,
@@ -25,7 +25,7 @@ import {
   sayFull,
 } from '../state/segment-files.ts'
 import { TOMBSTONES_FROM } from '../state/tombstones.ts'
-import { markedBytes, TRUNCATION_MARKER } from '../state/truncated-end.ts'
+import { examine } from '../state/verification.ts'
 import { finishSwaps } from '../write/replacement.ts'
 import { findMissingSegments } from './missing-segments.ts'
 import type { Listing } from './recovery-scan.ts'
@@ -41,7 +41,7 @@ const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums)$/
 export async function openState(options: LogOptions): Promise<LogState> {
   const { disk, probe } = options.deps
   const shared = options.deps.shared ?? new LogShared(disk, probe)
-  const state = new LogState(options, shared, Corruption)
+  const state = new LogState(options, shared)
   try {
     await open(state, options)
     return state
@@ -57,7 +57,7 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   state.savedLogStart = options.logStartOffset
   let names = await listNames(state)
   if (await finishSwaps(state, names)) names = await listNames(state)
-  if (names.includes(TRUNCATION_MARKER)) state.cutBytes = markedBytes(state)
+  if (names.includes(TRUNCATION_MARKER)) state.integrity.reportTruncation(markedBytes(state))
   const { compactedTo = 0 } = options
   if (compactedTo > 0 || names.includes(TOMBSTONES_FROM)) state.tombstones.load(compactedTo)
   state.wasCompacted = compactedTo > 0
@@ -91,18 +91,30 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
   await rebuildMissing(state, listing)
   if (!areEpochsIntact(state)) await rebuildEpochs(state)
   state.epochs.truncateFromStart(state.logStartOffset)
-  for (const segment of state.corruption.suspects) await state.corruption.verify(segment)
+  for (const segment of state.integrity.damagedSegments) await examine(state, segment)
   await loadSalvage(state)
+  if (lacksAnEnd(state)) state.integrity.report({ kind: 'short' })
   state.checkOrder()
   assert(state.syncedOffset === state.logEndOffset, 'an open log is durable')
+}
+
+function markedBytes({ deps, directory }: LogState): number {
+  const text = readIfThere(deps.disk, `${directory}/${TRUNCATION_MARKER}`)?.toString('latin1') ?? ''
+  // A corrupt marker still proves that a truncation happened.
+  return /^[1-9]\d{0,14}\n$/.test(text) ? Number(text) : 1
+}
+
+/** Whether the first or the last durable records are lost. */
+function lacksAnEnd({ integrity, first, logEndOffset }: LogState): boolean {
+  if (integrity.has('lost-start') || first.state === 'missing') return true
+  return integrity.holes.some(({ toOffset }) => toOffset === logEndOffset)
 }
 
 /** Creates the state of a new log without any I/O. The first fsync makes the log durable. */
 export function newState(options: NewLogOptions): LogState {
   const { disk, probe } = options.deps
-  const state = new LogState(options, options.deps.shared ?? new LogShared(disk, probe), Corruption)
+  const state = new LogState(options, options.deps.shared ?? new LogShared(disk, probe))
   state.replaceSegments([], state.emptySegment(0))
-  state.cutBytes = options.lostBytes ?? 0
   state.makeDurable = () => options.makeDurable()
   state.isDirectoryDirty = true
   state.checkOrder()
@@ -163,7 +175,8 @@ function createSegments(state: LogState, listing: Listing, options: LogOptions):
   const { baseOffset } = state.first
   state.logStartOffset = Math.max(options.logStartOffset, baseOffset)
   // Compaction keeps the first segment even if it becomes empty, so a missing one was lost.
-  state.isFrontLost = options.areStartsKept === true && baseOffset > options.logStartOffset
+  const isLost = options.areStartsKept === true && baseOffset > options.logStartOffset
+  if (isLost) state.integrity.report({ kind: 'lost-start' })
 }
 
 /**

@@ -109,7 +109,7 @@ async function scanConsecutive(
   }
 }
 
-/** Sets `state.salvage` from the file, if there is one. Rejects with StorageError. */
+/** Reports the batches of the salvage file, if there is one. Rejects with StorageError. */
 export async function loadSalvage(state: LogState): Promise<void> {
   const pieces: SalvagedPiece[] = []
   const exists = await scanSalvage(state, (buffer, at, end, position, fromOffset, lastOffset) => {
@@ -124,8 +124,9 @@ export async function loadSalvage(state: LogState): Promise<void> {
     }
   })
   if (!exists) return
-  state.salvage = pieces
-  if (!pieces.some(({ toOffset }) => toOffset > state.logEndOffset)) await discardSalvage(state)
+  if (pieces.some(({ toOffset }) => toOffset > state.logEndOffset)) {
+    state.integrity.report({ kind: 'salvage', pieces })
+  } else await discardSalvage(state)
 }
 
 /** Visits the intact batches of the salvage file. Returns false if there is no such file. */
@@ -155,7 +156,7 @@ export function readSalvage(state: LogState, { position, sizeBytes }: SalvagedPi
 
 /** Durably deletes the salvage file. Rejects with StorageError. */
 export async function discardSalvage(state: LogState): Promise<void> {
-  state.salvage = []
+  state.integrity.settle('salvage')
   await removeIfThere(state, pathOf(state))
   await state.syncNames()
 }

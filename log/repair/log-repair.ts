@@ -14,6 +14,7 @@ import {
   replayTransactions,
   withLostMarkers,
 } from '../state/transaction-state.ts'
+import { examine } from '../state/verification.ts'
 import type { LogWork } from '../write/log-work.ts'
 import { discard, Replacement } from '../write/replacement.ts'
 import { type Donor, Donors } from './donors.ts'
@@ -47,8 +48,8 @@ export class LogRepair {
     const result: RepairResult = { replacedSegments: 0, incompatibleFrom: undefined }
     // Verify all segments first. Other replicas cannot repair their logs from this one until it
     // knows its own corrupt ranges.
-    for (const segment of state.corruption.suspects) await this.#verified(segment)
-    for (const segment of state.corruption.suspects) {
+    for (const segment of state.integrity.damagedSegments) await this.#verified(segment)
+    for (const segment of state.integrity.damagedSegments) {
       const verification = await this.#sealed(segment)
       if (verification === undefined || verification.holes.length === 0) continue
       const donors = new Donors(state, options.donors)
@@ -83,16 +84,16 @@ export class LogRepair {
     })
     const segment = state.segmentAt(offset)
     state.deps.probe.corruptSegments++
-    state.corruption.suspect(segment)
-    await state.corruption.verify(segment)
+    state.integrity.suspect(segment)
+    await examine(state, segment)
   }
 
   async #verified(segment: Segment): Promise<Verification | undefined> {
     const known = segment.verification
     const isCurrent =
       known?.cuts === segment.cuts && known.isSealed === (segment.state !== 'active')
-    if (isCurrent && !segment.needsVerification) return known
-    return this.#work.isClosed ? undefined : this.#state.corruption.verify(segment)
+    if (isCurrent && !this.#state.integrity.isSuspect(segment)) return known
+    return this.#work.isClosed ? undefined : examine(this.#state, segment)
   }
 
   /** Only a closed and durable segment can be replaced, so an active one is rolled first. */
@@ -139,7 +140,7 @@ export class LogRepair {
     const rest = placeholder(state, offset, segment.nextOffset)
     state.replaceSegments([segment], segment, rest)
     segment.nextOffset = offset
-    state.corruption.suspect(segment)
+    state.integrity.suspect(segment)
   }
 
   async #replace(segment: Segment, rewrite: SegmentRewrite, donors: Donors): Promise<boolean> {
@@ -170,8 +171,8 @@ export class LogRepair {
     const repaired = state.segmentAt(segment.baseOffset)
     this.#report(holes, rewrite, donors)
     if (rewrite.unavailable.length > 0) {
-      state.corruption.suspect(repaired)
-      await state.corruption.verify(repaired)
+      state.integrity.suspect(repaired)
+      await examine(state, repaired)
     }
     // Mutation test: keep-stale-producer-state
     if (isStale)

@@ -66,7 +66,7 @@ class Bench {
 
   /** The first offset of each corrupt range. */
   get found(): number[] {
-    return this.log.corruptRanges.map(({ fromOffset }) => fromOffset)
+    return this.log.integrity.holes.map(({ fromOffset }) => fromOffset)
   }
 
   append(value: string): void {

@@ -5,12 +5,13 @@
  *
  * One segment is read at a time, throttled to `log.scrub.bytes.per.second`.
  */
+
 import type { Clock, Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { LogProbe } from '../probe.ts'
 import type { LogState } from '../state/log-state.ts'
-import { verifySegment } from '../state/verification.ts'
+import { examine, verifySegment } from '../state/verification.ts'
 
 export interface ScrubPace {
   /** Whether a segment last verified at this monotonic time should be read again. */
@@ -41,7 +42,7 @@ export async function* scrubSegments(state: LogState, pace: ScrubPace): AsyncGen
       continue
     }
     const isKnown = JSON.stringify(verification.holes) === JSON.stringify(known)
-    const hole = isKnown ? known[0] : (await state.corruption.verify(segment))?.holes[0]
+    const hole = isKnown ? known[0] : (await examine(state, segment))?.holes[0]
     if (hole !== undefined) yield hole.fromOffset
   }
 }

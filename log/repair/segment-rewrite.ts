@@ -282,7 +282,7 @@ export class SegmentRewrite {
       )
       this.#checkCurrent()
       if (end.isCorrupt) {
-        state.corruption.suspect(segment)
+        state.integrity.suspect(segment)
         throw new RewriteAbandoned()
       }
       from = end

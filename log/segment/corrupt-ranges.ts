@@ -27,6 +27,8 @@ export interface Verification {
   /** The segment's truncation count. The result is invalid once that count has changed. */
   readonly cuts: number
   readonly isSealed: boolean
+  /** The offset ranges of transactions whose commit or abort marker may be in a hole. */
+  readonly undecided: readonly CorruptRange[]
 }
 
 /** Consecutive batches of one leader epoch in the salvage file (recovery/salvage.ts). */

@@ -21,7 +21,7 @@ import {
 } from '../../wire/batch/batch-layout.ts'
 import type { LogFile, LogShared } from '../files/shared-resources.ts'
 import type { LogProbe } from '../probe.ts'
-import type { CorruptRange, Stretch, Verification } from './corrupt-ranges.ts'
+import type { Stretch, Verification } from './corrupt-ranges.ts'
 import { resync } from './resync.ts'
 import { RELATIVE_OFFSET_MAX, SegmentIndexes } from './segment-indexes.ts'
 
@@ -103,12 +103,8 @@ export class Segment {
   cuts = 0
   /** Monotonic time at which the whole segment was last read without an error. */
   scrubbedMs = Number.NEGATIVE_INFINITY
-  /** The result of the last verification, if it found corrupt or missing ranges. */
+  /** The result of the last verification, while `Integrity` lists the segment as damaged. */
   verification: Verification | undefined = undefined
-  /** A reader has found corruption that the last verification does not cover. */
-  needsVerification = false
-  /** The offset ranges of transactions whose commit or abort marker may be in a corrupt range. */
-  undecided: readonly CorruptRange[] = NONE
   #state: SegmentState = 'active'
   /** The timestamp for retention, cached once the segment is closed. */
   #retentionMs: number | undefined = undefined

@@ -9,11 +9,11 @@
  */
 
 import { StorageError } from '../../base/errors.ts'
+import { FAILED_SYNC_MARKER } from '../files/names.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from './log-state.ts'
 import { removeIfThere } from './segment-files.ts'
 
-export const FAILED_SYNC_MARKER = 'sync-failed'
 const CHUNK_BYTES = 65_536
 
 /** Creates the marker file, if the disk allows it. */

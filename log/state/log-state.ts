@@ -9,14 +9,16 @@
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
+import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { allOf } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
 import type { JournalPort } from '../files/journal-port.ts'
+import { TRUNCATION_MARKER } from '../files/names.ts'
 import type { LogFile, LogShared } from '../files/shared-resources.ts'
+import { Integrity } from '../integrity/integrity.ts'
 import type { LogProbe } from '../probe.ts'
 import { Producers } from '../producers/producer-state.ts'
-import type { CorruptRange, SalvagedPiece, Verification } from '../segment/corrupt-ranges.ts'
 import { Segment } from '../segment/segment.ts'
 import { type FullDiskGate, ShortageRetries } from '../shortage.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
@@ -75,27 +77,9 @@ export interface NewLogOptions {
   readonly config: LogConfig
   readonly deps: LogDeps
   /**
-   * The size of an earlier log with this name that was discarded at startup because none of its
-   * records were durable. Reported as `cutBytes`.
-   */
-  readonly lostBytes?: number
-  /**
    * Makes the directory and its contents durable. Called before any record is considered durable.
    */
   makeDurable(): Promise<void>
-}
-
-/** Tracks a log's corrupt segments. Implemented and documented in `repair/corruption.ts`. */
-export interface CorruptionTracker {
-  onSuspect: (() => void) | undefined
-  readonly suspects: Segment[]
-  readonly ranges: readonly CorruptRange[]
-  readonly unverifiedRanges: readonly CorruptRange[]
-  suspect(segment: Segment): void
-  suspectRange(range: CorruptRange): void
-  readLimit(offset: number): number
-  hasUndecided(fromOffset: number, toOffset: number): boolean
-  verify(segment: Segment): Promise<Verification | undefined>
 }
 
 export class LogState {
@@ -106,6 +90,7 @@ export class LogState {
   readonly shared: LogShared
   readonly epochs = new LeaderEpochs()
   readonly producers = new Producers()
+  readonly integrity: Integrity = new Integrity(this)
   readonly tombstones: Tombstones
   readonly retries: ShortageRetries
   config: LogConfig
@@ -117,17 +102,10 @@ export class LogState {
   savedRecoveryPoint = 0
   /** The durably checkpointed log start offset. Records below it do not reappear after a crash. */
   savedLogStart = 0
-  /** Recovery found no segment that contains the first records. */
-  isFrontLost = false
-  readonly corruption: CorruptionTracker
   /** The cleaner's checkpoint had an offset for this log when it was opened. */
   wasCompacted = false
   /** Replacement segments that are being written, by compaction or by a repair. */
   openReplacements = 0
-  /** See `PartitionLog.cutBytes`. */
-  cutBytes = 0
-  /** See `PartitionLog.salvage`. */
-  salvage: readonly SalvagedPiece[] = []
   /** Files were created or removed since the directory was last fsynced. */
   isDirectoryDirty = false
   /** Number of truncations. Data read before a truncation may belong to a divergent history. */
@@ -144,12 +122,7 @@ export class LogState {
   /** The most recent directory fsync in flight. */
   #nameSync: Promise<void> | undefined = undefined
 
-  constructor(
-    options: Omit<NewLogOptions, 'makeDurable'>,
-    shared: LogShared,
-    Tracker: new (state: LogState) => CorruptionTracker,
-  ) {
-    this.corruption = new Tracker(this)
+  constructor(options: Omit<NewLogOptions, 'makeDurable'>, shared: LogShared) {
     this.topic = options.topic
     this.partition = options.partition
     this.directory = options.directory
@@ -195,8 +168,8 @@ export class LogState {
   }
 
   /**
-   * Replaces the adjacent segments `old` with `fresh`, or appends `fresh` if `old` is empty. This is
-   * the only way in which the list of segments changes. The caller removes the old files.
+   * Replaces the adjacent segments `old` with `fresh`, or appends `fresh` if `old` is empty. The
+   * list of segments changes in no other way. The caller removes the old files.
    */
   replaceSegments(old: readonly Segment[], ...fresh: Segment[]): void {
     const segments = this.#segments
@@ -292,6 +265,17 @@ export class LogState {
   /** Like `syncNames`, but only waits for the fsync in flight if that covers all changes. */
   async settleNames(): Promise<void> {
     await (this.isDirectoryDirty ? this.syncNames() : this.#nameSync)
+  }
+
+  /** If the removal fails, the next startup reports the truncation again. */
+  async removeTruncationMarker(): Promise<void> {
+    const path = `${this.directory}/${TRUNCATION_MARKER}`
+    try {
+      await this.deps.disk.remove(path)
+      this.isDirectoryDirty = true
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+    }
   }
 
   /** Closes the segment files, even if they have unsynced writes. */

@@ -1,7 +1,9 @@
 /** Helpers that create, fsync and remove a log's segment, snapshot and leader epoch files. */
+
 import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
 import { LEADER_EPOCHS, readIfThere, writeRebuildable } from '../files/checkpoints.ts'
+import { TRUNCATION_MARKER } from '../files/names.ts'
 import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.ts'
 import type { Producers } from '../producers/producer-state.ts'
 import { LOG_SUFFIX, type Segment, segmentName } from '../segment/segment.ts'
@@ -166,5 +168,20 @@ export async function saveEpochs(state: LogState): Promise<void> {
     isSaved = true
   } finally {
     epochs.endSave(isSaved)
+  }
+}
+
+/**
+ * Reports that recovery is about to drop bytes, and makes that durable unless the log is not a
+ * replica (no checkpoints). Rejects with StorageError.
+ */
+export async function markTruncation(state: LogState, bytes: number): Promise<void> {
+  const text = Buffer.from(`${state.integrity.reportTruncation(bytes)}\n`)
+  if (state.shared.checkpoints === undefined) return
+  try {
+    await state.deps.disk.replaceFile(`${state.directory}/${TRUNCATION_MARKER}`, text)
+  } catch (error) {
+    if (!isFull(error)) throw error
+    sayFull(state, error)
   }
 }

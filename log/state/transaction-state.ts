@@ -12,7 +12,7 @@ import { scanIntact } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
 import type { LogState } from './log-state.ts'
-import { producersAt } from './rebuild.ts'
+import { producersAt } from './rebuild-producers.ts'
 import {
   loadSnapshot,
   removeIfThere,
@@ -115,9 +115,9 @@ export async function rederiveAfter(state: LogState, repaired: Segment): Promise
   const { disk, clock } = state.deps
   const producers = await producersAt(state, repaired.baseOffset)
   for (const segment of state.segmentsFrom(repaired.baseOffset)) {
-    if (state.corruption.suspects.includes(segment)) return
+    if (state.integrity.damagedSegments.includes(segment)) return
     const { aborted, hasBadBytes } = await replayTransactions(state, segment, [], producers)
-    if (hasBadBytes) return state.corruption.suspect(segment)
+    if (hasBadBytes) return state.integrity.suspect(segment)
     await replaceAborted(state, segment, aborted)
     for (const offset of snapshotOffsets(state)) {
       const isInside = offset > segment.baseOffset && offset < segment.nextOffset

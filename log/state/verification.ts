@@ -9,6 +9,7 @@ import { resync } from '../segment/resync.ts'
 import { scanSegment } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from './log-state.ts'
+import { replayTransactions } from './transaction-state.ts'
 
 /** Intact data is split into stretches of about this size, which a repair replaces one by one. */
 const STRETCH_BYTES = 16_384
@@ -62,7 +63,46 @@ export async function verifySegment(
   }
   if (map.offset < endOffset && !mayEndEarly(state, segment)) map.addHole(writtenBytes, endOffset)
   const stretches = map.finish(endOffset)
-  return { stretches, holes: stretches.filter(({ isHole }) => isHole), cuts, isSealed }
+  return {
+    stretches,
+    holes: stretches.filter(({ isHole }) => isHole),
+    cuts,
+    isSealed,
+    undecided: [],
+  }
+}
+
+/**
+ * Verifies the segment and records the result in the log's `Integrity`. Returns undefined if the
+ * segment changed meanwhile. Rejects with StorageError.
+ */
+export async function examine(
+  state: LogState,
+  segment: Segment,
+): Promise<Verification | undefined> {
+  let verification = await verifySegment(state, segment)
+  if (verification === undefined) return undefined
+  const { holes, cuts } = verification
+  if (holes.length > 0) {
+    const { aborted, undecided } = await replayTransactions(state, segment, holes)
+    if (segment.state === 'gone' || segment.cuts !== cuts) return undefined
+    verification = { ...verification, undecided }
+    const { indexes } = segment
+    indexes.mayLackAborts ||= segment.state === 'missing' || indexes.aborted === undefined
+    indexes.aborted ??= aborted
+  }
+  const known = segment.holes
+  for (const { fromOffset, toOffset } of holes) {
+    if (known.some((one) => one.fromOffset === fromOffset && one.toOffset === toOffset)) continue
+    state.deps.logger.error('Records are corrupt or missing, and are not served', {
+      event: 'log.corrupt_range',
+      ...state.fields(),
+      fromOffset,
+      toOffset,
+    })
+  }
+  state.integrity.onVerified(segment, verification)
+  return verification
 }
 
 /** Checks a batch's leader epoch against the epoch cache, because the CRC does not cover it. */

@@ -117,7 +117,7 @@ describe('log/store/found-logs: missing logs', () => {
     bench.disk.rename(`${A}/elsewhere`, `${A}/t-0`)
     await bench.start()
     assert.equal(bench.store.isMissing('t', 0), false)
-    assert.equal(bench.store.isShort('t', 0), false)
+    assert.equal(bench.store.get('t', 0)!.integrity.has('short'), false)
     assert.equal(bench.store.get('t', 0)?.logEndOffset, 10)
     await bench.stop()
   })
@@ -175,7 +175,7 @@ describe('log/store/found-logs: missing logs', () => {
     await bench.start()
     const log = bench.store.get('t', 0)!
     assert.equal(log.logEndOffset, 10)
-    assert.equal(log.corruptRanges.length, 1)
+    assert.equal(log.integrity.holes.length, 1)
     await bench.stop()
   })
 
@@ -190,7 +190,7 @@ describe('log/store/found-logs: missing logs', () => {
       await bench.complete(file.truncate(file.size() / 2))
       file.close()
       await bench.start()
-      assert.equal(bench.store.isShort('t', 0), true)
+      assert.equal(bench.store.get('t', 0)!.integrity.has('short'), true)
       await bench.stop()
     }
   })

@@ -113,7 +113,7 @@ class Bench {
     assert.deepEqual(values.slice(0, acknowledged.length), acknowledged, what)
     assert.ok(log.logEndOffset >= acknowledged.length, what)
     assert.equal(log.logStartOffset, LOG_START, what)
-    assert.equal(log.needsRepair, false, what)
+    assert.equal(log.integrity.needsRepair, false, what)
   }
 
   directories(): string[] {

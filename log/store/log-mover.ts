@@ -191,7 +191,7 @@ function listedIn({ path }: LogDirectory, { topic, partition }: PartitionLog): L
 function checkEqual(original: PartitionLog, copy: PartitionLog): void {
   const isEqual =
     copy.logStartOffset === original.logStartOffset && copy.logEndOffset === original.writtenOffset
-  if (isEqual && copy.cutBytes === 0 && !copy.needsRepair) return
+  if (isEqual && copy.integrity.doubts.length === 0) return
   const reason = 'the copy is corrupt or does not have the same offsets as the original'
   throw new StorageError('UNKNOWN', copy.directory, 'verify', { reason })
 }

@@ -159,9 +159,8 @@ export class LogOpener {
     return [...this.#failures.values()]
   }
 
-  /** The directory of a log that failed to open, or undefined if there is none. */
-  failedAt(name: string): string | undefined {
-    return this.#failures.get(name)?.directory
+  failure(name: string): FailedLog | undefined {
+    return this.#failures.get(name)
   }
 
   /** Whether the log failed to open and will be retried. */

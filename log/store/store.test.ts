@@ -339,7 +339,7 @@ describe('log/store/store', () => {
       bench.append('new', 'v')
       await bench.sync()
       await bench.restart('power loss')
-      assert.deepEqual(bench.log.corruptRanges, [], `seed ${seed}`)
+      assert.deepEqual(bench.log.integrity.holes, [], `seed ${seed}`)
       assert.deepEqual(bench.records(), [['new', 'v']], `seed ${seed}`)
       await bench.complete(bench.store.close())
     }
@@ -440,12 +440,18 @@ describe('log/store/store', () => {
     }
     await restart()
     await restart()
-    assert.ok((await bench.create('zeroed')).cutBytes > 0, 'after a crash before its creation')
+    assert.ok(
+      (await bench.create('zeroed')).integrity.has('truncated'),
+      'after a crash before its creation',
+    )
     await restart()
-    assert.ok(bench.store.get('zeroed', 0)!.cutBytes > 0, 'after a crash before the report')
+    assert.ok(
+      bench.store.get('zeroed', 0)!.integrity.has('truncated'),
+      'after a crash before the report',
+    )
     await bench.complete(bench.store.forgetDropped())
     await restart()
-    assert.equal(bench.store.get('zeroed', 0)!.cutBytes, 0)
+    assert.equal(bench.store.get('zeroed', 0)!.integrity.has('truncated'), false)
     await bench.complete(bench.store.close())
   })
 
@@ -485,7 +491,11 @@ describe('log/store/store', () => {
     assert.equal(bench.store.probe.corruptCheckpoints, 2)
     assert.deepEqual(bench.records(bench.store.get('lasting', 0)), [['k', 'synced']])
     const again = await bench.create('empty')
-    assert.deepEqual([again.logEndOffset, again.cutBytes > 0], [0, true], 'its end is in doubt')
+    assert.deepEqual(
+      [again.logEndOffset, again.integrity.has('truncated')],
+      [0, true],
+      'its end is in doubt',
+    )
     await bench.complete(bench.store.close())
   })
 
@@ -502,15 +512,15 @@ describe('log/store/store', () => {
     await bench.complete(segment.sync())
     segment.close()
     await bench.open()
-    const { cutBytes } = bench.log
-    assert.ok(cutBytes > 0)
+    const truncated = bench.log.integrity.find('truncated')
+    assert.ok(truncated !== undefined)
     for (const how of ['process end', 'power loss', 'stop'] as const) {
       await bench.restart(how)
-      assert.equal(bench.log.cutBytes, cutBytes, how)
+      assert.deepEqual(bench.log.integrity.find('truncated'), truncated, how)
     }
-    await bench.complete(bench.log.forgetCut())
+    await bench.complete(bench.log.integrity.onApplied('leader', 'accept', 'report'))
     await bench.restart('stop')
-    assert.equal(bench.log.cutBytes, 0)
+    assert.equal(bench.log.integrity.has('truncated'), false)
     await bench.complete(bench.store.close())
   })
 
@@ -546,15 +556,18 @@ describe('log/store/store', () => {
     assert.ok(bench.log.logStartOffset > 0, 'retention has deleted segments')
     bench.disk.killProcess()
     await bench.open()
-    assert.deepEqual([bench.log.isFrontLost, bench.log.corruptRanges], [false, []])
+    assert.deepEqual(
+      [bench.log.integrity.has('lost-start'), bench.log.integrity.holes],
+      [false, []],
+    )
     await fill()
     bench.disk.killProcess()
     const [first] = bench.disk.list(`${ROOT}/t-0`).filter(({ name }) => name.endsWith('.log'))
     await bench.complete(bench.disk.remove(`${ROOT}/t-0/${first!.name}`))
     for (let starts = 0; starts < 2; starts++) {
       await bench.open()
-      assert.ok(bench.store.isShort('t', 0), `after ${starts + 1} starts`)
-      assert.equal(bench.log.corruptRanges[0]?.fromOffset, Number(first!.name.slice(0, 20)))
+      assert.ok(bench.store.get('t', 0)!.integrity.has('short'), `after ${starts + 1} starts`)
+      assert.equal(bench.log.integrity.holes[0]?.fromOffset, Number(first!.name.slice(0, 20)))
       await bench.scheduler.runFor(6000)
       bench.disk.killProcess()
     }
@@ -573,7 +586,10 @@ describe('log/store/store', () => {
     bench.disk.killProcess()
     await bench.open()
     assert.ok(bench.log.logStartOffset > 0, 'its first segments went')
-    assert.deepEqual([bench.log.isFrontLost, bench.store.isShort('t', 0)], [false, false])
+    assert.deepEqual(
+      [bench.log.integrity.has('lost-start'), bench.store.get('t', 0)!.integrity.has('short')],
+      [false, false],
+    )
   })
 
   it('detects that the first segment of a compacted log is lost', async () => {
@@ -581,13 +597,16 @@ describe('log/store/store', () => {
     await bench.scheduler.runFor(400_000)
     assert.ok(bench.store.probe.cleanings > 0, 'it was compacted')
     await bench.restart('process end')
-    assert.deepEqual([bench.log.isFrontLost, bench.log.corruptRanges], [false, []])
+    assert.deepEqual(
+      [bench.log.integrity.has('lost-start'), bench.log.integrity.holes],
+      [false, []],
+    )
     bench.disk.killProcess()
     const [first] = bench.disk.list(`${ROOT}/t-0`).filter(({ name }) => name.endsWith('.log'))
     await bench.complete(bench.disk.remove(`${ROOT}/t-0/${first!.name}`))
     await bench.open()
-    assert.ok(bench.store.isShort('t', 0))
-    assert.equal(bench.log.corruptRanges[0]?.fromOffset, 0)
+    assert.ok(bench.store.get('t', 0)!.integrity.has('short'))
+    assert.equal(bench.log.integrity.holes[0]?.fromOffset, 0)
   })
 
   it('keeps the previous high watermark if a startup ends early', async () => {

@@ -19,6 +19,7 @@ import type { LogConfig } from '../config.ts'
 import { PARTITION_METADATA, renderTopicId } from '../files/checkpoints.ts'
 import { FlushSchedule } from '../files/flush-schedule.ts'
 import { type CheckpointKeeper, LogShared, OPEN_FILES_MAX } from '../files/shared-resources.ts'
+import type { Doubt } from '../integrity/doubts.ts'
 import type { JournalOptions } from '../journal/journal.ts'
 import { type LogDeps, PartitionLog } from '../partition-log.ts'
 import { LogProbe } from '../probe.ts'
@@ -113,8 +114,6 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   /** Directories that a failed `create` left behind. */
   readonly #unfinished = new Set<string>()
   readonly #missing = new MissingLogs()
-  /** Names of the logs that were missing committed records when they were opened. */
-  readonly #short = new Set<string>()
   readonly #out: Removals
   readonly #flushes: FlushSchedule
   readonly #cleaning: Cleaning | undefined
@@ -367,13 +366,10 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#logs.set(name, log)
     const { parent } = this.#placeOf(log.directory)
     parent.logCount++
-    const { logEndOffset, corruptRanges } = log
-    const isEndLost = corruptRanges.some(({ toOffset }) => toOffset === logEndOffset)
-    if (log.isFrontLost) this.#logFrontLost(log)
-    const isFrontLost = log.isFrontLost || log.isFirstSegmentMissing
-    log.noteCut(this.#dropped.bytesOf(name))
-    if (isFrontLost || isEndLost || logEndOffset < (parent.watermarks.get(name) ?? 0))
-      this.#short.add(name)
+    const { integrity, logEndOffset } = log
+    if (integrity.has('lost-start')) this.#logFrontLost(log)
+    integrity.reportTruncation(this.#dropped.bytesOf(name))
+    if (logEndOffset < (parent.watermarks.get(name) ?? 0)) integrity.report({ kind: 'short' })
     this.#onOpened(log)
   }
 
@@ -395,9 +391,14 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     return this.#missing.has(`${topic}-${partition}`)
   }
 
-  /** Whether the log, when opened, lacked records that an earlier run knew to be committed. */
-  isShort(topic: string, partition: number): boolean {
-    return this.#short.has(`${topic}-${partition}`)
+  /** The doubts about a log, also if it is missing or has failed to open. */
+  doubtsOf(topic: string, partition: number): readonly Doubt[] {
+    const name = `${topic}-${partition}`
+    const log = this.#logs.get(name)
+    if (log !== undefined) return log.integrity.doubts
+    if (this.#missing.has(name)) return [{ kind: 'missing-log' }]
+    const failed = this.#openings.failure(name)
+    return failed === undefined ? [] : [{ kind: 'storage-failed', error: failed.error }]
   }
 
   /**
@@ -473,7 +474,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const name = `${topic}-${partition}`
     assert(!this.#logs.has(name), 'the log does not exist yet')
     await this.#out.settled(name)
-    const failedAt = this.#openings.failedAt(name)
+    const failedAt = this.#openings.failure(name)?.directory
     if (failedAt !== undefined) throw occupied(this.#deps.disk, failedAt)
     if (this.#missing.delete(name)) this.#forget(name)
     for (const { path } of this.#directories) await this.#removeUnfinished(`${path}/${name}`)
@@ -490,9 +491,9 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
         partition,
         config,
         deps: this.#logDeps.get(parent)!,
-        lostBytes: this.#dropped.bytesOf(name),
         makeDurable: () => this.#makeDurable(parent, directory),
       })
+      log.integrity.reportTruncation(this.#dropped.bytesOf(name))
       this.#logs.set(name, log)
       return log
     } catch (error) {
@@ -585,7 +586,6 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const log = this.#logs.get(name) ?? this.#retired.get(name)
     this.#logs.delete(name)
     this.#retired.delete(name)
-    this.#short.delete(name)
     if (this.#missing.delete(name)) this.#forget(name)
     log?.abandon()
     return this.#out.removeLog(name, log, { keeps })
@@ -748,7 +748,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       if (log.isEndChanging) continue
       const point = log.recoveryPoint
       // Keep the old start offset, so that the next startup also detects the lost records.
-      const start = log.isFrontLost ? log.savedLogStart : log.logStartOffset
+      const start = log.integrity.has('lost-start') ? log.savedLogStart : log.logStartOffset
       points.set(log, { point, start })
       // An entry here, even at offset 0, means that the log was synced (see `wasSynced`).
       if (log.isLasting) directory.recoveryPoints.set(name, point)

@@ -95,7 +95,7 @@ class MemorySegment implements CleanableSegment, CleanedSegment {
 }
 
 export class MemoryLog implements CleanableLog {
-  needsRepair = false
+  readonly integrity = { needsRepair: false }
   readonly topic = 'compacted'
   readonly partition = 0
   readonly directory = '/data/compacted-0'

@@ -146,7 +146,7 @@ export class ModelDriver {
     const { model } = this.#bench
     const log = this.#bench.log
     this.#bench.note(`opened ${log.logStartOffset}..${log.logEndOffset}`)
-    assert.deepEqual(log.corruptRanges, [])
+    assert.deepEqual(log.integrity.holes, [])
     const cut = this.#truncatingTo
     if (cut === -1 && log.logStartOffset === log.logEndOffset) {
       this.#truncatingTo = undefined

@@ -310,11 +310,11 @@ export class StoreModel {
       return
     }
     this.#note(`${topic} is ${log.logStartOffset}..${log.logEndOffset}`)
-    assert.deepEqual(log.corruptRanges, [], topic)
-    const isShort = this.#store.isShort(topic, 0)
+    assert.deepEqual(log.integrity.holes, [], topic)
+    const isShort = this.#store.get(topic, 0)!.integrity.has('short')
     expected.isStartUnsure = isShort && (expected.isEmptying || expected.isStartUnsure)
     assert.ok(!isShort || expected.isStartUnsure, `${topic} has what was committed`)
-    if (log.isFrontLost) log.acceptStart() // as a replica does once it leads or has refetched
+    log.integrity.settle('lost-start') // as a replica does once it leads or has refetched 
     if (expected.isEmptying && log.logStartOffset === log.logEndOffset) {
       this.#emptied(expected, log.logEndOffset)
     } else this.#compareRecords(topic, log, expected)

@@ -37,7 +37,7 @@ import { OFFSET_ENTRY_BYTES } from '../segment/offset-index.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'
 import { TIME_ENTRY_BYTES } from '../segment/time-index.ts'
 import type { LogState } from '../state/log-state.ts'
-import { rebuildProducers } from '../state/rebuild.ts'
+import { rebuildProducers } from '../state/rebuild-producers.ts'
 import { isFull, makeFile, writeSnapshot } from '../state/segment-files.ts'
 import type { AppendContext, AppendOutcome } from './append-outcome.ts'
 

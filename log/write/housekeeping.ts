@@ -7,6 +7,7 @@
  * and producer snapshot are durable, and the recovery point is past it. A pass ends early if a
  * truncation or close is waiting for the lock.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
@@ -16,7 +17,8 @@ import { type DeletionReason, expiredSegments, rollAfterMs } from '../retention.
 import type { Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
 import type { LogState } from '../state/log-state.ts'
-import { ensureSnapshots, makeSnapshot, rebuildSegment } from '../state/rebuild.ts'
+import { rebuildSegment } from '../state/rebuild-indexes.ts'
+import { ensureSnapshots, makeSnapshot } from '../state/rebuild-producers.ts'
 import {
   isFull,
   removeIfThere,

@@ -370,7 +370,7 @@ export class LogWork {
         if (isUsable) await this.#syncLock.run(() => this.#leaveJournal())
         // Compaction must wait for repairs, because it would make records lost to corruption look
         // like a normal compaction gap.
-        const mayReplace = isRepair || this.#state.corruption.suspects.length === 0
+        const mayReplace = isRepair || !this.#state.integrity.needsRepair
         // Mutation test: compact-truncated-log
         const isAsRead = this.#state.cuts === cuts && mayReplace
         const isOpen = !this.#isClosed && this.#failure === undefined

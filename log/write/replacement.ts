@@ -25,7 +25,7 @@ import { scanIntact } from '../segment/scan.ts'
 import { LOG_SUFFIX, type Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES, SUMS_SUFFIX } from '../segment/segment-indexes.ts'
 import type { LogState } from '../state/log-state.ts'
-import { ensureSnapshots } from '../state/rebuild.ts'
+import { ensureSnapshots } from '../state/rebuild-producers.ts'
 import { removeIfThere, snapshotPath, syncFile } from '../state/segment-files.ts'
 
 /**

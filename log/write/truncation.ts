@@ -4,12 +4,13 @@
  * Invariants: the recovery point is lowered durably before anything is removed, and the removal is
  * durable before the log is written again. Otherwise a crash could mix old and new records.
  */
+
 import { assert } from '../../base/assert.ts'
 import { isShortage } from '../../base/errors.ts'
 import { LEADER_EPOCHS } from '../files/checkpoints.ts'
 import { Found, type Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
-import { rebuildProducers } from '../state/rebuild.ts'
+import { rebuildProducers } from '../state/rebuild-producers.ts'
 import {
   makeFile,
   makeGapsDurable,

@@ -392,7 +392,7 @@ async function checkLog(
 ): Promise<void> {
   const covered = snapshot?.endOffset ?? 0
   // Corruption past the known durable offset is a write torn by a power loss, and is truncated.
-  const corruptOffset = log.corruptRanges[0]?.fromOffset
+  const corruptOffset = log.integrity.holes[0]?.fromOffset
   if (corruptOffset !== undefined && corruptOffset < quorumState.logEnd) {
     throw new CorruptionError(log.directory, `the batch at offset ${corruptOffset} is corrupt`)
   }

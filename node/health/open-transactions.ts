@@ -80,7 +80,7 @@ export class OpenTransactions {
       if (offset >= replica.highWatermark) continue
       // The transaction's marker may be in a corrupt range, which is reported separately. Advising
       // the operator to abort the transaction would be wrong in that case.
-      if (replica.log.corruptRanges.some(({ toOffset }) => toOffset > offset)) continue
+      if (replica.log.integrity.holes.some(({ toOffset }) => toOffset > offset)) continue
       let blocked = before.get(replica)
       if (blocked?.offset !== offset) {
         blocked = { replica, offset, sinceMs: clock.monotonicMs(), owner: undefined }

@@ -1,5 +1,8 @@
 /** Checks every replica that the metadata assigns to this node, and the coordinators on them. */
+
 import { messageOf } from '../../base/errors.ts'
+import type { Doubt } from '../../log/integrity/doubts.ts'
+import type { CorruptRange } from '../../log/partition-log.ts'
 import type { LogStore } from '../../log/store/store.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { errorName, NONE } from '../../wire/errors.ts'
@@ -14,23 +17,23 @@ const ACKS_ALL = -1
 
 export interface ReplicaSources {
   readonly nodeId: number
-  readonly store: Pick<LogStore, 'failedLogs' | 'isMissing'>
+  readonly store: Pick<LogStore, 'doubtsOf'>
   readonly partitions: Pick<Partitions, 'image' | 'find'>
   readonly coordinators: Pick<Coordinators, 'phase'>
 }
 
 export function* replicaSymptoms(sources: ReplicaSources): Generator<Symptom> {
-  const { nodeId, partitions, coordinators } = sources
+  const { nodeId, store, partitions, coordinators } = sources
   for (const { name, partitions: images } of partitions.image.topics.values()) {
     for (const { index, leader, replicas } of images) {
       if (!replicas.includes(nodeId)) continue
       const replica = partitions.find(name, index)
+      const doubts = store.doubtsOf(name, index)
       if (replica === undefined) {
-        yield notOpen(sources, name, index)
+        yield notOpen(doubts[0], name, index)
         continue
       }
-      if (replica.log.needsRepair) yield* corruption(replica)
-      if (replica.state === 'failed' || replica.isWaitingForSpace) yield offline(replica)
+      if (doubts.length > 0) yield* inDoubt(replica, doubts)
       if (leader !== nodeId) continue
       const blocked = blockedWrites(replica)
       if (blocked !== undefined) yield blocked
@@ -44,9 +47,9 @@ export function nameOf({ topic, index }: Pick<Partition, 'topic' | 'index'>): st
   return `${topic}-${index}`
 }
 
-function notOpen({ store }: ReplicaSources, topic: string, index: number): Symptom {
+function notOpen(doubt: Doubt | undefined, topic: string, index: number): Symptom {
   const explain = (): Explanation => {
-    if (store.isMissing(topic, index)) {
+    if (doubt?.kind === 'missing-log') {
       return {
         evidence: 'The directory of the log is missing.',
         action:
@@ -54,39 +57,51 @@ function notOpen({ store }: ReplicaSources, topic: string, index: number): Sympt
           `elect --unclean ${topic}:${index}\`.`,
       }
     }
-    const failed = store.failedLogs().find((one) => one.topic === topic && one.partition === index)
     return {
       evidence:
-        failed === undefined
+        doubt?.kind !== 'storage-failed'
           ? 'The replica is assigned to this node, but its log is not open.'
-          : `The log cannot be opened: ${messageOf(failed.error)}.`,
+          : `The log cannot be opened: ${messageOf(doubt.error)}.`,
       action: "Check the disk and the node's log. Restart the node if the replica stays offline.",
     }
   }
   return { kind: 'replica-offline', resource: nameOf({ topic, index }), graceMs: STALL_MS, explain }
 }
 
-function offline(replica: Partition): Symptom {
-  const { failure } = replica
-  const explain = (): Explanation =>
-    failure === undefined
-      ? {
-          evidence:
-            'The replica must quarantine diverging records, and the disk has no space for them.',
-          action: `Free space on the disk of ${replica.log.directory}.`,
-        }
-      : {
-          evidence: `The storage of the replica failed: ${messageOf(failure)}.`,
-          action: 'Check the disk. Restart the node if the replica stays offline.',
-        }
-  return { kind: 'replica-offline', resource: nameOf(replica), graceMs: 0, explain }
+/** The other doubts are settled by their remedies within seconds, so they yield no finding. */
+function* inDoubt(replica: Partition, doubts: readonly Doubt[]): Generator<Symptom> {
+  const holes = doubts.filter((doubt) => doubt.kind === 'hole')
+  const corrupt = pendingVerification(replica, doubts) ?? corruption(replica, holes)
+  if (corrupt !== undefined) yield corrupt
+  const failed = doubts.find((doubt) => doubt.kind === 'storage-failed')
+  if (failed !== undefined) {
+    yield offline(replica, {
+      evidence: `The storage of the replica failed: ${messageOf(failed.error)}.`,
+      action: 'Check the disk. Restart the node if the replica stays offline.',
+    })
+  } else if (doubts.some(({ kind }) => kind === 'quarantine-blocked')) {
+    yield offline(replica, {
+      evidence:
+        'The replica must quarantine diverging records, and the disk has no space for them.',
+      action: `Free space on the disk of ${replica.log.directory}.`,
+    })
+  }
+}
+
+function offline(replica: Partition, explanation: Explanation): Symptom {
+  return {
+    kind: 'replica-offline',
+    resource: nameOf(replica),
+    graceMs: 0,
+    explain: () => explanation,
+  }
 }
 
 /** Keeps `skip-corrupt` waiting until the replica knows whether the skipped range is corrupt. */
-function pendingVerification(replica: Partition): Symptom | undefined {
-  const { log, skippable } = replica
-  const unverified = log.unverifiedRanges
-  const isPending = skippable.some(({ fromOffset, toOffset }) => {
+function pendingVerification(replica: Partition, doubts: readonly Doubt[]): Symptom | undefined {
+  const { log, remedies } = replica
+  const unverified = doubts.filter((doubt) => doubt.kind === 'suspect')
+  const isPending = remedies.skippable.some(({ fromOffset, toOffset }) => {
     return unverified.some((one) => one.fromOffset < toOffset && one.toOffset > fromOffset)
   })
   if (!isPending) return undefined
@@ -98,12 +113,9 @@ function pendingVerification(replica: Partition): Symptom | undefined {
   return { kind: 'corrupt-records', resource: nameOf(replica), graceMs: 0, explain }
 }
 
-function* corruption(replica: Partition): Generator<Symptom> {
+function corruption(replica: Partition, ranges: readonly CorruptRange[]): Symptom | undefined {
   const { topic, index, log } = replica
-  const ranges = log.corruptRanges.filter(({ toOffset }) => toOffset > log.logStartOffset)
-  const verifying = pendingVerification(replica)
-  if (verifying !== undefined) yield verifying
-  if (verifying !== undefined || ranges.length === 0) return
+  if (ranges.length === 0) return undefined
   const explain = (): Explanation => {
     const listed = ranges.slice(0, LISTED_RANGES_MAX).map(({ fromOffset, toOffset }) => {
       return toOffset - fromOffset > 1 ? `${fromOffset}-${toOffset - 1}` : `${fromOffset}`
@@ -121,7 +133,7 @@ function* corruption(replica: Partition): Generator<Symptom> {
         `\`odradek partition skip-corrupt ${topic}:${index} --offsets ${listed[0]}\`.`,
     }
   }
-  yield { kind: 'corrupt-records', resource: nameOf(replica), graceMs: 0, explain }
+  return { kind: 'corrupt-records', resource: nameOf(replica), graceMs: 0, explain }
 }
 
 /** Checks whether a produce request with acks=all would be rejected or would wait forever. */
@@ -137,7 +149,7 @@ function blockedWrites(replica: Partition): Symptom | undefined {
       action:
         'Bring back the replicas on nodes ' +
         `[${replica.replicas.filter((id) => !isr.includes(id))}].` +
-        (replica.log.corruptRanges.length > 0
+        (replica.log.integrity.holes.length > 0
           ? " If they are running, they cannot fetch past the leader's corrupt records: see the " +
             'corrupt-records finding of this partition.'
           : ''),

@@ -234,7 +234,11 @@ export class DirectoryMoves {
     const progress = new Progress(clock, future)
     const pace = async (bytes: number) => (await this.#throttle(bytes, goesOn)) && progress.check()
     for (let waitedMs = 0; goesOn(); ) {
-      if (partition.state === 'failed' || partition.isCorrupt || waitedMs > SWITCH_WAIT_MS) {
+      if (
+        partition.state === 'failed' ||
+        partition.log.integrity.needsRepair ||
+        waitedMs > SWITCH_WAIT_MS
+      ) {
         const reason = 'the replica is offline, corrupt or still recovering'
         throw new StorageError('UNKNOWN', log.directory, 'move', { reason })
       }

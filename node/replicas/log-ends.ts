@@ -85,14 +85,17 @@ export function endOfReplica(partition: Partition, epoch: number): LogEnd {
   if (!partition.isLogReadable) return { ...NO_LOG, state: 'UNREADABLE' }
   const state = partition.isLeader ? 'LEADING' : 'STORED'
   if (epoch === NEWEST_EPOCH) return { ...endOfLog(log), state, leaderEpoch, highWatermark }
-  const isCorrupt = log.needsRepair
+  const isCorrupt = log.integrity.needsRepair
   return { state, ...partition.endOffsetForEpoch(epoch), leaderEpoch, highWatermark, isCorrupt }
 }
 
 /** Returns the end of the log's intact prefix. */
 export function endOfLog(log: PartitionLog): LogEnd {
-  const endOffset = Math.min(log.corruptRanges[0]?.fromOffset ?? log.logEndOffset, log.logEndOffset)
+  const endOffset = Math.min(
+    log.integrity.holes[0]?.fromOffset ?? log.logEndOffset,
+    log.logEndOffset,
+  )
   const isEmpty = endOffset <= log.logStartOffset
   const epoch = isEmpty ? -1 : log.epochForOffset(endOffset - 1)
-  return { ...NO_LOG, state: 'STORED', epoch, endOffset, isCorrupt: log.needsRepair }
+  return { ...NO_LOG, state: 'STORED', epoch, endOffset, isCorrupt: log.integrity.needsRepair }
 }

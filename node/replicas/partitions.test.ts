@@ -596,7 +596,7 @@ describe('node/replicas/partitions', () => {
     await fixture.register(5)
     await fixture.apply(topicRecord('t', T), partitionRecord(T, 0, three))
     const partition = fixture.partitions.find('t', 0)!
-    partition.handOver()
+    partition.log.integrity.report({ kind: 'repair-blocked' })
     await fixture.world.runFor(50)
     assert.deepEqual(
       fixture.reports.map(({ topicId, partitionIndex, isCorrupt, brokerEpoch }) => [

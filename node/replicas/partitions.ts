@@ -14,6 +14,7 @@ import type { Turn } from '../../base/turn.ts'
 import type { DataPort, LeaderHint, NodeEndpoint, TopicPort } from '../../kafka/broker.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import { Slices, Starts } from '../../log/concurrency.ts'
+import type { Doubt } from '../../log/integrity/doubts.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { RangeCopy, RangeRequest } from '../../log/repair/range-messages.ts'
 import type { LogStore } from '../../log/store/store.ts'
@@ -36,6 +37,7 @@ import type { PartitionDeps } from '../../replication/partition.ts'
 import { Partition } from '../../replication/partition.ts'
 import type { ReplicationProbe } from '../../replication/probe.ts'
 import { copyRange, noCopy } from '../../replication/repair/range-copy.ts'
+import type { Replica } from '../../replication/role.ts'
 import type { ReplicaTransport } from '../../replication/stream/transport.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
 import { DirectoryMoves } from './directory-moves.ts'
@@ -178,11 +180,10 @@ export class Partitions implements DataPort {
     this.#objections = this.#createObjectionQueue()
     const askLogEnds = deps.askLogEnds.bind(deps)
     this.#yields = new Yields({ nodeId, clock, logger, controller, brokerEpoch, askLogEnds })
-    this.#partitionDeps = {
-      clock: deps.clock,
-      turn: deps.turn,
-      logger: deps.logger,
-      probe: deps.probe,
+    const shared = { clock, turn, logger, probe }
+ this.#partitionDeps = {
+ ...shared,
+ nodeId,
       isr: new ControllerIsr({ nodeId, clock, logger, controller, brokerEpoch }),
       tails: new TailMemory(),
       hasCrashed: deps.store.lastEnd === 'crashed',
@@ -202,8 +203,7 @@ export class Partitions implements DataPort {
       onWaiting: (partition) => this.#waiting.add(partition),
       onWatch: (partition) => this.#watched.add(partition),
       onRole: (partition, ledEpoch) => this.#onRole(partition, ledEpoch),
-    }
-    const shared = { clock, turn, logger, probe }
+ }
     this.#fetchers = new Fetchers({ ...shared, nodeId, transport: deps.peers, brokerEpoch })
     this.service = new ReplicaService({
       ...shared,
@@ -422,6 +422,16 @@ export class Partitions implements DataPort {
     return copyRange(kept, fromOffset, toOffset)
   }
 
+  /** The doubts about each replica that is assigned to this node, even if its log is not open. */
+  *doubts(): Generator<readonly Doubt[]> {
+    const { nodeId, store } = this.#deps
+    for (const { name, partitions } of this.#image.topics.values()) {
+      for (const { index, replicas } of partitions) {
+        if (replicas.includes(nodeId)) yield store.doubtsOf(name, index)
+      }
+    }
+  }
+
   find(topic: string, index: number): Partition | undefined {
     return this.#byName.get(topic)?.partitions[index]
   }
@@ -548,7 +558,7 @@ export class Partitions implements DataPort {
 
   async #open(hosted: HostedTopic, index: number): Promise<void> {
     await this.#starts.wait()
-    const { store, nodeId } = this.#deps
+    const { store } = this.#deps
     if (hosted.partitions[index] !== undefined) return
     if (this.#imageOf(hosted, index) === undefined) return
     // The log on disk belongs to another topic with the same name. Wait for a later image to show
@@ -576,15 +586,15 @@ export class Partitions implements DataPort {
       topic: hosted.name,
       topicId: hosted.id,
       index,
-      nodeId,
       log,
       highWatermark: store.checkpointedWatermark(hosted.name, index),
       minInsyncReplicas: hosted.settings.minInsyncReplicas,
       deps: this.#partitionDeps,
     })
     hosted.partitions[index] = partition
-    partition.allowSkipping(hosted.settings.skippedRanges?.get(index) ?? [])
+    partition.remedies.allowSkipping(hosted.settings.skippedRanges?.get(index) ?? [])
     if (this.#isReported) this.#evidence.place(partition, image, before !== undefined)
+    else this.#evidence.checkDirectory(log)
     this.#lead(partition, image)
   }
 
@@ -745,7 +755,7 @@ export class Partitions implements DataPort {
   }
 
   #onImpairment(
-    { topicId, index, leaderEpoch }: Partition,
+    { topicId, index, leaderEpoch }: Replica,
     reason: 'damaged' | 'dropping' | 'full',
   ): Promise<boolean> {
     return this.#failures.report({ topicId, partitionIndex: index, leaderEpoch, reason })
@@ -799,7 +809,7 @@ export class Partitions implements DataPort {
       if (partition === undefined) continue
       partition.log.updateConfig(settings.log)
       partition.minInsyncReplicas = settings.minInsyncReplicas
-      partition.allowSkipping(settings.skippedRanges?.get(partition.index) ?? [])
+      partition.remedies.allowSkipping(settings.skippedRanges?.get(partition.index) ?? [])
     }
   }
 }
@@ -813,8 +823,7 @@ const NO_LEADER: LeaderHint = { leaderId: -1, leaderEpoch: -1 }
 function canRestart(partition: Partition, image: PartitionImage): boolean {
   const { state, log, watermark } = partition
   if (state !== 'leading' && state !== 'following') return false
-  if (partition.isCorrupt || partition.needsRefetch || !watermark.isWhole) return false
-  if (log.cutBytes > 0 || log.isEndChanging) return false
+  if (log.integrity.doubts.length > 0 || !watermark.isWhole || log.isEndChanging) return false
   if (state === 'following') return true
   // An older image may show the same members, and then be followed by one that lacks some of them.
   if (partition.leader?.isr.partitionEpoch !== image.partitionEpoch) return false

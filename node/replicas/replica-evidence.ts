@@ -12,6 +12,8 @@ import { parentOf } from '../../base/directories.ts'
 import { isError, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
+import { RULES } from '../../log/integrity/doubts.ts'
+import type { PartitionLog } from '../../log/partition-log.ts'
 import type { LogStore } from '../../log/store/store.ts'
 import {
   type MetadataImage,
@@ -94,6 +96,7 @@ export class ReplicaEvidence {
   readonly #unplaced = new Set<Partition>()
   /** The metadata names the wrong directory for these, so a failed report is repeated. */
   readonly #moved = new WeakSet<Partition>()
+  #hasReported = false
   #timer: Timer | undefined
   #isClosed = false
 
@@ -121,15 +124,22 @@ export class ReplicaEvidence {
     return !isForced
   }
 
+  /** Raises a doubt about a log found at startup, if its directory is stale. */
+  checkDirectory({ directory, integrity }: PartitionLog): void {
+    const isStale = !this.#hasReported && this.#deps.directories.isOld(parentOf(directory))
+    if (isStale) integrity.report({ kind: 'stale-directory' })
+  }
+
   /**
    * Reports the findings, if any, to the controller while the broker is registered but still
    * fenced. Returns false if the controller did not accept the report in time.
    */
   async report(): Promise<boolean> {
     const { clock, logger } = this.#deps
-    const findings = this.#findings()
-    if (findings.length === 0) return true
-    for (let tries = 1; ; tries++) {
+    this.#hasReported = true
+    const examined: Partition[] = []
+    const findings = this.#findings(examined)
+    for (let tries = 1; findings.length > 0; tries++) {
       const reason = await this.#trySend(findings)
       if (this.#isClosed) return false
       if (reason === undefined) break
@@ -140,7 +150,8 @@ export class ReplicaEvidence {
       }
       await delay(clock, RETRY_BACKOFF_MS)
     }
-    await this.#onAccepted(findings)
+    this.#onAccepted(findings)
+    for (const { log } of examined) await log.integrity.onApplied('follower', 'report')
     return true
   }
 
@@ -149,13 +160,15 @@ export class ReplicaEvidence {
     return knownDirectory(image, this.#deps.nodeId) === directoryId
   }
 
-  #findings(): Finding[] {
+  /** Also adds the replicas that are in doubt to `examined`. */
+  #findings(examined: Partition[]): Finding[] {
     const { nodeId, find } = this.#deps
     const findings: Finding[] = []
     for (const topic of this.#deps.image().topics.values()) {
       for (const image of topic.partitions) {
         if (!image.replicas.includes(nodeId)) continue
         const replica = find(topic.id, image.index)
+        if (replica?.log.integrity.doubts.length) examined.push(replica)
         const finding =
           replica === undefined ? this.#absence(topic, image) : this.#flawOf(topic, image, replica)
         if (finding !== undefined) findings.push(finding)
@@ -172,7 +185,7 @@ export class ReplicaEvidence {
     if (!this.isAwaited(topic, image)) return undefined
     const [gone = ''] = this.#deps.directories.goneIds
     const directoryId = this.#deps.store.isMissing(topic.name, image.index) ? '' : gone
-    return { topic, image, replica: undefined, state: 'missing', directoryId }
+    return { topic, image, replica: undefined, state: RULES['missing-log'].evidence, directoryId }
   }
 
   #flawOf(topic: TopicImage, image: PartitionImage, replica: Partition): Finding | undefined {
@@ -180,19 +193,20 @@ export class ReplicaEvidence {
     const directoryId = this.#deps.directories.ids.get(path) ?? ''
     const isPlaced = directoryId === '' || this.#isIn(image, directoryId)
     const state = this.#stateOf(image, replica)
-    if (state === 'whole' && isPlaced && replica.log.cutBytes === 0) return undefined
+    if (state === 'whole' && isPlaced) return undefined
     return { topic, image, replica, state, directoryId }
   }
 
-  #stateOf(image: PartitionImage, { topic, index, log }: Partition): ReplicaState {
-    const { store, directories } = this.#deps
+  #stateOf(image: PartitionImage, { log }: Partition): ReplicaState {
+    const { directories } = this.#deps
+    const { evidence } = log.integrity
     const path = parentOf(log.directory)
     return stateOfLog(image, this.#facts, {
       directoryId: directories.ids.get(path) ?? '',
-      isOld: directories.isOld(path),
+      isOld: log.integrity.has('stale-directory'),
       wasAbsent: directories.wasAbsent(path),
-      isShort: store.isShort(topic, index),
-      isCut: log.cutBytes > 0 || log.corruptRanges.length > 0,
+      isShort: evidence === 'short',
+      isCut: evidence === 'cut',
     })
   }
 
@@ -249,15 +263,11 @@ export class ReplicaEvidence {
     return latest !== undefined && isCounted(latest, this.#deps.nodeId)
   }
 
-  async #onAccepted(findings: readonly Finding[]): Promise<void> {
+  #onAccepted(findings: readonly Finding[]): void {
     for (const finding of findings) {
-      const { topic, image, replica } = finding
-      if (replica !== undefined) await replica.end.onUncertaintyReported()
-      else
-        this.#reportedMissing.set(
-          `${topic.id}/${image.index}`,
-          this.#latest(finding)?.leaderEpoch ?? -1,
-        )
+      if (finding.replica !== undefined) continue
+      const leaderEpoch = this.#latest(finding)?.leaderEpoch ?? -1
+      this.#reportedMissing.set(`${finding.topic.id}/${finding.image.index}`, leaderEpoch)
     }
     const lacking = findings.filter(({ state }) => state === 'short' || state === 'missing')
     const last = lacking.filter((finding) => this.#isStillCounted(finding))

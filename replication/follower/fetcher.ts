@@ -282,7 +282,7 @@ export class Fetcher implements LeaderSink, Flushable {
     assert(start <= end && end <= source.length, 'the records are within the message')
     assert(partition.leaderEpoch === followed.epoch, 'a subscription ends with its epoch')
     try {
-      if (partition.needsRefetch) {
+      if (partition.log.integrity.needsRefetch) {
         // The leader found no divergence, so the replica can now leave the ISR and refetch.
         followed.heardHandle = handle
         this.unsubscribe(followed, true)
@@ -367,7 +367,7 @@ export class Fetcher implements LeaderSink, Flushable {
         this.#listed.push(followed)
         continue
       }
-      const { needsRefetch } = partition
+      const { needsRefetch } = partition.log.integrity
       // Mutation test: repair-before-comparing
       if (needsRefetch && followed.isCompared) this.#leave(followed)
       else if (followed.handle === 0) this.#subscribe(followed)

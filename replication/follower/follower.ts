@@ -43,9 +43,9 @@ export class Followed implements FollowLink {
   }
 
   subscription(handle: number): Subscribe {
-    const { topicId, index, log, needsRefetch } = this.partition
+    const { topicId, index, log } = this.partition
     // Records that will be refetched must not count as replicated.
-    const position = needsRefetch ? 0 : this.partition.position
+    const position = log.integrity.needsRefetch ? 0 : this.partition.position
     assert(position <= log.logEndOffset, 'a position is within the log')
     return {
       handle,
@@ -78,7 +78,7 @@ export class Followed implements FollowLink {
   }
 
   /** Leaves the ISR because of corruption. The replica rejoins after the repair. */
-  onCorruption(): void {
+  onRefetch(): void {
     if (this.isLeaving) return
     this.#stream.unsubscribe(this, true)
     this.#stream.list(this)

@@ -161,7 +161,10 @@ describe('a leader that lacks committed records', () => {
     cluster.world.links.healAll()
     await cluster.run(60_000)
     const follower = cluster.node(1).partition()
-    assert.deepEqual([follower.isWaitingForSpace, follower.logEndOffset], [true, 23])
+    assert.deepEqual(
+      [follower.log.integrity.has('quarantine-blocked'), follower.logEndOffset],
+      [true, 23],
+    )
     assert.deepEqual([...cluster.leaderOf()!.isr].sort(), [0, 2])
     const lines = host.logLines.filter(
       ({ fields }) => fields['event'] === 'replica.quarantine_failed',
@@ -169,7 +172,10 @@ describe('a leader that lacks committed records', () => {
     assert.equal(lines.length, 1)
     host.disk.quotaBytes = 2 ** 40
     await cluster.settled()
-    assert.deepEqual([follower.isWaitingForSpace, probe.quarantineCopies], [false, 1])
+    assert.deepEqual(
+      [follower.log.integrity.has('quarantine-blocked'), probe.quarantineCopies],
+      [false, 1],
+    )
     checkSame(cluster, values(0, 20))
   })
 

@@ -18,6 +18,7 @@
  * subscribe until the controller has decided, so if it is in the ISR, the leader cannot commit new
  * records in the meantime.
  */
+
 import { assert } from '../../base/assert.ts'
 import { Backoff } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
@@ -31,33 +32,23 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
 import { ControllerQueue, type FinishedRound } from '../controller-queue.ts'
-import type { ReplicaDeps } from '../role.ts'
-import type { TruncationPort } from './truncation-port.ts'
+import type { Replica, ReplicaDeps } from '../role.ts'
 
 /** Delay between attempts to copy the records. */
 const COPY_RETRY_MS = 5000
 
 export class Objection {
-  readonly #owner: TruncationPort
-  readonly #deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>
-  /** The epoch for which an objection is in flight. */
-  #objectedEpoch = -1
+  readonly #owner: Replica
+  readonly #deps: ReplicaDeps
   /** The leader epoch in which the controller rejected the objection and kept the leader. */
   #rejectedEpoch = -1
   #isCopying = false
   /** The earliest monotonic time for the next attempt to copy. */
   #copyAtMs = Number.NEGATIVE_INFINITY
-  /** The epoch in which there was no disk space for a copy. */
-  #fullEpoch = -1
 
-  constructor(owner: TruncationPort, deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>) {
+  constructor(owner: Replica, deps: ReplicaDeps) {
     this.#owner = owner
     this.#deps = deps
-  }
-
-  /** True if there was no disk space to quarantine the records, so the replica stays offline. */
-  get isWaitingForSpace(): boolean {
-    return this.#fullEpoch === this.#owner.leaderEpoch && this.#fullEpoch >= 0
   }
 
   /**
@@ -83,15 +74,15 @@ export class Objection {
   }
 
   async #isRejected(offset: number): Promise<boolean> {
-    const { leaderEpoch } = this.#owner
-    if (this.#objectedEpoch === leaderEpoch) return false
-    this.#objectedEpoch = leaderEpoch
+    const { leaderEpoch, log } = this.#owner
+    if (log.integrity.has('disputed')) return false
+    log.integrity.report({ kind: 'disputed' })
     this.#deps.probe.objections++
     const message =
       'The leader is missing committed records; asking the controller for another leader'
     this.#deps.logger.warn(message, { event: 'replica.objected', ...this.#fields(offset) })
-    const isRejected = await this.#owner.objectToLeader()
-    if (this.#objectedEpoch === leaderEpoch) this.#objectedEpoch = -1
+    const isRejected = await this.#deps.onLeaderLacks(this.#owner)
+    if (this.#owner.leaderEpoch === leaderEpoch) log.integrity.settle('disputed')
     if (isRejected) this.#rejectedEpoch = leaderEpoch
     return isRejected
   }
@@ -107,7 +98,7 @@ export class Objection {
     try {
       const copy = await log.copyToQuarantine(from, () => this.#stillFollows(leaderEpoch))
       if (copy === undefined) return false
-      this.#fullEpoch = -1
+      log.integrity.settle('quarantine-blocked')
       this.#copyAtMs = Number.NEGATIVE_INFINITY
       this.#deps.probe.quarantineCopies++
       const message =
@@ -127,8 +118,9 @@ export class Objection {
   }
 
   #logNoSpace(fields: object, error: StorageError): void {
-    if (this.isWaitingForSpace) return
-    this.#fullEpoch = this.#owner.leaderEpoch
+    const { integrity } = this.#owner.log
+    if (integrity.has('quarantine-blocked')) return
+    integrity.report({ kind: 'quarantine-blocked' })
     const message =
       'Replica is offline because committed records cannot be quarantined before truncation; ' +
       'it resumes once there is free disk space'

@@ -9,37 +9,30 @@
 
 import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
-import type { Impairment } from '../impairment.ts'
-import type { ReplicaDeps } from '../role.ts'
+import { checkLeader } from '../repair/donors.ts'
+import type { Replica, ReplicaDeps } from '../role.ts'
 import { Objection } from './objection.ts'
-import type { TruncationPort } from './truncation-port.ts'
 
 /** Returned by `#keptTo` if no part of the log can be kept. */
 const NOTHING = -1
 
+interface Truncated extends Replica {
+  /** Called after the last pending truncation, so that a deferred role change can proceed. */
+  onEndChanged(): void
+  onStorageFailed(error: unknown): void
+}
+
 export class LogEnd {
-  readonly #owner: TruncationPort
-  readonly #impairment: Impairment
-  readonly #deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>
+  readonly #owner: Truncated
+  readonly #deps: ReplicaDeps
   readonly #objection: Objection
   /** Number of truncations in progress. */
   #changes = 0
-  #isUncertaintyReported = false
 
-  constructor(
-    owner: TruncationPort,
-    impairment: Impairment,
-    deps: Pick<ReplicaDeps, 'logger' | 'probe' | 'clock'>,
-  ) {
+  constructor(owner: Truncated, deps: ReplicaDeps) {
     this.#owner = owner
-    this.#impairment = impairment
     this.#deps = deps
     this.#objection = new Objection(owner, deps)
-  }
-
-  /** Truncation is blocked, because there is no disk space to quarantine committed records. */
-  get isWaitingForSpace(): boolean {
-    return this.#objection.isWaitingForSpace
   }
 
   /** A truncation is in progress, so the log end offset is not reliable. */
@@ -158,26 +151,6 @@ export class LogEnd {
     if (owner.state !== 'closed' && this.#changes === 0) owner.onEndChanged()
   }
 
-  /** Called once the controller knows that recovery truncated the log. */
-  async onUncertaintyReported(): Promise<void> {
-    this.#isUncertaintyReported = true
-    if (!this.#impairment.isEndUncertain) await this.#owner.log.forgetCut()
-  }
-
-  /**
-   * Called when this replica becomes the leader. Clears any doubt about the start and the end of
-   * its log, because the followers will now match this log.
-   */
-  trust(): void {
-    if (this.#impairment.isFrontLost) {
-      this.#impairment.isFrontLost = false
-      this.#owner.log.acceptStart()
-    }
-    if (!this.#impairment.isEndUncertain) return
-    this.#impairment.isEndUncertain = false
-    if (this.#isUncertaintyReported) void this.#owner.log.forgetCut()
-  }
-
   /**
    * Truncates the part of the log that may be corrupt and cannot be repaired in place, in order to
    * fetch it again. Called once the leader has removed this replica from the ISR. Before
@@ -187,24 +160,27 @@ export class LogEnd {
   async dropForRefetch(epoch: number): Promise<boolean> {
     assert(epoch >= 0, 'the leader epoch is known')
     const owner = this.#owner
-    const impairment = this.#impairment
+    const { integrity } = owner.log
     const isStill = () => {
-      return epoch === owner.leaderEpoch && owner.state === 'following' && !impairment.isNone
+      return epoch === owner.leaderEpoch && owner.state === 'following' && integrity.needsRefetch
     }
     const keptTo = isStill() ? this.#keptTo() : undefined
     if (keptTo === undefined) return false
-    const leaderCopy = await owner.checkLeader(Math.max(keptTo, owner.log.logStartOffset))
+    const leaderCopy = await checkLeader(
+      owner,
+      this.#deps,
+      Math.max(keptTo, owner.log.logStartOffset),
+    )
     if (leaderCopy === 'unknown' || !isStill()) return false
     if (leaderCopy === 'corrupt') {
       // The leader's copy is corrupt too. Keep the local records, because the leader may need them
       // for its own repair.
-      if (impairment.corruptFrom !== undefined || impairment.isFrontLost) return false
-      impairment.isEndUncertain = false
-      await owner.log.forgetCut()
+      const isOnlyUncertain = !integrity.has('unrepairable') && !integrity.has('lost-start')
+      if (isOnlyUncertain) await integrity.onApplied('follower', 'compare-and-refetch')
       return false
     }
-    if (!(await owner.reportDropping()) || !isStill()) return false
-    await this.#change(() => (keptTo === NOTHING ? this.#fetchAll() : this.#dropFrom(keptTo)))
+    if (!(await this.#deps.onImpairment(owner, 'dropping')) || !isStill()) return false
+    await this.#change(() => this.#drop(keptTo))
     return true
   }
 
@@ -214,8 +190,8 @@ export class LogEnd {
    */
   #keptTo(): number | undefined {
     const { log } = this.#owner
-    const { corruptFrom = log.logEndOffset, isFrontLost } = this.#impairment
-    if (isFrontLost || corruptFrom < log.logStartOffset) return NOTHING
+    const corruptFrom = log.integrity.find('unrepairable')?.fromOffset ?? log.logEndOffset
+    if (log.integrity.has('lost-start') || corruptFrom < log.logStartOffset) return NOTHING
     try {
       const offset = log.trustedEnd(Math.min(corruptFrom, log.logEndOffset))
       // If the leader may already have removed tombstones or transaction markers after this offset,
@@ -227,28 +203,15 @@ export class LogEnd {
     }
   }
 
-  async #dropFrom(offset: number): Promise<void> {
-    const impairment = this.#impairment
+  async #drop(keptTo: number): Promise<void> {
     const { log, watermark } = this.#owner
-    if (impairment.corruptFrom !== undefined) this.#logRefetch(impairment.corruptFrom)
-    await log.truncateTo(Math.max(offset, log.logStartOffset))
+    const corruptFrom = keptTo === NOTHING ? 0 : log.integrity.find('unrepairable')?.fromOffset
+    if (corruptFrom !== undefined) this.#logRefetch(corruptFrom)
+    if (keptTo === NOTHING) await log.truncateFullyAndStartAt(0)
+    else await log.truncateTo(Math.max(keptTo, log.logStartOffset))
     watermark.cut(log.logEndOffset)
-    impairment.corruptFrom = undefined
-    impairment.isEndUncertain = false
-    await log.forgetCut()
-  }
-
-  /** Refetches the whole log from the leader, because no part of it can be kept. */
-  async #fetchAll(): Promise<void> {
-    const { log, watermark } = this.#owner
-    this.#logRefetch(0)
-    await log.truncateFullyAndStartAt(0)
-    log.acceptStart()
-    watermark.cut(0)
-    const impairment = this.#impairment
-    impairment.isFrontLost = impairment.isEndUncertain = false
-    impairment.corruptFrom = undefined
-    await log.forgetCut()
+    // The controller has confirmed that it does not rely on this replica, which is a report too.
+    await log.integrity.onApplied('follower', 'refetch', 'compare-and-refetch', 'report')
   }
 
   #logRefetch(offset: number): void {

@@ -7,26 +7,12 @@
  * Invariant: the leader accepts no writes until the handover is decided, so the follower that takes
  * over has every record that the leader has.
  */
+
 import { assert } from '../../base/assert.ts'
-import type { Clock } from '../../base/clock.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
-import type { Leadership } from '../role.ts'
+import type { Leadership, Replica, ReplicaDeps } from '../role.ts'
 import type { Subscribe } from '../stream/messages.ts'
 
 const REPORT_TIMEOUT_MS = 5000
-
-/** The replica that may hand over its leadership. */
-export interface Yielder {
-  readonly log: PartitionLog
-  readonly leaderEpoch: number
-  /**
-   * Transfers leadership to `nodeId` if that node's log contains every record of this log. Resolves
-   * with false otherwise.
-   */
-  yieldTo(nodeId: number): Promise<boolean>
-  /** Called if this replica remains the leader, so that the waiting subscriptions can proceed. */
-  onYieldRejected(): void
-}
 
 /** The replicas that have not reported their log end since a crash, and their deadline. */
 interface Awaited {
@@ -37,7 +23,9 @@ interface Awaited {
 }
 
 export class Yielding {
-  readonly #owner: Yielder
+  readonly #owner: Replica
+  readonly #deps: ReplicaDeps
+  readonly #onRejected: () => void
   #hasFollowed = false
   /** The epoch in which the nodes in `#asked` were offered the leadership. */
   #epoch = -1
@@ -49,7 +37,10 @@ export class Yielding {
   #hasLed = false
   #awaited: Awaited | undefined
 
-  constructor(owner: Yielder) {
+  /** `onRejected` is called if the replica remains the leader, so that followers can proceed. */
+  constructor(owner: Replica, deps: ReplicaDeps, onRejected: () => void) {
+    this.#deps = deps
+    this.#onRejected = onRejected
     this.#owner = owner
   }
 
@@ -62,10 +53,10 @@ export class Yielding {
    * consumer asks for an offset past the log end. The first such call in an epoch gives the
    * followers REPORT_TIMEOUT_MS to report their log end offsets.
    */
-  isOver(clock: Clock): boolean {
+  isOver(): boolean {
     const { leaderEpoch, log } = this.#owner
     if (this.#hasFollowed || log.latestEpoch === leaderEpoch) return true
-    const nowMs = clock.monotonicMs()
+    const nowMs = this.#deps.clock.monotonicMs()
     if (this.#questionedEpoch !== leaderEpoch) {
       this.#questionedEpoch = leaderEpoch
       this.#questionedMs = nowMs
@@ -74,7 +65,7 @@ export class Yielding {
   }
 
   /** Starts waiting for other replicas, since a crash may have lost the latest records here. */
-  onLeadingAfterCrash(leadership: Leadership, minIsr: number, clock: Clock): void {
+  onLeadingAfterCrash(leadership: Leadership, minIsr: number): void {
     const { leaderId, leaderEpoch, replicas, isr, eligible = [] } = leadership
     const isFirst = !this.#hasLed && !this.#hasFollowed
     this.#hasLed = true
@@ -82,7 +73,11 @@ export class Yielding {
     // With min.insync.replicas=1, the metadata does not record which replicas have everything.
     const isOneEnough = minIsr > 1
     const ids = new Set(isOneEnough ? eligible : replicas.filter((id) => id !== leaderId))
-    this.#awaited = { ids, isOneEnough, untilMs: clock.monotonicMs() + REPORT_TIMEOUT_MS }
+    this.#awaited = {
+      ids,
+      isOneEnough,
+      untilMs: this.#deps.clock.monotonicMs() + REPORT_TIMEOUT_MS,
+    }
   }
 
   /** Called on the leader when a follower reports its log end offset. */
@@ -92,11 +87,11 @@ export class Yielding {
   }
 
   /** Whether writes must be rejected, because they could reuse offsets that another replica has. */
-  holdsWrites(clock: Clock): boolean {
+  holdsWrites(): boolean {
     const awaited = this.#awaited
     if (awaited !== undefined) {
       // Mutation test: ack-before-replicas-return
-      if (awaited.ids.size > 0 && clock.monotonicMs() < awaited.untilMs) return true
+      if (awaited.ids.size > 0 && this.#deps.clock.monotonicMs() < awaited.untilMs) return true
       this.#awaited = undefined
     }
     return this.isInProgress
@@ -124,10 +119,10 @@ export class Yielding {
     if (this.#asked.has(followerId)) return false
     this.#asked.add(followerId)
     this.#isInProgress = true
-    void this.#owner.yieldTo(followerId).then((isDone) => {
+    void this.#deps.onYield(this.#owner, followerId).then((isDone) => {
       if (isDone || this.#epoch !== leaderEpoch) return
       this.#isInProgress = false
-      if (this.#owner.leaderEpoch === leaderEpoch) this.#owner.onYieldRejected()
+      if (this.#owner.leaderEpoch === leaderEpoch) this.#onRejected()
     })
     return true
   }

@@ -50,8 +50,8 @@ export interface Led {
   readonly logEndOffset: number
   /** The number of in-sync replicas that acks=all requires. */
   readonly minIsr: number
-  /** A position or the ISR changed, so the high watermark may advance at the end of this turn. */
-  onIsrOrPosition(): void
+  /** Called when a position or the ISR changes, so that the high watermark can advance. */
+  wake(): void
   /** Requests periodic calls to `Leader.watch`. */
   onWatch(): void
 }
@@ -64,15 +64,12 @@ export interface LeaderTerm {
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
   readonly partitionEpoch: number
-  /** The log has records with epochs later than this one, so their headers are corrupt. */
-  readonly hasFutureEpochs: boolean
 }
 
 export class Leader {
   readonly epoch: number
   readonly startOffset: number
   readonly isr: Isr
-  readonly hasFutureEpochs: boolean
   /** The ISR was below the minimum at the end of the last turn. */
   isUnderMin = false
   readonly #nodeId: number
@@ -93,7 +90,6 @@ export class Leader {
     assert(term.epoch >= 0 && term.startOffset >= 0, 'the epoch and start offset are valid')
     this.epoch = term.epoch
     this.startOffset = term.startOffset
-    this.hasFutureEpochs = term.hasFutureEpochs
     this.isr = new Isr(term.isr, term.partitionEpoch)
     this.#nodeId = term.nodeId
     this.#led = led
@@ -132,7 +128,7 @@ export class Leader {
     if (this.isr.decided(isr, partitionEpoch)) this.#proposeAtMs = 0
     this.#notifyLeavers()
     this.#watchIfNeeded()
-    this.#led.onIsrOrPosition()
+    this.#led.wake()
   }
 
   #remotesOf(
@@ -226,7 +222,7 @@ export class Leader {
     assert(this.#remotes.includes(remote), 'the follower is a current replica')
     const nowMs = this.#deps.clock.monotonicMs()
     remote.onPosition(position, logStartOffset, this.#led.logEndOffset, nowMs)
-    this.#led.onIsrOrPosition()
+    this.#led.wake()
     if (!this.isr.counts(remote.nodeId)) {
       if (this.#mayJoin(remote)) this.#propose(nowMs)
       this.#watchIfNeeded()
@@ -395,7 +391,7 @@ export class Leader {
         this.isr.decided(verdict.isr, verdict.partitionEpoch)
         this.#notifyLeavers()
       }
-      this.#led.onIsrOrPosition()
+      this.#led.wake()
       this.#watchIfNeeded()
       return
     }
@@ -405,7 +401,7 @@ export class Leader {
     if (next === 'image') this.#proposeAtMs = Number.POSITIVE_INFINITY
     if (next === 'dropped') {
       this.#notifyLeavers()
-      this.#led.onIsrOrPosition()
+      this.#led.wake()
     }
     this.#watchIfNeeded()
   }

@@ -244,7 +244,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
         })
         this.#subscriptions.set(subscribe.handle, subscription)
         this.#sendTombstones(subscription)
-        partition!.attach(admission.remote, subscription, subscribe, this.#brokerEpoch)
+        partition!.leader!.attach(admission.remote, subscription, subscribe, this.#brokerEpoch)
         subscription.onWritten()
         subscription.onWatermark()
       }
@@ -274,7 +274,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     const subscription = this.#subscriptions.get(handle)
     if (subscription === undefined) return // The leader has already ended the subscription.
     checkPosition(position, subscription.nextOffset)
-    subscription.partition.onReplicaPosition(subscription.remote, position, logStartOffset)
+    subscription.partition.leader?.onPosition(subscription.remote, position, logStartOffset)
   }
 
   onUnsubscribe(handle: number, isFailed: boolean): void {
@@ -336,7 +336,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #drop(subscription: Subscription, isFailed: boolean): void {
     subscription.isOver = true
     this.#subscriptions.delete(subscription.handle)
-    subscription.partition.detach(subscription.remote, subscription, isFailed)
+    subscription.partition.leader?.detach(subscription.remote, subscription, isFailed)
   }
 
   #wake(): void {

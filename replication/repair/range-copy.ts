@@ -76,7 +76,7 @@ function intactCopy(log: PartitionLog, records: Buffer, nextOffset: number): Ran
  * because the extent of the corruption is unknown before then.
  */
 function corruptCopy(log: PartitionLog, offset: number): RangeCopy {
-  const hole = log.corruptRanges.find(({ toOffset }) => toOffset > offset)
+  const hole = log.integrity.holes.find(({ toOffset }) => toOffset > offset)
   if (hole === undefined) return noCopy('UNAVAILABLE')
   return noCopy(log.isPossibleGap(hole.fromOffset) ? 'UNPROVEN' : 'CORRUPT', hole.toOffset)
 }

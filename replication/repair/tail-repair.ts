@@ -4,11 +4,12 @@
  * epoch that has not begun. tail-restore.ts does the work; this class decides how long
  * to wait for replicas that do not respond.
  */
+
 import { Backoff } from '../../base/backoff.ts'
 import type { Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
-import type { ReplicaDeps } from '../role.ts'
+import type { Replica, ReplicaDeps } from '../role.ts'
+import { donorsOf } from './donors.ts'
 import { type TailOutcome, TailRestore } from './tail-restore.ts'
 
 const RETRY_MS = 50
@@ -21,40 +22,20 @@ const LEADER_WAIT_MS = 5000
  */
 const FOLLOWER_WAIT_MS = 2000
 
-export interface TailOwner {
-  readonly topic: string
-  readonly topicId: string
-  readonly index: number
-  readonly log: PartitionLog
-  readonly leaderId: number
-  readonly leaderEpoch: number
-  readonly replicas: readonly number[]
-}
-
-type TailDeps = Pick<ReplicaDeps, 'clock' | 'logger' | 'readRange' | 'currentLeaderEpoch'>
-
 export class TailRepair {
-  readonly #owner: TailOwner
-  readonly #nodeId: number
-  readonly #deps: TailDeps
+  readonly #owner: Replica
+  readonly #deps: ReplicaDeps
   #isRunning = false
   #isStopped = false
   #pause: { readonly timer: Timer; readonly resume: () => void } | undefined
 
-  constructor(owner: TailOwner, nodeId: number, deps: TailDeps) {
+  constructor(owner: Replica, deps: ReplicaDeps) {
     this.#owner = owner
-    this.#nodeId = nodeId
     this.#deps = deps
   }
 
   get isRunning(): boolean {
     return this.#isRunning
-  }
-
-  /** Whether `run` has to be called. The owner's leader epoch may still be out of date. */
-  get isNeeded(): boolean {
-    const { log, leaderEpoch } = this.#owner
-    return log.salvage.length > 0 || log.latestEpoch > leaderEpoch
   }
 
   /** Runs the repair. Rejects with StorageError if the log has failed. */
@@ -73,6 +54,7 @@ export class TailRepair {
       throw error
     } finally {
       this.#isRunning = false
+      log.integrity.settle('epoch-ahead')
     }
     const { logger } = this.#deps
     const { logEndOffset } = log
@@ -111,7 +93,7 @@ export class TailRepair {
       if (leaderEpoch >= 0) {
         // The timeout runs only while the partition has a leader. Until then, waiting is free.
         sinceMs = owner.leaderId < 0 ? undefined : (sinceMs ?? clock.monotonicMs())
-        const waitMs = owner.leaderId === this.#nodeId ? LEADER_WAIT_MS : FOLLOWER_WAIT_MS
+        const waitMs = owner.leaderId === this.#deps.nodeId ? LEADER_WAIT_MS : FOLLOWER_WAIT_MS
         const isLast = sinceMs !== undefined && clock.monotonicMs() - sinceMs >= waitMs
         if ((await this.#attempt(leaderEpoch, isLast)) === 'done' || isLast) return
       }
@@ -123,17 +105,8 @@ export class TailRepair {
   }
 
   async #attempt(leaderEpoch: number, isLast: boolean): Promise<TailOutcome> {
-    const { log, replicas, topicId, index: partition } = this.#owner
-    const donors = replicas
-      .filter((nodeId) => nodeId !== this.#nodeId)
-      .map((nodeId) => ({
-        nodeId,
-        isReplica: true,
-        read: (fromOffset: number, toOffset: number) => {
-          const request = { topicId, partition, fromOffset, toOffset, isVerifyOnly: false }
-          return this.#deps.readRange(nodeId, request)
-        },
-      }))
+    const { log, replicas } = this.#owner
+    const donors = donorsOf(this.#owner, this.#deps, replicas)
     try {
       const isCancelled = () => this.#isStopped
       return await new TailRestore(log, { donors, leaderEpoch, isCancelled }).run(isLast)

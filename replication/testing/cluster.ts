@@ -1,4 +1,5 @@
 /** Nodes of a simulated cluster that hold replicas and nothing else, for tests of replication. */
+
 import { assert } from '../../base/assert.ts'
 import { delay } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
@@ -17,7 +18,7 @@ import { TailMemory } from '../leader/tail.ts'
 import { Partition } from '../partition.ts'
 import { ReplicationProbe } from '../probe.ts'
 import { noCopy } from '../repair/range-copy.ts'
-import type { Leadership } from '../role.ts'
+import type { Leadership, Replica } from '../role.ts'
 import { REPLICATION_METHOD, RpcReplicaTransport } from '../stream/transport.ts'
 import { TestController } from './controller.ts'
 
@@ -200,11 +201,11 @@ export class TestNode {
       topic: TOPIC,
       topicId: TOPIC_ID,
       index,
-      nodeId: this.nodeId,
       log,
       highWatermark: this.store.checkpointedWatermark(TOPIC, index),
       minInsyncReplicas: this.#cluster.options.minInsyncReplicas ?? 1,
       deps: {
+        nodeId: this.nodeId,
         clock,
         turn: this.#turn,
         logger,
@@ -357,7 +358,7 @@ export class TestCluster {
   }
 
   /** Mirrors node/replicas/leader-handover.ts. */
-  async yieldTo({ index, leaderEpoch, log }: Partition, nodeId: number): Promise<boolean> {
+  async yieldTo({ index, leaderEpoch, log }: Replica, nodeId: number): Promise<boolean> {
     this.yieldsAsked++
     const other = this.node(nodeId).partitions[index]?.log
     if (!this.node(nodeId).isRunning || other === undefined) return false
@@ -395,7 +396,8 @@ export class TestCluster {
       const node = this.node(id)
       if (!node.isRunning) return true
       const partition = node.partitions[index]
-      if (partition === undefined || !isr.includes(id) || partition.isCorrupt) return false
+      if (partition === undefined || !isr.includes(id) || partition.log.integrity.needsRepair)
+        return false
       return (
         partition.leaderEpoch === leader.leaderEpoch &&
         partition.logEndOffset === leader.logEndOffset &&

@@ -200,7 +200,12 @@ export class ReplicationModel {
     const { isr } = controller.partitions[index]!
     if (isr.length < 3 || nodes.some((node) => !node.isRunning)) return
     const all = nodes.map(({ partitions }) => partitions[index])
-    if (all.some((one) => one === undefined || one.isCorrupt || one.state === 'failed')) return
+    if (
+      all.some(
+        (one) => one === undefined || one.log.integrity.needsRepair || one.state === 'failed',
+      )
+    )
+      return
     const victim = nodes[this.#random.below(3)]!
     const { log, highWatermark } = victim.partition(index)
     const offset = log.logStartOffset + this.#random.below(Math.max(1, log.syncedOffset))

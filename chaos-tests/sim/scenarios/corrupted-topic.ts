@@ -334,7 +334,10 @@ export class CorruptedTopic {
     await all.cluster.sim.runFor(15_000)
     await all.until('all replicas are repaired', () => {
       const isInSync = all.partition(this.name)?.isr.length === this.replicas.length
-      return isInSync && this.replicas.every((id) => this.replica(id)?.isCorrupt === false)
+      return (
+        isInSync &&
+        this.replicas.every((id) => this.replica(id)?.log.integrity.needsRepair === false)
+      )
     })
   }
 

@@ -106,7 +106,7 @@ describe('chaos-tests/sim: corruption', () => {
       for (const offset of [25, 30]) topic.flip(3, offset)
       await all.start(...ALL)
       await all.cluster.sim.runFor(20_000)
-      const damage = () => ALL.map((id) => topic.replica(id)!.log.corruptRanges)
+      const damage = () => ALL.map((id) => topic.replica(id)!.log.integrity.holes)
       const lost = [{ fromOffset: 30, toOffset: 31 }]
       assert.deepEqual(damage(), [lost, lost, lost])
       await topic.write(1)
@@ -237,7 +237,7 @@ describe('chaos-tests/sim: corruption', () => {
       // Make the disk appear full, so that the repair cannot write the replacement segment yet.
       const { disk } = all.node(1).host
       disk.fault = (_operation, path) => (path.endsWith('.cleaned') ? 'ENOSPC' : undefined)
-      await all.until('it is found', () => topic.replica(1)!.log.corruptRanges.length > 0)
+      await all.until('it is found', () => topic.replica(1)!.log.integrity.holes.length > 0)
       await topic.keepOnly(1)
       await all.cluster.sim.runFor(10_000)
       assert.deepEqual(all.logs(2), ['t-0'])
@@ -314,7 +314,7 @@ describe('chaos-tests/sim: corruption', () => {
       topic.flipEpoch(1, offset)
       await all.start(1)
       await topic.write(1)
-      assert.deepEqual(topic.replica(1)!.log.corruptRanges, [
+      assert.deepEqual(topic.replica(1)!.log.integrity.holes, [
         { fromOffset: offset, toOffset: offset + 1 },
       ])
       await topic.configure({ 'corrupt.skip.ranges': `0:${offset}-${offset}` })
@@ -382,7 +382,7 @@ describe('chaos-tests/sim: corruption', () => {
       await all.start(...ALL)
       await all.cluster.sim.runFor(20_000)
       const covers = (id: number, offset: number) => {
-        const ranges = topic.replica(id)!.log.corruptRanges
+        const ranges = topic.replica(id)!.log.integrity.holes
         return ranges.some(({ fromOffset, toOffset }) => fromOffset <= offset && offset < toOffset)
       }
       assert.deepEqual([covers(1, 5), covers(2, 60), covers(3, 60)], [true, true, true])
@@ -597,7 +597,7 @@ describe('chaos-tests/sim: corruption', () => {
     await all.start(...ALL)
     await all.cluster.sim.runFor(15_000)
     for (const id of ALL) {
-      assert.deepEqual(topic.replica(id)!.log.corruptRanges, [{ fromOffset: 30, toOffset: 40 }])
+      assert.deepEqual(topic.replica(id)!.log.integrity.holes, [{ fromOffset: 30, toOffset: 40 }])
     }
   })
 

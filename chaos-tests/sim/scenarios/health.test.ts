@@ -230,10 +230,9 @@ describe('chaos-tests/sim: health findings', () => {
     scenario('is reported while a skipped range awaits verification', async (all) => {
       await all.make('single', [4])
       await all.write('single', 5)
-      const { partitions } = all.node(4).running!
-      partitions.find('single', 0)!.allowSkipping([{ fromOffset: 2, toOffset: 3 }])
+      const { partitions, store } = all.node(4).running!
+      partitions.find('single', 0)!.remedies.allowSkipping([{ fromOffset: 2, toOffset: 3 }])
       const coordinators = { phase: () => undefined }
-      const store = { failedLogs: () => [], isMissing: () => false }
       const symptoms = () => [...replicaSymptoms({ nodeId: 4, partitions, coordinators, store })]
       assert.deepEqual(
         symptoms().map(({ kind, resource }) => [kind, resource]),

@@ -87,7 +87,7 @@ class Site {
     await all.start(id)
     await all.cluster.sim.runFor(1000)
     await all.until('the replica is repaired', () => {
-      return all.node(id).running!.store.get(TOPIC, 0)!.corruptRanges.length === 0
+      return all.node(id).running!.store.get(TOPIC, 0)!.integrity.holes.length === 0
     })
   }
 

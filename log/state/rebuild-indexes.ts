@@ -1,23 +1,15 @@
-/**
- * Rebuilds indexes, producer state and leader epochs from the records, skipping corrupt batches.
- */
+/** Rebuilds a segment's indexes and the leader epochs from the records. */
+
 import { assert } from '../../base/assert.ts'
 import { leaderEpochAt, maxTimestampAt } from '../../wire/batch/batch-layout.ts'
-import { allOf } from '../concurrency.ts'
-import { encodeSnapshot } from '../producers/producer-snapshot.ts'
-import { Producers, replayBatch } from '../producers/producer-state.ts'
+import { replayBatch } from '../producers/producer-state.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import { scanIntact } from '../segment/scan.ts'
-import { Found, type Segment } from '../segment/segment.ts'
+import type { Segment } from '../segment/segment.ts'
 import type { LogState } from './log-state.ts'
-import {
-  loadSnapshot,
-  removeIndexes,
-  snapshotOffsets,
-  snapshotPath,
-  syncFile,
-} from './segment-files.ts'
-import { markTruncation } from './truncated-end.ts'
+import { producersAt } from './rebuild-producers.ts'
+import { markTruncation, removeIndexes } from './segment-files.ts'
+import { examine } from './verification.ts'
 
 /**
  * Rebuilds the leader epochs after their checkpoint was lost. The epochs of corrupt records cannot
@@ -46,9 +38,7 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
   }
   epochs.assign(last.epoch, last.baseOffset)
   epochs.truncateFromStart(state.logStartOffset)
-  if (corruptBytes === 0) return
-  await markTruncation(state, state.cutBytes + corruptBytes)
-  state.cutBytes += corruptBytes
+  if (corruptBytes > 0) await markTruncation(state, corruptBytes)
 }
 
 /** Rebuilds the offset, time and transaction indexes of a closed segment from its records. */
@@ -68,7 +58,7 @@ async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> 
   const { deps } = state
   // Do not rebuild the indexes of a corrupt segment, because they would make the lost records look
   // like a compaction gap. The repair writes new indexes instead.
-  const verification = await state.corruption.verify(segment)
+  const verification = await examine(state, segment)
   if (verification === undefined) return
   if (verification.holes.length > 0) {
     segment.indexes.needsRebuild = false
@@ -101,72 +91,4 @@ async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> 
   segment.indexes.needsRebuild = true
   segment.saveSealed()
   segment.indexes.needsRebuild = false
-}
-
-/** Computes the producer state at `offset` from the newest usable snapshot and later records. */
-export async function producersAt(
-  state: LogState,
-  offset: number,
-  producers = new Producers(),
-  snapshots: readonly number[] = snapshotOffsets(state),
-): Promise<Producers> {
-  const nowMs = state.deps.clock.nowMs()
-  let from = state.first.baseOffset
-  for (const snapshot of snapshots.toReversed()) {
-    if (snapshot > offset || snapshot < from) continue
-    if (!loadSnapshot(state, snapshot, producers)) continue
-    // Skip a snapshot with an open transaction if compaction may have removed the marker that ends
-    // it. The transaction would otherwise stay open forever.
-    if (snapshot < state.tombstones.from && producers.firstOpenOffset !== undefined) {
-      producers.clear()
-      continue
-    }
-    from = snapshot
-    break
-  }
-  const found = new Found()
-  for (const segment of state.segmentsFrom(from)) {
-    if (segment.baseOffset >= offset || from >= offset) break
-    let position = 0
-    if (from > segment.baseOffset) {
-      segment.find(from, found)
-      if (found.outcome !== 'batch') continue
-      position = found.position
-    }
-    await scanIntact(segment, position, (buffer, at, end, _position, base) => {
-      if (base >= from && base < offset) replayBatch(producers, buffer, at, end, base, nowMs)
-    })
-  }
-  const isBeforeLog = state.first.baseOffset > offset
-  assert(from <= offset || isBeforeLog, 'the snapshot is not newer than the requested offset')
-  return producers
-}
-
-/**
- * Rebuilds the producer state after a failed write or a truncation. Readers keep seeing the old
- * state until the new one is complete; a partial one would expose open transactions.
- */
-export async function rebuildProducers(state: LogState): Promise<void> {
-  const rebuilt = await producersAt(state, state.writtenOffset)
-  state.producers.replaceWith(rebuilt, state.first.baseOffset, state.writtenOffset)
-}
-
-/**
- * Ensures that a durable producer snapshot exists at each of `bases`. Called before segments are
- * deleted, with every offset at which the log could start if a crash interrupts the deletion.
- */
-export async function ensureSnapshots(state: LogState, bases: readonly number[]): Promise<void> {
-  const ensure = async (offset: number) => {
-    const isValid = loadSnapshot(state, offset, new Producers())
-    if (isValid) await syncFile(state, snapshotPath(state, offset))
-    else await makeSnapshot(state, offset)
-  }
-  await allOf(bases.map((offset) => state.shared.upkeepSyncs.run(() => ensure(offset))))
-  await state.syncNames()
-}
-
-/** Writes a durable snapshot of the producer state at `offset`. */
-export async function makeSnapshot(state: LogState, offset: number): Promise<void> {
-  const producers = await producersAt(state, offset)
-  await state.deps.disk.replaceFile(snapshotPath(state, offset), encodeSnapshot(producers))
 }

@@ -1,26 +1,15 @@
-/**
- * Tracks and logs the conditions that leave a replica incomplete or unable to append: corruption, a
- * truncation during recovery, and a full disk.
- */
-import { assert } from '../base/assert.ts'
+/** Logs the failed reads and rejected appends of a replica, at a limited rate. */
 import type { Clock } from '../base/clock.ts'
 import { isShortage, type StorageError, shortageOf } from '../base/errors.ts'
 import type { Logger } from '../base/logger.ts'
 import { RepeatedLine } from '../base/repeated-line.ts'
 
-export class Impairment {
-  /** The log has to be truncated here and fetched again, because it cannot be repaired in place. */
-  corruptFrom: number | undefined
-  /** Recovery truncated the log, so the last remaining batches may be misdirected writes. */
-  isEndUncertain = false
-  /** The first records are lost, so the whole log has to be refetched. */
-  isFrontLost = false
+export class StorageWarnings {
   readonly #replica: { readonly topic: string; readonly index: number }
   readonly #deps: { readonly clock: Clock; readonly logger: Logger }
   readonly #readErrorLine = new RepeatedLine()
   readonly #fullLine = new RepeatedLine()
   readonly #descriptorsLine = new RepeatedLine()
-  #fullInEpoch = -1
 
   constructor(
     replica: { readonly topic: string; readonly index: number },
@@ -28,16 +17,6 @@ export class Impairment {
   ) {
     this.#replica = replica
     this.#deps = deps
-  }
-
-  /** Lowers `corruptFrom` to `offset`. */
-  markCorruptFrom(offset: number): void {
-    assert(offset >= 0, 'a corrupt offset is not negative')
-    this.corruptFrom = Math.min(this.corruptFrom ?? Number.POSITIVE_INFINITY, offset)
-  }
-
-  get isNone(): boolean {
-    return this.corruptFrom === undefined && !this.isEndUncertain && !this.isFrontLost
   }
 
   logReadError(error: Error): void {
@@ -68,15 +47,5 @@ export class Impairment {
         leftOut,
       })
     })
-  }
-
-  /**
-   * Returns true the first time it is called in each leader epoch. A full disk is reported again in
-   * a new epoch, because another replica may have space by then.
-   */
-  shouldReportFull(leaderEpoch: number): boolean {
-    if (this.#fullInEpoch === leaderEpoch) return false
-    this.#fullInEpoch = leaderEpoch
-    return true
   }
 }

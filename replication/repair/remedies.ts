@@ -1,0 +1,120 @@
+/**
+ * Carries out the remedies that the table in log/integrity/doubts.ts chooses for a replica: for
+ * each new doubt, and for all of them whenever the replica's role or its ISR changes.
+ */
+import { type Remedy, RULES } from '../../log/integrity/doubts.ts'
+import type { CorruptRange } from '../../log/partition-log.ts'
+import type { LogEnd } from '../follower/truncation.ts'
+import type { Replica, ReplicaDeps } from '../role.ts'
+import { RangeRepair } from './range-repair.ts'
+import { TailRepair } from './tail-repair.ts'
+
+export interface RemedyPorts {
+  readonly end: LogEnd
+  /** Makes a follower leave the ISR, after which it calls `LogEnd.dropForRefetch`. */
+  leaveIsr(): void
+  onRepaired(): void
+}
+
+export class Remedies {
+  readonly #owner: Replica
+  readonly #deps: ReplicaDeps
+  readonly #ports: RemedyPorts
+  readonly #range: RangeRepair
+  readonly #tail: TailRepair
+
+  constructor(owner: Replica, deps: ReplicaDeps, ports: RemedyPorts) {
+    this.#owner = owner
+    this.#deps = deps
+    this.#ports = ports
+    this.#range = new RangeRepair(owner, deps, ports.onRepaired)
+    this.#tail = new TailRepair(owner, deps)
+  }
+
+  get isRestoringTail(): boolean {
+    return this.#tail.isRunning
+  }
+
+  /** The ranges that may be dropped if no replica has an intact copy. */
+  get skippable(): readonly CorruptRange[] {
+    return this.#range.skippable
+  }
+
+  allowSkipping(ranges: readonly CorruptRange[]): void {
+    const known = this.skippable
+    this.#range.skippable = ranges
+    for (const range of ranges) {
+      const { fromOffset, toOffset } = range
+      if (known.some((one) => one.fromOffset === fromOffset && one.toOffset === toOffset)) continue
+      // No reader may have come across the corruption since this node started.
+      this.#owner.log.integrity.suspectRange(range)
+    }
+    if (ranges.length > 0) this.#range.start()
+  }
+
+  /** Called when the replica first learns its leader epoch, before it leads or follows. */
+  begin(): void {
+    const { log, leaderEpoch } = this.#owner
+    if (log.latestEpoch > leaderEpoch) log.integrity.report({ kind: 'epoch-ahead' })
+    log.integrity.onDoubt = (kind) => this.#start(RULES[kind][this.#role])
+    this.applyAll()
+  }
+
+  /** Called once the replica leads. The CRC does not cover epochs, so they may be corrupt. */
+  onLeading(): void {
+    const { log, leaderEpoch } = this.#owner
+    if (log.latestEpoch <= leaderEpoch) return
+    const fromOffset = log.endOffsetForEpoch(leaderEpoch).endOffset
+    log.integrity.report({ kind: 'future-epochs' })
+    log.integrity.report({ kind: 'unrepairable', fromOffset })
+  }
+
+  applyAll(): void {
+    const { integrity } = this.#owner.log
+    if (integrity.doubts.length === 0) return
+    for (const remedy of integrity.remedies(this.#role)) this.#start(remedy)
+  }
+
+  get #role() {
+    return this.#owner.state === 'leading' ? 'leader' : 'follower'
+  }
+
+  #start(remedy: Remedy): void {
+    const { state, isr, log } = this.#owner
+    if (state === 'closed' || state === 'failed') return
+    switch (remedy) {
+      case 'repair-range':
+        this.#range.start()
+        break
+      case 'restore-tail':
+        if (this.#tail.isRunning) this.#tail.wake()
+        else this.#ports.end.repair(() => this.#tail.run())
+        break
+      case 'refetch':
+        this.#ports.leaveIsr()
+        break
+      case 'hand-over':
+        if (isr.length > 1) void this.#deps.onImpairment(this.#owner, 'damaged')
+        break
+      case 'accept':
+        void log.integrity.onApplied('leader', remedy)
+        break
+      case 'compare-and-refetch': // The fetcher checks `needsRefetch` once the leader responds.
+      case 'reject-writes': // Appends and subscriptions check `rejectsWrites`.
+      case 'report': // See node/replicas/replica-evidence.ts.
+      case 'object': // The truncation that raised the doubt waits (follower/objection.ts).
+      case 'stay-offline':
+        break
+      default:
+        remedy satisfies never
+    }
+  }
+
+  close(): void {
+    const { integrity } = this.#owner.log
+    integrity.onDoubt = undefined
+    integrity.settle('storage-failed') // The log may be assigned to this node again.
+    this.#range.stop()
+    this.#tail.stop()
+  }
+}
