@@ -93,6 +93,12 @@ export interface Disk {
   /** Reads a small file completely. Throws ENOENT if it is missing. */
   readFile(path: string): Buffer
   /**
+   * Fills `target` from `position` on, and returns the count, which is smaller only at the end of
+   * the file. Reads what the device holds, after writing back any dirty pages of the range. Uses
+   * the page cache only where the platform or the file system has no direct I/O.
+   */
+  readFromDevice(path: string, target: Uint8Array, position: number): Promise<number>
+  /**
    * Atomically replaces a small file: writes and fsyncs `path.tmp`, renames it to `path`, and
    * fsyncs the directory.
    */

@@ -48,6 +48,15 @@ export function isShortage(error: unknown): error is StorageError & { code: 'ENO
   return error.code === 'ENOSPC' && !isFailedSync
 }
 
+/**
+ * Returns true if a read failed on the data itself, as it does on a bad sector or on a checksum
+ * error of the file system. Those have several codes, such as EIO, EBADMSG and EUCLEAN.
+ */
+export function isUnreadable(error: unknown): error is StorageError {
+  if (!(error instanceof StorageError) || error.action !== 'read') return false
+  return error.code === 'EIO' || error.code === 'UNKNOWN'
+}
+
 /** Names the resource that ran out, for log messages. */
 export function shortageOf(error: StorageError): 'disk space' | 'file descriptors' {
   return error.code === 'EMFILE' ? 'file descriptors' : 'disk space'

@@ -587,11 +587,8 @@ export class PartitionLog implements CleanableLog {
     return this.#work.settled()
   }
 
-  /**
-   * Verifies the segments that are due, and yields the first corrupt offset of each. Rejects with
-   * StorageError.
-   */
-  scrub(pace: ScrubPace): AsyncGenerator<number> {
+  /** Verifies the segments that are due. Rejects with StorageError. */
+  scrub(pace: ScrubPace): Promise<void> {
     return scrubSegments(this.#state, pace)
   }
 

@@ -740,7 +740,7 @@ export class Partition extends ReadableReplica implements Replica, SyncOwner, Le
   /** Reads a range of records for another replica that is repairing its log. */
   async copyRange({ fromOffset, toOffset, isVerifyOnly }: RangeRequest): Promise<RangeCopy> {
     if (!this.isLogReadable) return noCopy('UNAVAILABLE')
-    const copy = await copyRange(this.log, fromOffset, toOffset)
+    const copy = await copyRange(this.log, fromOffset, toOffset, isVerifyOnly)
     return isVerifyOnly ? noCopy(copy.state, copy.nextOffset) : copy
   }
 

@@ -157,8 +157,32 @@ class RealFile implements DiskFile {
   }
 }
 
+/** Direct I/O needs the position, the length and the memory to be aligned to a block. */
+const DIRECT_BLOCK_BYTES = 4096
+/** WebAssembly pages have 64 KiB. */
+const DIRECT_BUFFER_PAGES = 16
+
+declare const WebAssembly:
+  | { Memory: new (limits: { initial: number; maximum: number }) => { buffer: ArrayBuffer } }
+  | undefined
+
+/** Node aligns no memory to pages, except that of WebAssembly. Returns null if there is none. */
+function alignedBuffer(): Uint8Array | null {
+  if (typeof WebAssembly === 'undefined' || fs.constants.O_DIRECT === undefined) return null
+  try {
+    const limits = { initial: DIRECT_BUFFER_PAGES, maximum: DIRECT_BUFFER_PAGES }
+    return new Uint8Array(new WebAssembly.Memory(limits).buffer)
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error
+    return null // The process has a limit on its address space.
+  }
+}
+
 export class RealDisk implements Disk {
   readonly #pool = new Pool()
+  /** Allocated on first use. Direct reads share it, so they run one after another. */
+  #aligned: Uint8Array | null | undefined
+  #directReads: Promise<unknown> = Promise.resolve()
 
   open(path: string, mode: 'read' | 'write' | 'new'): DiskFile {
     return attempt(path, 'open', () => {
@@ -260,6 +284,49 @@ export class RealDisk implements Disk {
 
   readFile(path: string): Buffer {
     return attempt(path, 'read', () => fs.readFileSync(path))
+  }
+
+  async readFromDevice(path: string, target: Uint8Array, position: number): Promise<number> {
+    if (this.#aligned === undefined) this.#aligned = alignedBuffer()
+    const aligned = this.#aligned
+    try {
+      if (aligned !== null) {
+        const read = this.#directReads.then(() => this.#readDirect(path, target, position, aligned))
+        this.#directReads = read.catch(() => {}) // The caller gets the error.
+        return await read
+      }
+    } catch (error) {
+      const cause = error instanceof StorageError ? error.cause : undefined
+      if (!isErrno(cause) || cause.code !== 'EINVAL') throw error
+    }
+    const file = this.open(path, 'read')
+    return file.readAsync(target, 0, target.length, position).finally(() => file.close())
+  }
+
+  /** Rejects with EINVAL as the cause if the file system has no direct I/O. */
+  async #readDirect(
+    path: string,
+    target: Uint8Array,
+    position: number,
+    aligned: Uint8Array,
+  ): Promise<number> {
+    const fd = attempt(path, 'open', () => fs.openSync(path, FLAGS.read | fs.constants.O_DIRECT))
+    try {
+      for (let count = 0; ; ) {
+        const skipped = (position + count) % DIRECT_BLOCK_BYTES
+        const end = Math.min(aligned.length, skipped + target.length - count)
+        const length = Math.ceil(end / DIRECT_BLOCK_BYTES) * DIRECT_BLOCK_BYTES
+        const got = await this.#pool.run<number>(path, 'read', (done) => {
+          fs.read(fd, aligned, 0, length, position + count - skipped, done)
+        })
+        const bytes = aligned.subarray(skipped, Math.min(got, end))
+        target.set(bytes, count)
+        count += bytes.length
+        if (got < length || count === target.length) return count
+      }
+    } finally {
+      attempt(path, 'close', () => fs.closeSync(fd))
+    }
   }
 
   async replaceFile(path: string, content: Uint8Array): Promise<void> {

@@ -29,6 +29,8 @@ export class SimInode {
   #durable = new Image()
   #unsynced: Unsynced[] = []
   #syncs: FileSync[] = []
+  /** Ranges that the device cannot read. The page cache hides those that are `isCached`. */
+  badRanges: { from: number; to: number; isCached: boolean }[] = []
   #sequence = 0
 
   constructor(nowMs: number) {
@@ -47,6 +49,22 @@ export class SimInode {
     return this.#cache.read(target, targetStart, length, position)
   }
 
+  isReadable(position: number, length: number, isFromDevice = false): boolean {
+    return !this.badRanges.some(({ from, to, isCached }) => {
+      return from < position + length && to > position && (isFromDevice || !isCached)
+    })
+  }
+
+  /** A device replaces the bad sectors that are overwritten, and frees those that are cut off. */
+  #heal(position: number, end: number): void {
+    this.badRanges = this.badRanges
+      .flatMap((bad) => [
+        { ...bad, to: Math.min(bad.to, position) },
+        { ...bad, from: Math.max(bad.from, end) },
+      ])
+      .filter(({ from, to }) => from < to)
+  }
+
   readDurable(): Buffer {
     const content = Buffer.alloc(this.#durable.size)
     this.#durable.read(content, 0, content.length, 0)
@@ -55,6 +73,7 @@ export class SimInode {
 
   write(source: Uint8Array, start: number, end: number, position: number): void {
     if (start === end) return
+    if (this.badRanges.length > 0) this.#heal(position, position + end - start)
     const bytes = Buffer.allocUnsafe(end - start)
     copyBytes(source, start, bytes.length, bytes, 0)
     this.#unsynced.push({ sequence: ++this.#sequence, position, bytes })
@@ -62,6 +81,7 @@ export class SimInode {
   }
 
   resize(size: number): void {
+    this.#heal(size, Number.POSITIVE_INFINITY)
     this.#unsynced.push({ sequence: ++this.#sequence, size })
     this.#cache.resize(size)
   }
@@ -112,6 +132,7 @@ export class SimInode {
     })
     this.#durable.takeDelta()
     this.durableMark = {}
+    for (const bad of this.badRanges) bad.isCached = false
     this.#cache = this.#durable.clone()
     this.#unsynced = []
     this.#syncs = []
@@ -128,6 +149,7 @@ export class SimInode {
   /** Truncates the cached contents and makes the result durable. */
   shorten(size: number): void {
     assert(size <= this.size, 'a truncation does not grow the file')
+    this.#heal(size, Number.POSITIVE_INFINITY)
     this.#cache.resize(size)
     this.#cache.takeDelta()
     this.#durable = this.#cache.clone()

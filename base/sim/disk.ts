@@ -189,9 +189,26 @@ export class SimDisk implements Disk {
   readFile(path: string): Buffer {
     this.#check('read', path)
     const inode = this.#tree.file(path, 'read')
+    if (!inode.isReadable(0, inode.size)) throw new StorageError('EIO', path, 'read')
+    return this.peek(path)
+  }
+
+  /** Like `readFile`, but without any injected error. Used by checkers. */
+  peek(path: string): Buffer {
+    const inode = this.#tree.file(path, 'read')
     const content = Buffer.alloc(inode.size)
     inode.read(content, 0, content.length, 0)
     return content
+  }
+
+  async readFromDevice(path: string, target: Uint8Array, position: number): Promise<number> {
+    const file = this.open(path, 'read')
+    const inode = this.#tree.file(path, 'read')
+    const count = await file
+      .readAsync(target, 0, target.length, position)
+      .finally(() => file.close())
+    if (!inode.isReadable(position, count, true)) throw new StorageError('EIO', path, 'read')
+    return count
   }
 
   async replaceFile(path: string, content: Uint8Array): Promise<void> {
@@ -251,6 +268,20 @@ export class SimDisk implements Disk {
     assert(inode.read(byte, 0, 1, position) === 1, 'the position is within the file')
     byte[0]! ^= 1 << bit
     inode.corrupt(position, byte)
+  }
+
+  /**
+   * Makes reads of a range fail with EIO until it is overwritten. With `isCached`, only reads from
+   * the device fail until the next power loss.
+   */
+  breakSectors(path: string, position: number, length: number, isCached = false): void {
+    const inode = this.#tree.file(path, 'break')
+    inode.badRanges.push({ from: position, to: Math.min(position + length, inode.size), isCached })
+  }
+
+  /** Ends the read errors that `breakSectors` has caused in a file. */
+  restoreSectors(path: string): void {
+    this.#tree.file(path, 'restore').badRanges = []
   }
 
   /** Overwrites bytes, both on the device and in the cache. */
@@ -374,7 +405,7 @@ class SimFile implements DiskFile {
     this.#checkOpen('read')
     const code = this.#disk.fault('read', this.path)
     if (code !== undefined) throw new StorageError(code, this.path, 'read')
-    return this.#inode.read(target, targetStart, length, position)
+    return this.#read(target, targetStart, length, position)
   }
 
   async readAsync(
@@ -385,8 +416,13 @@ class SimFile implements DiskFile {
   ): Promise<number> {
     this.#checkOpen('read')
     return this.#disk.later('read', this.path, () => {
-      return this.#inode.read(target, targetStart, length, position)
+      return this.#read(target, targetStart, length, position)
     })
+  }
+
+  #read(target: Uint8Array, targetStart: number, length: number, position: number): number {
+    if (!this.#inode.isReadable(position, length)) throw new StorageError('EIO', this.path, 'read')
+    return this.#inode.read(target, targetStart, length, position)
   }
 
   write(source: Uint8Array, start: number, end: number, position: number): void {

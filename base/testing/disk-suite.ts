@@ -72,6 +72,25 @@ function filesTests(parts: Setup, at: At): void {
     file.close()
   })
 
+  it('reads any range from the device, including bytes that are not synced yet', async () => {
+    const { disk, complete } = parts()
+    const content = Buffer.from(
+      Array.from({ length: 1_200_003 }, (_, i) => (i * 31 + (i >> 12)) % 251),
+    )
+    const file = disk.open(at('a'), 'new')
+    file.write(content, 0, content.length, 0)
+    file.close()
+    for (const position of [0, 1, 4096, 8191, 1_200_000, 1_200_003, 1_300_000]) {
+      for (const length of [0, 1, 4096, 5000, 1_100_000]) {
+        const target = Buffer.alloc(length)
+        const count = await complete(disk.readFromDevice(at('a'), target, position))
+        const expected = content.subarray(position, position + length)
+        assert.ok(target.subarray(0, count).equals(expected), `${length} bytes at ${position}`)
+      }
+    }
+    await assert.rejects(complete(disk.readFromDevice(at('b'), Buffer.alloc(1), 0)), code('ENOENT'))
+  })
+
   it('opens by mode', () => {
     const { disk } = parts()
     assert.throws(() => disk.open(at('a'), 'read'), code('ENOENT'))

@@ -261,6 +261,11 @@ export class FaultyDisk implements Disk {
     return this.#disk.readFile(path)
   }
 
+  async readFromDevice(path: string, target: Uint8Array, position: number): Promise<number> {
+    await this.#rules.wait('read', path)
+    return this.#disk.readFromDevice(path, target, position)
+  }
+
   async replaceFile(path: string, content: Uint8Array): Promise<void> {
     await this.#rules.wait('write', path)
     await this.#rules.wait('sync', path)

@@ -424,7 +424,7 @@ class Pass {
       this.checkLog()
       const room = Math.min(this.#buffer.length - held, segment.sizeBytes - filePosition - held)
       const read = await segment.readAsync(this.#buffer, held, room, filePosition + held)
-      if (read === 0) this.#checkGone(segment)
+      if (read === 0) throw this.#corruption(segment, 'its file has become shorter')
       this.#tally.readBytes += read
       held += read
       const used = await this.#visitHeld(segment, { filePosition, held }, visit)
@@ -479,12 +479,6 @@ class Pass {
   /** Whether the segment is still in the log and the log has not been truncated. */
   #isThere(segment: CleanableSegment): boolean {
     return this.#log.cuts === this.#cuts && this.#log.closedSegments().includes(segment)
-  }
-
-  /** Throws LogChanged, because an empty read means that the segment has left the log. */
-  #checkGone(segment: CleanableSegment): void {
-    assert(!this.#isThere(segment), 'a closed segment can be read to its end')
-    throw new LogChanged()
   }
 
   /** Moves the partial batch in buffer[at, held) to the front, growing the buffer if needed. */

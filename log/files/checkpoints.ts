@@ -5,11 +5,12 @@
  *
  * Invariant: a file that does not match its checksum is never used.
  */
+
 import { assert } from '../../base/assert.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { parentOf } from '../../base/directories.ts'
 import type { Disk } from '../../base/disk.ts'
-import { StorageError } from '../../base/errors.ts'
+import { isUnreadable, StorageError } from '../../base/errors.ts'
 import { allOf, SharedWork } from '../concurrency.ts'
 
 export const RECOVERY_POINTS = 'recovery-point-offset-checkpoint'
@@ -89,7 +90,7 @@ function hexSum(bytes: Uint8Array): string {
  */
 export async function writeChecked(disk: Disk, path: string, text: string): Promise<void> {
   const content = Buffer.from(text, 'utf8')
-  const before = readIfThere(disk, path)
+  const before = readOrGarbage(disk, path)
   const sums = before === undefined ? [hexSum(content)] : [hexSum(content), hexSum(before)]
   const lines = sums.map((sum) => `${sum}\n`)
   await disk.replaceFile(path + SUM_SUFFIX, Buffer.from(lines.join(''), 'latin1'))
@@ -131,12 +132,30 @@ export interface CheckedText {
 
 /** Reads a file and verifies its checksum. Returns undefined if the file does not exist. */
 export function readChecked(disk: Disk, path: string): CheckedText | undefined {
-  const content = readIfThere(disk, path)
+  const content = readOrGarbage(disk, path)
   if (content === undefined) return undefined
-  const sums = readIfThere(disk, path + SUM_SUFFIX)?.toString('latin1') ?? ''
+  const sums = readOrGarbage(disk, path + SUM_SUFFIX)?.toString('latin1') ?? ''
   const sum = hexSum(content)
   const isIntact = /^([0-9a-f]{8}\n){1,2}$/.test(sums) && sums.split('\n').includes(sum)
   return { text: content.toString('utf8'), isIntact }
+}
+
+/** Stands in for unreadable bytes. Zeros would look like a sector that was never written. */
+export const GARBAGE = 0xff
+
+/**
+ * Like `readIfThere`, for a file whose reader detects and handles corruption. A file that cannot be
+ * read twice in a row yields garbage, so that it is handled in the same way.
+ */
+export function readOrGarbage(disk: Disk, path: string): Buffer | undefined {
+  for (let attempt = 0; attempt < 2; attempt++) {
+    try {
+      return readIfThere(disk, path)
+    } catch (error) {
+      if (!isUnreadable(error)) throw error
+    }
+  }
+  return Buffer.of(GARBAGE)
 }
 
 export function readIfThere(disk: Disk, path: string): Buffer | undefined {

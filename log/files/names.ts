@@ -20,6 +20,11 @@ const SUFFIXES = /(\.(sum|tmp|cleaned|swap|deleted))+$/
 /** Files that macOS, Windows and NFS clients leave in any directory. */
 const SYSTEM_FILE = /^(\.DS_Store$|\._|\.nfs[0-9a-f]+$|Thumbs\.db$)/
 
+/** True for a file that is being deleted or is incomplete, so that the log does not need it. */
+export function isLeftover(name: string): boolean {
+  return /\.(cleaned|deleted|tmp)$/.test(name)
+}
+
 /** True for a subdirectory, and for a file that no log contains. */
 export function isForeignEntry({ name, isDirectory }: DiskEntry): boolean {
   if (isDirectory) return true

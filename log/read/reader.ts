@@ -43,6 +43,8 @@ export class ReadPlan {
   isCold = false
   /** Set only by the log's owner, if it has the data in memory and no file read is needed. */
   isInTail = false
+  /** Set by the caller, to make `copyAsync` verify what the device holds. */
+  isFromDevice = false
   /** After a copy: the offset after the last batch copied. */
   nextOffset = -1
 }
@@ -134,7 +136,12 @@ export class LogReader {
       if (nextOffset >= limit && hasGaps) return
       if (!hasGaps && nextOffset > fromOffset) {
         plan.error = CORRUPT_MESSAGE
-        this.#reportCorruption(segment, writtenBytes, 'the segment ends before its last offset')
+        this.#reportCorruption(
+          plan,
+          segment,
+          writtenBytes,
+          'the segment ends before its last offset',
+        )
         return
       }
       segment = segment.next
@@ -142,7 +149,7 @@ export class LogReader {
     }
     if (found.outcome === 'damaged') {
       plan.error = CORRUPT_MESSAGE
-      this.#reportCorruption(segment, found.position, 'no valid batch header was found')
+      this.#reportCorruption(plan, segment, found.position, 'no valid batch header was found')
       return
     }
     if (found.outcome === 'beyond' || found.baseOffset >= limit) return
@@ -245,7 +252,9 @@ export class LogReader {
     const segment = this.#segmentOf(plan)
     const wanted = wantedBytes(segment, plan, limitBytes)
     if (segment === undefined || wanted < RECORDS_AT) return 0
-    const length = await segment.readAsync(target, at, wanted, plan.position)
+    const length = await (plan.isFromDevice
+      ? segment.readFromDevice(target.subarray(at, at + wanted), plan.position)
+      : segment.readAsync(target, at, wanted, plan.position))
     if (this.#segmentOf(plan) !== segment) return 0
     if (length < wanted) this.#onShortFile(segment, plan)
     const taken = this.#take(segment, plan, upTo, target, at, length, true)
@@ -261,7 +270,7 @@ export class LogReader {
     )
       return
     const fault = 'the file is shorter than what was written to it'
-    this.#reportCorruption(segment, plan.position, fault)
+    this.#reportCorruption(plan, segment, plan.position, fault)
     throw new CorruptionError(segment.file.path, fault)
   }
 
@@ -322,7 +331,7 @@ export class LogReader {
       else if (hasCrcError && !isCrcValid(target, at, size)) fault = 'a batch fails its CRC'
       else fault = this.#misplaced(segment, target, at, position, expected, at === start && isFirst)
       if (fault !== undefined) {
-        this.#reportCorruption(segment, position, fault)
+        this.#reportCorruption(plan, segment, position, fault)
         if (at === start && isFirst) throw new CorruptionError(segment.file.path, fault)
         break
       }
@@ -342,10 +351,10 @@ export class LogReader {
   }
 
   /** Reports corruption. Each position is logged only once, because readers will retry. */
-  #reportCorruption(segment: Segment, position: number, fault: string): void {
+  #reportCorruption(plan: ReadPlan, segment: Segment, position: number, fault: string): void {
     const { probe, logger } = this.#state.deps
     probe.corruptReads++
-    this.#state.integrity.suspect(segment)
+    this.#state.integrity.suspect(segment, plan.isFromDevice)
     const place = `${segment.baseOffset}/${position}`
     this.#logged ??= new Set()
     if (this.#logged.has(place) || this.#logged.size === LOGGED_MAX) return

@@ -15,7 +15,7 @@ import {
 } from '../../wire/batch/batch-layout.ts'
 import { CODECS, DecompressionError, decompress } from '../../wire/batch/compression.ts'
 import { RecordCursor } from '../../wire/batch/record-cursor.ts'
-import { scanIntact } from '../segment/scan.ts'
+import { scanIntact, type VisitBatch } from '../segment/scan.ts'
 import { Found, type Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
 
@@ -43,7 +43,7 @@ export async function searchTime(
     if (segment.maxTimestampMs < timestampMs) continue
     let found: FoundOffset | undefined
     const start = startOf(segment, timestampMs)
-    await scanIntact(segment, start, (buffer, at, end, _position, baseOffset, lastOffset) => {
+    await scan(segment, start, (buffer, at, end, _position, baseOffset, lastOffset) => {
       if (baseOffset >= limit) return true
       if (lastOffset < least || maxTimestampAt(buffer, at) < timestampMs) return false
       found = firstInBatch(buffer, at, end, timestampMs, least)
@@ -52,6 +52,10 @@ export async function searchTime(
     if (found !== undefined) return found.offset < limit ? found : undefined
   }
   return undefined
+}
+
+async function scan(segment: Segment, position: number, visit: VisitBatch): Promise<void> {
+  if ((await scanIntact(segment, position, visit)) > 0) segment.checkReadable(position)
 }
 
 /** Position of the batch of the last time index entry at or before `timestampMs`, or 0. */
@@ -96,7 +100,7 @@ async function atOffset(
   segment.find(offset, found)
   if (found.outcome !== 'batch') return youngest(segment, least, segment.nextOffset)
   let result: FoundOffset | undefined
-  await scanIntact(segment, found.position, (buffer, at, end) => {
+  await scan(segment, found.position, (buffer, at, end) => {
     result = firstInBatch(buffer, at, end, maxTimestampAt(buffer, at), least)
     return true
   })
@@ -110,7 +114,7 @@ async function youngest(
   limit: number,
 ): Promise<FoundOffset | undefined> {
   let best: FoundOffset | undefined
-  await scanIntact(segment, 0, (buffer, at, end, _position, baseOffset, lastOffset) => {
+  await scan(segment, 0, (buffer, at, end, _position, baseOffset, lastOffset) => {
     if (baseOffset >= limit) return true
     const maxTimestampMs = maxTimestampAt(buffer, at)
     if (lastOffset < least || maxTimestampMs < 0) return false

@@ -235,6 +235,8 @@ class Tail {
         return undefined
       }
       if (next === undefined) {
+        // Nothing shows where the log ends, so it must not continue at an offset it may have used.
+        if (isLast) segment.checkReadable(end.position)
         const endOffset = isLast ? this.#recoveryPoint : segment.nextOffset
         this.#reportCorrupt(end.offset, Math.max(endOffset, end.offset))
         return { ...end, offset: Math.max(endOffset, end.offset) }

@@ -9,7 +9,7 @@
 import { assert } from '../../base/assert.ts'
 import { parentOf } from '../../base/directories.ts'
 import { StorageError } from '../../base/errors.ts'
-import { LEADER_EPOCHS, readChecked, readIfThere } from '../files/checkpoints.ts'
+import { LEADER_EPOCHS, readChecked, readOrGarbage } from '../files/checkpoints.ts'
 import { TRUNCATION_MARKER } from '../files/names.ts'
 import { LogShared } from '../files/shared-resources.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -99,7 +99,8 @@ async function open(state: LogState, options: LogOptions): Promise<void> {
 }
 
 function markedBytes({ deps, directory }: LogState): number {
-  const text = readIfThere(deps.disk, `${directory}/${TRUNCATION_MARKER}`)?.toString('latin1') ?? ''
+  const text =
+    readOrGarbage(deps.disk, `${directory}/${TRUNCATION_MARKER}`)?.toString('latin1') ?? ''
   // A corrupt marker still proves that a truncation happened.
   return /^[1-9]\d{0,14}\n$/.test(text) ? Number(text) : 1
 }

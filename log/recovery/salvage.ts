@@ -29,7 +29,8 @@ export interface SalvageSource {
 
 /**
  * Saves the intact batches of `sources` from `offset` on, followed by any that an earlier startup
- * saved. Does nothing on a full disk, because the log must still open. Rejects with StorageError.
+ * saved. Does nothing on a full disk, because the log must still open. Rejects with StorageError,
+ * also if `sources` could not be read and so must not be dropped.
  */
 export async function saveSalvage(
   state: LogState,
@@ -41,9 +42,10 @@ export async function saveSalvage(
   const { disk, logger } = state.deps
   const temporary = `${pathOf(state)}.tmp`
   try {
-    if ((await copyIntact(state, sources, offset, temporary)) === 0) return
-    disk.rename(temporary, pathOf(state))
-    await state.syncNames()
+    if ((await copyIntact(state, sources, offset, temporary)) > 0) {
+      disk.rename(temporary, pathOf(state))
+      await state.syncNames()
+    }
   } catch (error) {
     if (!isShortage(error)) throw error
     logger.warn('Failed to keep the batches that follow a torn write', {
@@ -53,6 +55,7 @@ export async function saveSalvage(
     })
     await removeIfThere(state, temporary)
   }
+  for (const { segment, position } of sources) segment.checkReadable(position)
 }
 
 /** Returns the number of bytes copied. The file is created only if there are any. */

@@ -51,7 +51,7 @@ export class LogRepair {
     for (const segment of state.integrity.damagedSegments) await this.#verified(segment)
     for (const segment of state.integrity.damagedSegments) {
       const verification = await this.#sealed(segment)
-      if (verification === undefined || verification.holes.length === 0) continue
+      if (verification === undefined || segment.verification === undefined) continue
       const donors = new Donors(state, options.donors)
       try {
         if (await this.#dropDeletedFront(segment, donors)) continue
@@ -65,7 +65,7 @@ export class LogRepair {
         if (!(error instanceof RewriteAbandoned)) throw error
         if (error instanceof HoleTooWide) this.#split(segment, error.offset, donors)
       }
-      if (donors.isIncompatible) result.incompatibleFrom ??= verification.holes[0]!.fromOffset
+      if (donors.isIncompatible) result.incompatibleFrom ??= verification.holes[0]?.fromOffset
     }
     return result
   }
@@ -89,6 +89,7 @@ export class LogRepair {
   }
 
   async #verified(segment: Segment): Promise<Verification | undefined> {
+    if (await segment.hasRecovered()) this.#state.integrity.suspect(segment)
     const known = segment.verification
     const isCurrent =
       known?.cuts === segment.cuts && known.isSealed === (segment.state !== 'active')
@@ -99,7 +100,8 @@ export class LogRepair {
   /** Only a closed and durable segment can be replaced, so an active one is rolled first. */
   async #sealed(segment: Segment): Promise<Verification | undefined> {
     if (segment.state === 'gone') return undefined
-    if (segment.state === 'active' && segment.holes.length > 0) await this.#work.roll(segment)
+    if (segment.state === 'active' && segment.verification !== undefined)
+      await this.#work.roll(segment)
     if (segment.state === 'active' || this.#work.isClosed) return undefined
     if (segment.syncedBytes < segment.writtenBytes) await this.#work.sync()
     return this.#verified(segment)
@@ -210,6 +212,10 @@ export class LogRepair {
   #report(holes: readonly CorruptRange[], rewrite: SegmentRewrite, donors: Donors): void {
     const { logger } = this.#state.deps
     const fields = this.#state.fields()
+    if (holes.length === 0) {
+      const message = 'Replaced a damaged segment file with the records that could still be read'
+      logger.warn(message, { event: 'log.segment_rewritten', ...fields })
+    }
     for (const range of rewrite.skipped) {
       const message = 'Skipped corrupt records at the request of an operator'
       logger.error(message, { event: 'log.range_skipped', ...fields, ...range })

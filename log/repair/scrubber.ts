@@ -9,7 +9,7 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { LogProbe } from '../probe.ts'
+import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
 import { examine, verifySegment } from '../state/verification.ts'
 
@@ -21,30 +21,40 @@ export interface ScrubPace {
 }
 
 /**
- * Verifies the segments of one log that are due, and reports corrupt ones to the log. Yields the
- * first corrupt offset of each. The active segment is read up to the size that it had when its scan
- * began. Rejects with StorageError.
+ * Verifies the segments of one log that are due, and reports damaged ones to the log. It reads from
+ * the device, because the page cache can hide damage. The active segment is read up to the size
+ * that it had when its scan began. Rejects with StorageError.
  */
-export async function* scrubSegments(state: LogState, pace: ScrubPace): AsyncGenerator<number> {
-  for (const segment of state.segmentsFrom()) {
-    if (segment.state === 'gone') continue
-    if (segment.state !== 'active' ? segment.nextOffset <= state.logStartOffset : segment.isEmpty)
-      continue
+export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<void> {
+  for (const segment of state.segmentsFrom(state.logStartOffset)) {
+    if (segment.state === 'gone' || (segment.state === 'active' && segment.isEmpty)) continue
     // A corrupt segment is read in every round, in case the fault was transient.
     const known = segment.holes
-    if (known.length === 0 && !pace.isDue(segment.scrubbedMs)) continue
-    const verification = await verifySegment(state, segment, pace.rest.bind(pace))
+    const isIntact = known.length === 0
+    if (isIntact && !pace.isDue(segment.scrubbedMs) && hasItsFile(state, segment)) continue
+    const verification = await verifySegment(state, segment, pace.rest.bind(pace), isIntact)
     if (verification === undefined) continue
-    if (verification.holes.length === 0 && known.length === 0) {
+    if (isIntact && verification.holes.length === 0) {
       // If the segment was closed during the scan, its end has not been read.
       const isRead = verification.isSealed === (segment.state !== 'active')
       if (isRead) segment.scrubbedMs = state.deps.clock.monotonicMs()
       continue
     }
-    const isKnown = JSON.stringify(verification.holes) === JSON.stringify(known)
-    const hole = isKnown ? known[0] : (await examine(state, segment))?.holes[0]
-    if (hole !== undefined) yield hole.fromOffset
+    // A replacement renames the segment's file before the segment is gone.
+    if (isIntact && state.openReplacements > 0) continue
+    state.deps.probe.corruptReads++
+    if (isIntact) state.integrity.suspect(segment, true)
+    if (JSON.stringify(verification.holes) !== JSON.stringify(known)) await examine(state, segment)
   }
+}
+
+/**
+ * False if an open file has been removed or shortened. Its readers and writers may never notice,
+ * and the records of a removed file can be saved only for as long as it is open.
+ */
+function hasItsFile({ deps: { disk } }: LogState, { file, writtenBytes }: Segment): boolean {
+  if (file.open === undefined) return true
+  return disk.exists(file.path) && disk.sizeOf(file.path) >= writtenBytes
 }
 
 export interface ScrubbingOptions {
@@ -60,13 +70,12 @@ export interface ScrubbedLog {
   readonly partition: number
   readonly isFailed: boolean
   readonly isClosed: boolean
-  scrub(pace: ScrubPace): AsyncGenerator<number>
+  scrub(pace: ScrubPace): Promise<void>
 }
 
 export interface ScrubbingDeps {
   readonly clock: Clock
   readonly logger: Logger
-  readonly probe: LogProbe
   logs(): Iterable<ScrubbedLog>
 }
 
@@ -114,7 +123,7 @@ export class Scrubber {
       if (this.#isStopped) return
       if (log.isFailed || log.isClosed) continue
       try {
-        for await (const _offset of log.scrub(this)) this.#deps.probe.corruptReads++
+        await log.scrub(this)
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
         if (log.isClosed) continue

@@ -78,7 +78,9 @@ export class SegmentRewrite {
    * a retry that cannot succeed does not rewrite the segment.
    */
   async isUseful(): Promise<boolean> {
-    const { state, verification, donors } = this.#deps
+    const { state, segment, verification, donors } = this.#deps
+    // Unreadable blocks may become readable again, so they are dropped only if nothing is lost.
+    const needsAll = segment.unreadableTo > 0
     for (const hole of verification.holes) {
       let offset = Math.max(hole.fromOffset, state.logStartOffset)
       if (offset >= hole.toOffset) {
@@ -89,11 +91,12 @@ export class SegmentRewrite {
       }
       while (offset < hole.toOffset) {
         const result = await this.#fetch(offset, hole.toOffset, 0, hole)
-        if (result.records !== undefined || this.#maySkip(offset, result, hole)) return true
-        offset = result.retryOffset
+        const isServed = result.records !== undefined || this.#maySkip(offset, result, hole)
+        if (isServed !== needsAll) return isServed
+        offset = result.records === undefined ? result.retryOffset : result.nextOffset
       }
     }
-    return false
+    return needsAll || verification.holes.length === 0
   }
 
   async #hasDonorFor(hole: Stretch): Promise<boolean> {
@@ -116,8 +119,10 @@ export class SegmentRewrite {
     }
     // The donors that responded to `isUseful` may have failed since.
     const { holes } = this.#deps.verification
-    if (holes.every((hole) => this.#isUnchanged(hole))) throw new RewriteAbandoned()
     const { state, segment } = this.#deps
+    const isUnchanged = holes.length > 0 && holes.every((hole) => this.#isUnchanged(hole))
+    const dropsUnreadable = this.unavailable.length > 0 && segment.unreadableTo > 0
+    if (isUnchanged || dropsUnreadable) throw new RewriteAbandoned()
     if (this.#endOffset >= segment.nextOffset) return
     target.segment.hasGaps = true
     // Readers could not reach the end of a log that ends in a gap.

@@ -28,6 +28,8 @@ export interface ScanStart {
   readonly allowsGaps: boolean
   /** If set, the scan ends after one read of this size, or after one batch if that is larger. */
   readonly pieceBytes?: number
+  /** Reads what the device holds, instead of the page cache. */
+  readonly isFromDevice?: boolean
 }
 
 export interface ScanEnd {
@@ -63,7 +65,9 @@ export async function scanSegment(
   let chunk = Buffer.allocUnsafe(Math.min(chunkBytes, Math.max(RECORDS_AT, total - position)))
   const end = (isCorrupt: boolean): ScanEnd => ({ position, offset, epoch, isCorrupt })
   while (position < total) {
-    const length = await segment.readAsync(chunk, 0, chunk.length, position)
+    const length = await (start.isFromDevice
+      ? segment.readFromDevice(chunk, position)
+      : segment.readAsync(chunk, 0, chunk.length, position))
     if (length < RECORDS_AT) return end(true)
     let at = 0
     while (at + RECORDS_AT <= length) {

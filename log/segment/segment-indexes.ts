@@ -16,7 +16,7 @@ import {
   writeInt32,
   writeInt64,
 } from '../../wire/batch/batch-layout.ts'
-import { readIfThere } from '../files/checkpoints.ts'
+import { readOrGarbage } from '../files/checkpoints.ts'
 import {
   ABORTED_ENTRY_BYTES,
   type AbortedEntry,
@@ -261,7 +261,7 @@ export class SegmentIndexes {
   }
 
   #read(suffix: string): Buffer | undefined {
-    return readIfThere(this.#disk, this.#segment.stem + suffix)
+    return readOrGarbage(this.#disk, this.#segment.stem + suffix)
   }
 
   /** Whether the `.sums` file allows offset gaps, so that recovery must not truncate at one. */

@@ -9,6 +9,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { Disk } from '../../base/disk.ts'
+import { isUnreadable, StorageError } from '../../base/errors.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -75,7 +76,10 @@ export interface SegmentDeps {
   readonly disk: Disk
   readonly probe: LogProbe
   readonly shared: LogShared
-  readonly log: { readonly mayHaveGaps: boolean }
+  readonly log: {
+    readonly mayHaveGaps: boolean
+    readonly integrity: { suspect(segment: Segment, isUnsound: boolean): void }
+  }
 }
 
 export class Segment {
@@ -105,6 +109,10 @@ export class Segment {
   scrubbedMs = Number.NEGATIVE_INFINITY
   /** The result of the last verification, while `Integrity` lists the segment as damaged. */
   verification: Verification | undefined = undefined
+  /** The end of the last block that could not be read, or 0. */
+  unreadableTo = 0
+  /** Producer state was derived while some of the batches could not be replayed. */
+  wasReplayedInPart = false
   #state: SegmentState = 'active'
   /** The timestamp for retention, cached once the segment is closed. */
   #retentionMs: number | undefined = undefined
@@ -118,6 +126,30 @@ export class Segment {
     this.#deps = deps
     this.file = file ?? deps.shared.files.file(this.stem + LOG_SUFFIX, 'write')
     this.indexes = new SegmentIndexes(this, deps.disk)
+    // Only a replica can be repaired. Any other log, which has no checkpoints, gets the error.
+    if (file !== undefined || deps.shared.checkpoints === undefined) return
+    this.file.onUnreadable = (from, to) => {
+      this.unreadableTo = Math.max(this.unreadableTo, to)
+      const isKnown = this.holes.some((hole) => hole.fromPosition < to && hole.toPosition > from)
+      if (!isKnown) deps.log.integrity.suspect(this, true)
+    }
+  }
+
+  /**
+   * Throws StorageError if a block past `position` could not be read. A read error can be
+   * temporary, so such bytes must not be dropped or passed over as if they were known to be wrong.
+   */
+  checkReadable(position: number): void {
+    if (this.unreadableTo > position) throw new StorageError('EIO', this.file.path, 'read')
+  }
+
+  /** Reads the last unreadable block again, and returns true if that succeeds now. */
+  async hasRecovered(): Promise<boolean> {
+    const end = this.unreadableTo
+    this.unreadableTo = 0
+    return (
+      end > 0 && (await this.readAsync(Buffer.alloc(1), 0, 1, end - 1)) === 1 && !this.unreadableTo
+    )
   }
 
   get state(): SegmentState {
@@ -213,6 +245,7 @@ export class Segment {
     const { indexes } = this
     this.writtenBytes = this.sizeBytes = position
     this.syncedBytes = Math.min(this.syncedBytes, position)
+    this.unreadableTo = Math.min(this.unreadableTo, position)
     this.nextOffset = endOffset
     this.cuts++
     indexes.rewind(indexes.offsets!.floorOfPosition(position - 1) + 1, endOffset - 1)
@@ -448,8 +481,26 @@ export class Segment {
     const file = this.file.pin()
     try {
       return await file.readAsync(target, targetStart, room, position)
+    } catch (error) {
+      return await this.file.readAgain(
+        error,
+        target.subarray(targetStart, targetStart + room),
+        position,
+      )
     } finally {
       this.file.unpin()
+    }
+  }
+
+  /** Reads past the page cache. The read is empty if the file is gone or a block is unreadable. */
+  async readFromDevice(target: Uint8Array, position: number): Promise<number> {
+    const part = target.subarray(0, Math.max(0, this.writtenBytes - position))
+    try {
+      return await this.#deps.disk.readFromDevice(this.file.path, part, position)
+    } catch (error) {
+      if (isUnreadable(error) || (error instanceof StorageError && error.code === 'ENOENT'))
+        return 0
+      throw error
     }
   }
 }

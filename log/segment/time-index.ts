@@ -39,7 +39,8 @@ export class TimeIndex {
     if (timestampMs < 0) return
     if (this.#count > 0) {
       if (timestampMs <= this.#timestamps[this.#count - 1]!) return
-      assert(relativeOffset >= this.#offsets[this.#count - 1]!, 'time index offsets never decrease')
+      // The last offset may come from a corrupt header.
+      relativeOffset = Math.max(relativeOffset, this.#offsets[this.#count - 1]!)
     }
     if (this.#count === this.#offsets.length) this.#grow()
     this.#timestamps[this.#count] = timestampMs

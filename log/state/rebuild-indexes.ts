@@ -35,6 +35,7 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
       epochs.assign(Math.min(last.epoch, epoch), last.baseOffset)
       last = { epoch, baseOffset }
     })
+    segment.checkReadable(0)
   }
   epochs.assign(last.epoch, last.baseOffset)
   epochs.truncateFromStart(state.logStartOffset)

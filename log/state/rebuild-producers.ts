@@ -35,12 +35,14 @@ export async function producersAt(
     let position = 0
     if (from > segment.baseOffset) {
       segment.find(from, found)
+      segment.wasReplayedInPart ||= found.outcome === 'damaged'
       if (found.outcome !== 'batch') continue
       position = found.position
     }
-    await scanIntact(segment, position, (buffer, at, end, _position, base) => {
+    const skippedBytes = await scanIntact(segment, position, (buffer, at, end, _position, base) => {
       if (base >= from && base < offset) replayBatch(producers, buffer, at, end, base, nowMs)
     })
+    if (skippedBytes > 0) segment.wasReplayedInPart = true
   }
   const isBeforeLog = state.first.baseOffset > offset
   assert(from <= offset || isBeforeLog, 'the snapshot is not newer than the requested offset')

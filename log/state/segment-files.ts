@@ -2,7 +2,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
-import { LEADER_EPOCHS, readIfThere, writeRebuildable } from '../files/checkpoints.ts'
+import { LEADER_EPOCHS, readOrGarbage, writeRebuildable } from '../files/checkpoints.ts'
 import { TRUNCATION_MARKER } from '../files/names.ts'
 import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.ts'
 import type { Producers } from '../producers/producer-state.ts'
@@ -31,10 +31,14 @@ export function loadSnapshot(
   offset: number,
   producers: Producers = state.producers,
 ): boolean {
-  const bytes = readIfThere(state.deps.disk, snapshotPath(state, offset))
+  const bytes = readOrGarbage(state.deps.disk, snapshotPath(state, offset))
   producers.clear()
   if (bytes === undefined) return false
-  if (decodeSnapshot(bytes, producers, state.deps.clock.nowMs())) return true
+  const isIntact = decodeSnapshot(bytes, producers, state.deps.clock.nowMs())
+  // The checksum does not cover the offset, so an intact snapshot may belong somewhere else.
+  const isEarlier = [...producers.values()].every((one) => one.transactionStart < offset)
+  if (isIntact && isEarlier) return true
+  producers.clear()
   state.deps.probe.rebuiltSnapshots++
   state.deps.logger.warn('Producer snapshot is corrupt; falling back to an older one', {
     event: 'log.snapshot_corrupt',

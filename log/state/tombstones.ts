@@ -8,7 +8,6 @@
  * that the records it deletes are gone. `from` is therefore made durable before compaction removes
  * a tombstone, and before replicated records become durable.
  */
-import { assert } from '../../base/assert.ts'
 import type { Disk } from '../../base/disk.ts'
 import { SharedWork } from '../concurrency.ts'
 import { readChecked, writeChecked } from '../files/checkpoints.ts'
@@ -47,9 +46,8 @@ export class Tombstones {
    */
   load(compactedTo: number): void {
     const stored = readChecked(this.#disk, this.#path)
-    if (stored?.isIntact) this.#saved = Number(stored.text)
+    if (stored?.isIntact && /^\d{1,16}$/.test(stored.text)) this.#saved = Number(stored.text)
     this.#from = this.#saved ?? compactedTo
-    assert(Number.isSafeInteger(this.#from) && this.#from >= 0, 'the offset is valid')
   }
 
   /** Called before compaction removes tombstones below `offset`, or with 0 if it removes none. */

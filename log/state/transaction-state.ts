@@ -92,7 +92,7 @@ export function isLaterStateStale(state: LogState, segment: Segment, replayed: R
   if (replayed.producerIds.size === 0) return false
   // A compacted log is always rebuilt. The donor's copy may contain aborted records that local
   // compaction has already removed, along with their transaction index entries.
-  if (state.mayHaveGaps) return true
+  if (state.mayHaveGaps || segment.wasReplayedInPart) return true
   const stored = new Producers()
   if (!loadSnapshot(state, segment.nextOffset, stored)) return true
   return [...replayed.producerIds].some((id) => {

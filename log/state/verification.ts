@@ -22,12 +22,14 @@ export type Rest = (bytes: number) => Promise<boolean>
 /**
  * Checks the format, CRC, offset and leader epoch of every batch, and that no offsets are missing
  * unless compaction removed them. Returns undefined if the segment was removed or truncated
- * meanwhile. Rejects with StorageError.
+ * meanwhile. With `isFromDevice`, everything after the first fault counts as one hole. Rejects with
+ * StorageError.
  */
 export async function verifySegment(
   state: LogState,
   segment: Segment,
   rest?: Rest,
+  isFromDevice = false,
 ): Promise<Verification | undefined> {
   segment.load()
   const { file, writtenBytes, cuts, hasGaps: allowsGaps } = segment
@@ -42,7 +44,7 @@ export async function verifySegment(
     const from = { position: start, offset: map.offset, epoch: -1, allowsGaps }
     const end = await scanSegment(
       segment,
-      { ...from, pieceBytes: READ_BYTES },
+      { ...from, pieceBytes: READ_BYTES, isFromDevice },
       (buffer, at, next, position, baseOffset, lastOffset) => {
         // Batches that were appended during the scan are not part of this result.
         if (position >= writtenBytes || !isCurrent()) return true
@@ -56,7 +58,7 @@ export async function verifySegment(
     if (!isCurrent()) return undefined
     if ((isMisplaced || end.isCorrupt) && map.position < writtenBytes) {
       const bounds = { file, writtenBytes, nextOffset: endOffset }
-      const next = resync(bounds, map.position + 1, map.offset)
+      const next = isFromDevice ? undefined : resync(bounds, map.position + 1, map.offset)
       map.addHole(next?.position ?? writtenBytes, next?.baseOffset ?? endOffset)
     }
     if (rest !== undefined && !((await rest(map.position - start)) && isCurrent())) return undefined

@@ -9,7 +9,7 @@
 import type { Disk } from '../../base/disk.ts'
 import { isShortage, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import { type Offsets, parseOffsets, readIfThere, renderOffsets } from '../files/checkpoints.ts'
+import { type Offsets, parseOffsets, readOrGarbage, renderOffsets } from '../files/checkpoints.ts'
 import { bytesOfRecords } from './found-logs.ts'
 import type { LogDirectory } from './log-directory.ts'
 import type { ListedLog } from './log-opener.ts'
@@ -44,7 +44,7 @@ export class DroppedLogs {
   async drop(logs: readonly ListedLog[]): Promise<void> {
     const { disk, logger, directories } = this.#deps
     for (const parent of directories) {
-      const text = readIfThere(disk, pathIn(parent))?.toString('utf8')
+      const text = readOrGarbage(disk, pathIn(parent))?.toString('utf8')
       const stored = text === undefined ? [] : parseOffsets(text)
       if (stored === undefined) this.#isListLost = true
       for (const [name, bytes] of stored ?? []) this.#bytes.set(name, bytes)

@@ -4,7 +4,7 @@
  */
 import type { Disk } from '../../base/disk.ts'
 import type { Logger } from '../../base/logger.ts'
-import { PARTITION_METADATA, parseTopicId, readIfThere } from '../files/checkpoints.ts'
+import { PARTITION_METADATA, parseTopicId, readOrGarbage } from '../files/checkpoints.ts'
 import { isForeignEntry } from '../files/names.ts'
 import type { LogDirectory } from './log-directory.ts'
 
@@ -23,7 +23,7 @@ export function foreignEvidenceIn(
 ): string | undefined {
   if (parent.wasSynced(name) === true) return undefined
   const path = `${parent.path}/${name}`
-  const id = readIfThere(disk, `${path}/${PARTITION_METADATA}`)?.toString('utf8') ?? ''
+  const id = readOrGarbage(disk, `${path}/${PARTITION_METADATA}`)?.toString('utf8') ?? ''
   if (parseTopicId(id) !== undefined) return undefined
   const entries = disk.list(path)
   if (entries.some((entry) => !isForeignEntry(entry) && /\.sums?$/.test(entry.name))) {

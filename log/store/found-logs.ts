@@ -12,7 +12,7 @@ import {
   LEADER_EPOCHS,
   PARTITION_METADATA,
   readChecked,
-  readIfThere,
+  readOrGarbage,
 } from '../files/checkpoints.ts'
 import { removedStem } from '../files/names.ts'
 import { LeaderEpochs } from '../state/leader-epochs.ts'
@@ -144,7 +144,7 @@ const NEVER_WRITTEN = /^\0*$/
 export function isNeverSynced(disk: Disk, directory: LogDirectory, place: LogPlace): boolean {
   const name = `${place.topic}-${place.partition}`
   const path = `${directory.path}/${name}`
-  const id = readIfThere(disk, `${path}/${PARTITION_METADATA}`)
+  const id = readOrGarbage(disk, `${path}/${PARTITION_METADATA}`)
   if (id !== undefined && !NEVER_WRITTEN.test(id.toString('utf8'))) return false
   if (directory.wasSynced(name) !== false) return false
   return !directory.isClean || bytesOfRecords(disk, path) === 0

@@ -2,11 +2,13 @@
  * The copy of a log that is being moved to another log directory (Kafka's future replica). Segments
  * are copied while the log is in use, and the remaining files once it is closed.
  *
- * Invariant: every byte that counts as copied has been fsynced, read back and compared.
+ * Invariant: every byte that counts as copied has been fsynced, read back from the device and
+ * compared.
  */
+
 import type { Disk, DiskFile } from '../../base/disk.ts'
-import { StorageError } from '../../base/errors.ts'
-import { isForeignEntry } from '../files/names.ts'
+import { isUnreadable, StorageError } from '../../base/errors.ts'
+import { isForeignEntry, isLeftover } from '../files/names.ts'
 import type { PartitionLog } from '../partition-log.ts'
 
 export const FUTURE = /\.[0-9a-f]{32}-future$/
@@ -62,15 +64,22 @@ export class FutureLog {
       await this.#removeAllBut(files)
       for (const file of files) if (!(await this.#copy(file, pace))) return
     } catch (error) {
+      if (isUnreadable(error) && error.path.startsWith(`${this.#log.directory}/`)) {
+        const fromOffset = Number(stemOf(error.path.slice(this.#log.directory.length + 1)))
+        this.#log.integrity.suspectRange({ fromOffset, toOffset: fromOffset + 1 })
+      }
       // Retention may delete a file at any time. The next pass no longer lists it.
       const isDeleted = error instanceof StorageError && error.code === 'ENOENT'
       if (!isDeleted || !error.path.startsWith(`${this.#log.directory}/`)) throw error
     }
   }
 
-  /** Makes the copy identical to the closed log, and durable. Rejects with StorageError. */
+  /**
+   * Makes the copy identical to the closed log, and durable. Files that retention has renamed are
+   * left out, because their deletion may still be in flight. Rejects with StorageError.
+   */
   async complete(): Promise<void> {
-    const files = this.#files(() => true)
+    const files = this.#files((name) => !isLeftover(name))
     await this.#removeAllBut(files)
     for (const file of files) {
       if (await this.#copy(file, async () => true)) continue
@@ -150,7 +159,7 @@ export class FutureLog {
     target.write(chunk, 0, chunk.length, at)
     await target.sync()
     const written = Buffer.alloc(chunk.length)
-    const count = await target.readAsync(written, 0, written.length, at)
+    const count = await this.#disk.readFromDevice(target.path, written, at)
     if (count === chunk.length && written.equals(chunk)) return
     const reason = 'the copy differs from the original'
     throw new StorageError('UNKNOWN', target.path, 'verify', { reason })

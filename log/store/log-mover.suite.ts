@@ -145,6 +145,35 @@ describe('log/store/log-mover', () => {
     bench.check('after a power loss')
   })
 
+  it('succeeds while retention deletes segments, at any moment of the last step', async () => {
+    for (let delayUs = 0; delayUs < 8000; delayUs += 100) {
+      const bench = await Bench.filled(delayUs)
+      await bench.run(bench.append(20))
+      await bench.run(bench.store.checkpoint())
+      const retain = async () => {
+        const { log } = bench
+        log.updateConfig({ ...CONFIG, retentionBytes: 800, fileDeleteDelayMs: 0 })
+        bench.disk.latencyUs = (operation) => (operation === 'remove' ? 3000 : 100)
+        void log.maintain(SIM_EPOCH_MS, log.syncedOffset)
+        await new Promise<void>((resolve) => bench.scheduler.after(delayUs, 'switch', resolve))
+      }
+      await bench.run(bench.move(B, retain))
+      assert.deepEqual([bench.log.directory, bench.log.logEndOffset], [`${B}/t-0`, 27])
+    }
+  }).timeout(120_000)
+
+  it('fails if the copy is right only in the page cache', async () => {
+    const bench = await Bench.filled(1)
+    const { disk } = bench
+    disk.fault = (operation, path) => {
+      const isCopy = operation === 'sync' && path.startsWith(B) && path.endsWith('.log')
+      if (isCopy) disk.breakSectors(path, 0, 1, true)
+      return undefined
+    }
+    await assert.rejects(bench.run(bench.move(B, async () => {})), { code: 'EIO' })
+    assert.equal(bench.log.directory, `${A}/t-0`)
+  })
+
   it('keeps every record if the power fails at any step', async () => {
     const places = new Set<string>()
     for (let step = 1, isDone = false; !isDone; step++) {

@@ -609,8 +609,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#cleaning?.start()
     if (scrubbing === undefined) return
     const { clock, logger } = this.#deps
-    const { probe } = this
-    this.#scrubber = new Scrubber({ clock, logger, probe, logs: () => this.logs() }, scrubbing)
+    this.#scrubber = new Scrubber({ clock, logger, logs: () => this.logs() }, scrubbing)
   }
 
   /** Removes the state of producers that have been idle for `expirationMs` from every log. */

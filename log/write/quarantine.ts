@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.ts'
 import { parentOf } from '../../base/directories.ts'
 import type { DiskFile } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
-import { PARTITION_METADATA, readIfThere } from '../files/checkpoints.ts'
+import { PARTITION_METADATA, readOrGarbage } from '../files/checkpoints.ts'
 import { removedStem } from '../files/names.ts'
 import { Found, LOG_SUFFIX, type Segment, segmentName } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
@@ -107,7 +107,7 @@ function unusedNames({ directory, deps }: LogState, offset: number): [string, st
 async function copyTopicId(state: LogState, target: string): Promise<void> {
   const { directory, deps } = state
   const { disk } = deps
-  const text = readIfThere(disk, `${directory}/${PARTITION_METADATA}`)
+  const text = readOrGarbage(disk, `${directory}/${PARTITION_METADATA}`)
   if (text === undefined) return
   const file = disk.open(`${target}/${PARTITION_METADATA}`, 'new')
   try {

@@ -9,7 +9,7 @@
  */
 
 import { assert } from '../../base/assert.ts'
-import { isShortage } from '../../base/errors.ts'
+import { isShortage, StorageError } from '../../base/errors.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -20,7 +20,7 @@ import {
 import type { AbortedRange } from '../compaction/batch-cleaner.ts'
 import type { CleanableSegment, CleanedSegment } from '../compaction/cleaner.ts'
 import { Slices } from '../concurrency.ts'
-import { isForeignEntry } from '../files/names.ts'
+import { isForeignEntry, isLeftover } from '../files/names.ts'
 import { scanIntact } from '../segment/scan.ts'
 import { LOG_SUFFIX, type Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES, SUMS_SUFFIX } from '../segment/segment-indexes.ts'
@@ -174,6 +174,7 @@ export async function swapIn(
     await retries.run(() => disk.rename(path + CLEANED_SUFFIX, path + SWAP_SUFFIX))
   }
   await retries.run(() => state.syncNames())
+  checkExists(state, segment.stem + LOG_SUFFIX + SWAP_SUFFIX)
   // Readers keep using the old files until the new one is in place.
   for (const gone of old) await retries.run(() => gone.file.pin())
   const slices = new Slices(state.deps.clock)
@@ -185,7 +186,6 @@ export async function swapIn(
       })
     }
     await retries.run(() => state.syncNames())
-    assert(disk.exists(segment.stem + LOG_SUFFIX + SWAP_SUFFIX), 'the .swap file exists')
     await retries.run(() => renameSwapped(state, segment.stem))
     state.replaceSegments(old, placed(state, segment))
     state.deps.probe.deletedSegments.compaction += old.length - 1
@@ -252,9 +252,12 @@ export async function discard(state: LogState, cleaned: CleanedSegment): Promise
 
 /** Fsyncs those of a segment's files that exist with this suffix. */
 async function syncFiles(state: LogState, stem: string, suffix: string): Promise<void> {
-  const { disk } = state.deps
   for (const kind of FILE_SUFFIXES) await syncFile(state, stem + kind + suffix)
-  assert(disk.exists(stem + LOG_SUFFIX + suffix), 'a segment has a log file')
+  checkExists(state, stem + LOG_SUFFIX + suffix)
+}
+
+function checkExists(state: LogState, path: string): void {
+  if (!state.deps.disk.exists(path)) throw new StorageError('ENOENT', path, 'install')
 }
 
 const CLEANED_SUFFIX = '.cleaned'
@@ -271,10 +274,8 @@ export async function finishSwaps(state: LogState, names: readonly string[]): Pr
   let isChanged = false
   const own = names.filter((name) => !isForeignEntry({ name, isDirectory: false }))
   for (const name of own) {
-    const isLeftover =
-      name.endsWith(CLEANED_SUFFIX) || name.endsWith(DELETED_SUFFIX) || name.endsWith('.tmp')
     if (name.endsWith(LOG_SUFFIX + SWAP_SUFFIX)) swaps.push(name)
-    if (!isLeftover) continue
+    if (!isLeftover(name)) continue
     await removeIfThere(state, `${state.directory}/${name}`)
     isChanged = true
   }

@@ -60,6 +60,7 @@ export async function prepareTruncation(state: LogState, offset: number): Promis
   const segment = state.segmentAt(offset)
   segment.find(offset, found)
   // The offset may be past the segment's last batch, or inside a corrupt range.
+  if (found.outcome === 'damaged') segment.checkReadable(found.position)
   const endOffset = found.endBefore
   const keptBytes = found.outcome === 'beyond' ? segment.writtenBytes : found.position
   const position = endOffset === segment.baseOffset ? 0 : keptBytes

@@ -102,6 +102,10 @@ export class FolderDisk implements Disk {
     return this.#deps.disk.readFile(this.#at(path))
   }
 
+  readFromDevice(path: string, target: Uint8Array, position: number): Promise<number> {
+    return this.#call(() => this.#deps.disk.readFromDevice(this.#at(path), target, position))
+  }
+
   replaceFile(path: string, content: Uint8Array): Promise<void> {
     return this.#call(() => this.#deps.disk.replaceFile(this.#at(path), content))
   }

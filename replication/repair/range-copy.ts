@@ -21,6 +21,7 @@ export async function copyRange(
   log: PartitionLog,
   fromOffset: number,
   toOffset: number,
+  isFromDevice = false,
 ): Promise<RangeCopy> {
   if (log.isClosed || log.isEndChanging) return noCopy('UNAVAILABLE')
   if (fromOffset < log.logStartOffset) return noCopy('DELETED', log.logStartOffset)
@@ -28,6 +29,7 @@ export async function copyRange(
   const upTo = Math.min(toOffset, log.writtenOffset)
   if (fromOffset >= upTo) return noCopy('ABSENT')
   const plan = new ReadPlan()
+  plan.isFromDevice = isFromDevice
   log.locate(fromOffset, upTo, plan)
   if (plan.error === CORRUPT_MESSAGE) return corruptCopy(log, fromOffset)
   if (plan.error !== 0) return noCopy('UNAVAILABLE')

@@ -1,11 +1,14 @@
 /**
  * Silent corruption of both the device and the page cache: flipped bits, misdirected writes and
- * lost writes. Only a checksum keeps such data from being served.
+ * lost writes. Only a checksum keeps such data from being served. Also unreadable sectors, and
+ * files that shrink or vanish while the node runs.
  */
+
 import { isShortage } from '../../../base/errors.ts'
 import type { SimDisk } from '../../../base/sim/disk.ts'
 import type { SimKvStores } from '../../../base/sim/kv.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
+import { METADATA_LOG } from '../../../metadata/quorum/raft-log.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 
 const SECTOR_BYTES = 512
@@ -36,6 +39,30 @@ export function makeStale(disk: SimDisk, random: SimRandom): void {
   if (paths.length === 0) return
   const { path, position, bytes } = sectorOf(disk, random, random.pick(paths))
   disk.corrupt(path, position, Buffer.alloc(bytes.length))
+}
+
+/** Makes a sector of a partition's file unreadable, sometimes only once it has left the cache. */
+export function breakSector(disk: SimDisk, random: SimRandom): void {
+  const path = partitionFile(disk, random)
+  if (path === undefined) return
+  disk.breakSectors(path, sectorOf(disk, random, path).position, SECTOR_BYTES, random.chance(0.3))
+}
+
+/** Shortens or removes a partition's file, as a careless operator or a file system check would. */
+export function cutFile(disk: SimDisk, random: SimRandom): void {
+  const path = partitionFile(disk, random)
+  if (path === undefined) return
+  if (random.chance(0.5)) disk.shorten(path, random.below(disk.sizeOf(path)))
+  else disk.replace(path, undefined)
+}
+
+function partitionFile(disk: SimDisk, random: SimRandom): string | undefined {
+  const paths = filled(disk).filter(
+    (path) => /-\d+\/[^/]+$/.test(path) && !path.includes(METADATA_LOG),
+  )
+  const segments = paths.filter((path) => path.endsWith('.log'))
+  if (segments.length > 0 && random.chance(0.6)) return random.pick(segments)
+  return paths.length === 0 ? undefined : random.pick(paths)
 }
 
 /**
@@ -75,10 +102,6 @@ function filled(disk: SimDisk): string[] {
 function sectorOf(disk: SimDisk, random: SimRandom, path: string) {
   const sectors = Math.ceil(disk.sizeOf(path) / SECTOR_BYTES)
   const position = random.below(sectors) * SECTOR_BYTES
-  // This read bypasses the errors that are injected for the node.
-  const { fault } = disk
-  disk.fault = () => undefined
-  const bytes = disk.readFile(path).subarray(position, position + SECTOR_BYTES)
-  disk.fault = fault
+  const bytes = disk.peek(path).subarray(position, position + SECTOR_BYTES)
   return { path, position, bytes }
 }

@@ -2,6 +2,7 @@
  * Implements the faults. Each fault acts on a target and is undone after its duration. `healAll`
  * undoes any that are still active.
  */
+
 import { assert } from '../../../base/assert.ts'
 import type { StorageCode } from '../../../base/errors.ts'
 import type { DiskOperation } from '../../../base/sim/disk.ts'
@@ -9,7 +10,7 @@ import type { SimRandom } from '../../../base/sim/random.ts'
 import { KAFKA_PORT, type SimCluster, type SimNode } from '../runner/cluster.ts'
 import { DESTRUCTIVE_FAULTS, type FaultName, type FaultStep, type Target } from '../runner/plan.ts'
 import { fetchWithoutReading } from '../workloads/stalled-clients.ts'
-import { corruptStore, flipBits, makeStale, misdirect } from './corruption.ts'
+import { breakSector, corruptStore, cutFile, flipBits, makeStale, misdirect } from './corruption.ts'
 import { type CapturedFrames, replay } from './replays.ts'
 
 /** The interface through which faults act on clients. */
@@ -351,6 +352,12 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
   },
   'stale-read': ({ node, random, suspects, corrupted }) => {
     return corrupt({ node, suspects, corrupted }, () => makeStale(node.host.disk, random))
+  },
+  'bad-sector': ({ node, random, suspects, corrupted }) => {
+    return corrupt({ node, suspects, corrupted }, () => breakSector(node.host.disk, random))
+  },
+  'file-loss': ({ node, random, suspects, corrupted }) => {
+    return corrupt({ node, suspects, corrupted }, () => cutFile(node.host.disk, random))
   },
   'store-damage': ({ node, random, step }) => {
     corruptStore(node.host.kv, `${node.metadataDirectory}/state`, random, step.draw)

@@ -24,7 +24,7 @@ export function noteReplicas(
       const { directory } = one.log
       const parent = directory.slice(0, directory.lastIndexOf('/'))
       const paths = segmentsOf(host.disk, topic.name, one.index, parent)
-      const contents = paths.map((path) => host.disk.readFile(path))
+      const contents = paths.map((path) => host.disk.peek(path))
       if (!isCompacted(topic)) {
         const batches = contents.flatMap(batchesOf)
         recorder.add({ op: 'replica', ...place, logStartOffset, highWatermark, batches })

@@ -61,6 +61,8 @@ export const FAULT_NAMES = [
   'flip',
   'misdirected-write',
   'stale-read',
+  'bad-sector',
+  'file-loss',
   'store-damage',
   'store-error',
   'clock-jump',
@@ -136,6 +138,8 @@ export const DESTRUCTIVE_FAULTS: ReadonlySet<FaultName> = new Set<FaultName>([
   'flip',
   'misdirected-write',
   'stale-read',
+  'bad-sector',
+  'file-loss',
 ])
 
 const NEEDS_SEVERAL_NODES: ReadonlySet<FaultName> = new Set<FaultName>([

@@ -15,6 +15,7 @@ import {
   isControlAt,
   LEADER_EPOCH_AT,
   lastOffsetAt,
+  RECORDS_AT,
 } from '../../../wire/batch/batch-layout.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import type { Operated } from './operated-cluster.ts'
@@ -22,7 +23,18 @@ import type { Operated } from './operated-cluster.ts'
 const TOPIC_RESOURCE = 2
 const CHECKPOINT_MS = 6000
 const SECTOR_BYTES = 512
+const BLOCK_BYTES = 4096
 const FAULT_KINDS = ['flip', 'header', 'other-flip', 'other-delete', 'delete', 'shorten', 'zero']
+
+/** The faults that `damage.test.ts` applies, also while the node runs. */
+export const DAMAGE_KINDS = [
+  'unreadable',
+  'unreadable',
+  'other-unreadable',
+  'other-delete',
+  'delete',
+  'shorten',
+]
 
 /** A batch as it is stored on one node. */
 interface StoredBatch {
@@ -174,8 +186,12 @@ export class CorruptedTopic {
   scan(id: number): void {
     const batches: StoredBatch[] = []
     for (const path of this.files(id).filter((one) => one.endsWith('.log'))) {
-      const bytes = this.#all.node(id).host.disk.readFile(path)
-      for (let position = 0; position < bytes.length; position += batchSizeAt(bytes, position)) {
+      const bytes = this.#all.node(id).host.disk.peek(path)
+      for (
+        let position = 0;
+        position + RECORDS_AT <= bytes.length;
+        position += batchSizeAt(bytes, position)
+      ) {
         const baseOffset = baseOffsetAt(bytes, position)
         const sizeBytes = batchSizeAt(bytes, position)
         batches.push({
@@ -198,6 +214,13 @@ export class CorruptedTopic {
   flip(id: number, offset: number): void {
     const { path, position, sizeBytes } = this.#batch(id, offset)
     this.#all.node(id).host.disk.flip(path, position + sizeBytes - 10)
+  }
+
+  /** Makes the block with the end of a record unreadable, and returns the path of its file. */
+  breakBlock(id: number, offset: number, isCached = false): string {
+    const { path, position, sizeBytes } = this.#batch(id, offset)
+    this.#all.node(id).host.disk.breakSectors(path, position + sizeBytes - 10, 1, isCached)
+    return path
   }
 
   /** Flips a bit in a batch's leader epoch, which its CRC does not cover. */
@@ -246,7 +269,7 @@ export class CorruptedTopic {
   /** The offsets of the transaction markers. */
   markers(id: number): number[] {
     const markers = this.#stored.get(id)!.filter(({ path, position }) => {
-      return isControlAt(this.#all.node(id).host.disk.readFile(path), position)
+      return isControlAt(this.#all.node(id).host.disk.peek(path), position)
     })
     return markers.map(({ baseOffset }) => baseOffset)
   }
@@ -265,14 +288,15 @@ export class CorruptedTopic {
    * Injects one random fault into a file of the node's log. The fault is skipped if it would
    * destroy the last intact copy of a record.
    */
-  corruptRandomly(id: number, random: SimRandom): void {
+  corruptRandomly(id: number, random: SimRandom, kinds = FAULT_KINDS): void {
     const { disk } = this.#all.node(id).host
     const stored = this.#stored.get(id)!
     const batch = random.pick(stored)
-    const kind = random.pick(FAULT_KINDS)
+    const kind = random.pick(kinds)
     if (kind.startsWith('other')) {
       const path = random.pick(this.files(id).filter((one) => !one.endsWith('.log')))
       if (kind === 'other-delete') disk.replace(path, undefined)
+      else if (kind === 'other-unreadable') disk.breakSectors(path, 0, SECTOR_BYTES)
       else if (disk.sizeOf(path) > 0) disk.flip(path, random.below(disk.sizeOf(path)))
       this.faults.push(`${id}: ${kind} ${path}`)
       return
@@ -285,6 +309,8 @@ export class CorruptedTopic {
     if (kind === 'shorten') from = random.pick([from, batch.position])
     if (kind === 'zero') from -= from % SECTOR_BYTES
     if (kind === 'zero') to = Math.min(from + SECTOR_BYTES, disk.sizeOf(path))
+    if (kind === 'unreadable') from -= from % BLOCK_BYTES
+    if (kind === 'unreadable') to = from + BLOCK_BYTES
     if (kind === 'delete' || kind === 'shorten') to = disk.sizeOf(path)
     const isHit = (one: StoredBatch) => {
       return one.path === path && one.position < to && one.position + one.sizeBytes > from
@@ -293,6 +319,7 @@ export class CorruptedTopic {
     if (kind === 'delete') disk.replace(path, undefined)
     else if (kind === 'shorten') disk.shorten(path, from)
     else if (kind === 'zero') disk.corrupt(path, from, Buffer.alloc(to - from))
+    else if (kind === 'unreadable') disk.breakSectors(path, from, BLOCK_BYTES)
     else disk.flip(path, from)
     this.faults.push(`${id}: ${kind} ${path} bytes ${from}-${to}, offset ${batch.baseOffset}`)
   }

@@ -64,7 +64,10 @@ export async function stageLog(
     for (const [name, bytes] of files) {
       const path = `${staged}/${name}`
       await disk.replaceFile(path, bytes)
-      if (!disk.readFile(path).equals(bytes)) throw new StorageError('EIO', path, 'verify')
+      const stored = Buffer.alloc(bytes.length)
+      const count = await disk.readFromDevice(path, stored, 0)
+      if (count < bytes.length || !stored.equals(bytes))
+        throw new StorageError('EIO', path, 'verify')
     }
   } catch (error) {
     await disk.removeDirectory(staged)

@@ -1,0 +1,146 @@
+/** Unreadable blocks, and files that shrink or vanish, are repaired like wrong bytes. */
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { CorruptedTopic, DAMAGE_KINDS } from './corrupted-topic.ts'
+import { Operated } from './operated-cluster.ts'
+
+const ALL = [1, 2, 3]
+/** `DAMAGE_SEEDS=100-130` runs other seeds. */
+const [FIRST = 0, LAST = 5] = process.env['DAMAGE_SEEDS']?.split('-').map(Number) ?? []
+
+function story(
+  name: string,
+  replicas: readonly number[],
+  play: (topic: CorruptedTopic, all: Operated) => Promise<void>,
+  settings: Readonly<Record<string, string>> = {},
+): void {
+  it(name, async () => {
+    const settingsOf = () => ({
+      'log.journal.enable': 'false',
+      'offsets.topic.num.partitions': '2',
+      'transaction.state.log.num.partitions': '2',
+      ...settings,
+    })
+    const begin = async (all: Operated) => {
+      await all.make('t', [...replicas], Math.min(2, replicas.length))
+      const topic = new CorruptedTopic(all, 't')
+      topic.valueBytes = 1500
+      await topic.configure({ 'segment.ms': '100' })
+      try {
+        await play(topic, all)
+      } catch (error) {
+        if (error instanceof Error) error.message += `\n${topic.faults.join('\n')}`
+        throw error
+      }
+    }
+    await Operated.play(name, begin, { nodes: 3, settingsOf })
+  })
+}
+
+const doubts = (topic: CorruptedTopic, id: number) => {
+  return topic.replica(id)!.log.integrity.doubts.map(({ kind }) => kind)
+}
+
+describe('chaos-tests/sim: unreadable and lost files', () => {
+  for (const how of ['running', 'clean', 'kill', 'kill-late'] as const) {
+    story(`each replica has a different unreadable block (${how})`, ALL, async (topic, all) => {
+      await topic.write(60)
+      await topic.stop(how === 'running' ? [] : ALL, how === 'running' ? 'kill' : how)
+      for (const [i, offset] of [22, 29, 36].entries()) topic.breakBlock(ALL[i]!, offset)
+      if (how !== 'running') await all.start(...ALL)
+      await topic.write(1)
+      assert.deepEqual(await topic.read(), topic.values)
+      await topic.repaired()
+      for (const id of ALL) {
+        assert.equal(topic.events(id, 'log.range_repaired').length, 1)
+        assert.deepEqual(doubts(topic, id), [])
+      }
+    })
+  }
+
+  story('a read error that passes loses nothing of the only replica', [1], async (topic, all) => {
+    await topic.transact(30, new SimRandom(1), 1000)
+    topic.scan(1)
+    const path = topic.breakBlock(1, 5)
+    await all.until('it is found', () => doubts(topic, 1).includes('hole'))
+    await all.cluster.sim.runFor(20_000)
+    assert.deepEqual(doubts(topic, 1), ['hole'])
+    all.node(1).host.disk.restoreSectors(path)
+    await topic.repaired()
+    assert.deepEqual(await topic.read(), topic.values)
+  })
+
+  story('unreadable records that no other replica has are not dropped', ALL, async (topic, all) => {
+    await topic.write(20)
+    await topic.stop(ALL, 'clean')
+    topic.breakBlock(1, 2)
+    const path = topic.breakBlock(1, 12)
+    for (const id of [2, 3]) topic.flip(id, 12)
+    await all.start(...ALL)
+    await all.cluster.sim.runFor(30_000)
+    all.node(1).host.disk.restoreSectors(path)
+    await topic.repaired()
+    assert.deepEqual(await topic.read(), topic.values)
+  })
+
+  for (const how of ['kill', 'kill-late'] as const) {
+    story(
+      `recovery does not truncate an end that it cannot read (${how})`,
+      [1],
+      async (topic, all) => {
+        await topic.write(10)
+        if (how === 'kill-late') await all.cluster.sim.runFor(6000)
+        await topic.write(1)
+        await topic.stop([1], 'kill')
+        const path = topic.breakBlock(1, 10)
+        await all.start(1)
+        const { store } = all.node(1).running!
+        assert.equal(store.doubtsOf('t', 0)[0]?.kind, 'storage-failed')
+        all.kill(1)
+        all.node(1).host.disk.restoreSectors(path)
+        await all.start(1)
+        await all.until('it leads', () => topic.replica(1)?.isLeader === true)
+        assert.deepEqual(await topic.read(), topic.values)
+      },
+    )
+  }
+
+  for (const how of ['is removed', 'has a bad block that the page cache hides']) {
+    const play = async (topic: CorruptedTopic, all: Operated) => {
+      await topic.write(30)
+      topic.scan(1)
+      await all.cluster.sim.runFor(15_000)
+      for (const offset of [5, 25]) {
+        if (how === 'is removed') topic.deleteSegment(1, offset)
+        else topic.breakBlock(1, offset, true)
+      }
+      await all.until('both are saved', () => topic.events(1, 'log.segment_rewritten').length === 2)
+      all.kill(1)
+      all.node(1).host.disk.powerLoss()
+      await all.start(1)
+      await topic.write(1)
+      assert.deepEqual(await topic.read(), topic.values)
+    }
+    const settings = how === 'is removed' ? {} : { 'log.scrub.interval.ms': '60000' }
+    story(`the only replica saves an open file that ${how}`, [1], play, settings)
+  }
+
+  for (let seed = FIRST; seed <= LAST; seed++) {
+    story(`random damage to all replicas, seed ${seed}`, ALL, async (topic, all) => {
+      const random = new SimRandom(`damage/${seed}`)
+      const isRunning = seed % 2 === 0
+      await topic.transact(60, random, 1000)
+      await topic.stop(isRunning ? [] : ALL, isRunning ? 'kill' : 'clean')
+      for (let i = 0; i < 9; i++) topic.corruptRandomly(ALL[i % 3]!, random, DAMAGE_KINDS)
+      if (!isRunning) await all.start(...ALL)
+      await topic.write(1)
+      assert.deepEqual(await topic.read(), topic.values)
+      await topic.repaired()
+      await topic.stop(ALL, 'kill')
+      await all.start(...ALL)
+      await topic.repaired()
+      await topic.keepOnly(random.pick(ALL))
+      assert.deepEqual(await topic.read(), topic.values)
+    })
+  }
+})
