@@ -104,10 +104,10 @@ export interface PartitionPort {
   preferredReplica(rack: string, fetchOffset: number): number
   /** Returns the high watermark or the last stable offset, depending on the isolation level. */
   readLimit(isolation: Isolation): number
-  /** See PartitionLog.locate. `upTo` comes from `readLimit`. */
+  /** See LogReader.locate. `upTo` comes from `readLimit`. */
   locate(fromOffset: number, upTo: number, plan: ReadPlan): void
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number
-  /** See PartitionLog.wholeBytes. */
+  /** See LogReader.wholeBytes. */
   wholeBytes(plan: ReadPlan, upTo: number, limitBytes: number): number
   copyAsync(
     plan: ReadPlan,

@@ -51,9 +51,9 @@ async function openCopy(directory: string): Promise<{ log: PartitionLog; disk: S
 
 function valuesOf(log: PartitionLog): string[] {
   const plan = new ReadPlan()
-  log.locate(0, EVERYTHING, plan)
+  log.reader.locate(0, EVERYTHING, plan)
   const target = Buffer.alloc(10_000)
-  const length = log.copy(plan, EVERYTHING, target, 0, target.length)
+  const length = log.reader.copy(plan, EVERYTHING, target, 0, target.length)
   return decodeBatches(target, 0, length).map(({ value }) => String(value))
 }
 
@@ -63,9 +63,9 @@ describe("log over Kafka's files", () => {
     assert.equal(log.logEndOffset, 4)
     assert.deepEqual(log.integrity.holes, [])
     assert.deepEqual(valuesOf(log), ['abort', 'commit'])
-    assert.deepEqual(log.abortedTransactions(0, 4), [{ producerId: 12, firstOffset: 0 }])
-    assert.deepEqual(log.abortedTransactions(2, 4), [])
-    assert.equal(log.activeProducers()[0]!.producerEpoch, 2)
+    assert.deepEqual(log.abortedRanges(0, 4), [{ producerId: 12, firstOffset: 0 }])
+    assert.deepEqual(log.abortedRanges(2, 4), [])
+    assert.equal(log.producers.describe()[0]!.producerEpoch, 2)
     await log.close()
     for (const name of readdirSync(`${KAFKA}/${TRANSACTIONS}`)) {
       const ours = disk.readFile(`${TRANSACTIONS}/${name}`)
@@ -77,7 +77,7 @@ describe("log over Kafka's files", () => {
     const { log, disk } = await openCopy(LZ4)
     assert.equal(log.logEndOffset, 500)
     assert.equal(valuesOf(log).length, 500)
-    const [producer] = log.activeProducers()
+    const [producer] = log.producers.describe()
     assert.equal(producer?.lastSequence, 499)
     await log.close()
     for (const name of ['00000000000000000000.timeindex', '00000000000000000500.snapshot']) {

@@ -84,9 +84,9 @@ class Bench {
   }
 
   async checkpoint(): Promise<void> {
-    await this.log.checkpoint()
-    this.recoveryPoint = this.log.recoveryPoint
-    this.log.recoveryPointSaved(this.recoveryPoint)
+    await this.log.upkeep.checkpoint()
+    this.recoveryPoint = this.log.upkeep.recoveryPoint
+    this.log.upkeep.recoveryPointSaved(this.recoveryPoint)
   }
 
   /** Reads the log from an offset on. */
@@ -95,9 +95,9 @@ class Bench {
     const target = Buffer.alloc(1_000_000)
     const found: { offset: number; value: string }[] = []
     for (let at = fromOffset; at < this.log.writtenOffset; at = plan.nextOffset) {
-      this.log.locate(at, EVERYTHING, plan)
+      this.log.reader.locate(at, EVERYTHING, plan)
       assert.equal(plan.error, 0)
-      const length = this.log.copy(plan, EVERYTHING, target, 0, target.length)
+      const length = this.log.reader.copy(plan, EVERYTHING, target, 0, target.length)
       assert.ok(length > 0, `nothing at ${at}`)
       for (const { offset, value } of decodeBatches(target, 0, length)) {
         if (offset >= at) found.push({ offset, value: value!.toString() })
@@ -122,11 +122,11 @@ class Bench {
     const { log, random } = this
     const plan = new ReadPlan()
     const upTo = random.between(from + 1, log.writtenOffset)
-    log.locate(from, upTo, plan)
-    const bytes = log.wholeBytes(plan, upTo, random.below(4000))
+    log.reader.locate(from, upTo, plan)
+    const bytes = log.reader.wholeBytes(plan, upTo, random.below(4000))
     if (bytes <= 0) return
     this.promised++
-    assert.equal(log.copy(plan, upTo, Buffer.alloc(bytes), 0, bytes), bytes)
+    assert.equal(log.reader.copy(plan, upTo, Buffer.alloc(bytes), 0, bytes), bytes)
     assert.ok(plan.nextOffset <= upTo)
   }
 
@@ -281,11 +281,11 @@ describe('log/partition-log', () => {
       const plan = new ReadPlan()
       const target = Buffer.alloc(100_000)
       for (let at = 0; at < bench.values.length; at++) {
-        bench.log.locate(at, EVERYTHING, plan)
+        bench.log.reader.locate(at, EVERYTHING, plan)
         if (plan.error !== 0) continue
         let length = 0
         try {
-          length = bench.log.copy(plan, EVERYTHING, target, 0, target.length)
+          length = bench.log.reader.copy(plan, EVERYTHING, target, 0, target.length)
         } catch {
           continue // reported, and not served
         }
@@ -343,11 +343,11 @@ describe('log/partition-log', () => {
     await bench.log.sync()
     await bench.checkpoint()
     const before = bench.log.segmentCount()
-    await bench.log.maintain(bench.clock.nowMs(), bench.log.logEndOffset)
+    await bench.log.upkeep.maintain(bench.clock.nowMs(), bench.log.logEndOffset)
     assert.ok(bench.log.segmentCount() < before)
     assert.ok(bench.log.logStartOffset > 0)
     const plan = new ReadPlan()
-    bench.log.locate(0, EVERYTHING, plan)
+    bench.log.reader.locate(0, EVERYTHING, plan)
     assert.equal(plan.error, 1)
     assert.equal(bench.read(bench.log.logStartOffset)[0]!.offset, bench.log.logStartOffset)
   })
@@ -363,7 +363,7 @@ describe('log/partition-log', () => {
     const expired = bench.log.logEndOffset
     const nowMs = bench.clock.nowMs() + 5000
     let isDone = false
-    const maintained = bench.log.maintain(nowMs, expired).then(() => {
+    const maintained = bench.log.upkeep.maintain(nowMs, expired).then(() => {
       isDone = true
     })
     // Append at every point where retention yields.

@@ -91,9 +91,9 @@ class Bench {
     const target = Buffer.alloc(65_536)
     const values: number[] = []
     for (let offset = log.logStartOffset; offset < log.logEndOffset; offset = plan.nextOffset) {
-      log.locate(offset, log.logEndOffset, plan)
+      log.reader.locate(offset, log.logEndOffset, plan)
       assert.equal(plan.error, NONE)
-      const bytes = log.copy(plan, log.logEndOffset, target, 0, target.length)
+      const bytes = log.reader.copy(plan, log.logEndOffset, target, 0, target.length)
       for (const { value } of decodeBatches(target.subarray(0, bytes))) values.push(Number(value))
     }
     return values
@@ -175,7 +175,7 @@ describe('log/shortage', () => {
       await bench.wait(14_000)
       const shortage = bench.runOut('EMFILE', skipped)
       await bench.wait(10_000)
-      assert.equal(bench.log.failure, undefined)
+      assert.equal(bench.log.upkeep.failure, undefined)
       if (shortage.hasBegun) continue
       assert.ok(bench.log.compactions > 0)
       return
@@ -233,7 +233,7 @@ describe('log/shortage', () => {
     const bench = await Bench.filled(20, { retentionMs: 1000, segmentMs: 1000 })
     await bench.wait(5000)
     bench.fail('ENOSPC', 'write')
-    await bench.complete(Promise.allSettled([bench.log.maintain(bench.clock.nowMs(), 20)]))
+    await bench.complete(Promise.allSettled([bench.log.upkeep.maintain(bench.clock.nowMs(), 20)]))
     assert.equal(bench.log.segmentCount(), 1)
   })
 

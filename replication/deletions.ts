@@ -38,7 +38,7 @@ export class Deletions {
   save(): void {
     if (this.#isSaving) return
     this.#isSaving = true
-    this.#log.saveLogStart().then(
+    this.#log.upkeep.saveLogStart().then(
       () => {
         this.#isSaving = false
         this.#onSaved()

@@ -509,7 +509,7 @@ export class Partition extends ReadableReplica implements Replica, SyncOwner, Le
     if (!isBehind || this.log.unsyncedBytes >= CATCH_UP_SYNC_BYTES) this.#syncs.start()
     if (this.#leader !== undefined) this.#advance(this.#leader)
     else this.#follow()
-    this.log.forgetDecidedTransactions(this.highWatermark)
+    this.log.producers.forgetDecided(this.highWatermark)
   }
 
   #write(): void {
@@ -532,7 +532,7 @@ export class Partition extends ReadableReplica implements Replica, SyncOwner, Le
 
   /** Asks the controller, once per epoch, to move leadership to a replica that may have space. */
   #onFull(): void {
-    this.#warnings.logShortage(this.log.shortage)
+    this.#warnings.logShortage(this.log.upkeep.shortage)
     if (this.#leader === undefined || this.isr.length < 2) return
     if (this.#fullInEpoch === this.leaderEpoch) return
     this.#fullInEpoch = this.leaderEpoch
@@ -612,7 +612,7 @@ export class Partition extends ReadableReplica implements Replica, SyncOwner, Le
     try {
       this.log.appendAsFollower(source, start, end)
     } finally {
-      if (this.log.isFailed) this.onStorageFailed(this.log.failure)
+      if (this.log.isFailed) this.onStorageFailed(this.log.upkeep.failure)
       if (this.log.logEndOffset > before) this.wake()
     }
   }

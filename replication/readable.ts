@@ -61,7 +61,7 @@ export class ReadableReplica implements ReplicaIdentity {
   }
 
   locate(fromOffset: number, upTo: number, plan: ReadPlan): void {
-    if (!this.#locateInTail(fromOffset, upTo, plan)) this.log.locate(fromOffset, upTo, plan)
+    if (!this.#locateInTail(fromOffset, upTo, plan)) this.log.reader.locate(fromOffset, upTo, plan)
   }
 
   #locateInTail(fromOffset: number, upTo: number, plan: ReadPlan): boolean {
@@ -103,14 +103,14 @@ export class ReadableReplica implements ReplicaIdentity {
       }
       // The batch has been evicted from the tail since it was located.
       if (log.isClosed) return 0
-      log.locate(plan.nextOffset, upTo, plan)
+      log.reader.locate(plan.nextOffset, upTo, plan)
       if (plan.error !== 0 || plan.firstBatchBytes > limitBytes) return 0
     }
-    return log.copy(plan, upTo, target, at, limitBytes)
+    return log.reader.copy(plan, upTo, target, at, limitBytes)
   }
 
   wholeBytes(plan: ReadPlan, upTo: number, limitBytes: number): number {
-    return plan.isInTail ? 0 : this.log.wholeBytes(plan, upTo, limitBytes)
+    return plan.isInTail ? 0 : this.log.reader.wholeBytes(plan, upTo, limitBytes)
   }
 
   copyAsync(
@@ -120,23 +120,23 @@ export class ReadableReplica implements ReplicaIdentity {
     at: number,
     limitBytes: number,
   ): Promise<number> {
-    return this.log.copyAsync(plan, upTo, target, at, limitBytes)
+    return this.log.reader.copyAsync(plan, upTo, target, at, limitBytes)
   }
 
   isInTransaction(producerId: number, producerEpoch: number): boolean {
-    return this.log.isInTransaction(producerId, producerEpoch)
+    return this.log.producers.inTransaction(producerId)?.epoch === producerEpoch
   }
 
   hasProducer(producerId: number): boolean {
-    return this.log.hasProducer(producerId)
+    return this.log.producers.has(producerId)
   }
 
   lastMarkerOffset(producerId: number): number {
-    return this.log.lastMarkerOffset(producerId)
+    return this.log.producers.get(producerId)?.lastMarkerOffset ?? -1
   }
 
   abortedTransactions(fromOffset: number, toOffset: number) {
-    return this.log.abortedTransactions(fromOffset, toOffset)
+    return this.log.abortedRanges(fromOffset, toOffset)
   }
 
   addDataWaiter(waiter: DataWaiter): void {

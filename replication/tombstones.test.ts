@@ -67,9 +67,9 @@ function valuesOf({ log }: Partition, wanted: string): (string | null)[] {
   const plan = new ReadPlan()
   const target = Buffer.alloc(1 << 20)
   for (let offset = log.logStartOffset; offset < log.writtenOffset; offset = plan.nextOffset) {
-    log.locate(offset, log.writtenOffset, plan)
+    log.reader.locate(offset, log.writtenOffset, plan)
     assert.equal(plan.error, 0)
-    const length = log.copy(plan, log.writtenOffset, target, 0, target.length)
+    const length = log.reader.copy(plan, log.writtenOffset, target, 0, target.length)
     if (length === 0) break
     for (const { key, value } of decodeBatches(target, 0, length)) {
       if (String(key) === wanted) values.push(value === null ? null : String(value))
@@ -119,7 +119,7 @@ describe('replication: deleted keys of compacted topics', () => {
     assert.deepEqual(await bench.found('b'), [['kept'], ['kept'], ['kept']])
     assert.ok(hasBegunAnew(cluster.node(2)))
     // The replica has copied a log without the tombstones, and resumes from there under any leader.
-    const [first, , last] = cluster.nodes.map((node) => node.partition().log.tombstonesFrom)
+    const [first, , last] = cluster.nodes.map((node) => node.partition().log.tombstones.from)
     assert.ok(first! > 0)
     assert.equal(last, first)
   })

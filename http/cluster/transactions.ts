@@ -57,7 +57,7 @@ export const OPEN_RANGES: NodeQuery<object, OpenRange[]> = {
       const endOffset = replica.highWatermark
       if (replica.lastStableOffset >= endOffset) return []
       if (!permissions.allows('describe', 'topic', topic)) return []
-      return replica.log.activeProducers().flatMap((producer) => {
+      return replica.log.producers.describe().flatMap((producer) => {
         const { producerId, producerEpoch, coordinatorEpoch, lastTimestampMs } = producer
         const firstOffset = producer.currentTransactionStartOffset
         const lastWriteAgeMs = lastTimestampMs < 0 ? null : Math.max(0, nowMs - lastTimestampMs)

@@ -144,7 +144,7 @@ function partition(index: number): ScrapedPartition {
           },
     log: {
       directory: `/data/orders-${index}`,
-      producerCount: 1,
+      producers: { size: 1 },
       sizeBytes: () => 1000,
       segmentCount: () => 1,
     },

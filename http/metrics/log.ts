@@ -21,7 +21,7 @@ const SIZES: readonly Family[] = [
     'Number of idempotent producer states, summed over the logs on this node.',
     ({ node }) => {
       let count = 0
-      for (const { log } of node.partitions.all()) count += log.producerCount
+      for (const { log } of node.partitions.all()) count += log.producers.size
       return count
     },
   ),

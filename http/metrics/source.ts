@@ -72,7 +72,9 @@ export type ScrapedPartition = Pick<
         >[]
       }
     | undefined
-  readonly log: Pick<PartitionLog, 'directory' | 'producerCount' | 'sizeBytes' | 'segmentCount'>
+  readonly log: Pick<PartitionLog, 'directory' | 'sizeBytes' | 'segmentCount'> & {
+    readonly producers: { readonly size: number }
+  }
 }
 
 export interface ScrapedNode {

@@ -79,6 +79,14 @@ export interface CleanableLog {
   readonly logEndOffset: number
   /** Incremented whenever the log is truncated. */
   readonly cuts: number
+  /** A repair may be writing a replacement segment, so compaction must not start one. */
+  readonly integrity: { readonly needsRepair: boolean }
+  readonly compaction: CleanableSegments
+  /** The aborted transactions that overlap [fromOffset, toOffset), ordered by first offset. */
+  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedRange[]
+}
+
+export interface CleanableSegments {
   /**
    * Compaction works only below this offset: the smallest of high watermark, first unstable
    * offset and base offset of the active segment.
@@ -86,8 +94,6 @@ export interface CleanableLog {
   cleanableLimit(): number
   /** All closed segments in offset order. Object identity implies identical files. */
   closedSegments(): readonly CleanableSegment[]
-  /** The aborted transactions that overlap [fromOffset, toOffset), ordered by first offset. */
-  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedRange[]
   /** The producers whose state must survive compaction, keyed by producer ID. */
   lastOfProducers(): ReadonlyMap<number, LastOfProducer>
   /** Creates the `.cleaned` files, overwriting those of an earlier attempt. Throws StorageError. */
@@ -106,8 +112,6 @@ export interface CleanableLog {
     cleaned: CleanedSegment,
     cuts: number,
   ): Promise<boolean>
-  /** A repair may be writing a replacement segment, so compaction must not start one. */
-  readonly integrity: { readonly needsRepair: boolean }
   /** Reports that the segment contains bytes that are not a valid batch. */
   reportCorrupt(segment: CleanableSegment): void
   /** Removes the files of an aborted attempt. */
@@ -199,12 +203,12 @@ export class Cleaner {
   need(log: CleanableLog, nowMs: number): CleaningNeed {
     const { minCompactionLagMs, maxCompactionLagMs, minCleanableDirtyRatio } = log.config
     const firstDirtyOffset = this.#firstDirtyOffset(log)
-    const limit = log.cleanableLimit()
+    const limit = log.compaction.cleanableLimit()
     let endOffset = firstDirtyOffset
     let cleanBytes = 0
     let dirtyBytes = 0
     let isTooOld = false
-    for (const segment of log.closedSegments()) {
+    for (const segment of log.compaction.closedSegments()) {
       if (segment.nextOffset > limit) break
       if (segment.nextOffset <= firstDirtyOffset) {
         cleanBytes += segment.sizeBytes
@@ -319,7 +323,7 @@ class Pass {
     const { firstDirtyOffset, endOffset } = this.#need
     const log = this.#log
     const map = new KeyMap(this.#places)
-    const mapped = log.closedSegments().filter(({ baseOffset, nextOffset }) => {
+    const mapped = log.compaction.closedSegments().filter(({ baseOffset, nextOffset }) => {
       return baseOffset < endOffset && nextOffset > firstDirtyOffset
     })
     const transactions = new CleanedTransactions(log.abortedRanges(firstDirtyOffset, endOffset))
@@ -328,14 +332,14 @@ class Pass {
     const mapEnd = await this.#fillMap(reading, mapped)
     this.#tally.readBytes = 0 // The rewrite reads the same bytes again, so count them only once.
     assert(mapEnd > firstDirtyOffset && mapEnd <= endOffset, 'a pass makes progress')
-    const segments = log.closedSegments().filter(({ baseOffset }) => baseOffset < mapEnd)
+    const segments = log.compaction.closedSegments().filter(({ baseOffset }) => baseOffset < mapEnd)
     const start = segments[0]?.baseOffset ?? mapEnd
     // The last segment is rewritten in full, although the map may end inside it.
     const aborted = log.abortedRanges(start, segments.at(-1)?.nextOffset ?? mapEnd)
     const written = { start, end: mapEnd, transactions: new CleanedTransactions(aborted) }
     const writing = this.#batchCleaner(map, written, nowMs)
     for (const group of groupSegments(segments, log.config.segmentBytes)) {
-      writing.lastOfProducers = log.lastOfProducers()
+      writing.lastOfProducers = log.compaction.lastOfProducers()
       writing.logEndOffset = log.logEndOffset
       await this.#cleanGroup(writing, group)
     }
@@ -384,7 +388,7 @@ class Pass {
   async #cleanGroup(cleaner: BatchCleaner, group: readonly CleanableSegment[]): Promise<void> {
     const log = this.#log
     if (log.integrity.needsRepair) throw new LogChanged()
-    const cleaned = log.startCleaned(group[0]!.baseOffset)
+    const cleaned = log.compaction.startCleaned(group[0]!.baseOffset)
     const writer = new Writer(cleaned, this.#tally)
     const before = cleaner.deletionsGoneTo
     let syncedBytes = 0
@@ -404,11 +408,11 @@ class Pass {
       const isMissed = cleaner.deletionsGoneTo > before && !this.#areAllInSync()
       if (isMissed && this.#dropsTombstones) throw new LogChanged()
     } catch (error) {
-      await log.discardCleaned(cleaned)
+      await log.compaction.discardCleaned(cleaned)
       throw error
     }
     cleaned.deletionsGoneTo = cleaner.deletionsGoneTo
-    if (!(await log.replace(group, cleaned, this.#cuts))) throw new LogChanged()
+    if (!(await log.compaction.replace(group, cleaned, this.#cuts))) throw new LogChanged()
   }
 
   /**
@@ -439,7 +443,7 @@ class Pass {
   /** Reports corruption, unless the segment was truncated or removed during the read. */
   #corruption(segment: CleanableSegment, what: string, cause?: Error): Error {
     if (!this.#isThere(segment)) return new LogChanged()
-    this.#log.reportCorrupt(segment)
+    this.#log.compaction.reportCorrupt(segment)
     const path = `${this.#log.directory}, segment ${segment.baseOffset}`
     return new CorruptionError(path, what, { cause })
   }
@@ -478,7 +482,7 @@ class Pass {
 
   /** Whether the segment is still in the log and the log has not been truncated. */
   #isThere(segment: CleanableSegment): boolean {
-    return this.#log.cuts === this.#cuts && this.#log.closedSegments().includes(segment)
+    return this.#log.cuts === this.#cuts && this.#log.compaction.closedSegments().includes(segment)
   }
 
   /** Moves the partial batch in buffer[at, held) to the front, growing the buffer if needed. */

@@ -92,6 +92,16 @@ function retreatSequence(sequence: number, by: number): number {
   return sequence < by ? SEQUENCE_MAX - (by - sequence) + 1 : sequence - by
 }
 
+export interface ActiveProducer {
+  readonly producerId: number
+  readonly producerEpoch: number
+  readonly lastSequence: number
+  readonly lastTimestampMs: number
+  readonly coordinatorEpoch: number
+  /** -1 when no transaction is open. */
+  readonly currentTransactionStartOffset: number
+}
+
 export class Producers {
   #byId = new Map<number, Producer>()
   /** Open transactions in the order of their first offsets. */
@@ -109,6 +119,26 @@ export class Producers {
 
   values(): Iterable<Producer> {
     return this.#byId.values()
+  }
+
+  has(producerId: number): boolean {
+    return this.#byId.has(producerId)
+  }
+
+  /** Returns the producer if it has an open transaction. */
+  inTransaction(producerId: number): Producer | undefined {
+    return this.#open.get(producerId)
+  }
+
+  describe(): ActiveProducer[] {
+    return Array.from(this.#byId.values(), (producer) => ({
+      producerId: producer.producerId,
+      producerEpoch: producer.epoch,
+      lastSequence: producer.lastSequence,
+      lastTimestampMs: producer.lastTimestampMs,
+      coordinatorEpoch: producer.coordinatorEpoch,
+      currentTransactionStartOffset: producer.transactionStart,
+    }))
   }
 
   /** First offset of the oldest open transaction. */

@@ -73,8 +73,14 @@ export class LogReader {
     this.#state = state
   }
 
+  /**
+   * Finds the batch that contains `fromOffset`, or the next one. Sets `plan.error` to
+   * OFFSET_OUT_OF_RANGE outside [logStartOffset, logEndOffset], CORRUPT_MESSAGE in a corrupt range,
+   * and KAFKA_STORAGE_ERROR if the file cannot be read.
+   */
   locate(fromOffset: number, upTo: number, plan: ReadPlan): void {
     const state = this.#state
+    assert(state.active.state !== 'gone', 'the log is open')
     plan.error = NONE
     plan.segment = undefined
     plan.position = 0
@@ -213,7 +219,14 @@ export class LogReader {
     return behind > COLD_BYTES
   }
 
+  /**
+   * Copies whole, validated batches below `upTo` into target[at, at + limitBytes), advances the
+   * plan and returns the byte count. The first batch fits only if `limitBytes` is at least
+   * `plan.firstBatchBytes`. The copy stops before a corrupt batch, or throws CorruptionError if
+   * that is the first batch. Also throws StorageError.
+   */
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
+    assert(at + limitBytes <= target.length, 'the range is within the target')
     const isFew = this.#state.deps.maybe('log.read')
     const mostBytes = isFew ? Math.min(limitBytes, plan.firstBatchBytes) : limitBytes
     let copied = 0
@@ -229,7 +242,10 @@ export class LogReader {
     }
   }
 
-  /** See `PartitionLog.wholeBytes`. */
+  /**
+   * Uses only the index to find how many of the located bytes, up to `limitBytes`, form whole
+   * batches. A result below 1 means that the index cannot tell.
+   */
   wholeBytes(plan: ReadPlan, upTo: number, limitBytes: number): number {
     const segment = this.#segmentOf(plan)
     if (segment === undefined) return 0
@@ -242,6 +258,7 @@ export class LogReader {
     }
   }
 
+  /** Like `copy`, but reads on the thread pool and from one segment only. */
   async copyAsync(
     plan: ReadPlan,
     upTo: number,
@@ -249,6 +266,7 @@ export class LogReader {
     at: number,
     limitBytes: number,
   ): Promise<number> {
+    assert(at + limitBytes <= target.length, 'the range is within the target')
     const segment = this.#segmentOf(plan)
     const wanted = wantedBytes(segment, plan, limitBytes)
     if (segment === undefined || wanted < RECORDS_AT) return 0

@@ -157,7 +157,7 @@ class Bench {
     const target = TARGET
     const found = new Map<number, string>()
     for (let at = log.logStartOffset; at < log.logEndOffset; ) {
-      log.locate(at, EVERYTHING, plan)
+      log.reader.locate(at, EVERYTHING, plan)
       const length = plan.error === 0 ? this.#copy(log, plan, target) : 0
       if (length === 0) {
         at++
@@ -174,7 +174,7 @@ class Bench {
   #copy(log: PartitionLog, plan: ReadPlan, target: Buffer): number {
     if (plan.segment === undefined) return 0
     try {
-      return log.copy(plan, EVERYTHING, target, 0, target.length)
+      return log.reader.copy(plan, EVERYTHING, target, 0, target.length)
     } catch (error) {
       assert.ok(error instanceof CorruptionError)
       return 0
@@ -183,7 +183,7 @@ class Bench {
 
   #aborted(log: PartitionLog): unknown {
     try {
-      return log.abortedTransactions(0, EVERYTHING)
+      return log.abortedRanges(0, EVERYTHING)
     } catch (error) {
       assert.ok(error instanceof CorruptionError)
       return undefined
@@ -224,7 +224,7 @@ async function template(isClean: boolean): Promise<{ files: Files; before: Map<s
   bench.store.startMaintenance((log) => log.syncedOffset)
   await bench.store.checkpoint()
   const compacted = bench.log('compacted')
-  compacted.noteHighWatermark(compacted.syncedOffset)
+  compacted.upkeep.noteHighWatermark(compacted.syncedOffset)
   const cleaner = new Cleaner({ clock: bench.clock, checkpoint: bench.store })
   assert.ok((await cleaner.clean(compacted, FIRST_MS)).droppedRecords > 0)
   await bench.store.checkpoint()
@@ -270,11 +270,11 @@ async function flipOne(seed: number, files: Files, before: Map<string, Results>)
   for (const topic of TOPICS) {
     if (check(topic, path, await bench.results(topic), before.get(topic)!)) isMissed = true
   }
-  for (const topic of TOPICS) await bench.log(topic).maintain(FIRST_MS, EVERYTHING)
+  for (const topic of TOPICS) await bench.log(topic).upkeep.maintain(FIRST_MS, EVERYTHING)
   if (!path.endsWith('.log')) {
     const repeated = { producerId: 7, producerEpoch: 0, baseSequence: 36 }
     assert.ok(bench.append('plain', 'v', repeated).isDuplicate, 'a duplicate is known')
-    const aborted = bench.log('transactions').abortedTransactions(0, EVERYTHING)
+    const aborted = bench.log('transactions').abortedRanges(0, EVERYTHING)
     assert.equal(aborted.length, 8, 'what was missed is made again')
   }
   if (isMissed) assert.ok(bench.reports().length > 0, 'what is missing is said')

@@ -4,7 +4,8 @@
  */
 
 import { placeholder } from '../recovery/missing-segments.ts'
-import type { CorruptRange, Verification } from '../segment/corrupt-ranges.ts'
+import { discardSalvage, readSalvage } from '../recovery/salvage.ts'
+import type { CorruptRange, SalvagedPiece, Verification } from '../segment/corrupt-ranges.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
 import { saveEpochs } from '../state/segment-files.ts'
@@ -14,10 +15,12 @@ import {
   replayTransactions,
   withLostMarkers,
 } from '../state/transaction-state.ts'
-import { examine } from '../state/verification.ts'
+import { examine, isPossibleGap } from '../state/verification.ts'
 import type { LogWork } from '../write/log-work.ts'
 import { discard, Replacement } from '../write/replacement.ts'
+import { trustedEnd } from '../write/truncation.ts'
 import { type Donor, Donors } from './donors.ts'
+import { type ScrubPace, scrubSegments } from './scrubber.ts'
 import { HoleTooWide, RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 
 export interface RepairOptions {
@@ -86,6 +89,48 @@ export class LogRepair {
     state.deps.probe.corruptSegments++
     state.integrity.suspect(segment)
     await examine(state, segment)
+  }
+
+  /** The intact batches that recovery found after a torn write, in offset order. */
+  get salvage(): readonly SalvagedPiece[] {
+    return this.#state.integrity.find('salvage')?.pieces ?? []
+  }
+
+  /** Reads one piece of `salvage`. Throws StorageError. */
+  readSalvage(piece: SalvagedPiece): Buffer {
+    return readSalvage(this.#state, piece)
+  }
+
+  /**
+   * Deletes the salvage file, retrying while space or descriptors are short. Rejects with
+   * StorageError.
+   */
+  discardSalvage(): Promise<void> {
+    return this.#state.retries.run(() => discardSalvage(this.#state))
+  }
+
+  /**
+   * True if the records missing at `offset` may have been removed by compaction instead of lost.
+   * The two cannot be told apart when the segment's `.sums` file is lost.
+   */
+  isPossibleGap(offset: number): boolean {
+    const state = this.#state
+    return isPossibleGap(state, state.segmentAt(offset), offset)
+  }
+
+  /**
+   * Returns the offset to truncate to before refetching from another replica, when the log is
+   * corrupt at `offset` or recovery truncated it there. The result is somewhat lower than `offset`,
+   * because the valid batches just before it may be misdirected writes from another log. Throws
+   * StorageError.
+   */
+  trustedEnd(offset: number): number {
+    return trustedEnd(this.#state, offset)
+  }
+
+  /** Verifies the segments that are due. Rejects with StorageError. */
+  scrub(pace: ScrubPace): Promise<void> {
+    return scrubSegments(this.#state, pace)
   }
 
   async #verified(segment: Segment): Promise<Verification | undefined> {

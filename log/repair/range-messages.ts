@@ -29,7 +29,7 @@ export interface RangeCopy {
    * the same history up to it.
    */
   readonly epoch: number
-  /** The donor's `PartitionLog.tombstonesFrom`. */
+  /** The donor's `Tombstones.from`. */
   readonly tombstonesFrom: number
 }
 

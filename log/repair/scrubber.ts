@@ -70,7 +70,7 @@ export interface ScrubbedLog {
   readonly partition: number
   readonly isFailed: boolean
   readonly isClosed: boolean
-  scrub(pace: ScrubPace): Promise<void>
+  readonly repair: { scrub(pace: ScrubPace): Promise<void> }
 }
 
 export interface ScrubbingDeps {
@@ -123,7 +123,7 @@ export class Scrubber {
       if (this.#isStopped) return
       if (log.isFailed || log.isClosed) continue
       try {
-        await log.scrub(this)
+        await log.repair.scrub(this)
       } catch (error) {
         if (!(error instanceof StorageError)) throw error
         if (log.isClosed) continue

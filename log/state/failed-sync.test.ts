@@ -43,8 +43,8 @@ function valuesOf(log: PartitionLog): string[] {
   const target = Buffer.alloc(65_536)
   const plan = new ReadPlan()
   for (let next = log.logStartOffset; next < log.logEndOffset; next = plan.nextOffset) {
-    log.locate(next, log.logEndOffset, plan)
-    const length = log.copy(plan, log.logEndOffset, target, 0, target.length)
+    log.reader.locate(next, log.logEndOffset, plan)
+    const length = log.reader.copy(plan, log.logEndOffset, target, 0, target.length)
     for (const { value } of decodeBatches(target, 0, length)) values.push(value!.toString())
   }
   return values

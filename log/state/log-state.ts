@@ -210,6 +210,18 @@ export class LogState {
     return new Segment(this.directory, baseOffset, deps, file)
   }
 
+  /**
+   * The last stable offset (LSO), which limits read_committed consumers. It is at most the high
+   * watermark, and precedes every transaction that is open or whose marker is not yet committed.
+   */
+  lastStableOffset(highWatermark: number): number {
+    const { producers, logStartOffset } = this
+    const undecided = producers.firstUndecidedOffset(highWatermark)
+    if (undecided === undefined) return highWatermark
+    // DeleteRecords may have removed the first records of an open transaction.
+    return Math.min(Math.max(undecided, logStartOffset), highWatermark)
+  }
+
   /** Advances the log start offset in memory, unless it is at or past `offset` already. */
   advanceStart(offset: number): void {
     if (offset <= this.logStartOffset) return

@@ -128,7 +128,7 @@ export class Cleaning {
     const nowMs = this.#deps.expiryTimeMs()
     if (nowMs === undefined || !log.config.isCompacted || log.isFailed) return undefined
     if (this.#isSkipped(log)) return undefined
-    log.noteHighWatermark(this.#deps.watermarkOf(log))
+    log.upkeep.noteHighWatermark(this.#deps.watermarkOf(log))
     try {
       return this.#cleaner.need(log, nowMs)
     } catch (error) {
@@ -140,7 +140,7 @@ export class Cleaning {
   #isSkipped(log: PartitionLog): boolean {
     const segments = this.#uncleanable.get(log)
     if (segments === undefined) return false
-    const present = new Set(log.closedSegments())
+    const present = new Set(log.compaction.closedSegments())
     if (segments.every((one) => present.has(one))) return true
     this.#giveAnotherChance(log)
     return false
@@ -186,7 +186,7 @@ export class Cleaning {
       })
       return
     }
-    this.#uncleanable.set(log, [...log.closedSegments()])
+    this.#uncleanable.set(log, [...log.compaction.closedSegments()])
     probe.uncleanableLogs++
     logger.error('Failed to compact a log; marking it as uncleanable', {
       event: 'log.uncleanable',

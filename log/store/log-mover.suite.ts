@@ -38,7 +38,7 @@ class Bench {
     await bench.run(bench.store.create(options))
     await bench.run(bench.append(7))
     bench.log.advanceLogStart(LOG_START)
-    await bench.run(bench.log.saveLogStart())
+    await bench.run(bench.log.upkeep.saveLogStart())
     await bench.run(bench.store.checkpoint())
     return bench
   }
@@ -104,7 +104,9 @@ class Bench {
 
   check(what: string): void {
     const { log, disk, acknowledged } = this
-    const files = log.segmentFiles().map(({ name }) => disk.readFile(`${log.directory}/${name}`))
+    const files = log.upkeep
+      .segmentFiles()
+      .map(({ name }) => disk.readFile(`${log.directory}/${name}`))
     const values = [
       ...(Buffer.concat(files)
         .toString('latin1')
@@ -154,7 +156,7 @@ describe('log/store/log-mover', () => {
         const { log } = bench
         log.updateConfig({ ...CONFIG, retentionBytes: 800, fileDeleteDelayMs: 0 })
         bench.disk.latencyUs = (operation) => (operation === 'remove' ? 3000 : 100)
-        void log.maintain(SIM_EPOCH_MS, log.syncedOffset)
+        void log.upkeep.maintain(SIM_EPOCH_MS, log.syncedOffset)
         await new Promise<void>((resolve) => bench.scheduler.after(delayUs, 'switch', resolve))
       }
       await bench.run(bench.move(B, retain))

@@ -108,7 +108,7 @@ export class LogMover {
       if (!(error instanceof StorageError) || log.isFailed) throw error
     }
     await source.journal.detach(nameOf(log))
-    if (log.isFailed) throw log.failure
+    if (log.isFailed) throw log.upkeep.failure
   }
 
   async #prepare(log: PartitionLog, future: FutureLog, highWatermark: number): Promise<void> {
@@ -145,7 +145,7 @@ export class LogMover {
       await source.withFreedSpace(async () => disk.rename(log.directory, away))
     } catch (error) {
       moved?.abandon()
-      await moved?.settled()
+      await moved?.upkeep.settled()
       if (disk.exists(path)) {
         await target.withFreedSpace(async () => disk.rename(path, future.directory))
         await target.withFreedSpace(() => target.syncNames())
@@ -167,7 +167,7 @@ export class LogMover {
 
   #copyOffsets(log: PartitionLog, from: LogDirectory, to: LogDirectory, watermark: number): void {
     const name = nameOf(log)
-    if (log.isLasting || to !== from) to.recoveryPoints.set(name, log.recoveryPoint)
+    if (log.upkeep.isLasting || to !== from) to.recoveryPoints.set(name, log.upkeep.recoveryPoint)
     if (log.logStartOffset > 0) to.logStarts.set(name, log.logStartOffset)
     to.watermarks.set(name, Math.min(watermark, log.writtenOffset))
     const cleanedTo = from.cleaned.get(name)

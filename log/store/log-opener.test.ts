@@ -78,9 +78,9 @@ class Bench {
     const target = Buffer.alloc(100_000)
     const found: string[] = []
     for (let at = 0; at < this.log.writtenOffset; at = plan.nextOffset) {
-      this.log.locate(at, EVERYTHING, plan)
+      this.log.reader.locate(at, EVERYTHING, plan)
       assert.equal(plan.error, 0)
-      const length = this.log.copy(plan, EVERYTHING, target, 0, target.length)
+      const length = this.log.reader.copy(plan, EVERYTHING, target, 0, target.length)
       for (const { value } of decodeBatches(target, 0, length)) found.push(String(value))
     }
     return found

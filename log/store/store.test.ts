@@ -112,10 +112,10 @@ class Bench {
     const target = Buffer.alloc(1_000_000)
     const found: [string, string][] = []
     for (let at = log.logStartOffset; at < log.writtenOffset; at = plan.nextOffset) {
-      log.locate(at, EVERYTHING, plan)
+      log.reader.locate(at, EVERYTHING, plan)
       assert.equal(plan.error, 0)
       if (plan.segment === undefined) break
-      const length = log.copy(plan, EVERYTHING, target, 0, target.length)
+      const length = log.reader.copy(plan, EVERYTHING, target, 0, target.length)
       assert.ok(length > 0, `nothing at ${at}`)
       for (const { key, value } of decodeBatches(target, 0, length)) {
         found.push([String(key), String(value)])
@@ -193,9 +193,9 @@ describe('log/store/store', () => {
   it('assumes that tombstones are gone where an older release compacted', async () => {
     const bench = await filled(1)
     await bench.scheduler.runFor(30_000)
-    assert.equal(bench.log.tombstonesFrom, 0)
+    assert.equal(bench.log.tombstones.from, 0)
     await bench.restart('stop')
-    assert.equal(bench.log.tombstonesFrom, 0)
+    assert.equal(bench.log.tombstones.from, 0)
     await bench.complete(bench.store.close())
     const names = bench.disk.list(`${ROOT}/t-0`).map(({ name }) => name)
     for (const name of names.filter((one) => one.startsWith('tombstones-from'))) {
@@ -206,7 +206,7 @@ describe('log/store/store', () => {
     const compactedTo = Number(/^t 0 (\d+)$/m.exec(table)![1])
     assert.ok(compactedTo > 0)
     for (let i = 0; i < 2; i++) {
-      assert.equal(bench.log.tombstonesFrom, compactedTo)
+      assert.equal(bench.log.tombstones.from, compactedTo)
       await bench.restart('stop')
     }
   })
@@ -582,7 +582,7 @@ describe('log/store/store', () => {
     await bench.scheduler.runFor(6000) // a checkpoint
     const { log } = bench
     log.advanceLogStart(50)
-    await bench.complete(log.maintain(bench.clock.nowMs(), log.logEndOffset))
+    await bench.complete(log.upkeep.maintain(bench.clock.nowMs(), log.logEndOffset))
     bench.disk.killProcess()
     await bench.open()
     assert.ok(bench.log.logStartOffset > 0, 'its first segments went')
@@ -685,7 +685,7 @@ describe('log/store/store', () => {
     })
 
     it('a checkpoint saves the epochs of some, and of the others afterwards', async () => {
-      const unsaved = () => logs.filter((log) => log.hasUnsavedEpochs).length
+      const unsaved = () => logs.filter((log) => log.upkeep.hasUnsavedEpochs).length
       const { disk, scheduler } = bench
       const syncDirectory = disk.syncDirectory.bind(disk)
       let release = () => {}

@@ -595,7 +595,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     await this.#openings.giveUp(name)
     if (log === undefined) return
     await this.#cleaning?.leave(log)
-    await log.settled()
+    await log.upkeep.settled()
   }
 
   /** Starts background checkpoints, retention, compaction and, optionally, scrubbing. */
@@ -615,7 +615,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   /** Removes the state of producers that have been idle for `expirationMs` from every log. */
   expireProducers(expirationMs: number): Promise<void> {
     const nowMs = this.#expiryTimeMs() ?? LONG_AGO_MS
-    return this.#eachLog(async (log) => log.expireProducers(nowMs, expirationMs))
+    return this.#eachLog(async (log) => log.upkeep.expireProducers(nowMs, expirationMs))
   }
 
   get #checkpointMs(): number {
@@ -646,7 +646,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       if (isDue || isFull) {
         this.#lastMaintenanceMs = clock.monotonicMs()
         const nowMs = this.#expiryTimeMs() ?? LONG_AGO_MS
-        await this.#eachLog((log) => log.maintain(nowMs, this.#watermarkOf(log) ?? 0))
+        await this.#eachLog((log) => log.upkeep.maintain(nowMs, this.#watermarkOf(log) ?? 0))
       }
       if (!this.#isClosed) await this.checkpoint()
       await this.#saveExpiryTime(SAVE_TIME_MS)
@@ -718,7 +718,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const untilMs = clock.monotonicMs() + this.#checkpointMs
     let smallSaves = 0
     await this.#eachLog(async (log) => {
-      const isSmallSave = log.hasUnsavedEpochs && log.sizeBytes() < shared.snapshotBytes
+      const isSmallSave = log.upkeep.hasUnsavedEpochs && log.sizeBytes() < shared.snapshotBytes
       if (isSmallSave && ++smallSaves > SMALL_SAVES_MIN) {
         const isInTime = () => clock.monotonicMs() < untilMs && !this.#isClosed
         while (shared.isCrowded && isInTime()) await delay(clock, CROWDED_MS)
@@ -727,7 +727,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
           return
         }
       }
-      await this.#placeOf(log.directory).parent.withFreedSpace(() => log.checkpoint())
+      await this.#placeOf(log.directory).parent.withFreedSpace(() => log.upkeep.checkpoint())
     })
     await Promise.all(this.#directories.map((directory) => this.#save(directory)))
   }
@@ -745,12 +745,12 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       if (!this.#has(name, log) || !directory.holds(log.directory)) continue
       // During a truncation, keep the values that the truncation has set.
       if (log.isEndChanging) continue
-      const point = log.recoveryPoint
+      const point = log.upkeep.recoveryPoint
       // Keep the old start offset, so that the next startup also detects the lost records.
       const start = log.integrity.has('lost-start') ? log.savedLogStart : log.logStartOffset
       points.set(log, { point, start })
       // An entry here, even at offset 0, means that the log was synced (see `wasSynced`).
-      if (log.isLasting) directory.recoveryPoints.set(name, point)
+      if (log.upkeep.isLasting) directory.recoveryPoints.set(name, point)
       else directory.recoveryPoints.delete(name)
       if (start > 0) directory.logStarts.set(name, start)
       else directory.logStarts.delete(name)
@@ -766,8 +766,8 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       const name = nameOf(log)
       // Skip logs that were removed, and values that were lowered, during the write.
       if (!this.#has(name, log)) continue
-      if (directory.recoveryPoints.get(name) === point) log.recoveryPointSaved(point)
-      if ((directory.logStarts.get(name) ?? 0) >= start) log.logStartSaved(start)
+      if (directory.recoveryPoints.get(name) === point) log.upkeep.recoveryPointSaved(point)
+      if ((directory.logStarts.get(name) ?? 0) >= start) log.upkeep.logStartSaved(start)
     }
   }
 
@@ -850,7 +850,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     this.#isClosed = true
     this.#timer?.cancel()
     this.#flushes.close()
-    for (const log of [...this.#logs.values(), ...this.#retired.values()]) log.retries.stop()
+    for (const log of [...this.#logs.values(), ...this.#retired.values()]) log.upkeep.retries.stop()
     await this.#cleaning?.stop()
     await this.#scrubber?.stop()
     const hadFailures = await this.#openings.close()

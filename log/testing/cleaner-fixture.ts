@@ -95,6 +95,7 @@ class MemorySegment implements CleanableSegment, CleanedSegment {
 }
 
 export class MemoryLog implements CleanableLog {
+  readonly compaction = this
   readonly integrity = { needsRepair: false }
   readonly topic = 'compacted'
   readonly partition = 0

@@ -18,13 +18,13 @@ export class ModelComparisons {
     const plan = this.#plan
     const found: ModelRecord[] = []
     for (let at = from; at < to; ) {
-      this.#bench.log.locate(at, to, plan)
+      this.#bench.log.reader.locate(at, to, plan)
       assert.equal(plan.error, 0, `locate ${at}`)
       if (plan.segment === undefined) break
       assert.ok(plan.availableBytes >= 1)
       for (;;) {
         const room = Math.max(limitBytes, plan.firstBatchBytes)
-        const length = this.#bench.log.copy(plan, to, this.#target, 0, room)
+        const length = this.#bench.log.reader.copy(plan, to, this.#target, 0, room)
         if (length === 0) break
         for (const { offset, timestampMs, key, value } of decodeBatches(this.#target, 0, length)) {
           if (offset < from || offset >= to) continue
@@ -54,11 +54,11 @@ export class ModelComparisons {
       ? log.writtenOffset
       : model.baseOf(this.#between(from))
     const limit = this.#bench.random.pick([1, 200, 1000, 100_000])
-    const { tombstonesFrom } = log
+    const tombstonesFrom = log.tombstones.from
     const read = this.read(from, Math.max(from, to), limit)
     const wrong = model.mismatch(read, { from, to, tombstonesFrom })
     assert.equal(wrong, undefined, `read ${from}..${to}: ${wrong}`)
-    log.locate(model.endOffset + 1, EVERYTHING, this.#plan)
+    log.reader.locate(model.endOffset + 1, EVERYTHING, this.#plan)
     assert.equal(this.#plan.error, 1)
   }
 
@@ -90,13 +90,13 @@ export class ModelComparisons {
     if (this.#bench.model.compactedTo > 0) return
     const open = [...this.#bench.model.open().values()]
     assert.equal(
-      this.#bench.log.firstUnstableOffset,
+      this.#bench.log.producers.firstOpenOffset,
       open.length === 0 ? undefined : Math.min(...open),
     )
     const { startOffset } = this.#bench.model
     const from = this.#between(startOffset)
     const to = this.#between(from)
-    const found = this.#bench.log.abortedTransactions(from, to)
+    const found = this.#bench.log.abortedRanges(from, to)
     const texts = found.map(({ producerId, firstOffset }) => `${producerId}@${firstOffset}`)
     assert.deepEqual(texts.sort(), this.#bench.model.aborted(from, to))
   }

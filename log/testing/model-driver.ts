@@ -185,7 +185,8 @@ export class ModelDriver {
    */
   #keepBeginning(): void {
     const { model } = this.#bench
-    const { logStartOffset: from, logEndOffset: to, tombstonesFrom } = this.#bench.log
+    const { logStartOffset: from, logEndOffset: to, tombstones } = this.#bench.log
+    const tombstonesFrom = tombstones.from
     const read = this.#comparisons.read(from, to, 100_000)
     assert.equal(model.mismatch(read, { from, to, tombstonesFrom }), undefined)
     model.keep(read, from, to)
@@ -207,9 +208,9 @@ export class ModelDriver {
   }
 
   async #checkpoint(): Promise<void> {
-    await this.#bench.log.checkpoint()
-    this.#bench.recoveryPoint = this.#bench.log.recoveryPoint
-    this.#bench.log.recoveryPointSaved(this.#bench.recoveryPoint)
+    await this.#bench.log.upkeep.checkpoint()
+    this.#bench.recoveryPoint = this.#bench.log.upkeep.recoveryPoint
+    this.#bench.log.upkeep.recoveryPointSaved(this.#bench.recoveryPoint)
     this.#bench.savedStart = this.#bench.log.logStartOffset
     this.#bench.note(`checkpoint ${this.#bench.recoveryPoint} start ${this.#bench.savedStart}`)
     assert.ok(this.#bench.recoveryPoint <= this.#bench.model.durableOffset)
@@ -230,7 +231,7 @@ export class ModelDriver {
     const expected = this.#bench.model.endOfBatches(this.#bench.model.baseOf(offset))
     this.#bench.note(`truncate to ${offset} -> ${expected}`)
     // Compacted records below the log start offset cannot be compared if a crash brings them back.
-    if (this.#bench.config.isCompacted) await this.#bench.log.saveLogStart()
+    if (this.#bench.config.isCompacted) await this.#bench.log.upkeep.saveLogStart()
     this.#truncatingTo = expected
     await this.#bench.log.truncateTo(offset)
     const end = this.#bench.log.logEndOffset
@@ -269,7 +270,7 @@ export class ModelDriver {
     this.#bench.model.startOffset = Math.max(offset, this.#bench.model.startOffset)
     this.#bench.note(`start ${offset}`)
     const { log, random } = this.#bench
-    if (random.chance(0.5)) await log.saveLogStart()
+    if (random.chance(0.5)) await log.upkeep.saveLogStart()
     assert.ok(log.savedLogStart <= this.#bench.savedStart, 'what is said to be saved is saved')
   }
 
@@ -280,7 +281,7 @@ export class ModelDriver {
     // The log start offset may advance during the crash.
     const before = this.#bench.model.startOffset
     try {
-      await this.#bench.log.maintain(this.#bench.nowMs, highWatermark)
+      await this.#bench.log.upkeep.maintain(this.#bench.nowMs, highWatermark)
     } finally {
       this.#bench.model.startOffset = Math.max(before, this.#bench.log.logStartOffset)
     }
@@ -383,7 +384,7 @@ export class ModelDriver {
       this.#bench.disk.fault = fault
     }
     this.#appends.write()
-    assert.equal(this.#bench.log.failure, undefined, 'a full disk passes')
+    assert.equal(this.#bench.log.upkeep.failure, undefined, 'a full disk passes')
     await settle()
     await this.#sync()
     this.#comparisons.compare()

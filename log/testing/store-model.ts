@@ -314,7 +314,7 @@ export class StoreModel {
     const isShort = this.#store.get(topic, 0)!.integrity.has('short')
     expected.isStartUnsure = isShort && (expected.isEmptying || expected.isStartUnsure)
     assert.ok(!isShort || expected.isStartUnsure, `${topic} has what was committed`)
-    log.integrity.settle('lost-start') // as a replica does once it leads or has refetched 
+    log.integrity.settle('lost-start') // as a replica does once it leads or has refetched
     if (expected.isEmptying && log.logStartOffset === log.logEndOffset) {
       this.#emptied(expected, log.logEndOffset)
     } else this.#compareRecords(topic, log, expected)
@@ -354,10 +354,10 @@ function read(log: PartitionLog): [number, Entry][] {
   const target = Buffer.alloc(100_000)
   const found: [number, Entry][] = []
   for (let at = log.logStartOffset; at < log.logEndOffset; at = plan.nextOffset) {
-    log.locate(at, EVERYTHING, plan)
+    log.reader.locate(at, EVERYTHING, plan)
     assert.equal(plan.error, 0, `${log.topic}: locate ${at}`)
     if (plan.segment === undefined) break
-    const length = log.copy(plan, EVERYTHING, target, 0, target.length)
+    const length = log.reader.copy(plan, EVERYTHING, target, 0, target.length)
     assert.ok(length > 0, `${log.topic}: nothing at ${at}`)
     for (const { offset, key, value } of decodeBatches(target, 0, length)) {
       if (offset >= at) found.push([offset, { key: String(key), value: String(value) }])

@@ -60,8 +60,8 @@ class SlowBench {
 
   /** Runs a checkpoint and reports the saved recovery point, as the store does. */
   async checkpoint(): Promise<void> {
-    await this.scheduler.complete(this.log.checkpoint())
-    this.log.recoveryPointSaved(this.log.recoveryPoint)
+    await this.scheduler.complete(this.log.upkeep.checkpoint())
+    this.log.upkeep.recoveryPointSaved(this.log.upkeep.recoveryPoint)
   }
 
   /** Returns the virtual milliseconds until the promise resolves. */
@@ -107,40 +107,40 @@ describe('log/write/housekeeping', () => {
   })
 
   it('syncs records while a checkpoint saves many segments', async () => {
-    await bench.expectQuickSyncs(bench.log.checkpoint())
-    assert.ok(bench.log.recoveryPoint >= SEGMENTS, 'all that was there when it began')
+    await bench.expectQuickSyncs(bench.log.upkeep.checkpoint())
+    assert.ok(bench.log.upkeep.recoveryPoint >= SEGMENTS, 'all that was there when it began')
   })
 
   it('syncs records while retention drops many segments', async () => {
     await bench.checkpoint()
     const { log, clock } = bench
     log.advanceLogStart(log.syncedOffset)
-    await bench.expectQuickSyncs(log.maintain(clock.nowMs(), log.writtenOffset))
-    assert.equal(log.closedSegments()[0]!.baseOffset, SEGMENTS - 1)
+    await bench.expectQuickSyncs(log.upkeep.maintain(clock.nowMs(), log.writtenOffset))
+    assert.equal(log.compaction.closedSegments()[0]!.baseOffset, SEGMENTS - 1)
   })
 
   it('interrupts a checkpoint for a truncation, and resumes with the next one', async () => {
     const { log, scheduler } = bench
-    const checkpoint = log.checkpoint()
+    const checkpoint = log.upkeep.checkpoint()
     await scheduler.runFor(1)
     const offset = log.logEndOffset - 1
     const tookMs = await bench.timeOf(() => log.truncateTo(offset))
     assert.ok(tookMs < SEGMENTS * SYNC_MS, `${tookMs} ms`)
     await scheduler.complete(checkpoint)
-    await scheduler.complete(log.checkpoint())
-    assert.equal(log.recoveryPoint, offset)
+    await scheduler.complete(log.upkeep.checkpoint())
+    assert.equal(log.upkeep.recoveryPoint, offset)
   })
 
   it('interrupts retention for a truncation and for close', async () => {
     await bench.checkpoint()
     const { log, clock, scheduler } = bench
     log.advanceLogStart(log.syncedOffset - 2)
-    const first = log.maintain(clock.nowMs(), log.writtenOffset)
+    const first = log.upkeep.maintain(clock.nowMs(), log.writtenOffset)
     await scheduler.runFor(1)
     const tookMs = await bench.timeOf(() => log.truncateTo(log.logEndOffset - 1))
     assert.ok(tookMs < 40 * SYNC_MS, `${tookMs} ms`)
     await scheduler.complete(first)
-    const second = log.maintain(clock.nowMs(), log.writtenOffset)
+    const second = log.upkeep.maintain(clock.nowMs(), log.writtenOffset)
     await scheduler.runFor(1)
     const closedMs = await bench.timeOf(() => log.close())
     assert.ok(closedMs < 40 * SYNC_MS, `${closedMs} ms`)
@@ -149,9 +149,9 @@ describe('log/write/housekeeping', () => {
   })
 
   it('saves the indexes of many segments in a few rounds of fsyncs', async () => {
-    const tookMs = await bench.timeOf(() => bench.log.checkpoint())
+    const tookMs = await bench.timeOf(() => bench.log.upkeep.checkpoint())
     assert.ok(tookMs < SEGMENTS * SYNC_MS, `${tookMs} ms`)
-    assert.equal(bench.log.recoveryPoint, bench.log.syncedOffset)
+    assert.equal(bench.log.upkeep.recoveryPoint, bench.log.syncedOffset)
   })
 
   it('leaves no file open when abandoned during a truncation', async () => {
@@ -169,12 +169,12 @@ describe('log/write/housekeeping', () => {
 
   it('keeps nothing of a compaction that ran out of descriptors', async () => {
     const { log, disk, scheduler } = bench
-    const replaced = log.closedSegments().slice(0, 1)
-    const cleaned = log.startCleaned(0)
+    const replaced = log.compaction.closedSegments().slice(0, 1)
+    const cleaned = log.compaction.startCleaned(0)
     disk.fault = (operation, path) => {
       return operation === 'open' && path.endsWith('.timeindex.cleaned') ? 'EMFILE' : undefined
     }
-    const replacing = scheduler.complete(log.replace(replaced, cleaned, log.cuts))
+    const replacing = scheduler.complete(log.compaction.replace(replaced, cleaned, log.cuts))
     await assert.rejects(replacing, /EMFILE/)
     const isOfIt = (path: string) => path.endsWith('.cleaned')
     assert.deepEqual(disk.openPaths().filter(isOfIt), [])

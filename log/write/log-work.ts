@@ -7,13 +7,16 @@
  * during all of these except truncation. After a failed write or fsync the log accepts no more
  * appends, unless the cause was a shortage of disk space or file descriptors.
  */
+
 import { assert } from '../../base/assert.ts'
-import { isShortage, messageOf, StorageError } from '../../base/errors.ts'
+import { CorruptionError, isShortage, messageOf, StorageError } from '../../base/errors.ts'
 import type { CleanableSegment, CleanedSegment } from '../compaction/cleaner.ts'
 import { Lock } from '../concurrency.ts'
 import type { Flushable } from '../files/flush-schedule.ts'
 import type { JournaledLog } from '../files/journal-port.ts'
+import type { AbortedEntry } from '../producers/transaction-index.ts'
 import type { Segment } from '../segment/segment.ts'
+import type { ShortageRetries } from '../shortage.ts'
 import { markFailedSync } from '../state/failed-sync.ts'
 import type { LogState } from '../state/log-state.ts'
 import { Appender } from './appender.ts'
@@ -64,7 +67,7 @@ export class LogWork {
     return this.#failure
   }
 
-  /** See `PartitionLog.shortage`. */
+  /** The most recent shortage of disk space or file descriptors that made a write fail. */
   get shortage(): StorageError | undefined {
     const { deps, directory } = this.#state
     if (deps.gate?.isFull === true && this.#shortage?.code !== 'ENOSPC') {
@@ -80,6 +83,84 @@ export class LogWork {
   /** A truncation is in progress, and appends are rejected. */
   get isEndChanging(): boolean {
     return this.#isEndChanging
+  }
+
+  /** The offset to checkpoint: below it, the indexes and other auxiliary files are durable too. */
+  get recoveryPoint(): number {
+    const { epochs, syncedOffset, first } = this.#state
+    const point = Math.min(syncedOffset, epochs.unsavedFrom ?? syncedOffset)
+    let segment = first
+    while (segment.next !== undefined && segment.indexes.isDurable) segment = segment.next
+    return segment.next === undefined ? point : Math.min(point, segment.baseOffset)
+  }
+
+  /** Repeats steps that lack disk space or file descriptors, until the log is closed. */
+  get retries(): ShortageRetries {
+    return this.#state.retries
+  }
+
+  /** Whether the log's directory and its topic ID would survive a power loss. */
+  get isLasting(): boolean {
+    return this.#state.makeDurable === undefined
+  }
+
+  /** Whether the leader epoch cache has changes for the next checkpoint to write. */
+  get hasUnsavedEpochs(): boolean {
+    return this.#state.epochs.unsavedFrom !== undefined
+  }
+
+  /** Called once a checkpoint with this recovery point is durable. */
+  recoveryPointSaved(offset: number): void {
+    assert(offset <= this.#state.syncedOffset, 'a recovery point is durable')
+    this.#state.savedRecoveryPoint = offset
+  }
+
+  /** Called once a checkpoint with this log start offset is durable. */
+  logStartSaved(offset: number): void {
+    const state = this.#state
+    state.savedLogStart = Math.max(state.savedLogStart, Math.min(offset, state.logStartOffset))
+  }
+
+  /**
+   * Makes `logStartOffset` durable, unless a truncation or repair is in progress. Rejects with
+   * StorageError.
+   */
+  async saveLogStart(): Promise<void> {
+    const { shared, directory, logStartOffset, savedLogStart } = this.#state
+    if (logStartOffset <= savedLogStart || this.isEndChanging || this.isClosed) return
+    try {
+      const isSaved = (await shared.checkpoints?.saveStart(directory, logStartOffset)) ?? true
+      if (isSaved && !this.isEndChanging) this.logStartSaved(logStartOffset)
+    } catch (error) {
+      // Count this as a full-disk rejection, so that retention runs early. Deleting the segments
+      // below the log start offset frees space.
+      if (isShortage(error)) this.#state.deps.probe.fullDiskRejections++
+      throw error
+    }
+  }
+
+  /** Records the high watermark, which is the upper limit for retention and compaction. */
+  noteHighWatermark(highWatermark: number): void {
+    this.highWatermark = Math.min(highWatermark, this.#state.writtenOffset)
+  }
+
+  /** Removes the state of producers that have been idle for `expirationMs`. */
+  expireProducers(nowMs: number, expirationMs: number): void {
+    if (this.isClosed || this.#failure !== undefined) return
+    const { producers, deps } = this.#state
+    deps.probe.expiredProducers += producers.expire(nowMs, expirationMs)
+  }
+
+  /**
+   * The segment files in offset order, each with the size of its completely written batches. A file
+   * that replaces another under the same name has a different `identity`.
+   */
+  segmentFiles(): { name: string; sizeBytes: number; identity: object }[] {
+    return this.#state.segmentsFrom().map((segment) => ({
+      name: segment.file.path.slice(this.#state.directory.length + 1),
+      sizeBytes: segment.writtenBytes,
+      identity: segment,
+    }))
   }
 
   /** Returns the appender, or undefined while the log rejects appends. */
@@ -273,11 +354,18 @@ export class LogWork {
     return !this.#isClosed && !this.#isClosing && !this.#isEndChanging && !this.#failure
   }
 
-  /** See `PartitionLog.copyToQuarantine`. */
+  /**
+   * Quarantines records before a truncation: copies the batch that contains `offset` and all later
+   * ones to a directory next to the log. Retention and compaction wait meanwhile. Returns undefined
+   * if the log closes or `goesOn` returns false. A StorageError leaves the log usable; too little
+   * free space is reported as ENOSPC before the copy starts.
+   */
   async copyToQuarantine(
     offset: number,
     goesOn: () => boolean,
   ): Promise<QuarantineCopy | undefined> {
+    const { logStartOffset, logEndOffset } = this.#state
+    assert(offset >= logStartOffset && offset < logEndOffset, 'the offset is in the log')
     await this.#lock.run(async () => {
       assert(this.#copying === undefined, 'one copy at a time')
       if (!this.#mayCopy) return
@@ -291,8 +379,13 @@ export class LogWork {
     }
   }
 
-  /** See `PartitionLog.maintain`. */
-  async maintain(nowMs: number): Promise<void> {
+  /**
+   * Applies retention, rolls the active segment by age and rebuilds indexes. Rejects with
+   * StorageError, which takes the log offline unless the error is transient.
+   */
+  async maintain(nowMs: number, highWatermark: number): Promise<void> {
+    if (this.#isClosed || this.#failure !== undefined) return
+    this.noteHighWatermark(highWatermark)
     if (this.#isEndChanging) return
     this.#startRepair()
     // Retention must run even if there is no space to sync or roll, because it frees the space.
@@ -323,9 +416,31 @@ export class LogWork {
     })
   }
 
-  /** Starts rebuilding indexes, so that a reader that found a corrupt one can retry soon. */
-  rebuildSoon(): void {
-    this.#rebuildIndexes().catch(ignoreStorageError)
+  /**
+   * Returns the aborted transactions that overlap [fromOffset, toOffset). Throws CorruptionError if
+   * they are not known, and starts to rebuild a corrupt index so that the reader can retry soon.
+   */
+  abortedRanges(fromOffset: number, toOffset: number): AbortedEntry[] {
+    const { integrity, directory } = this.#state
+    if (integrity.hasUndecided(fromOffset, toOffset)) {
+      throw new CorruptionError(directory, 'a transaction marker may be in a corrupt range')
+    }
+    const ranges: AbortedEntry[] = []
+    let segment: Segment | undefined = this.#state.segmentAt(fromOffset)
+    for (; segment !== undefined; segment = segment.next) {
+      const { indexes } = segment
+      if (indexes.aborted === undefined) segment.load()
+      if (indexes.aborted === undefined) {
+        indexes.needsRebuild = true
+        this.#rebuildIndexes().catch(ignoreStorageError)
+        throw new CorruptionError(segment.stem, 'the transaction index is corrupt')
+      }
+      for (const entry of indexes.aborted) {
+        if (entry.lastOffset >= fromOffset && entry.firstOffset < toOffset) ranges.push(entry)
+        if (entry.lastStableOffset >= toOffset) return ranges
+      }
+    }
+    return ranges
   }
 
   async #rebuildIndexes(): Promise<void> {
@@ -335,7 +450,9 @@ export class LogWork {
     })
   }
 
-  /** See `PartitionLog.checkpoint`. */
+  /**
+   * Saves the indexes and other auxiliary files to advance `recoveryPoint`. Throws StorageError.
+   */
   async checkpoint(): Promise<void> {
     if (!this.#housekeeping.isCheckpointDue() || this.#state.deps.maybe('log.checkpoint')) return
     await this.#runHousekeeping(() => this.#housekeeping.checkpoint())

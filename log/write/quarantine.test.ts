@@ -82,7 +82,7 @@ describe('log/write/quarantine', () => {
     const log = await bench.fill(40)
     assert.ok(log.segmentCount() > 3)
     for (const offset of [0, 1, 17, 42, 79]) {
-      const copy = await bench.complete(log.copyToQuarantine(offset, () => true))
+      const copy = await bench.complete(log.upkeep.copyToQuarantine(offset, () => true))
       assert.equal(copy?.fromOffset, offset - (offset % 2))
       assert.match(copy.directory, /^data\/t-0\.[0-9a-f]{32}-stray$/)
       assert.deepEqual(bench.offsets(copy.directory), from(copy.fromOffset, 80))
@@ -99,7 +99,7 @@ describe('log/write/quarantine', () => {
       await bench.open()
       const log = await bench.fill(40)
       let isDone = false
-      void log
+      void log.upkeep
         .copyToQuarantine(11, () => true)
         .then(() => {
           isDone = true
@@ -122,16 +122,20 @@ describe('log/write/quarantine', () => {
     await bench.open()
     const log = await bench.fill(40)
     bench.disk.quotaBytes = 16 * 1024 * 1024
-    await assert.rejects(bench.complete(log.copyToQuarantine(0, () => true)), { code: 'ENOSPC' })
+    await assert.rejects(bench.complete(log.upkeep.copyToQuarantine(0, () => true)), {
+      code: 'ENOSPC',
+    })
     bench.disk.quotaBytes = 2 ** 40
     bench.disk.fault = (operation, path) => {
       return operation === 'write' && path.includes('-delete/0') ? 'ENOSPC' : undefined
     }
-    await assert.rejects(bench.complete(log.copyToQuarantine(0, () => true)), { code: 'ENOSPC' })
+    await assert.rejects(bench.complete(log.upkeep.copyToQuarantine(0, () => true)), {
+      code: 'ENOSPC',
+    })
     bench.disk.fault = () => undefined
     let looks = 0
-    assert.equal(await bench.complete(log.copyToQuarantine(0, () => ++looks < 3)), undefined)
-    const copying = log.copyToQuarantine(0, () => true)
+    assert.equal(await bench.complete(log.upkeep.copyToQuarantine(0, () => ++looks < 3)), undefined)
+    const copying = log.upkeep.copyToQuarantine(0, () => true)
     await bench.complete(bench.store.close())
     assert.equal(await copying, undefined, 'the log has closed')
     const folders = bench.disk.list(ROOT).filter(({ isDirectory }) => isDirectory)
@@ -142,7 +146,7 @@ describe('log/write/quarantine', () => {
     const bench = new Bench(3)
     await bench.open()
     const log = await bench.fill(1, 't'.repeat(249))
-    const copy = await bench.complete(log.copyToQuarantine(0, () => true))
+    const copy = await bench.complete(log.upkeep.copyToQuarantine(0, () => true))
     assert.ok(copy!.directory.length - `${ROOT}/`.length <= 255)
     await bench.complete(bench.store.close())
   })

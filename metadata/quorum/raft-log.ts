@@ -170,7 +170,7 @@ export class RaftLog implements RaftStorage {
   /** Makes operations that wait for disk space or file descriptors reject. */
   stopRetries(): void {
     this.retries.stop()
-    this.log.retries.stop()
+    this.log.upkeep.retries.stop()
   }
 
   async close(): Promise<void> {
@@ -305,7 +305,7 @@ export class RaftLog implements RaftStorage {
   #readEntries(from: number, upTo: number, limitBytes: number): Entry[] {
     const { log } = this
     const plan = this.#plan
-    log.locate(from, upTo, plan)
+    log.reader.locate(from, upTo, plan)
     // An I/O error may be transient, so do not report it as corruption, which could make this node
     // give up its voter identity.
     if (plan.error === KAFKA_STORAGE_ERROR) {
@@ -317,7 +317,7 @@ export class RaftLog implements RaftStorage {
     }
     const length = Math.max(plan.firstBatchBytes, Math.min(limitBytes, READ_BYTES))
     const buffer = Buffer.allocUnsafe(length)
-    const bytes = log.copy(plan, upTo, buffer, 0, length)
+    const bytes = log.reader.copy(plan, upTo, buffer, 0, length)
     const entries: Entry[] = []
     for (let at = 0; at < bytes; ) {
       const sizeBytes = batchSizeAt(buffer, at)
@@ -373,7 +373,7 @@ export class RaftLog implements RaftStorage {
   dropBefore(startOffset: number): void {
     const { log } = this
     log.advanceLogStart(startOffset)
-    const work = log.maintain(this.#clock.nowMs(), startOffset)
+    const work = log.upkeep.maintain(this.#clock.nowMs(), startOffset)
     // A failed log reports the error at its next fsync.
     work.catch((error: unknown) => {
       if (!(error instanceof StorageError)) throw error

@@ -52,7 +52,7 @@ export class NodeProducers implements ProducersPort {
     return {
       partitionIndex,
       errorCode: 0,
-      activeProducers: partition.log.activeProducers().map((producer) => ({
+      activeProducers: partition.log.producers.describe().map((producer) => ({
         producerId: producer.producerId,
         producerEpoch: producer.producerEpoch,
         lastSequence: producer.lastSequence,

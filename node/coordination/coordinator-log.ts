@@ -109,7 +109,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog, AckWaiter {
 export function isEmptyFrom(log: PartitionLog, offset: number): boolean {
   if (log.writtenOffset < log.logEndOffset) return false
   const plan = new ReadPlan()
-  log.locate(offset, log.writtenOffset, plan)
+  log.reader.locate(offset, log.writtenOffset, plan)
   return plan.error === 0 && plan.segment === undefined
 }
 
@@ -127,10 +127,10 @@ export async function readBatches(
 ): Promise<Buffer> {
   if (offset >= upTo) return NOTHING
   const plan = new ReadPlan()
-  log.locate(offset, upTo, plan)
+  log.reader.locate(offset, upTo, plan)
   if (plan.error !== 0) throw new CoordinatorReadError(plan.error, offset)
   const target = Buffer.allocUnsafe(Math.max(limitBytes, plan.firstBatchBytes))
-  const sizeBytes = await log.copyAsync(plan, upTo, target, 0, target.length)
+  const sizeBytes = await log.reader.copyAsync(plan, upTo, target, 0, target.length)
   return target.subarray(0, sizeBytes)
 }
 

@@ -97,7 +97,8 @@ export class TransactionMarkers {
    */
   #findHanging({ topic, partition, producerId, producerEpoch }: Writer) {
     const replica = this.#partitions.find(topic, partition)
-    const open = replica?.isLeader === true ? replica.log.openTransactionOf(producerId) : undefined
+    const open =
+      replica?.isLeader === true ? replica.log.producers.inTransaction(producerId) : undefined
     if (open === undefined || open.epoch >= producerEpoch) return undefined
     this.#logger.warn('Aborting a hanging transaction because its producer has a newer epoch', {
       event: 'transaction.hanging_aborted',

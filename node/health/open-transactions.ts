@@ -187,7 +187,7 @@ export class OpenTransactions {
  * undefined if the transaction has ended and its marker is not replicated yet.
  */
 function blockingProducer({ replica, offset }: Blocked): number | undefined {
-  return replica.log.activeProducers().find(({ currentTransactionStartOffset: start }) => {
+  return replica.log.producers.describe().find(({ currentTransactionStartOffset: start }) => {
     return start >= 0 && start <= offset
   })?.producerId
 }

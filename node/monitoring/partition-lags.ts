@@ -117,16 +117,16 @@ async function readNext(
   const fromOffset = unread.position
   const plan = new ReadPlan()
   try {
-    log.locate(fromOffset, endOffset, plan)
+    log.reader.locate(fromOffset, endOffset, plan)
     if (plan.error !== NONE) return 0
     if (plan.firstBatchBytes === 0) {
       unread.skipTo(Math.min(endOffset, log.writtenOffset))
       return 0
     }
     const buffer = Buffer.allocUnsafe(Math.max(plan.firstBatchBytes, SCAN_READ_BYTES))
-    const bytes = await log.copyAsync(plan, endOffset, buffer, 0, buffer.length)
+    const bytes = await log.reader.copyAsync(plan, endOffset, buffer, 0, buffer.length)
     if (bytes === 0 || !isReadable(partition)) return 0
-    unread.scan(buffer.subarray(0, bytes), log.abortedTransactions(fromOffset, plan.nextOffset))
+    unread.scan(buffer.subarray(0, bytes), log.abortedRanges(fromOffset, plan.nextOffset))
     return bytes
   } catch (error) {
     // The offsets that cannot be read count as unread records.

@@ -119,11 +119,11 @@ export class Followed implements FollowLink {
   onTombstones(from: number): void {
     const { log, end } = this.partition
     if (log.logStartOffset === log.logEndOffset) {
-      log.adoptTombstonesFrom(from)
+      log.tombstones.adopt(from)
       return
     }
     // Mutation test: resume-past-tombstones
-    if (log.logEndOffset >= from || log.tombstonesFrom >= from) return
+    if (log.logEndOffset >= from || log.tombstones.from >= from) return
     this.#stream.unsubscribe(this, true)
     this.#truncate(() => end.refetchAll())
   }

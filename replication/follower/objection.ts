@@ -96,7 +96,7 @@ export class Objection {
     if (nowMs < this.#copyAtMs) return false
     const fields = { ...this.#fields(offset), endOffset: log.logEndOffset }
     try {
-      const copy = await log.copyToQuarantine(from, () => this.#stillFollows(leaderEpoch))
+      const copy = await log.upkeep.copyToQuarantine(from, () => this.#stillFollows(leaderEpoch))
       if (copy === undefined) return false
       log.integrity.settle('quarantine-blocked')
       this.#copyAtMs = Number.NEGATIVE_INFINITY

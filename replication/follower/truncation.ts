@@ -193,10 +193,10 @@ export class LogEnd {
     const corruptFrom = log.integrity.find('unrepairable')?.fromOffset ?? log.logEndOffset
     if (log.integrity.has('lost-start') || corruptFrom < log.logStartOffset) return NOTHING
     try {
-      const offset = log.trustedEnd(Math.min(corruptFrom, log.logEndOffset))
+      const offset = log.repair.trustedEnd(Math.min(corruptFrom, log.logEndOffset))
       // If the leader may already have removed tombstones or transaction markers after this offset,
       // the records before it cannot be kept either.
-      return offset < Math.min(log.tombstonesFrom, log.logEndOffset) ? NOTHING : offset
+      return offset < Math.min(log.tombstones.from, log.logEndOffset) ? NOTHING : offset
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       return undefined

@@ -62,7 +62,7 @@ function refused(error: number): Admission {
 
 /** Whether `offset` precedes the first batch, which may begin below the log start offset. */
 export function isBeforeAll(log: PartitionLog, offset: number): boolean {
-  return offset < log.logStartOffset && offset < log.firstBatchOffset()
+  return offset < log.logStartOffset && offset < log.reader.firstBatchOffset()
 }
 
 /**

@@ -257,7 +257,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
    * follower may still hold records that those tombstones deleted.
    */
   #sendTombstones(subscription: Subscription): void {
-    const { tombstonesFrom } = subscription.partition.log
+    const tombstonesFrom = subscription.partition.log.tombstones.from
     if (tombstonesFrom === subscription.sentTombstones || !this.#knowsTombstones) return
     subscription.sentTombstones = tombstonesFrom
     this.#writer.tombstones(subscription.handle, tombstonesFrom)
@@ -451,7 +451,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     if (nextOffset >= upTo) return false
     const { log } = partition
     this.#sendTombstones(subscription)
-    log.locate(
+    log.reader.locate(
       isBeforeAll(log, nextOffset) ? nextOffset : Math.max(nextOffset, log.logStartOffset),
       upTo,
       plan,
@@ -508,7 +508,13 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     let copied = this.#copyFromMemory(subscription, wantedBytes, message, start)
     try {
       if (copied === 0)
-        copied = partition.log.copy(plan, partition.log.writtenOffset, message, start, wantedBytes)
+        copied = partition.log.reader.copy(
+          plan,
+          partition.log.writtenOffset,
+          message,
+          start,
+          wantedBytes,
+        )
     } catch (error) {
       this.#onUnreadable(subscription, error)
       return 0
@@ -595,7 +601,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
     const message = this.#buffers.take(HEADER_BYTES + DATA_HEADER_BYTES + wantedBytes)
     const start = HEADER_BYTES + DATA_HEADER_BYTES
     const upTo = partition.log.writtenOffset
-    partition.log.copyAsync(plan, upTo, message, start, wantedBytes).then(
+    partition.log.reader.copyAsync(plan, upTo, message, start, wantedBytes).then(
       (copied) => this.#onRead(subscription, message, copied),
       (error: unknown) => {
         this.#isReading = false

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { AppendOutcome, type PartitionLog, ReadPlan } from '../../log/partition-log.ts'
+import { AppendOutcome, ReadPlan } from '../../log/partition-log.ts'
 import { baseOffsetAt, leaderEpochAt } from '../../wire/batch/batch-layout.ts'
 import { decodeBatches } from '../../wire/batch/records.ts'
 import { OFFSET_OUT_OF_RANGE } from '../../wire/errors.ts'
@@ -16,7 +16,7 @@ function put(tail: LogTail, offset: number, batch: Buffer, leaderEpoch = 3): voi
 }
 
 function copied(
-  from: Partition | PartitionLog,
+  from: Pick<Partition, 'locate' | 'copy'>,
   upTo: number,
   plan: ReadPlan,
   limit = 1 << 20,
@@ -27,7 +27,7 @@ function copied(
 
 /** Reads from a replica as consumers do, or directly from its log. */
 function read(
-  from: Partition | PartitionLog,
+  from: Pick<Partition, 'locate' | 'copy'>,
   offset: number,
   upTo: number,
   plan = new ReadPlan(),
@@ -151,7 +151,7 @@ describe('the tail of a leader', () => {
     const leader = cluster.leaderOf()!
     for (let i = 0; i < 6; i++) send(leader, [`${i}`.padEnd(40 * KB, 'z')])
     await cluster.settled()
-    const fromFile = read(leader.log, 2, 5)
+    const fromFile = read(leader.log.reader, 2, 5)
     let reads = 0
     cluster.node(leader.leaderId).host.disk.fault = (operation) => {
       if (operation === 'read') reads++
@@ -184,8 +184,11 @@ describe('the tail of a leader', () => {
     await cluster.settled()
     assert.ok(leader.tail.bytesFrom(1, 2, 1 << 20) > 0)
     const plan = new ReadPlan()
-    assert.ok(read(leader, 1, 2, plan).equals(read(leader.log, 1, 2)))
-    assert.ok(read(leader, 0, 2, plan).equals(read(leader.log, 0, 2)), 'half of it is in memory')
+    assert.ok(read(leader, 1, 2, plan).equals(read(leader.log.reader, 1, 2)))
+    assert.ok(
+      read(leader, 0, 2, plan).equals(read(leader.log.reader, 0, 2)),
+      'half of it is in memory',
+    )
     leader.log.advanceLogStart(2)
     leader.locate(1, 2, plan)
     assert.equal(plan.error, OFFSET_OUT_OF_RANGE)

@@ -30,7 +30,7 @@ export async function copyRange(
   if (fromOffset >= upTo) return noCopy('ABSENT')
   const plan = new ReadPlan()
   plan.isFromDevice = isFromDevice
-  log.locate(fromOffset, upTo, plan)
+  log.reader.locate(fromOffset, upTo, plan)
   if (plan.error === CORRUPT_MESSAGE) return corruptCopy(log, fromOffset)
   if (plan.error !== 0) return noCopy('UNAVAILABLE')
   if (plan.segment === undefined) return intactCopy(log, NO_RECORDS, upTo)
@@ -38,7 +38,7 @@ export async function copyRange(
   const target = Buffer.allocUnsafe(sizeBytes)
   const { cuts } = log
   try {
-    const length = await log.copyAsync(plan, upTo, target, 0, target.length)
+    const length = await log.reader.copyAsync(plan, upTo, target, 0, target.length)
     if (log.cuts !== cuts || log.isClosed) return noCopy('UNAVAILABLE')
     // Nothing was copied, because the first batch extends past `toOffset`.
     if (length === 0) return noCopy('ABSENT')
@@ -52,11 +52,11 @@ export async function copyRange(
 
 /** Past the log end, only the batches that recovery found after a torn write are available. */
 function salvagedCopy(log: PartitionLog, fromOffset: number, toOffset: number): RangeCopy {
-  const piece = log.salvage.find((one) => one.toOffset > fromOffset)
+  const piece = log.repair.salvage.find((one) => one.toOffset > fromOffset)
   if (piece === undefined) return noCopy('ABSENT')
   if (piece.fromOffset > fromOffset) return noCopy('ABSENT', piece.fromOffset)
   try {
-    const batches = intactBatches(log.readSalvage(piece)).filter((batch) => {
+    const batches = intactBatches(log.repair.readSalvage(piece)).filter((batch) => {
       return lastOffsetAt(batch, 0) >= fromOffset && lastOffsetAt(batch, 0) < toOffset
     })
     if (batches.length === 0) return noCopy('ABSENT')
@@ -70,7 +70,7 @@ function salvagedCopy(log: PartitionLog, fromOffset: number, toOffset: number): 
 
 function intactCopy(log: PartitionLog, records: Buffer, nextOffset: number): RangeCopy {
   const epoch = log.epochForOffset(nextOffset - 1)
-  return { state: 'INTACT', records, nextOffset, epoch, tombstonesFrom: log.tombstonesFrom }
+  return { state: 'INTACT', records, nextOffset, epoch, tombstonesFrom: log.tombstones.from }
 }
 
 /**
@@ -80,5 +80,5 @@ function intactCopy(log: PartitionLog, records: Buffer, nextOffset: number): Ran
 function corruptCopy(log: PartitionLog, offset: number): RangeCopy {
   const hole = log.integrity.holes.find(({ toOffset }) => toOffset > offset)
   if (hole === undefined) return noCopy('UNAVAILABLE')
-  return noCopy(log.isPossibleGap(hole.fromOffset) ? 'UNPROVEN' : 'CORRUPT', hole.toOffset)
+  return noCopy(log.repair.isPossibleGap(hole.fromOffset) ? 'UNPROVEN' : 'CORRUPT', hole.toOffset)
 }

@@ -84,7 +84,7 @@ export class RangeRepair {
     const nodeIds = [...new Set([...replicas, ...(this.#deps.brokerIds?.() ?? [])])]
     nodeIds.sort((a, b) => Number(isr.includes(b)) - Number(isr.includes(a)))
     const options = { donors: donorsOf(owner, this.#deps, nodeIds), skippable: this.skippable }
-    const { replacedSegments, incompatibleFrom } = await log.repair(options)
+    const { replacedSegments, incompatibleFrom } = await log.repair.run(options)
     this.#deps.probe.repairs += replacedSegments
     if (replacedSegments > 0) this.#onRepaired()
     if (incompatibleFrom === undefined || !this.#isWanted) return

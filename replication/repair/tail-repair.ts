@@ -43,12 +43,12 @@ export class TailRepair {
     const { log, topic, index: partition } = this.#owner
     this.#isRunning = true
     const fromOffset = log.logEndOffset
-    const salvagedTo = log.salvage.at(-1)?.toOffset
+    const salvagedTo = log.repair.salvage.at(-1)?.toOffset
     try {
       await this.#retry()
       if (this.#isStopped || salvagedTo === undefined) return
       await log.sync()
-      await log.discardSalvage()
+      await log.repair.discardSalvage()
     } catch (error) {
       if (this.#isStopped && error instanceof StorageError) return
       throw error

@@ -67,7 +67,7 @@ export class TailRestore {
   async run(isLastAttempt: boolean): Promise<TailOutcome> {
     const log = this.#log
     for (;;) {
-      const anchor = log.salvage.find(({ toOffset }) => toOffset > log.logEndOffset)
+      const anchor = log.repair.salvage.find(({ toOffset }) => toOffset > log.logEndOffset)
       const highestEpoch = Math.min(this.#leaderEpoch, anchor?.epoch ?? this.#leaderEpoch)
       if (!(await this.#correctLastEpoch(highestEpoch, isLastAttempt))) return 'retry'
       if (anchor === undefined) return 'done'
@@ -99,7 +99,8 @@ export class TailRestore {
       if (claimed >= previousEpoch && claimed <= this.#leaderEpoch) epoch ??= claimed
     }
     if (epoch === undefined && this.#silent.size > 0 && !isLastAttempt) return false
-    if (epoch !== log.latestEpoch) await log.correctLastEpoch(fromOffset, epoch ?? previousEpoch)
+    if (epoch !== log.latestEpoch)
+      await log.repair.correctLastEpoch(fromOffset, epoch ?? previousEpoch)
     this.#checkOpen()
     return true
   }
@@ -115,7 +116,7 @@ export class TailRestore {
       if (!(await this.#fill(anchor, sources))) return false
     }
     const startOffset = log.logEndOffset
-    for (const piece of log.salvage) {
+    for (const piece of log.repair.salvage) {
       if (piece.toOffset <= log.logEndOffset) continue
       const { records } = await this.#readLocal(log.logEndOffset, piece.toOffset)
       if (!this.#append(records, () => true)) break
@@ -129,7 +130,7 @@ export class TailRestore {
     const log = this.#log
     const { logEndOffset } = log
     const windows = [
-      { fromOffset: log.trustedEnd(logEndOffset), toOffset: logEndOffset },
+      { fromOffset: log.repair.trustedEnd(logEndOffset), toOffset: logEndOffset },
       { fromOffset: anchor.fromOffset, toOffset: anchor.toOffset },
     ]
     const batchesOf = async (read: Donor['read']) => {
@@ -170,7 +171,7 @@ export class TailRestore {
       for (const { donor, hasLast, hasAnchor } of sources) {
         const copy = await this.#read(donor, log.logEndOffset, anchor.fromOffset)
         // Skip a donor whose compaction may have removed tombstones from this range.
-        if (copy.tombstonesFrom > Math.max(log.logEndOffset, log.tombstonesFrom)) continue
+        if (copy.tombstonesFrom > Math.max(log.logEndOffset, log.tombstones.from)) continue
         this.#append(copy.records, (epoch) => {
           if (hasAnchor) return epoch <= Math.min(anchor.epoch, this.#leaderEpoch)
           const continuesLog = hasLast || log.latestEpoch < 0 || log.latestEpoch === epoch

@@ -53,12 +53,12 @@ export function readAll(
   const values = new Map<number, string>()
   const plan = new ReadPlan()
   for (let offset = partition.logStartOffset; offset < upTo; ) {
-    partition.log.locate(offset, upTo, plan)
+    partition.log.reader.locate(offset, upTo, plan)
     if (plan.error !== 0) {
       throw new CorruptionError(partition.log.directory, `error ${plan.error} at ${offset}`)
     }
     const target = Buffer.alloc(Math.max(1 << 20, plan.firstBatchBytes))
-    const bytes = partition.log.copy(plan, upTo, target, 0, target.length)
+    const bytes = partition.log.reader.copy(plan, upTo, target, 0, target.length)
     if (bytes === 0) break
     for (const record of decodeBatches(target, 0, bytes)) {
       if (record.offset >= partition.logStartOffset) {

@@ -163,7 +163,7 @@ describe('chaos-tests/sim: corruption', () => {
     const sequences = ALL.map((id) => {
       return topic
         .replica(id)!
-        .log.activeProducers()
+        .log.producers.describe()
         .map(({ lastSequence }) => lastSequence)
     })
     assert.deepEqual(sequences.flat().sort(), [0, 0, 0, 1, 1, 1])
@@ -331,7 +331,7 @@ describe('chaos-tests/sim: corruption', () => {
     await topic.configure(COMPACTED)
     await topic.write(60)
     await topic.writeTombstone('k5')
-    while (topic.replica(1)!.log.tombstonesFrom === 0) {
+    while (topic.replica(1)!.log.tombstones.from === 0) {
       await topic.write(4, 2)
       await all.cluster.sim.runFor(6000)
     }
@@ -522,7 +522,7 @@ describe('chaos-tests/sim: corruption', () => {
     topic.flip(1, topic.markers(1).at(-1)!)
     await all.start(...ALL)
     await topic.repaired()
-    assert.equal(topic.replica(1)!.log.firstUnstableOffset, undefined)
+    assert.equal(topic.replica(1)!.log.producers.firstOpenOffset, undefined)
     await topic.keepOnly(1)
     assert.deepEqual(await topic.read(), topic.values)
   })
@@ -531,7 +531,7 @@ describe('chaos-tests/sim: corruption', () => {
     await topic.configure(COMPACTED)
     await topic.transact(40, new SimRandom('reopen'), 5)
     await topic.write(20, 5)
-    while (ALL.some((id) => topic.replica(id)!.log.tombstonesFrom < 20)) {
+    while (ALL.some((id) => topic.replica(id)!.log.tombstones.from < 20)) {
       await topic.write(10, 5, 5)
       await all.cluster.sim.runFor(6000)
     }
@@ -539,7 +539,7 @@ describe('chaos-tests/sim: corruption', () => {
     topic.flip(2, 0)
     await all.start(2)
     await topic.repaired()
-    assert.equal(topic.replica(2)!.log.firstUnstableOffset, undefined)
+    assert.equal(topic.replica(2)!.log.producers.firstOpenOffset, undefined)
     await topic.keepOnly(2)
     assert.deepEqual(latestByKey(await topic.read()), latestByKey(topic.values))
   })
@@ -694,7 +694,7 @@ describe('chaos-tests/sim: corruption', () => {
         await topic.configure({ 'corrupt.skip.ranges': '0:2-2' })
         await topic.repaired()
         await topic.keepOnly(4)
-        const [known] = topic.replica(4)!.log.activeProducers()
+        const [known] = topic.replica(4)!.log.producers.describe()
         assert.equal(known?.lastSequence, 2, 'a new replica derives the sequence from the log')
         await send('last')
         if (isTransactional) await all.ask(transactional.commit())
@@ -712,7 +712,7 @@ describe('chaos-tests/sim: corruption', () => {
     for (const id of ALL) for (const offset of [2, 3]) topic.flip(id, offset)
     await all.start(...ALL)
     await skip(all, '2-3')
-    assert.equal(topic.replica(1)!.log.activeProducers()[0]?.lastSequence, 2)
+    assert.equal(topic.replica(1)!.log.producers.describe()[0]?.lastSequence, 2)
     assert.deepEqual(await topic.read(), topic.values.slice(0, 2))
   })
 

@@ -197,7 +197,7 @@ describe('chaos-tests/sim: health findings', () => {
       const others = replicas.filter((id) => id !== leader)
       for (const id of others) {
         const { log } = all.node(id).running!.partitions.find('__consumer_offsets', index)!
-        log.copyAsync = () => new Promise(() => {})
+        log.reader.copyAsync = () => new Promise(() => {})
       }
       all.kill(leader)
       await all.until('it fails over', () =>

@@ -96,7 +96,7 @@ class LoggedPartition extends FakePartition {
   }
 
   override locate(fromOffset: number, upTo: number, plan: ReadPlan): void {
-    this.#log.locate(fromOffset, upTo, plan)
+    this.#log.reader.locate(fromOffset, upTo, plan)
   }
 
   override copy(
@@ -106,7 +106,7 @@ class LoggedPartition extends FakePartition {
     at: number,
     limitBytes: number,
   ): number {
-    return this.#log.copy(plan, upTo, target, at, limitBytes)
+    return this.#log.reader.copy(plan, upTo, target, at, limitBytes)
   }
 
   close(): Promise<void> {

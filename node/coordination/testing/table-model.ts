@@ -131,7 +131,10 @@ export class TableModel {
    */
   async #cut(isNewEpoch = true): Promise<void> {
     const log = this.#log
-    const compacted = Math.max(this.#store.firstDirtyOffset(TOPIC, 0) ?? 0, log.cleanableLimit())
+    const compacted = Math.max(
+      this.#store.firstDirtyOffset(TOPIC, 0) ?? 0,
+      log.compaction.cleanableLimit(),
+    )
     const least = Math.min(Math.max(log.logStartOffset, compacted), log.logEndOffset)
     const offset = this.#random.between(least, log.logEndOffset)
     this.#note(`cut at ${offset}`)
