@@ -9,11 +9,11 @@
 import { assert } from '../base/assert.ts'
 import { StorageError } from '../base/errors.ts'
 import { KAFKA_STORAGE_ERROR } from '../wire/errors.ts'
-import type { AbortedRange } from './compaction/batch-cleaner.ts'
 import type { CleanableLog, CleanableSegments } from './compaction/cleaner.ts'
 import type { LogConfig } from './config.ts'
 import type { Integrity } from './integrity/integrity.ts'
 import type { Producers } from './producers/producer-state.ts'
+import type { AbortedEntry } from './producers/transaction-index.ts'
 import { LogReader } from './read/reader.ts'
 import { type FoundOffset, searchMaxTimestamp, searchTime } from './read/time-search.ts'
 import { newState, openState } from './recovery/recovery.ts'
@@ -152,7 +152,7 @@ export class PartitionLog implements CleanableLog {
   }
 
   /** The aborted transactions that overlap [fromOffset, toOffset). Throws CorruptionError. */
-  abortedRanges(fromOffset: number, toOffset: number): AbortedRange[] {
+  abortedRanges(fromOffset: number, toOffset: number): AbortedEntry[] {
     return this.#work.abortedRanges(fromOffset, toOffset)
   }
 

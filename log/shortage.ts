@@ -134,3 +134,8 @@ export class FullDiskGate {
     this.#timer?.cancel()
   }
 }
+
+/** For a `catch` whose StorageError is reported elsewhere, or leads to a retry. */
+export function ignoreStorageError(error: unknown): void {
+  if (!(error instanceof StorageError)) throw error
+}

@@ -7,6 +7,7 @@
 import type { PartitionLog, ReadPlan } from '../log/partition-log.ts'
 import { RECORDS_AT, recordCountAt } from '../wire/batch/batch-layout.ts'
 import { LogTail, type TailMemory } from './leader/tail.ts'
+import type { Replica } from './role.ts'
 
 export interface DataWaiter {
   onData(): void
@@ -14,14 +15,9 @@ export interface DataWaiter {
 
 export type Isolation = 'uncommitted' | 'committed'
 
-export interface ReplicaIdentity {
-  readonly topic: string
-  readonly topicId: string
-  readonly index: number
-  readonly log: PartitionLog
-}
+type ReplicaIdentity = Pick<Replica, 'topic' | 'topicId' | 'index' | 'log'>
 
-export class ReadableReplica implements ReplicaIdentity {
+export class ReadableReplica {
   readonly topic: string
   readonly topicId: string
   readonly index: number

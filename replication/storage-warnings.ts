@@ -1,20 +1,17 @@
 /** Logs the failed reads and rejected appends of a replica, at a limited rate. */
-import type { Clock } from '../base/clock.ts'
+
 import { isShortage, type StorageError, shortageOf } from '../base/errors.ts'
-import type { Logger } from '../base/logger.ts'
 import { RepeatedLine } from '../base/repeated-line.ts'
+import type { Replica, ReplicaDeps } from './role.ts'
 
 export class StorageWarnings {
-  readonly #replica: { readonly topic: string; readonly index: number }
-  readonly #deps: { readonly clock: Clock; readonly logger: Logger }
+  readonly #replica: Replica
+  readonly #deps: ReplicaDeps
   readonly #readErrorLine = new RepeatedLine()
   readonly #fullLine = new RepeatedLine()
   readonly #descriptorsLine = new RepeatedLine()
 
-  constructor(
-    replica: { readonly topic: string; readonly index: number },
-    deps: { readonly clock: Clock; readonly logger: Logger },
-  ) {
+  constructor(replica: Replica, deps: ReplicaDeps) {
     this.#replica = replica
     this.#deps = deps
   }

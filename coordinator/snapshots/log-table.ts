@@ -9,10 +9,11 @@
  * - No record after the table's end has been compacted away, since it may have superseded a row.
  * - The rows match the header's checksums.
  */
+
 import { assert } from '../../base/assert.ts'
 import { type Clock, delay } from '../../base/clock.ts'
 import type { Kv, KvWrite } from '../../base/kv.ts'
-import type { AbortedRange } from '../../log/compaction/batch-cleaner.ts'
+import type { AbortedEntry } from '../../log/producers/transaction-index.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -63,7 +64,7 @@ export interface TableLog {
    */
   read(offset: number, limitBytes: number, upTo: number): Promise<Buffer>
   /** Returns the aborted transactions that overlap the range. Throws CorruptionError. */
-  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedRange[]
+  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedEntry[]
   /** Normalizes a record key, so that equivalent keys share one row. */
   keyOf(recordKey: Buffer): Buffer
 }
@@ -253,7 +254,7 @@ export class TableUpdate {
 
   /** Decodes the records, skipping those of aborted transactions. */
   #committed(bytes: Buffer): LogRecord[] {
-    let aborted: readonly AbortedRange[] | undefined
+    let aborted: readonly AbortedEntry[] | undefined
     const records: LogRecord[] = []
     for (let at = 0; at < bytes.length; at += batchSizeAt(bytes, at)) {
       const end = at + batchSizeAt(bytes, at)

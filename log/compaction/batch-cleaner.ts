@@ -48,6 +48,7 @@ import { CODECS, type Codec, canCompress, compress } from '../../wire/batch/comp
 import { emptyBatch } from '../../wire/batch/empty-batch.ts'
 import { RecordCursor } from '../../wire/batch/record-cursor.ts'
 import { DECODED_BYTES_MAX, recordBytes } from '../../wire/batch/records.ts'
+import type { AbortedEntry } from '../producers/transaction-index.ts'
 import type { KeyMap } from './key-map.ts'
 
 /** Number of records between checks of the time slice. */
@@ -76,7 +77,7 @@ export interface BatchCleanerOptions {
 }
 
 export interface BatchSink {
-  readonly cleaned: { appendAborted(range: AbortedRange): void }
+  readonly cleaned: { appendAborted(range: AbortedEntry): void }
   /** Copies the bytes, so the caller may reuse `source`. */
   write(source: Buffer, start: number, end: number): void
 }
@@ -171,7 +172,7 @@ export class BatchCleaner {
   }
 
   /** Whether this is an aborted data batch, or a marker whose transaction has no batches left. */
-  #isDiscarded(source: Buffer, position: number, keep: (range: AbortedRange) => void): boolean {
+  #isDiscarded(source: Buffer, position: number, keep: (range: AbortedEntry) => void): boolean {
     const { transactions } = this.#options
     const producerId = producerIdAt(source, position)
     const lastOffset = lastOffsetAt(source, position)
@@ -249,7 +250,7 @@ export class BatchCleaner {
 }
 
 interface OpenAborted {
-  readonly range: AbortedRange
+  readonly range: AbortedEntry
   hasBatches: boolean
 }
 
@@ -261,13 +262,13 @@ interface OpenAborted {
  */
 export class CleanedTransactions {
   /** The aborted transactions, ordered by first offset. */
-  readonly #ranges: readonly AbortedRange[]
+  readonly #ranges: readonly AbortedEntry[]
   #next = 0
   /** Keyed by producer ID. */
   readonly #aborted = new Map<number, OpenAborted>()
   readonly #committed = new Set<number>()
 
-  constructor(ranges: readonly AbortedRange[]) {
+  constructor(ranges: readonly AbortedEntry[]) {
     this.#ranges = [...ranges].sort((a, b) => a.firstOffset - b.firstOffset)
   }
 
@@ -293,7 +294,7 @@ export class CleanedTransactions {
     producerId: number,
     type: number | undefined,
     lastOffset: number,
-    keep: (range: AbortedRange) => void,
+    keep: (range: AbortedEntry) => void,
   ): boolean {
     this.#openUpTo(lastOffset)
     if (type === undefined) return true
@@ -404,14 +405,6 @@ function frame(
   writeInt32(batch, RECORD_COUNT_AT, fields.count)
   sealBatch(batch, 0, batch.length)
   return batch
-}
-
-/** An entry of the aborted transaction index. */
-export interface AbortedRange {
-  readonly producerId: number
-  readonly firstOffset: number
-  readonly lastOffset: number
-  readonly lastStableOffset: number
 }
 
 export interface LastOfProducer {

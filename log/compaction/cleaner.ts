@@ -24,8 +24,9 @@ import {
 import { verifyBatch } from '../../wire/batch/records.ts'
 import { Slices } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
+import type { AbortedEntry } from '../producers/transaction-index.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'
-import type { AbortedRange, LastOfProducer } from './batch-cleaner.ts'
+import type { LastOfProducer } from './batch-cleaner.ts'
 import { BatchCleaner, CleanedTransactions, type CleaningTally } from './batch-cleaner.ts'
 import { KEY_MAP_PLACE_BYTES, KeyMap } from './key-map.ts'
 
@@ -67,7 +68,7 @@ export interface CleanedSegment {
   /** Fsyncs the appended batches. Rejects with StorageError. */
   sync(): Promise<void>
   /** Adds to the aborted transaction index. Entries must be in order of their last offsets. */
-  appendAborted(range: AbortedRange): void
+  appendAborted(range: AbortedEntry): void
 }
 
 export interface CleanableLog {
@@ -83,7 +84,7 @@ export interface CleanableLog {
   readonly integrity: { readonly needsRepair: boolean }
   readonly compaction: CleanableSegments
   /** The aborted transactions that overlap [fromOffset, toOffset), ordered by first offset. */
-  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedRange[]
+  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedEntry[]
 }
 
 export interface CleanableSegments {

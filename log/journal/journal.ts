@@ -13,6 +13,7 @@
  *   name.
  * - Entries that no segment holds durably are given up only for a log that is being deleted.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Disk, DiskFile } from '../../base/disk.ts'
@@ -22,6 +23,7 @@ import type { Random } from '../../base/random.ts'
 import { allOf, SharedWork, Slots } from '../concurrency.ts'
 import type { JournaledLog, JournalPort } from '../files/journal-port.ts'
 import type { LogProbe } from '../probe.ts'
+import { ignoreStorageError } from '../shortage.ts'
 import { type Entry, FrameBuilder, filterBitOf, SALT_BYTES, type Writer } from './frames.ts'
 import { CHECKPOINT_BYTES, Generation, JOURNAL_FILES } from './generation.ts'
 import { MANIFEST_FILES, type Manifest, writeManifest } from './manifest.ts'
@@ -497,8 +499,4 @@ function newCommit(): Commit {
     resolve = given
   })
   return { writers: [], done, resolve }
-}
-
-function ignoreStorageError(error: unknown): void {
-  if (!(error instanceof StorageError)) throw error
 }

@@ -16,7 +16,7 @@ import {
 import { CODECS, DecompressionError, decompress } from '../../wire/batch/compression.ts'
 import { RecordCursor } from '../../wire/batch/record-cursor.ts'
 import { scanIntact, type VisitBatch } from '../segment/scan.ts'
-import { Found, type Segment } from '../segment/segment.ts'
+import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
 
 /** A batch that decompresses to more than this is treated as a single record. */
@@ -63,8 +63,7 @@ function startOf(segment: Segment, timestampMs: number): number {
   const time = segment.indexes.times!
   const entry = time.floor(timestampMs)
   if (entry < 0) return 0
-  const found = new Found()
-  segment.find(segment.baseOffset + time.offsetAt(entry), found)
+  const found = segment.find(segment.baseOffset + time.offsetAt(entry))
   return found.outcome === 'batch' ? found.position : 0
 }
 
@@ -96,8 +95,7 @@ async function atOffset(
   offset: number,
   least: number,
 ): Promise<FoundOffset | undefined> {
-  const found = new Found()
-  segment.find(offset, found)
+  const found = segment.find(offset)
   if (found.outcome !== 'batch') return youngest(segment, least, segment.nextOffset)
   let result: FoundOffset | undefined
   await scan(segment, found.position, (buffer, at, end) => {
@@ -119,41 +117,22 @@ async function youngest(
     const maxTimestampMs = maxTimestampAt(buffer, at)
     if (lastOffset < least || maxTimestampMs < 0) return false
     if (best !== undefined && maxTimestampMs <= best.timestampMs) return false
-    const candidate = youngestInBatch(buffer, at, end, least)
-    if (candidate === undefined) return false
-    if (best === undefined || candidate.timestampMs > best.timestampMs) best = candidate
+    eachRecord(buffer, at, end, (offset, timestampMs) => {
+      if (offset < least || (best !== undefined && timestampMs <= best.timestampMs)) return false
+      best = { offset, timestampMs, leaderEpoch: leaderEpochAt(buffer, at) }
+      return false
+    })
     return false
   })
   return best
 }
 
-function firstInBatch(
-  buffer: Buffer,
-  at: number,
-  end: number,
-  timestampMs: number,
-  least: number,
-): FoundOffset | undefined {
+function firstInBatch(buffer: Buffer, at: number, end: number, timestampMs: number, least: number) {
   let result: FoundOffset | undefined
   eachRecord(buffer, at, end, (offset, recordMs) => {
     if (offset < least || recordMs < timestampMs) return false
     result = { offset, timestampMs: recordMs, leaderEpoch: leaderEpochAt(buffer, at) }
     return true
-  })
-  return result
-}
-
-function youngestInBatch(
-  buffer: Buffer,
-  at: number,
-  end: number,
-  least: number,
-): FoundOffset | undefined {
-  let result: FoundOffset | undefined
-  eachRecord(buffer, at, end, (offset, recordMs) => {
-    if (offset < least || (result !== undefined && recordMs <= result.timestampMs)) return false
-    result = { offset, timestampMs: recordMs, leaderEpoch: leaderEpochAt(buffer, at) }
-    return false
   })
   return result
 }

@@ -12,8 +12,7 @@
 import { isShortage } from '../../base/errors.ts'
 import { batchSizeAt, leaderEpochAt } from '../../wire/batch/batch-layout.ts'
 import type { SalvagedPiece } from '../segment/corrupt-ranges.ts'
-import { resync } from '../segment/resync.ts'
-import { scanIntact, scanSegment, type VisitBatch } from '../segment/scan.ts'
+import { scanIntact, type VisitBatch } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
 import { removeIfThere } from '../state/segment-files.ts'
@@ -77,7 +76,7 @@ async function copyIntact(
   }
   try {
     for (const { segment, position } of sources) {
-      await scanConsecutive(segment, position, Math.max(offset, segment.baseOffset), copy)
+      await scanIntact(segment, position, copy, Math.max(offset, segment.baseOffset))
     }
     await scanSalvage(state, copy)
     if (sizeBytes === 0) return 0
@@ -85,30 +84,6 @@ async function copyIntact(
     return sizeBytes
   } finally {
     target.release()
-  }
-}
-
-/**
- * Like `scanIntact`, but skips a batch whose base offset does not follow the batch directly before
- * it. The CRC does not cover the base offset, so that offset may be corrupt.
- */
-async function scanConsecutive(
-  segment: Segment,
-  position: number,
-  offset: number,
-  visit: VisitBatch,
-): Promise<void> {
-  for (let from = { position, offset }; ; ) {
-    const end = await scanSegment(segment, { ...from, epoch: -1, allowsGaps: false }, visit)
-    if (end.position >= segment.writtenBytes) return
-    // The scan also stops where the epoch decreases, which is no reason to skip the batch.
-    if (end.position > from.position) {
-      from = end
-      continue
-    }
-    const next = resync(segment, end.position + 1, end.offset)
-    if (next === undefined) return
-    from = { position: next.position, offset: next.baseOffset }
   }
 }
 

@@ -75,9 +75,9 @@ export async function scanSegment(
       if (size < RECORDS_AT || position + size > total) return end(true)
       if (at + size > length) break
       if (!isGood(chunk, at, size, offset, epoch, start.allowsGaps)) return end(true)
-      if (baseOffsetAt(chunk, at) + lastOffsetDeltaAt(chunk, at) > lastMax) return end(true)
       const baseOffset = baseOffsetAt(chunk, at)
       const lastOffset = baseOffset + lastOffsetDeltaAt(chunk, at)
+      if (lastOffset > lastMax) return end(true)
       epoch = leaderEpochAt(chunk, at)
       const isEnough = visit(chunk, at, at + size, position, baseOffset, lastOffset)
       offset = lastOffset + 1
@@ -113,25 +113,28 @@ function isGood(
 
 /**
  * Visits every intact batch from a batch boundary on. Skips corrupt bytes and returns their count.
+ * With `offset`, the first batch must start there, and a batch that does not follow the one
+ * directly before it is skipped too, because the CRC does not cover its base offset.
  */
 export async function scanIntact(
   segment: Segment,
   position: number,
   visit: VisitBatch,
+  offset?: number,
 ): Promise<number> {
-  let from = { position, offset: segment.baseOffset, epoch: -1, allowsGaps: true }
+  const allowsGaps = offset === undefined
   let damagedBytes = 0
-  for (;;) {
-    const end = await scanSegment(segment, from, visit)
+  for (let from = { position, offset: offset ?? segment.baseOffset }; ; ) {
+    const end = await scanSegment(segment, { ...from, epoch: -1, allowsGaps }, visit)
     if (!end.isCorrupt) return damagedBytes
+    // The batch may only look wrong because the leader epoch of the one before it is corrupt.
     if (end.position > from.position) {
-      // The batch may only look wrong because the leader epoch of the one before it is corrupt.
-      from = { position: end.position, offset: end.offset, epoch: -1, allowsGaps: true }
+      from = end
       continue
     }
     const next = resync(segment, end.position + 1, end.offset)
     damagedBytes += (next?.position ?? segment.writtenBytes) - end.position
     if (next === undefined) return damagedBytes
-    from = { position: next.position, offset: next.baseOffset, epoch: -1, allowsGaps: true }
+    from = { position: next.position, offset: next.baseOffset }
   }
 }

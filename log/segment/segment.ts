@@ -45,6 +45,7 @@ export class Found {
    * corrupt range.
    */
   outcome: 'batch' | 'beyond' | 'damaged' = 'beyond'
+  /** Where the batch or the corrupt range starts, or else the end of the segment. */
   position = 0
   sizeBytes = 0
   baseOffset = -1
@@ -323,13 +324,13 @@ export class Segment {
    * Finds the batch that contains `offset`, or the next one. Reads only a few batch headers, unless
    * the index is corrupt.
    */
-  find(offset: number, found: Found): void {
+  find(offset: number, found = new Found()): Found {
     this.load()
-    const { window } = this.#deps.shared
-    found.outcome = 'beyond'
-    found.endBefore = this.baseOffset
-    if (this.writtenBytes < RECORDS_AT) return
-    window.reset(this.file)
+    if (this.writtenBytes < RECORDS_AT) {
+      this.walk(this.writtenBytes, this.baseOffset, offset, found)
+      return found
+    }
+    this.#deps.shared.window.reset(this.file)
     const start = this.#startOf(offset)
     // Start after any corrupt range that precedes the offset, because the batch lengths in that
     // range cannot be trusted.
@@ -337,6 +338,7 @@ export class Segment {
     if (hole !== undefined && hole.toPosition > start.position) {
       this.walk(hole.toPosition, hole.toOffset, offset, found)
     } else this.walk(start.position, start.offset, offset, found)
+    return found
   }
 
   /** Returns the last index entry below `offset` that matches the batch it points to. */
@@ -377,6 +379,7 @@ export class Segment {
     let position = start
     let expected = startOffset
     found.outcome = 'beyond'
+    found.position = this.writtenBytes
     found.endBefore = startOffset
     while (position < this.writtenBytes) {
       const at = window.headerAt(position, this.writtenBytes)

@@ -9,7 +9,6 @@
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
-import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { allOf } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
@@ -20,7 +19,7 @@ import { Integrity } from '../integrity/integrity.ts'
 import type { LogProbe } from '../probe.ts'
 import { Producers } from '../producers/producer-state.ts'
 import { Segment } from '../segment/segment.ts'
-import { type FullDiskGate, ShortageRetries } from '../shortage.ts'
+import { type FullDiskGate, ignoreStorageError, ShortageRetries } from '../shortage.ts'
 import { LeaderEpochs } from './leader-epochs.ts'
 import { Tombstones } from './tombstones.ts'
 
@@ -70,15 +69,9 @@ export interface LogOptions {
 }
 
 /** Options for a log in a newly created, empty directory. */
-export interface NewLogOptions {
-  readonly directory: string
-  readonly topic: string
-  readonly partition: number
-  readonly config: LogConfig
-  readonly deps: LogDeps
-  /**
-   * Makes the directory and its contents durable. Called before any record is considered durable.
-   */
+export interface NewLogOptions
+  extends Pick<LogOptions, 'directory' | 'topic' | 'partition' | 'config' | 'deps'> {
+  /** Makes the directory and its contents durable. Called before any record counts as durable. */
   makeDurable(): Promise<void>
 }
 
@@ -281,13 +274,8 @@ export class LogState {
 
   /** If the removal fails, the next startup reports the truncation again. */
   async removeTruncationMarker(): Promise<void> {
-    const path = `${this.directory}/${TRUNCATION_MARKER}`
-    try {
-      await this.deps.disk.remove(path)
-      this.isDirectoryDirty = true
-    } catch (error) {
-      if (!(error instanceof StorageError)) throw error
-    }
+    await this.deps.disk.remove(`${this.directory}/${TRUNCATION_MARKER}`).catch(ignoreStorageError)
+    this.isDirectoryDirty = true
   }
 
   /** Closes the segment files, even if they have unsynced writes. */

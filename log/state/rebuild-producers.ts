@@ -4,7 +4,6 @@ import { allOf } from '../concurrency.ts'
 import { encodeSnapshot } from '../producers/producer-snapshot.ts'
 import { Producers, replayBatch } from '../producers/producer-state.ts'
 import { scanIntact } from '../segment/scan.ts'
-import { Found } from '../segment/segment.ts'
 import type { LogState } from './log-state.ts'
 import { loadSnapshot, snapshotOffsets, snapshotPath, syncFile } from './segment-files.ts'
 
@@ -29,12 +28,11 @@ export async function producersAt(
     from = snapshot
     break
   }
-  const found = new Found()
   for (const segment of state.segmentsFrom(from)) {
     if (segment.baseOffset >= offset || from >= offset) break
     let position = 0
     if (from > segment.baseOffset) {
-      segment.find(from, found)
+      const found = segment.find(from)
       segment.wasReplayedInPart ||= found.outcome === 'damaged'
       if (found.outcome !== 'batch') continue
       position = found.position

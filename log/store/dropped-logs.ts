@@ -6,10 +6,12 @@
  * Invariant: the sizes are durable before a log is removed, and stay on disk until that report has
  * been accepted. Otherwise a second crash would hide the loss.
  */
+
 import type { Disk } from '../../base/disk.ts'
 import { isShortage, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type Offsets, parseOffsets, readOrGarbage, renderOffsets } from '../files/checkpoints.ts'
+import { ignoreStorageError } from '../shortage.ts'
 import { bytesOfRecords } from './found-logs.ts'
 import type { LogDirectory } from './log-directory.ts'
 import type { ListedLog } from './log-opener.ts'
@@ -100,10 +102,8 @@ export class DroppedLogs {
     const { disk, directories } = this.#deps
     this.#bytes.clear()
     this.#isListLost = false
-    try {
-      for (const path of directories.map(pathIn)) if (disk.exists(path)) await disk.remove(path)
-    } catch (error) {
-      if (!(error instanceof StorageError)) throw error
+    for (const path of directories.map(pathIn)) {
+      if (disk.exists(path)) await disk.remove(path).catch(ignoreStorageError)
     }
   }
 }

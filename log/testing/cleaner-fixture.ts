@@ -2,6 +2,7 @@
  * An in-memory log for the cleaner's tests. Its segments are byte arrays, and its contents can be
  * read back as a consumer would see them.
  */
+
 import { assert } from '../../base/assert.ts'
 import {
   baseOffsetAt,
@@ -20,9 +21,10 @@ import {
   type LogRecord,
   readBatchHeader,
 } from '../../wire/batch/records.ts'
-import type { AbortedRange, LastOfProducer } from '../compaction/batch-cleaner.ts'
+import type { LastOfProducer } from '../compaction/batch-cleaner.ts'
 import type { CleanableLog, CleanableSegment, CleanedSegment } from '../compaction/cleaner.ts'
 import { DEFAULT_LOG_CONFIG, type LogConfig } from '../config.ts'
+import type { AbortedEntry } from '../producers/transaction-index.ts'
 
 type KeyValue = readonly [string | null, string | null]
 
@@ -32,7 +34,7 @@ class MemorySegment implements CleanableSegment, CleanedSegment {
   readonly baseOffset: number
   nextOffset: number
   bytes = Buffer.alloc(0)
-  readonly aborted: AbortedRange[] = []
+  readonly aborted: AbortedEntry[] = []
   deletionsGoneTo = 0
   readonly #log: MemoryLog
 
@@ -89,7 +91,7 @@ class MemorySegment implements CleanableSegment, CleanedSegment {
     this.bytes = Buffer.concat([this.bytes, source.subarray(start, end)])
   }
 
-  appendAborted(range: AbortedRange): void {
+  appendAborted(range: AbortedEntry): void {
     this.aborted.push(range)
   }
 }
@@ -248,7 +250,7 @@ export class MemoryLog implements CleanableLog {
     return this.segments.slice(0, -1)
   }
 
-  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedRange[] {
+  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedEntry[] {
     return this.segments
       .flatMap(({ aborted }) => aborted)
       .filter((range) => range.firstOffset < toOffset && range.lastOffset >= fromOffset)

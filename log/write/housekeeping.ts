@@ -16,6 +16,7 @@ import { encodeSnapshot } from '../producers/producer-snapshot.ts'
 import { type DeletionReason, expiredSegments, rollAfterMs } from '../retention.ts'
 import type { Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
+import { ignoreStorageError } from '../shortage.ts'
 import type { LogState } from '../state/log-state.ts'
 import { rebuildSegment } from '../state/rebuild-indexes.ts'
 import { ensureSnapshots, makeSnapshot } from '../state/rebuild-producers.ts'
@@ -260,9 +261,7 @@ export class Housekeeping {
     const timer = clock.after(this.#state.config.fileDeleteDelayMs, () => {
       this.#removals?.delete(path)
       const removal = shared.unlinks.run(() => disk.remove(path, { isGradual: true }))
-      removal.catch((error: unknown) => {
-        if (!(error instanceof StorageError)) throw error // The next startup removes it.
-      })
+      removal.catch(ignoreStorageError) // The next startup removes it.
     })
     this.#removals ??= new Map()
     this.#removals.get(path)?.cancel() // An earlier file may have had the same name.

@@ -17,6 +17,7 @@ import type { JournaledLog } from '../files/journal-port.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { ShortageRetries } from '../shortage.ts'
+import { ignoreStorageError } from '../shortage.ts'
 import { markFailedSync } from '../state/failed-sync.ts'
 import type { LogState } from '../state/log-state.ts'
 import { Appender } from './appender.ts'
@@ -564,8 +565,4 @@ export class LogWork {
       await this.#syncLock.settled()
     }
   }
-}
-
-function ignoreStorageError(error: unknown): void {
-  if (!(error instanceof StorageError)) throw error // A failed log reports its own error.
 }

@@ -5,13 +5,12 @@
  * Invariant: the directory has a temporary name, which startup deletes, until all its contents are
  * durable.
  */
-import { assert } from '../../base/assert.ts'
 import { parentOf } from '../../base/directories.ts'
 import type { DiskFile } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import { PARTITION_METADATA, readOrGarbage } from '../files/checkpoints.ts'
 import { removedStem } from '../files/names.ts'
-import { Found, LOG_SUFFIX, type Segment, segmentName } from '../segment/segment.ts'
+import { LOG_SUFFIX, type Segment, segmentName } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
 
 /** Each chunk is read on the thread pool and written synchronously, which takes about 0.2 ms. */
@@ -74,11 +73,8 @@ export async function copyToQuarantine(
 }
 
 function partsFrom(state: LogState, offset: number): Part[] {
-  assert(offset <= state.logEndOffset, 'the offset is within the log')
-  const first = state.segmentAt(offset)
-  const found = new Found()
-  first.find(offset, found)
-  const position = found.outcome === 'beyond' ? first.writtenBytes : found.position
+  const found = state.segmentAt(offset).find(offset)
+  const { position } = found
   const baseOffset = found.outcome === 'batch' ? found.baseOffset : found.endBefore
   const parts = state.segmentsFrom(offset).map((segment, i): Part => {
     const { writtenBytes: endPosition } = segment
@@ -132,12 +128,8 @@ async function copyPart(
     const piece = Buffer.allocUnsafeSlow(Math.min(PIECE_BYTES, endPosition - position))
     let unsyncedBytes = 0
     for (let from = position; from < endPosition; ) {
-      const length = await source.readAsync(
-        piece,
-        0,
-        Math.min(piece.length, endPosition - from),
-        from,
-      )
+      const wanted = Math.min(piece.length, endPosition - from)
+      const length = await source.readAsync(piece, 0, wanted, from)
       if (length === 0) throw new StorageError('EIO', segment.file.path, 'read the end of')
       if (!isWanted()) return false
       target.write(piece, 0, length, from - position)

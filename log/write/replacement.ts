@@ -17,10 +17,10 @@ import {
   maxTimestampAt,
   RECORDS_AT,
 } from '../../wire/batch/batch-layout.ts'
-import type { AbortedRange } from '../compaction/batch-cleaner.ts'
 import type { CleanableSegment, CleanedSegment } from '../compaction/cleaner.ts'
 import { Slices } from '../concurrency.ts'
 import { isForeignEntry, isLeftover } from '../files/names.ts'
+import type { AbortedEntry } from '../producers/transaction-index.ts'
 import { scanIntact } from '../segment/scan.ts'
 import { LOG_SUFFIX, type Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES, SUMS_SUFFIX } from '../segment/segment-indexes.ts'
@@ -119,9 +119,8 @@ export class Replacement implements CleanedSegment {
     return this.segment.file.sync()
   }
 
-  appendAborted(range: AbortedRange): void {
-    const { producerId, firstOffset, lastOffset, lastStableOffset } = range
-    this.segment.indexes.aborted!.push({ producerId, firstOffset, lastOffset, lastStableOffset })
+  appendAborted(range: AbortedEntry): void {
+    this.segment.indexes.aborted!.push(range)
   }
 }
 

@@ -8,7 +8,7 @@
 import { assert } from '../../base/assert.ts'
 import { isShortage } from '../../base/errors.ts'
 import { LEADER_EPOCHS } from '../files/checkpoints.ts'
-import { Found, type Segment } from '../segment/segment.ts'
+import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
 import { rebuildProducers } from '../state/rebuild-producers.ts'
 import {
@@ -33,9 +33,7 @@ export function trustedEnd(state: LogState, offset: number): number {
   const { logStartOffset } = state
   if (offset <= logStartOffset) return logStartOffset
   const segment = state.segmentAt(offset - 1)
-  const found = new Found()
-  segment.find(offset, found)
-  const position = found.outcome === 'beyond' ? segment.writtenBytes : found.position
+  const { position } = segment.find(offset)
   const index = segment.indexes.offsets!
   const entry = position < MISPLACED_BYTES ? -1 : index.floorOfPosition(position - MISPLACED_BYTES)
   const relativeOffset = entry < 0 ? 0 : index.offsetAt(entry) + 1
@@ -56,14 +54,12 @@ export type Truncation = () => Promise<void>
 export async function prepareTruncation(state: LogState, offset: number): Promise<Truncation> {
   // Retention may have deleted the segment while this call waited for the lock.
   if (offset < state.first.baseOffset) return prepareFullTruncation(state, offset)
-  const found = new Found()
   const segment = state.segmentAt(offset)
-  segment.find(offset, found)
+  const found = segment.find(offset)
   // The offset may be past the segment's last batch, or inside a corrupt range.
   if (found.outcome === 'damaged') segment.checkReadable(found.position)
   const endOffset = found.endBefore
-  const keptBytes = found.outcome === 'beyond' ? segment.writtenBytes : found.position
-  const position = endOffset === segment.baseOffset ? 0 : keptBytes
+  const position = endOffset === segment.baseOffset ? 0 : found.position
   assert(endOffset <= offset, 'a truncation keeps nothing past its offset')
   state.cuts++
   await lowerCheckpoints(state, endOffset)

@@ -1,4 +1,5 @@
 /** Sets up the tables for this node's replicas of coordinator topics. */
+
 import { CorruptionError, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { World } from '../../base/world.ts'
@@ -6,8 +7,8 @@ import type { Settings } from '../../config/settings.ts'
 import type { InternalTopic } from '../../coordinator/coordinator.ts'
 import type { TableLog } from '../../coordinator/snapshots/log-table.ts'
 import { Tables } from '../../coordinator/snapshots/table-store.ts'
-import type { AbortedRange } from '../../log/compaction/batch-cleaner.ts'
 import { type PartitionLog, ReadPlan } from '../../log/partition-log.ts'
+import type { AbortedEntry } from '../../log/producers/transaction-index.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import { CoordinatorReadError, readBatches } from './coordinator-log.ts'
@@ -83,7 +84,7 @@ export class ReplicaTableLog implements TableLog {
     return this.#log.compactions
   }
 
-  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedRange[] {
+  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedEntry[] {
     return this.#log.isClosed ? [] : this.#log.abortedRanges(fromOffset, toOffset)
   }
 

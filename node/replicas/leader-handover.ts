@@ -10,6 +10,7 @@ import type { ControllerPort } from '../../kafka/control.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import { yieldLeadership } from '../../metadata/partitions/replica-apis.ts'
 import { REPORTS_IN_FLIGHT_MAX } from '../../replication/controller-queue.ts'
+import type { Replica } from '../../replication/role.ts'
 import { ELIGIBLE_LEADERS_NOT_AVAILABLE, FENCED_LEADER_EPOCH, NONE } from '../../wire/errors.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
 import { type LogEnd, type LogEndQuery, NEWEST_EPOCH } from './log-ends.ts'
@@ -19,14 +20,7 @@ const RETRY_BACKOFF_MS = 100
 const RETRY_TIMEOUT_MS = 10_000
 
 /** The leader replica that yields. */
-export interface Yielded {
-  readonly topic: string
-  readonly topicId: string
-  readonly index: number
-  readonly leaderEpoch: number
-  readonly log: PartitionLog
-}
-
+export type Yielded = Pick<Replica, 'topic' | 'topicId' | 'index' | 'leaderEpoch' | 'log'>
 interface Waiting {
   isLacking: boolean
   readonly partition: Yielded

@@ -49,7 +49,7 @@ import { endOfReplica, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.
 import { PeriodicChecks } from './periodic-checks.ts'
 import { RebalanceThrottle } from './rebalance-throttle.ts'
 import { type DirectoryFacts, ReplicaEvidence } from './replica-evidence.ts'
-import { ReplicaFailures } from './replica-failures.ts'
+import { type Failure, ReplicaFailures } from './replica-failures.ts'
 import { ControllerIsr } from './replica-isr.ts'
 
 /** The interface to node/peers: replication streams between authenticated nodes. */
@@ -181,9 +181,9 @@ export class Partitions implements DataPort {
     const askLogEnds = deps.askLogEnds.bind(deps)
     this.#yields = new Yields({ nodeId, clock, logger, controller, brokerEpoch, askLogEnds })
     const shared = { clock, turn, logger, probe }
- this.#partitionDeps = {
- ...shared,
- nodeId,
+    this.#partitionDeps = {
+      ...shared,
+      nodeId,
       isr: new ControllerIsr({ nodeId, clock, logger, controller, brokerEpoch }),
       tails: new TailMemory(),
       hasCrashed: deps.store.lastEnd === 'crashed',
@@ -194,7 +194,7 @@ export class Partitions implements DataPort {
       rackOf: (nodeId) => this.#rackOf(nodeId),
       isEligible: (nodeId) => isEligible(this.#image, nodeId),
       onFailure: (partition) => this.#onFailure(partition),
-      onImpairment: (partition, reason) => this.#onImpairment(partition, reason),
+      onImpairment: (partition, reason) => this.#reportFailure(partition, reason),
       onLeaderLacks: (partition) => this.#objections.object(partition),
       onYield: (partition, nodeId) => this.#yields.yieldTo(partition, nodeId),
       readRange: deps.readRange,
@@ -203,7 +203,7 @@ export class Partitions implements DataPort {
       onWaiting: (partition) => this.#waiting.add(partition),
       onWatch: (partition) => this.#watched.add(partition),
       onRole: (partition, ledEpoch) => this.#onRole(partition, ledEpoch),
- }
+    }
     this.#fetchers = new Fetchers({ ...shared, nodeId, transport: deps.peers, brokerEpoch })
     this.service = new ReplicaService({
       ...shared,
@@ -711,14 +711,8 @@ export class Partitions implements DataPort {
   }
 
   #lead(partition: Partition, image: PartitionImage): void {
-    const {
-      leader,
-      leaderEpoch,
-      partitionEpoch,
-      replicas,
-      isr,
-      eligibleLeaderReplicas: eligible,
-    } = image
+    const { leader, leaderEpoch, partitionEpoch, replicas, isr } = image
+    const eligible = image.eligibleLeaderReplicas
     if (leader === this.#deps.nodeId && !this.#mayLead(partition, image)) {
       partition.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
       return
@@ -754,18 +748,13 @@ export class Partitions implements DataPort {
     for (const listener of this.#listeners) listener.onLeading(partition)
   }
 
-  #onImpairment(
-    { topicId, index, leaderEpoch }: Replica,
-    reason: 'damaged' | 'dropping' | 'full',
-  ): Promise<boolean> {
-    return this.#failures.report({ topicId, partitionIndex: index, leaderEpoch, reason })
-  }
-
   #onFailure(partition: Partition): void {
     this.#fetchers.update(partition)
-    const { topicId, index, leaderEpoch } = partition
-    const failure = { topicId, partitionIndex: index, leaderEpoch, reason: 'storage' as const }
-    void this.#failures.report(failure)
+    void this.#reportFailure(partition, 'storage')
+  }
+
+  #reportFailure({ topicId, index, leaderEpoch }: Replica, reason: Failure['reason']) {
+    return this.#failures.report({ topicId, partitionIndex: index, leaderEpoch, reason })
   }
 
   #remove(topic: TopicImage, why: 'deleted' | 'missing'): void {

@@ -270,26 +270,16 @@ export class ReplicaEvidence {
       this.#reportedMissing.set(`${finding.topic.id}/${finding.image.index}`, leaderEpoch)
     }
     const lacking = findings.filter(({ state }) => state === 'short' || state === 'missing')
-    const last = lacking.filter((finding) => this.#isStillCounted(finding))
-    const compared = lacking.filter((finding) => {
-      return isLeaderUnknown(this.#latest(finding)?.leaderRecoveryState ?? 0)
-    })
+    const compared = lacking.filter((one) =>
+      isLeaderUnknown(this.#latest(one)?.leaderRecoveryState ?? 0),
+    )
+    const last = lacking.filter((one) => this.#isStillCounted(one))
+    const replaced = lacking.filter((one) => !last.includes(one) && !compared.includes(one))
+    const lastIn = (state: ReplicaState) => last.filter((one) => one.state === state)
     this.#log('error', NO_COMPLETE_REPLICA, compared)
-    this.#log(
-      'warn',
-      RECORDS_LOST,
-      lacking.filter((one) => !last.includes(one) && !compared.includes(one)),
-    )
-    this.#log(
-      'error',
-      LOG_MISSING,
-      last.filter(({ state }) => state === 'missing'),
-    )
-    this.#log(
-      'error',
-      CONTINUED_INCOMPLETE,
-      last.filter(({ state }) => state === 'short'),
-    )
+    this.#log('warn', RECORDS_LOST, replaced)
+    this.#log('error', LOG_MISSING, lastIn('missing'))
+    this.#log('error', CONTINUED_INCOMPLETE, lastIn('short'))
   }
 
   #log(

@@ -9,6 +9,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
+import { ignoreStorageError } from '../../log/shortage.ts'
 import { checkLeader } from '../repair/donors.ts'
 import type { Replica, ReplicaDeps } from '../role.ts'
 import { Objection } from './objection.ts'
@@ -130,10 +131,7 @@ export class LogEnd {
 
   /** Defers leading and following until `repair` has settled where the log ends. */
   repair(repair: () => Promise<void>): void {
-    this.#change(repair).catch((error: unknown) => {
-      // A storage failure has already been reported by the replica.
-      if (!(error instanceof StorageError)) throw error
-    })
+    this.#change(repair).catch(ignoreStorageError) // The replica has reported the failure.
   }
 
   async #change(change: () => Promise<void>): Promise<void> {

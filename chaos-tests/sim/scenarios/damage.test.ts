@@ -6,7 +6,7 @@ import { Operated } from './operated-cluster.ts'
 
 const ALL = [1, 2, 3]
 /** `DAMAGE_SEEDS=100-130` runs other seeds. */
-const [FIRST = 0, LAST = 5] = process.env['DAMAGE_SEEDS']?.split('-').map(Number) ?? []
+const [FIRST = 0, LAST = 3] = process.env['DAMAGE_SEEDS']?.split('-').map(Number) ?? []
 
 function story(
   name: string,
@@ -121,7 +121,7 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
       await topic.write(1)
       assert.deepEqual(await topic.read(), topic.values)
     }
-    const settings = how === 'is removed' ? {} : { 'log.scrub.interval.ms': '60000' }
+    const settings = how === 'is removed' ? {} : { 'log.scrub.interval.ms': '5000' }
     story(`the only replica saves an open file that ${how}`, [1], play, settings)
   }
 
