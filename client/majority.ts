@@ -106,7 +106,7 @@ export class Majority {
       const unseen = fenced.filter((one) => !this.#seen.has(one))
       for (const one of unseen) this.#seen.add(one)
       const views = await this.#viewsAt(unseen, FENCED_TIMEOUT_MS)
-      for (const [one, other] of views) if (isIsolated(other, view)) this.#report(one, view)
+      for (const [one, other] of views) if (isCutOff(other)) this.#report(one, view)
       this.#trust(address)
     } else await this.#search(address, view)
   }
@@ -116,18 +116,19 @@ export class Majority {
     const others = new Set([...this.#options.bootstrap, ...own.brokers.map(hostPort)])
     others.delete(address)
     const views = await this.#viewsAt([...others], SEARCH_TIMEOUT_MS)
-    const found = [...views].find(([, view]) => isIsolated(own, view))
+    const found = [...views].find(([, view]) => isBehind(own, view))
     if (found === undefined) return this.#trust(address)
     const [best, majority] = found
     const isolated = [[address, own] as const, ...views].filter(([, one]) =>
-      isIsolated(one, majority),
+      isBehind(one, majority),
     )
     this.#nodes.replace(majority.brokers.filter(({ isFenced }) => !isFenced).map(nodeOf))
     this.#nodes.avoid(isolated.map(([one]) => one))
     // During an election, one node learns of the leader before another. That one is not fenced.
     const fenced = majority.brokers.filter(({ isFenced }) => isFenced).map(hostPort)
-    for (const [one] of isolated) {
-      if (fenced.includes(one) && !this.#seen.has(one)) this.#report(one, majority)
+    for (const [one, view] of isolated) {
+      if (isCutOff(view) && fenced.includes(one) && !this.#seen.has(one))
+        this.#report(one, majority)
     }
     this.#trust(best)
   }
@@ -153,8 +154,15 @@ export class Majority {
 }
 
 /** Whether a node knows no controller, although another node of its cluster does. */
-export const isIsolated = (view: NodeView, other: NodeView): boolean =>
+const isBehind = (view: NodeView, other: NodeView): boolean =>
   view.controllerId < 0 && other.controllerId >= 0 && view.clusterId === other.clusterId
+
+/**
+ * Whether a fenced node has lost the controller. A cluster that is starting reports none either,
+ * but only because none of its brokers is live yet.
+ */
+export const isCutOff = (view: NodeView | undefined): boolean =>
+  view !== undefined && view.controllerId < 0 && view.brokers.some(({ isFenced }) => !isFenced)
 
 const nodeOf = ({ brokerId, host, port }: NodeView['brokers'][number]) => ({
   nodeId: brokerId,

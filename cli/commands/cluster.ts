@@ -5,7 +5,7 @@ import { hostPort } from '../../base/address.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { type Cluster, check, KafkaError } from '../../client/cluster.ts'
 import { ClientError } from '../../client/connection.ts'
-import { viewAt } from '../../client/majority.ts'
+import { isCutOff, viewAt } from '../../client/majority.ts'
 import { describeCluster } from '../../kafka/api/60-describe-cluster.ts'
 import {
   type ClusterWarning,
@@ -93,7 +93,7 @@ export async function isolatedAmong(
 ): Promise<number[]> {
   const fenced = brokers.filter(({ isFenced }) => isFenced)
   const views = await Promise.all(fenced.map((one) => viewAt(deps, options, hostPort(one))))
-  return fenced.filter((_, at) => views[at]?.controllerId === -1).map(({ brokerId }) => brokerId)
+  return fenced.filter((_, at) => isCutOff(views[at])).map(({ brokerId }) => brokerId)
 }
 
 async function describe(cluster: Cluster) {

@@ -157,9 +157,10 @@ function unevenWarnings({ nodes, crowdedCount }: ClusterPlan): Warning[] {
       sorted[0]!,
       sorted.findLast(({ after }) => after[name] > 0) ?? sorted[0]!,
     ]
+    const verb = name === 'leaders' ? 'leads' : 'holds'
     return (
-      `Node ${most.nodeId} has ${most.before[name]} ${name}, and node ${fewest.nodeId} has ` +
-      `${fewest.before[name]}.`
+      `Node ${most.nodeId} ${verb} ${most.before[name]} partitions, and node ${fewest.nodeId} ` +
+      `${verb} ${fewest.before[name]}.`
     )
   })
   if (crowdedCount > 0) {
