@@ -11,7 +11,7 @@ import {
   decompress,
   isReadableByAll,
 } from './compression.ts'
-import { checkZstdFrames, decompressZstd, storeZstd } from './zstd.ts'
+import { decompressZstd, onlyZstdFrame, storeZstd } from './zstd.ts'
 
 const testdata = (name: string) =>
   readFileSync(new URL(`../../../wire/testdata/compressed/${name}`, import.meta.url))
@@ -152,12 +152,12 @@ describe('wire/batch/compression', () => {
       assert.ok(decompress('zstd', packed, PLAIN.length).equals(PLAIN))
       assert.ok(decompressZstd(packed, PLAIN.length).equals(PLAIN))
       assert.equal(
-        checkZstdFrames(packed, PLAIN.length),
+        onlyZstdFrame(packed, PLAIN.length)!.declaredBytes,
         name[0] === 's' ? undefined : PLAIN.length,
       )
       for (let length = 1; length < packed.length; length += 501) {
         const cut = packed.subarray(0, length)
-        assert.throws(() => checkZstdFrames(cut, PLAIN.length), DecompressionError)
+        assert.throws(() => decompress('zstd', cut, PLAIN.length), DecompressionError)
         assert.throws(() => decompressZstd(cut, PLAIN.length), DecompressionError)
       }
       const twice = decompressZstd(Buffer.concat([packed, packed]), 2 * PLAIN.length)

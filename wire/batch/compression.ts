@@ -10,7 +10,7 @@ import * as zlib from 'node:zlib'
 import { assert } from '../../base/assert.ts'
 import { DecompressionError } from './decompression-error.ts'
 import { decodeLz4, encodeLz4, isPlainLz4, type Lz4Blocks } from './lz4-frame.ts'
-import { checkZstdFrames, decompressZstd, storeZstd } from './zstd.ts'
+import { decompressZstd, onlyZstdFrame, storeZstd } from './zstd.ts'
 
 export { DecompressionError, type DecompressionFault } from './decompression-error.ts'
 
@@ -282,8 +282,9 @@ function encodeZstd(bytes: Uint8Array, level: number | undefined): Buffer {
 
 function decodeZstd(bytes: Uint8Array, limitBytes: number): Buffer {
   const { zstdDecompressSync } = zlib as ZlibWithZstd
-  if (zstdDecompressSync === undefined) return decompressZstd(bytes, limitBytes)
-  const declared = checkZstdFrames(bytes, limitBytes)
+  const frame = zstdDecompressSync && onlyZstdFrame(bytes, limitBytes)
+  if (!zstdDecompressSync || frame === undefined) return decompressZstd(bytes, limitBytes)
+  const declared = frame.declaredBytes
   const maxOutputLength = Math.max(1, limitBytes)
   let output: Buffer
   try {

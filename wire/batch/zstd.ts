@@ -6,10 +6,10 @@
  * Invariant: time and memory are bounded by the input size and the limit, whatever the input
  * declares. Each sequence is checked against the 128 KB block size before any byte is copied,
  * because ten malicious bytes can request billions of copies. Incomplete tables are rejected, so
- * every reachable state or index has an entry. Content checksums are skipped, because the record
- * batch has its own CRC.
+ * every reachable state or index has an entry.
  */
 import { DecompressionError } from './decompression-error.ts'
+import { xxHash64Low } from './xxhash64.ts'
 
 const HUFFMAN_BITS_MAX = 11
 const WEIGHT_LOG_MAX = 6
@@ -370,31 +370,17 @@ function readFrameHeader(source: Uint8Array, at: number, end: number): FrameHead
 }
 
 /**
- * Scans the frames without decompressing them, and throws if one is truncated or they declare more
- * than the limit. Node's own decoder would treat truncated input as complete. Returns the total
- * declared size, or undefined if a frame declares none.
+ * Returns the frame's header if `bytes` is exactly one frame, the only input that all Node releases
+ * decode alike. Checks the header but no block content. Throws DecompressionError.
  */
-export function checkZstdFrames(bytes: Uint8Array, limitBytes: number): number | undefined {
-  let declared = 0
-  let isDeclared = true
-  let at = 0
-  while (at < bytes.length) {
-    const magic = readLittle(bytes, at, 4)
-    if ((magic & 0xfffffff0) >>> 0 === SKIPPABLE_MAGIC) {
-      at += 8 + readLittle(bytes, at + 4, 4)
-    } else {
-      if (magic !== FRAME_MAGIC) throw corrupt('invalid magic number')
-      const frame = readFrameHeader(bytes, at + 4, bytes.length)
-      declared += frame.declaredBytes ?? 0
-      isDeclared &&= frame.declaredBytes !== undefined
-      at = endOfBlocks(bytes, frame.blocksAt) + (frame.hasChecksum ? 4 : 0)
-    }
-    if (at > bytes.length) throw corrupt('truncated frame')
-  }
-  if (declared > limitBytes) {
+export function onlyZstdFrame(bytes: Uint8Array, limitBytes: number): FrameHeader | undefined {
+  if (bytes.length < 5 || readLittle(bytes, 0, 4) !== FRAME_MAGIC) return undefined
+  const frame = readFrameHeader(bytes, 4, bytes.length)
+  if ((frame.declaredBytes ?? 0) > limitBytes) {
     throw new DecompressionError('too-large', `zstd: decompressed size exceeds ${limitBytes} bytes`)
   }
-  return isDeclared ? declared : undefined
+  const end = endOfBlocks(bytes, frame.blocksAt) + (frame.hasChecksum ? 4 : 0)
+  return end === bytes.length ? frame : undefined
 }
 
 function endOfBlocks(bytes: Uint8Array, start: number): number {
@@ -439,6 +425,7 @@ class Decoder {
   }
 
   run(): Buffer {
+    if (this.#end === 0) throw corrupt('truncated frame')
     while (this.#at < this.#end) {
       if (this.#end - this.#at < 5) throw corrupt('truncated frame')
       const magic = readLittle(this.#source, this.#at, 4)
@@ -479,7 +466,11 @@ class Decoder {
     if (declared !== undefined && this.#written - this.#frameStart !== declared) {
       throw corrupt('content size does not match the frame header')
     }
-    if (frame.hasChecksum) this.#skip(4)
+    // Consumers verify the checksum, so a batch with a wrong one would block them.
+    const content = this.#output.subarray(this.#frameStart, this.#written)
+    if (frame.hasChecksum && this.#little(4) !== xxHash64Low(content)) {
+      throw corrupt('content checksum mismatch')
+    }
   }
 
   /** Decodes one block, and returns true if it was the last of its frame. */
