@@ -4,11 +4,14 @@
  * Support for each mechanism is detected by trying it.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
+import { randomBytes, randomUUID } from 'node:crypto'
 import {
+  appendFileSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   rmSync,
   statfsSync,
   writeFileSync,
@@ -95,26 +98,44 @@ const SHUT_DOWN = `open(my $file, '<', $ARGV[0]) or die "$!";
 my $flags = pack('L', ${NO_LOG_FLUSH});
 ioctl($file, ${FS_IOC_SHUTDOWN}, $flags) or die "shutdown: $!"`
 
-/** An ext4 file system on a loop device that can simulate power loss. */
+/** The options of mkfs for each file system, and the smallest size in megabytes that it accepts. */
+export const FILE_SYSTEMS = {
+  ext4: { options: ['-q', '-F'], megabytes: 32 },
+  xfs: { options: ['-q', '-f'], megabytes: 300 },
+  btrfs: { options: ['-q', '-f'], megabytes: 128 },
+} as const
+export type FileSystem = keyof typeof FILE_SYSTEMS
+
+/** Returns why this machine cannot create and mount a file system, or undefined if it can. */
+export function whyNotFileSystem(kind: FileSystem): string | undefined {
+  const reason = whyNot('mounts')
+  if (reason !== undefined) return reason
+  if (spawnSync(`mkfs.${kind}`, ['-V']).error !== undefined) return `mkfs.${kind} is not installed`
+  const isKnown = readFileSync('/proc/filesystems', 'utf8').includes(`\t${kind}\n`)
+  return isKnown ? undefined : `the kernel has not loaded ${kind}`
+}
+
+/** A file system on a loop device. With ext4 and XFS, it can simulate power loss. */
 export class LoopDisk {
   readonly image: string
   readonly directory: string
   #isMounted = false
 
-  constructor(image: string, directory: string, sizeMegabytes: number) {
+  constructor(image: string, directory: string, sizeMegabytes: number, kind: FileSystem = 'ext4') {
     this.image = image
     this.directory = directory
     mkdirSync(directory, { recursive: true })
     run('truncate', '-s', `${sizeMegabytes}M`, image)
-    run('mkfs.ext4', '-q', '-F', image)
+    run(`mkfs.${kind}`, ...FILE_SYSTEMS[kind].options, image)
     undo.push(() => this.remove())
     this.mount()
+    writeFileSync(join(this.directory, POWER_FILE), '')
+    run('sync', '-f', this.directory)
   }
 
   mount(): void {
     run('mount', '-o', 'loop', this.image, this.directory)
     this.#isMounted = true
-    writeFileSync(join(this.directory, POWER_FILE), '')
   }
 
   /** Simulates power loss: all further calls fail, and unsynced data is lost. */
@@ -135,7 +156,37 @@ export class LoopDisk {
     run('fallocate', '-l', String(bsize * bavail), join(this.directory, FILLER))
   }
 
+  /**
+   * Like `fill`, but also takes the space that is reserved for root, and creates files until the
+   * file system has no space for another one. On btrfs, only the space for data is used up: without
+   * space for metadata, a program cannot even rename or overwrite a file there.
+   */
+  exhaust(): void {
+    const folder = join(this.directory, `${FILLER}s`)
+    const isFull = (write: () => void) => {
+      try {
+        write()
+        return false
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
+        return true
+      }
+    }
+    if (isFull(() => mkdirSync(folder, { recursive: true }))) return
+    // A sync can release space that was reserved for delayed writes.
+    for (let round = 0; round < 2; round++) {
+      for (const bytes of [1_048_576, 32_768, 4096].map((size) => randomBytes(size))) {
+        while (!isFull(() => appendFileSync(join(folder, 'large'), bytes)));
+      }
+      for (let count = 0; count < SMALL_FILES_MAX; count++) {
+        if (isFull(() => writeFileSync(join(folder, randomUUID()), Buffer.alloc(4096)))) break
+      }
+      run('sync', '-f', this.directory)
+    }
+  }
+
   free(): void {
+    rmSync(join(this.directory, `${FILLER}s`), { recursive: true, force: true })
     rmSync(join(this.directory, FILLER), { force: true })
   }
 
@@ -155,6 +206,7 @@ export class LoopDisk {
 /** The file on which the shutdown ioctl is issued. */
 export const POWER_FILE = '.power'
 const FILLER = '.filler'
+const SMALL_FILES_MAX = 50_000
 const UNMOUNTS_MAX = 50
 const GROUPS = '/sys/fs/cgroup'
 const CPU_PERIOD_US = 100_000

@@ -10,6 +10,8 @@ export interface Part {
   readonly description: string
   /** Selects `*.suite.ts` files by their paths. A suite belongs to the first part that matches. */
   readonly suites?: RegExp
+  /** The part skips checks unless the tools of `.ci/tools` are installed. */
+  readonly needsTools?: boolean
   /** Shell commands, which run in the repository's root after the suites. */
   readonly commands?: readonly string[]
 }
@@ -63,12 +65,14 @@ export const PARTS: readonly Part[] = [
     name: 'cluster',
     description: 'Real clusters under every fault that this machine supports',
     suites: /^chaos-tests\/cluster\//,
-    commands: [INSTALL_TOOLS, 'npm run chaos:cluster -- --preset short --parallel 2 --seed 81001'],
+    needsTools: true,
+    commands: ['npm run chaos:cluster -- --preset short --parallel 2 --seed 81001'],
   },
   {
     name: 'durability',
     description: 'Real nodes under kills, power cuts, full disks and flipped bits',
     suites: /^chaos-tests\/durability\//,
+    needsTools: true,
     commands: [
       'node dist/chaos-tests/durability/kill.js --kills 10',
       'node dist/chaos-tests/durability/copies.js --kills 2 --records 20000',
@@ -127,15 +131,16 @@ export const PARTS: readonly Part[] = [
   {
     name: 'deploy',
     description: 'The unit, the chart, the image, Compose, the alerts and the dashboards',
-    commands: [INSTALL_TOOLS, 'npm run deploy:check'],
+    needsTools: true,
+    commands: ['npm run deploy:check'],
   },
 ]
 
-/** Returns the commands of a part, beginning with the one that runs its suites. */
+/** Returns the commands of a part, including the one that runs its suites. */
 export function commandsOf(part: Part): readonly string[] {
   const suites = filesBelow(ROOT, '.suite.ts')
     .map((path) => relative(ROOT, path).replaceAll('\\', '/'))
     .filter((path) => PARTS.find(({ suites }) => suites?.test(path)) === part)
   const first = suites.length === 0 ? [] : [`node dist/tools/test/run.js ${suites.join(' ')}`]
-  return [...first, ...(part.commands ?? [])]
+  return [...(part.needsTools ? [INSTALL_TOOLS] : []), ...first, ...(part.commands ?? [])]
 }
