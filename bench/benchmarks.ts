@@ -38,6 +38,7 @@ import { KEYED_BENCHMARKS } from './cluster/keyed.ts'
 import { manyReplicasBenchmark, type Shape } from './cluster/many-replicas.ts'
 import { npmStartBenchmark } from './cluster/npm-start.ts'
 import { pacedBenchmark } from './cluster/paced.ts'
+import { rebalanceBenchmark } from './cluster/rebalance.ts'
 import { SHARE_GROUP_BENCHMARK } from './cluster/share-groups.ts'
 import { simulationBenchmark } from './cluster/simulation.ts'
 import { timelineBenchmark } from './cluster/timeline.ts'
@@ -610,6 +611,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
     inShort: false,
     run: anyRequestsBenchmark,
   },
+  { name: 'rebalance', startsOwnServers: true, runs: 3, inShort: false, run: rebalanceBenchmark },
   { name: 'record-search', startsOwnServers: true, runs: 1, inShort: false, run: recordSearch },
   { name: 'console-10000', startsOwnServers: true, runs: 1, inShort: false, run: consoleBenchmark },
   { name: 'scrape-2000', startsOwnServers: true, runs: 1, inShort: false, run: scrapeBenchmark },
