@@ -8,7 +8,6 @@ import { consumerGroupHeartbeat } from '../kafka/api/68-consumer-group-heartbeat
 import { startCluster, type TestCluster } from '../node/testing/cluster.ts'
 import { coordinatorOf } from './client/coordinator.ts'
 import { withCluster } from './client/session.ts'
-import { isAtEnd } from './commands/consume.ts'
 import { placeOf } from './commands/group-reset.ts'
 import { bytesPerSecond } from './commands/placement/rebalance.ts'
 
@@ -215,19 +214,6 @@ describe('cli/commands', () => {
 })
 
 describe('cli: command logic', () => {
-  it('consume --exit reads up to the end offsets that it saw at startup', () => {
-    const ends = new Map([
-      [0, 5],
-      [1, 0],
-    ])
-    const at = (offset: number) => [
-      { partition: 0, offset },
-      { partition: 1, offset: 0 },
-    ]
-    assert.equal(isAtEnd(at(4), ends), false)
-    assert.ok(isAtEnd(at(5), ends) && isAtEnd(at(9), ends))
-  })
-
   it('--throttle accepts sizes with units, and none', () => {
     const rates = ['20MB', '1.5m', '64MiB/s', '5000', 'none'].map(bytesPerSecond)
     assert.deepEqual(rates, [20e6, 1.5e6, 64 * 2 ** 20, 5000, Number.MAX_SAFE_INTEGER])

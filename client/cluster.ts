@@ -5,14 +5,10 @@
 import type { Clock, Timer } from '../base/clock.ts'
 import { metadata } from '../kafka/api/03-metadata.ts'
 import type { Api } from '../kafka/api/define.ts'
-import {
-  errorName,
-  errorOf,
-  LEADER_NOT_AVAILABLE,
-  UNKNOWN_TOPIC_OR_PARTITION,
-} from '../wire/errors.ts'
+import { errorOf, LEADER_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
 import type { Infer, Struct, Written } from '../wire/schema.ts'
 import { type BrokerConnection, type ClientDeps, ClientError } from './connection.ts'
+import { check, hasCode, KafkaError } from './errors.ts'
 import { type IsolatedNode, Majority } from './majority.ts'
 import { Nodes, type NodesOptions } from './nodes.ts'
 import { NO_LEADER, type PartitionLeader, TopicTable, type TopicView } from './topic-table.ts'
@@ -26,27 +22,7 @@ export interface ClusterOptions extends NodesOptions {
   readonly onIsolated?: ((node: IsolatedNode) => void) | undefined
 }
 
-/** An error code from a response, with a message such as 'UNKNOWN_TOPIC_OR_PARTITION: topic x'. */
-export class KafkaError extends Error {
-  override readonly name = 'KafkaError'
-  readonly code: number
-  /** True if the request should not be retried even though the error code is retriable. */
-  readonly isFinal: boolean
-  constructor(code: number, context: string, isFinal = false) {
-    super(`${errorName(code)}: ${context}`)
-    this.code = code
-    this.isFinal = isFinal
-  }
-}
-
-export function hasCode(error: unknown, codes: readonly number[]): error is KafkaError {
-  return error instanceof KafkaError && codes.includes(error.code)
-}
-
-/** Throws KafkaError unless `code` is 0. */
-export function check(code: number, context: string): void {
-  if (code !== 0) throw new KafkaError(code, context)
-}
+export { check, hasCode, KafkaError }
 
 const RETRY_MS = 20
 /** If connecting takes longer than this, other nodes are asked whether the leader has changed. */
@@ -80,6 +56,13 @@ export class Cluster {
     this.#nodes = new Nodes(deps, options)
     const { onIsolated } = options
     this.#majority = onIsolated && new Majority(deps, options, this.#nodes, onIsolated)
+  }
+
+  /** Returns a client of the same cluster that has its own connections, and closes separately. */
+  sibling(): Cluster {
+    const sibling = new Cluster(this.deps, this.options)
+    sibling.#nodes.learnFrom(this.#nodes)
+    return sibling
   }
 
   get clock(): Clock {

@@ -16,26 +16,10 @@ import { requestFrame } from '../kafka/api/request-frame.ts'
 import type { PasswordMechanism, ScramMechanism } from '../security/mechanisms.ts'
 import { ScramClient, ScramKeys } from '../security/scram-client.ts'
 import { TokenSourceError } from '../security/token-source.ts'
-import { ILLEGAL_SASL_STATE } from '../wire/errors.ts'
 import type { Infer, Struct, Written } from '../wire/schema.ts'
+import { ClientError, type ClientErrorCode } from './errors.ts'
 
-export type ClientErrorCode =
-  | 'unreachable'
-  | 'closed'
-  | 'timeout'
-  | 'unsupported'
-  | 'malformed'
-  | 'moved' // the leader or coordinator has changed
-  | 'denied' // authentication failed
-
-export class ClientError extends Error {
-  override readonly name = 'ClientError'
-  readonly code: ClientErrorCode
-  constructor(code: ClientErrorCode, message: string, options?: { cause?: unknown }) {
-    super(message, options)
-    this.code = code
-  }
-}
+export { ClientError, type ClientErrorCode }
 
 export interface ClientDeps {
   readonly network: Network
@@ -48,12 +32,16 @@ export interface BearerLogin {
   readonly mechanism: 'OAUTHBEARER'
   /** Returns a current token for each authentication. Rejects with `TokenSourceError`. */
   token(): Promise<string>
+  /** SASL extensions (KIP-342). */
+  readonly extensions?: Readonly<Record<string, string>> | undefined
 }
 
 export interface PasswordLogin {
   readonly mechanism: PasswordMechanism
   readonly user: string
   readonly password: string
+  /** If true, `user` is a delegation token ID and `password` is the token's HMAC in base64. */
+  readonly isToken?: boolean
   readonly random: Random
 }
 
@@ -264,10 +252,6 @@ export class BrokerConnection implements ConnectionHandler {
     const { mechanism } = login
     const token = login.mechanism === 'OAUTHBEARER' ? await tokenOf(login) : undefined
     const shake = await this.#requestNow(saslHandshake, { mechanism }, timeoutMs, 1)
-    // Apache Kafka allows one re-authentication per second, but a new connection works.
-    if (shake.errorCode === ILLEGAL_SASL_STATE && this.#reauthentication !== undefined) {
-      throw new ClientError('closed', 'the broker declined to re-authenticate the connection')
-    }
     if (shake.errorCode !== 0) {
       const known = [...shake.mechanisms].join(', ')
       throw new ClientError(
@@ -283,7 +267,9 @@ export class BrokerConnection implements ConnectionHandler {
       throw new ClientError('denied', answer.errorMessage ?? 'SASL authentication failed')
     }
     if (login.mechanism === 'OAUTHBEARER') {
-      const challenge = await tell(Buffer.from(`n,,\x01auth=Bearer ${token}\x01\x01`))
+      const pairs = [['auth', `Bearer ${token}`], ...Object.entries(login.extensions ?? {})]
+      const fields = pairs.map(([name, value]) => `${name}=${value}\x01`).join('')
+      const challenge = await tell(Buffer.from(`n,,\x01${fields}\x01`))
       if (challenge.length > 0) {
         // The broker reports a failure as a challenge, which must be acknowledged (RFC 7628).
         await tell(Buffer.from('\x01'))
@@ -318,7 +304,10 @@ export class BrokerConnection implements ConnectionHandler {
       if (this.#closed !== undefined) return
       await this.#authenticate(login, Math.max(timeoutMs, RENEWAL_TIMEOUT_MS), keys)
     } catch (error) {
-      this.#fail(error as Error)
+      // A new connection decides whether the credentials are valid. Apache Kafka rejects a changed
+      // principal, or a second re-authentication within a second, only on an existing one.
+      const message = 'failed to re-authenticate the connection'
+      this.#fail(new ClientError('closed', message, { cause: error }))
     }
   }
 

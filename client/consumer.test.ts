@@ -64,6 +64,15 @@ describe('client/consumer', () => {
     assert.deepEqual([await offsets(), await offsets(), await offsets()], [[0, 1], [2, 3], [4]])
   })
 
+  it('returns the records of one broker without waiting for an idle one', async () => {
+    consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 5000 })
+    await assign(0, 1, 2)
+    for (const value of ['a', 'b', 'c']) {
+      fake.after(20, () => write(0, value))
+      assert.deepEqual(await polled(100), [`0:${value}`])
+    }
+  })
+
   it('follows the leader hint in a response', async () => {
     write(0, 'a')
     await assign(0)
@@ -133,7 +142,7 @@ describe('client/consumer', () => {
     write(0, 'a')
     write(1, 'b')
     write(2, 'c')
-    assert.deepEqual((await polled()).sort(), ['0:a', '2:c'])
+    assert.deepEqual([...(await polled()), ...(await polled())].sort(), ['0:a', '2:c'])
     assert.deepEqual(await polled(), [])
     fake.partition('orders', 1).moveTo(1)
     assert.deepEqual(await polled(), ['1:b'])

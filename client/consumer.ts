@@ -1,12 +1,13 @@
 /**
- * A consumer that reads assigned partitions in order, with one in-flight Fetch per leader, and
- * tracks its own positions. Partition assignment and offset commits are left to the caller or to
- * `GroupMember`.
+ * The fetcher. It reads assigned partitions in order and tracks its own positions, and leaves
+ * assignment and offset commits to the caller. Each broker has one Fetch in flight, independently
+ * of the others: a poll returns the first records that arrive, and leaves the others pending.
  *
- * Leader changes and node failures only cause delays: a position advances only together with the
- * records that are returned.
+ * Leader changes and node failures only cause delays: a position advances only inside a poll,
+ * together with the records that are returned.
  */
 import { assert } from '../base/assert.ts'
+import type { Timer } from '../base/clock.ts'
 import { fetch } from '../kafka/api/01-fetch.ts'
 import { listOffsets } from '../kafka/api/02-list-offsets.ts'
 import { offsetForLeaderEpoch } from '../kafka/api/23-offset-for-leader-epoch.ts'
@@ -17,11 +18,12 @@ import {
   leaderEpochAt,
   RECORDS_AT,
 } from '../wire/batch/batch-layout.ts'
-import { OFFSET_OUT_OF_RANGE } from '../wire/errors.ts'
+import { OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_ID } from '../wire/errors.ts'
 import type { Infer } from '../wire/schema.ts'
 import { ZERO_UUID } from '../wire/schema.ts'
-import { type Cluster, check, KafkaError } from './cluster.ts'
+import type { Cluster } from './cluster.ts'
 import type { BrokerConnection } from './connection.ts'
+import { ClientError, check, KafkaError } from './errors.ts'
 import {
   type Budget,
   type ConsumedRecord,
@@ -30,6 +32,7 @@ import {
   recordsWithin,
   verified,
 } from './fetched-batches.ts'
+import { FETCH_CHANNEL } from './observe/channels.ts'
 import { type EpochEnd, ReadEpochs } from './read-epochs.ts'
 import { delayMs, isTransient, persist } from './retry.ts'
 
@@ -51,8 +54,8 @@ export interface ConsumerOptions {
    */
   readonly pollBytes?: number
   /**
-   * Selects a separate set of connections, because a waiting fetch blocks other requests on its
-   * connection. Defaults to the client's shared connections.
+   * Selects the connections for fetching, since a waiting fetch blocks the other requests on its
+   * connection. Consumers of one client that poll concurrently need different lanes.
    */
   readonly lane?: string
   /** The consumer's rack. Leaders may redirect it to a replica in that rack (KIP-392). */
@@ -64,8 +67,20 @@ export interface ConsumerOptions {
   readonly onTruncation?: (truncation: Truncation) => void
   /** Called when a position is out of range, as after retention, and moves to `startAt`. */
   readonly onReset?: (reset: Truncation) => void
-  /** Called when a fetch has reported a partition's end offset and its high watermark. */
-  readonly onEndOffset?: (topic: string, partition: number, end: number, high: number) => void
+  /** Called when a fetch has reported where a partition ends. */
+  readonly onEndOffset?: (topic: string, partition: number, end: PartitionEnd) => void
+  /** Called when a partition has failed for `retryTimeoutMs`, even if others can be read. */
+  readonly onStalled?: (error: unknown) => void
+  /** Backpressure: a partition is not fetched while this returns true. Call `wake` afterwards. */
+  readonly isFull?: (topic: string, partition: number) => boolean
+}
+
+export interface PartitionEnd {
+  /** The last stable offset under read_committed, and otherwise the high watermark. */
+  readonly endOffset: number
+  readonly highWatermark: number
+  /** The monotonic time at which the fetch was sent. */
+  readonly sentMs: number
 }
 
 export interface Truncation {
@@ -92,6 +107,8 @@ export type ReadProgress = ReadPosition & { readonly endOffset: number }
 interface Position {
   readonly topic: string
   readonly partition: number
+  /** `topic/partition` */
+  readonly name: string
   offset: number
   endOffset: number
   epochs: ReadEpochs
@@ -101,14 +118,31 @@ interface Position {
   nearId: number
   /** Monotonic time at which the consumer returns to the leader. */
   nearUntilMs: number
+  /** The fetch that covers the partition, until a poll has taken its response. */
+  fetch: Fetch | undefined
+  /** Set while fetching fails. The times are monotonic. */
+  backoff:
+    | { readonly failures: number; readonly sinceMs: number; readonly untilMs: number }
+    | undefined
 }
 
-/** The result of fetching from one node. */
+/** A Fetch request to one node. */
+interface Fetch {
+  readonly nodeId: number
+  readonly positions: readonly Position[]
+  readonly maxBytes: number
+  readonly sentMs: number
+  outcome: { readonly response: FetchResult } | { readonly error: unknown } | undefined
+}
+
+/** What one poll has found so far. */
 interface Fetched<T> {
   readonly records: T[]
-  /** The last partition-level or top-level error. */
+  /** The last temporary error. */
   failure: unknown
   isAnswered: boolean
+  /** The partitions that have neither responded nor failed. */
+  readonly unheard: Set<Position>
 }
 
 /**
@@ -123,12 +157,21 @@ type Read<T> = (
   readonly end?: number
 }
 
+interface Taking<T> {
+  readonly found: Fetched<T>
+  readonly sentMs: number
+  readonly read: (batches: FetchedBatches) => ReturnType<Read<T>>
+}
+
 type FetchResult = Infer<typeof fetch.response>
 type PartitionResult = FetchResult['responses'][number]['partitions'][number]
 
 const POLL_BYTES = 32 * 1024 * 1024
 const PARTITION_BYTES_MAX = 1024 * 1024
 const PAUSE_MS = 100
+const MAX_WAIT_MS = 500
+/** The wait of a fetch that leaves out partitions of its node, which may need the next one soon. */
+const SHORT_WAIT_MS = 25
 /** How long a preferred read replica is used. Matches the metadata lifetime of other clients. */
 const NEAR_MS = 300_000
 /** Delay before asking other nodes whether an unresponsive leader is still the leader. */
@@ -143,20 +186,31 @@ const CONSUMER = -1
 export class Consumer {
   readonly #cluster: Cluster
   readonly #options: ConsumerOptions
-  #positions: Position[] = []
+  /** By `topic/partition`. */
+  #positions = new Map<string, Position>()
+  /** The fetches whose responses no poll has taken yet, by node ID. */
+  readonly #fetches = new Map<number, Fetch>()
   /**
    * The number of the fetch since which a partition has had records but received none, by
    * `topic/partition`. A broker fills its response in request order, so these partitions go first.
    */
   readonly #starvedSince = new Map<string, number>()
   #fetchCount = 0
+  /** A permanent error, which is thrown once the records that came with it have been returned. */
+  #fatal: { readonly error: unknown } | undefined
+  #isWoken = false
+  /** Ends the wait of the poll in progress. */
+  #onEvent: (() => void) | undefined
 
   constructor(cluster: Cluster, options: ConsumerOptions) {
     this.#cluster = cluster
     this.#options = options
   }
 
-  /** Replaces the assignment. Partitions without an `offset` start at `startAt`. */
+  /**
+   * Replaces the assignment. Partitions without an `offset` start at `startAt`. If all have one,
+   * the change takes effect before this function returns, even during a poll.
+   */
   async assign(
     partitions: readonly {
       topic: string
@@ -166,25 +220,41 @@ export class Consumer {
       epoch?: number | undefined
     }[],
   ): Promise<void> {
-    this.#positions = await Promise.all(
-      partitions.map(async ({ topic, partition, offset, epoch = -1 }) => {
-        const at = offset ?? (await this.offset(topic, partition, this.#options.startAt))
-        const epochs = new ReadEpochs(offset === undefined ? -1 : epoch, at)
-        const near = { nearId: -1, nearUntilMs: 0 }
-        return { topic, partition, offset: at, endOffset: 0, epochs, checkedEpoch: -1, ...near }
-      }),
-    )
-    const assigned = new Set(this.#positions.map(nameOf))
+    const { startAt } = this.#options
+    const offsets = partitions.every(({ offset }) => offset !== undefined)
+      ? partitions.map(({ offset }) => offset!)
+      : await Promise.all(
+          partitions.map(({ topic, partition, offset }) => {
+            return offset ?? this.offset(topic, partition, startAt)
+          }),
+        )
+    const before = this.#positions
+    this.#positions = new Map()
+    partitions.forEach(({ topic, partition, offset: given, epoch: givenEpoch = -1 }, at) => {
+      const name = `${topic}/${partition}`
+      const [offset, epoch] = [offsets[at]!, given === undefined ? -1 : givenEpoch]
+      const known = before.get(name)
+      // A partition that stays where it is keeps its pending fetch.
+      const isSame = known?.offset === offset && known.epochs.last === epoch
+      this.#positions.set(name, isSame ? known : newPosition(topic, partition, offset, epoch))
+    })
     for (const name of this.#starvedSince.keys()) {
-      if (!assigned.has(name)) this.#starvedSince.delete(name)
+      if (!this.#positions.has(name)) this.#starvedSince.delete(name)
     }
+    if (this.#onEvent !== undefined) this.wake()
   }
 
   /** Returns the next offsets to read, for committing. */
   positions(): readonly ReadProgress[] {
-    return this.#positions.map(({ topic, partition, offset, endOffset, epochs }) => {
+    return [...this.#positions.values()].map(({ topic, partition, offset, endOffset, epochs }) => {
       return { topic, partition, offset, endOffset, epoch: epochs.last }
     })
+  }
+
+  /** Makes the poll in progress, or else the next one, return without waiting. */
+  wake(): void {
+    this.#isWoken = true
+    this.#onEvent?.()
   }
 
   /**
@@ -237,8 +307,11 @@ export class Consumer {
   }
 
   #deadlineMs(): number {
-    const { retryTimeoutMs = this.#cluster.options.timeoutMs } = this.#options
-    return this.#cluster.clock.monotonicMs() + retryTimeoutMs
+    return this.#cluster.clock.monotonicMs() + this.#retryTimeoutMs
+  }
+
+  get #retryTimeoutMs(): number {
+    return this.#options.retryTimeoutMs ?? this.#cluster.options.timeoutMs
   }
 
   get #isolationLevel(): number {
@@ -246,9 +319,9 @@ export class Consumer {
   }
 
   /**
-   * Returns the available records. Returns an empty list after `maxWaitMs`, or immediately when
-   * redirected to a preferred read replica. Waits while no leader is reachable. Throws KafkaError
-   * or ClientError, in which case no position has advanced.
+   * Returns the first records that arrive. Returns an empty list once every partition has responded
+   * without any, which takes up to `maxWaitMs`. Waits while no leader is reachable. Throws
+   * KafkaError or ClientError, in which case no position has passed a record.
    */
   poll(): Promise<ConsumedRecord[]> {
     return this.#poll(recordsWithin)
@@ -260,67 +333,125 @@ export class Consumer {
   }
 
   async #poll<T>(read: Read<T>): Promise<T[]> {
-    if (this.#positions.length === 0) {
-      await this.#cluster.pause(PAUSE_MS)
-      return []
-    }
+    const { clock } = this.#cluster
     const deadlineMs = this.#deadlineMs()
-    for (let failures = 1; ; failures++) {
-      const found = await this.#fetchAll(read)
-      const records = found.flatMap((one) => one.records)
-      // Do not lose one leader's records because another leader failed.
-      if (records.length > 0) return records
-      const failed = found.filter(({ failure }) => failure !== undefined)
-      const fatal = failed.find(({ failure }) => !isTransient(failure))
-      if (fatal !== undefined) throw fatal.failure
-      if (found.some(({ isAnswered }) => isAnswered)) return []
-      const isOver = this.#cluster.isClosed || this.#cluster.clock.monotonicMs() >= deadlineMs
-      if (isOver || !this.#cluster.wasReached) {
-        // There may be neither records nor a failure if the topic was recreated and the response
-        // was for the old one.
-        if (failed.length === 0) return []
-        throw failed[0]!.failure
+    const unheard = new Set([...this.#positions.values()].filter((one) => !this.#isFull(one)))
+    const found: Fetched<T> = { records: [], failure: undefined, isAnswered: false, unheard }
+    const idleUntilMs = unheard.size === 0 ? clock.monotonicMs() + PAUSE_MS : Infinity
+    for (;;) {
+      for (const fetch of [...this.#fetches.values()]) {
+        if (fetch.outcome !== undefined) await this.#receive(fetch, found, read)
       }
-      await this.#cluster.pause(delayMs(failures))
+      // One leader's records are not lost because another leader has failed.
+      if (found.records.length > 0) return found.records
+      const fatal = this.#fatal
+      this.#fatal = undefined
+      if (fatal !== undefined) throw fatal.error
+      const nowMs = clock.monotonicMs()
+      if (this.#isWoken || nowMs >= idleUntilMs || (unheard.size === 0 && found.isAnswered)) break
+      const isOver = this.#cluster.isClosed || nowMs >= deadlineMs || !this.#cluster.wasReached
+      if (isOver && unheard.size === 0 && found.failure !== undefined) throw found.failure
+      if (this.#cluster.isClosed && this.#fetches.size === 0) {
+        throw found.failure ?? new ClientError('closed', 'the client is closed')
+      }
+      await this.#startFetches(found)
+      const isDecided = this.#fatal !== undefined || (unheard.size === 0 && found.isAnswered)
+      if (!isDecided) await this.#nextEvent(idleUntilMs)
+    }
+    this.#isWoken = false
+    return []
+  }
+
+  /** Waits for a response, for the end of a backoff, for `wake`, or until `untilMs`. */
+  async #nextEvent(untilMs: number): Promise<void> {
+    if (this.#isWoken || [...this.#fetches.values()].some(({ outcome }) => outcome)) return
+    const { clock } = this.#cluster
+    const nowMs = clock.monotonicMs()
+    let dueMs = this.#fetches.size === 0 ? Math.min(untilMs, nowMs + PAUSE_MS) : untilMs
+    for (const { backoff } of this.#positions.values()) {
+      if (backoff !== undefined && backoff.untilMs > nowMs) dueMs = Math.min(dueMs, backoff.untilMs)
+    }
+    let timer: Timer | undefined
+    await new Promise<void>((resolve) => {
+      this.#onEvent = resolve
+      if (dueMs < Infinity) timer = clock.after(Math.max(0, dueMs - nowMs), resolve)
+    })
+    timer?.cancel()
+    this.#onEvent = undefined
+  }
+
+  /** Sends a fetch to each node that has none pending and has partitions to read. */
+  async #startFetches(found: Fetched<unknown>): Promise<void> {
+    const nowMs = this.#cluster.clock.monotonicMs()
+    const due = this.#inFetchOrder().filter((position) => {
+      if (position.fetch !== undefined) return false
+      const isDue = !this.#isFull(position) && (position.backoff?.untilMs ?? 0) <= nowMs
+      if (!isDue && (position.backoff === undefined || found.isAnswered)) {
+        found.unheard.delete(position)
+      }
+      return isDue
+    })
+    const leaders = await Promise.all(due.map((position) => this.#leaderOf(position)))
+    const byNode = new Map<number, Position[]>()
+    due.forEach((position, at) => {
+      const { leaderId, failure } = leaders[at]!
+      const nodeId = this.#isNear(position) ? position.nearId : leaderId
+      if (leaderId === -1) this.#onFailure(position, failure, found)
+      else if (byNode.has(nodeId)) byNode.get(nodeId)!.push(position)
+      else if (!this.#fetches.has(nodeId)) byNode.set(nodeId, [position])
+    })
+    const nodeCount = byNode.size + this.#fetches.size
+    const maxBytes = Math.ceil((this.#options.pollBytes ?? POLL_BYTES) / nodeCount)
+    const sentMs = this.#cluster.clock.monotonicMs()
+    for (const [nodeId, positions] of byNode) {
+      const fetch: Fetch = { nodeId, positions, maxBytes, sentMs, outcome: undefined }
+      this.#fetches.set(nodeId, fetch)
+      for (const position of positions) position.fetch = fetch
+      const settle = (outcome: Fetch['outcome']) => {
+        fetch.outcome = outcome
+        this.#onEvent?.()
+      }
+      this.#ask(fetch).then(
+        (response) => settle({ response }),
+        (error: unknown) => settle({ error }),
+      )
     }
   }
 
-  async #fetchAll<T>(read: Read<T>): Promise<Fetched<T>[]> {
-    const byNode = new Map<number, Position[]>()
-    const found: Fetched<T>[] = []
-    const ordered = this.#inFetchOrder()
-    const leaders = await Promise.all(ordered.map((position) => this.#leaderOf(position)))
-    ordered.forEach((position, i) => {
-      const { leaderId, failure } = leaders[i]!
-      if (leaderId === -1) {
-        found.push({ records: [], failure, isAnswered: false })
-        return
-      }
-      const nodeId = this.#isNear(position) ? position.nearId : leaderId
-      const row = byNode.get(nodeId)
-      if (row === undefined) byNode.set(nodeId, [position])
-      else row.push(position)
-    })
-    const maxBytes = Math.ceil((this.#options.pollBytes ?? POLL_BYTES) / byNode.size)
-    const asked = [...byNode].map(([nodeId, positions]) => {
-      return this.#fetch(nodeId, positions, maxBytes, read)
-    })
-    return [...found, ...(await Promise.all(asked))]
+  #isFull({ topic, partition }: Position): boolean {
+    return this.#options.isFull?.(topic, partition) ?? false
+  }
+
+  #isAssigned(position: Position): boolean {
+    return this.#positions.get(position.name) === position
+  }
+
+  #onFailure(position: Position, error: unknown, found: Fetched<unknown>): void {
+    found.unheard.delete(position)
+    if (!this.#isAssigned(position)) return
+    if (!isTransient(error)) {
+      this.#fatal ??= { error }
+      return
+    }
+    found.failure = error
+    const nowMs = this.#cluster.clock.monotonicMs()
+    const { failures = 0, sinceMs = nowMs } = position.backoff ?? {}
+    position.backoff = { failures: failures + 1, sinceMs, untilMs: nowMs + delayMs(failures + 1) }
+    if (nowMs - sinceMs >= this.#retryTimeoutMs) this.#options.onStalled?.(error)
   }
 
   /** Returns the positions, beginning with the partition that has been starved longest. */
   #inFetchOrder(): readonly Position[] {
     const now = ++this.#fetchCount
-    if (this.#starvedSince.size === 0) return this.#positions
-    const since = (position: Position) => this.#starvedSince.get(nameOf(position)) ?? now
-    return [...this.#positions].sort((a, b) => since(a) - since(b))
+    const positions = [...this.#positions.values()]
+    if (this.#starvedSince.size === 0) return positions
+    const since = ({ name }: Position) => this.#starvedSince.get(name) ?? now
+    return positions.sort((a, b) => since(a) - since(b))
   }
 
   /** Records whether a partition that was fetched at `fromOffset` has been left waiting. */
-  #noteProgress(position: Position, fromOffset: number): void {
-    const isStarved = position.offset === fromOffset && fromOffset < position.endOffset
-    if (!isStarved && this.#starvedSince.size === 0) return
-    const name = nameOf(position)
+  #noteProgress({ name, offset, endOffset }: Position, fromOffset: number): void {
+    const isStarved = offset === fromOffset && fromOffset < endOffset
     if (!isStarved) this.#starvedSince.delete(name)
     else if (!this.#starvedSince.has(name)) this.#starvedSince.set(name, this.#fetchCount)
   }
@@ -369,7 +500,9 @@ export class Consumer {
     const end = { epoch: found!.leaderEpoch, endOffset: found!.endOffset }
     // The epoch is older than any that the leader knows. The next fetch validates the offset.
     if (end.epoch === -1 || end.endOffset === -1) return
-    if (epochs.hasParted(end, position.offset)) this.#rewind(position, end)
+    if (this.#isAssigned(position) && epochs.hasParted(end, position.offset)) {
+      this.#rewind(position, end)
+    }
   }
 
   #rewind(position: Position, end: EpochEnd): void {
@@ -383,57 +516,50 @@ export class Consumer {
     })
   }
 
-  async #fetch<T>(
-    nodeId: number,
-    positions: readonly Position[],
-    maxBytes: number,
-    read: Read<T>,
-  ): Promise<Fetched<T>> {
-    const found: Fetched<T> = { records: [], failure: undefined, isAnswered: false }
-    try {
-      const answer = await this.#ask(nodeId, positions, maxBytes)
-      check(answer.errorCode, 'fetch')
-      const budget = { leftBytes: maxBytes }
-      const results = new Map<string, PartitionResult>()
-      for (const { topic, topicId, partitions } of answer.responses) {
-        for (const one of partitions) results.set(`${topic || topicId}/${one.partitionIndex}`, one)
-      }
-      for (const position of positions) {
-        const { partition, offset } = position
-        const result =
-          results.get(`${this.#idOf(position)}/${partition}`) ?? results.get(nameOf(position))
-        if (result === undefined) continue
-        await this.#take(position, result, answer, {
-          found,
-          read: (batches) => read(batches, budget),
-        })
+  /** Takes the outcome of a fetch, and advances the positions that are still assigned. */
+  async #receive<T>(fetch: Fetch, found: Fetched<T>, read: Read<T>): Promise<void> {
+    const { nodeId, positions, maxBytes, sentMs } = fetch
+    const outcome = fetch.outcome!
+    this.#fetches.delete(nodeId)
+    const results = new Map<string, PartitionResult>()
+    for (const { topic, topicId, partitions } of 'error' in outcome
+      ? []
+      : outcome.response.responses) {
+      for (const one of partitions) results.set(`${topic || topicId}/${one.partitionIndex}`, one)
+    }
+    const budget = { leftBytes: maxBytes }
+    const taking = { found, sentMs, read: (batches: FetchedBatches) => read(batches, budget) }
+    for (const position of positions) {
+      const { topic, partition, name, offset } = position
+      position.fetch = undefined
+      found.unheard.delete(position)
+      if (!this.#isAssigned(position)) continue
+      try {
+        if ('error' in outcome) throw outcome.error
+        const result = results.get(`${this.#idOf(position)}/${partition}`) ?? results.get(name)
+        // The topic was recreated, and the response is for the old one.
+        if (result === undefined) throw new KafkaError(UNKNOWN_TOPIC_ID, `${topic}-${partition}`)
+        await this.#take(position, result, outcome.response, taking)
         this.#noteProgress(position, offset)
-      }
-    } catch (error) {
-      found.failure = error
-      for (const position of positions) {
+      } catch (error) {
         position.nearId = -1
-        this.#cluster.suspect(position.topic)
+        this.#cluster.suspect(topic)
+        this.#onFailure(position, error, found)
       }
     }
-    return found
   }
 
   #idOf({ topic }: Position): string {
     return this.#cluster.known(topic)?.id ?? ZERO_UUID
   }
 
-  async #ask(
-    nodeId: number,
-    positions: readonly Position[],
-    maxBytes: number,
-  ): Promise<FetchResult> {
+  async #ask({ nodeId, positions, maxBytes }: Fetch): Promise<FetchResult> {
     const led = positions.filter(({ nearId }) => nearId !== nodeId)
-    const connection = await this.#cluster.leaderNode(nodeId, led, this.#options.lane)
+    const connection = await this.#cluster.leaderNode(nodeId, led, this.#options.lane ?? 'fetch')
     const newest = connection.version(fetch as never)
     const hasIds = positions.every((position) => this.#idOf(position) !== ZERO_UUID)
     const version = hasIds ? newest : Math.min(newest, BY_NAME)
-    const maxWaitMs = this.#options.maxWaitMs ?? 500
+    const maxWaitMs = this.#maxWaitMs(nodeId)
     const asked = connection.request(
       fetch,
       {
@@ -451,7 +577,19 @@ export class Consumer {
       maxWaitMs + this.#cluster.options.timeoutMs,
       version,
     )
-    return this.#fromLeader(connection, asked, nodeId, led, maxWaitMs)
+    const response = await this.#fromLeader(connection, asked, nodeId, led, maxWaitMs)
+    check(response.errorCode, 'fetch')
+    return response
+  }
+
+  #maxWaitMs(nodeId: number): number {
+    const { maxWaitMs = MAX_WAIT_MS } = this.#options
+    for (const { topic, partition, fetch } of this.#positions.values()) {
+      if (fetch !== undefined) continue
+      const { leaderId = -1 } = this.#cluster.known(topic)?.partitions[partition] ?? {}
+      if (leaderId === nodeId) return Math.min(maxWaitMs, SHORT_WAIT_MS)
+    }
+    return maxWaitMs
   }
 
   #topicsOf(positions: readonly Position[], version: number) {
@@ -480,7 +618,7 @@ export class Consumer {
     position: Position,
     answer: PartitionResult,
     { nodeEndpoints }: FetchResult,
-    { found, read }: { found: Fetched<T>; read: (batches: FetchedBatches) => ReturnType<Read<T>> },
+    { found, sentMs, read }: Taking<T>,
   ): Promise<void> {
     const { topic, partition } = position
     const wasNear = position.nearId !== -1
@@ -489,23 +627,27 @@ export class Consumer {
       found.isAnswered = true
       if (wasNear) return // the leader may have the offset even though this follower does not
       const fromOffset = position.offset
-      position.offset = await this.offset(topic, partition, this.#options.startAt)
-      this.#options.onReset?.({ topic, partition, fromOffset, toOffset: position.offset })
-      position.epochs = new ReadEpochs(-1, position.offset)
+      const toOffset = await this.offset(topic, partition, this.#options.startAt)
+      if (!this.#isAssigned(position)) return
+      position.offset = toOffset
+      position.epochs = new ReadEpochs(-1, toOffset)
+      this.#options.onReset?.({ topic, partition, fromOffset, toOffset })
       return
     }
     if (answer.errorCode !== 0) {
-      found.failure = new KafkaError(answer.errorCode, `${topic}-${partition}`)
+      this.#onFailure(position, new KafkaError(answer.errorCode, `${topic}-${partition}`), found)
       if (!this.#cluster.learnLeader(position, answer.currentLeader, nodeEndpoints)) {
         this.#cluster.suspect(topic)
       }
       return
     }
     found.isAnswered = true
-    const { divergingEpoch, preferredReadReplica, records: bytes } = answer
-    position.endOffset =
-      this.#options.isolation === 'committed' ? answer.lastStableOffset : answer.highWatermark
-    this.#options.onEndOffset?.(topic, partition, position.endOffset, answer.highWatermark)
+    position.backoff = undefined
+    const { divergingEpoch, preferredReadReplica, highWatermark, records: bytes } = answer
+    const endOffset =
+      this.#options.isolation === 'committed' ? answer.lastStableOffset : highWatermark
+    position.endOffset = endOffset
+    this.#options.onEndOffset?.(topic, partition, { endOffset, highWatermark, sentMs })
     if (preferredReadReplica !== -1) {
       position.nearId = preferredReadReplica
       position.nearUntilMs = this.#cluster.clock.monotonicMs() + NEAR_MS
@@ -515,27 +657,55 @@ export class Consumer {
       this.#rewind(position, divergingEpoch)
       return
     }
-    if (bytes === null || bytes.length === 0) return
-    const whole = { topic, partition, source: bytes, start: 0, end: bytes.length }
-    const batches = { ...whole, fromOffset: position.offset }
-    let takenBytes = bytes.length
-    for (const part of committedBatches(batches, answer.abortedTransactions ?? [])) {
-      const { results, end } = read(part)
-      for (const one of results) found.records.push(one)
-      if (end === undefined) continue
-      takenBytes = end
-      break
+    if (bytes !== null && bytes.length > 0) {
+      for (const one of advancePast(position, bytes, answer, read)) found.records.push(one)
     }
-    const next = advance(position.epochs, bytes.subarray(0, takenBytes))
-    // The broker may cut off a partition's first batch when the response is full.
-    if (next === undefined) return
-    assert(next >= position.offset, 'a fetch moves forward')
-    position.offset = next
+    if (!FETCH_CHANNEL.hasSubscribers) return
+    const { clientId } = this.#cluster.options
+    const progress = { sizeBytes: bytes?.length ?? 0, offset: position.offset, endOffset }
+    FETCH_CHANNEL.publish({ clientId, topic, partition, ...progress })
   }
 }
 
-function nameOf({ topic, partition }: Position): string {
-  return `${topic}/${partition}`
+function newPosition(topic: string, partition: number, offset: number, epoch: number): Position {
+  return {
+    topic,
+    partition,
+    name: `${topic}/${partition}`,
+    offset,
+    endOffset: 0,
+    epochs: new ReadEpochs(epoch, offset),
+    checkedEpoch: -1,
+    nearId: -1,
+    nearUntilMs: 0,
+    fetch: undefined,
+    backoff: undefined,
+  }
+}
+
+/** Converts as many of the batches as fit into the poll, and moves the position past them. */
+function advancePast<T>(
+  position: Position,
+  bytes: Buffer,
+  { abortedTransactions }: PartitionResult,
+  read: Taking<T>['read'],
+): T[] {
+  const { topic, partition, offset: fromOffset } = position
+  const batches = { topic, partition, source: bytes, start: 0, end: bytes.length, fromOffset }
+  const taken: T[] = []
+  let takenBytes = bytes.length
+  for (const part of committedBatches(batches, abortedTransactions ?? [])) {
+    const { results, end } = read(part)
+    for (const one of results) taken.push(one)
+    if (end === undefined) continue
+    takenBytes = end
+    break
+  }
+  // The broker may cut off a partition's first batch when the response is full.
+  const next = advance(position.epochs, bytes.subarray(0, takenBytes)) ?? fromOffset
+  assert(next >= fromOffset, 'a fetch moves forward')
+  position.offset = next
+  return taken
 }
 
 /**

@@ -137,18 +137,33 @@ export async function fetchCommitted(
   topics: readonly { name: string; partitionIndexes: readonly number[] }[] | null,
   options: { requireStable: boolean; timeoutMs: number },
 ): Promise<readonly CommittedTopic[]> {
-  const version = Math.min(connection.version(offsetFetch as never), BY_ID - 1)
-  const asked =
-    version >= MANY_GROUPS_SINCE
-      ? { groups: [{ groupId: group, topics }] }
-      : { groupId: group, topics }
-  const response = await connection.request(
-    offsetFetch,
-    version >= MANY_GROUPS_SINCE - 1 ? { ...asked, requireStable: options.requireStable } : asked,
-    options.timeoutMs,
-    version,
-  )
-  const { errorCode, topics: found } = response.groups[0] ?? response
+  const { newestVersion, body } = committedRequest(group, topics, options.requireStable)
+  const version = Math.min(connection.version(offsetFetch as never), newestVersion)
+  const response = await connection.request(offsetFetch, body(version), options.timeoutMs, version)
+  return committedTopicsOf(response, group)
+}
+
+/** Returns the OffsetFetch request for each version up to `newestVersion`. */
+export function committedRequest(
+  group: string,
+  topics: readonly { name: string; partitionIndexes: readonly number[] }[] | null,
+  requireStable: boolean,
+) {
+  const body = (version: number): Written<typeof offsetFetch.request> => {
+    const asked =
+      version >= MANY_GROUPS_SINCE
+        ? { groups: [{ groupId: group, topics }] }
+        : { groupId: group, topics }
+    return version >= MANY_GROUPS_SINCE - 1 ? { ...asked, requireStable } : asked
+  }
+  return { newestVersion: BY_ID - 1, body }
+}
+
+export function committedTopicsOf(
+  response: Infer<typeof offsetFetch.response>,
+  group: string,
+): readonly CommittedTopic[] {
+  const { errorCode, topics } = response.groups[0] ?? response
   check(errorCode, `committed offsets of group ${group}`)
-  return found
+  return topics
 }

@@ -6,23 +6,22 @@
  * With a cooperative assignor (KIP-429), it keeps its partitions and can commit while rejoining.
  */
 import type { Timer } from '../base/clock.ts'
-import { COMMIT_BY_NAME, offsetCommit } from '../kafka/api/08-offset-commit.ts'
 import { joinGroup } from '../kafka/api/11-join-group.ts'
 import { heartbeat } from '../kafka/api/12-heartbeat.ts'
 import { leaveGroup } from '../kafka/api/13-leave-group.ts'
 import { syncGroup } from '../kafka/api/14-sync-group.ts'
 import { describeGroups } from '../kafka/api/15-describe-groups.ts'
 import {
-  COORDINATOR_NOT_AVAILABLE,
   GROUP_ID_NOT_FOUND,
   ILLEGAL_GENERATION,
   MEMBER_ID_REQUIRED,
-  NOT_COORDINATOR,
   REBALANCE_IN_PROGRESS,
+  TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_MEMBER_ID,
+  UNKNOWN_TOPIC_OR_PARTITION,
   UNSTABLE_OFFSET_COMMIT,
 } from '../wire/errors.ts'
-import { type Cluster, check, KafkaError } from './cluster.ts'
+import { type Cluster, check, hasCode, KafkaError } from './cluster.ts'
 import { type BrokerConnection, ClientError } from './connection.ts'
 import {
   type Assigned,
@@ -33,44 +32,42 @@ import {
   encodeAssignment,
   type JoinedMember,
 } from './consumer-protocol.ts'
-import { CoordinatorLink, fetchCommitted, GROUP_KEY } from './coordinator.ts'
+import { CoordinatorLink, GROUP_KEY } from './coordinator.ts'
+import { isAmong } from './group/membership.ts'
+import {
+  type Commit,
+  type CommittedPosition as Committed,
+  commitOnce,
+  committedOnce,
+  isCoordinatorElsewhere,
+} from './group/offsets.ts'
 import { RANGE } from './range-assignor.ts'
 import { isTransient, persist } from './retry.ts'
 
-export interface CommittedPosition {
-  readonly topic: string
-  readonly partition: number
-  /** Undefined if no offset has been committed. */
-  readonly offset: number | undefined
-  /** The leader epoch of the record before the offset (KIP-320), or -1 if unknown. */
-  readonly epoch: number
-  /** The string that was committed with the offset, unless it is empty. */
-  readonly metadata?: string
+export interface CommittedPosition extends Committed {
   /** Set if this member owned the partition throughout, so it can keep its current position. */
   readonly isKept?: true
-}
-
-type Commit = Assigned & {
-  readonly offset: number
-  readonly epoch?: number
-  /** Stored with the offset for the partition's next consumer. */
-  readonly metadata?: string
 }
 
 export interface GroupOptions {
   readonly group: string
   readonly topics: readonly string[]
   readonly sessionTimeoutMs?: number
+  /** How long the group waits for this member to rejoin. */
+  readonly rebalanceTimeoutMs?: number
   readonly heartbeatMs?: number
   /** How long to retry while there is no coordinator. Defaults to the client's timeout. */
   readonly retryTimeoutMs?: number
   /** Makes this a static member (KIP-345), which keeps its assignment across a restart. */
-  readonly instanceId?: string
+  readonly instanceId?: string | undefined
   /** Default: `range`. */
   readonly assignor?: Assignor
-  /** An earlier release's assignor, used while the group has members that support no other. */
+  /** A second assignor, used while the group has members that support no other. */
   readonly earlierAssignor?: Assignor
-  /** Called when the member must rejoin, because of a rebalance or because it was removed. */
+  /**
+   * Called when the member must rejoin, because of a rebalance, because it was removed, or so that
+   * the join reports a permanent error. With this callback, heartbeats continue until it rejoins.
+   */
   readonly onChange?: () => void
   /**
    * Called on each retry while offsets of the assigned partitions are pending in open transactions.
@@ -95,7 +92,15 @@ const MANY_MEMBERS_SINCE = 3
 export class GroupMember {
   readonly #cluster: Cluster
   readonly #options: Required<
-    Pick<GroupOptions, 'group' | 'topics' | 'sessionTimeoutMs' | 'heartbeatMs' | 'retryTimeoutMs'>
+    Pick<
+      GroupOptions,
+      | 'group'
+      | 'topics'
+      | 'sessionTimeoutMs'
+      | 'rebalanceTimeoutMs'
+      | 'heartbeatMs'
+      | 'retryTimeoutMs'
+    >
   >
   /** In order of preference. */
   readonly #assignors: readonly Assignor[]
@@ -116,6 +121,10 @@ export class GroupMember {
   #lossCount = 0
   #isJoining = false
   #isLeader = false
+  /** The topics and the partition counts with which this member last computed an assignment. */
+  #assigned:
+    | { readonly topics: ReadonlySet<string>; readonly counts: ReadonlyMap<string, number> }
+    | undefined
   /** Monotonic time of the last assignment. */
   #joinedMs = 0
   #heartbeat: Timer | undefined
@@ -133,6 +142,7 @@ export class GroupMember {
       group: options.group,
       topics: options.topics,
       sessionTimeoutMs: options.sessionTimeoutMs ?? 45_000,
+      rebalanceTimeoutMs: options.rebalanceTimeoutMs ?? REBALANCE_TIMEOUT_MS,
       heartbeatMs: options.heartbeatMs ?? 3000,
       retryTimeoutMs: options.retryTimeoutMs ?? cluster.options.timeoutMs,
     }
@@ -240,6 +250,15 @@ export class GroupMember {
     this.#onChange?.()
   }
 
+  /** On the group leader, calls `onPartitions` if the last assignment lacks partitions. */
+  async checkPartitions(): Promise<void> {
+    const assigned = this.#assigned
+    if (!this.#isLeader || assigned === undefined) return
+    const counts = [...(await this.#countsOf(assigned.topics))]
+    const hasGrown = counts.some(([topic, count]) => count > (assigned.counts.get(topic) ?? 0))
+    if (hasGrown && assigned === this.#assigned) this.onPartitions()
+  }
+
   /** Returns the group's members, or an empty list during a rebalance. */
   members(): Promise<JoinedMember[]> {
     const { group } = this.#options
@@ -294,29 +313,14 @@ export class GroupMember {
   }
 
   /** Returns the error codes of the partitions that were not committed. */
-  async #commitOnce(positions: readonly Commit[]): Promise<number[]> {
-    const response = await this.#coordinator.ask(
-      offsetCommit,
-      () => ({
-        groupId: this.#options.group,
-        generationIdOrMemberEpoch: this.#generation,
-        memberId: this.#memberId,
-        groupInstanceId: this.#instanceId,
-        topics: byTopic(positions).map(([name, row]) => ({
-          name,
-          partitions: row.map(({ partition, offset, epoch = -1, metadata = '' }) => ({
-            partitionIndex: partition,
-            committedOffset: offset,
-            committedLeaderEpoch: epoch,
-            committedMetadata: metadata,
-          })),
-        })),
-      }),
-      { timeoutMs: this.#cluster.options.timeoutMs, newestVersion: COMMIT_BY_NAME },
-    )
-    return response.topics.flatMap(({ partitions }) =>
-      partitions.map(({ errorCode }) => errorCode).filter((errorCode) => errorCode !== 0),
-    )
+  #commitOnce(positions: readonly Commit[]): Promise<number[]> {
+    const committer = {
+      groupId: this.#options.group,
+      generationIdOrMemberEpoch: this.#generation,
+      memberId: this.#memberId,
+      groupInstanceId: this.#instanceId,
+    }
+    return commitOnce(this.#coordinator, committer, positions, this.#cluster.options.timeoutMs)
   }
 
   /** Leaves the group, so that others need not wait for a session timeout. Static members stay. */
@@ -356,7 +360,7 @@ export class GroupMember {
       () => ({
         groupId: this.#options.group,
         sessionTimeoutMs: this.#options.sessionTimeoutMs,
-        rebalanceTimeoutMs: REBALANCE_TIMEOUT_MS,
+        rebalanceTimeoutMs: this.#options.rebalanceTimeoutMs,
         memberId: this.#memberId,
         groupInstanceId: this.#instanceId,
         protocolType: 'consumer',
@@ -365,7 +369,7 @@ export class GroupMember {
         }),
         reason: null,
       }),
-      { timeoutMs: REBALANCE_TIMEOUT_MS + this.#cluster.options.timeoutMs },
+      { timeoutMs: this.#options.rebalanceTimeoutMs + this.#cluster.options.timeoutMs },
     )
     if (response.errorCode === MEMBER_ID_REQUIRED) this.#memberId = response.memberId
     if (response.errorCode !== 0) {
@@ -376,8 +380,8 @@ export class GroupMember {
     this.#generation = response.generationId
     this.#use(this.#assignors.find(({ name }) => name === response.protocolName))
     this.#isLeader = response.leader === response.memberId
-    const assigns = this.#isLeader && !response.skipAssignment
-    return this.#sync(assigns ? await this.#assignments(response.members) : [])
+    const assignments = this.#isLeader ? await this.#assignments(response.members) : []
+    return this.#sync(response.skipAssignment ? [] : assignments)
   }
 
   /** Switches to the assignor that the coordinator selected. */
@@ -403,7 +407,7 @@ export class GroupMember {
         protocolName: this.#assignor.name,
         assignments,
       }),
-      { timeoutMs: REBALANCE_TIMEOUT_MS + this.#cluster.options.timeoutMs },
+      { timeoutMs: this.#options.rebalanceTimeoutMs + this.#cluster.options.timeoutMs },
     )
     if (response.errorCode === 0) {
       this.#userData = assignedUserData(response.assignment)
@@ -419,64 +423,45 @@ export class GroupMember {
   }
 
   async #assignments(members: readonly JoinedMember[]) {
-    const counts = new Map<string, number>()
     const wanted = members.flatMap(({ metadata }) => decodeSubscription(metadata).topics)
-    for (const topic of new Set(wanted)) {
-      counts.set(topic, (await this.#cluster.refresh(topic)).partitions.length)
-    }
+    this.#assigned = { topics: new Set(wanted), counts: await this.#countsOf(new Set(wanted)) }
+    const { counts } = this.#assigned
     return this.#assignor.assign(members, counts).map(({ memberId, assigned, userData }) => ({
       memberId,
       assignment: encodeAssignment(assigned, userData),
     }))
   }
 
-  async #committed(assigned: readonly Assigned[]): Promise<CommittedPosition[]> {
-    const connection = await this.#coordinator.connection()
-    const topics = byTopic(assigned).map(([name, row]) => ({
-      name,
-      partitionIndexes: row.map(({ partition }) => partition),
-    }))
-    const committed = new Map<string, { offset: number; epoch: number; metadata?: string }>()
-    try {
-      const found = await fetchCommitted(connection, this.#options.group, topics, {
-        requireStable: true,
-        timeoutMs: this.#cluster.options.timeoutMs,
-      })
-      for (const { name, partitions } of found) {
-        for (const partition of partitions) {
-          const { partitionIndex, committedOffset: offset, committedLeaderEpoch: epoch } = partition
-          check(partition.errorCode, `committed offset of ${name}-${partitionIndex}`)
-          const position = {
-            offset,
-            epoch,
-            ...(partition.metadata && { metadata: partition.metadata }),
-          }
-          if (offset >= 0) committed.set(`${name}/${partitionIndex}`, position)
-        }
+  /** Leaves out the topics of other members that do not exist or that this one may not describe. */
+  async #countsOf(topics: ReadonlySet<string>): Promise<Map<string, number>> {
+    const counts = new Map<string, number>()
+    for (const topic of topics) {
+      try {
+        counts.set(topic, (await this.#cluster.refresh(topic)).partitions.length)
+      } catch (error) {
+        const isHidden = hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION, TOPIC_AUTHORIZATION_FAILED])
+        if (!isHidden || this.#options.topics.includes(topic)) throw error
       }
+    }
+    return counts
+  }
+
+  async #committed(assigned: readonly Assigned[]): Promise<CommittedPosition[]> {
+    const { timeoutMs } = this.#cluster.options
+    const fetch = (requireStable: boolean) => {
+      return committedOnce(this.#coordinator, this.#options.group, assigned, {
+        requireStable,
+        timeoutMs,
+      })
+    }
+    try {
+      return await fetch(true)
     } catch (error) {
-      if (error instanceof KafkaError && isCoordinatorElsewhere(error.code)) this.#forget()
-      if (error instanceof KafkaError && error.code === UNSTABLE_OFFSET_COMMIT) {
-        await this.#notifyUnstable(connection, topics)
+      if (this.#onUnstable !== undefined && hasCode(error, [UNSTABLE_OFFSET_COMMIT])) {
+        await this.#onUnstable([...new Set((await fetch(false)).map((one) => one.metadata ?? ''))])
       }
       throw error
     }
-    return assigned.map(({ topic, partition }) => {
-      const found = committed.get(`${topic}/${partition}`)
-      return { topic, partition, offset: undefined, epoch: -1, ...found }
-    })
-  }
-
-  async #notifyUnstable(
-    connection: BrokerConnection,
-    topics: readonly { name: string; partitionIndexes: readonly number[] }[],
-  ): Promise<void> {
-    if (this.#onUnstable === undefined) return
-    const { timeoutMs } = this.#cluster.options
-    const options = { requireStable: false, timeoutMs }
-    const found = await fetchCommitted(connection, this.#options.group, topics, options)
-    const metadata = found.flatMap(({ partitions }) => partitions.map((one) => one.metadata ?? ''))
-    await this.#onUnstable([...new Set(metadata)])
   }
 
   #scheduleHeartbeat(delayMs: number): void {
@@ -497,9 +482,10 @@ export class GroupMember {
     return Math.min(heartbeatMs, Math.max(HEARTBEAT_MS_MIN, sinceMs * HEARTBEAT_PART))
   }
 
-  /** True if heartbeats should stop. A cooperative member sends them until it actually rejoins. */
+  /** True if heartbeats should stop, so that a member which never rejoins times out. */
   get #isSilent(): boolean {
-    return this.#isClosed || this.#isJoining || (this.#mustRejoin && !this.isCooperative)
+    const willRejoin = this.isCooperative || this.#onChange !== undefined
+    return this.#isClosed || this.#isJoining || (this.#mustRejoin && !willRejoin)
   }
 
   async #beat(): Promise<void> {
@@ -525,8 +511,12 @@ export class GroupMember {
       if (this.#isJoining && this.isCooperative) return
       this.#handleError(response.errorCode, 'heartbeat')
     } catch (error) {
-      // Retry soon if the coordinator failed or moved. The next commit reports permanent errors.
+      // Retry soon if the coordinator failed or moved. A join or commit reports other errors.
       isMissed = isTransient(error)
+      if (!isMissed && this.#onChange !== undefined && !this.#isSilent) {
+        this.#mustRejoin = true
+        this.#onChange()
+      }
     }
     const delayMs = this.#heartbeatMs
     if (!this.#isSilent) this.#scheduleHeartbeat(isMissed ? Math.min(RETRY_MS, delayMs) : delayMs)
@@ -569,22 +559,4 @@ export class GroupMember {
     this.#generation = -1
     this.#owned = []
   }
-}
-
-function isAmong(places: readonly Assigned[], { topic, partition }: Assigned): boolean {
-  return places.some((one) => one.topic === topic && one.partition === partition)
-}
-
-function isCoordinatorElsewhere(error: number): boolean {
-  return error === NOT_COORDINATOR || error === COORDINATOR_NOT_AVAILABLE
-}
-
-function byTopic<T extends { readonly topic: string }>(rows: readonly T[]): [string, T[]][] {
-  const topics = new Map<string, T[]>()
-  for (const row of rows) {
-    const known = topics.get(row.topic)
-    if (known === undefined) topics.set(row.topic, [row])
-    else known.push(row)
-  }
-  return [...topics]
 }

@@ -65,6 +65,13 @@ export class Nodes {
     this.#addresses.set(nodeId, hostPort({ host: host.replace(/^\[(.*)\]$/, '$1'), port }))
   }
 
+  /** Starts with what another client of the same cluster knows. */
+  learnFrom(other: Nodes): void {
+    for (const [nodeId, address] of other.#addresses) this.#addresses.set(nodeId, address)
+    for (const [address, count] of other.#failures) this.#failures.set(address, count)
+    this.wasReached = other.wasReached
+  }
+
   get knowsAny(): boolean {
     return this.#addresses.size > 0
   }

@@ -9,6 +9,8 @@ export interface EncodedBatch {
   readonly topic: string
   readonly partition: number
   readonly records: Buffer
+  /** Called once the batch may reach the broker. */
+  readonly onSent: () => void
 }
 
 type ProduceResponse = Infer<typeof produce.response>
@@ -85,6 +87,7 @@ export class ProduceRequests {
     const connection = await this.#cluster.leaderNode(leaderId, batches)
     const { timeoutMs } = this.#cluster.options
     const newest = this.#settings.transactionalId === null ? BY_NAME : TRANSACTIONAL_VERSION
+    for (const { onSent } of batches) onSent()
     const asked = connection.request(
       produce,
       { ...this.#settings, timeoutMs, topicData: topicDataOf(batches) },

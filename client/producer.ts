@@ -1,295 +1,356 @@
 /**
- * An idempotent producer. It keeps one batch in flight per partition, which preserves order.
- * Sequence numbers let the leader, or its successor, detect retried batches (idempotence, KIP-98).
+ * An idempotent producer with a record accumulator. Each partition has one batch in flight, which
+ * preserves order, and the records of all calls that arrive meanwhile form the next batches. There
+ * is no linger timer: an idle partition sends at the end of the event loop turn.
+ *
+ * Invariant: a call fails only for a reason that concerns its own records or its partition.
  */
-
-import { initProducerId } from '../kafka/api/22-init-producer-id.ts'
-import { encodeBatch, type NewRecord } from '../wire/batch/records.ts'
-import { MESSAGE_TOO_LARGE, NOT_LEADER_OR_FOLLOWER } from '../wire/errors.ts'
-import { type Cluster, check, KafkaError, type TopicOptions } from './cluster.ts'
+import {
+  MESSAGE_TOO_LARGE,
+  RECORD_LIST_TOO_LARGE,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../wire/errors.ts'
+import { BatchWriter, type BatchWriterOptions, type OutgoingBatch } from './batch-writer.ts'
+import type { Cluster } from './cluster.ts'
+import { ClientError, hasCode, KafkaError } from './errors.ts'
 import { partitionForKey } from './partitioner.ts'
-import { ProduceRequests } from './produce-requests.ts'
-import { persist } from './retry.ts'
-import type { PartitionLeader } from './topic-table.ts'
+import { isOfRecord, isTransient, persist } from './retry.ts'
+import type { TopicView } from './topic-table.ts'
 
 export interface ProducerRecord {
   readonly key?: Uint8Array | null
   readonly value: Uint8Array | null
   readonly headers?: readonly { key: string; value: Uint8Array | null }[]
   /** If omitted, the partition is chosen by key, or round-robin for records without a key. */
-  readonly partition?: number
+  readonly partition?: number | undefined
   readonly timestampMs?: number
 }
 
-export interface ProducerOptions {
-  readonly acks?: -1 | 1
-  readonly compression?: 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
+export interface ProducerOptions extends BatchWriterOptions {
   /** How long a send may be retried, measured from the call. */
   readonly deliveryTimeoutMs?: number
-  /** Whether a batch that is too large for its topic is split and sent again. Default: true. */
-  readonly splitsBatches?: boolean
-  /** Whether the broker may create a missing topic. Default: true. */
-  readonly createsTopics?: boolean
-  /** Set when records are written in transactions; see TransactionalProducer. */
-  readonly transaction?: Transaction
-}
-
-/** The hook through which a transaction learns of a partition before records are sent to it. */
-export interface Transaction {
-  readonly transactionalId: string
-  /** Adds the partition to the transaction and resolves with the producer identity to use. */
-  join(topic: string, partition: number): Promise<Identity>
+  /** The limits of one batch. A larger record is sent alone. */
+  readonly batch?: { readonly records: number; readonly sizeBytes: number }
+  /** Calls fail with ClientError 'full' while this much is unacknowledged. Default: no limit. */
+  readonly bufferBytes?: number
+  /** Where the round-robin starts, so that short-lived processes do not all use partition 0. */
+  readonly firstTurn?: number
+  /** Creates the topic when it does not exist, also after it has been deleted. */
+  readonly createTopic?: (topic: string) => Promise<void>
+  /** Returns the error with which a call is rejected. Default: the cause. */
+  readonly errorFor?: (cause: Error, topic: string, mayHaveBeenWritten: boolean) => unknown
 }
 
 export interface Delivered {
   readonly partition: number
+  /** -1 if the broker did not report it. */
   readonly offset: number
 }
 
-/** A producer ID and epoch, with the next sequence number of each partition. */
-export interface Identity {
-  readonly producerId: number
-  readonly producerEpoch: number
-  readonly sequences: Map<string, number>
-}
-
-interface Batch {
+/** One call of `send` or `write`, which settles when all its records have. */
+interface Call {
   readonly topic: string
-  readonly partition: number
   readonly records: readonly ProducerRecord[]
   readonly deadlineMs: number
+  readonly sizeBytes: number
+  /** The position of each record, or only the end offset of each partition. */
+  readonly result: Delivered[] | Map<number, number>
+  readonly resolve: (result: never) => void
+  readonly reject: (error: unknown) => void
+  unsettled: number
+  mayHaveBeenWritten: boolean
+  error: Error | undefined
 }
 
-const NO_PRODUCER_ID = { producerId: -1, producerEpoch: -1 }
-/** Limit on attempts that follow leader hints without a backoff, to avoid looping. */
-const HOPS_MAX = 3
-/** Half of the default `max.message.bytes`. Larger sends are split into several batches. */
-const BATCH_BYTES = 512 * 1024
-
-/** A run of consecutive records. `first` is the first offset, or -1 if it was not reported. */
-interface Run {
-  readonly first: number
-  readonly count: number
+/** `calls` and `indexes` give each record's call, and its position in that call. */
+interface Batch {
+  readonly records: ProducerRecord[]
+  readonly calls: Call[]
+  readonly indexes: number[]
+  sizeBytes: number
 }
+
+interface TopicQueue {
+  /** The calls that wait for metadata, or behind one that does. */
+  readonly unplaced: Call[]
+  /** The unsent batches of each partition that is being written. */
+  readonly batches: Map<number, Batch[]>
+}
+
+/** The size is half of the default `max.message.bytes`. */
+const BATCH_LIMITS = { records: Number.POSITIVE_INFINITY, sizeBytes: 512 * 1024 }
+/** Covers a record's framing in a batch, so that many tiny records fill one too. */
+const RECORD_FRAME_BYTES = 12
+/** Roughly what a buffered record occupies on the heap, apart from its contents. */
+const RECORD_OBJECT_BYTES = 128
+/** A batch expires with its first call, so it takes no call that is much younger. */
+const DEADLINE_SPREAD = 0.1
+/** How often metadata is refreshed while records without a key avoid a partition. */
+const LEADERLESS_REFRESH_MS = 1000
 
 export class Producer {
   readonly #cluster: Cluster
-  readonly #options: Required<Omit<ProducerOptions, 'transaction' | 'createsTopics'>>
-  readonly #topicOptions: TopicOptions
-  readonly #transaction: Transaction | undefined
-  readonly #requests: ProduceRequests
-  /** The last queued batch of each partition. */
-  readonly #tails = new Map<string, Promise<unknown>>()
-  #identity: Promise<Identity> | undefined
-  #turn = 0
+  readonly #options: ProducerOptions
+  readonly #deliveryTimeoutMs: number
+  readonly #writer: BatchWriter
+  readonly #topics = new Map<string, TopicQueue>()
+  #bufferedBytes = 0
+  #onIdle: (() => void)[] = []
+  #turn: number
 
   constructor(cluster: Cluster, options: ProducerOptions = {}) {
     this.#cluster = cluster
-    this.#transaction = options.transaction
-    this.#topicOptions = { allowAutoTopicCreation: options.createsTopics ?? true }
-    this.#options = {
-      acks: options.acks ?? -1,
-      compression: options.compression ?? 'none',
-      deliveryTimeoutMs: options.deliveryTimeoutMs ?? 120_000,
-      splitsBatches: options.splitsBatches ?? true,
-    }
-    this.#requests = new ProduceRequests(cluster, {
-      acks: this.#options.acks,
-      transactionalId: options.transaction?.transactionalId ?? null,
-    })
+    this.#options = options
+    this.#deliveryTimeoutMs = options.deliveryTimeoutMs ?? 120_000
+    this.#turn = options.firstTurn ?? 0
+    this.#writer = new BatchWriter(cluster, options)
   }
 
   /**
-   * Sends the records, preserving their order within each partition. Throws KafkaError or
-   * ClientError; records may have been written despite the error.
+   * Sends the records, preserving their order within each partition, also across calls. Throws
+   * KafkaError or ClientError; records may have been written despite the error.
    */
-  async send(topic: string, records: readonly ProducerRecord[]): Promise<Delivered[]> {
-    const places: number[] = []
-    const sent = await this.#sendAll(topic, records, places)
-    const next = new Map([...sent].map(([partition, runs]) => [partition, offsetsOf(runs)]))
-    return places.map((partition) => {
-      return { partition, offset: next.get(partition)!.next().value! }
-    })
+  send(topic: string, records: readonly ProducerRecord[]): Promise<Delivered[]> {
+    return this.#accept(topic, records, new Array<Delivered>(records.length))
   }
 
   /** Like `send`, but returns only the offset after the last record of each partition. */
-  async write(topic: string, records: readonly ProducerRecord[]): Promise<Map<number, number>> {
-    const sent = await this.#sendAll(topic, records)
-    return new Map(
-      [...sent].map(([partition, runs]) => {
-        const { first, count } = runs.at(-1)!
-        return [partition, first === -1 ? -1 : first + count]
-      }),
-    )
+  write(topic: string, records: readonly ProducerRecord[]): Promise<Map<number, number>> {
+    return this.#accept(topic, records, new Map<number, number>())
   }
 
-  /** Returns the runs by partition. Appends each record's partition to `places`. */
-  async #sendAll(
+  /** Resolves when no call is pending. */
+  flush(): Promise<void> {
+    if (this.#bufferedBytes === 0) return Promise.resolve()
+    return new Promise((resolve) => this.#onIdle.push(resolve))
+  }
+
+  #accept<R extends Call['result']>(
     topic: string,
     records: readonly ProducerRecord[],
-    places?: number[],
-  ): Promise<Map<number, Run[]>> {
-    const deadlineMs = this.#cluster.clock.monotonicMs() + this.#options.deliveryTimeoutMs
-    const { partitions } = await persist(this.#cluster, deadlineMs, () =>
-      this.#cluster.topic(topic, this.#topicOptions),
-    )
-    const groups = new Map<number, ProducerRecord[]>()
-    for (const record of records) {
-      const partition = this.#choose(record, partitions)
-      places?.push(partition)
-      const group = groups.get(partition)
-      if (group === undefined) groups.set(partition, [record])
-      else group.push(record)
-    }
-    const sent = [...groups].map(async ([partition, all]) => {
-      const batches = inBatches(all).map((batch) => {
-        return this.#enqueue({ topic, partition, records: batch, deadlineMs })
-      })
-      return [partition, (await allOf(batches)).flat()] as const
+    result: R,
+  ): Promise<R> {
+    if (records.length === 0) return Promise.resolve(result)
+    return new Promise((resolve, reject) => {
+      let sizeBytes = records.length * RECORD_OBJECT_BYTES
+      for (const record of records) sizeBytes += sizeOf(record)
+      const call: Call = {
+        topic,
+        records,
+        deadlineMs: this.#cluster.clock.monotonicMs() + this.#deliveryTimeoutMs,
+        sizeBytes,
+        result,
+        resolve,
+        reject,
+        unsettled: records.length,
+        mayHaveBeenWritten: false,
+        error: undefined,
+      }
+      const { bufferBytes = Number.POSITIVE_INFINITY } = this.#options
+      const isFull = this.#bufferedBytes >= bufferBytes
+      this.#bufferedBytes += sizeBytes
+      if (!isFull) this.#enqueue(call)
+      else {
+        const text = `${bufferBytes} bytes are not acknowledged yet; await earlier sends first`
+        this.#failWhole(call, new ClientError('full', text))
+      }
     })
-    return new Map(await allOf(sent))
   }
 
-  #choose(record: ProducerRecord, partitions: readonly PartitionLeader[]): number {
-    const count = partitions.length
-    if (record.partition !== undefined) {
-      if (record.partition >= count) check(3, `partition ${record.partition} does not exist`)
-      return record.partition
+  #enqueue(call: Call): void {
+    let queue = this.#topics.get(call.topic)
+    if (queue === undefined) {
+      queue = { unplaced: [], batches: new Map() }
+      this.#topics.set(call.topic, queue)
     }
-    if (record.key != null) return partitionForKey(record.key, count)
+    // Stale leaders do no harm here, because they are looked up again when a batch is sent.
+    const view = this.#cluster.known(call.topic)
+    if (queue.unplaced.length === 0 && view && missingPartition(call, view) === undefined) {
+      this.#place(call, view, queue)
+    } else if (queue.unplaced.push(call) === 1) void this.#placeAfterLookup(call.topic, queue)
+  }
+
+  async #placeAfterLookup(topic: string, queue: TopicQueue): Promise<void> {
+    while (queue.unplaced.length > 0) {
+      const { deadlineMs } = queue.unplaced[0]!
+      try {
+        const view = await this.#withTopic(topic, () => {
+          return persist(this.#cluster, deadlineMs, () => this.#writer.refresh(topic))
+        })
+        for (const call of queue.unplaced.splice(0)) {
+          const missing = missingPartition(call, view)
+          if (missing === undefined) this.#place(call, view, queue)
+          else {
+            const text = `partition ${topic}-${missing} does not exist`
+            this.#failWhole(call, new KafkaError(UNKNOWN_TOPIC_OR_PARTITION, text, true))
+          }
+        }
+      } catch (error) {
+        const lastMs = this.#mayPass(error) ? this.#lastDeadlineMs(deadlineMs) : Infinity
+        for (const call of queue.unplaced.splice(0)) {
+          if (call.deadlineMs <= lastMs) this.#failWhole(call, error as Error)
+          else queue.unplaced.push(call)
+        }
+      }
+    }
+  }
+
+  /** Returns true if calls that still have time may succeed despite this error. */
+  #mayPass(error: unknown): boolean {
+    return isTransient(error) && !this.#cluster.isClosed && this.#cluster.wasReached
+  }
+
+  /** Returns the deadline of the last call that may expire together with one at `deadlineMs`. */
+  #lastDeadlineMs(deadlineMs: number): number {
+    return deadlineMs + this.#deliveryTimeoutMs * DEADLINE_SPREAD
+  }
+
+  /** Runs `attempt`, and once more after creating the topic if that is missing. */
+  async #withTopic<T>(topic: string, attempt: () => Promise<T>): Promise<T> {
+    const { createTopic } = this.#options
+    try {
+      return await attempt()
+    } catch (error) {
+      const isMissing = hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION]) && error.isFinal
+      if (createTopic === undefined || !isMissing) throw error
+      await createTopic(topic)
+      return attempt()
+    }
+  }
+
+  #place(call: Call, view: TopicView, queue: TopicQueue): void {
+    const { records, deadlineMs } = call
+    const limits = this.#options.batch ?? BATCH_LIMITS
+    for (let index = 0; index < records.length; index++) {
+      const record = records[index]!
+      const partition = record.partition ?? this.#choose(record, view)
+      let batches = queue.batches.get(partition)
+      if (batches === undefined) {
+        batches = []
+        queue.batches.set(partition, batches)
+        void this.#drain(call.topic, partition, queue)
+      }
+      const sizeBytes = sizeOf(record) + RECORD_FRAME_BYTES
+      const last = batches[batches.length - 1]
+      const fits =
+        last !== undefined &&
+        last.records.length < limits.records &&
+        last.sizeBytes + sizeBytes <= limits.sizeBytes &&
+        deadlineMs <= this.#lastDeadlineMs(last.calls[0]!.deadlineMs)
+      if (fits) {
+        last.records.push(record)
+        last.calls.push(call)
+        last.indexes.push(index)
+        last.sizeBytes += sizeBytes
+      } else batches.push({ records: [record], calls: [call], indexes: [index], sizeBytes })
+    }
+  }
+
+  #choose({ key }: ProducerRecord, { name, partitions, learnedMs }: TopicView): number {
+    const count = partitions.length
+    if (key != null) return partitionForKey(key, count)
     // A record without a key can go anywhere, so skip partitions that have no leader.
     for (let tried = 1; tried < count; tried++) {
       const partition = this.#turn++ % count
       if (partitions[partition]!.leaderId >= 0) return partition
+      const ageMs = this.#cluster.clock.monotonicMs() - learnedMs
+      if (ageMs > LEADERLESS_REFRESH_MS) this.#cluster.suspect(name)
     }
     return this.#turn++ % count
   }
 
-  #enqueue(batch: Batch): Promise<Run[]> {
-    const name = nameOf(batch)
-    const tail = this.#tails.get(name) ?? Promise.resolve()
-    const sent = tail.then(() => this.#deliver(batch))
-    const settled = sent.catch(() => undefined)
-    this.#tails.set(name, settled)
-    void settled.then(() => {
-      if (this.#tails.get(name) === settled) this.#tails.delete(name)
-    })
-    return sent
-  }
-
-  async #deliver(batch: Batch): Promise<Run[]> {
-    const { records } = batch
-    try {
-      return [{ first: await this.#deliverWhole(batch), count: records.length }]
-    } catch (error) {
-      const isTooLarge = error instanceof KafkaError && error.code === MESSAGE_TOO_LARGE
-      if (!isTooLarge || records.length === 1 || !this.#options.splitsBatches) throw error
-      // The topic has a lower size limit, so split the batch.
-      const middle = records.length >> 1
-      const before = await this.#deliver({ ...batch, records: records.slice(0, middle) })
-      return [...before, ...(await this.#deliver({ ...batch, records: records.slice(middle) }))]
-    }
-  }
-
-  async #deliverWhole(batch: Batch): Promise<number> {
-    const { deadlineMs } = batch
-    if (this.#options.acks !== -1) {
-      const bytes = this.#encode(batch.records, { ...NO_PRODUCER_ID, baseSequence: -1 })
-      return persist(this.#cluster, deadlineMs, () => this.#attempt(batch, bytes))
-    }
-    const identity =
-      (await this.#transaction?.join(batch.topic, batch.partition)) ??
-      (await persist(this.#cluster, deadlineMs, () => this.#identify()))
-    const { producerId, producerEpoch, sequences } = identity
-    const name = nameOf(batch)
-    const baseSequence = sequences.get(name) ?? 0
-    const bytes = this.#encode(batch.records, { producerId, producerEpoch, baseSequence })
-    try {
-      const offset = await persist(this.#cluster, deadlineMs, () => this.#attempt(batch, bytes))
-      sequences.set(name, (baseSequence + batch.records.length) % 0x8000_0000)
-      return offset
-    } catch (error) {
-      // It is unknown whether these sequence numbers were used. Reusing them could make the next
-      // batch look like a duplicate, acknowledged but not written. Get a new producer ID instead.
-      const current = await this.#identity?.catch(() => undefined)
-      if (current === identity) this.#identity = undefined
-      throw error
-    }
-  }
-
-  #encode(
-    records: readonly ProducerRecord[],
-    identity: { producerId: number; producerEpoch: number; baseSequence: number },
-  ): Buffer {
-    return encodeBatch(completed(records, this.#cluster.clock.nowMs()), {
-      compression: this.#options.compression,
-      isTransactional: this.#transaction !== undefined,
-      ...identity,
-    })
-  }
-
-  /** Sends a batch to the leader, following leader hints in the response. */
-  async #attempt(batch: Batch, bytes: Buffer): Promise<number> {
-    try {
-      for (let hops = 1; ; hops++) {
-        const { leaderId } = await this.#cluster.leader(
-          batch.topic,
-          batch.partition,
-          this.#topicOptions,
-        )
-        const { isHinted, ...result } = await this.#ask(leaderId, batch, bytes)
-        if (result.errorCode === 0) return result.baseOffset
-        if (isHinted && hops < HOPS_MAX) continue
-        throw new KafkaError(result.errorCode, result.errorMessage ?? nameOf(batch))
+  async #drain(topic: string, partition: number, queue: TopicQueue): Promise<void> {
+    const { clock } = this.#cluster
+    const batches = queue.batches.get(partition)!
+    let outage: Error | undefined
+    for (;;) {
+      // The callers that the last acknowledgement has woken get their records into this batch.
+      await new Promise<void>((resolve) => clock.soon(resolve))
+      const batch = batches.shift()
+      if (batch === undefined) break
+      // An expired batch must not wait for another request timeout after the one before it.
+      if (outage !== undefined && batch.calls[0]!.deadlineMs <= clock.monotonicMs()) {
+        this.#fail(batch, outage, false)
+      } else {
+        const error = await this.#deliver(topic, partition, batch)
+        outage = isTransient(error) ? error : undefined
       }
+    }
+    queue.batches.delete(partition)
+    if (queue.batches.size === 0 && queue.unplaced.length === 0) this.#topics.delete(topic)
+  }
+
+  /** Settles the records of a batch, and returns the error if the last of them failed. */
+  async #deliver(topic: string, partition: number, batch: Batch): Promise<Error | undefined> {
+    const { records, calls } = batch
+    const { deadlineMs } = calls[0]!
+    const outgoing: OutgoingBatch = { topic, partition, records, deadlineMs, isInDoubt: false }
+    let baseOffset: number
+    try {
+      baseOffset = await this.#withTopic(topic, () => this.#writer.write(outgoing))
     } catch (error) {
-      this.#cluster.suspect(batch.topic)
-      throw error
+      const at = outgoing.isInDoubt ? 0 : splitPoint(batch, error)
+      if (at === 0) {
+        this.#fail(batch, error as Error, outgoing.isInDoubt)
+        return error as Error
+      }
+      await this.#deliver(topic, partition, sliceOf(batch, 0, at))
+      return this.#deliver(topic, partition, sliceOf(batch, at, records.length))
+    }
+    for (let at = 0; at < calls.length; at++) {
+      const call = calls[at]!
+      const { result } = call
+      const offset = baseOffset === -1 ? -1 : baseOffset + at
+      if (Array.isArray(result)) result[batch.indexes[at]!] = { partition, offset }
+      else if (calls[at + 1] !== call) result.set(partition, offset === -1 ? -1 : offset + 1)
+      call.mayHaveBeenWritten = true
+      if (--call.unsettled === 0) this.#settle(call)
+    }
+    return undefined
+  }
+
+  #fail({ calls }: Batch, error: Error, mayHaveBeenWritten: boolean): void {
+    for (const call of calls) {
+      call.error ??= error
+      call.mayHaveBeenWritten ||= mayHaveBeenWritten
+      if (--call.unsettled === 0) this.#settle(call)
     }
   }
 
-  async #ask(leaderId: number, { topic, partition }: Batch, records: Buffer) {
-    const place = { topic, partition }
-    const { result, nodeEndpoints } = await this.#requests.send(leaderId, { ...place, records })
-    const { errorCode, errorMessage, baseOffset, currentLeader } = result
-    const isHinted =
-      errorCode === NOT_LEADER_OR_FOLLOWER &&
-      this.#cluster.learnLeader(place, currentLeader, nodeEndpoints)
-    return { errorCode, errorMessage, baseOffset, isHinted }
+  #failWhole(call: Call, error: Error): void {
+    call.error = error
+    this.#settle(call)
   }
 
-  #identify(): Promise<Identity> {
-    if (this.#identity !== undefined) return this.#identity
-    const asked = this.#askIdentity()
-    this.#identity = asked
-    asked.catch(() => {
-      if (this.#identity === asked) this.#identity = undefined
-    })
-    return asked
-  }
-
-  async #askIdentity(): Promise<Identity> {
-    const response = await this.#cluster.askAny(initProducerId, () => ({
-      transactionalId: null,
-      transactionTimeoutMs: 0x7fff_ffff,
-      producerId: -1,
-      producerEpoch: -1,
-    }))
-    check(response.errorCode, 'failed to get a producer ID')
-    const { producerId, producerEpoch } = response
-    return { producerId, producerEpoch, sequences: new Map() }
+  #settle(call: Call): void {
+    const { error, topic, mayHaveBeenWritten } = call
+    if (error === undefined) call.resolve(call.result as never)
+    else call.reject(this.#options.errorFor?.(error, topic, mayHaveBeenWritten) ?? error)
+    this.#bufferedBytes -= call.sizeBytes
+    if (this.#bufferedBytes === 0) for (const resolve of this.#onIdle.splice(0)) resolve()
   }
 }
 
-/** Fills in default keys and timestamps. Returns the same array if none are missing. */
-function completed(records: readonly ProducerRecord[], nowMs: number): readonly NewRecord[] {
-  const isWhole = ({ key, timestampMs }: ProducerRecord) => {
-    return key !== undefined && timestampMs !== undefined
+function missingPartition({ records }: Call, { partitions }: TopicView): number | undefined {
+  for (const { partition = 0 } of records) if (partition >= partitions.length) return partition
+  return undefined
+}
+
+/** Returns where to split a rejected batch so that more of it can succeed, or 0 if nowhere. */
+function splitPoint({ calls }: Batch, error: unknown): number {
+  const middle = calls.length >> 1
+  if (hasCode(error, [MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE])) return middle
+  if (!isOfRecord(error) || calls[0] === calls.at(-1)) return 0
+  return calls.indexOf(calls[middle]!) || calls.lastIndexOf(calls[0]!) + 1
+}
+
+function sliceOf({ records, calls, indexes }: Batch, start: number, end: number): Batch {
+  return {
+    records: records.slice(start, end),
+    calls: calls.slice(start, end),
+    indexes: indexes.slice(start, end),
+    sizeBytes: 0,
   }
-  if (records.every(isWhole)) return records as readonly NewRecord[]
-  return records.map(({ key = null, timestampMs = nowMs, ...rest }) => {
-    return { ...rest, key, timestampMs }
-  })
 }
 
 /** Returns the total length of a record's key, value and headers. */
@@ -298,39 +359,4 @@ export function sizeOf({ key, value, headers }: ProducerRecord): number {
   if (headers === undefined) return sizeBytes
   for (const header of headers) sizeBytes += header.key.length + (header.value?.length ?? 0)
   return sizeBytes
-}
-
-/** Splits records into batches of up to BATCH_BYTES, each with at least one record. */
-function inBatches(records: readonly ProducerRecord[]): (readonly ProducerRecord[])[] {
-  const batches: (readonly ProducerRecord[])[] = []
-  let bytes = 0
-  let start = 0
-  for (let at = 0; at < records.length; at++) {
-    const size = sizeOf(records[at]!)
-    if (bytes + size > BATCH_BYTES && at > start) {
-      batches.push(records.slice(start, at))
-      start = at
-      bytes = 0
-    }
-    bytes += size
-  }
-  if (start === 0) return records.length === 0 ? [] : [records]
-  return [...batches, records.slice(start)]
-}
-
-/** Yields each record's offset, or -1 if it was not reported. */
-function* offsetsOf(runs: readonly Run[]): Generator<number, undefined> {
-  for (const { first, count } of runs) {
-    for (let at = 0; at < count; at++) yield first === -1 ? -1 : first + at
-  }
-}
-
-/** Like Promise.all, but waits for all promises to settle before rejecting. */
-async function allOf<T>(promises: readonly Promise<T>[]): Promise<T[]> {
-  await Promise.allSettled(promises)
-  return Promise.all(promises)
-}
-
-function nameOf({ topic, partition }: Batch): string {
-  return `${topic}/${partition}`
 }

@@ -1,7 +1,29 @@
-/** Classifies retriable errors and implements the retry backoff. */
-import { errorOf } from '../wire/errors.ts'
-import { type Cluster, KafkaError } from './cluster.ts'
-import { ClientError, type ClientErrorCode } from './connection.ts'
+/** Classifies errors, and retries the temporary ones with a backoff. */
+import {
+  CONCURRENT_TRANSACTIONS,
+  CORRUPT_MESSAGE,
+  errorOf,
+  INVALID_RECORD,
+  INVALID_TIMESTAMP,
+  INVALID_TOPIC_EXCEPTION,
+  MESSAGE_TOO_LARGE,
+  NOT_ENOUGH_REPLICAS,
+  OUT_OF_ORDER_SEQUENCE_NUMBER,
+  RECORD_LIST_TOO_LARGE,
+  TOPIC_AUTHORIZATION_FAILED,
+  UNKNOWN_PRODUCER_ID,
+  UNKNOWN_TOPIC_OR_PARTITION,
+  UNSUPPORTED_COMPRESSION_TYPE,
+} from '../wire/errors.ts'
+import { ClientError, type ClientErrorCode, hasCode, KafkaError } from './errors.ts'
+
+/** The part of `Cluster` that a retry needs. */
+interface Retrier {
+  readonly clock: { monotonicMs(): number }
+  readonly isClosed: boolean
+  readonly wasReached: boolean
+  pause(delayMs: number): Promise<void>
+}
 
 /** Retry quickly at first, as a failed leader is usually replaced in a few hundred milliseconds. */
 const QUICK_MS = 20
@@ -11,6 +33,30 @@ const GROWTH = 1.1
 const SLOW_MS_MAX = 500
 /** Retrying rejected credentials would only lock the account and hide the reason. */
 const PERMANENT: readonly ClientErrorCode[] = ['unsupported', 'malformed', 'denied']
+/** The errors with which a broker rejects a whole batch because of one record. */
+const OF_RECORD = [MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE, INVALID_RECORD, INVALID_TIMESTAMP]
+/** After any other error, such as a change of leader, the batch may be in the log. */
+const BEFORE_APPEND = [
+  ...OF_RECORD,
+  CONCURRENT_TRANSACTIONS,
+  CORRUPT_MESSAGE,
+  INVALID_TOPIC_EXCEPTION,
+  NOT_ENOUGH_REPLICAS,
+  OUT_OF_ORDER_SEQUENCE_NUMBER,
+  TOPIC_AUTHORIZATION_FAILED,
+  UNKNOWN_PRODUCER_ID,
+  UNKNOWN_TOPIC_OR_PARTITION,
+  UNSUPPORTED_COMPRESSION_TYPE,
+]
+
+export function isOfRecord(error: unknown): boolean {
+  return hasCode(error, OF_RECORD)
+}
+
+/** Returns true if this error in a Produce response proves that the batch was not appended. */
+export function isBeforeAppend(code: number): boolean {
+  return BEFORE_APPEND.includes(code)
+}
 
 /** Returns true if a retry, later or on another node, could succeed. */
 export function isTransient(error: unknown): boolean {
@@ -25,15 +71,21 @@ export function delayMs(failures: number): number {
   return Math.min(QUICK_MS * GROWTH ** Math.max(0, failures - QUICK_TRIES), SLOW_MS_MAX)
 }
 
+/** Returns the backoff after a handler of the application has failed `attempts` times. */
+export function attemptDelayMs(attempts: number): number {
+  return Math.min(100 * 2 ** (attempts - 1), 30_000)
+}
+
 /**
  * Retries `attempt` until it succeeds. Throws the last error if it is not retriable, the monotonic
  * deadline has passed, the client is closed, or no node has ever responded (the addresses may be
- * wrong).
+ * wrong). `onRetry` receives each error after which another attempt is made.
  */
 export async function persist<T>(
-  cluster: Cluster,
+  cluster: Retrier,
   deadlineMs: number,
   attempt: () => Promise<T>,
+  onRetry?: (error: unknown) => void,
 ): Promise<T> {
   for (let failures = 1; ; failures++) {
     try {
@@ -42,6 +94,7 @@ export async function persist<T>(
       const leftMs = deadlineMs - cluster.clock.monotonicMs()
       const isOver = leftMs <= 0 || cluster.isClosed || !cluster.wasReached
       if (isOver || !isTransient(error)) throw error
+      onRetry?.(error)
       await cluster.pause(Math.min(delayMs(failures), leftMs))
     }
   }

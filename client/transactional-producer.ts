@@ -23,16 +23,14 @@ import {
   UNKNOWN_SERVER_ERROR,
 } from '../wire/errors.ts'
 import type { Struct, Written } from '../wire/schema.ts'
+import type { Identity } from './batch-writer.ts'
 import { type Cluster, check, KafkaError } from './cluster.ts'
 import type { ReadPosition } from './consumer.ts'
 import { CoordinatorLink, TRANSACTION_KEY } from './coordinator.ts'
-import {
-  type Delivered,
-  type Identity,
-  Producer,
-  type ProducerOptions,
-  type ProducerRecord,
-} from './producer.ts'
+import { SendError } from './errors.ts'
+import { commitTopicsOf } from './group/offsets.ts'
+import { publishCommits } from './observe/channels.ts'
+import { type Delivered, Producer, type ProducerOptions, type ProducerRecord } from './producer.ts'
 import { persist } from './retry.ts'
 
 export interface TransactionalProducerOptions extends Omit<ProducerOptions, 'acks'> {
@@ -151,6 +149,7 @@ export class TransactionalProducer {
     try {
       await this.#sendOffsets(member, positions)
       this.#areOffsetsRejected = false
+      publishCommits(this.#cluster.options.clientId, member.group, positions)
     } catch (error) {
       const isLate = error instanceof KafkaError && error.code === ILLEGAL_GENERATION
       if (isLate) this.#areOffsetsRejected = true
@@ -165,24 +164,13 @@ export class TransactionalProducer {
     const producer = { transactionalId, producerId, producerEpoch }
     await this.#ask(addOffsetsToTxn, { ...producer, groupId: member.group })
     this.#hasOffsets = true
-    const topics = [...new Set(positions.map(({ topic }) => topic))]
     const body = {
       ...producer,
       groupId: member.group,
       generationId: member.generation,
       memberId: member.memberId,
       groupInstanceId: member.instanceId ?? null,
-      topics: topics.map((name) => ({
-        name,
-        partitions: positions
-          .filter(({ topic }) => topic === name)
-          .map(({ partition, offset, epoch, metadata }) => ({
-            partitionIndex: partition,
-            committedOffset: offset,
-            committedLeaderEpoch: epoch,
-            committedMetadata: metadata ?? member.metadata ?? '',
-          })),
-      })),
+      topics: commitTopicsOf(positions.map((one) => ({ metadata: member.metadata ?? '', ...one }))),
     }
     const link = new CoordinatorLink(this.#cluster, member.group)
     await persist(this.#cluster, this.#deadlineMs(), async () => {
@@ -356,7 +344,8 @@ export class TransactionalProducer {
     if (this.#state !== 'open') throw new Error('no transaction is open')
   }
 
-  #onFailure(error: unknown): void {
+  #onFailure(failure: unknown): void {
+    const error = failure instanceof SendError ? failure.cause : failure
     const isFenced =
       error instanceof KafkaError &&
       (error.code === PRODUCER_FENCED || error.code === INVALID_PRODUCER_EPOCH)

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { UserError } from '../base/errors.ts'
+import { editDistance, nearestName } from '../base/suggest.ts'
 import { loadSettings, type SettingsSources } from './load.ts'
-import { editDistance, nearestName } from './suggest.ts'
 
 const testdata = (name: string) =>
   readFileSync(new URL(`../../config/testdata/${name}`, import.meta.url), 'utf8')

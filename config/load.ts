@@ -3,6 +3,7 @@
  * An unknown name or invalid value fails startup with an error that gives its location and a fix.
  */
 import { UserError } from '../base/errors.ts'
+import { nearestName } from '../base/suggest.ts'
 import { BROKER_SETTINGS } from './broker-settings.ts'
 import { parseOverride } from './listener-overrides.ts'
 import {
@@ -17,7 +18,6 @@ import {
 } from './mistakes.ts'
 import { parseProperties } from './properties.ts'
 import { brokerSetting, complaintOf, isPluginSetting, Settings } from './settings.ts'
-import { nearestName } from './suggest.ts'
 
 export type Profile = 'dev' | 'test' | 'prod'
 

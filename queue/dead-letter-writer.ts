@@ -7,13 +7,13 @@
  */
 import { RepeatedLine } from '../base/repeated-line.ts'
 import { type Cluster, hasCode } from '../client/cluster.ts'
-import type { ProducerRecord } from '../client/producer.ts'
+import type { Log } from '../client/observe/log.ts'
+import type { Producer, ProducerRecord } from '../client/producer.ts'
 import { deadLetterOf } from '../client/share/dead-letters.ts'
 import type { Delivery, Outcome } from '../client/share/locks.ts'
-import type { Log } from '../streams/log.ts'
 import { MESSAGE_TOO_LARGE } from '../wire/errors.ts'
-import { Adder } from './adder.ts'
 import { messageOf } from './error-messages.ts'
+import { jobProducer } from './job-producer.ts'
 import type { GroupPlan } from './options.ts'
 import { type BrokerSupport, prepareDeadLetters } from './setup.ts'
 
@@ -25,7 +25,7 @@ export class DeadLetterWriter {
   readonly #log: Log
   readonly #plan: GroupPlan
   readonly #support: BrokerSupport
-  readonly #adder: Adder | undefined
+  readonly #producer: Producer | undefined
   readonly #failureLine = new RepeatedLine()
 
   constructor(deps: { cluster: Cluster; log: Log }, plan: GroupPlan, support: BrokerSupport) {
@@ -37,7 +37,7 @@ export class DeadLetterWriter {
     const { deadLetter } = plan
     if (deadLetter === undefined) return
     const create = () => prepareDeadLetters(cluster, deadLetter, support)
-    this.#adder = new Adder(cluster, deadLetter, create)
+    this.#producer = jobProducer(cluster, create)
   }
 
   /** Returns the acknowledgement that finishes the job, or undefined if its lock was lost. */
@@ -48,7 +48,7 @@ export class DeadLetterWriter {
     const fields = { queue: topic, partition, offset, attempt }
     const message = reason.slice(0, MESSAGE_LENGTH_MAX)
     const text = `job ${topic}-${partition}@${offset} failed on attempt ${attempt} (${message})`
-    if (this.#adder === undefined) {
+    if (this.#producer === undefined) {
       this.#log(`${text}; it is not retried, and the worker has no deadLetter topic`, {
         event: 'queue.job_discarded',
         ...fields,
@@ -59,7 +59,7 @@ export class DeadLetterWriter {
     let letter: ProducerRecord = deadLetterOf(record, origin)
     while (!lock.isLost) {
       try {
-        await this.#adder.add(letter)
+        await this.#producer.send(deadLetter!, [letter])
         this.#log(`${text}; it was sent to ${deadLetter}`, {
           event: 'queue.dead_lettered',
           ...fields,

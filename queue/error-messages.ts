@@ -2,7 +2,7 @@
 import { isError, UserError } from '../base/errors.ts'
 import { type Cluster, KafkaError } from '../client/cluster.ts'
 import { ClientError } from '../client/connection.ts'
-import { explainConnection } from '../streams/connection-errors.ts'
+import { explainConnection } from '../client/options/connection-errors.ts'
 import {
   GROUP_AUTHORIZATION_FAILED,
   GROUP_ID_NOT_FOUND,

@@ -1,13 +1,17 @@
 /** The public types of `odradek/queue`. `docs/build/queue.md` describes them. */
-import type { ConnectionOptions } from '../streams/connection-options.ts'
-import type { Duration } from '../streams/duration.ts'
-import type { Log } from '../streams/log.ts'
 
-export interface QueueOptions extends ConnectionOptions {
+import type { LibraryOptions } from '../client/options/connection-options.ts'
+import type { Duration } from '../client/options/duration.ts'
+import type { Client } from '../client/types.ts'
+
+export interface QueueOptions extends LibraryOptions {
   /** The partition count with which a missing topic is created. Default: the broker's. */
   readonly partitions?: number
-  /** Receives each log message and its fields. By default, messages go to standard error. */
-  readonly log?: Log
+}
+
+/** The options of a queue that uses the settings of a client, and closes with it. */
+export interface ClientQueueOptions extends Pick<QueueOptions, 'partitions'> {
+  readonly client: Client
 }
 
 export interface Queue<T> {

@@ -1,9 +1,11 @@
 /** Validates the options of a queue, a worker and a job. All functions throw UserError. */
 import { UserError } from '../base/errors.ts'
+import { checkOptionNames, type OptionNames } from '../base/option-names.ts'
+import { LIBRARY_OPTIONS } from '../client/options/host.ts'
+import { between, wholeMs } from '../client/options/values.ts'
 import type { ProducerRecord } from '../client/producer.ts'
-import { durationMs } from '../streams/duration.ts'
-import { checkTopicName } from '../streams/topic.ts'
-import type { AddOptions, Handler, QueueOptions, WorkOptions } from './job.ts'
+import { checkTopicName } from '../client/topics/topic.ts'
+import type { AddOptions, ClientQueueOptions, Handler, QueueOptions, WorkOptions } from './job.ts'
 
 /** The options of a worker that concern its share group, with defaults applied. */
 export interface GroupPlan {
@@ -27,44 +29,37 @@ export interface Plan<T> extends GroupPlan {
 
 export const ATTEMPTS_MAX = 10
 const CONCURRENCY_MAX = 10_000
-/** The limit of both timers and group settings. */
-const INT_MAX = 2 ** 31 - 1
 
-const QUEUE_OPTIONS: readonly (keyof QueueOptions)[] = [
-  'brokers',
-  'tls',
-  'sasl',
-  'login',
-  'connectTimeout',
-  'partitions',
-  'log',
-]
-const ADD_OPTIONS: readonly (keyof AddOptions)[] = ['key', 'headers']
-const WORK_OPTIONS: readonly (keyof WorkOptions)[] = [
-  'concurrency',
-  'attempts',
-  'backoff',
-  'maxBackoff',
-  'deadLetter',
-  'group',
-  'ordering',
-  'delay',
-  'lockDuration',
-  'closeTimeout',
-  'onCompleted',
-]
+const QUEUE_OPTIONS: OptionNames<QueueOptions> = { ...LIBRARY_OPTIONS, partitions: true }
+const CLIENT_QUEUE_OPTIONS: OptionNames<ClientQueueOptions> = { client: true, partitions: true }
+const ADD_OPTIONS: OptionNames<AddOptions> = { key: true, headers: true }
+const WORK_OPTIONS: OptionNames<WorkOptions> = {
+  concurrency: true,
+  attempts: true,
+  backoff: true,
+  maxBackoff: true,
+  deadLetter: true,
+  group: true,
+  ordering: true,
+  delay: true,
+  lockDuration: true,
+  closeTimeout: true,
+  onCompleted: true,
+}
 
-export function checkQueueOptions(options: QueueOptions): void {
-  if (options?.brokers === undefined) {
+export function checkQueueOptions(options: QueueOptions | ClientQueueOptions): void {
+  const { brokers, client } = (options ?? {}) as Partial<QueueOptions & ClientQueueOptions>
+  if (brokers === undefined && client === undefined) {
     throw new UserError("queue() needs the option brokers, as in { brokers: 'localhost:9092' }")
   }
-  checkNames('queue()', options, QUEUE_OPTIONS)
-  if (options.partitions !== undefined) between('partitions', options.partitions, 1, INT_MAX)
+  if (client === undefined) checkOptionNames('queue()', options, QUEUE_OPTIONS)
+  else checkOptionNames('queue() with a client', options, CLIENT_QUEUE_OPTIONS)
+  if (options.partitions !== undefined) between('partitions', options.partitions, 1)
 }
 
 export function recordOf(value: Uint8Array, options: AddOptions): ProducerRecord {
   checkObject('the options of add()', options, "{ key: 'a' }")
-  checkNames('add()', options, ADD_OPTIONS)
+  checkOptionNames('add()', options, ADD_OPTIONS)
   const { key, headers = {} } = options
   checkObject('the headers of a job', headers, "{ name: 'value' }")
   if (key !== undefined && typeof key !== 'string') {
@@ -86,7 +81,7 @@ export function planOf<T>(topic: string, options: WorkOptions<T>, handler: Handl
   if (typeof options !== 'object' || options === null || typeof handler !== 'function') {
     throw new UserError('work() needs options and a handler, as in work({}, (job) => ...)')
   }
-  checkNames('work()', options, WORK_OPTIONS)
+  checkOptionNames('work()', options, WORK_OPTIONS)
   const { group = topic, deadLetter, ordering = 'none', lockDuration, onCompleted } = options
   checkTopicName(group)
   if (deadLetter !== undefined) checkTopicName(deadLetter)
@@ -124,21 +119,4 @@ export function planOf<T>(topic: string, options: WorkOptions<T>, handler: Handl
 function checkObject(what: string, value: unknown, example: string): void {
   if (typeof value === 'object' && value !== null && !(Symbol.iterator in value)) return
   throw new UserError(`${what} must be an object such as ${example}`)
-}
-
-function checkNames(what: string, options: object, known: readonly string[]): void {
-  const unknown = Object.keys(options).find((name) => !known.includes(name))
-  if (unknown === undefined) return
-  throw new UserError(`${what} has no option ${unknown}; it takes ${known.join(', ')}`)
-}
-
-function between(name: string, value: number, min: number, max: number): number {
-  if (Number.isInteger(value) && value >= min && value <= max) return value
-  throw new UserError(`${name} must be an integer from ${min} to ${max}, not ${value}`)
-}
-
-function wholeMs(name: string, duration: NonNullable<WorkOptions['backoff']>): number {
-  const ms = Math.ceil(durationMs(duration))
-  if (ms <= INT_MAX) return ms
-  throw new UserError(`${name} must be at most 24 days, not ${duration}`)
 }

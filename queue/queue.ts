@@ -8,25 +8,37 @@
 import { UserError } from '../base/errors.ts'
 import { realRandom } from '../base/real/random.ts'
 import type { Cluster } from '../client/cluster.ts'
-import { type Access, accessOf, clusterOf, untilBrokerIsUp } from '../streams/access.ts'
-import type { Codec } from '../streams/codec.ts'
-import type { Log } from '../streams/log.ts'
-import { logToStandardError, onSignals } from '../streams/process.ts'
-import { checkTopicName } from '../streams/topic.ts'
-import { Adder } from './adder.ts'
+import { type Access, accessOf, clusterOf, startUp } from '../client/options/access.ts'
+import { type Host, hostOf, unknownNestedOptions, warnOfOptions } from '../client/options/host.ts'
+import { type Parent, parentOf } from '../client/parent.ts'
+import type { Producer, ProducerRecord } from '../client/producer.ts'
+import type { Codec } from '../client/topics/codec.ts'
+import { checkTopicName } from '../client/topics/topic.ts'
+import type { Client } from '../client/types.ts'
 import { explained } from './error-messages.ts'
-import type { AddOptions, Handler, JobId, Queue, QueueOptions, Worker, WorkOptions } from './job.ts'
+import type {
+  AddOptions,
+  ClientQueueOptions,
+  Handler,
+  JobId,
+  Queue,
+  QueueOptions,
+  Worker,
+  WorkOptions,
+} from './job.ts'
+import { jobProducer } from './job-producer.ts'
 import { checkQueueOptions, planOf, recordOf } from './options.ts'
 import { prepareGroup, prepareTopic } from './setup.ts'
 import { QueueWorker } from './worker.ts'
 
-export type { Codec } from '../streams/codec.ts'
-export { json, string } from '../streams/codec.ts'
-export type { ConnectionOptions } from '../streams/connection-options.ts'
-export type { Duration } from '../streams/duration.ts'
-export type { LogFields } from '../streams/log.ts'
+export type { LogFields } from '../client/observe/log.ts'
+export type { ConnectionOptions } from '../client/options/connection-options.ts'
+export type { Duration } from '../client/options/duration.ts'
+export type { Codec } from '../client/topics/codec.ts'
+export { bytes, json, string } from '../client/topics/codec.ts'
 export type {
   AddOptions,
+  ClientQueueOptions,
   Handler,
   JobContext,
   JobId,
@@ -38,13 +50,20 @@ export type {
 export { Reject } from './job.ts'
 
 /** Declares a queue whose jobs are stored in the topic `name`. It connects on first use. */
-export function queue<T>(name: string, codec: Codec<T>, options: QueueOptions): Queue<T> {
+export function queue<T>(
+  name: string,
+  codec: Codec<T>,
+  options: QueueOptions | ClientQueueOptions | Client,
+): Queue<T> {
   checkTopicName(name)
   if (typeof codec?.encode !== 'function') {
     throw new UserError(`queue ${name} needs a codec, as in queue('${name}', json(), { brokers })`)
   }
-  checkQueueOptions(options)
-  return new TopicQueue(name, codec, options)
+  const given = (parentOf(options) ? { client: options } : options) as
+    | QueueOptions
+    | ClientQueueOptions
+  checkQueueOptions(given)
+  return new TopicQueue(name, codec, given)
 }
 
 class TopicQueue<T> implements Queue<T> {
@@ -52,32 +71,47 @@ class TopicQueue<T> implements Queue<T> {
   readonly #codec: Codec<T>
   readonly #access: Access
   readonly #partitions: number
-  readonly #log: Log
+  readonly #host: Host
+  readonly #leaveParent: (() => void) | undefined
   readonly #workers = new Set<Promise<Worker>>()
-  #adder: Promise<Adder> | undefined
+  #adder: Promise<{ readonly cluster: Cluster; readonly producer: Producer }> | undefined
   #closing: Promise<void> | undefined
   /** Set after the workers have closed, because their last jobs may still add others. */
   #isClosed = false
 
-  constructor(name: string, codec: Codec<T>, options: QueueOptions) {
+  constructor(name: string, codec: Codec<T>, options: QueueOptions | ClientQueueOptions) {
     this.name = name
     this.#codec = codec
-    this.#access = accessOf(name, options)
     this.#partitions = options.partitions ?? -1
-    this.#log = options.log ?? logToStandardError
+    if ('client' in options) {
+      const parent: Parent | undefined = parentOf(options.client)
+      if (parent === undefined) throw new UserError('client must be the result of await connect()')
+      this.#access = parent.access
+      this.#host = parent.host
+      this.#leaveParent = parent.adopt({ drain: () => this.#drain(), close: () => this.close() })
+    } else {
+      this.#access = accessOf(name, options)
+      this.#host = hostOf(options)
+      warnOfOptions(this.#host.log, 'queue.unknown_option', unknownNestedOptions(options))
+    }
   }
 
   async add(job: T, options: AddOptions = {}): Promise<JobId> {
     if (this.#isClosed) throw new UserError(`queue ${this.name} is closed`)
-    const record = recordOf(this.#codec.encode(job), options)
-    this.#adder ??= this.#connect().then(
-      (cluster) => new Adder(cluster, this.name, () => this.#prepareTopic(cluster)),
+    const records = [recordOf(this.#codec.encode(job), options)]
+    this.#adder ??= this.#connect(async () => {}).then(
+      ([cluster]) => ({
+        cluster,
+        producer: jobProducer(cluster, () => this.#prepareTopic(cluster)),
+      }),
       (error: unknown) => {
         this.#adder = undefined
         throw error
       },
     )
-    return (await this.#adder).add(record)
+    const { producer } = await this.#adder
+    const send = (sent: readonly ProducerRecord[]) => producer.send(this.name, sent)
+    return (await (this.#host.tracer?.send(this.name, records, send) ?? send(records)))[0]!
   }
 
   async work(options: WorkOptions<T>, handler: Handler<T>): Promise<Worker> {
@@ -97,26 +131,29 @@ class TopicQueue<T> implements Queue<T> {
     return this.close()
   }
 
-  async #close(): Promise<void> {
+  async #drain(): Promise<void> {
     await Promise.allSettled([...this.#workers].map(async (worker) => (await worker).close()))
+  }
+
+  async #close(): Promise<void> {
+    await this.#drain()
     this.#isClosed = true
-    await this.#adder?.then(
-      (adder) => adder.close(),
-      () => {},
-    )
+    const adder = await this.#adder?.catch(() => undefined)
+    await adder?.producer.flush()
+    await adder?.cluster.close()
+    this.#leaveParent?.()
   }
 
   async #start(options: WorkOptions<T>, handler: Handler<T>, onEnd: () => void): Promise<Worker> {
     const plan = planOf(this.name, options, handler)
-    const cluster = await this.#connect()
-    let worker: QueueWorker<T> | undefined
+    const [cluster, support] = await this.#connect((one) => prepareGroup(one, plan), plan.group)
+    const { log, tracer, onSignals } = this.#host
+    const deps = { cluster, random: realRandom, log, tracer, codec: this.#codec }
+    const worker = new QueueWorker(deps, plan, support)
     try {
-      const support = await prepareGroup(cluster, plan)
-      const deps = { cluster, random: realRandom, log: this.#log, codec: this.#codec }
-      worker = new QueueWorker(deps, plan, support)
       await worker.start()
     } catch (error) {
-      await (worker ?? cluster).close()
+      await worker.close()
       throw explained(error, cluster, this.name, plan.group)
     }
     const close = () => worker.close()
@@ -129,18 +166,21 @@ class TopicQueue<T> implements Queue<T> {
     return { finished, close, [Symbol.asyncDispose]: close }
   }
 
-  /** Returns a new client, once the queue's topic exists. */
-  async #connect(): Promise<Cluster> {
+  /** Returns a new client and the result of `prepare`, once the queue's topic exists. */
+  async #connect<R>(
+    prepare: (cluster: Cluster) => Promise<R>,
+    group?: string,
+  ): Promise<[Cluster, R]> {
     const cluster = clusterOf(this.#access)
+    const onWaiting = (line: string) => this.#host.log(line, { event: 'queue.brokers_unavailable' })
     try {
-      await untilBrokerIsUp(cluster, this.#access, (line) => {
-        this.#log(line, { event: 'queue.brokers_unavailable' })
+      return await startUp(cluster, this.#access, onWaiting, async () => {
+        await this.#prepareTopic(cluster)
+        return [cluster, await prepare(cluster)]
       })
-      await this.#prepareTopic(cluster)
-      return cluster
     } catch (error) {
       await cluster.close()
-      throw explained(error, cluster, this.name)
+      throw explained(error, cluster, this.name, group)
     }
   }
 

@@ -9,10 +9,12 @@ import type { Timer } from '../base/clock.ts'
 import type { Random } from '../base/random.ts'
 import { RepeatedLine } from '../base/repeated-line.ts'
 import { type Cluster, hasCode } from '../client/cluster.ts'
+import type { Log } from '../client/observe/log.ts'
+import { observed } from '../client/observe/observed.ts'
+import type { Tracer } from '../client/observe/tracing.ts'
 import { ShareConsumer } from '../client/share/consumer.ts'
 import type { Delivery, Lock, Outcome } from '../client/share/locks.ts'
-import type { Codec } from '../streams/codec.ts'
-import type { Log } from '../streams/log.ts'
+import type { Codec } from '../client/topics/codec.ts'
 import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
 import { Context } from './context.ts'
 import { CrashGuard } from './crash-guard.ts'
@@ -26,6 +28,7 @@ export interface WorkerDeps<T> {
   readonly cluster: Cluster
   readonly random: Random
   readonly log: Log
+  readonly tracer?: Tracer | undefined
   readonly codec: Codec<T>
 }
 
@@ -252,7 +255,7 @@ export class QueueWorker<T> {
   }
 
   async #attempt(delivery: Delivery, context: Context): Promise<Result<T>> {
-    const { attempts, handler } = this.#plan
+    const { attempts, group, handler } = this.#plan
     if (delivery.lock.deliveryCount > attempts && !this.#support.hasSpareDeliveries) {
       return this.#giveUp(delivery, 'the last attempt was interrupted, possibly by a crash')
     }
@@ -264,7 +267,10 @@ export class QueueWorker<T> {
       return this.#giveUp(delivery, `cannot decode the job: ${messageOf(error)}`)
     }
     try {
-      await handler(job, context)
+      const { record } = delivery
+      const { cluster, tracer } = this.#deps
+      const observer = { clock: cluster.clock, clientId: cluster.options.clientId, group, tracer }
+      await observed(observer, record, [record], () => handler(job, context))
       return { isCompleted: true, outcome: 'accept', job }
     } catch (error) {
       if (delivery.lock.isLost || this.#isAbandoned)

@@ -1,4 +1,5 @@
 /** The client side of OAUTHBEARER: obtains the token that a client presents to brokers. */
+import { messageOf } from '../base/errors.ts'
 import type { IssuerDeps } from './issuer-keys.ts'
 
 /** The OAuth client credentials grant (RFC 6749, 4.4). */
@@ -9,9 +10,8 @@ export interface ClientCredentials {
   readonly scope?: string | undefined
 }
 
-/** Contains only plain values, so that it can be passed to a worker thread. */
 export type TokenSource =
-  | { readonly token: string }
+  | { readonly token: string | (() => string | Promise<string>) }
   | { readonly tokenFile: string }
   | ClientCredentials
 
@@ -41,7 +41,7 @@ const TOKEN = /^[\w.~+/-]+=*$/
 
 /** Returns a function that yields a current token, or rejects with `TokenSourceError`. */
 export function tokenSupplier(source: TokenSource, deps: TokenSourceDeps): () => Promise<string> {
-  if ('token' in source) return async () => checked(source.token, 'the token option')
+  if ('token' in source) return async () => checked(await called(source.token), 'the token option')
   if ('tokenFile' in source) return async () => readToken(source.tokenFile, deps)
   let cached: Promise<string> | undefined
   let staleAtMs = 0
@@ -61,6 +61,17 @@ export function tokenSupplier(source: TokenSource, deps: TokenSourceDeps): () =>
       },
     )
     return cached
+  }
+}
+
+/** A function usually asks an identity provider, so its failures are assumed to be temporary. */
+async function called(token: string | (() => string | Promise<string>)): Promise<string> {
+  try {
+    return typeof token === 'string' ? token : await token()
+  } catch (error) {
+    throw new TokenSourceError(`the token function failed: ${messageOf(error)}`, true, {
+      cause: error,
+    })
   }
 }
 

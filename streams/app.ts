@@ -8,11 +8,12 @@
  */
 
 import { UserError } from '../base/errors.ts'
+import type { LibraryOptions } from '../client/options/connection-options.ts'
+import type { Duration } from '../client/options/duration.ts'
+import { checkTopicName, type Topic } from '../client/topics/topic.ts'
 import type { EachFunction, EachOptions, KeyOfTopics, Tagged, Topics } from './calls/each-types.ts'
 import { eachOfTopics } from './calls/each-wiring.ts'
-import type { ConnectionOptions } from './connection-options.ts'
 import type { Definition } from './definition.ts'
-import type { Duration } from './duration.ts'
 import { describe } from './flow/describe.ts'
 import { partsOf } from './flow/graph.ts'
 import { checkOrdered } from './flow/plan.ts'
@@ -24,9 +25,20 @@ import {
   type TimeOptions,
 } from './flow/source-options.ts'
 import { Flow, type GlobalTable, type Stream, type Table } from './flow/stream.ts'
-import type { Log } from './log.ts'
-import { checkTopicName, type Topic } from './topic.ts'
+import { takeUnknownOptions } from './unknown-options.ts'
 
+export type { LogFields } from '../client/observe/log.ts'
+export type {
+  ConnectionOptions,
+  Login,
+  OAuthLogin,
+  TlsOptions,
+} from '../client/options/connection-options.ts'
+export type { Duration } from '../client/options/duration.ts'
+export type { Codec } from '../client/topics/codec.ts'
+export { bytes, json, string } from '../client/topics/codec.ts'
+export type { Topic } from '../client/topics/topic.ts'
+export { topic } from '../client/topics/topic.ts'
 export type { SinkRow } from './calls/async-operators.ts'
 export type {
   EachFunction,
@@ -39,10 +51,6 @@ export type {
   TimerContext,
 } from './calls/each-types.ts'
 export type { MapAsyncOptions, RetryOptions, SinkOptions } from './calls/options.ts'
-export type { Codec } from './codec.ts'
-export { json, string } from './codec.ts'
-export type { ConnectionOptions, Login, OAuthLogin, TlsOptions } from './connection-options.ts'
-export type { Duration } from './duration.ts'
 export type { RecordInfo } from './flow/graph.ts'
 export type { Row, SessionRows, TableRows, WindowRows } from './flow/queries.ts'
 export type {
@@ -77,9 +85,6 @@ export type {
   Windowed,
 } from './flow/windows.ts'
 export { hopping, session, sliding, tumbling } from './flow/windows.ts'
-export type { LogFields } from './log.ts'
-export type { Topic } from './topic.ts'
-export { topic } from './topic.ts'
 
 /** Declares the topology of an application. */
 export interface Builder {
@@ -109,7 +114,7 @@ export interface Builder {
 }
 
 /** Options for `App.start`. */
-export interface StartOptions extends ConnectionOptions {
+export interface StartOptions extends LibraryOptions {
   /**
    * The processing guarantee. With 'at-least-once', results may be written again after a crash.
    * Default: 'exactly-once'.
@@ -126,8 +131,6 @@ export interface StartOptions extends ConnectionOptions {
    * `~/.cache/odradek/streams`.
    */
   readonly state?: string
-  /** Receives each log message and its fields. By default, messages go to standard error. */
-  readonly log?: Log
 }
 
 /** A running instance of an application. */
@@ -175,6 +178,7 @@ export function app<R>(name: string, build: (t: Builder) => R): App<R> {
   checkSameTime(flow.nodes)
   checkOrdered(parts)
   const definition = { name, parts, globals: flow.globals, guards: flow.guards }
+  const unknownOptions = takeUnknownOptions()
   return {
     ...definition,
     made,
@@ -182,7 +186,7 @@ export function app<R>(name: string, build: (t: Builder) => R): App<R> {
     start: async (options) => {
       // Load the Kafka client lazily: it is most of the code, and tests do not need it.
       const { start } = await import('./start.ts')
-      return start(definition, made, options)
+      return start(definition, made, options, unknownOptions)
     },
   }
 }

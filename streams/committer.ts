@@ -5,6 +5,7 @@
 import { UserError } from '../base/errors.ts'
 import { type Cluster, KafkaError } from '../client/cluster.ts'
 import type { GroupMember } from '../client/group-member.ts'
+import type { Log } from '../client/observe/log.ts'
 import { Producer, type ProducerRecord } from '../client/producer.ts'
 import { isTransient } from '../client/retry.ts'
 import { TransactionalProducer } from '../client/transactional-producer.ts'
@@ -22,7 +23,6 @@ import {
 } from '../wire/errors.ts'
 import { changelogOf, type Definition } from './definition.ts'
 import { unwritable } from './error-messages.ts'
-import type { Log } from './log.ts'
 import { metadataOf } from './offset-metadata.ts'
 import type { Output, Position } from './partition.ts'
 

@@ -1,9 +1,9 @@
 /** User-facing error messages for missing topics, denied access and unreachable brokers. */
 import { messageOf, UserError } from '../base/errors.ts'
 import { type Cluster, KafkaError } from '../client/cluster.ts'
+import { explainConnection } from '../client/options/connection-errors.ts'
 import { isTransient } from '../client/retry.ts'
 import { MESSAGE_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
-import { explainConnection } from './connection-errors.ts'
 import type { Definition } from './definition.ts'
 
 export function isUnknownTopic(error: unknown): error is KafkaError {

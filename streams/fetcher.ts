@@ -1,10 +1,10 @@
 /** Fetches the open partitions of an instance, as far as their buffers have room. */
 import type { Cluster } from '../client/cluster.ts'
-import { Consumer, type Truncation } from '../client/consumer.ts'
+import { Consumer, type PartitionEnd, type Truncation } from '../client/consumer.ts'
 import type { FetchedBatches } from '../client/fetched-batches.ts'
+import type { Log } from '../client/observe/log.ts'
 import type { Input } from './flow/input.ts'
 import type { Tasks } from './flow/task-manager.ts'
-import type { Log } from './log.ts'
 import type { Place } from './partition.ts'
 
 export interface FetcherOptions {
@@ -15,7 +15,7 @@ export interface FetcherOptions {
   readonly prepare: (fetched: readonly Place[]) => Promise<void> | undefined
 }
 
-/** Kept short, because a poll returns no records until every broker has responded. */
+/** Kept short, because a partition that has room again must wait for its broker's next fetch. */
 const POLL_MS = 50
 const PARTITION_BYTES = 512 * 1024
 /**
@@ -28,17 +28,15 @@ const PARTITION_QUEUED_BYTES_MAX = 4 * 1024 * 1024
 export class Fetcher {
   /** The partitions that are being revoked and are no longer fetched, as `topic/partition`. */
   readonly leaving = new Set<string>()
-  readonly #cluster: Cluster
   readonly #tasks: Tasks
   readonly #options: FetcherOptions
   readonly #consumer: Consumer
   /** The partitions that the consumer is fetching. */
   readonly #reading = new Map<string, Input>()
-  /** The end offsets that the current poll has reported. A broker that failed reports none. */
-  readonly #ends = new Map<string, { readonly end: number; readonly high: number }>()
+  /** The end offsets that the current poll has reported. Slower brokers report theirs later. */
+  readonly #ends = new Map<string, PartitionEnd>()
 
   constructor(cluster: Cluster, tasks: Tasks, options: FetcherOptions) {
-    this.#cluster = cluster
     this.#tasks = tasks
     this.#options = options
     this.#consumer = new Consumer(cluster, {
@@ -48,9 +46,7 @@ export class Fetcher {
       retryTimeoutMs: options.retryTimeoutMs,
       partitionBytes: PARTITION_BYTES,
       lane: 'records',
-      onEndOffset: (topic, partition, end, high) => {
-        this.#ends.set(keyOf({ topic, partition }), { end, high })
-      },
+      onEndOffset: (topic, partition, end) => this.#ends.set(keyOf({ topic, partition }), end),
       onReset: (reset) => this.#onReset(reset),
     })
   }
@@ -62,7 +58,6 @@ export class Fetcher {
   /** Polls once and queues the records. Returns false if no partition has room. */
   async fetch(): Promise<boolean> {
     if (!(await this.#assign())) return false
-    const sentMs = this.#cluster.clock.monotonicMs()
     this.#ends.clear()
     const fetched = await this.#consumer.pollBatches()
     const prepared = this.#options.prepare(fetched)
@@ -75,7 +70,8 @@ export class Fetcher {
     }
     for (const position of this.#consumer.positions()) {
       const [input, ends] = [this.#inputOf(position), this.#ends.get(keyOf(position))]
-      if (ends !== undefined) input?.onFetched(position.offset, ends.end, sentMs, ends.high)
+      if (ends === undefined) continue
+      input?.onFetched(position.offset, ends.endOffset, ends.sentMs, ends.highWatermark)
     }
     this.#tasks.wake()
     return true

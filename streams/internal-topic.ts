@@ -9,6 +9,7 @@ import {
   writeConfigs,
 } from '../client/admin.ts'
 import { type Cluster, hasCode } from '../client/cluster.ts'
+import type { Log } from '../client/observe/log.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   INVALID_CONFIG,
@@ -16,7 +17,6 @@ import {
   TOPIC_AUTHORIZATION_FAILED,
 } from '../wire/errors.ts'
 import type { OwnTopic } from './flow/topics.ts'
-import type { Log } from './log.ts'
 
 /** Only the application knows which records it still needs, however old they are. */
 const UNLIMITED: Configs = { 'retention.ms': '-1', 'retention.bytes': '-1' }

@@ -1,19 +1,18 @@
 /**
  * Manages an instance's consumer group membership and assignment, while the rest of the application
  * continues to fetch, process and commit.
- *
- * Invariant: a partition is released before another instance can receive it, and a partition that
- * another instance may have owned in the meantime is reopened from its committed offset.
  */
 
 import type { Cluster } from '../client/cluster.ts'
-import { GroupMember } from '../client/group-member.ts'
+import { ClassicMembership, type ClassicOptions } from '../client/group/classic-membership.ts'
+import type { Holder } from '../client/group/membership.ts'
+import type { GroupMember } from '../client/group-member.ts'
+import type { Log } from '../client/observe/log.ts'
 import { RANGE } from '../client/range-assignor.ts'
 import { type Definition, inputsOf } from './definition.ts'
 import { Fence } from './fence.ts'
 import { topicsOf } from './flow/graph.ts'
 import type { Identity } from './identity.ts'
-import type { Log } from './log.ts'
 import type { Place } from './partition.ts'
 import { canReadWatermarks, isPassing, processIdOf, TaskAssignor } from './task-assignor.ts'
 
@@ -23,17 +22,6 @@ export interface MembershipOptions {
   readonly retryTimeoutMs: number
   readonly log: Log
   readonly onJoined: () => void
-}
-
-/** Callbacks for assignment changes, like Kafka's ConsumerRebalanceListener. */
-export interface Holder {
-  /** Called when partitions are assigned to this instance. */
-  take(places: readonly Place[]): void
-  /** Called when partitions are revoked. Finishes and commits their work, then drops them. */
-  release(places: readonly Place[]): Promise<void>
-  /** Called when all partitions are lost. Their uncommitted results must be discarded. */
-  lose(): void
-  fail(error: unknown): void
 }
 
 /** Heartbeats are frequent because their responses tell an instance that a rebalance has begun. */
@@ -48,12 +36,9 @@ export class Membership {
   readonly #cluster: Cluster
   readonly #app: Definition
   readonly #options: MembershipOptions
-  readonly #holder: Holder
-  #assignment: readonly Place[] = []
-  #lossCount = 0
+  readonly #group: ClassicMembership
   /** Whether a member is revoking partitions that another will receive in the next generation. */
   #isPassing = false
-  #isFollowing = false
   #isClosed = false
   #onAssignment: (() => void) | undefined
   #logged = ''
@@ -62,8 +47,7 @@ export class Membership {
     this.#cluster = cluster
     this.#app = app
     this.#options = options
-    this.#holder = holder
-    this.member = new GroupMember(cluster, {
+    const groupOptions: ClassicOptions = {
       group: app.name,
       topics: inputsOf(app),
       sessionTimeoutMs: options.sessionTimeoutMs,
@@ -76,14 +60,17 @@ export class Membership {
       }),
       earlierAssignor: RANGE,
       onUnstable: (committers) => this.fence.onHeldUp(committers),
-      onChange: () => this.#follow(),
-    })
+      onJoined: (assigned) => this.#onJoined(assigned),
+      onSettled: () => this.#onAssignment?.(),
+    }
+    this.#group = new ClassicMembership(cluster, groupOptions, holder)
+    this.member = this.#group.member
     this.fence = new Fence(cluster, this.member, `${app.name}-`)
   }
 
   /** The partitions assigned to this instance. */
   get assignment(): readonly Place[] {
-    return this.#assignment
+    return this.#group.assignment
   }
 
   /** Whether every member runs a version of the library that knows watermark records. */
@@ -93,7 +80,7 @@ export class Membership {
 
   /** Whether this instance has dropped out of the group, so that others may own its partitions. */
   get isLost(): boolean {
-    return this.#lossCount !== this.member.lossCount
+    return this.#group.identity === undefined
   }
 
   /** Joins the group and resolves with the first assignment. Throws KafkaError and ClientError. */
@@ -107,9 +94,8 @@ export class Membership {
       )
     })
     try {
-      this.#isFollowing = true
       await this.#removePreviousMember()
-      await this.#joinAll()
+      await this.#group.start()
       while (this.#isPassing && !this.#isClosed) {
         await new Promise<void>((resolve) => {
           this.#onAssignment = resolve
@@ -134,6 +120,7 @@ export class Membership {
   /** Stops taking part in rebalances. The coordinator is not told until `leave` is called. */
   stop(): void {
     this.#isClosed = true
+    this.#group.stop()
     this.#onAssignment?.()
   }
 
@@ -142,49 +129,16 @@ export class Membership {
     await this.member.close()
   }
 
-  #follow(): void {
-    if (this.#isFollowing || this.#isClosed) return
-    this.#isFollowing = true
-    this.#joinAll().catch((error) => {
-      if (!this.#isClosed) this.#holder.fail(error)
-    })
-  }
-
-  async #joinAll(): Promise<void> {
-    while (this.member.mustRejoin && !this.#isClosed) await this.#join()
-    this.#isFollowing = false
-    this.#onAssignment?.()
-  }
-
-  /** Joins the next generation of the group. */
-  async #join(): Promise<void> {
-    if (this.isLost) this.#lose()
-    if (!this.member.isCooperative) {
-      const all = this.#assignment
-      this.#assignment = []
-      await this.#holder.release(all)
-    }
-    const assigned = await this.member.joinOnly()
+  #onJoined(assigned: readonly Place[]): void {
     this.#options.onJoined()
-    if (this.isLost) this.#lose()
-    const before = this.#assignment
-    this.#assignment = assigned
     this.#isPassing = isPassing(this.member.userData)
-    this.#holder.take(assigned.filter((one) => !isAmong(before, one)))
-    if (!this.#isPassing) this.#logAssignment()
-    if (!this.#isPassing) void this.#options.identity.keep(assigned)
-    const lost = before.filter((one) => !isAmong(assigned, one))
-    if (lost.length > 0) await this.#holder.release(lost)
-  }
-
-  #lose(): void {
-    this.#lossCount = this.member.lossCount
-    this.#assignment = []
-    this.#holder.lose()
+    if (this.#isPassing) return
+    this.#logAssignment()
+    void this.#options.identity.keep(assigned)
   }
 
   #logAssignment(): void {
-    const names = this.#assignment.map(({ topic, partition }) => `${topic}-${partition}`)
+    const names = this.assignment.map(({ topic, partition }) => `${topic}-${partition}`)
     const line = `${this.#app.name} reads ${names.join(', ') || 'no partitions (standing by)'}`
     if (line !== this.#logged) {
       this.#options.log(line, { event: 'streams.assigned', partitions: names })
@@ -195,8 +149,4 @@ export class Membership {
 
 function togetherIn({ parts }: Definition): string[][] {
   return parts.map(topicsOf).filter(({ length }) => length > 1)
-}
-
-function isAmong(places: readonly Place[], { topic, partition }: Place): boolean {
-  return places.some((one) => one.topic === topic && one.partition === partition)
 }

@@ -1,4 +1,4 @@
-/** Partitions, positions in them and output records, and the conversion of bytes to text. */
+/** Partitions, positions in them and output records. */
 import type { ProducerRecord } from '../client/producer.ts'
 import type { Processed } from './flow/order/order-time.ts'
 
@@ -34,32 +34,4 @@ export interface Output {
   readonly isWatermark?: true
   /** For a record of a sorted topic, its earliest order time. */
   readonly orderMs?: number
-}
-
-/** Returns the total length of a record's key, value and headers. */
-export function recordBytesOf({ key, value, headers }: ProducerRecord): number {
-  let sizeBytes = (key?.length ?? 0) + (value?.length ?? 0)
-  if (headers === undefined) return sizeBytes
-  for (const header of headers) sizeBytes += header.key.length + (header.value?.length ?? 0)
-  return sizeBytes
-}
-
-/**
- * Converts bytes to a string with one character per byte. Long-lived data is held as strings,
- * because a small Buffer is a slice of a larger allocation and would keep all of it alive.
- */
-export function textOf(bytes: Uint8Array): string {
-  if (Buffer.isBuffer(bytes)) return bytes.toString('latin1')
-  const { buffer, byteOffset, length } = bytes
-  return Buffer.from(buffer, byteOffset, length).toString('latin1')
-}
-
-/** Up to this length, a loop is cheaper than a call into Node's native code. */
-const SHORT_TEXT = 32
-
-export function bytesOf(text: string): Buffer {
-  if (text.length > SHORT_TEXT) return Buffer.from(text, 'latin1')
-  const bytes = Buffer.allocUnsafe(text.length)
-  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at)
-  return bytes
 }

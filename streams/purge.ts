@@ -5,13 +5,13 @@
 
 import { type Cluster, check, hasCode } from '../client/cluster.ts'
 import { Consumer } from '../client/consumer.ts'
+import type { Log } from '../client/observe/log.ts'
 import { deleteRecords } from '../kafka/api/21-delete-records.ts'
 import { POLICY_VIOLATION, TOPIC_AUTHORIZATION_FAILED } from '../wire/errors.ts'
 import type { Definition } from './definition.ts'
 import { timeAt } from './flow/layout.ts'
 import type { Store } from './flow/store.ts'
 import type { Tasks } from './flow/task-manager.ts'
-import type { Log } from './log.ts'
 import type { Place } from './partition.ts'
 
 const PURGE_EVERY_MS = 30_000

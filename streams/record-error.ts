@@ -1,10 +1,11 @@
 /** Errors for records that cannot be processed, and the dead-letter records made from them. */
 
-import { isError, messageOf, UserError } from '../base/errors.ts'
+import { messageOf, UserError } from '../base/errors.ts'
+import { deadLetterOf } from '../client/consume/dead-letter.ts'
 import type { ConsumedRecord } from '../client/consumer.ts'
+import type { Log } from '../client/observe/log.ts'
 import type { RecordHeader } from '../wire/batch/records.ts'
-import type { Log } from './log.ts'
-import { type Output, type Position, recordBytesOf } from './partition.ts'
+import type { Output, Position } from './partition.ts'
 
 /** A deserialization error. It is not retried, because a retry would read the same bytes. */
 export class Unreadable extends Error {
@@ -107,36 +108,8 @@ export function withAdvice({ failed, cause, message }: RecordError, input: strin
   return new Error(`${message}. ${status} ${advice}, ${orElse}`, { cause })
 }
 
-const HEADER_CHARACTERS_MAX = 4000
-
-/**
- * Returns the failed record with the error headers that Kafka Streams adds (KIP-1034). If that
- * would exceed `maxBytes`, only the headers that describe the error are kept.
- */
 export function deadLetter(topic: string, error: RecordError, maxBytes: number): Output {
-  const cause = isError(error.cause) ? error.cause : new Error(String(error.cause))
-  const { position, record, operator } = error.failed
-  const about = {
-    exception: cause.name,
-    message: cause.message,
-    stacktrace: cause.stack ?? '',
-    ...(position !== undefined && {
-      topic: position.topic,
-      partition: String(position.partition),
-      offset: String(position.offset),
-    }),
-  }
-  const headers = Object.entries(about).map(([name, text]) => {
-    const value = Buffer.from(text.slice(0, HEADER_CHARACTERS_MAX))
-    return { key: `__streams.errors.${name}`, value }
-  })
-  headers.push({ key: 'odradek.operator', value: Buffer.from(operator) })
-  const { key, value, timestampMs } = record
-  const whole = { key, value, timestampMs, headers: [...record.headers, ...headers] }
-  if (recordBytesOf(whole) <= maxBytes) return { topic, record: whole }
-  headers.push({ key: 'odradek.omitted.bytes', value: Buffer.from(String(recordBytesOf(record))) })
-  const short = { key, value: null, timestampMs, headers }
-  return { topic, record: recordBytesOf(short) <= maxBytes ? short : { ...short, key: null } }
+  return { topic, record: deadLetterOf(error.failed, error.cause, maxBytes) }
 }
 
 /** Logs that a record is being sent to the dead-letter topic. */

@@ -13,7 +13,10 @@ import type { Random } from '../base/random.ts'
 import { PrometheusMetrics } from '../base/real/exposition.ts'
 import { RepeatedLine } from '../base/repeated-line.ts'
 import type { Cluster } from '../client/cluster.ts'
+import type { Holder } from '../client/group/membership.ts'
 import type { CommittedPosition } from '../client/group-member.ts'
+import type { Log } from '../client/observe/log.ts'
+import type { Tracer } from '../client/observe/tracing.ts'
 import { isTransient } from '../client/retry.ts'
 import { AtLeastOnce, type Committer, ExactlyOnce } from './committer.ts'
 import type { Definition } from './definition.ts'
@@ -25,8 +28,7 @@ import type { Store } from './flow/store.ts'
 import { Tasks } from './flow/task-manager.ts'
 import { GlobalReader } from './global-reader.ts'
 import { Identity } from './identity.ts'
-import type { Log } from './log.ts'
-import { type Holder, Membership } from './membership.ts'
+import { Membership } from './membership.ts'
 import { AppMetrics, familiesOf } from './metrics.ts'
 import { progressIn } from './offset-metadata.ts'
 import type { Output, Place, Position } from './partition.ts'
@@ -47,6 +49,7 @@ export interface RunOptions {
   readonly commitEveryMs: number
   readonly sessionTimeoutMs: number
   readonly log: Log
+  readonly tracer?: Tracer | undefined
   readonly disk: StateDisk
   /** Absent in simulations, where the event loop never blocks. */
   readonly watchdog?: Watchdog
@@ -138,6 +141,7 @@ export class Run implements Holder {
   #isHolding = false
   /** Whether the instance is resetting to its committed offsets and discarding work in progress. */
   #isResetting = false
+  #isPrepared = false
   /** Until this is set, failures are thrown from `start`. */
   #isStarted = false
   #isClosed = false
@@ -187,8 +191,10 @@ export class Run implements Holder {
   }
 
   #makeTasks(): Tasks {
-    const { log, disk } = this.#options
+    const { log, disk, tracer } = this.#options
+    const { name } = this.#app
     return new Tasks(this.#app, {
+      observer: { clock: this.#cluster.clock, clientId: name, group: name, tracer },
       spill: new Spill({ ...disk, log, directory: `${disk.root}/${this.#app.name}` }),
       clock: this.#cluster.clock,
       topics: this.#topics.facts,
@@ -277,8 +283,14 @@ export class Run implements Holder {
   }
 
   /** Resolves when this instance has its assignment. Errors have messages meant for the user. */
+  /** Checks and creates the topics, unless that is done. It may be repeated after an error. */
+  async prepare(): Promise<void> {
+    if (!this.#isPrepared) await this.#topics.prepare()
+    this.#isPrepared = true
+  }
+
   async start(): Promise<void> {
-    await this.#topics.prepare()
+    await this.prepare()
     this.#startWatchdog()
     await this.#readGlobals()
     await this.#committer.open()

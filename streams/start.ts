@@ -1,30 +1,54 @@
 /** Starts an application with the real clock, network and disk. */
+
+import { type OptionNames, unknownOptions } from '../base/option-names.ts'
 import { RealDisk } from '../base/real/disk.ts'
 import { realKvStores } from '../base/real/kv.ts'
 import { realRandom } from '../base/real/random.ts'
-import { accessOf, clusterOf, untilBrokerIsUp } from './access.ts'
+import { accessOf, clusterOf, startUp } from '../client/options/access.ts'
+import { durationMs } from '../client/options/duration.ts'
+import {
+  hostOf,
+  LIBRARY_OPTIONS,
+  unknownNestedOptions,
+  warnOfOptions,
+} from '../client/options/host.ts'
 import type { Running, StartOptions } from './app.ts'
 import type { Definition } from './definition.ts'
-import { durationMs } from './duration.ts'
-import { cacheDirectory, hostName, logToStandardError, onSignals } from './process.ts'
+import { withExplanation } from './error-messages.ts'
+import { cacheDirectory, hostName } from './process.ts'
 import { Run } from './run.ts'
 import { Watchdog } from './watchdog/watchdog.ts'
 
 const COMMIT_EVERY = '100ms'
 const SESSION_TIMEOUT = '10s'
+const START_OPTIONS: OptionNames<StartOptions> = {
+  ...LIBRARY_OPTIONS,
+  guarantee: true,
+  commitEvery: true,
+  sessionTimeout: true,
+  state: true,
+}
 
 export async function start<R>(
   definition: Definition,
   made: R,
   options: StartOptions,
+  unknownInTopology: readonly string[],
 ): Promise<Running<R>> {
-  const { log = logToStandardError, guarantee = 'exactly-once' } = options
+  const { guarantee = 'exactly-once' } = options
+  const { log, tracer, onSignals } = hostOf(options)
+  warnOfOptions(log, 'streams.unknown_option', [
+    ...unknownInTopology,
+    ...unknownOptions('start()', options, START_OPTIONS),
+    ...unknownNestedOptions(options),
+  ])
   const access = accessOf(definition.name, options)
   const sessionTimeoutMs = durationMs(options.sessionTimeout ?? SESSION_TIMEOUT)
   const cluster = clusterOf(access)
   const run = new Run(cluster, definition, {
     guarantee,
     log,
+    tracer,
     commitEveryMs: durationMs(options.commitEvery ?? COMMIT_EVERY),
     sessionTimeoutMs,
     watchdog: new Watchdog({ app: definition.name, access, sessionTimeoutMs }, log),
@@ -39,8 +63,9 @@ export async function start<R>(
   const close = () => run.close()
   const forget = onSignals(close)
   try {
-    await untilBrokerIsUp(cluster, access, (line) => {
-      log(line, { event: 'streams.brokers_unavailable' })
+    const onWaiting = (line: string) => log(line, { event: 'streams.brokers_unavailable' })
+    await startUp(cluster, access, onWaiting, () => run.prepare()).catch(async (error) => {
+      throw await withExplanation(error, cluster, definition)
     })
     await run.start()
   } catch (error) {

@@ -1,4 +1,6 @@
 /** What the tasks need to know about the topics: size limits, retention and partitioners. */
+
+import { bytesOf, textOf } from '../base/byte-text.ts'
 import { UserError } from '../base/errors.ts'
 import { readConfigs } from '../client/admin.ts'
 import { type Cluster, KafkaError } from '../client/cluster.ts'
@@ -10,7 +12,6 @@ import { KeyRules, type Partitioner } from './flow/key-rules.ts'
 import { CLOCK_KEY, PREFIX, storeKey } from './flow/layout.ts'
 import type { Store } from './flow/store.ts'
 import type { TopicFacts } from './flow/task-manager.ts'
-import { bytesOf, textOf } from './partition.ts'
 
 /** Kafka's default `max.message.bytes`. */
 const DEFAULT_MAX_BYTES = 1_048_588

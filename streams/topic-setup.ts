@@ -2,12 +2,12 @@
 import { UserError } from '../base/errors.ts'
 import { topicExists } from '../client/admin.ts'
 import type { Cluster, TopicOptions } from '../client/cluster.ts'
+import type { Log } from '../client/observe/log.ts'
 import type { Definition } from './definition.ts'
 import { isUnknownTopic, missingTopic } from './error-messages.ts'
 import type { Store } from './flow/store.ts'
 import { ownTopics } from './flow/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
-import type { Log } from './log.ts'
 
 /** Checks and creates the application's topics. Throws UserError, KafkaError or ClientError. */
 export async function prepareTopics(

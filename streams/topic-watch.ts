@@ -1,8 +1,7 @@
 /** Detects input topics that gain partitions or are deleted while the application runs. */
 import type { Cluster } from '../client/cluster.ts'
+import type { Log } from '../client/observe/log.ts'
 import { type Definition, inputsOf } from './definition.ts'
-import { withExplanation } from './error-messages.ts'
-import type { Log } from './log.ts'
 import type { Place } from './partition.ts'
 import { ClusterTopics } from './topic-facts.ts'
 import { prepareTopics } from './topic-setup.ts'
@@ -21,15 +20,11 @@ export class TopicWatch {
     this.facts = new ClusterTopics(cluster, app)
   }
 
-  /** Checks and creates the topics. Throws a user-facing error if they are unusable. */
+  /** Checks and creates the topics. Throws UserError, KafkaError or ClientError. */
   async prepare(): Promise<void> {
-    try {
-      await this.facts.readRetention()
-      await this.#setUp()
-      await this.#readFacts()
-    } catch (error) {
-      throw await withExplanation(error, this.#cluster, this.#app)
-    }
+    await this.facts.readRetention()
+    await this.#setUp()
+    await this.#readFacts()
   }
 
   /** Returns true if a partition count has changed. Throws UserError, KafkaError or ClientError. */

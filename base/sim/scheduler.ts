@@ -266,4 +266,3 @@ function realTurn<T>(run: () => T): Promise<T> {
  * virtual event would be several times slower.
  */
 const settlePromises = (process as unknown as { _tickCallback(): void })._tickCallback
-assert(typeof settlePromises === 'function', 'Node exposes a way to drain the microtask queue')

@@ -9,12 +9,12 @@ import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { createTopic, readConfigs } from '../../client/admin.ts'
 import { Consumer } from '../../client/consumer.ts'
+import { accessOf, clusterOf } from '../../client/options/access.ts'
 import { Producer } from '../../client/producer.ts'
 import { TransactionalProducer } from '../../client/transactional-producer.ts'
 import { produce } from '../../kafka/api/00-produce.ts'
 import { metadata } from '../../kafka/api/03-metadata.ts'
 import { addPartitionsToTxn } from '../../kafka/api/24-add-partitions-to-txn.ts'
-import { accessOf, clusterOf } from '../../streams/access.ts'
 import { app, json, type StartOptions, string, topic, tumbling } from '../../streams/app.ts'
 import {
   freePorts,

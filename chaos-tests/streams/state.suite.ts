@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { skip } from '../../base/testing/skip.ts'
 import { GroupMember } from '../../client/group-member.ts'
+import type { LogFields } from '../../client/observe/log.ts'
 import { TransactionalProducer } from '../../client/transactional-producer.ts'
 import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
 import { app, json, string, topic } from '../../streams/app.ts'
-import type { LogFields } from '../../streams/log.ts'
 import { Client } from './client.ts'
 
 describe('chaos-tests/streams: state', () => {

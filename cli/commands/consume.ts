@@ -2,8 +2,10 @@
 import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import type { Cluster } from '../../client/cluster.ts'
-import { type ConsumedRecord, Consumer, type ReadPosition } from '../../client/consumer.ts'
-import { GroupMember } from '../../client/group-member.ts'
+import { recordBatches } from '../../client/consume/record-batches.ts'
+import { type GroupPlan, Subscription } from '../../client/consume/subscription.ts'
+import { type ConsumedRecord, Consumer } from '../../client/consumer.ts'
+import { ClassicMembership } from '../../client/group/classic-membership.ts'
 import { jsonOf } from '../../client/record-json.ts'
 import {
   EXIT,
@@ -30,6 +32,10 @@ interface ConsumeOptions extends SharedOptions {
   readonly isolationLevel: string
 }
 
+const COMMIT_EVERY_MS = 100
+/** How long a rebalance or Ctrl-C waits for standard output to accept the records being written. */
+const DRAIN_MS = 30_000
+const ROUTINE_EVENTS = ['client.assigned', 'client.revoked']
 const TAB = Buffer.from('\t')
 const NEWLINE = Buffer.from('\n')
 
@@ -84,97 +90,65 @@ async function consume(
   if (options.raw === true && format !== 'text') {
     throw new UserError(`--raw cannot be used with -o ${format}`, EXIT.usage)
   }
-  const consumer = new Consumer(cluster, {
-    isolation: options.isolationLevel === 'read_committed' ? 'committed' : 'uncommitted',
-    startAt: options.fromBeginning === true ? 'earliest' : 'latest',
-    ...(options.rack === undefined ? {} : { rack: options.rack }),
-  })
-  const member =
-    options.group === undefined
-      ? undefined
-      : new GroupMember(cluster, { group: options.group, topics: [topic] })
-  let isInterrupted = false
-  const interrupt = () => {
-    isInterrupted = true
-  }
-  process.once('SIGINT', interrupt)
-  process.once('SIGTERM', interrupt)
   const countMax =
     options.count === undefined ? Number.POSITIVE_INFINITY : wholeNumber(options.count, '--count')
+  const subscription = await subscriptionOf(cluster, topic, options)
+  const interrupt = () => void subscription.close()
+  process.once('SIGINT', interrupt)
+  process.once('SIGTERM', interrupt)
   let count = 0
-  const ends = new Map<number, number>()
-  const begin = async (positions: Parameters<Consumer['assign']>[0]) => {
-    await consumer.assign(positions)
-    if (options.exit === true) await noteEnds(consumer, ends)
-  }
-  try {
-    if (member === undefined) await begin(await partitionsOf(cluster, topic, options))
-    else await cluster.refresh(topic) // a group would wait silently for a misspelled topic
-    while (!isInterrupted && count < countMax) {
-      if (member?.mustRejoin === true) await begin(await member.join())
-      const records = await consumer.poll()
-      const printed = records.slice(0, countMax - count)
-      const data = Buffer.concat(printed.flatMap((record) => partsOf(record, options, format)))
-      // Offsets are committed only for records that were written.
-      if (data.length > 0 && !(await writeData(data))) break
-      count += printed.length
-      const positions = positionsBefore(records.slice(printed.length), consumer.positions())
-      if ((await member?.commit(positions)) === false && printed.length > 0) {
-        printStatus('the group rebalanced before a commit, so some records may be printed again')
-      }
-      if (options.exit === true && isAtEnd(consumer.positions(), ends)) break
-    }
-  } finally {
-    await member?.close()
+  const limits = { limit: () => countMax - count, isBounded: options.exit === true }
+  for await (const records of recordBatches(subscription, limits)) {
+    const data = Buffer.concat(records.flatMap((record) => partsOf(record, options, format)))
+    // Offsets are committed only for records that were written.
+    if (data.length > 0 && !(await writeData(data))) break
+    count += records.length
   }
 }
 
-/**
- * Returns the offsets to commit so that the group's next consumer receives the `unprinted` records,
- * which were fetched but not printed. They must be in offset order.
- */
-export function positionsBefore(
-  unprinted: readonly Pick<ConsumedRecord, 'topic' | 'partition' | 'offset'>[],
-  positions: readonly ReadPosition[],
-): readonly ReadPosition[] {
-  return positions.map((position) => {
-    const { topic, partition } = position
-    const next = unprinted.find((one) => one.topic === topic && one.partition === partition)
-    return next === undefined ? position : { ...position, offset: next.offset }
+async function subscriptionOf(cluster: Cluster, topic: string, options: ConsumeOptions) {
+  const { group, offset, partition } = options
+  if (offset !== undefined && partition === undefined) {
+    throw new UserError('--offset requires --partition', EXIT.usage)
+  }
+  const partitions = partition === undefined ? undefined : [int32(partition, '--partition')]
+  const start = options.fromBeginning === true ? 'earliest' : 'latest'
+  return new Subscription(cluster, {
+    topics: [topic],
+    partitions,
+    from: offset === undefined ? start : await placeAt(cluster, topic, partitions![0]!, offset),
+    until: options.exit === true ? 'latest' : undefined,
+    isolation: options.isolationLevel === 'read_committed' ? 'committed' : 'uncommitted',
+    rack: options.rack,
+    group: group === undefined ? undefined : groupPlanOf(cluster, group, topic),
+    drainTimeoutMs: DRAIN_MS,
+    outlastsOutages: false,
+    log: (message, { event }) => {
+      if (!ROUTINE_EVENTS.includes(event)) printStatus(message)
+    },
   })
 }
 
-/** Records each partition's end offset when it is first seen. Later records are not awaited. */
-async function noteEnds(consumer: Consumer, ends: Map<number, number>): Promise<void> {
-  for (const { topic, partition } of consumer.positions()) {
-    if (!ends.has(partition)) ends.set(partition, await consumer.offset(topic, partition, 'latest'))
+/** The eager `range` assignor gives a new member its partitions at once, which --exit relies on. */
+function groupPlanOf(cluster: Cluster, group: string, topic: string): GroupPlan {
+  return {
+    name: group,
+    commitEveryMs: COMMIT_EVERY_MS,
+    join: (holder, onMember) => {
+      const membership = new ClassicMembership(cluster, { group, topics: [topic] }, holder)
+      onMember(membership)
+      return membership.start()
+    },
   }
 }
 
-/** Compares offsets, since an empty poll can also mean that a partition has no leader. */
-export function isAtEnd(
-  positions: readonly Pick<ReadPosition, 'partition' | 'offset'>[],
-  ends: ReadonlyMap<number, number>,
-): boolean {
-  return positions.every(({ partition, offset }) => offset >= (ends.get(partition) ?? 0))
-}
-
-async function partitionsOf(cluster: Cluster, topic: string, options: ConsumeOptions) {
-  if (options.offset !== undefined && options.partition === undefined) {
-    throw new UserError('--offset requires --partition', EXIT.usage)
-  }
-  const count = (await cluster.leaders(topic)).length
-  if (options.partition === undefined) {
-    return Array.from({ length: count }, (_, partition) => ({ topic, partition }))
-  }
-  const partition = int32(options.partition, '--partition')
-  if (options.offset === undefined) return [{ topic, partition }]
-  const offset = wholeNumber(options.offset, '--offset')
-  // The consumer would silently skip to the end from an offset that is out of range.
+/** Rejects an offset that is out of range, which a subscription would move into the range. */
+async function placeAt(cluster: Cluster, topic: string, partition: number, text: string) {
+  const offset = wholeNumber(text, '--offset')
   const lookup = new Consumer(cluster, { startAt: 'latest' })
   const start = await lookup.offset(topic, partition, 'earliest')
   const end = await lookup.offset(topic, partition, 'latest')
-  if (offset >= start && offset <= end) return [{ topic, partition, offset }]
+  if (offset >= start && offset <= end) return { offset }
   const message = `--offset must be from ${start} to ${end} in this partition, not ${offset}`
   throw new UserError(message, EXIT.notFound)
 }

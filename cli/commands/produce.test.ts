@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { skip } from '../../base/testing/skip.ts'
+import { until } from '../../base/testing/until.ts'
 import { TransactionalProducer } from '../../client/transactional-producer.ts'
 import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
 import { PROGRAM } from '../../node/version.ts'
@@ -33,6 +34,27 @@ describe('cli/commands/produce and consume', () => {
     return { code, out: Buffer.concat(out), err: err.join('') }
   }
   const read = async (words: string) => (await run(`consume ${words} --from-beginning -e`)).out
+
+  it('reads \\t in a key separator as a tab', async () => {
+    await run('produce tabbed -K \\t', 'ann\thello\n')
+    assert.match(String(await read('tabbed -o json')), /"key":"ann","value":"hello"/)
+  })
+
+  it('reads a partition that is added while it consumes in a group', async () => {
+    await run('topic create growing -p 1')
+    const consuming = run('consume growing -g growers --from-beginning -n 1')
+    const isStable = async () => (await run('group describe growers')).err.includes('Stable')
+    await until('the consumer has joined', isStable)
+    await run('topic alter growing -p 2')
+    await run('produce growing -p 1 added')
+    assert.equal(String((await consuming).out), 'added\n')
+  })
+
+  it('commits only the records that --count lets it print', async () => {
+    await run('produce counted -p 0', 'a\nb\nc\n')
+    assert.equal(String(await read('counted -g counters -n 2')), 'a\nb\n')
+    assert.equal(String(await read('counted -g counters')), 'c\n')
+  })
 
   it('copies binary records, tombstones, headers, partitions and timestamps', async () => {
     await run('produce from -p 1 -H a=b', Buffer.concat([BINARY, Buffer.from('\n')]))

@@ -23,6 +23,7 @@ export class LineParser {
   readonly #options: RecordOptions
   readonly #notify: (message: string) => void
   readonly #key: Buffer | null
+  readonly #separator: Buffer | undefined
   readonly #nullMarker: Buffer | undefined
   readonly #headers: readonly { key: string; value: Buffer }[]
   readonly #place: { readonly partition?: number }
@@ -35,6 +36,7 @@ export class LineParser {
     const { key, keySeparator, nullMarker, partition, input, base64 } = options
     this.#options = options
     this.#notify = notify
+    this.#separator = keySeparator === undefined ? undefined : separatorOf(keySeparator)
     this.#nullMarker = nullMarker === undefined ? undefined : Buffer.from(nullMarker)
     this.#key = key === undefined ? null : this.#field(Buffer.from(key), 'key')
     this.#headers = (options.header ?? []).map(headerOf)
@@ -54,15 +56,15 @@ export class LineParser {
 
   /** Throws UserError. */
   ofText(line: Buffer, where: string): ProducerRecord {
-    const { keySeparator } = this.#options
-    const at = keySeparator === undefined ? -1 : line.indexOf(keySeparator)
+    const separator = this.#separator
+    const at = separator === undefined ? -1 : line.indexOf(separator)
     if (at < 0) {
-      if (keySeparator !== undefined && this.#key === null) {
-        this.#warn(where, `has no key, because it does not contain '${keySeparator}'`)
+      if (separator !== undefined && this.#key === null) {
+        this.#warn(where, `has no key, because it does not contain '${this.#options.keySeparator}'`)
       }
       return this.ofValue(this.#field(line, 'value'))
     }
-    const value = this.#field(line.subarray(at + Buffer.byteLength(keySeparator!)), 'value')
+    const value = this.#field(line.subarray(at + separator!.length), 'value')
     return this.ofValue(value, this.#field(line.subarray(0, at), 'key'))
   }
 
@@ -110,6 +112,11 @@ export class LineParser {
     this.#warned.add(problem)
     this.#notify(`warning: ${where} ${problem}`)
   }
+}
+
+/** A shell passes '\t' as two characters, and nobody means those. */
+function separatorOf(text: string): Buffer {
+  return Buffer.from(text.replaceAll('\\t', '\t'))
 }
 
 function headerOf(text: string): { key: string; value: Buffer } {

@@ -2,7 +2,7 @@
 import { UserError } from '../../base/errors.ts'
 import { KafkaError } from '../../client/cluster.ts'
 import { ClientError } from '../../client/connection.ts'
-import type { Producer, ProducerRecord } from '../../client/producer.ts'
+import { type Producer, type ProducerRecord, sizeOf } from '../../client/producer.ts'
 import { MESSAGE_TOO_LARGE } from '../../wire/errors.ts'
 import { exitCodeOf } from '../client/session.ts'
 
@@ -78,10 +78,4 @@ export class LineSender {
       throw new UserError(text, exitCodeOf(error), { cause: error })
     }
   }
-}
-
-function sizeOf({ key, value, headers = [] }: ProducerRecord): number {
-  let bytes = (key?.length ?? 0) + (value?.length ?? 0)
-  for (const header of headers) bytes += header.key.length + (header.value?.length ?? 0)
-  return bytes
 }

@@ -50,6 +50,7 @@ const NODES_MAX = 9
 
 /** Starts a cluster and waits until it is ready. Throws UserError for invalid options. */
 export async function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
+  checkRuntime()
   checkOptions(options)
   const cluster = new TestCluster(options)
   try {
@@ -59,6 +60,16 @@ export async function startCluster(options: TestClusterOptions = {}): Promise<Te
     throw error
   }
   return cluster
+}
+
+/** The scheduler drains the microtask queue through an internal function that only Node.js has. */
+function checkRuntime(): void {
+  const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
+  if (runtime === undefined) return
+  throw new UserError(
+    `odradek/testing needs Node.js and does not run on ${runtime}; run the tests with Node.js, ` +
+      'or connect them to a cluster that you start with `npx odradek dev --ephemeral`',
+  )
 }
 
 function checkOptions(options: TestClusterOptions): void {

@@ -1,10 +1,11 @@
 /** One call of a handler. Its output and its changes are kept only if it succeeds. */
+
+import { durationMs } from '../../client/options/duration.ts'
+import type { Codec } from '../../client/topics/codec.ts'
+import type { Topic } from '../../client/topics/topic.ts'
 import type { RecordHeader } from '../../wire/batch/records.ts'
-import type { Codec } from '../codec.ts'
-import { durationMs } from '../duration.ts'
 import { decoded } from '../flow/cells.ts'
 import type { Output } from '../partition.ts'
-import type { Topic } from '../topic.ts'
 import type { KeyTimer, SendOptions, State } from './each-types.ts'
 
 /** What an attempt needs to know about its handler. */

@@ -1,6 +1,9 @@
 /** Runs the asynchronous calls of all tasks, with bounded concurrency, timeouts and retries. */
 import type { Clock, Timer } from '../../base/clock.ts'
-import type { Log } from '../log.ts'
+import type { Log } from '../../client/observe/log.ts'
+import { isObserved, isPromise, type Observer, observed } from '../../client/observe/observed.ts'
+import { attemptDelayMs } from '../../client/retry.ts'
+import type { RecordHeader } from '../../wire/batch/records.ts'
 import { Unreadable, UnreadableState } from '../record-error.ts'
 import type { Activity } from '../watchdog/activity.ts'
 import type { CallPolicy, Job } from './call.ts'
@@ -11,6 +14,7 @@ export interface CallsDeps {
   /** Measures the timeouts of calls, if `clock` cannot advance while a call is running. */
   readonly timeoutClock?: Clock | undefined
   readonly activity: Activity
+  readonly observer?: Observer | undefined
   readonly log: Log
 }
 
@@ -29,6 +33,7 @@ export interface Origin {
   readonly topic: string
   readonly partition: number
   readonly offset: number
+  readonly headers?: readonly RecordHeader[]
 }
 
 /** A call that has been running for a long time. */
@@ -55,8 +60,6 @@ interface Waiter {
   readonly tell: () => void
 }
 
-const FIRST_PAUSE_MS = 100
-const PAUSE_MS_MAX = 30_000
 /** A call that takes longer than this is reported as slow. */
 const SLOW_MS = 30_000
 const POLL_EVERY_MS = 5000
@@ -183,7 +186,7 @@ export class Calls {
       if (owner.isDropped || (failure !== undefined && owner.isHalted)) break
       const canRetry = count < (job.attempts ?? policy.attempts)
       if (failure !== undefined && canRetry && !isPermanent(failure.cause)) {
-        await this.#pause(Math.min(FIRST_PAUSE_MS * 2 ** (count++ - 1), PAUSE_MS_MAX))
+        await this.#pause(attemptDelayMs(count++))
       } else {
         if (!(failure ? job.onFailure(failure.cause, count) : job.onSuccess(result))) break
         count = 1
@@ -200,7 +203,7 @@ export class Calls {
 
   /** Makes one attempt. Returns its result or a promise of it, or throws its error. */
   #attempt(entry: Entry): unknown {
-    const { clock, activity } = this.#deps
+    const { clock, activity, observer } = this.#deps
     const { job, policy, origin } = entry
     const startedMs = clock.monotonicMs()
     const reader = activity.numberOf({ name: policy.name, topic: origin.topic })
@@ -208,10 +211,14 @@ export class Calls {
     entry.controller = undefined
     activity.enter(reader, origin.partition, origin.offset)
     try {
-      const returned = job.run(() => {
+      const signal = () => {
         entry.controller ??= new AbortController()
         return entry.controller.signal
-      })
+      }
+      const returned =
+        observer !== undefined && isObserved(observer)
+          ? observed(observer, origin, [origin], () => job.run(signal))
+          : job.run(signal)
       if (!isPromise(returned)) return returned
       isOver = false
       entry.sinceMs = startedMs
@@ -312,8 +319,4 @@ export class Calls {
 /** A retry would read the same bytes. */
 function isPermanent(cause: unknown): boolean {
   return cause instanceof Unreadable || cause instanceof UnreadableState
-}
-
-export function isPromise(value: unknown): value is PromiseLike<unknown> {
-  return typeof (value as PromiseLike<unknown> | undefined)?.then === 'function'
 }

@@ -1,8 +1,9 @@
 /** The public types of `each` handlers. */
+
+import type { Duration } from '../../client/options/duration.ts'
+import type { Codec } from '../../client/topics/codec.ts'
+import type { Topic } from '../../client/topics/topic.ts'
 import type { RecordHeader } from '../../wire/batch/records.ts'
-import type { Codec } from '../codec.ts'
-import type { Duration } from '../duration.ts'
-import type { Topic } from '../topic.ts'
 import type { RetryOptions } from './options.ts'
 
 /** The state stored for the key of the current record. */

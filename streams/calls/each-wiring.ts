@@ -1,13 +1,15 @@
 /** Adds an `each` handler to a topology, with its sources and stores. */
 import { UserError } from '../../base/errors.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
-import { type Codec, string } from '../codec.ts'
-import { durationMs } from '../duration.ts'
+import { durationMs } from '../../client/options/duration.ts'
+import { type Codec, string } from '../../client/topics/codec.ts'
+import type { Topic } from '../../client/topics/topic.ts'
 import type { Edge, Node } from '../flow/graph.ts'
 import type { Wiring } from '../flow/join-wiring.ts'
 import { sourceOf, type TimeOptions } from '../flow/source-options.ts'
+import { EACH_OPTIONS, TIME_OPTIONS } from '../option-names.ts'
 import type { Kept } from '../state/committed-store.ts'
-import type { Topic } from '../topic.ts'
+import { noteOptions } from '../unknown-options.ts'
 import { type EachSpec, each, timersOf, type Undecoded } from './each.ts'
 import type { EachOptions, Topics } from './each-types.ts'
 import { policyOf } from './options.ts'
@@ -31,6 +33,7 @@ export function eachOfTopics(
   options: Options,
   run: EachSpec['run'],
 ): void {
+  noteOptions(name, options, { ...EACH_OPTIONS, ...TIME_OPTIONS })
   const isOne = typeof from.name === 'string'
   const topics = isOne ? [[undefined, from as AnyTopic] as const] : Object.entries(from as Topics)
   if (topics.length === 0) throw new UserError(`${name} must read at least one topic`)

@@ -4,15 +4,17 @@
  * Invariant: a key's records, its timer and its expiry are handled one at a time, and whatever is
  * due by the time of a record comes before that record, unless an earlier one can still arrive.
  */
+
+import { bytesOf, textOf } from '../../base/byte-text.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
-import { type Codec, decodeAt } from '../codec.ts'
+import { type Codec, decodeAt } from '../../client/topics/codec.ts'
+import type { Topic } from '../../client/topics/topic.ts'
 import type { Change } from '../flow/cells.ts'
 import type { Edge, Forward, Keeper, Node, TaskContext } from '../flow/graph.ts'
 import type { Store } from '../flow/store.ts'
 import { RESULTS_PER_STEP } from '../flow/window-clock.ts'
-import { bytesOf, type Output, textOf } from '../partition.ts'
+import type { Output } from '../partition.ts'
 import { type Failed, failedRecord, failedResult, unreadable } from '../record-error.ts'
-import type { Topic } from '../topic.ts'
 import { Attempt, type Handler } from './attempt.ts'
 import type { CallPolicy, Job, Ticket } from './call.ts'
 import { Checks } from './checks.ts'

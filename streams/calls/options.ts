@@ -1,7 +1,7 @@
 /** The options of the operators that call user functions asynchronously. */
 import { UserError } from '../../base/errors.ts'
-import { type Duration, durationMs } from '../duration.ts'
-import { checkTopicName } from '../topic.ts'
+import { type Duration, durationMs } from '../../client/options/duration.ts'
+import { checkTopicName } from '../../client/topics/topic.ts'
 import type { CallPolicy } from './call.ts'
 
 export interface RetryOptions {

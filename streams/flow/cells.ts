@@ -5,9 +5,10 @@
  * Invariant: an entry is evicted only when the committed store holds the same value. After each
  * commit, the cache is within the store's memory budget.
  */
+
+import { bytesOf } from '../../base/byte-text.ts'
 import { messageOf } from '../../base/errors.ts'
-import { type Codec, decodeText, encodeText, string } from '../codec.ts'
-import { bytesOf } from '../partition.ts'
+import { type Codec, decodeText, encodeText, string } from '../../client/topics/codec.ts'
 import { UnreadableState } from '../record-error.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import { timeAt, timeText } from './layout.ts'

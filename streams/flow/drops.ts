@@ -1,6 +1,6 @@
 /** Counts the records that operators drop, and logs a summary at a limited rate. */
 import type { Clock, Timer } from '../../base/clock.ts'
-import type { Log } from '../log.ts'
+import type { Log } from '../../client/observe/log.ts'
 import type { DropReason } from './graph.ts'
 
 export interface DropCount {

@@ -4,8 +4,9 @@
  * different partitions can overtake each other, so each carries the hash of the left value that it
  * belongs to, and is ignored if the left row has changed since.
  */
-import { type Codec, encodeText } from '../codec.ts'
-import { bytesOf } from '../partition.ts'
+
+import { bytesOf } from '../../base/byte-text.ts'
+import { type Codec, encodeText } from '../../client/topics/codec.ts'
 import { Cells } from './cells.ts'
 import {
   type Response,

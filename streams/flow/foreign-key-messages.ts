@@ -1,6 +1,7 @@
 /** The messages of a foreign-key join, in the formats of KIP-213. */
-import { type Codec, decodeText, encodeText } from '../codec.ts'
-import { bytesOf, textOf } from '../partition.ts'
+
+import { bytesOf, textOf } from '../../base/byte-text.ts'
+import { type Codec, decodeText, encodeText } from '../../client/topics/codec.ts'
 import { UINT32_BYTES, uint32At, uint32Text } from './layout.ts'
 
 /** The instructions of a subscription. We never send the fourth: respond only to a match. */

@@ -1,6 +1,7 @@
 /** The rows of the global tables, of which every instance holds a whole copy in memory. */
+
+import { textOf } from '../../base/byte-text.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
-import { textOf } from '../partition.ts'
 import { MemoryStore } from '../state/memory-store.ts'
 import { type Change, decoded } from './cells.ts'
 import type { Drops } from './drops.ts'

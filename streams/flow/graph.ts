@@ -4,10 +4,10 @@
  */
 
 import type { ProducerRecord } from '../../client/producer.ts'
+import type { Topic } from '../../client/topics/topic.ts'
 import type { RecordHeader } from '../../wire/batch/records.ts'
 import type { CallContext, CallPolicy } from '../calls/call.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
-import type { Topic } from '../topic.ts'
 import type { Change } from './cells.ts'
 import type { SortedKeys } from './sorted-keys.ts'
 import type { Store } from './store.ts'

@@ -7,8 +7,8 @@
 
 import type { Clock } from '../../base/clock.ts'
 import type { BatchReader, ConsumedRecord, FetchedBatches } from '../../client/fetched-batches.ts'
+import { type Codec, decodeAt } from '../../client/topics/codec.ts'
 import type { RecordHeader } from '../../wire/batch/records.ts'
-import { type Codec, decodeAt } from '../codec.ts'
 import type { Position } from '../partition.ts'
 import { BadTime, unreadable } from '../record-error.ts'
 import type { Node, Source } from './graph.ts'

@@ -1,7 +1,7 @@
 /** Adds the operators that consist of several nodes to a topology: joins and grouped tables. */
 import { UserError } from '../../base/errors.ts'
-import type { Codec } from '../codec.ts'
-import type { Topic } from '../topic.ts'
+import type { Codec } from '../../client/topics/codec.ts'
+import type { Topic } from '../../client/topics/topic.ts'
 import type { Fold } from './cells.ts'
 import {
   type ForeignKeyJoin,

@@ -3,8 +3,9 @@
  * librdkafka defaults to CRC-32. Topics are co-partitioned only if they use the same partitioner;
  * otherwise joins would silently miss matches.
  */
+
+import { textOf } from '../../base/byte-text.ts'
 import { partitionForKey } from '../../client/partitioner.ts'
-import { textOf } from '../partition.ts'
 
 export type Partitioner = (key: Uint8Array, partitionCount: number) => number
 

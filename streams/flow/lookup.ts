@@ -1,8 +1,9 @@
 /** Stream-table joins. */
+
+import { textOf } from '../../base/byte-text.ts'
 import { UserError } from '../../base/errors.ts'
-import { decodeText } from '../codec.ts'
-import { durationMs } from '../duration.ts'
-import { textOf } from '../partition.ts'
+import { durationMs } from '../../client/options/duration.ts'
+import { decodeText } from '../../client/topics/codec.ts'
 import { unreadable } from '../record-error.ts'
 import type { Edge, Node, TaskContext } from './graph.ts'
 import { synchronous } from './operators.ts'

@@ -1,7 +1,7 @@
 /** Stateless operators. */
 import { UserError } from '../../base/errors.ts'
-import type { Codec } from '../codec.ts'
-import type { Topic } from '../topic.ts'
+import type { Codec } from '../../client/topics/codec.ts'
+import type { Topic } from '../../client/topics/topic.ts'
 import type { Edge, Forward, Node, RecordInfo, Source, TaskContext } from './graph.ts'
 
 const discard: Forward = () => {}

@@ -1,7 +1,8 @@
 /** Interactive queries on a running application's tables. They see rows as of the last commit. */
+
+import { bytesOf, textOf } from '../../base/byte-text.ts'
 import { UserError } from '../../base/errors.ts'
 import { partitionForKey } from '../../client/partitioner.ts'
-import { bytesOf, textOf } from '../partition.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import { type Change, decoded } from './cells.ts'
 import type { Partitioner } from './key-rules.ts'

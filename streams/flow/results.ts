@@ -5,8 +5,10 @@
  * Invariant: output is released in record order, so the released output is exactly that of the
  * records before some offset of each input.
  */
+
+import { sizeOf } from '../../client/producer.ts'
 import type { RecordHeader } from '../../wire/batch/records.ts'
-import { type Output, type Position, recordBytesOf } from '../partition.ts'
+import type { Output, Position } from '../partition.ts'
 import type { Input } from './input.ts'
 import type { Turn } from './order/call-order.ts'
 
@@ -58,7 +60,7 @@ export class Results {
   get releasedBytes(): number {
     for (; this.#countedTo < this.released.length; this.#countedTo++) {
       const { record } = this.released[this.#countedTo]!
-      this.#releasedBytes += OUTPUT_OBJECT_BYTES + recordBytesOf(record)
+      this.#releasedBytes += OUTPUT_OBJECT_BYTES + sizeOf(record)
     }
     return this.#releasedBytes
   }

@@ -1,8 +1,8 @@
 /** The options with which a topic is read. */
 import { UserError } from '../../base/errors.ts'
+import { type Duration, durationMs } from '../../client/options/duration.ts'
+import type { Topic } from '../../client/topics/topic.ts'
 import { deadLetterOf } from '../calls/options.ts'
-import { type Duration, durationMs } from '../duration.ts'
-import type { Topic } from '../topic.ts'
 import type { Node, RecordInfo, Source } from './graph.ts'
 
 export interface TimeOptions<K = unknown, V = unknown> {

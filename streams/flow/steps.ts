@@ -6,12 +6,13 @@
  * that failed is dead-lettered.
  */
 import { UserError } from '../../base/errors.ts'
+import type { Log } from '../../client/observe/log.ts'
 import type { ProducerRecord } from '../../client/producer.ts'
+import { sizeOf } from '../../client/producer.ts'
 import type { RecordHeader } from '../../wire/batch/records.ts'
 import type { CallContext, Ticket } from '../calls/call.ts'
 import type { Calls, Owner } from '../calls/calls.ts'
-import type { Log } from '../log.ts'
-import { type Output, recordBytesOf } from '../partition.ts'
+import type { Output } from '../partition.ts'
 import {
   deadLetter,
   type Failed,
@@ -117,7 +118,7 @@ export class Steps {
   }
 
   checkSize({ topic, record, orderMs }: Output): void {
-    const sizeBytes = recordBytesOf(record) + (orderMs === undefined ? 0 : ORDER_HEADER_BYTES)
+    const sizeBytes = sizeOf(record) + (orderMs === undefined ? 0 : ORDER_HEADER_BYTES)
     if (sizeBytes <= ALWAYS_FITS_BYTES || sizeBytes <= this.#deps.maxBytes(topic)) return
     throw new TooLarge(topic, sizeBytes)
   }

@@ -6,9 +6,10 @@
  * commit, and compaction retains at least the last of these. A table is recognized by keys that
  * contain no timestamp.
  */
+
+import { bytesOf } from '../../base/byte-text.ts'
 import { UserError } from '../../base/errors.ts'
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
-import { bytesOf } from '../partition.ts'
 import type { StoreSource } from '../state/committed-store.ts'
 import { storeKey } from './layout.ts'
 import type { Store } from './store.ts'

@@ -1,5 +1,5 @@
 /** The definition of an operator's state store. */
-import type { Codec } from '../codec.ts'
+import type { Codec } from '../../client/topics/codec.ts'
 import type { Kept } from '../state/committed-store.ts'
 
 export type StoreKind = 'table' | 'window' | 'sliding' | 'session' | 'join' | 'subscriptions'

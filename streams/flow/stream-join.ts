@@ -5,8 +5,9 @@
  * A record is unmatched if the other side has no partner for it when its window closes (KIP-633).
  * That follows from the two buffers, so a match does not have to be recorded.
  */
-import { encodeText } from '../codec.ts'
-import { bytesOf } from '../partition.ts'
+
+import { bytesOf } from '../../base/byte-text.ts'
+import { encodeText } from '../../client/topics/codec.ts'
 import { type Change, decoded, keyTextOf } from './cells.ts'
 import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from './graph.ts'
 import { ADDRESS_BYTES, JoinBlocks } from './join-blocks.ts'

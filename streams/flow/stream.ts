@@ -4,6 +4,14 @@
  */
 import { UserError } from '../../base/errors.ts'
 import {
+  type Codec,
+  type Jsonable,
+  json,
+  keptValueOf,
+  type NeedsCodec,
+} from '../../client/topics/codec.ts'
+import { checkTopicName, type Target, type Topic } from '../../client/topics/topic.ts'
+import {
   type AsyncChange,
   batchedSink,
   mapAsync,
@@ -14,9 +22,15 @@ import type { EachSpec } from '../calls/each.ts'
 import type { EachFunction, EachOptions } from '../calls/each-types.ts'
 import { addEach } from '../calls/each-wiring.ts'
 import type { MapAsyncOptions, SinkOptions } from '../calls/options.ts'
-import { type Codec, type Jsonable, json, keptValueOf, type NeedsCodec } from '../codec.ts'
 import { changelogOf } from '../definition.ts'
-import { checkTopicName, type Target, type Topic } from '../topic.ts'
+import {
+  EACH_OPTIONS,
+  MAP_ASYNC_OPTIONS,
+  SINK_OPTIONS,
+  STREAM_OPTIONS,
+  TABLE_OPTIONS,
+} from '../option-names.ts'
+import { noteOptions } from '../unknown-options.ts'
 import type { Fold } from './cells.ts'
 import type { Edge, Node, RecordInfo } from './graph.ts'
 import { streamJoins, type Typed, tableOperators, type Wiring } from './join-wiring.ts'
@@ -375,6 +389,7 @@ export class Flow {
   }
 
   stream<K, V>(topic: Topic<K, V>, options: StreamOptions): Stream<K, V> {
+    noteOptions(`stream() of ${topic.name}`, options, STREAM_OPTIONS)
     const known = this.#streams.get(topic.name)
     if (known !== undefined && known.topic !== topic) throw readTwice(this.#app, topic.name)
     if (known !== undefined) {
@@ -389,6 +404,7 @@ export class Flow {
   }
 
   table<K, V>(name: string, topic: Topic<K, V>, options: TableOptions): Table<K, V> {
+    noteOptions(name, options, TABLE_OPTIONS)
     const { key } = topic as AnyTopic
     const value = keptValueOf(topic as AnyTopic)
     if (key === undefined)
@@ -442,6 +458,7 @@ export class Flow {
     const joinWith =
       (isLeft: boolean) =>
       (table: object, ...rest: [Join] | [object, Join]) => {
+        if (rest.length > 1) noteOptions('lookup()', rest[0], { by: true, wait: true })
         const options: Lookup = {
           ...(rest.length > 1 && rest[0]),
           isLeft,
@@ -502,14 +519,17 @@ export class Flow {
   #callers(from: Edge, key: AnyCodec | undefined) {
     return {
       mapAsync: (name: string, change: AsyncChange, options: MapAsyncOptions = {}) => {
+        noteOptions(name, options, MAP_ASYNC_OPTIONS)
         this.#claim(name)
         return this.#streamOf(this.#add(mapAsync(from, name, change, options)), key)
       },
       sink: (name: string, write: Write, options: SinkOptions = {}) => {
+        noteOptions(name, options, SINK_OPTIONS)
         this.#claim(name)
         this.#add(batchedSink(from, name, write, options))
       },
       each: (name: string, options: EachOptions<unknown>, run: EachSpec['run']) => {
+        noteOptions(name, options, EACH_OPTIONS)
         const inputs = { edges: [from], key, isUndecoded: false, keyless: 'its input topic' }
         addEach(this.wiring, name, inputs, options, run)
       },
@@ -609,7 +629,9 @@ export function isTable(made: unknown): made is { readonly name: string } {
   return typeof made === 'object' && made !== null && kept.has(made)
 }
 
-function portOf({ every = 'commit' }: UpdatesOptions = {}): string {
+function portOf(options: UpdatesOptions = {}): string {
+  noteOptions('updates()', options, { every: true })
+  const { every = 'commit' } = options
   if (every === 'record') return EVERY_UPDATE
   if (every === 'commit') return 'results'
   throw new UserError(`every must be 'commit' or 'record', not '${every}'`)

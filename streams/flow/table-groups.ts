@@ -3,7 +3,7 @@
  * subtracts the old value, and to its new group, which adds the new value.
  */
 import { varintBytes, writeVarint } from '../../base/bytes.ts'
-import { type Codec, encodeText } from '../codec.ts'
+import { type Codec, encodeText } from '../../client/topics/codec.ts'
 import type { Fold } from './cells.ts'
 import type { Edge, Node } from './graph.ts'
 import type { RowChange } from './table.ts'

@@ -6,9 +6,10 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { FetchedBatches } from '../../client/fetched-batches.ts'
+import type { Log } from '../../client/observe/log.ts'
+import type { Observer } from '../../client/observe/observed.ts'
 import { Calls, type SlowFunction } from '../calls/calls.ts'
 import { allReadersOf, type Definition } from '../definition.ts'
-import type { Log } from '../log.ts'
 import type { Output, Place, Position } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
 import type { CommittedStore, Kept } from '../state/committed-store.ts'
@@ -40,6 +41,7 @@ export interface TasksDeps {
   readonly clock: Clock
   /** Measures the timeouts of calls, if `clock` cannot advance while a call is running. */
   readonly timeoutClock?: Clock
+  readonly observer?: Observer
   readonly topics: TopicFacts
   /** Holds the records of the sort buffers. By default, they stay in memory. */
   readonly spill?: Spill

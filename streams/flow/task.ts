@@ -2,10 +2,12 @@
  * A task runs one partition of a sub-topology. It processes records in timestamp order and buffers
  * their results until the next commit.
  */
+
+import { bytesOf } from '../../base/byte-text.ts'
 import type { Clock } from '../../base/clock.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { ProducerRecord } from '../../client/producer.ts'
-import { bytesOf, isSamePosition, type Output, type Position } from '../partition.ts'
+import { isSamePosition, type Output, type Position } from '../partition.ts'
 import { BadTime, failedRecord } from '../record-error.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
 import type { Activity } from '../watchdog/activity.ts'

@@ -1,8 +1,8 @@
 /** Tests a task between commits. The test driver hides this, as it commits immediately. */
 import assert from 'node:assert/strict'
+import { sizeOf } from '../../client/producer.ts'
 import { encodeBatch } from '../../wire/batch/records.ts'
 import { app, hopping, json, session, sliding, string, topic, tumbling } from '../app.ts'
-import { recordBytesOf } from '../partition.ts'
 import { MemoryStore } from '../state/memory-store.ts'
 import { loadStores } from '../task-stores.ts'
 import { VirtualClock } from '../testing/virtual-clock.ts'
@@ -107,7 +107,7 @@ describe('uncommitted state', () => {
     it(`stops processing when small records make large changes: ${name}`, async () => {
       const bench = await new Bench(build).open()
       bench.process(2000, HOUR_MS)
-      const bytes = bench.take().outputs.reduce((sum, { record }) => sum + recordBytesOf(record), 0)
+      const bytes = bench.take().outputs.reduce((sum, { record }) => sum + sizeOf(record), 0)
       assert.ok(bytes > 2 ** 20 && bytes < 2 ** 24, `${bytes} bytes`)
     })
   }

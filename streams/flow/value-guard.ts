@@ -1,5 +1,5 @@
 /** Checks the results of an aggregation function, so that the record at fault fails. */
-import { type Codec, encodeText } from '../codec.ts'
+import { type Codec, encodeText } from '../../client/topics/codec.ts'
 import { TooLarge } from '../record-error.ts'
 import { synchronous } from './operators.ts'
 

@@ -1,6 +1,7 @@
 /** Window definitions: tumbling, hopping, sliding and session windows, and join windows. */
 import { UserError } from '../../base/errors.ts'
-import { type Duration, durationMs } from '../duration.ts'
+import { type Duration, durationMs } from '../../client/options/duration.ts'
+import { noteOptions } from '../unknown-options.ts'
 import type { Store } from './store.ts'
 
 /** Fixed-size windows, tumbling or hopping. Each starts at a multiple of `advanceMs`. */
@@ -56,6 +57,7 @@ export interface Grace {
 }
 
 const RETENTION_MS = 86_400_000
+const GRACE_OPTIONS = { grace: true, retention: true }
 
 /** Defines fixed-size windows that do not overlap. For example, '1m' aggregates by the minute. */
 export function tumbling(size: Duration, options: Grace): TimeWindows {
@@ -68,6 +70,7 @@ export function hopping(
   options: Grace & { readonly every: Duration },
 ): TimeWindows {
   const sizeMs = wholeMs('the window size', size, 1)
+  noteOptions('a window', options, { ...GRACE_OPTIONS, every: true })
   const advanceMs = wholeMs('every', options.every, 1)
   if (advanceMs > sizeMs) {
     throw new UserError(`every (${options.every}) must not exceed the window size (${size})`)
@@ -81,6 +84,7 @@ export function hopping(
  * `size` apart. They answer questions such as "were there four in any five minutes?".
  */
 export function sliding(size: Duration, options: Grace): SlidingWindows {
+  noteOptions('a window', options, GRACE_OPTIONS)
   const sizeMs = wholeMs('the window size', size, 1)
   const graceMs = wholeMs('grace', options.grace, 0)
   return { kind: 'sliding', sizeMs, graceMs, retentionMs: kept(options, sizeMs + graceMs) }
@@ -88,6 +92,7 @@ export function sliding(size: Duration, options: Grace): SlidingWindows {
 
 /** Defines session windows, which end when a key has had no records for `gap`. */
 export function session(gap: Duration, options: Grace): SessionWindows {
+  noteOptions('a window', options, GRACE_OPTIONS)
   const gapMs = wholeMs('the session gap', gap, 1)
   const graceMs = wholeMs('grace', options.grace, 0)
   return { kind: 'session', gapMs, graceMs, retentionMs: kept(options, gapMs + graceMs) }
@@ -123,7 +128,9 @@ export interface JoinWindow {
 
 export type JoinBounds = Readonly<Record<'beforeMs' | 'afterMs' | 'graceMs', number>>
 
-export function joinBoundsOf({ before, after, grace }: JoinWindow): JoinBounds {
+export function joinBoundsOf(window: JoinWindow): JoinBounds {
+  noteOptions('a join window', window, { before: true, after: true, grace: true })
+  const { before, after, grace } = window
   if (before === undefined && after === undefined) {
     throw new UserError("a join window needs before or after, as in { after: '10m', grace: '1m' }")
   }

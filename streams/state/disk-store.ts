@@ -5,11 +5,12 @@
  * Invariant: the disk holds exactly the changelog's changes before some offset. It may lag behind
  * what `get` returns; after a crash, the remainder is restored from the changelog.
  */
+
+import { bytesOf, textOf } from '../../base/byte-text.ts'
 import { readInt64, writeInt64 } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Kv, KvWrite } from '../../base/kv.ts'
-import { bytesOf, textOf } from '../partition.ts'
 import type { CommittedStore, Kept, KeyRange } from './committed-store.ts'
 import { bytesOfEntry, HotKeys } from './hot-keys.ts'
 

@@ -9,24 +9,25 @@
  * The driver runs the production engine on in-memory topics and commits results immediately.
  */
 
+import { bytesOf, textOf } from '../../base/byte-text.ts'
 import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
 import type { ConsumedRecord, FetchedBatches } from '../../client/fetched-batches.ts'
+import type { LogFields } from '../../client/observe/log.ts'
+import { type Duration, durationMs } from '../../client/options/duration.ts'
 import { partitionForKey } from '../../client/partitioner.ts'
 import type { ProducerRecord } from '../../client/producer.ts'
+import type { Topic } from '../../client/topics/topic.ts'
 import { encodeBatch } from '../../wire/batch/records.ts'
 import type { App } from '../app.ts'
 import { inputsOf } from '../definition.ts'
-import { type Duration, durationMs } from '../duration.ts'
 import type { StoresOf } from '../flow/queries.ts'
 import { Tasks } from '../flow/task-manager.ts'
-import type { LogFields } from '../log.ts'
-import { bytesOf, type Position, textOf } from '../partition.ts'
+import type { Position } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
 import type { StoreSource } from '../state/committed-store.ts'
 import { MemoryStore } from '../state/memory-store.ts'
 import { loadStores } from '../task-stores.ts'
-import type { Topic } from '../topic.ts'
 import { VirtualClock } from './virtual-clock.ts'
 
 export interface DriverOptions {

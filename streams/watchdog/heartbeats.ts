@@ -6,8 +6,8 @@
 import { KafkaError } from '../../client/cluster.ts'
 import { ClientError } from '../../client/connection.ts'
 import { CoordinatorLink } from '../../client/coordinator.ts'
+import { clusterOf } from '../../client/options/access.ts'
 import { heartbeat } from '../../kafka/api/12-heartbeat.ts'
-import { clusterOf } from '../access.ts'
 import type { MemberIdentity, WatchdogOptions } from './watchdog.ts'
 
 export class Heartbeats {

@@ -8,7 +8,14 @@ import type { MemberIdentity, ThreadOptions } from './watchdog.ts'
 
 const STANDARD_ERROR = 2
 
-const options: ThreadOptions = workerData
+const given: ThreadOptions = workerData
+/** The latest result of the application's token function, for which the options have no token. */
+let token = ''
+const { login } = given.access
+const isRelayed = login !== undefined && 'token' in login && login.token === ''
+const options = isRelayed
+  ? { ...given, access: { ...given.access, login: { ...login, token: () => token } } }
+  : given
 let member: MemberIdentity | undefined
 let heartbeats: Promise<Heartbeats> | undefined
 
@@ -35,9 +42,10 @@ const monitor = new Monitor(new Activity(options.readers, options.memory), {
   sendHeartbeat: () => void sendHeartbeat(),
   onEnded: (block) => parentPort!.postMessage(block),
 })
-parentPort!.on('message', async (message: MemberIdentity | 'end') => {
+parentPort!.on('message', async (message: MemberIdentity | { token: string } | 'end') => {
   if (message !== 'end') {
-    member = message
+    if ('token' in message) token = message.token
+    else member = message
     return
   }
   await heartbeats

@@ -4,9 +4,10 @@
  */
 
 import { Worker } from 'node:worker_threads'
-import type { Access } from '../access.ts'
+import type { Log } from '../../client/observe/log.ts'
+import type { Access } from '../../client/options/access.ts'
+import type { OAuthLogin } from '../../client/options/connection-options.ts'
 import type { Reader } from '../definition.ts'
-import type { Log } from '../log.ts'
 import type { Activity } from './activity.ts'
 import { type Block, PULSE_MS } from './monitor.ts'
 
@@ -26,12 +27,15 @@ export interface ThreadOptions extends WatchdogOptions {
   readonly memory: SharedArrayBuffer
 }
 
+const TOKEN_EVERY_MS = 60_000
+
 export class Watchdog {
   readonly #options: WatchdogOptions
   readonly #log: Log
   #thread: Worker | undefined
   #ended: Promise<unknown> | undefined
   #pulse: NodeJS.Timeout | undefined
+  #tokens: NodeJS.Timeout | undefined
 
   constructor(options: WatchdogOptions, log: Log) {
     this.#options = options
@@ -41,7 +45,14 @@ export class Watchdog {
   /** Starts the thread. `onEnded` is called when the event loop resumes after being blocked. */
   start(activity: Activity, onEnded: (block: Block) => void): void {
     const { readers, memory } = activity
-    const workerData: ThreadOptions = { ...this.#options, readers, memory }
+    const { access } = this.#options
+    const { login } = access
+    const token = login !== undefined && 'token' in login ? login.token : undefined
+    const plain =
+      typeof token === 'function'
+        ? { ...access, login: { ...login, token: '' } as OAuthLogin }
+        : access
+    const workerData: ThreadOptions = { ...this.#options, access: plain, readers, memory }
     try {
       // Do not inherit the program's Node flags, such as loaders or --input-type.
       const options = { workerData, execArgv: [] }
@@ -53,6 +64,16 @@ export class Watchdog {
     this.#thread.on('message', onEnded).on('error', (error) => this.#onFailure(error))
     this.#ended = new Promise((resolve) => this.#thread?.once('exit', resolve))
     this.#pulse = setInterval(() => activity.pulse(), PULSE_MS)
+    if (typeof token === 'function') this.#relayTokens(token)
+  }
+
+  /** The thread cannot call a token function, least of all while the event loop is blocked. */
+  #relayTokens(supply: () => string | Promise<string>): void {
+    const relay = async () => this.#thread?.postMessage({ token: await supply() })
+    // The application's own connections report a function that fails.
+    const send = () => void relay().catch(() => {})
+    this.#tokens = setInterval(send, TOKEN_EVERY_MS)
+    send()
   }
 
   onJoined(member: MemberIdentity): void {
@@ -61,6 +82,7 @@ export class Watchdog {
 
   async close(): Promise<void> {
     clearInterval(this.#pulse)
+    clearInterval(this.#tokens)
     // Ask the thread to exit: terminating it while it loads modules leaks file descriptors.
     this.#thread?.postMessage('end')
     await this.#ended

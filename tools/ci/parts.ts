@@ -104,6 +104,11 @@ export const PARTS: readonly Part[] = [
   },
   { name: 'queue', description: 'Job queues', suites: /^chaos-tests\/queue\// },
   {
+    name: 'examples',
+    description: 'The printed examples, in a new project on each supported Node.js version',
+    suites: /^tools\/docs\//,
+  },
+  {
     name: 'suites',
     description: 'Every suite that no other part selects, such as those of the console',
     suites: /./,

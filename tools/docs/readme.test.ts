@@ -8,6 +8,7 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { loadSettings } from '../../config/load.ts'
 import { startCluster } from '../../node/testing/cluster.ts'
+import { printedExamples } from './examples.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const TSC_OPTIONS = '--ignoreConfig --strict --target es2023 --module nodenext --types node'
@@ -30,9 +31,9 @@ describe('README.md', () => {
     // The folder is inside the package so that `odradek/testing` resolves by self-reference.
     mkdirSync(join(ROOT, 'dist/examples'), { recursive: true })
     folder = mkdtempSync(join(ROOT, 'dist/examples/readme-'))
-    const examples = codeBlocks('ts')
-    assert.equal(examples.length, 2)
-    const files = ['hello.mts', 'test.mts'].map((name) => join(folder, name))
+    const names = ['hello.mts', 'failover.test.mts']
+    const examples = names.map((name) => printedExamples().find(({ file }) => file === name)!.code)
+    const files = names.map((name) => join(folder, name))
     examples.forEach((text, i) => {
       writeFileSync(files[i]!, text.replace("'localhost:9092'", 'process.argv[2]!'))
     })
@@ -43,8 +44,7 @@ describe('README.md', () => {
   it('has a client example that prints the record it produced', async () => {
     await using cluster = await startCluster()
     const child = spawn(process.execPath, [join(folder, 'hello.mjs'), cluster.brokers[0]!], {
-      env: { ...process.env, KAFKAJS_LOG_LEVEL: 'nothing' },
-      stdio: ['ignore', 'pipe', 'inherit'],
+      stdio: ['ignore', 'pipe', 'ignore'],
     })
     const closed = once(child, 'close')
     try {
@@ -56,7 +56,7 @@ describe('README.md', () => {
     }
   })
 
-  it('has a startCluster() example that passes', () => runNode(join(folder, 'test.mjs')))
+  it('has a startCluster() example that passes', () => runNode(join(folder, 'failover.test.mjs')))
 
   it('has a properties file that a node accepts', () => {
     const [text] = codeBlocks('properties')

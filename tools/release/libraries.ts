@@ -4,10 +4,13 @@ import { basename, dirname, join } from 'node:path'
 import { build } from 'esbuild'
 import { COMMON_JS, ES_MODULES, lazyEntries } from './esbuild-options.ts'
 
+const CLIENT = 'dist/client/client.js'
 const STREAMS = 'dist/streams/app.js'
 const DRIVER = 'dist/streams/testing/driver.js'
 const QUEUE = 'dist/queue/queue.js'
 const TESTING = 'dist/node/testing/cluster.js'
+const LIBRARIES = { client: CLIENT, streams: STREAMS, driver: DRIVER, queue: QUEUE }
+const FOLDER = 'dist/libraries'
 /** Matches the relative specifier of an import, a re-export or an import type in a declaration. */
 const IMPORTED = /(?:from |import\(|import )['"](\.[^'"]*)\.[jt]s['"]/g
 
@@ -18,49 +21,43 @@ export async function writeLibraries(root: string): Promise<void> {
   writeTypes(root)
 }
 
-/** Bundles `odradek/streams`, its test driver and `odradek/queue`, so that they load faster. */
+/** Bundles the libraries, so that they load faster. They share their classes and codecs. */
 async function writeEsModules(root: string): Promise<void> {
-  const outdir = 'dist/streams/bundle'
   // Chunk names contain a content hash, so old chunks would otherwise accumulate.
-  rmSync(join(root, outdir), { recursive: true, force: true })
+  rmSync(join(root, FOLDER), { recursive: true, force: true })
   await build({
     ...ES_MODULES,
     entryPoints: {
-      app: STREAMS,
-      'testing/driver': DRIVER,
+      ...LIBRARIES,
       // This must be next to the chunks, because one of them starts the thread by this name.
       'watchdog-thread': 'dist/streams/watchdog/watchdog-thread.js',
     },
     absWorkingDir: root,
-    outdir,
+    outdir: FOLDER,
     chunkNames: 'part-[hash]',
     splitting: true,
   })
-  const outfile = 'dist/queue/bundle/queue.js'
-  await build({ ...ES_MODULES, entryPoints: [QUEUE], absWorkingDir: root, outfile })
 }
 
 /**
- * Bundles the same three libraries into one CommonJS file, for loaders such as Jest's that cannot
+ * Bundles the same libraries into one CommonJS file, for loaders such as Jest's that cannot
  * `require` an ES module. Node itself can, and selects the ES modules through the `module-sync`
  * condition, so a program that mixes `import` and `require` gets one copy of each class.
  */
 async function writeCommonJs(root: string): Promise<void> {
   await build({
     ...COMMON_JS,
-    stdin: lazyEntries(root, { streams: STREAMS, driver: DRIVER, queue: QUEUE }),
+    stdin: lazyEntries(root, LIBRARIES),
     absWorkingDir: root,
     // This must be next to the watchdog thread's file, which Node loads in any case.
-    outfile: 'dist/streams/bundle/libraries.cjs',
+    outfile: `${FOLDER}/libraries.cjs`,
     packages: 'external',
     banner: { js: `'use strict';${COMMON_JS.banner.js}` },
   })
-  const write = (path: string, exported: string) => {
-    writeFileSync(join(root, path), `module.exports = ${exported}\n`)
+  for (const name of Object.keys(LIBRARIES)) {
+    const line = `module.exports = require('./libraries.cjs').${name}()\n`
+    writeFileSync(join(root, FOLDER, `${name}.cjs`), line)
   }
-  write('dist/streams/bundle/app.cjs', `require('./libraries.cjs').streams()`)
-  write('dist/streams/bundle/testing/driver.cjs', `require('../libraries.cjs').driver()`)
-  write('dist/queue/bundle/queue.cjs', `require('../../streams/bundle/libraries.cjs').queue()`)
 }
 
 /** Writes `odradek/testing`, which takes the broker from the program's bundle. */
@@ -92,7 +89,9 @@ async function writeTesting(root: string): Promise<void> {
 function writeTypes(root: string): void {
   const folder = join(root, 'dist/types')
   rmSync(folder, { recursive: true, force: true })
-  const entries = [STREAMS, DRIVER, QUEUE, TESTING].map((path) => path.slice('dist/'.length, -3))
+  const entries = [...Object.values(LIBRARIES), TESTING].map((path) =>
+    path.slice('dist/'.length, -3),
+  )
   const modules = new Set(entries.map((entry) => join(entry)))
   for (const module of modules) {
     const source = join(root, 'dist', `${module}.d.ts`)

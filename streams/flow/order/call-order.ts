@@ -2,7 +2,7 @@
  * Keeps a table and the records that look it up in order, although calls delay some of them. A
  * record waits while an earlier one of its key, from the other side, has such a call in progress.
  */
-import { textOf } from '../../partition.ts'
+import { textOf } from '../../../base/byte-text.ts'
 import type { Input } from '../input.ts'
 import type { CallsBeforeLookups } from '../plan.ts'
 

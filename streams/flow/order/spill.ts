@@ -6,7 +6,7 @@
 import type { Disk, DiskFile } from '../../../base/disk.ts'
 import { StorageError } from '../../../base/errors.ts'
 import type { Random } from '../../../base/random.ts'
-import type { Log } from '../../log.ts'
+import type { Log } from '../../../client/observe/log.ts'
 
 export interface SpillDeps {
   readonly disk: Disk

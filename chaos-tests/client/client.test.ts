@@ -1,0 +1,100 @@
+/** Tests `odradek/client` on an in-process cluster. `brokers.suite.ts` uses real ones. */
+import assert from 'node:assert/strict'
+import { connect, json, SendError, string, topic } from '../../client/client.ts'
+import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
+import { queue } from '../../queue/queue.ts'
+import { groupTests, handlerTests } from './consuming.ts'
+import { eventually, fixture, range, sorted } from './fixture.ts'
+import { adminTests, sendTests, transactionTests } from './producing.ts'
+import { CLIENT_TEST_SETTINGS } from './settings.ts'
+
+describe('odradek/client', function () {
+  this.timeout('90s')
+  let cluster: TestCluster
+  const brokers = () => cluster.bootstrap
+  before(async () => {
+    cluster = await startCluster({ settings: CLIENT_TEST_SETTINGS })
+  })
+  after(() => cluster.stop())
+
+  describe('sending', () => sendTests(brokers))
+  describe('handlers', () => handlerTests(brokers))
+  describe('KIP-848 groups', () => groupTests(brokers, 'consumer'))
+  describe('classic groups', () => groupTests(brokers, 'classic'))
+  describe('transactions', () => transactionTests(brokers))
+  describe('admin', () => adminTests(brokers))
+
+  it('suggests the right name for every unknown option', async () => {
+    await using f = await fixture(brokers())
+    const { client, numbers, group } = f
+    const cases: [Promise<unknown>, string][] = [
+      [connect({ brokers: brokers(), ssl: true } as never), 'tls'],
+      [connect({ brokers: brokers(), sasl: { username: 'a', password: 'b' } } as never), 'user'],
+      [client.send(numbers, { value: 1, header: {} } as never), 'headers'],
+      [client.consume(numbers, { groupId: group } as never, () => {}), 'group'],
+      [client.consumeBatches(numbers, { group, deadletter: 'd' } as never, () => {}), 'deadLetter'],
+      [client.read(numbers, { fromBeginning: true } as never).next(), 'from'],
+      [client.admin.createTopics(['a'], { numPartitions: 1 } as never), 'partitions'],
+      [client.admin.resetOffsets(group, { dryrun: true } as never), 'dryRun'],
+    ]
+    await Promise.all(
+      cases.map(([call, name]) => assert.rejects(call, new RegExp(`did you mean ${name}\\?`))),
+    )
+  })
+
+  it('closes a queue that was created with it', async () => {
+    await using f = await fixture(brokers())
+    const jobs = queue(f.numbers.name, json<number>(), f.client)
+    const added = jobs.add(7)
+    await f.client.close()
+    assert.equal((await added).offset, 0)
+    await assert.rejects(jobs.add(8), /closed/)
+  })
+
+  it('loses, repeats and reorders nothing while each node is killed in turn', async () => {
+    await using f = await fixture(brokers(), 3)
+    const seen: number[] = []
+    await f.client.consume(f.numbers, { group: f.group }, ({ value }) => seen.push(value!))
+    const sends: Promise<unknown>[] = []
+    const timer = setInterval(() => sends.push(f.fill(sends.length, sends.length + 1)), 5)
+    try {
+      for (const node of cluster.nodes) {
+        await node.kill()
+        const target = sends.length + 10
+        await eventually('records flow again', () => seen.length > target)
+        await node.start()
+        await eventually('the node is in sync', async () => {
+          return (await f.client.admin.describeTopic(f.numbers)).partitions.every(
+            ({ isr }) => isr.length === 3,
+          )
+        })
+      }
+    } finally {
+      clearInterval(timer)
+    }
+    await Promise.all(sends)
+    await eventually('all arrive', () => seen.length >= sends.length)
+    assert.deepEqual(sorted(seen), range(0, sends.length))
+    for (const key of range(0, 7)) {
+      const ofKey = seen.filter((value) => value % 7 === key)
+      assert.deepEqual(ofKey, sorted(ofKey))
+    }
+  })
+
+  it('falls back to the classic protocol, and outlasts an outage of all brokers', async () => {
+    const settings = { ...CLIENT_TEST_SETTINGS, 'group.coordinator.rebalance.protocols': 'classic' }
+    await using alone = await startCluster({ nodes: 1, settings })
+    await using f = await fixture(alone.bootstrap, 1, { deliveryTimeout: '1s' })
+    const texts = topic(f.numbers.name, { value: string })
+    const seen: unknown[] = []
+    await f.client.consume(texts, { group: f.group }, ({ value }) => seen.push(value))
+    assert.equal(f.logged.find(({ event }) => event === 'client.assigned')?.['protocol'], 'classic')
+    await alone.nodes[0]!.kill()
+    await assert.rejects(f.client.send(texts, { value: 'lost' }), SendError)
+    await alone.nodes[0]!.start()
+    await eventually('a send succeeds', () =>
+      f.client.send(texts, { value: 'after' }).then(Boolean, () => false),
+    )
+    await eventually('it arrives', () => seen.includes('after'))
+  })
+})

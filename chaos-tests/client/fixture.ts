@@ -1,0 +1,90 @@
+/** A client and a topic of its own for each test of `odradek/client`. */
+import { randomUUID } from 'node:crypto'
+import { until } from '../../base/testing/until.ts'
+import {
+  type Client,
+  type ClientOptions,
+  type ConsumerRecord,
+  connect,
+  json,
+  type LogFields,
+  string,
+  type Topic,
+  topic,
+} from '../../client/client.ts'
+
+export type Numbers = Topic<string, number>
+
+export interface Fixture extends AsyncDisposable {
+  readonly client: Client
+  readonly numbers: Numbers
+  readonly group: string
+  readonly logged: readonly LogFields[]
+  /** Sends the numbers from `from` up to `to`, spread over `keys` keys. */
+  fill(from: number, to: number, keys?: number): Promise<unknown>
+  /** Reads the committed records of a topic, as far as it goes now. */
+  readAll<K, V>(from: Topic<K, V>): Promise<ConsumerRecord<K, V>[]>
+  /** Returns the sum of the group's committed offsets. */
+  committed(): Promise<number>
+  another(): Numbers
+}
+
+export async function fixture(
+  brokers: string,
+  partitions = 1,
+  options: Partial<ClientOptions> = {},
+): Promise<Fixture> {
+  const logged: LogFields[] = []
+  const client = await connect({
+    brokers,
+    handleSignals: false,
+    log: (_, fields) => logged.push(fields),
+    ...options,
+  })
+  const another = () => topic(`t-${randomUUID()}`, { key: string, value: json<number>() })
+  const numbers = another()
+  const group = `g-${numbers.name}`
+  await client.admin.createTopics([numbers], { partitions })
+  return {
+    client,
+    numbers,
+    group,
+    logged,
+    another,
+    fill: (from, to, keys = 7) =>
+      client.send(
+        numbers,
+        range(from, to).map((value) => ({ key: `k${value % keys}`, value })),
+      ),
+    async readAll(from) {
+      const records = []
+      for await (const record of client.read(from, { until: 'latest' })) records.push(record)
+      return records
+    },
+    async committed() {
+      const offsets = await client.admin.listGroupOffsets(group)
+      return offsets.reduce((sum, { offset }) => sum + offset, 0)
+    },
+    [Symbol.asyncDispose]: client.close,
+  }
+}
+
+export const range = (from: number, to: number): number[] =>
+  Array.from({ length: to - from }, (_, at) => from + at)
+
+export const sorted = (values: Iterable<number | null>): number[] =>
+  [...values].map(Number).sort((a, b) => a - b)
+
+export const eventually = (
+  what: string,
+  condition: () => boolean | Promise<boolean>,
+): Promise<void> => until(what, condition, { timeoutMs: 60_000 })
+
+/** A promise that a test resolves when it wants a handler to continue. */
+export function gate(): { readonly opened: Promise<void>; open(): void } {
+  let open = () => {}
+  const opened = new Promise<void>((resolve) => {
+    open = resolve
+  })
+  return { opened, open }
+}

@@ -1,0 +1,234 @@
+/** Implements `client.admin`: it validates arguments, and calls the operations of this folder. */
+import { UserError } from '../../base/errors.ts'
+import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
+import {
+  type AclFilter,
+  ANY,
+  aclWords,
+  OPERATIONS,
+  PATTERNS,
+  PERMISSIONS,
+  RESOURCES,
+  WILDCARD,
+  type Acl as WireAcl,
+} from '../../security/acls.ts'
+import { TOPIC_ALREADY_EXISTS, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
+import type { Cluster } from '../cluster.ts'
+import { hasCode } from '../errors.ts'
+import { between, list, oneOf, placeOf, text } from '../options/values.ts'
+import { addAcls, findAcls, removeAcls } from './acls.ts'
+import { alterConfigs, readConfigs } from './configs.ts'
+import { deleteGroup, describeGroup, findShareGroup, groupsOfNode } from './groups.ts'
+import { applyWholeReset, type Group, groupOffsets, lookUpOffsets, planReset } from './offsets.ts'
+import { type AdminRequests, remoteRequests } from './requests.ts'
+import {
+  createTopic,
+  deleteTopic,
+  describeTopic,
+  growTopic,
+  listTopics,
+  topicExists,
+  untilLed,
+} from './topics.ts'
+import type {
+  Acl,
+  Admin,
+  ConfigResource,
+  CreateTopicsOptions,
+  OffsetChange,
+  ResetOptions,
+  TopicName,
+} from './types.ts'
+
+const CREATE_OPTIONS: OptionNames<CreateTopicsOptions> = {
+  partitions: true,
+  replicationFactor: true,
+  configs: true,
+  ifNotExists: true,
+}
+const RESET_OPTIONS: OptionNames<ResetOptions> = {
+  to: true,
+  topic: true,
+  partitions: true,
+  dryRun: true,
+}
+const ACL_FIELDS: OptionNames<Acl> = {
+  principal: true,
+  operation: true,
+  resource: true,
+  name: true,
+  pattern: true,
+  permission: true,
+  host: true,
+}
+const INT16_MAX = 0x7fff
+
+export function adminOf(cluster: Cluster): Admin {
+  const requests = remoteRequests(cluster)
+  return {
+    ...topicMethods(requests),
+    ...groupMethods(cluster, requests),
+    ...settingMethods(requests),
+  }
+}
+
+function topicMethods(requests: AdminRequests) {
+  return {
+    createTopics: (topics, options = {}) => createTopics(requests, topics, options),
+    async deleteTopics(topics, options = {}) {
+      checkOptionNames('deleteTopics()', options, { ifExists: true })
+      for (const name of list('topics', topics).map(nameOf)) {
+        await deleteTopic(requests, name).catch((error) => {
+          if (!options.ifExists || !hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION])) throw error
+        })
+      }
+    },
+    listTopics: () => listTopics(requests),
+    describeTopic: async (topic) => describeTopic(requests, nameOf(topic)),
+    async createPartitions(topic, total) {
+      await growTopic(requests, nameOf(topic), between('the number of partitions', total, 1))
+      await untilLed(requests, nameOf(topic), total)
+    },
+    async listOffsets(topic) {
+      const name = nameOf(topic)
+      const partitions = [...(await requests.retried(() => requests.leaders(name))).keys()]
+      const starts = await lookUpOffsets(requests, name, partitions, 'earliest')
+      const ends = await lookUpOffsets(requests, name, partitions, 'latest')
+      return partitions.map((partition) => ({
+        partition,
+        earliest: starts.get(partition)!,
+        latest: ends.get(partition)!,
+      }))
+    },
+  } satisfies Partial<Admin>
+}
+
+function groupMethods(cluster: Cluster, requests: AdminRequests) {
+  return {
+    listGroups: () =>
+      requests.retried(async () => {
+        const { brokers } = await cluster.metadata([])
+        const lists = await Promise.all(brokers.map(({ nodeId }) => groupsOfNode(requests, nodeId)))
+        const groups = new Map(lists.flat().map(({ listing }) => [listing.name, listing]))
+        return [...groups.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+      }),
+    describeGroup: async (group) => describeGroup(requests, text('group', group)),
+    async deleteGroups(groups) {
+      for (const group of list('groups', groups)) await deleteGroup(requests, text('group', group))
+    },
+    async listGroupOffsets(group) {
+      const offsets = await groupOffsets(requests, await groupOf(requests, group))
+      return offsets.filter(({ offset }) => offset >= 0)
+    },
+    resetOffsets: (group, options) => resetOffsets(requests, group, options),
+  } satisfies Partial<Admin>
+}
+
+function settingMethods(requests: AdminRequests) {
+  return {
+    describeConfigs: async (resource) =>
+      Object.fromEntries(await readConfigs(requests, checked(resource))),
+    alterConfigs: async (resource, changes) => alterConfigs(requests, checked(resource), changes),
+    async listAcls(filter = {}) {
+      return (await findAcls(requests, [filterOf(filter)])).map(aclWords) as Required<Acl>[]
+    },
+    createAcls: async (acls) => addAcls(requests, list('acls', acls).map(aclOf)),
+    deleteAcls: async (acls) => removeAcls(requests, list('acls', acls).map(aclOf)),
+  } satisfies Partial<Admin>
+}
+
+async function createTopics(
+  requests: AdminRequests,
+  topics: readonly TopicName[],
+  options: CreateTopicsOptions,
+): Promise<string[]> {
+  checkOptionNames('createTopics()', options, CREATE_OPTIONS)
+  const { ifNotExists, ...shape } = options
+  if (shape.partitions !== undefined) between('partitions', shape.partitions, 1)
+  if (shape.replicationFactor !== undefined)
+    between('replicationFactor', shape.replicationFactor, 1, INT16_MAX)
+  const names = [...new Set(list('topics', topics).map(nameOf))]
+  const created: string[] = []
+  for (const name of names) {
+    // A service that may use its topics, but not create any, can still start.
+    if (ifNotExists && (await topicExists(requests, name))) continue
+    try {
+      await createTopic(requests, { name, ...shape })
+      created.push(name)
+    } catch (error) {
+      if (!ifNotExists || !hasCode(error, [TOPIC_ALREADY_EXISTS])) throw error
+    }
+  }
+  for (const name of created) await untilLed(requests, name)
+  return created
+}
+
+async function resetOffsets(
+  requests: AdminRequests,
+  name: string,
+  options: ResetOptions,
+): Promise<OffsetChange[]> {
+  checkOptionNames('resetOffsets()', options, RESET_OPTIONS)
+  const { to, topic, partitions, dryRun } = options
+  if (partitions !== undefined && topic === undefined)
+    throw new UserError('partitions requires topic')
+  for (const partition of list('partitions', partitions ?? [])) between('a partition', partition, 0)
+  const isShift = typeof to === 'object' && to !== null && 'shift' in to
+  const limit = Number.MAX_SAFE_INTEGER
+  const target = isShift ? { shift: between('shift', to.shift, -limit, limit) } : placeOf('to', to)
+  const group = await groupOf(requests, name)
+  const selection = topic === undefined ? undefined : [{ topic: nameOf(topic), partitions }]
+  const steps = await planReset(requests, await groupOffsets(requests, group), target, selection)
+  if (steps.length === 0)
+    throw new UserError(`group ${name} has no offsets to reset; specify a topic`)
+  if (!dryRun) await applyWholeReset(requests, group, steps)
+  return steps.map((step) => ({
+    topic: step.topic,
+    partition: step.partition,
+    offset: step.next,
+    previousOffset: step.current,
+  }))
+}
+
+async function groupOf(requests: AdminRequests, name: string): Promise<Group> {
+  return { name, isShare: (await findShareGroup(requests, text('group', name))) !== undefined }
+}
+
+function nameOf(topic: TopicName): string {
+  return text('a topic name', typeof topic === 'object' ? topic?.name : topic)
+}
+
+function checked(resource: ConfigResource): ConfigResource {
+  checkOptionNames('a resource', resource, { topic: true, group: true, broker: true })
+  if (Object.keys(resource).length !== 1)
+    throw new UserError('a resource has exactly one of topic, group and broker')
+  if ('broker' in resource) return { broker: between('broker', resource.broker, 0) }
+  return 'topic' in resource
+    ? { topic: nameOf(resource.topic) }
+    : { group: text('group', resource.group) }
+}
+
+function filterOf(filter: Partial<Acl>): AclFilter {
+  checkOptionNames('an ACL', filter, ACL_FIELDS)
+  const code = (field: keyof Acl, codes: Readonly<Record<string, number>>) => {
+    const word = filter[field]
+    return word === undefined ? ANY : codes[oneOf(field, word, Object.keys(codes))]!
+  }
+  return {
+    principal: filter.principal ?? null,
+    host: filter.host ?? null,
+    resourceName: filter.name ?? null,
+    resourceType: code('resource', RESOURCES),
+    patternType: code('pattern', PATTERNS),
+    operation: code('operation', OPERATIONS),
+    permissionType: code('permission', PERMISSIONS),
+  }
+}
+
+function aclOf(acl: Acl): WireAcl {
+  checkOptionNames('an ACL', acl, ACL_FIELDS)
+  const { pattern = 'literal', permission = 'allow', host = WILDCARD } = acl
+  for (const field of ['principal', 'operation', 'resource', 'name'] as const)
+    text(field, acl[field])
+  return filterOf({ ...acl, pattern, permission, host }) as WireAcl
+}

@@ -1,0 +1,98 @@
+/**
+ * What an admin operation needs from a cluster. A remote client implements it here, and a node
+ * implements it for the HTTP API, so that each operation is written once.
+ */
+import type { Api } from '../../kafka/api/define.ts'
+import { UNKNOWN_SERVER_ERROR } from '../../wire/errors.ts'
+import type { Infer, Struct, Written } from '../../wire/schema.ts'
+import type { Cluster } from '../cluster.ts'
+import type { BrokerConnection } from '../connection.ts'
+import { CoordinatorLink } from '../coordinator.ts'
+import { check } from '../errors.ts'
+import { persist } from '../retry.ts'
+
+export type Target = 'any' | 'controller' | { readonly nodeId: number } | { readonly group: string }
+
+export interface Request<Q extends Struct, S extends Struct> {
+  readonly to: Target
+  readonly api: Api<Q, S>
+  /** The body, or a function that returns it for the negotiated version. */
+  readonly body: Written<Q> | ((version: number) => Written<Q>)
+  readonly newestVersion?: number
+  readonly isChange?: boolean
+}
+
+export interface AdminRequests {
+  /** The time that a broker or the controller may take for a change. */
+  readonly timeoutMs: number
+  /** Sends a request once. Throws ClientError 'unsupported' if the broker lacks the API. */
+  send<Q extends Struct, S extends Struct>(request: Request<Q, S>): Promise<Infer<S>>
+  /** Returns the current leader of each partition, or -1. Throws if the topic does not exist. */
+  leaders(topic: string): Promise<number[]>
+  /** Repeats `attempt` after temporary errors, for as long as this kind of caller can wait. */
+  retried<T>(attempt: () => Promise<T>, isChange?: boolean): Promise<T>
+}
+
+export interface Outcome {
+  readonly errorCode: number
+  readonly errorMessage?: string | null
+}
+
+/** Sends a request and reads its response, and repeats both after temporary errors. */
+export function ask<Q extends Struct, S extends Struct, T>(
+  requests: AdminRequests,
+  request: Request<Q, S>,
+  read: (response: Infer<S>) => T,
+): Promise<T> {
+  return requests.retried(async () => read(await requests.send(request)), request.isChange)
+}
+
+/** Returns a successful outcome, and otherwise throws KafkaError about `what`. */
+export function succeeded<T extends Outcome>(outcome: T | undefined, what: string): T {
+  const { errorCode = UNKNOWN_SERVER_ERROR, errorMessage } = outcome ?? {}
+  check(errorCode, errorMessage || what)
+  return outcome!
+}
+
+export function bodyOf<Q extends Struct, S extends Struct>(
+  { body }: Request<Q, S>,
+  version: number,
+): Written<Q> {
+  return typeof body === 'function' ? (body as (version: number) => Written<Q>)(version) : body
+}
+
+export function remoteRequests(cluster: Cluster): AdminRequests {
+  const { timeoutMs } = cluster.options
+  const connect = async (to: Target): Promise<BrokerConnection> => {
+    if (to === 'any') return cluster.any()
+    if (to === 'controller') return cluster.controller()
+    if ('nodeId' in to) return cluster.node(to.nodeId)
+    return new CoordinatorLink(cluster, to.group, undefined, '').connection()
+  }
+  return {
+    timeoutMs,
+    async send(request) {
+      const { to, api, newestVersion = Infinity } = request
+      const versionOn = (one: BrokerConnection) =>
+        Math.min(one.version(api as never), newestVersion)
+      if (to === 'any' && newestVersion === Infinity && !request.isChange) {
+        return cluster.askAny(api, (one) => bodyOf(request, versionOn(one)))
+      }
+      const connection = await connect(to)
+      const version = versionOn(connection)
+      return connection.request(api, bodyOf(request, version), timeoutMs, version)
+    },
+    leaders: async (topic) => (await cluster.refresh(topic)).partitions.map((one) => one.leaderId),
+    retried(attempt) {
+      let isStale = false
+      const again = async () => {
+        // The controller may have changed, and with it the node that forwards requests to it.
+        if (isStale) await cluster.metadata([])
+        return attempt()
+      }
+      return persist(cluster, cluster.clock.monotonicMs() + timeoutMs, again, () => {
+        isStale = true
+      })
+    },
+  }
+}

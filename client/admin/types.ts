@@ -1,0 +1,149 @@
+/** The public types of `client.admin`. */
+import type { Operation, Resource } from '../../security/acls.ts'
+
+/** A topic's name, or the result of `topic()`. */
+export type TopicName = string | { readonly name: string }
+
+export interface TopicPartition {
+  readonly topic: string
+  readonly partition: number
+}
+
+/** Every method retries temporary errors for 15 s, and then throws KafkaError or ClientError. */
+export interface Admin {
+  /** Resolves with the names of the topics that it created, once all the topics have leaders. */
+  createTopics(topics: readonly TopicName[], options?: CreateTopicsOptions): Promise<string[]>
+  deleteTopics(
+    topics: readonly TopicName[],
+    options?: { readonly ifExists?: boolean },
+  ): Promise<void>
+  /** Returns the names of the topics that are not internal. */
+  listTopics(): Promise<string[]>
+  describeTopic(topic: TopicName): Promise<TopicDescription>
+  /** Raises a topic's number of partitions to `total`. */
+  createPartitions(topic: TopicName, total: number): Promise<void>
+  /** Returns the log start offset and the high watermark of each partition. */
+  listOffsets(topic: TopicName): Promise<PartitionOffsets[]>
+
+  describeConfigs(resource: ConfigResource): Promise<Record<string, ConfigValue>>
+  /** Sets the given settings, resets those that are null, and leaves the others unchanged. */
+  alterConfigs(resource: ConfigResource, changes: ConfigChanges): Promise<void>
+
+  listGroups(): Promise<GroupListing[]>
+  describeGroup(group: string): Promise<GroupDescription>
+  deleteGroups(groups: readonly string[]): Promise<void>
+  /** Returns a group's committed offsets, or the start offsets of a share group. */
+  listGroupOffsets(group: string): Promise<GroupOffset[]>
+  /** Sets the offsets of a group that has no members. */
+  resetOffsets(group: string, options: ResetOptions): Promise<OffsetChange[]>
+
+  /** Returns the ACLs that equal the filter in each of its fields. */
+  listAcls(filter?: Partial<Acl>): Promise<Required<Acl>[]>
+  createAcls(acls: readonly Acl[]): Promise<void>
+  /** Deletes exactly these ACLs, which may come from `listAcls`. */
+  deleteAcls(acls: readonly Acl[]): Promise<void>
+}
+
+export type Configs = Readonly<Record<string, string | number | boolean>>
+export type ConfigChanges = Readonly<Record<string, string | number | boolean | null>>
+
+export interface CreateTopicsOptions {
+  /** Default: the broker's `num.partitions`. */
+  readonly partitions?: number
+  /** Default: the broker's `default.replication.factor`. */
+  readonly replicationFactor?: number
+  readonly configs?: Configs
+  /** Leaves a topic that exists as it is, instead of failing. */
+  readonly ifNotExists?: boolean
+}
+
+export interface TopicDescription {
+  readonly name: string
+  readonly id: string
+  readonly partitions: readonly {
+    readonly partition: number
+    readonly leader: number | null
+    readonly replicas: readonly number[]
+    readonly isr: readonly number[]
+  }[]
+}
+
+export interface PartitionOffsets {
+  readonly partition: number
+  readonly earliest: number
+  readonly latest: number
+}
+
+export type ConfigResource =
+  | { readonly topic: string }
+  | { readonly group: string }
+  | { readonly broker: number }
+
+export interface ConfigValue {
+  /** Null if the setting has no value, or is secret. */
+  readonly value: string | null
+  /** True if the value is set on the resource itself, rather than inherited. */
+  readonly isOverride: boolean
+}
+
+export interface GroupListing {
+  readonly name: string
+  /** Such as 'classic', 'consumer' or 'share'. */
+  readonly type: string
+  readonly state: string
+}
+
+export interface GroupDescription extends GroupListing {
+  readonly type: 'classic' | 'consumer' | 'share'
+  readonly assignor: string
+  /** Null for a classic group. */
+  readonly epoch: number | null
+  readonly members: readonly MemberDescription[]
+}
+
+export interface MemberDescription {
+  readonly memberId: string
+  readonly clientId: string
+  readonly clientHost: string
+  readonly instanceId: string | null
+  readonly protocol: 'classic' | 'consumer' | 'share'
+  readonly assignment: readonly TopicPartition[]
+  /** Null in a classic group. */
+  readonly epoch: number | null
+  /** The assignment that the member is moving to. Only a consumer group (KIP-848) has one. */
+  readonly target: readonly TopicPartition[] | null
+}
+
+export interface GroupOffset extends TopicPartition {
+  readonly offset: number
+}
+
+export interface ResetOptions {
+  /** A number is an offset. The result is kept within each partition's range. */
+  readonly to: 'earliest' | 'latest' | number | Date | { readonly shift: number }
+  /** Default: all topics for which the group has offsets. */
+  readonly topic?: TopicName
+  /** Default: all partitions of `topic`. */
+  readonly partitions?: readonly number[]
+  /** Only returns the changes. */
+  readonly dryRun?: boolean
+}
+
+export interface OffsetChange extends GroupOffset {
+  readonly previousOffset: number | null
+}
+
+export interface Acl {
+  /** Such as 'User:ann'. */
+  readonly principal: string
+  readonly operation: Operation
+  readonly resource: Resource
+  /** The resource's name, or '*' for all. The cluster's name is 'kafka-cluster'. */
+  readonly name: string
+  /** Default: 'literal'. */
+  readonly pattern?: 'literal' | 'prefixed'
+  /** Default: 'allow'. */
+  readonly permission?: 'allow' | 'deny'
+  /** An IP address. Default: '*'. */
+  readonly host?: string
+}

@@ -1,0 +1,132 @@
+/** Implements `Client`, on the real network or in a simulation. */
+import { UserError } from '../base/errors.ts'
+import type { Random } from '../base/random.ts'
+import type { Codec } from '../wire/batch/compression.ts'
+import { adminOf } from './admin/admin.ts'
+import type { Admin } from './admin/types.ts'
+import type { Cluster } from './cluster.ts'
+import { type ConsumerDeps, startConsumer } from './consume/group-consumer.ts'
+import { read } from './consume/read.ts'
+import { SendError } from './errors.ts'
+import type { Host } from './options/host.ts'
+import type { Child } from './parent.ts'
+import { senderOf } from './produce/sender.ts'
+import { Transactions } from './produce/transactions.ts'
+import { Producer, type ProducerOptions } from './producer.ts'
+import type { Client, TransactionalOptions, TransactionalProducer } from './types.ts'
+
+export interface ClientDeps {
+  /** The connections for sending and administration. Each consumer opens its own. */
+  readonly cluster: Cluster
+  readonly host: Host
+  readonly random: Random
+}
+
+export interface ClientSettings {
+  readonly compression: Codec
+  readonly deliveryTimeoutMs: number
+  readonly bufferBytes: number
+  readonly rack: string | undefined
+}
+
+/** The methods are bound, so that they can be passed on or destructured. */
+export class ConnectedClient implements Client {
+  readonly admin: Admin
+  readonly send: Client['send']
+  readonly #deps: ClientDeps
+  readonly #consumerDeps: ConsumerDeps
+  readonly #producerOptions: ProducerOptions
+  readonly #producer: Producer
+  readonly #children = new Set<Child>()
+  #closing: Promise<void> | undefined
+  /** Set after the consumers have closed, because their last handlers may still send. */
+  #isClosed = false
+
+  constructor(deps: ClientDeps, { rack, ...settings }: ClientSettings) {
+    const { cluster, host, random } = deps
+    this.#deps = deps
+    this.#producerOptions = {
+      ...settings,
+      firstTurn: random.bytes(2).readUInt16BE(),
+      errorFor: (cause, topic, mayHaveBeenWritten) =>
+        new SendError(topic, mayHaveBeenWritten, cause),
+    }
+    const producer = new Producer(cluster, this.#producerOptions)
+    this.#producer = producer
+    this.#consumerDeps = {
+      cluster,
+      host,
+      random,
+      rack,
+      producer,
+      adopt: (child) => this.adopt(child),
+    }
+    this.admin = adminOf(cluster)
+    this.send = senderOf(cluster.clock, host.tracer, (topic, records) => {
+      this.#expectOpen()
+      return producer.send(topic, records)
+    })
+  }
+
+  readonly consume: Client['consume'] = (topics, options, handler) => {
+    return startConsumer(this.#consumerDeps, { isBatched: false, topics, options, handler })
+  }
+
+  readonly consumeBatches: Client['consumeBatches'] = (topics, options, handler) => {
+    return startConsumer(this.#consumerDeps, { isBatched: true, topics, options, handler })
+  }
+
+  readonly read: Client['read'] = (topic, options = {}) => read(this.#consumerDeps, topic, options)
+
+  readonly transactional = (
+    id: string,
+    options: TransactionalOptions = {},
+  ): TransactionalProducer => {
+    const { cluster, host } = this.#deps
+    const expectOpen = () => this.#expectOpen()
+    const adopt = (child: Child) => this.#add(child)
+    const deps = {
+      cluster,
+      tracer: host.tracer,
+      producer: this.#producerOptions,
+      expectOpen,
+      adopt,
+    }
+    const transactions = new Transactions(deps, id, options)
+    return { transaction: (run) => transactions.run(run) }
+  }
+
+  readonly close = (): Promise<void> => {
+    this.#closing ??= this.#close()
+    return this.#closing
+  };
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  /** Closes the child together with the client. Returns a function that cancels this. */
+  adopt(child: Child): () => void {
+    if (this.#closing !== undefined) throw new UserError('the client is closed')
+    return this.#add(child)
+  }
+
+  #add(child: Child): () => void {
+    this.#children.add(child)
+    return () => this.#children.delete(child)
+  }
+
+  #expectOpen(): void {
+    if (this.#isClosed) throw new UserError('the client is closed')
+  }
+
+  async #close(): Promise<void> {
+    await Promise.all([...this.#children].map((child) => child.drain()))
+    this.#isClosed = true
+    await Promise.all([
+      this.#producer.flush(),
+      ...[...this.#children].map((child) => child.close()),
+    ])
+    await this.#deps.cluster.close()
+  }
+}

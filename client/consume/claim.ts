@@ -1,0 +1,207 @@
+/**
+ * A partition that a consumer reads: its fetched records, and the work in progress on them.
+ *
+ * Invariant: `position` never passes a record that has not been finished, except through `moveTo`.
+ */
+import { BatchReader, type FetchedBatches } from '../fetched-batches.ts'
+
+/** Stands for records that have been read and are not finished. Tickets form a list by offset. */
+export interface Ticket {
+  offset: number
+  readonly serial: number
+  previous: Ticket | undefined
+  next: Ticket | undefined
+}
+
+interface Chunk {
+  readonly reader: BatchReader
+  readonly sizeBytes: number
+}
+
+/**
+ * A 'draining' claim reads no more records, but starts those that precede one that has started, so
+ * that the next owner repeats nothing. A 'halted' one starts none. A 'dropped' one commits nothing.
+ */
+type State = 'open' | 'draining' | 'halted' | 'dropped'
+
+const CHUNK_OBJECT_BYTES = 512
+/** Batches that would keep a response of this many times their size alive are copied out of it. */
+const PINNED_MAX = 4
+
+export class Claim {
+  readonly topic: string
+  readonly partition: number
+  state: State = 'open'
+  isPaused = false
+  /** Increases whenever the claim moves, which makes earlier fetches and tickets obsolete. */
+  serial = 0
+  /** The next offset to fetch, or undefined while the place to start is being looked up. */
+  fetchOffset: number | undefined
+  /** The leader epoch of the record before `fetchOffset`, or -1. */
+  epoch = -1
+  /** Records from this offset on are not read. */
+  untilOffset = Number.POSITIVE_INFINITY
+  committedOffset: number | undefined
+  /** A transaction may have committed this offset, so a lower one must not be committed. */
+  floorOffset = 0
+  /** The size of the fetched batches that have unfinished records. */
+  sizeBytes = 0
+  /** The number of tickets that have started and not ended. */
+  running = 0
+  /** Called when `sizeBytes` has shrunk. */
+  readonly #onRoom: (claim: Claim, freedBytes: number) => void
+  #unread: Chunk[] = []
+  #read: Chunk[] = []
+  #readTo = 0
+  #first: Ticket | undefined
+  #last: Ticket | undefined
+  #lastStarted = -1
+  /** The part of `running` that began before the last move. */
+  #obsolete = 0
+  #onDrained: (() => void)[] = []
+
+  constructor(
+    topic: string,
+    partition: number,
+    onRoom: (claim: Claim, freedBytes: number) => void,
+  ) {
+    this.topic = topic
+    this.partition = partition
+    this.#onRoom = onRoom
+  }
+
+  /** The offset of the first unfinished record. */
+  get position(): number | undefined {
+    return this.#first?.offset ?? (this.#unread.length > 0 ? this.#readTo : this.fetchOffset)
+  }
+
+  get isAtEnd(): boolean {
+    return (this.position ?? -1) >= this.untilOffset
+  }
+
+  get needsFetching(): boolean {
+    const { state, isPaused, fetchOffset = Infinity } = this
+    return state === 'open' && !isPaused && fetchOffset < this.untilOffset
+  }
+
+  get canRead(): boolean {
+    return (
+      this.#unread.length > 0 && this.state === 'open' && !this.isPaused && this.#obsolete === 0
+    )
+  }
+
+  /** Forgets all unfinished records. Without an offset, the claim waits for another move. */
+  moveTo(offset: number | undefined, epoch = -1): void {
+    this.serial++
+    this.fetchOffset = offset
+    this.epoch = epoch
+    this.floorOffset = this.sizeBytes = 0
+    this.#unread = []
+    this.#read = []
+    this.#first = this.#last = undefined
+    this.#lastStarted = -1
+    this.#obsolete = this.running
+  }
+
+  add(fetched: FetchedBatches): void {
+    const { source, start, end } = fetched
+    const isSliver = (end - start) * PINNED_MAX < source.buffer.byteLength
+    const copy = isSliver && {
+      source: Buffer.from(source.subarray(start, end)),
+      start: 0,
+      end: end - start,
+    }
+    const sizeBytes = end - start + CHUNK_OBJECT_BYTES
+    if (this.#unread.length === 0) this.#readTo = fetched.fromOffset
+    this.#unread.push({ reader: new BatchReader({ ...fetched, ...copy }), sizeBytes })
+    this.sizeBytes += sizeBytes
+  }
+
+  /**
+   * Advances to the next record, and returns the reader that is on it. The caller must cover the
+   * record with a ticket before it yields to the event loop. Throws CorruptionError.
+   */
+  next(): BatchReader | undefined {
+    for (let chunk = this.#unread[0]; chunk !== undefined; chunk = this.#unread[0]) {
+      const { reader } = chunk
+      if (reader.next() && reader.offset < this.untilOffset) {
+        this.#readTo = reader.offset + 1
+        return reader
+      }
+      this.#read.push(this.#unread.shift()!)
+      this.#free()
+    }
+    return undefined
+  }
+
+  /** Covers the records from `offset` up to the next ticket. */
+  ticket(offset: number): Ticket {
+    const ticket: Ticket = { offset, serial: this.serial, previous: this.#last, next: undefined }
+    if (this.#last === undefined) this.#first = ticket
+    else this.#last.next = ticket
+    this.#last = ticket
+    return ticket
+  }
+
+  canStart({ offset }: Ticket): boolean {
+    if (this.isPaused) return false
+    return this.state === 'open' || (this.state === 'draining' && offset <= this.#lastStarted)
+  }
+
+  start({ offset }: Ticket): void {
+    this.running++
+    if (offset > this.#lastStarted) this.#lastStarted = offset
+  }
+
+  /** If the records are not finished, the claim halts, because it cannot pass them. */
+  end(ticket: Ticket, isFinished: boolean): void {
+    this.running--
+    if (ticket.serial !== this.serial) this.#obsolete--
+    else if (isFinished) this.#remove(ticket)
+    else this.halt()
+    if (this.#onDrained.length > 0) this.#checkDrained()
+  }
+
+  halt(): void {
+    if (this.state !== 'dropped') this.state = 'halted'
+    this.#checkDrained()
+  }
+
+  /** Stops reading. Resolves when nothing is running or about to start. */
+  drain(): Promise<void> {
+    if (this.state === 'open') this.state = 'draining'
+    return new Promise((resolve) => {
+      this.#onDrained.push(resolve)
+      this.#checkDrained()
+    })
+  }
+
+  drop(): void {
+    this.state = 'dropped'
+    this.moveTo(undefined)
+    this.#checkDrained()
+  }
+
+  #checkDrained(): void {
+    const isBusy = this.running > 0 || (this.#first !== undefined && this.canStart(this.#first))
+    if (this.state === 'dropped' || !isBusy) for (const tell of this.#onDrained.splice(0)) tell()
+  }
+
+  #remove({ previous, next }: Ticket): void {
+    if (previous === undefined) this.#first = next
+    else previous.next = next
+    if (next === undefined) this.#last = previous
+    else next.previous = previous
+    if (this.#read.length > 0) this.#free()
+  }
+
+  #free(): void {
+    const firstOffset = this.#first?.offset ?? Infinity
+    let freedBytes = 0
+    while (this.#read.length > 0 && this.#read[0]!.reader.toOffset <= firstOffset) {
+      freedBytes += this.#read.shift()!.sizeBytes
+    }
+    this.sizeBytes -= freedBytes
+    if (freedBytes > 0) this.#onRoom(this, freedBytes)
+  }
+}

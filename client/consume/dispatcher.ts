@@ -1,0 +1,390 @@
+/**
+ * Runs a handler on the records of a subscription, with bounded concurrency, retries, a timeout and
+ * dead letters. Records are decoded only when a handler is free for them.
+ *
+ * Invariant: records with the same key, and batches of the same partition, start in offset order,
+ * each after the one before it has finished.
+ */
+import type { Clock, Timer } from '../../base/clock.ts'
+import { messageOf } from '../../base/errors.ts'
+import { ProcessingError } from '../errors.ts'
+import type { ConsumedRecord } from '../fetched-batches.ts'
+import type { Log } from '../observe/log.ts'
+import { isObserved, isPromise, type Observer, observed } from '../observe/observed.ts'
+import { attemptDelayMs } from '../retry.ts'
+import type { Topic } from '../topics/topic.ts'
+import type { HandlerContext } from '../types.ts'
+import type { Claim, Ticket } from './claim.ts'
+import { type Item, itemOf } from './decode.ts'
+import { BATCH_BYTES_MAX } from './record-batches.ts'
+import type { Subscription } from './subscription.ts'
+
+export interface DispatcherOptions {
+  readonly topics: ReadonlyMap<string, Topic<unknown, unknown>>
+  readonly concurrency: number
+  readonly attempts: number
+  readonly timeoutMs: number
+  /** If set, the handler receives up to this many records of one partition. */
+  readonly batchRecords: number | undefined
+  readonly handle: (items: readonly Item[], claim: Claim, context: HandlerContext) => unknown
+  /** Writes a record that has failed for good to the dead-letter topic. */
+  readonly deadLetter:
+    | ((record: ConsumedRecord, error: ProcessingError) => Promise<void>)
+    | undefined
+  readonly observer: Observer
+  readonly log: Log
+}
+
+/** A record or a batch, from when it is read until it ends. */
+interface Job {
+  readonly claim: Claim
+  readonly queue: Queue
+  readonly ticket: Ticket
+  /** The record's key, if later records with that key must wait for it. */
+  readonly lane: string | undefined
+  items: Item[]
+  /** The other records of a failed batch, which are being tried one at a time. */
+  rest: Item[] | undefined
+  attempts: number
+  /** Set while the handler runs. The outcome of any other attempt is ignored. */
+  context: Context | undefined
+  sinceMs: number
+  backoff: Timer | undefined
+}
+
+/** The jobs of one claim that have been read and not started. */
+interface Queue {
+  readonly serial: number
+  readonly ready: Job[]
+  /** For each key with a running or ready job, the jobs behind it. */
+  readonly lanes: Map<string, Job[] | undefined>
+  waiting: number
+}
+
+/** How many records of a partition may wait for their keys, for each unit of concurrency. */
+const AHEAD_PER_HANDLER = 16
+/** After starting handlers for this long, yield to the event loop for heartbeats and fetches. */
+const TURN_MS_MAX = 20
+const SWEEP_MS_MAX = 1000
+
+export class Dispatcher {
+  readonly #subscription: Subscription
+  readonly #options: DispatcherOptions
+  readonly #clock: Clock
+  readonly #queues = new WeakMap<Claim, Queue>()
+  /** The jobs that await their handler, a backoff or a dead letter. */
+  readonly #pending = new Set<Job>()
+  #running = 0
+  #isPumping = false
+  /** The claim that is served first. It changes with every turn of the event loop. */
+  #cursor = 0
+  #turnStartMs: number | undefined
+  #sweep: Timer | undefined
+
+  constructor(subscription: Subscription, options: DispatcherOptions) {
+    this.#subscription = subscription
+    this.#options = options
+    this.#clock = options.observer.clock
+  }
+
+  /** The first handler runs in a later turn, when the caller has its consumer. */
+  start(): void {
+    this.#clock.soon(() => {
+      this.#subscription.onChange = () => this.#onChange()
+      this.#pump()
+    })
+  }
+
+  #onChange(): void {
+    for (const job of this.#pending) {
+      const { claim, context, backoff } = job
+      if (claim.state === 'dropped') {
+        // The slot stays taken until the handler returns or times out.
+        context?.abort(new DOMException('the consumer has given up the partition', 'AbortError'))
+      }
+      if (backoff !== undefined && !this.#mayRetry(job)) {
+        backoff.cancel()
+        this.#end(job, false)
+      }
+    }
+    if (this.#subscription.isClosing && this.#subscription.claims.length === 0)
+      this.#sweep?.cancel()
+    // This may be called from inside `resume` or `seek`, where no handler should run.
+    else queueMicrotask(() => this.#pump())
+  }
+
+  #pump(): void {
+    if (this.#isPumping) return
+    this.#isPumping = true
+    try {
+      while (this.#running < this.#options.concurrency) {
+        const nowMs = this.#clock.monotonicMs()
+        if (nowMs - (this.#turnStartMs ?? nowMs) > TURN_MS_MAX) break
+        const job = this.#nextJob()
+        if (job === undefined) break
+        if (this.#turnStartMs === undefined) this.#beginTurn(nowMs)
+        this.#running++
+        job.claim.start(job.ticket)
+        this.#attempt(job, nowMs)
+      }
+    } catch (error) {
+      this.#subscription.fail(error)
+    } finally {
+      this.#isPumping = false
+    }
+  }
+
+  #beginTurn(nowMs: number): void {
+    this.#turnStartMs = nowMs
+    this.#clock.soon(() => {
+      this.#turnStartMs = undefined
+      this.#cursor++
+      this.#pump()
+    })
+  }
+
+  #nextJob(): Job | undefined {
+    const { claims } = this.#subscription
+    for (let left = claims.length; left > 0; left--, this.#cursor++) {
+      this.#cursor %= claims.length
+      const claim = claims[this.#cursor]!
+      const queue = this.#queueOf(claim)
+      const at =
+        queue.ready.length === 0
+          ? -1
+          : queue.ready.findIndex(({ ticket }) => claim.canStart(ticket))
+      if (at !== -1) {
+        queue.waiting--
+        return queue.ready.splice(at, 1)[0]
+      }
+      if (!claim.canRead) continue
+      const { batchRecords } = this.#options
+      const job = batchRecords
+        ? this.#readBatch(claim, queue, batchRecords)
+        : this.#readRecord(claim, queue)
+      if (job !== undefined) return job
+    }
+    return undefined
+  }
+
+  #queueOf(claim: Claim): Queue {
+    let queue = this.#queues.get(claim)
+    if (queue?.serial !== claim.serial) {
+      queue = { serial: claim.serial, ready: [], lanes: new Map(), waiting: 0 }
+      this.#queues.set(claim, queue)
+    }
+    return queue
+  }
+
+  /** Returns the next record whose key is free. Those before it wait behind their keys. */
+  #readRecord(claim: Claim, queue: Queue): Job | undefined {
+    const { concurrency, topics, deadLetter } = this.#options
+    while (queue.waiting < concurrency * AHEAD_PER_HANDLER) {
+      const reader = claim.next()
+      if (reader === undefined) break
+      const { bytes, keyStart, keyLength } = reader
+      const hasLane = concurrency > 1 && keyLength !== -1
+      const lane = hasLane ? bytes.toString('latin1', keyStart, keyStart + keyLength) : undefined
+      const item = itemOf(
+        reader,
+        topics.get(claim.topic)!,
+        claim.partition,
+        deadLetter !== undefined,
+      )
+      const job = newJob(claim, queue, item, lane)
+      if (lane === undefined) return job
+      if (!queue.lanes.has(lane)) {
+        queue.lanes.set(lane, undefined)
+        return job
+      }
+      if (queue.lanes.get(lane)?.push(job) === undefined) queue.lanes.set(lane, [job])
+      queue.waiting++
+    }
+    return undefined
+  }
+
+  /** A record that cannot be decoded ends the batch, and forms a job of its own after it. */
+  #readBatch(claim: Claim, queue: Queue, countMax: number): Job | undefined {
+    if (claim.running > 0) return undefined
+    const { topics, deadLetter } = this.#options
+    const topic = topics.get(claim.topic)!
+    let job: Job | undefined
+    for (let sizeBytes = 0; (job?.items.length ?? 0) < countMax && sizeBytes < BATCH_BYTES_MAX; ) {
+      const reader = claim.next()
+      if (reader === undefined) break
+      sizeBytes += reader.sizeBytes
+      const item = itemOf(reader, topic, claim.partition, deadLetter !== undefined)
+      if (job === undefined) job = newJob(claim, queue, item, '')
+      else if (item.error === undefined) job.items.push(item)
+      else {
+        queue.lanes.set('', [newJob(claim, queue, item, '')])
+        queue.waiting++
+      }
+      if (item.error !== undefined) break
+    }
+    return job
+  }
+
+  #attempt(job: Job, nowMs: number): void {
+    const { handle, observer, timeoutMs } = this.#options
+    const { items, claim } = job
+    if (items[0]!.error !== undefined) {
+      this.#giveUp(job, items[0]!.error)
+      return
+    }
+    const context = new Context(++job.attempts)
+    job.context = context
+    job.sinceMs = nowMs
+    let result: unknown
+    try {
+      result = isObserved(observer)
+        ? observed(observer, items[0]!.record, items, () => handle(items, claim, context))
+        : handle(items, claim, context)
+    } catch (error) {
+      this.#onFailure(job, error)
+      return
+    }
+    if (!isPromise(result)) {
+      this.#onSuccess(job)
+      return
+    }
+    this.#pending.add(job)
+    this.#sweep ??= this.#clock.after(Math.min(timeoutMs, SWEEP_MS_MAX), () => this.#expire())
+    result.then(
+      () => job.context === context && this.#onSuccess(job),
+      (error: unknown) => job.context === context && this.#onFailure(job, error),
+    )
+  }
+
+  /** One timer checks all attempts, because a timer for each would cost more than a handler. */
+  #expire(): void {
+    const { timeoutMs } = this.#options
+    const nowMs = this.#clock.monotonicMs()
+    let dueMs = nowMs + Math.min(timeoutMs, SWEEP_MS_MAX)
+    for (const job of [...this.#pending]) {
+      const { context, sinceMs } = job
+      if (context === undefined) continue
+      if (nowMs - sinceMs < timeoutMs) dueMs = Math.min(dueMs, sinceMs + timeoutMs)
+      else {
+        const error = new DOMException(`the handler did not end in ${timeoutMs} ms`, 'TimeoutError')
+        context.abort(error)
+        this.#onFailure(job, error)
+      }
+    }
+    this.#sweep =
+      this.#pending.size === 0 ? undefined : this.#clock.after(dueMs - nowMs, () => this.#expire())
+  }
+
+  #onSuccess(job: Job): void {
+    job.context = undefined
+    const next = job.rest?.shift()
+    if (next === undefined) this.#end(job, true)
+    else {
+      job.items = [next]
+      job.ticket.offset = next.record.offset
+      this.#retryAfter(job, 0)
+    }
+  }
+
+  #onFailure(job: Job, cause: unknown): void {
+    const { attempts, deadLetter, log } = this.#options
+    const { items, claim } = job
+    job.context = undefined
+    if (job.ticket.serial !== claim.serial) {
+      this.#end(job, false)
+      return
+    }
+    const { topic, partition, offset } = items[0]!.record
+    const at = { topic, partition, offset }
+    const offsets =
+      items.length === 1
+        ? `offset ${offset}`
+        : `offsets ${offset} to ${items.at(-1)!.record.offset}`
+    const where = `${topic}-${partition} ${offsets}`
+    const often = job.attempts === 1 || job.rest ? '' : ` ${job.attempts} times`
+    const text = `the handler failed${often} at ${where}: ${messageOf(cause)}`
+    if (job.attempts < attempts) {
+      log(`${text}; retrying`, { event: 'client.handler_failed', ...at, error: cause })
+      this.#retryAfter(job, attemptDelayMs(job.attempts))
+    } else if (deadLetter !== undefined && items.length > 1) {
+      // Only the records that also fail alone are dead-lettered.
+      job.rest = items
+      this.#onSuccess(job)
+    } else this.#giveUp(job, new ProcessingError(text, at, cause))
+  }
+
+  #mayRetry({ claim, ticket }: Job): boolean {
+    return claim.state === 'open' && ticket.serial === claim.serial
+  }
+
+  /** A claim that is being released leaves the retry to the partition's next owner. */
+  #retryAfter(job: Job, delayMs: number): void {
+    if (!this.#mayRetry(job)) {
+      this.#end(job, false)
+      return
+    }
+    this.#pending.add(job)
+    job.backoff = this.#clock.after(delayMs, () => {
+      job.backoff = undefined
+      this.#attempt(job, this.#clock.monotonicMs())
+    })
+  }
+
+  #giveUp(job: Job, error: ProcessingError): void {
+    const stop = (reason: unknown) => {
+      this.#subscription.fail(reason)
+      this.#end(job, false)
+    }
+    const { deadLetter } = this.#options
+    if (deadLetter === undefined) stop(error)
+    else deadLetter(job.items[0]!.raw!, error).then(() => this.#onSuccess(job), stop)
+  }
+
+  #end(job: Job, isFinished: boolean): void {
+    const { queue, lane } = job
+    if (this.#pending.size > 0) this.#pending.delete(job)
+    this.#running--
+    if (lane !== undefined && isFinished) {
+      const next = queue.lanes.get(lane)?.shift()
+      if (next === undefined) queue.lanes.delete(lane)
+      else queue.ready.push(next)
+    }
+    job.claim.end(job.ticket, isFinished)
+    this.#pump()
+  }
+}
+
+function newJob(claim: Claim, queue: Queue, item: Item, lane: string | undefined): Job {
+  return {
+    claim,
+    queue,
+    ticket: claim.ticket(item.record.offset),
+    lane,
+    items: [item],
+    rest: undefined,
+    attempts: 0,
+    context: undefined,
+    sinceMs: 0,
+    backoff: undefined,
+  }
+}
+
+/** The signal is costly, so it is created only if the handler uses it. */
+class Context implements HandlerContext {
+  readonly attempt: number
+  #controller: AbortController | undefined
+
+  constructor(attempt: number) {
+    this.attempt = attempt
+  }
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController()
+    return this.#controller.signal
+  }
+
+  abort(reason: Error): void {
+    this.#controller ??= new AbortController()
+    this.#controller.abort(reason)
+  }
+}

@@ -1,0 +1,68 @@
+/** Takes the records of a subscription with `for await`. */
+import type { ConsumedRecord } from '../fetched-batches.ts'
+import type { Claim } from './claim.ts'
+import type { Subscription } from './subscription.ts'
+
+/** Limits the decompressed records that are held at a time. */
+export const BATCH_BYTES_MAX = 4 * 1024 * 1024
+
+/**
+ * Starts the subscription, and yields records of one partition at a time, at most `limit()` of
+ * them. They count as finished when the caller asks for more. It ends, and closes the subscription,
+ * when the limit is 0, when `isBounded` and all claims are at their end, or when the caller stops.
+ */
+export async function* recordBatches(
+  subscription: Subscription,
+  { limit, isBounded }: { readonly limit: () => number; readonly isBounded: boolean },
+): AsyncGenerator<ConsumedRecord[], void> {
+  let wake = () => {}
+  subscription.onChange = () => wake()
+  try {
+    await subscription.start()
+    for (let turn = 0; !subscription.isClosing && limit() > 0; turn++) {
+      const { claims } = subscription
+      const taken = takeFromOne(claims, turn, limit())
+      if (taken !== undefined) {
+        const { claim, ticket, records } = taken
+        let isFinished = false
+        try {
+          yield records
+          isFinished = true
+        } finally {
+          claim.end(ticket, isFinished)
+        }
+      } else if (
+        isBounded &&
+        !subscription.membership?.isRebalancing &&
+        claims.every(({ isAtEnd }) => isAtEnd)
+      )
+        break
+      else {
+        await new Promise<void>((resolve) => {
+          wake = resolve
+        })
+      }
+    }
+  } finally {
+    await subscription.close()
+    await subscription.done
+  }
+}
+
+function takeFromOne(claims: readonly Claim[], turn: number, limit: number) {
+  for (let at = 0; at < claims.length; at++) {
+    const claim = claims[(turn + at) % claims.length]!
+    let reader = claim.canRead ? claim.next() : undefined
+    if (reader === undefined) continue
+    const ticket = claim.ticket(reader.offset)
+    const records: ConsumedRecord[] = []
+    for (let sizeBytes = 0; reader !== undefined; ) {
+      records.push(reader.record())
+      sizeBytes += reader.sizeBytes
+      reader = records.length < limit && sizeBytes < BATCH_BYTES_MAX ? claim.next() : undefined
+    }
+    claim.start(ticket)
+    return { claim, ticket, records }
+  }
+  return undefined
+}

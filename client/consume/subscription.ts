@@ -1,0 +1,488 @@
+/**
+ * The consumer loop. It keeps a claim for each partition that it reads, with or without a group,
+ * fetches ahead into the claims, and commits their positions. A `Dispatcher` or `recordBatches`
+ * takes the records out.
+ *
+ * Invariant: it ends only through `close` or `fail`, and both settle `done`.
+ */
+import type { Timer } from '../../base/clock.ts'
+import { messageOf } from '../../base/errors.ts'
+import { RepeatedLine } from '../../base/repeated-line.ts'
+import { UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
+import type { Cluster } from '../cluster.ts'
+import { Consumer, type Truncation } from '../consumer.ts'
+import type { Assigned } from '../consumer-protocol.ts'
+import { KafkaError } from '../errors.ts'
+import { type Holder, isAmong, type Membership } from '../group/membership.ts'
+import { publishCommits } from '../observe/channels.ts'
+import type { Log } from '../observe/log.ts'
+import type { Place } from '../options/values.ts'
+import { isTransient, persist } from '../retry.ts'
+import { Claim } from './claim.ts'
+
+export interface SubscriptionOptions {
+  readonly topics: readonly string[]
+  /** Without a group, the partitions to read. Default: all, including those that are added. */
+  readonly partitions?: readonly number[] | undefined
+  /** Where a partition without a committed offset starts. One that is added later is read whole. */
+  readonly from: Place
+  readonly until?: Place | undefined
+  readonly isolation: 'committed' | 'uncommitted'
+  readonly rack?: string | undefined
+  readonly group?: GroupPlan | undefined
+  /** How long running handlers may delay a revocation or `close`. */
+  readonly drainTimeoutMs: number
+  /** If true, outages are logged and outlasted. Otherwise they fail after the client's timeout. */
+  readonly outlastsOutages: boolean
+  readonly log: Log
+}
+
+export interface GroupPlan {
+  readonly name: string
+  readonly commitEveryMs: number
+  /** Joins the group. `onMember` must be called before the holder is. */
+  join(
+    holder: Holder,
+    onMember: (one: Membership) => void,
+    onOutage?: (error: unknown) => void,
+  ): Promise<void>
+}
+
+/** Backpressure: a claim is not fetched while it holds its share of the first, or the second. */
+const BUFFER_BYTES = 32 * 1024 * 1024
+const CLAIM_BYTES_MAX = 4 * 1024 * 1024
+const PARTITIONS_EVERY_MS = 5000
+/** How long `start` waits for the position of a partition that is offline. */
+const OPEN_MS = 5000
+const LAST_COMMIT_MS = 5000
+
+export class Subscription {
+  /** Resolves after `close`, and rejects with the error that was passed to `fail`. */
+  readonly done: Promise<void>
+  claims: readonly Claim[] = []
+  membership: Membership | undefined
+  /** Called when a claim may have records to take, has changed its state, or has ended. */
+  onChange: () => void = () => {}
+  readonly #cluster: Cluster
+  readonly #options: SubscriptionOptions
+  readonly #fetcher: Consumer
+  readonly #byName = new Map<string, Claim>()
+  /** The claims that the fetcher has, each with its serial at that time. */
+  #fetched = new Map<string, { readonly claim: Claim; readonly serial: number }>()
+  #mustReassign = false
+  /** The partition counts, and where `from` and `until` were, when the subscription started. */
+  readonly #counts = new Map<string, number>()
+  readonly #starts = new Map<string, Promise<number>>()
+  readonly #ends = new Map<string, Promise<number>>()
+  readonly #openings = new Set<Promise<void>>()
+  readonly #pauses: {
+    isPaused: boolean
+    topic: string | undefined
+    partition: number | undefined
+  }[] = []
+  readonly #outageLine = new RepeatedLine()
+  #committing: Promise<unknown> = Promise.resolve()
+  #closing: Promise<void> | undefined
+  #failure: { readonly error: unknown } | undefined
+  #settle: { resolve: () => void; reject: (error: unknown) => void } | undefined
+
+  /** The subscription closes `cluster` when it ends. */
+  constructor(cluster: Cluster, options: SubscriptionOptions) {
+    this.#cluster = cluster
+    this.#options = options
+    this.#fetcher = new Consumer(cluster, {
+      startAt: 'earliest',
+      isolation: options.isolation,
+      ...(options.rack !== undefined && { rack: options.rack }),
+      isFull: (topic, partition) =>
+        (this.claimOf({ topic, partition })?.sizeBytes ?? 0) >= this.#claimBytes,
+      onReset: (reset) => this.#onJump(reset),
+      onTruncation: (truncation) => this.#onJump(truncation),
+      onStalled: (error) => this.#onOutage(error),
+    })
+    this.done = new Promise((resolve, reject) => {
+      this.#settle = { resolve, reject }
+    })
+    // Errors before `start` has returned are thrown from there.
+    this.done.catch(() => {})
+  }
+
+  get isClosing(): boolean {
+    return this.#closing !== undefined
+  }
+
+  get #claimBytes(): number {
+    return Math.min(BUFFER_BYTES / this.claims.length, CLAIM_BYTES_MAX)
+  }
+
+  claimOf(place: Assigned): Claim | undefined {
+    return this.#byName.get(nameOf(place))
+  }
+
+  /** Resolves when the first partitions have their positions. On an error, it closes and throws. */
+  async start(): Promise<void> {
+    const { group, outlastsOutages } = this.#options
+    const limitMs = outlastsOutages ? OPEN_MS : Infinity
+    if (this.isClosing) return this.done
+    try {
+      const places = await this.#findPlaces()
+      await this.#atMost(limitMs, Promise.all([...this.#starts.values(), ...this.#ends.values()]))
+      if (group === undefined) this.#take(places)
+      else if (!this.isClosing) await this.#join(group)
+      await this.#atMost(limitMs, Promise.all(this.#openings))
+    } catch (error) {
+      this.#failUnlessClosing(error)
+    }
+    if (this.isClosing) return this.done
+    this.#repeat(0, () => this.#fetch())
+    this.#repeat(PARTITIONS_EVERY_MS, () => this.#checkPartitions())
+    if (group !== undefined) this.#repeat(group.commitEveryMs, () => this.#commit(this.claims))
+  }
+
+  /** Waits for running work, commits, leaves the group and disconnects. Never rejects. */
+  close(): Promise<void> {
+    this.#closing ??= Promise.resolve().then(() => this.#close())
+    for (const claim of this.claims) void claim.drain()
+    return this.#closing
+  }
+
+  /** Closes the subscription without starting more work, and rejects `done`. */
+  fail(error: unknown): void {
+    this.#failure ??= { error }
+    for (const claim of this.claims) claim.halt()
+    void this.close()
+  }
+
+  /** Applies to the matching partitions, also when they are assigned later. */
+  setPaused(isPaused: boolean, topic?: string, partition?: number): void {
+    const rule = { isPaused, topic, partition }
+    const kept = this.#pauses.splice(0).filter((earlier) => !covers(rule, earlier))
+    this.#pauses.push(...kept, rule)
+    for (const claim of this.claims) if (covers(rule, claim)) claim.isPaused = isPaused
+    this.#onClaimsChanged()
+  }
+
+  /** No record of the claim starts between the call and the move. */
+  async seek(claim: Claim, place: Place): Promise<void> {
+    const { position } = claim
+    claim.moveTo(undefined)
+    const { serial } = claim
+    this.#onClaimsChanged()
+    try {
+      const offset = await this.#offsetOf(claim, place)
+      if (claim.serial === serial) claim.moveTo(offset)
+    } catch (error) {
+      if (claim.serial === serial) claim.moveTo(position)
+      if (claim.fetchOffset === undefined) this.#open([claim])
+      throw error
+    } finally {
+      this.#onClaimsChanged()
+    }
+  }
+
+  /** Resolves when no earlier commit of this subscription can still arrive. */
+  async untilCommitted(): Promise<void> {
+    await this.#committing
+  }
+
+  async #findPlaces(): Promise<Assigned[]> {
+    const { topics, partitions, from, until } = this.#options
+    const places: Assigned[] = []
+    const deadlineMs = this.#cluster.clock.monotonicMs() + this.#cluster.options.timeoutMs
+    for (const topic of topics) {
+      const view = await persist(this.#cluster, deadlineMs, () => this.#cluster.refresh(topic))
+      this.#counts.set(topic, view.partitions.length)
+      for (const partition of partitions ?? view.partitions.keys()) {
+        if (partition < view.partitions.length) places.push({ topic, partition })
+        else
+          throw new KafkaError(
+            UNKNOWN_TOPIC_OR_PARTITION,
+            `partition ${topic}-${partition} does not exist`,
+            true,
+          )
+      }
+    }
+    for (const place of places) {
+      if (from !== 'earliest') this.#starts.set(nameOf(place), this.#offsetOf(place, from))
+      if (until !== undefined) this.#ends.set(nameOf(place), this.#offsetOf(place, until))
+    }
+    return places
+  }
+
+  /** Returns an offset from the start to the end of the partition. */
+  async #offsetOf({ topic, partition }: Assigned, place: Place): Promise<number> {
+    const at = (time: 'earliest' | 'latest' | number) => {
+      return this.#retried(() => this.#fetcher.offset(topic, partition, time))
+    }
+    if (typeof place === 'string') return at(place)
+    const end = await at('latest')
+    const offset =
+      'timeMs' in place ? await at(place.timeMs) : Math.max(place.offset, await at('earliest'))
+    return offset < 0 ? end : Math.min(offset, end)
+  }
+
+  #join(group: GroupPlan): Promise<void> {
+    const holder: Holder = {
+      take: (places) => this.#take(places),
+      release: (places) =>
+        this.#release(
+          this.claims.filter((one) => isAmong(places, one)),
+          'revoked',
+        ),
+      lose: () => this.#drop(this.claims, 'lost'),
+      fail: (error) => this.fail(error),
+    }
+    const onMember = (membership: Membership) => {
+      this.membership = membership
+    }
+    const onOutage = (error: unknown) => this.#onOutage(error)
+    return group.join(holder, onMember, this.#options.outlastsOutages ? onOutage : undefined)
+  }
+
+  #take(places: readonly Assigned[]): void {
+    if (this.isClosing || places.length === 0) return
+    const claims = places.map(({ topic, partition }) => {
+      const claim = new Claim(topic, partition, this.#onRoom)
+      claim.isPaused = this.#pauses.findLast((rule) => covers(rule, claim))?.isPaused ?? false
+      this.#byName.set(nameOf(claim), claim)
+      return claim
+    })
+    this.claims = [...this.#byName.values()]
+    this.#logClaims('assigned', claims)
+    this.#open(claims)
+  }
+
+  readonly #onRoom = ({ sizeBytes }: Claim, freedBytes: number): void => {
+    if (sizeBytes + freedBytes >= this.#claimBytes) this.#fetcher.wake()
+  }
+
+  #open(claims: readonly Claim[]): void {
+    const opening = this.#position(claims)
+      .catch((error) => this.#failUnlessClosing(error))
+      .finally(() => this.#openings.delete(opening))
+    this.#openings.add(opening)
+  }
+
+  async #position(claims: readonly Claim[]): Promise<void> {
+    const serials = claims.map(({ serial }) => serial)
+    const { membership } = this
+    const committed = membership ? await this.#retried(() => membership.committed(claims)) : []
+    const found = new Map(committed.map((one) => [nameOf(one), one]))
+    await Promise.all(
+      claims.map(async (claim, at) => {
+        const name = nameOf(claim)
+        const { offset, epoch } = found.get(name) ?? {}
+        const start =
+          offset ?? (await (this.#starts.get(name) ?? this.#offsetOf(claim, 'earliest')))
+        if (this.#options.until !== undefined) claim.untilOffset = (await this.#ends.get(name)) ?? 0
+        if (claim.serial !== serials[at]) return
+        claim.committedOffset = offset
+        claim.moveTo(start, epoch)
+        this.#onClaimsChanged()
+      }),
+    )
+    // Otherwise the next owner would start at a later end of the partition, and skip records.
+    if (this.#options.from === 'latest') await this.#retried(() => this.#commit(claims))
+  }
+
+  async #release(claims: readonly Claim[], reason?: 'revoked'): Promise<void> {
+    const { drainTimeoutMs, log } = this.#options
+    const drained = Promise.all(claims.map((claim) => claim.drain()))
+    this.#onClaimsChanged()
+    await this.#atMost(drainTimeoutMs, drained)
+    for (const claim of claims) claim.halt()
+    for (const { topic, partition } of claims.filter(
+      (one) => one.running > 0 && one.state !== 'dropped',
+    )) {
+      const text = `aborting the handlers of ${topic}-${partition} after ${drainTimeoutMs} ms`
+      log(text, { event: 'client.handlers_aborted', topic, partition })
+    }
+    const committed = this.#commit(claims).catch((error) => {
+      if (!isTransient(error)) this.fail(error)
+    })
+    await this.#atMost(LAST_COMMIT_MS, committed)
+    if (this.#uncommitted(claims).length > 0 && this.#failure === undefined) {
+      const group = this.#options.group?.name
+      const text = `failed to commit the offsets of group ${group}; records will be repeated`
+      log(text, { event: 'client.commit_failed', group })
+    }
+    this.#drop(claims, reason)
+  }
+
+  #drop(claims: readonly Claim[], reason?: 'revoked' | 'lost'): void {
+    const held = claims.filter(({ state }) => state !== 'dropped')
+    for (const claim of held) {
+      claim.drop()
+      this.#byName.delete(nameOf(claim))
+    }
+    this.claims = [...this.#byName.values()]
+    if (reason !== undefined && held.length > 0) this.#logClaims(reason, held)
+    this.#onClaimsChanged()
+  }
+
+  #onClaimsChanged(): void {
+    this.#mustReassign = true
+    this.#fetcher.wake()
+    this.onChange()
+  }
+
+  /** Polls once. The fetcher's assignment changes only here, between polls. */
+  async #fetch(): Promise<void> {
+    if (this.#mustReassign) {
+      this.#mustReassign = false
+      const claims = this.claims.filter(({ needsFetching }) => needsFetching)
+      this.#fetched = new Map(
+        claims.map((claim) => [nameOf(claim), { claim, serial: claim.serial }]),
+      )
+      await this.#fetcher.assign(
+        claims.map(({ topic, partition, fetchOffset, epoch }) => ({
+          topic,
+          partition,
+          offset: fetchOffset,
+          epoch,
+        })),
+      )
+    }
+    for (const batches of await this.#fetcher.pollBatches())
+      this.#fetchedClaim(batches)?.add(batches)
+    for (const position of this.#fetcher.positions()) {
+      const claim = this.#fetchedClaim(position)
+      if (claim === undefined) continue
+      claim.fetchOffset = Math.min(position.offset, claim.untilOffset)
+      claim.epoch = claim.fetchOffset === position.offset ? position.epoch : -1
+      if (!claim.needsFetching) this.#mustReassign = true
+    }
+    this.onChange()
+  }
+
+  /** Returns undefined if the claim has moved or ended since the fetcher got it. */
+  #fetchedClaim(place: Assigned): Claim | undefined {
+    const fetched = this.#fetched.get(nameOf(place))
+    return fetched?.claim.serial === fetched?.serial ? fetched?.claim : undefined
+  }
+
+  /** Called when the fetcher's position is not in the log any more. */
+  #onJump(jump: Truncation): void {
+    const claim = this.#fetchedClaim(jump)
+    if (claim === undefined) return
+    const { topic, partition, fromOffset, toOffset } = jump
+    const cause = toOffset > fromOffset ? 'were deleted before they were read' : 'are gone'
+    const range = `${Math.min(fromOffset, toOffset)} to ${Math.max(fromOffset, toOffset) - 1}`
+    const text = `offsets ${range} of ${topic}-${partition} ${cause}; continuing at ${toOffset}`
+    this.#options.log(text, { event: 'client.offset_reset', ...jump })
+    if (toOffset > fromOffset) return
+    claim.moveTo(Math.min(toOffset, claim.position ?? toOffset))
+    this.#onClaimsChanged()
+  }
+
+  async #checkPartitions(): Promise<void> {
+    const { topics, partitions, until } = this.#options
+    const takesAdded = this.membership === undefined && (partitions ?? until) === undefined
+    for (const topic of topics) {
+      // This also notices a deleted topic, whose partitions a group would just revoke.
+      const all = [...(await this.#cluster.refresh(topic)).partitions.keys()]
+      const known = this.#counts.get(topic)!
+      this.#counts.set(topic, Math.max(known, all.length))
+      if (takesAdded) this.#take(all.slice(known).map((partition) => ({ topic, partition })))
+    }
+    await this.membership?.checkPartitions()
+  }
+
+  #uncommitted(claims: readonly Claim[]) {
+    if (this.membership === undefined) return []
+    return claims.flatMap((claim) => {
+      const { topic, partition, position: offset } = claim
+      if (offset === undefined || offset === claim.committedOffset || offset < claim.floorOffset)
+        return []
+      return [
+        { claim, topic, partition, offset, epoch: offset === claim.fetchOffset ? claim.epoch : -1 },
+      ]
+    })
+  }
+
+  /** Commits run one at a time, so that an earlier one cannot overwrite a later one. */
+  #commit(claims: readonly Claim[]): Promise<void> {
+    const committed = this.#committing.then(async () => {
+      const positions = this.#uncommitted(claims)
+      if (positions.length === 0 || !(await this.membership!.commit(positions))) return
+      for (const { claim, offset } of positions) claim.committedOffset = offset
+      publishCommits(this.#cluster.options.clientId, this.#options.group!.name, positions)
+    })
+    this.#committing = committed.catch(() => {})
+    return committed
+  }
+
+  async #close(): Promise<void> {
+    this.membership?.stop()
+    await this.#release(this.claims)
+    await this.membership?.leave().catch(() => {})
+    await this.#cluster.close()
+    if (this.#failure === undefined) this.#settle!.resolve()
+    else this.#settle!.reject(this.#failure.error)
+    this.onChange()
+  }
+
+  /** Repeats an operation, with a pause before each run, until the subscription closes. */
+  #repeat(pauseMs: number, operation: () => Promise<void>): void {
+    const run = async () => {
+      while (!this.isClosing) {
+        if (pauseMs > 0) await this.#cluster.pause(pauseMs)
+        if (!this.isClosing) await this.#retried(operation)
+      }
+    }
+    run().catch((error) => this.#failUnlessClosing(error))
+  }
+
+  #retried<T>(attempt: () => Promise<T>): Promise<T> {
+    const deadlineMs = this.#options.outlastsOutages ? Infinity : 0
+    return persist(this.#cluster, deadlineMs, attempt, (error) => this.#onOutage(error))
+  }
+
+  /** Closing the connections fails the requests in flight, which is not an error. */
+  #failUnlessClosing(error: unknown): void {
+    if (!this.isClosing) this.fail(error)
+  }
+
+  async #atMost(limitMs: number, work: Promise<unknown>): Promise<void> {
+    let timer: Timer | undefined
+    const limit = new Promise<void>((resolve) => {
+      if (limitMs < Infinity) timer = this.#cluster.clock.after(limitMs, resolve)
+    })
+    await Promise.race([work, limit]).finally(() => timer?.cancel())
+  }
+
+  #onOutage(error: unknown): void {
+    if (this.isClosing) return
+    const { log, topics, group } = this.#options
+    this.#outageLine.write(this.#cluster.clock, () => {
+      const text = `the consumer of ${topics.join(', ')} is waiting for the brokers`
+      log(`${text} (${messageOf(error)})`, {
+        event: 'client.brokers_unavailable',
+        group: group?.name,
+        error,
+      })
+    })
+  }
+
+  #logClaims(change: 'assigned' | 'revoked' | 'lost', claims: readonly Claim[]): void {
+    const group = this.#options.group?.name
+    if (group === undefined) return
+    const partitions = claims.map(({ topic, partition }) => `${topic}-${partition}`)
+    const { protocol } = this.membership!
+    const text = `partitions ${change} in group ${group}: ${partitions.join(', ')}`
+    this.#options.log(text, { event: `client.${change}`, group, protocol, partitions })
+  }
+}
+
+function nameOf({ topic, partition }: Assigned): string {
+  return `${topic}/${partition}`
+}
+
+interface Selection {
+  readonly topic: string | undefined
+  readonly partition: number | undefined
+}
+
+function covers(rule: Selection, { topic, partition }: Selection): boolean {
+  return (rule.topic ?? topic) === topic && (rule.partition ?? partition) === partition
+}

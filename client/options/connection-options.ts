@@ -1,0 +1,73 @@
+/** The options that all libraries have in common. */
+import type { Log } from '../observe/log.ts'
+import type { OpenTelemetryApi } from '../observe/tracing.ts'
+import type { Duration } from './duration.ts'
+
+export interface ConnectionOptions {
+  /** The bootstrap servers as 'HOST:PORT' or '[IPV6]:PORT', in an array or separated by commas. */
+  readonly brokers: string | readonly string[]
+  /** Enables TLS. `true` trusts Node's default CAs and presents no client certificate. */
+  readonly tls?: boolean | TlsOptions
+  /** SASL credentials, for brokers that require authentication. */
+  readonly sasl?: Login | OAuthLogin
+  /** @deprecated Use `sasl`. */
+  readonly login?: Login | OAuthLogin
+  /** How long to wait for the first connection while no broker is up. Default: 30 s. */
+  readonly connectTimeout?: Duration
+}
+
+export interface LibraryOptions extends ConnectionOptions {
+  /** Receives each log message and its fields. By default, messages go to standard error. */
+  readonly log?: Log
+  /**
+   * Whether SIGINT and SIGTERM close consumers, workers and applications. Turn this off if a
+   * framework controls the shutdown. Default: true.
+   */
+  readonly handleSignals?: boolean
+  /** The module `@opentelemetry/api`. It enables spans and the propagation of `traceparent`. */
+  readonly openTelemetry?: OpenTelemetryApi
+}
+
+/** SASL credentials. */
+export interface Login {
+  readonly user: string
+  readonly password: string
+  /**
+   * Default: 'SCRAM-SHA-512'. 'PLAIN' sends the password in clear text, so use it only with TLS.
+   */
+  readonly mechanism?: 'SCRAM-SHA-512' | 'SCRAM-SHA-256' | 'PLAIN'
+  /** With SCRAM, `user` is a delegation token's ID and `password` is its HMAC in base64. */
+  readonly delegationToken?: boolean
+}
+
+/**
+ * OAUTHBEARER credentials: a fixed token, a function or a file that provides one for each
+ * authentication, or the OAuth client credentials with which tokens are requested from an identity
+ * provider.
+ */
+export type OAuthLogin = {
+  readonly mechanism: 'OAUTHBEARER'
+  /** SASL extensions (KIP-342), such as the `logicalCluster` of Confluent Cloud. */
+  readonly extensions?: Readonly<Record<string, string>>
+} & (
+  | { readonly token: string | (() => string | Promise<string>) }
+  | { readonly tokenFile: string }
+  | {
+      readonly tokenEndpoint: string
+      readonly clientId: string
+      readonly clientSecret: string
+      readonly scope?: string
+    }
+)
+
+/** TLS options. Certificates and keys are in PEM format. */
+export interface TlsOptions {
+  /** The CA certificates to trust. Default: Node's default CAs. */
+  readonly ca?: string | Buffer
+  /** The client certificate, followed by any intermediate CA certificates. */
+  readonly cert?: string | Buffer
+  /** The private key of the client certificate. */
+  readonly key?: string | Buffer
+  /** The password of `key`, if it is encrypted. */
+  readonly passphrase?: string
+}

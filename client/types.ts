@@ -1,0 +1,173 @@
+/** The public types of `odradek/client`. `docs/build/client.md` describes them. */
+import type { Admin, TopicName, TopicPartition } from './admin/types.ts'
+import type { LibraryOptions } from './options/connection-options.ts'
+import type { Duration } from './options/duration.ts'
+import type { Topic } from './topics/topic.ts'
+
+export interface ClientOptions extends LibraryOptions {
+  /** Identifies the application in quotas and logs. Default: 'odradek'. */
+  readonly clientId?: string
+  /** Default: 'none'. */
+  readonly compression?: 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
+  /** How long a send is retried. Default: 2 minutes. */
+  readonly deliveryTimeout?: Duration
+  /** Sends fail immediately while this many bytes are unacknowledged. Default: 256 MiB. */
+  readonly maxBufferedBytes?: number
+  /** The client's rack, for fetching from a follower in that rack (KIP-392). */
+  readonly rack?: string
+}
+
+export interface Sender {
+  /** Resolves when all in-sync replicas have the record. Rejects with SendError. */
+  send<K, V>(
+    topic: Topic<K, V>,
+    record: ProducerRecord<NoInfer<K>, NoInfer<V>>,
+  ): Promise<RecordPosition>
+  /** Resolves with the position of each record. Outside a transaction, the call is not atomic. */
+  send<K, V>(
+    topic: Topic<K, V>,
+    records: readonly ProducerRecord<NoInfer<K>, NoInfer<V>>[],
+  ): Promise<RecordPosition[]>
+}
+
+export interface Client extends Sender {
+  readonly admin: Admin
+  /** Joins a consumer group, and calls the handler for each record. Resolves once it has joined. */
+  consume<K, V>(
+    topics: Topic<K, V> | readonly Topic<K, V>[],
+    options: ConsumeOptions,
+    handler: RecordHandler<K, V>,
+  ): Promise<Consumer>
+  /** Like `consume`, but passes consecutive records of one partition together. */
+  consumeBatches<K, V>(
+    topics: Topic<K, V> | readonly Topic<K, V>[],
+    options: ConsumeBatchesOptions,
+    handler: BatchHandler<K, V>,
+  ): Promise<Consumer>
+  /** Reads a topic without a group, and commits nothing. */
+  read<K, V>(topic: Topic<K, V>, options?: ReadOptions): AsyncGenerator<ConsumerRecord<K, V>, void>
+  /** Returns a producer for transactions. Its first one fences earlier producers with this ID. */
+  transactional(id: string, options?: TransactionalOptions): TransactionalProducer
+  /** Closes the consumers, then waits for pending sends and transactions, and disconnects. */
+  close(): Promise<void>
+  [Symbol.asyncDispose](): Promise<void>
+}
+
+export interface ProducerRecord<K, V> {
+  /** Records with the same key go to the same partition. */
+  readonly key?: K | null | undefined
+  /** Null is a tombstone. */
+  readonly value: V | null
+  readonly headers?: Readonly<Record<string, string | Uint8Array | null>> | undefined
+  readonly partition?: number | undefined
+  /** Default: the time of the call. */
+  readonly timestampMs?: number | undefined
+}
+
+export interface RecordPosition {
+  readonly partition: number
+  readonly offset: number
+}
+
+export interface ConsumerRecord<K, V> extends TopicPartition {
+  readonly offset: number
+  readonly timestampMs: number
+  readonly key: K | null
+  /** Null is a tombstone. */
+  readonly value: V | null
+  /** Of several headers with the same name, the last one. */
+  readonly headers: Readonly<Record<string, Buffer | null>>
+}
+
+export interface Batch<K, V> extends TopicPartition {
+  /** At least one record, in offset order. */
+  readonly records: readonly ConsumerRecord<K, V>[]
+}
+
+export interface HandlerContext {
+  /** The number of this attempt in this process, from 1. */
+  readonly attempt: number
+  /** Aborted when the attempt times out, or when the consumer gives up the partition. */
+  readonly signal: AbortSignal
+}
+
+export type RecordHandler<K, V> = (record: ConsumerRecord<K, V>, context: HandlerContext) => unknown
+export type BatchHandler<K, V> = (batch: Batch<K, V>, context: HandlerContext) => unknown
+
+/** A number is an offset, and a date selects the first record from that time on. */
+export type Position = 'earliest' | 'latest' | number | Date
+export type Isolation = 'read_committed' | 'read_uncommitted'
+
+export interface ConsumeOptions {
+  readonly group: string
+  /** Where to start in a partition for which the group has no offset. Default: 'earliest'. */
+  readonly from?: 'earliest' | 'latest' | Date
+  /** How many handlers run at a time. Records with the same key never overlap. Default: 1. */
+  readonly concurrency?: number
+  /** How often the handler is attempted, with a growing backoff. Default: 1. */
+  readonly attempts?: number
+  /** The topic for records that fail. Without one, such a record stops the consumer. */
+  readonly deadLetter?: string
+  /** An attempt that takes longer fails. Default: 5 minutes. */
+  readonly timeout?: Duration
+  /** How long `close` and a rebalance wait for running handlers. Default: 30 s. */
+  readonly closeTimeout?: Duration
+  /** How often the offsets of finished records are committed. Default: 1 s. */
+  readonly commitEvery?: Duration
+  /** Default: 'read_committed'. */
+  readonly isolation?: Isolation
+  /** Default: 'consumer' (KIP-848) if the broker and the group support it, otherwise 'classic'. */
+  readonly protocol?: 'consumer' | 'classic'
+  /** Selects the classic protocol. Under KIP-848, the broker sets the timeout. Default: 45 s. */
+  readonly sessionTimeout?: Duration
+  /** Makes this a static member, which keeps its partitions across a quick restart (KIP-345). */
+  readonly instanceId?: string
+}
+
+export interface ConsumeBatchesOptions extends ConsumeOptions {
+  /** The maximum number of records in a batch. Default: 500. */
+  readonly batch?: number
+}
+
+export interface Consumer {
+  /** Resolves when the consumer is closed, and rejects if it stops because of an error. */
+  readonly done: Promise<void>
+  /** The partitions that the consumer has now. */
+  readonly assignment: readonly TopicPartition[]
+  /** Starts no more handlers for all partitions, a topic or one partition, until `resume`. */
+  pause(topic?: TopicName, partition?: number): void
+  resume(topic?: TopicName, partition?: number): void
+  /** Continues an assigned partition at another position, once its running handlers have ended. */
+  seek(topic: TopicName, partition: number, to: Position): Promise<void>
+  /** Waits for running handlers, commits and leaves the group. A handler must not await it. */
+  close(): Promise<void>
+  [Symbol.asyncDispose](): Promise<void>
+}
+
+export interface ReadOptions {
+  /** Default: 'earliest'. */
+  readonly from?: Position
+  /** Ends before this position, as it is when reading starts. By default, reading does not end. */
+  readonly until?: Position
+  /** Default: all. */
+  readonly partitions?: readonly number[]
+  /** Default: 'read_committed'. */
+  readonly isolation?: Isolation
+  /** Ends the iteration with the signal's reason. */
+  readonly signal?: AbortSignal
+}
+
+export interface TransactionalOptions {
+  /** The broker aborts a transaction that stays open for longer. Default: 1 minute. */
+  readonly timeout?: Duration
+}
+
+export interface TransactionalProducer {
+  /** Commits when `run` returns, and aborts when it throws. Concurrent calls take turns. */
+  transaction<T>(run: (transaction: Transaction) => T | Promise<T>): Promise<T>
+}
+
+export interface Transaction extends Sender {
+  /** Commits the offset after a batch of `consumeBatches` together with the transaction. */
+  commitOffsets(batch: Batch<unknown, unknown>): Promise<void>
+}

@@ -1,9 +1,0 @@
-/** The log callback of an application. `docs/build/streams.md` lists the events. */
-
-export interface LogFields {
-  /** A stable name for what happened, such as `streams.assigned`. The message may be reworded. */
-  readonly event: string
-  readonly [name: string]: unknown
-}
-
-export type Log = (line: string, fields: LogFields) => void
