@@ -9,7 +9,6 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { Segment } from '../segment/segment.ts'
 import type { LogState } from '../state/log-state.ts'
 import { examine, verifySegment } from '../state/verification.ts'
 
@@ -31,7 +30,7 @@ export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<v
     // A corrupt segment is read in every round, in case the fault was transient.
     const known = segment.holes
     const isIntact = known.length === 0
-    if (isIntact && !pace.isDue(segment.scrubbedMs) && hasItsFile(state, segment)) continue
+    if (isIntact && !pace.isDue(segment.scrubbedMs)) continue
     const verification = await verifySegment(state, segment, pace.rest.bind(pace), isIntact)
     if (verification === undefined) continue
     if (isIntact && verification.holes.length === 0) {
@@ -46,15 +45,6 @@ export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<v
     if (isIntact) state.integrity.suspect(segment, true)
     if (JSON.stringify(verification.holes) !== JSON.stringify(known)) await examine(state, segment)
   }
-}
-
-/**
- * False if an open file has been removed or shortened. Its readers and writers may never notice,
- * and the records of a removed file can be saved only for as long as it is open.
- */
-function hasItsFile({ deps: { disk } }: LogState, { file, writtenBytes }: Segment): boolean {
-  if (file.open === undefined) return true
-  return disk.exists(file.path) && disk.sizeOf(file.path) >= writtenBytes
 }
 
 export interface ScrubbingOptions {

@@ -121,7 +121,10 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
       await topic.write(1)
       assert.deepEqual(await topic.read(), topic.values)
     }
-    const settings = how === 'is removed' ? {} : { 'log.scrub.interval.ms': '5000' }
+    const settings =
+      how === 'is removed'
+        ? { 'log.scrub.bytes.per.second': '0' }
+        : { 'log.scrub.interval.ms': '5000' }
     story(`the only replica saves an open file that ${how}`, [1], play, settings)
   }
 
