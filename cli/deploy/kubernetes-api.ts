@@ -13,6 +13,7 @@ interface Metadata {
   readonly name: string
   readonly uid: string
   readonly generation: number
+  readonly managedFields?: readonly { readonly manager: string }[]
   readonly deletionTimestamp?: string
   readonly labels?: Readonly<Record<string, string>>
   readonly annotations?: Readonly<Record<string, string>>
@@ -23,6 +24,7 @@ export interface StatefulSet {
   readonly spec: {
     readonly replicas: number
     readonly serviceName: string
+    readonly updateStrategy: { readonly type: string }
     readonly selector: { readonly matchLabels: Readonly<Record<string, string>> }
     readonly template: { readonly metadata: Partial<Metadata> }
   }
@@ -66,8 +68,9 @@ export class KubernetesApi {
     return this.#send('GET', `statefulsets/${name}`)
   }
 
-  async patchStatefulSet(name: string, patch: object): Promise<void> {
-    await this.#send('PATCH', `statefulsets/${name}`, patch)
+  /** Server-side apply records `manager` as the owner of the changed fields. */
+  patchStatefulSet(name: string, patch: object, manager = 'odradek'): Promise<StatefulSet> {
+    return this.#send('PATCH', `statefulsets/${name}?fieldManager=${manager}`, patch)
   }
 
   pods(owner: StatefulSet): Promise<Pod[]> {

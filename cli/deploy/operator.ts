@@ -32,7 +32,7 @@ export interface Size {
 
 const POLL_MS = 2000
 const RETRY_MS = 10_000
-const REBALANCE = 'cluster rebalance --yes --wait'
+const ADD = 'node add'
 
 /** Returns the next command of a resize. Nodes that the chart did not create are left alone. */
 export function resizeCommand(
@@ -42,19 +42,19 @@ export function resizeCommand(
   const ids = Array.from({ length: Math.max(nodes, members) }, (_, at) => at + 1)
   const missing = ids.find((id) => id <= Math.min(voters, nodes) && !voterIds.includes(id))
   if (missing !== undefined) return `cluster add-voter ${missing}`
-  const gone = ids.findLast((id) => id > nodes && checks.has(id))
-  if (gone !== undefined) return `node remove ${gone} --yes`
+  const gone = ids.filter((id) => id > nodes && checks.has(id))
+  if (gone.length > 0) return `node remove ${gone.join(' ')} --yes`
   const surplus = ids.findLast((id) => id > voters && voterIds.includes(id))
   if (surplus !== undefined) return `cluster remove-voter ${surplus}`
-  return members < nodes ? REBALANCE : undefined
+  return members < nodes ? `${ADD} ${ids.slice(members).join(' ')} --yes --wait` : undefined
 }
 
 export class Operator {
   readonly #api: KubernetesApi
   readonly #logger: Logger
   readonly #options: OperatorOptions
-  /** The generation of the StatefulSet whose changes are complete. */
-  #completed = 0
+  /** The state of the StatefulSet when its last change was complete. */
+  #completed = ''
   /** The resize command that is running. It can take hours, so rollouts continue meanwhile. */
   #command: string | undefined
   #lastReason = ''
@@ -81,7 +81,8 @@ export class Operator {
     const { name, values, readyFile, storageSize } = this.#options
     const release = await Release.read(this.#api, name)
     const { metadata, spec, status } = release.set
-    if (metadata.generation === this.#completed) return undefined
+    const state = `${metadata.generation} ${release.annotation('members')}`
+    if (state === this.#completed) return undefined
     rmSync(readyFile, { force: true })
     const isCurrent = status.observedGeneration === metadata.generation
     if (!isCurrent || release.annotation('values') !== values) return 'the release is being updated'
@@ -96,7 +97,7 @@ export class Operator {
     if (reason !== undefined) return reason
     // New pods get volumes of the size that the StatefulSet was created with.
     await release.expandVolumes(spec.replicas, storageSize)
-    this.#completed = metadata.generation
+    this.#completed = state
     writeFileSync(readyFile, '')
     this.#logger.info('The cluster is up to date', { event: 'operator.complete' })
     return undefined
@@ -124,8 +125,9 @@ export class Operator {
       const size = { nodes, members, voters: this.#options.voters }
       this.#command = resizeCommand(size, await release.restarts())
       if (this.#command === undefined) {
-        if (members !== nodes) await release.annotate('members', nodes)
-        return undefined
+        if (members === nodes) return undefined
+        await release.annotate('members', nodes)
+        return 'completing the resize'
       }
       void this.#runCommand(release, this.#command)
     }
@@ -135,7 +137,7 @@ export class Operator {
   async #runCommand(release: Release, command: string): Promise<void> {
     try {
       await release.run(command)
-      if (command === REBALANCE) await release.annotate('members', release.set.spec.replicas)
+      if (command.startsWith(ADD)) await release.annotate('members', release.set.spec.replicas)
     } catch (error) {
       this.#logger.warn('A step of the resize failed, and will be retried', {
         event: 'operator.resize_failed',

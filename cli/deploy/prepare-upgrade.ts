@@ -4,7 +4,6 @@
  */
 import { messageOf, UserError } from '../../base/errors.ts'
 import { loadSettings } from '../../config/load.ts'
-import { printStatus } from '../output.ts'
 import { bytesOf, type KubernetesApi } from './kubernetes-api.ts'
 import { Release } from './release.ts'
 
@@ -18,6 +17,7 @@ export interface Upgrade {
 }
 
 const NOT_FOUND = 404
+const MANAGER = 'odradek-prepare-upgrade'
 
 /** Throws UserError with instructions if the upgrade cannot be done. */
 export async function prepareUpgrade(api: KubernetesApi, upgrade: Upgrade): Promise<void> {
@@ -40,29 +40,39 @@ export async function prepareUpgrade(api: KubernetesApi, upgrade: Upgrade): Prom
   const { replicas } = release.set.spec
   if (release.annotation('members') === undefined) await release.annotate('members', replicas)
   await removeNodes(release, nodes)
-  // Helm cannot remove `rollingUpdate` from a StatefulSet in which Kubernetes has filled it in.
-  const updateStrategy = { type: 'OnDelete', rollingUpdate: null }
-  await api.patchStatefulSet(name, { spec: { updateStrategy } })
+  if (release.set.spec.updateStrategy.type !== 'OnDelete') await disableRollingUpdate(api, name)
+}
+
+/** Server-side apply cannot remove the `rollingUpdate` that Kubernetes has filled in by default. */
+async function disableRollingUpdate(api: KubernetesApi, name: string): Promise<void> {
+  const spec = { updateStrategy: { type: 'OnDelete', rollingUpdate: null } }
+  const { metadata } = await api.patchStatefulSet(name, { spec }, MANAGER)
+  // Helm must be the only owner, or the field would survive a rollback to a chart without it.
+  const managedFields = metadata.managedFields?.filter(({ manager }) => manager !== MANAGER)
+  await api.patchStatefulSet(name, { metadata: { managedFields } })
 }
 
 /** Moves the replicas and votes off the nodes whose pods the upgrade will delete. */
 async function removeNodes(release: Release, nodes: number): Promise<void> {
   const { metadata, spec } = release.set
-  if (nodes >= spec.replicas) return release.annotate('shrinking', null)
+  if (nodes >= spec.replicas) {
+    // If an earlier upgrade emptied nodes and then failed, the operator must add them again.
+    const isAbandoned = release.annotation('shrinking') === String(metadata.generation)
+    if (isAbandoned) await release.annotate('members', 0)
+    return release.annotate('shrinking', null)
+  }
   await release.annotate('shrinking', metadata.generation)
   try {
-    for (let id = spec.replicas; id > nodes; id--) {
-      // The pod of a node that never registered may be unschedulable, for example.
-      if (!(await release.restarts()).checks.has(id)) continue
-      printStatus(`removing node ${id}`)
-      await release.run(`node remove ${id} --yes`)
-    }
+    // A node may never have registered, for example because its pod cannot be scheduled.
+    const { checks } = await release.restarts()
+    const ids = [...checks.keys()].filter((id) => id > nodes && id <= spec.replicas)
+    if (ids.length > 0) await release.run(`node remove ${ids.join(' ')} --yes`)
   } catch (error) {
     await release.annotate('shrinking', null)
     throw new UserError(
       `cannot lower nodes from ${spec.replicas} to ${nodes}: ${messageOf(error)}. No pod was ` +
-        'stopped. Fix the cause above and run the upgrade again, or keep the number of nodes ' +
-        'and run `odradek cluster rebalance`',
+        'stopped. If replicas cannot be moved, lower the replication factor of their topics ' +
+        'with `odradek partition move`, or keep more nodes. Then run the upgrade again',
     )
   }
 }

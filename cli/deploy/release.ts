@@ -42,9 +42,9 @@ export class Release {
     return this.set.metadata.annotations?.[ANNOTATION[name]]
   }
 
-  annotate(name: keyof typeof ANNOTATION, value: number | null): Promise<void> {
+  async annotate(name: keyof typeof ANNOTATION, value: number | null): Promise<void> {
     const annotations = { [ANNOTATION[name]]: value === null ? null : String(value) }
-    return this.#api.patchStatefulSet(this.set.metadata.name, { metadata: { annotations } })
+    await this.#api.patchStatefulSet(this.set.metadata.name, { metadata: { annotations } })
   }
 
   get isMaintenance(): boolean {

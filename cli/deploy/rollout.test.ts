@@ -142,7 +142,7 @@ describe('cli/deploy/operator', () => {
 
   it('adds voters before it rebalances, and removes only the nodes of the chart', () => {
     assert.equal(commandFor([3, 3, 1], [1], [1, 2, 3]), 'cluster add-voter 2')
-    assert.match(commandFor([3, 3, 1], [1, 2, 3], [1, 2, 3])!, /^cluster rebalance/)
+    assert.match(commandFor([3, 3, 1], [1, 2, 3], [1, 2, 3])!, /^node add 2 3 /)
     assert.match(commandFor([3, 3, 4], [1, 2, 3], [1, 2, 3, 4])!, /^node remove 4/)
     assert.equal(commandFor([5, 3, 5], [1, 2, 3, 4], [1, 2, 3, 4, 5]), 'cluster remove-voter 4')
     assert.equal(commandFor([3, 3, 3], [1, 2, 3, 100], [1, 2, 3, 100]), undefined)

@@ -1,5 +1,5 @@
 # Generated from the chart by tools/deploy/write-manifests.ts. Do not edit.
-# Chart d3fad96251a2c99960d655aed64488bf6a181b7c39c63dfa9043881e35456aa3
+# Chart d0f5756a17dfc18d4cb00b789eb6e5d9c51f275ba06714f3b40e772f91b66963
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: policy/v1
@@ -248,6 +248,8 @@ spec:
   # A rolling update would stop a pod even while another one is down, so the operator replaces them.
   updateStrategy:
     type: OnDelete
+    # Removes the default that Kubernetes has filled in for an existing StatefulSet.
+    rollingUpdate: null
   selector:
     matchLabels:
       app.kubernetes.io/name: odradek

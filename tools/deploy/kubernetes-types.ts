@@ -39,7 +39,9 @@ export function typedSource(objects: readonly KubernetesObject[]): TypedSource {
       continue
     }
     types.add(`import type { ${object.kind} } from 'kubernetes-types/${module}'`)
-    lines.push(`export const o${lines.length}: ${object.kind} = ${JSON.stringify(object)}`)
+    // A null only removes a field, so the types do not allow it.
+    const json = JSON.stringify(object, (_key, value) => value ?? undefined)
+    lines.push(`export const o${lines.length}: ${object.kind} = ${json}`)
   }
   const source = `${[...types, ...lines].join('\n')}\n`
   return { source, count: lines.length, untyped: [...untyped].sort() }

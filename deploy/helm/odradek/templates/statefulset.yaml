@@ -43,6 +43,8 @@ spec:
   # A rolling update would stop a pod even while another one is down, so the operator replaces them.
   updateStrategy:
     type: OnDelete
+    # Removes the default that Kubernetes has filled in for an existing StatefulSet.
+    rollingUpdate: null
   selector:
     matchLabels: {{- include "odradek.selector" . | nindent 6 }}
   template:
