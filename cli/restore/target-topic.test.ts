@@ -54,11 +54,16 @@ const advisedSettings = (message: string) => /--config (.*)/.exec(message)?.[1]?
 const at = (bootstrap: string) => ({ bootstrap, output: 'text', timeout: '20000' })
 
 describe('cli/restore/target-topic', () => {
+  const { write } = process.stderr
   let root: string
   beforeEach(() => {
+    process.stderr.write = () => true // Each restore prints its result.
     root = mkdtempSync(join(tmpdir(), 'odradek-restore-'))
   })
-  afterEach(() => rmSync(root, { recursive: true }))
+  afterEach(() => {
+    process.stderr.write = write
+    rmSync(root, { recursive: true })
+  })
 
   function folderWith(records: { timestampMs: number; key: string | null; size: number }[]) {
     const folder = join(root, 'source-0')
