@@ -4,9 +4,10 @@
  * Invariant: a batch is served only after its CRC, its offsets and its leader epoch (which the CRC
  * does not cover) have been validated in the same bytes that are sent.
  */
+
 import { assert } from '../../base/assert.ts'
 import { crc32c } from '../../base/crc32c.ts'
-import { CorruptionError, StorageError } from '../../base/errors.ts'
+import { CorruptionError, isShortage, StorageError } from '../../base/errors.ts'
 import { areCrcsValid } from '../../wire/batch/batch-crcs.ts'
 import {
   ATTRIBUTES_AT,
@@ -101,6 +102,7 @@ export class LogReader {
       if (intactLimit < limit && plan.segment === undefined) plan.error = CORRUPT_MESSAGE
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
+      if (!isShortage(error)) state.integrity.suspect(state.segmentAt(fromOffset))
       plan.error = KAFKA_STORAGE_ERROR
     }
   }

@@ -38,13 +38,17 @@ export async function verifySegment(
   const isCurrent = () =>
     segment.state !== 'gone' && segment.cuts === cuts && state.writtenOffset >= endOffset
   const map = new StretchMap(segment.baseOffset)
+  let seenBytes = writtenBytes
   while (map.position < writtenBytes) {
+    // A direct read blocks writes to its file, so a busy segment gets one only after it is closed.
+    const isBusy = segment.writtenBytes - seenBytes > READ_BYTES
+    seenBytes = segment.writtenBytes
     const start = map.position
     let isMisplaced = false
     const from = { position: start, offset: map.offset, epoch: -1, allowsGaps }
     const end = await scanSegment(
       segment,
-      { ...from, pieceBytes: READ_BYTES, isFromDevice },
+      { ...from, pieceBytes: READ_BYTES, isFromDevice: isFromDevice && !isBusy },
       (buffer, at, next, position, baseOffset, lastOffset) => {
         // Batches that were appended during the scan are not part of this result.
         if (position >= writtenBytes || !isCurrent()) return true

@@ -6,7 +6,6 @@
  * durable.
  */
 import { parentOf } from '../../base/directories.ts'
-import type { DiskFile } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import { PARTITION_METADATA, readOrGarbage } from '../files/checkpoints.ts'
 import { removedStem } from '../files/names.ts'
@@ -116,22 +115,24 @@ async function copyTopicId(state: LogState, target: string): Promise<void> {
 
 /** Copies part of one segment. Returns false if the copy was cancelled. */
 async function copyPart(
-  { deps: { disk } }: LogState,
+  { deps: { disk }, integrity }: LogState,
   { segment, position, endPosition, baseOffset }: Part,
   directory: string,
   isWanted: () => boolean,
 ): Promise<boolean> {
-  const source = segment.file.pin()
-  let target: DiskFile | undefined
+  const target = disk.open(`${directory}/${segmentName(baseOffset)}${LOG_SUFFIX}`, 'new')
   try {
-    target = disk.open(`${directory}/${segmentName(baseOffset)}${LOG_SUFFIX}`, 'new')
     const piece = Buffer.allocUnsafeSlow(Math.min(PIECE_BYTES, endPosition - position))
     let unsyncedBytes = 0
     for (let from = position; from < endPosition; ) {
       const wanted = Math.min(piece.length, endPosition - from)
-      const length = await source.readAsync(piece, 0, wanted, from)
-      if (length === 0) throw new StorageError('EIO', segment.file.path, 'read the end of')
+      const length = await segment.readAsync(piece, 0, wanted, from)
       if (!isWanted()) return false
+      segment.checkReadable(position)
+      if (length === 0) {
+        integrity.suspect(segment)
+        throw new StorageError('EIO', segment.file.path, 'read the end of')
+      }
       target.write(piece, 0, length, from - position)
       from += length
       unsyncedBytes += length
@@ -141,7 +142,6 @@ async function copyPart(
     }
     return isWanted()
   } finally {
-    target?.close()
-    segment.file.unpin()
+    target.close()
   }
 }

@@ -12,6 +12,7 @@ import type { Explanation, Symptom } from './findings.ts'
 
 /** Elections, log creation and coordinator loads normally finish well within this time. */
 export const STALL_MS = 5000
+const REPAIR_MS = 20_000
 const LISTED_RANGES_MAX = 10
 const ACKS_ALL = -1
 
@@ -68,10 +69,13 @@ function notOpen(doubt: Doubt | undefined, topic: string, index: number): Sympto
   return { kind: 'replica-offline', resource: nameOf({ topic, index }), graceMs: STALL_MS, explain }
 }
 
-/** The other doubts are settled by their remedies within seconds, so they yield no finding. */
+/** The other doubts only make a follower leave the ISR or catch up, so they yield no finding. */
 function* inDoubt(replica: Partition, doubts: readonly Doubt[]): Generator<Symptom> {
   const holes = doubts.filter((doubt) => doubt.kind === 'hole')
-  const corrupt = pendingVerification(replica, doubts) ?? corruption(replica, holes)
+  const corrupt =
+    pendingVerification(replica, doubts) ??
+    corruption(replica, holes) ??
+    stalledRepair(replica, doubts)
   if (corrupt !== undefined) yield corrupt
   const failed = doubts.find((doubt) => doubt.kind === 'storage-failed')
   if (failed !== undefined) {
@@ -111,6 +115,18 @@ function pendingVerification(replica: Partition, doubts: readonly Doubt[]): Symp
     action: 'Wait for the verification to finish.',
   })
   return { kind: 'corrupt-records', resource: nameOf(replica), graceMs: 0, explain }
+}
+
+/** A damaged segment that has no known hole is normally verified or replaced within seconds. */
+function stalledRepair(replica: Partition, doubts: readonly Doubt[]): Symptom | undefined {
+  if (!doubts.some(({ kind }) => kind === 'suspect' || kind === 'unsound-file')) return undefined
+  const explain = (): Explanation => ({
+    offsets: '...',
+    evidence: `A segment in ${replica.log.directory} is damaged, and its repair does not finish.`,
+    action:
+      "Check the disk and its free space. The node's log has the error as replica.repair_failed.",
+  })
+  return { kind: 'corrupt-records', resource: nameOf(replica), graceMs: REPAIR_MS, explain }
 }
 
 function corruption(replica: Partition, ranges: readonly CorruptRange[]): Symptom | undefined {

@@ -5,7 +5,7 @@
 
 import { Backoff } from '../../base/backoff.ts'
 import type { Timer } from '../../base/clock.ts'
-import { StorageError } from '../../base/errors.ts'
+import { isShortage, StorageError } from '../../base/errors.ts'
 import type { CorruptRange } from '../../log/partition-log.ts'
 import type { Replica, ReplicaDeps } from '../role.ts'
 import { checkLeader, donorsOf } from './donors.ts'
@@ -101,8 +101,8 @@ export class RangeRepair {
    */
   #onStorageError(error: StorageError): void {
     if (!this.#isWanted) return
-    if (this.#owner.state === 'leading' && this.#owner.log.integrity.holes.length > 0)
-      this.#reportBlocked()
+    const cannotServe = this.#owner.log.integrity.holes.length > 0 || !isShortage(error)
+    if (this.#owner.state === 'leading' && cannotServe) this.#reportBlocked()
     if (this.#hasLoggedFailure) return
     this.#hasLoggedFailure = true
     const { topic, index: partition } = this.#owner

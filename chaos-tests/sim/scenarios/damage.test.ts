@@ -1,6 +1,8 @@
 /** Unreadable blocks, and files that shrink or vanish, are repaired like wrong bytes. */
+
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import { CorruptedTopic, DAMAGE_KINDS } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'
 
@@ -127,6 +129,34 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
         : { 'log.scrub.interval.ms': '5000' }
     story(`the only replica saves an open file that ${how}`, [1], play, settings)
   }
+
+  story(
+    'a leader that cannot open a segment hands over, and reports it',
+    ALL,
+    async (topic, all) => {
+      await topic.write(30)
+      await topic.stop(ALL, 'clean')
+      await all.start(...ALL)
+      await topic.write(1)
+      const { leader } = all.partition('t')!
+      const { host, running } = all.node(leader)
+      const first = topic.files(leader).find((path) => path.endsWith('.log'))
+      host.disk.fault = (operation, path) =>
+        operation === 'open' && path === first ? 'EACCES' : undefined
+      assert.deepEqual(await topic.read(), topic.values)
+      assert.notEqual(all.partition('t')!.leader, leader)
+      const { partitions, store } = running!
+      const coordinators = { phase: () => undefined }
+      const symptoms = () =>
+        [...replicaSymptoms({ nodeId: leader, partitions, store, coordinators })].map(
+          ({ kind }) => kind,
+        )
+      assert.deepEqual(symptoms(), ['corrupt-records'])
+      host.disk.fault = () => undefined
+      await topic.repaired()
+      assert.deepEqual(symptoms(), [])
+    },
+  )
 
   for (let seed = FIRST; seed <= LAST; seed++) {
     story(`random damage to all replicas, seed ${seed}`, ALL, async (topic, all) => {
