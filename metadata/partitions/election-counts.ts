@@ -29,7 +29,7 @@ export class ElectionCounts {
       const topic = before.topicNames.get(record.topicId) ?? record.topicId
       const fields = { topic, partition: record.partitionId, leader: record.leader }
       if (isLastKnown) {
-        const message = 'Elected the last known leader, because every replica was truncated or lost'
+        const message = 'Elected the last known leader, because every replica was truncated'
         this.#logger.warn(message, { event: 'controller.last_known_leader_elected', ...fields })
       } else {
         const message =

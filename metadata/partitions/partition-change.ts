@@ -157,7 +157,8 @@ const durableResorts = new WeakSet<Change>()
 
 /**
  * Whether the record elects the last known leader of a partition with `flush=group`. That replica
- * had fsynced every acknowledged record, and is not known to have lost one.
+ * had fsynced every acknowledged record, and is not known to have lost one. Unless it is the only
+ * replica, another one must have been complete too, which objects if the leader lacks a record.
  */
 export const electsLastKnownLeader = (record: Change): boolean => durableResorts.has(record)
 
@@ -408,13 +409,14 @@ class PartitionChange {
     const resort = this.#lastResort()
     const unclean = resort ?? this.#uncleanLeader()
     if (unclean === undefined) return
+    const isBacked = this.#lastKnown.length >= Math.min(2, this.#replicas.length)
+    this.isDurableResort = resort !== undefined && this.#rules.isDurable && isBacked
     this.#leader = unclean
     this.#isr = [unclean]
     this.#elr = []
     if (resort === undefined) this.#lastKnown = []
     this.#forgetLastKnown()
     this.#recovery = RECOVERING
-    this.isDurableResort = resort !== undefined && this.#rules.isDurable
   }
 
   /** Prunes the last known ELR after an election, and clears it once writes can be acknowledged. */
