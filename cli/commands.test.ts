@@ -108,6 +108,7 @@ describe('cli/commands', () => {
     assert.equal((await run('group reset shop --to 1 --yes')).code, 0)
     const read = await run('consume orders -g shop --exit')
     assert.equal(read.out, 'b\nc\n')
+    assert.match((await run('group reset shop --shift -2 --yes')).out, /orders +0 +3 +1/)
     assert.match((await run('group reset shop --to noon')).err, /--to .*'noon'/)
   })
 

@@ -2,7 +2,6 @@
  * Reports the outcome for each of several resources, so that one failure does not hide the rest.
  */
 import { UserError } from '../base/errors.ts'
-import { check } from '../client/cluster.ts'
 import { exitCodeOf } from './client/session.ts'
 import { printStatus } from './output.ts'
 
@@ -28,19 +27,4 @@ export async function forEach(
   }
   if (faults.length === 0) return
   throw new UserError(`${faults.length} of ${names.length} failed`, exitCodeOf(faults[0]))
-}
-
-interface Result {
-  readonly name: string | null
-  readonly errorCode: number
-  readonly errorMessage?: string | null
-}
-
-/** Like `forEach`, for a response that contains a result for each name. */
-export function reportEach(results: Iterable<Result>, done: string): Promise<void> {
-  const byName = new Map([...results].map((one) => [one.name ?? '', one]))
-  return forEach([...byName.keys()], done, (name) => {
-    const { errorCode, errorMessage } = byName.get(name)!
-    check(errorCode, errorMessage ?? name)
-  })
 }

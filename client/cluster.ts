@@ -5,12 +5,13 @@
 import type { Clock, Timer } from '../base/clock.ts'
 import { metadata } from '../kafka/api/03-metadata.ts'
 import type { Api } from '../kafka/api/define.ts'
-import { errorOf, LEADER_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
+import { LEADER_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
 import type { Infer, Struct, Written } from '../wire/schema.ts'
 import { type BrokerConnection, type ClientDeps, ClientError } from './connection.ts'
 import { check, hasCode, KafkaError } from './errors.ts'
 import { type IsolatedNode, Majority } from './majority.ts'
 import { Nodes, type NodesOptions } from './nodes.ts'
+import { persist } from './retry.ts'
 import { NO_LEADER, type PartitionLeader, TopicTable, type TopicView } from './topic-table.ts'
 import { type WatchOptions, watched } from './watch.ts'
 
@@ -305,23 +306,13 @@ export class Cluster {
   }
 
   /** Returns a topic's leaders by partition index, waiting for elections. Throws KafkaError. */
-  async leaders(topic: string, allowAutoTopicCreation = false): Promise<number[]> {
-    const deadlineMs = this.clock.monotonicMs() + this.options.timeoutMs
-    for (;;) {
-      let error: KafkaError
-      try {
-        const { partitions } = await this.refresh(topic, { allowAutoTopicCreation })
-        const leaders = partitions.map(({ leaderId }) => leaderId)
-        if (leaders.every((leader) => leader >= 0)) return leaders
-        error = new KafkaError(LEADER_NOT_AVAILABLE, topic)
-      } catch (thrown) {
-        if (!(thrown instanceof KafkaError)) throw thrown
-        error = thrown
-      }
-      const isFinal = error.isFinal || errorOf(error.code)?.isRetriable !== true
-      if (isFinal || this.#isClosed || this.clock.monotonicMs() > deadlineMs) throw error
-      await this.pause(RETRY_MS)
-    }
+  leaders(topic: string, allowAutoTopicCreation = false): Promise<number[]> {
+    return persist(this, this.clock.monotonicMs() + this.options.timeoutMs, async () => {
+      const { partitions } = await this.refresh(topic, { allowAutoTopicCreation })
+      const leaders = partitions.map(({ leaderId }) => leaderId)
+      check(leaders.every((leader) => leader >= 0) ? 0 : LEADER_NOT_AVAILABLE, topic)
+      return leaders
+    })
   }
 
   /** Sleeps for `delayMs`, or until the client is closed. */

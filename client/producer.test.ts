@@ -164,6 +164,14 @@ describe('client/producer', () => {
     assert.ok(after?.endsWith('/0') && after !== before, after)
   })
 
+  it('continues with a new producer ID when the next leader has lost its sequence', async () => {
+    await sent('a', 0)
+    fake.partition('orders', 0).forgotten.add(1000n)
+    fake.partition('orders', 0).moveTo(2)
+    await fake.world.complete(Promise.all([send('b', 0), send('c', 0)]), 1000)
+    assert.deepEqual(valuesOf(0), ['a', 'b', 'c'])
+  })
+
   it('fails immediately on a non-retriable error', async () => {
     await assert.rejects(
       fake.world.complete(send('a', 3), 1000),

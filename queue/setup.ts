@@ -1,5 +1,6 @@
 /** Creates a queue's topics, and applies a worker's options as the settings of its share group. */
 import { UserError } from '../base/errors.ts'
+import { remoteRequests } from '../client/admin/requests.ts'
 import {
   type Configs,
   type ConfigValue,
@@ -7,7 +8,8 @@ import {
   readConfigs,
   topicExists,
   writeConfigs,
-} from '../client/admin.ts'
+} from '../client/admin/setup.ts'
+import { untilLed } from '../client/admin/topics.ts'
 import { type Cluster, check, hasCode } from '../client/cluster.ts'
 import { isTransient } from '../client/retry.ts'
 import { metadata } from '../kafka/api/03-metadata.ts'
@@ -20,7 +22,6 @@ import {
   INVALID_REQUEST,
   POLICY_VIOLATION,
   TOPIC_AUTHORIZATION_FAILED,
-  UNKNOWN_TOPIC_OR_PARTITION,
 } from '../wire/errors.ts'
 import { ATTEMPTS_MAX, type GroupPlan } from './options.ts'
 
@@ -70,16 +71,7 @@ export async function prepareTopic(
       `and if the topic is missing, run: npx odradek topic create ${name}${flags.join('')}`
     throw new UserError(text, 1, { cause: error })
   }
-  const deadlineMs = cluster.clock.monotonicMs() + cluster.options.timeoutMs
-  for (;;) {
-    try {
-      await cluster.leaders(name)
-      return
-    } catch (error) {
-      const isLate = cluster.isClosed || cluster.clock.monotonicMs() >= deadlineMs
-      if (isLate || !hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION])) throw error
-    }
-  }
+  await untilLed(remoteRequests(cluster), name)
 }
 
 /** Throws UserError if the broker cannot do what the options ask for. */

@@ -7,7 +7,7 @@ import {
   readConfigs,
   topicExists,
   writeConfigs,
-} from '../client/admin.ts'
+} from '../client/admin/setup.ts'
 import { type Cluster, hasCode } from '../client/cluster.ts'
 import type { Log } from '../client/observe/log.ts'
 import {
@@ -92,7 +92,7 @@ async function correct(cluster: Cluster, name: string, configs: Configs, log: Lo
     return found.has(setting) && found.get(setting)!.value !== value
   })
   const changed = differing.filter(
-    ([setting]) => setting in UNLIMITED || !found.get(setting)!.isOwn,
+    ([setting]) => setting in UNLIMITED || !found.get(setting)!.isOverride,
   )
   try {
     if (changed.length > 0) await writeConfigs(cluster, topic, Object.fromEntries(changed))

@@ -2,7 +2,7 @@
 
 import { bytesOf, textOf } from '../base/byte-text.ts'
 import { UserError } from '../base/errors.ts'
-import { readConfigs } from '../client/admin.ts'
+import { readConfigs } from '../client/admin/setup.ts'
 import { type Cluster, KafkaError } from '../client/cluster.ts'
 import { Consumer } from '../client/consumer.ts'
 import { TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'

@@ -1,6 +1,6 @@
 /** Validates an application's topics and creates its internal topics. */
 import { UserError } from '../base/errors.ts'
-import { topicExists } from '../client/admin.ts'
+import { topicExists } from '../client/admin/setup.ts'
 import type { Cluster, TopicOptions } from '../client/cluster.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Definition } from './definition.ts'

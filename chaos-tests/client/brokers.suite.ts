@@ -10,10 +10,10 @@ import { fileURLToPath } from 'node:url'
 import { skip } from '../../base/testing/skip.ts'
 import { type Peer, type ServerProcess, startServer } from '../cluster/processes.ts'
 import { prepareKafkaLibs, Unavailable } from '../cluster/toolchains.ts'
-import { groupTests, handlerTests } from './consuming.ts'
-import { eventually, fixture, range } from './fixture.ts'
-import { adminTests, sendTests, transactionTests } from './producing.ts'
-import { CLIENT_TEST_SETTINGS } from './settings.ts'
+import { groupTests, handlerTests } from './testing/consuming.ts'
+import { eventually, fixture, range } from './testing/fixture.ts'
+import { adminTests, sendTests, transactionTests } from './testing/producing.ts'
+import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
 
 const SMALL_JVM = ['-Xms128m', '-Xmx256m', '-XX:TieredStopAtLevel=1']
 const STUCK_CONSUMER = fileURLToPath(new URL('./stuck-consumer.js', import.meta.url))

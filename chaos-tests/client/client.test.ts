@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { connect, json, SendError, string, topic } from '../../client/client.ts'
 import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
 import { queue } from '../../queue/queue.ts'
-import { groupTests, handlerTests } from './consuming.ts'
-import { eventually, fixture, range, sorted } from './fixture.ts'
-import { adminTests, sendTests, transactionTests } from './producing.ts'
-import { CLIENT_TEST_SETTINGS } from './settings.ts'
+import { groupTests, handlerTests } from './testing/consuming.ts'
+import { eventually, fixture, range, sorted } from './testing/fixture.ts'
+import { adminTests, sendTests, transactionTests } from './testing/producing.ts'
+import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
 
 describe('odradek/client', function () {
   this.timeout('90s')

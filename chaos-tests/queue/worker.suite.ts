@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { skip } from '../../base/testing/skip.ts'
-import { createTopic, topicExists, writeConfigs } from '../../client/admin.ts'
+import { createTopic, topicExists, writeConfigs } from '../../client/admin/setup.ts'
 import { Producer } from '../../client/producer.ts'
 import { TransactionalProducer } from '../../client/transactional-producer.ts'
 import { deleteRecords } from '../../kafka/api/21-delete-records.ts'

@@ -7,10 +7,13 @@ import { UNSCRAPED } from '../../base/metrics.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { realWorld } from '../../base/real/world.ts'
 import { SimLogger } from '../../base/sim/logger.ts'
+import { until } from '../../base/testing/until.ts'
 import { transportsOf } from '../../cli/server/transports.ts'
 import { accessOf, clusterOf } from '../../client/options/access.ts'
 import { Producer } from '../../client/producer.ts'
+import { isTransient } from '../../client/retry.ts'
 import { loadSettings } from '../../config/load.ts'
+import { metadata } from '../../kafka/api/03-metadata.ts'
 import { Node } from '../../node/node.ts'
 import { makeAuthority, makeCertificate } from '../../security/certificate-maker.ts'
 import { TestIssuer } from '../../security/testing/token-issuer.ts'
@@ -66,6 +69,7 @@ describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
       'sasl.oauthbearer.expected.issuer': 'issuer',
       'sasl.oauthbearer.expected.audience': 'kafka',
       'sasl.oauthbearer.jwks.endpoint.url': pathToFileURL(keys).href,
+      'connections.max.reauth.ms': '3000',
       'offsets.topic.num.partitions': '1',
       'transaction.state.log.num.partitions': '1',
     }
@@ -105,6 +109,36 @@ describe('chaos-tests/streams: client certificates and OAUTHBEARER', () => {
     const tokenFile = write('token', tokenFor('kafka'))
     const login = { mechanism: 'OAUTHBEARER', tokenFile } as const
     await countsRecords('oauth', { brokers: oauth, tls: { ca }, login })
+  })
+
+  it('processes records with a token function and SASL extensions', async () => {
+    const extensions = { logicalCluster: 'one' }
+    const sasl = {
+      mechanism: 'OAUTHBEARER',
+      token: async () => tokenFor('kafka'),
+      extensions,
+    } as const
+    await countsRecords('function', { brokers: oauth, tls: { ca }, sasl })
+  })
+
+  it('treats a rejected re-authentication as temporary', async () => {
+    let sessions = 0
+    const token = () =>
+      provider.token(
+        { iss: 'issuer', aud: 'kafka', sub: `session-${sessions++}` },
+        realClock.nowMs(),
+      )
+    const cluster = clusterOf(
+      accessOf('test', { brokers: oauth, tls: { ca }, sasl: { mechanism: 'OAUTHBEARER', token } }),
+    )
+    try {
+      const connection = await cluster.any()
+      await until('the broker rejects the new principal', () => !connection.isOpen)
+      await assert.rejects(connection.request(metadata, { topics: [] }, 1000), isTransient)
+      assert.equal((await cluster.metadata([])).brokers.length, 1)
+    } finally {
+      await cluster.close()
+    }
   })
 
   it('reports a missing or untrusted certificate', async () => {

@@ -6,7 +6,8 @@
 import { type Cluster, check, hasCode } from '../../client/cluster.ts'
 import { type ConsumedRecord, Consumer } from '../../client/consumer.ts'
 import { fetchCommitted } from '../../client/coordinator.ts'
-import { type Origin, originOf } from '../../client/share/dead-letters.ts'
+import type { ProducerRecord } from '../../client/producer.ts'
+import { type Origin, originOf, replayOf } from '../../client/share/dead-letters.ts'
 import { ReplayProgress, replayGroupOf } from '../../client/share/replay-progress.ts'
 import { COMMIT_BY_NAME, offsetCommit } from '../../kafka/api/08-offset-commit.ts'
 import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
@@ -74,16 +75,16 @@ export class DeadLetters {
     }
   }
 
-  /** Reads the job of a letter that has no copy of it. Returns undefined if it has been deleted. */
-  async original({ origin }: DeadLetter): Promise<ConsumedRecord | undefined> {
-    const { topic, partition, offset, timestampMs } = origin
-    if ((await this.#cluster.topic(topic)).partitions[partition] === undefined) return undefined
-    const options = { startAt: 'earliest', maxWaitMs: WAIT_MS, partitionBytes: 1 } as const
-    const consumer = new Consumer(this.#cluster, options)
-    await consumer.assign([{ topic, partition, offset }])
-    const found = (await consumer.poll()).find((record) => record.offset === offset)
-    // If the topic has been recreated, the offset holds another job.
-    return timestampMs === undefined || found?.timestampMs === timestampMs ? found : undefined
+  /** Returns the record to write to the queue, or undefined if the job is gone. */
+  async replayOf({ record, origin }: DeadLetter): Promise<ProducerRecord | undefined> {
+    const { topic, partition, offset } = origin
+    const { length } = (await this.#cluster.topic(topic)).partitions
+    return replayOf(record, origin, length, async () => {
+      const options = { startAt: 'earliest', maxWaitMs: WAIT_MS, partitionBytes: 1 } as const
+      const consumer = new Consumer(this.#cluster, options)
+      await consumer.assign([{ topic, partition, offset }])
+      return (await consumer.poll()).find((one) => one.offset === offset)
+    })
   }
 
   #letterOf(record: ConsumedRecord): DeadLetter | undefined {

@@ -1,10 +1,9 @@
 /** odradek acl list|allow|deny|delete */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
-import { type Cluster, check } from '../../client/cluster.ts'
-import { describeAcls } from '../../kafka/api/29-describe-acls.ts'
-import { createAcls } from '../../kafka/api/30-create-acls.ts'
-import { deleteAcls } from '../../kafka/api/31-delete-acls.ts'
+import { addAcls, findAcls, removeAcls } from '../../client/admin/acls.ts'
+import { remoteRequests } from '../../client/admin/requests.ts'
+import type { Cluster } from '../../client/cluster.ts'
 import { topicNameFault } from '../../kafka/api/topic-names.ts'
 import {
   type Acl,
@@ -45,7 +44,7 @@ export function addAclCommands(program: Command): void {
     group.command('list').description('List all ACLs, or those that match the options'),
   ).action((options: AclOptions) =>
     withCluster(options, async (cluster, format) => {
-      printAcls(await findAcls(cluster, filtersOf(options)), format)
+      printAcls(await findAcls(remoteRequests(cluster), filtersOf(options)), format)
     }),
   )
   for (const [name, permission, description] of [
@@ -63,7 +62,7 @@ export function addAclCommands(program: Command): void {
           const acls = entriesOf(options).flatMap((entry) =>
             codes.map((operation) => ({ ...entry, operation, permissionType: permission })),
           )
-          await addAcls(cluster, acls)
+          await addAcls(remoteRequests(cluster), acls)
           printStatus(`created ${acls.length} ${acls.length === 1 ? 'ACL' : 'ACLs'}`)
           if (permission === PERMISSIONS.deny) await warnOfSuperUsers(cluster, options)
         }),
@@ -81,11 +80,11 @@ export function addAclCommands(program: Command): void {
         const filters = filtersOf(options).flatMap((filter) =>
           codes.map((operation) => ({ ...filter, operation })),
         )
-        const found = await findAcls(cluster, filters)
+        const found = await findAcls(remoteRequests(cluster), filters)
         if (found.length === 0) throw new UserError('no matching ACL was found', EXIT.notFound)
         printAcls(found, format)
         await ask(`delete ${found.length === 1 ? 'this ACL' : 'these ACLs'}?`, options.yes === true)
-        await removeAcls(cluster, filters)
+        await removeAcls(remoteRequests(cluster), filters)
         printStatus(`deleted ${found.length} ${found.length === 1 ? 'ACL' : 'ACLs'}`)
       }),
     )
@@ -201,50 +200,6 @@ function operationOf(name: string): number {
 /** Ignores case and separators, so that `describe-configs` works as it does in Kafka's tool. */
 const isSameWord = (one: string, other: string) =>
   one.toLowerCase() === other.toLowerCase().replaceAll(/[-_]/g, '')
-
-const asWire = ({
-  resourceType,
-  resourceName,
-  patternType,
-  principal,
-  host,
-  ...rest
-}: AclFilter) => ({
-  resourceTypeFilter: resourceType,
-  resourceNameFilter: resourceName,
-  patternTypeFilter: patternType,
-  principalFilter: principal,
-  hostFilter: host,
-  ...rest,
-})
-
-export async function findAcls(cluster: Cluster, filters: readonly AclFilter[]): Promise<Acl[]> {
-  const found: Acl[] = []
-  for (const filter of filters) {
-    const response = await cluster.request(undefined, describeAcls, asWire(filter))
-    check(response.errorCode, response.errorMessage ?? 'ACLs')
-    for (const { acls, ...pattern } of response.resources) {
-      for (const acl of acls) found.push({ ...pattern, ...acl })
-    }
-  }
-  return found
-}
-
-export async function addAcls(cluster: Cluster, acls: readonly Acl[]): Promise<void> {
-  const creations = acls.map(({ patternType: resourcePatternType, ...rest }) => {
-    return { ...rest, resourcePatternType }
-  })
-  const response = await cluster.request(undefined, createAcls, { creations })
-  for (const { errorCode, errorMessage } of response.results)
-    check(errorCode, errorMessage ?? 'ACL')
-}
-
-export async function removeAcls(cluster: Cluster, filters: readonly AclFilter[]): Promise<void> {
-  const response = await cluster.request(undefined, deleteAcls, { filters: filters.map(asWire) })
-  for (const { errorCode, errorMessage } of response.filterResults) {
-    check(errorCode, errorMessage ?? 'ACLs')
-  }
-}
 
 function printAcls(acls: readonly Acl[], format: Format): void {
   const sorted = acls

@@ -1,74 +1,36 @@
 /** The parts of `odradek group` that are specific to share groups. */
 
-import { type Cluster, check } from '../../client/cluster.ts'
-import { shareGroupDescribe } from '../../kafka/api/77-share-group-describe.ts'
-import { describeShareGroupOffsets } from '../../kafka/api/90-describe-share-group-offsets.ts'
-import { alterShareGroupOffsets } from '../../kafka/api/91-alter-share-group-offsets.ts'
-import type { DescribedShareGroup } from '../../kafka/share-ports.ts'
-import { GROUP_ID_NOT_FOUND, UNSUPPORTED_VERSION } from '../../wire/errors.ts'
-import { coordinatorOf } from '../client/coordinator.ts'
+import { shareOffsets } from '../../client/admin/offsets.ts'
+import { remoteRequests } from '../../client/admin/requests.ts'
+import type { GroupDescription } from '../../client/admin/types.ts'
+import type { Cluster } from '../../client/cluster.ts'
+import { isAmong } from '../../client/group/membership.ts'
 import { type Format, print, printRows, printStatus } from '../output.ts'
 
-/** Returns undefined if there is no share group with this name. */
-export async function findShareGroup(cluster: Cluster, name: string) {
-  const coordinator = await coordinatorOf(cluster, name)
-  if (!coordinator.knows(shareGroupDescribe.key)) return undefined
-  const request = { groupIds: [name], includeAuthorizedOperations: false }
-  const response = await coordinator.request(shareGroupDescribe, request, cluster.options.timeoutMs)
-  const group = response.groups[0]!
-  if (group.errorCode === GROUP_ID_NOT_FOUND || group.errorCode === UNSUPPORTED_VERSION)
-    return undefined
-  check(group.errorCode, name)
-  return group
-}
-
-/** Returns the start offset and lag of each partition. Either is -1 if it is not known. */
-export async function startOffsets(cluster: Cluster, name: string) {
-  const coordinator = await coordinatorOf(cluster, name)
-  const request = { groups: [{ groupId: name, topics: null }] }
-  const { timeoutMs } = cluster.options
-  const group = (await coordinator.request(describeShareGroupOffsets, request, timeoutMs))
-    .groups[0]!
-  check(group.errorCode, name)
-  const rows = group.topics.flatMap(({ topicName: topic, partitions }) =>
-    partitions.map(({ partitionIndex: partition, startOffset, lag, errorCode }) => {
-      check(errorCode, `${topic}:${partition}`)
-      return { topic, partition, startOffset, lag }
-    }),
-  )
-  return rows.sort((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition)
-}
-
-/** Prints a share group. Returns false, and prints nothing, for any other group. */
-export async function describeShareGroup(
+export async function printShareGroup(
   cluster: Cluster,
-  name: string,
+  group: GroupDescription,
   format: Format,
   listsMembers: boolean,
-) {
-  const group = await findShareGroup(cluster, name)
-  if (group === undefined) return false
+): Promise<void> {
+  const { name } = group
   if (listsMembers) {
     printMembers(group.members, format)
-    return true
+    return
   }
-  const offsets = (await startOffsets(cluster, name)).map((row) => {
-    const assigned = group.members.filter(({ assignment }) =>
-      assignment.topicPartitions.some(({ topicName, partitions }) => {
-        return topicName === row.topic && partitions.includes(row.partition)
-      }),
-    )
+  const offsets = (await shareOffsets(remoteRequests(cluster), name)).map((row) => {
+    const assigned = group.members.filter(({ assignment }) => isAmong(assignment, row))
     return { ...row, members: assigned.length }
   })
   const members = group.members.map(({ memberId, clientId, clientHost }) => {
     return { memberId, clientId, clientHost }
   })
   if (format === 'json' || format === 'ndjson') {
-    const described = { name, type: 'share', state: group.groupState, members, offsets }
+    const described = { name, type: 'share', state: group.state, members, offsets }
     print(JSON.stringify(described, null, format === 'json' ? 2 : undefined))
-    return true
+    return
   }
-  printStatus(`share group ${name}  state ${group.groupState}  members ${members.length}`)
+  printStatus(`share group ${name}  state ${group.state}  members ${members.length}`)
   printRows(
     offsets,
     [
@@ -80,13 +42,11 @@ export async function describeShareGroup(
     ],
     format,
   )
-  return true
 }
 
-function printMembers(members: DescribedShareGroup['members'], format: Format): void {
-  const rows = members.map(({ memberId, clientId, clientHost, memberEpoch: epoch, assignment }) => {
-    const partitions = assignment.topicPartitions.flatMap((topic) => topic.partitions).length
-    return { memberId, clientId, clientHost, epoch, partitions }
+function printMembers(members: GroupDescription['members'], format: Format): void {
+  const rows = members.map(({ memberId, clientId, clientHost, epoch, assignment }) => {
+    return { memberId, clientId, clientHost, epoch: epoch!, partitions: assignment.length }
   })
   printRows(
     rows,
@@ -99,28 +59,4 @@ function printMembers(members: DescribedShareGroup['members'], format: Format): 
     ],
     format,
   )
-}
-
-export async function resetStartOffsets(
-  cluster: Cluster,
-  name: string,
-  rows: readonly { topic: string; partition: number; next: number }[],
-): Promise<void> {
-  const topics = [...new Set(rows.map(({ topic }) => topic))].map((topicName) => ({
-    topicName,
-    partitions: rows
-      .filter(({ topic }) => topic === topicName)
-      .map(({ partition, next }) => ({ partitionIndex: partition, startOffset: next })),
-  }))
-  const coordinator = await coordinatorOf(cluster, name)
-  const { timeoutMs } = cluster.options
-  const response = await coordinator.request(
-    alterShareGroupOffsets,
-    { groupId: name, topics },
-    timeoutMs,
-  )
-  check(response.errorCode, response.errorMessage ?? name)
-  for (const { topicName, partitions } of response.responses) {
-    for (const one of partitions) check(one.errorCode, `${topicName}:${one.partitionIndex}`)
-  }
 }

@@ -1,20 +1,19 @@
 /** odradek group list|describe|reset|delete */
 import type { Command } from 'commander'
-import { type Cluster, check } from '../../client/cluster.ts'
+import { deleteGroup, describeGroup, groupsOfNode } from '../../client/admin/groups.ts'
+import { groupOffsets, inPartitionOrder } from '../../client/admin/offsets.ts'
+import { remoteRequests } from '../../client/admin/requests.ts'
+import type { MemberDescription, TopicPartition } from '../../client/admin/types.ts'
+import type { Cluster } from '../../client/cluster.ts'
 import { Consumer } from '../../client/consumer.ts'
-import { fetchCommitted } from '../../client/coordinator.ts'
-import { listGroups } from '../../kafka/api/16-list-groups.ts'
-import { deleteGroups } from '../../kafka/api/42-delete-groups.ts'
-import { coordinatorOf } from '../client/coordinator.ts'
 import { fromEachNode } from '../client/each-node.ts'
-import { type DescribedMember, describeGroup } from '../client/group-description.ts'
 import { countUnread } from '../client/lag.ts'
 import { type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { forEach } from '../outcomes.ts'
 import { type Format, print, printRows, printStatus } from '../output.ts'
 import { addResetCommand } from './group-reset.ts'
-import { describeShareGroup } from './group-share.ts'
+import { printShareGroup } from './group-share.ts'
 
 /** Number of partitions whose lag is measured at the same time. */
 const CONCURRENT_PARTITIONS = 16
@@ -34,13 +33,17 @@ function addList(group: Command): void {
     (options: SharedOptions) =>
       withCluster(options, async (cluster, format) => {
         const found = await fromEachNode(cluster, 'groups', async (node) => {
-          const filters = { statesFilter: [], typesFilter: [] }
-          const response = await cluster.request(node, listGroups, filters)
-          check(response.errorCode, `groups of node ${node}`)
-          return [...response.groups].map((listed) => {
-            const { groupId: group, groupState: state, protocolType, groupType } = listed
-            return { group, state, protocol: protocolType, node, type: groupType || 'classic' }
-          })
+          return (await groupsOfNode(remoteRequests(cluster), node)).map(
+            ({ listing, protocolType }) => {
+              return {
+                group: listing.name,
+                state: listing.state,
+                protocol: protocolType,
+                node,
+                type: listing.type,
+              }
+            },
+          )
         })
         printRows(
           found.rows,
@@ -66,8 +69,10 @@ function addDescribe(group: Command): void {
       .option('--members', 'Show the members instead of the partitions'),
   ).action((name: string, options: SharedOptions & { members?: boolean }) =>
     withCluster(options, async (cluster, format) => {
-      if (await describeShareGroup(cluster, name, format, options.members === true)) return
-      const found = await describeGroup(cluster, name)
+      const group = await describeGroup(remoteRequests(cluster), name)
+      if (group.type === 'share')
+        return printShareGroup(cluster, group, format, options.members === true)
+      const found = { ...group, members: group.members.map(shown) }
       const { type, state, assignor, members } = found
       const status =
         `group ${name}  state ${state}  members ${members.length}  type ${type}` +
@@ -83,7 +88,7 @@ function addDescribe(group: Command): void {
         return { ...row, reader: readers.get(`${row.topic}:${row.partition}`) ?? null }
       })
       if (isJson) {
-        print(JSON.stringify({ name, ...found, offsets }, null, 2))
+        print(JSON.stringify({ ...found, offsets }, null, 2))
         return
       }
       printStatus(status)
@@ -101,6 +106,18 @@ function addDescribe(group: Command): void {
       )
     }),
   )
+}
+
+type DescribedMember = ReturnType<typeof shown>
+
+/** Writes a member's partitions as `TOPIC:PARTITION`. */
+function shown(member: MemberDescription) {
+  const nameOf = ({ topic, partition }: TopicPartition) => `${topic}:${partition}`
+  return {
+    ...member,
+    assignment: member.assignment.map(nameOf),
+    target: member.target?.map(nameOf) ?? null,
+  }
 }
 
 function printMembers(members: readonly DescribedMember[], format: Format): void {
@@ -130,17 +147,13 @@ function readersOf(members: readonly DescribedMember[]): Map<string, string> {
 
 /** Returns committed offsets and lag. Partitions in `read` with no commit have offset -1. */
 export async function committedOffsets(cluster: Cluster, name: string, read: Iterable<string>) {
-  const coordinator = await coordinatorOf(cluster, name)
-  const found = await fetchCommitted(coordinator, name, null, {
-    requireStable: false,
-    timeoutMs: cluster.options.timeoutMs,
-  })
+  const found = await groupOffsets(remoteRequests(cluster), { name, isShare: false })
   const consumer = new Consumer(cluster, { startAt: 'latest' })
-  const places = found.flatMap(({ name: topic, partitions }) =>
-    partitions.map(({ partitionIndex: partition, committedOffset: committed }) => {
-      return { topic, partition, committed }
-    }),
-  )
+  const places = found.map(({ topic, partition, offset }) => ({
+    topic,
+    partition,
+    committed: offset,
+  }))
   const known = new Set(places.map(({ topic, partition }) => `${topic}:${partition}`))
   for (const text of read) {
     if (known.has(text)) continue
@@ -157,13 +170,7 @@ export async function committedOffsets(cluster: Cluster, name: string, read: Ite
   for (let at = 0; at < places.length; at += CONCURRENT_PARTITIONS) {
     rows.push(...(await Promise.all(places.slice(at, at + CONCURRENT_PARTITIONS).map(withLag))))
   }
-  return rows.sort((one, other) => {
-    return one.topic === other.topic
-      ? one.partition - other.partition
-      : one.topic < other.topic
-        ? -1
-        : 1
-  })
+  return rows.sort(inPartitionOrder)
 }
 
 function addDelete(group: Command): void {
@@ -176,15 +183,7 @@ function addDelete(group: Command): void {
     .action((names: string[], options: SharedOptions & { yes?: boolean }) =>
       withCluster(options, async (cluster) => {
         await ask(`delete ${names.join(', ')} and their committed offsets?`, options.yes === true)
-        await forEach(names, 'deleted group', async (name) => {
-          const coordinator = await coordinatorOf(cluster, name)
-          const response = await coordinator.request(
-            deleteGroups,
-            { groupsNames: [name] },
-            cluster.options.timeoutMs,
-          )
-          for (const { groupId, errorCode } of response.results) check(errorCode, groupId)
-        })
+        await forEach(names, 'deleted group', (name) => deleteGroup(remoteRequests(cluster), name))
       }),
     )
 }

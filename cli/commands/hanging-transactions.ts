@@ -8,11 +8,12 @@
  * transaction hangs if it is open at the same offset before and after its coordinator omits it.
  */
 import { UserError } from '../../base/errors.ts'
+import { remoteRequests } from '../../client/admin/requests.ts'
+import { willEnd, writeAbortMarker } from '../../client/admin/transactions.ts'
 import { type Cluster, check, KafkaError } from '../../client/cluster.ts'
 import { isTransient, persist } from '../../client/retry.ts'
 import { partitionOf } from '../../coordinator/runtime.ts'
 import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
-import { writeTxnMarkers } from '../../kafka/api/27-write-txn-markers.ts'
 import { describeProducers } from '../../kafka/api/61-describe-producers.ts'
 import { describeTransactions } from '../../kafka/api/65-describe-transactions.ts'
 import { listTransactions } from '../../kafka/api/66-list-transactions.ts'
@@ -25,9 +26,6 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
 import { EXIT } from '../client/session.ts'
-
-/** In these states the coordinator will still write markers to the partitions that it lists. */
-const UNFINISHED_STATES = ['Ongoing', 'PrepareCommit', 'PrepareAbort', 'PrepareEpochFence']
 
 interface Place {
   readonly topic: string
@@ -94,7 +92,7 @@ export async function findHanging(cluster: Cluster, filter: HangingFilter): Prom
 
 /** Writes an abort marker. Does nothing if the transaction has ended in the meantime. */
 export function abortHanging(cluster: Cluster, transaction: OpenTransaction): Promise<void> {
-  const { topic, partition, producerId, producerEpoch, coordinatorEpoch } = transaction
+  const { topic, partition } = transaction
   return retry(cluster, async () => {
     cluster.suspect(topic)
     const { leaderId } = await cluster.leader(topic, partition)
@@ -102,16 +100,7 @@ export function abortHanging(cluster: Cluster, transaction: OpenTransaction): Pr
       check(errorCode, `${topic}:${partition}`)
     })
     if (!open.some((one) => keyOf(one) === keyOf(transaction))) return
-    const marker = {
-      producerId,
-      producerEpoch,
-      // A higher epoch than the partition has seen would fence the producer's real coordinator.
-      coordinatorEpoch: Math.max(0, coordinatorEpoch),
-      transactionResult: false,
-      topics: [{ name: topic, partitionIndexes: [partition] }],
-    }
-    const { markers } = await cluster.request(leaderId, writeTxnMarkers, { markers: [marker] })
-    check(markers[0]?.topics[0]?.partitions[0]?.errorCode ?? -1, `${topic}:${partition}`)
+    await writeAbortMarker(remoteRequests(cluster), leaderId, transaction)
   })
 }
 
@@ -206,17 +195,15 @@ async function orphansOf(
     [...coordinators].map(([nodeId, probes]) => statesAt(cluster, nodeId, probes, producerIds)),
   )
   const byProducer = new Map(states.flat().map((state) => [state.producerId, state]))
-  return open.flatMap((one) => {
+  return open.flatMap((one): HangingTransaction[] => {
     const state = byProducer.get(one.producerId)
-    const willEnd =
-      state !== undefined &&
-      UNFINISHED_STATES.includes(state.transactionState) &&
-      // The partition rejects a marker with an older epoch than it has seen.
-      state.producerEpoch >= one.producerEpoch &&
-      state.topics.some(({ topic, partitions }) => {
-        return topic === one.topic && partitions.includes(one.partition)
-      })
-    return willEnd ? [] : [{ ...one, transactionalId: state?.transactionalId ?? null }]
+    if (state === undefined) return [{ ...one, transactionalId: null }]
+    const { producerId, producerEpoch, transactionState, topics, transactionalId } = state
+    const partitions = topics.flatMap(({ topic, partitions: indexes }) =>
+      indexes.map((partition) => ({ topic, partition })),
+    )
+    const known = { producerIds: [producerId], producerEpoch, state: transactionState, partitions }
+    return willEnd(one, known) ? [] : [{ ...one, transactionalId }]
   })
 }
 

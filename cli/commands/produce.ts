@@ -32,7 +32,7 @@ export function addProduceCommand(program: Command): void {
     .option('-k, --key <key>', 'Key for every record')
     .option(
       '-K, --key-separator <text>',
-      'Split each line into key and value at the first occurrence of this text, in which \\t is a tab',
+      'Split each line into key and value at the first match of this text; \\t is a tab',
     )
     .option('-p, --partition <n>', 'Produce to this partition')
     .option('-H, --header <name=value...>', 'Headers to add to every record')

@@ -1,12 +1,11 @@
 /** odradek queue list|describe|dead|replay: inspects the job queues of odradek/queue. */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
-import { readConfigs, topicExists } from '../../client/admin.ts'
+import { readConfigs, topicExists } from '../../client/admin/setup.ts'
 import { type Cluster, check } from '../../client/cluster.ts'
 import { Consumer } from '../../client/consumer.ts'
 import { Producer } from '../../client/producer.ts'
 import { keyAndValueOf } from '../../client/record-json.ts'
-import { withoutOrigin } from '../../client/share/dead-letters.ts'
 import { listGroups } from '../../kafka/api/16-list-groups.ts'
 import { shareGroupDescribe } from '../../kafka/api/77-share-group-describe.ts'
 import { describeShareGroupOffsets } from '../../kafka/api/90-describe-share-group-offsets.ts'
@@ -172,8 +171,8 @@ async function replay(cluster: Cluster, queue: string, options: QueueOptions): P
     isFirst = false
     const jobs = []
     for (const letter of page.letters) {
-      const job = letter.record.value === null ? await letters.original(letter) : letter.record
-      if (job !== undefined) jobs.push(withoutOrigin(job))
+      const job = await letters.replayOf(letter)
+      if (job !== undefined) jobs.push(job)
       else {
         const { partition, offset } = letter.origin
         printStatus(

@@ -6,6 +6,8 @@
  */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { addAcls, findAcls, removeAcls } from '../../client/admin/acls.ts'
+import { remoteRequests } from '../../client/admin/requests.ts'
 import {
   type Acl,
   type AclFilter,
@@ -20,7 +22,6 @@ import { ROLE } from '../../security/authorizer.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { printRows, printStatus } from '../output.ts'
-import { addAcls, findAcls, removeAcls } from './acl.ts'
 
 const ALL: AclFilter = {
   resourceType: ANY,
@@ -42,11 +43,11 @@ export function addRoleCommands(program: Command): void {
   ).action((role: string, users: string[], options: SharedOptions) =>
     withCluster(options, async (cluster) => {
       await addAcls(
-        cluster,
+        remoteRequests(cluster),
         users.map((user) => membership(role, `User:${user}`)),
       )
       printStatus(`added to role ${role}: ${users.join(', ')}`)
-      const acls = await findAcls(cluster, [{ ...ALL, principal: ROLE + role }])
+      const acls = await findAcls(remoteRequests(cluster), [{ ...ALL, principal: ROLE + role }])
       if (acls.length > 0) return
       printStatus(
         `the role has no ACLs yet; for example: odradek acl allow read --role ${role} --topic NAME`,
@@ -58,13 +59,13 @@ export function addRoleCommands(program: Command): void {
   ).action((role: string, users: string[], options: SharedOptions) =>
     withCluster(options, async (cluster) => {
       const filters = users.map((user) => membership(role, `User:${user}`))
-      const found = await findAcls(cluster, filters)
+      const found = await findAcls(remoteRequests(cluster), filters)
       const members = new Set(found.map(({ principal }) => principal))
       const removed = users.filter((user) => members.has(`User:${user}`))
       if (found.length === 0) {
         throw new UserError(`role ${role} has no member named ${users.join(' or ')}`, EXIT.notFound)
       }
-      await removeAcls(cluster, filters)
+      await removeAcls(remoteRequests(cluster), filters)
       printStatus(`removed from role ${role}: ${removed.join(', ')}`)
       const others = users.filter((user) => !members.has(`User:${user}`))
       if (others.length > 0) printStatus(`warning: not found in role ${role}: ${others.join(', ')}`)
@@ -78,10 +79,10 @@ export function addRoleCommands(program: Command): void {
       withCluster(options, async (cluster) => {
         const members = { ...ALL, resourceType: RESOURCES.user, resourceName: ROLE + role }
         const filters = [{ ...ALL, principal: ROLE + role }, members]
-        const found = await findAcls(cluster, filters)
+        const found = await findAcls(remoteRequests(cluster), filters)
         if (found.length === 0) throw new UserError(`role ${role} does not exist`, EXIT.notFound)
         await ask(`delete role ${role}?`, options.yes === true)
-        await removeAcls(cluster, filters)
+        await removeAcls(remoteRequests(cluster), filters)
         printStatus(`deleted role ${role}`)
       }),
     )
@@ -101,7 +102,7 @@ function addList(group: Command): void {
   withSharedOptions(group.command('list').description('List roles and their members')).action(
     (options: SharedOptions) =>
       withCluster(options, async (cluster, format) => {
-        const acls = await findAcls(cluster, [ALL])
+        const acls = await findAcls(remoteRequests(cluster), [ALL])
         const roles = new Map<string, { rights: number; members: string[] }>()
         const roleOf = (principal: string) => {
           const role = roles.get(principal) ?? { rights: 0, members: [] }

@@ -1,12 +1,11 @@
 /** odradek topic list|create|describe|alter|delete */
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
+import { alterConfigs, readConfigs } from '../../client/admin/configs.ts'
+import { remoteRequests } from '../../client/admin/requests.ts'
+import { createTopic, growTopic } from '../../client/admin/topics.ts'
 import { type Cluster, check, KafkaError } from '../../client/cluster.ts'
 import { ClientError } from '../../client/connection.ts'
-import { createTopics } from '../../kafka/api/19-create-topics.ts'
-import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
-import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
-import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import {
   EXIT,
   int32,
@@ -16,16 +15,12 @@ import {
   withSharedOptions,
 } from '../client/session.ts'
 import { ask } from '../confirm.ts'
-import { reportEach } from '../outcomes.ts'
+import { forEach } from '../outcomes.ts'
 import { print, printRows, printStatus, yamlOf } from '../output.ts'
 import { type Move, movesOf, progressOf } from './placement/reassignments.ts'
 import { removeTopics } from './remove-topics.ts'
 import { addRestoreCommand } from './restore.ts'
 
-const TOPIC_RESOURCE = 2
-const SET = 0
-const DELETE = 1
-const DYNAMIC_TOPIC_CONFIG = 1
 /** The timeout for listing reassignments. It is short, as a live controller responds quickly. */
 const MOVES_MS = 2000
 
@@ -93,25 +88,15 @@ function addCreate(topic: Command): void {
         },
       ) =>
         withCluster(options, async (cluster) => {
-          const configs = (options.config ?? []).map(splitSetting)
-          const controller = await cluster.controller()
-          const response = await controller.request(
-            createTopics,
-            {
-              topics: names.map((name) => ({
-                name,
-                numPartitions: countOr(options.partitions, '--partitions', 0x7fff_ffff),
-                replicationFactor: countOr(options.replicas, '--replicas', 0x7fff),
-                assignments: [],
-                configs,
-              })),
-              timeoutMs: cluster.options.timeoutMs,
-              validateOnly: options.validateOnly ?? false,
-            },
-            cluster.options.timeoutMs,
-          )
+          const shape = {
+            partitions: countOr(options.partitions, '--partitions', 0x7fff_ffff),
+            replicationFactor: countOr(options.replicas, '--replicas', 0x7fff),
+            configs: Object.fromEntries((options.config ?? []).map(splitSetting)),
+          }
           const isTried = options.validateOnly === true
-          await reportEach(response.topics, isTried ? 'would create topic' : 'created topic')
+          await forEach(names, isTried ? 'would create topic' : 'created topic', async (name) => {
+            await createTopic(remoteRequests(cluster), { name, ...shape }, isTried)
+          })
         }),
     )
 }
@@ -186,15 +171,9 @@ function reassignmentFields(moves: readonly Move[], index: number): Partial<Move
 
 /** Returns the settings that are overridden for a topic. */
 async function topicSettings(cluster: Cluster, name: string): Promise<Record<string, string>> {
-  const response = await cluster.request(undefined, describeConfigs, {
-    resources: [{ resourceType: TOPIC_RESOURCE, resourceName: name, configurationKeys: null }],
-    includeSynonyms: false,
-    includeDocumentation: false,
-  })
-  const result = response.results[0]
-  check(result?.errorCode ?? -1, result?.errorMessage ?? name)
-  const own = result!.configs.filter((config) => config.configSource === DYNAMIC_TOPIC_CONFIG)
-  return Object.fromEntries(own.map((config) => [config.name, config.value ?? '']))
+  const all = await readConfigs(remoteRequests(cluster), { topic: name })
+  const own = [...all].filter(([, { isOverride }]) => isOverride)
+  return Object.fromEntries(own.map(([setting, { value }]) => [setting, value ?? '']))
 }
 
 function addAlter(topic: Command): void {
@@ -217,57 +196,18 @@ function addAlter(topic: Command): void {
           throw new UserError('Specify --partitions, --config or --delete-config', EXIT.usage)
         }
         return withCluster(options, async (cluster) => {
-          const changes = [
-            ...(options.config ?? []).map((text) => ({
-              ...splitSetting(text),
-              configOperation: SET,
-            })),
-            ...(options.deleteConfig ?? []).map((key) => ({
-              name: key,
-              value: null,
-              configOperation: DELETE,
-            })),
-          ]
-          if (changes.length > 0) await alterSettings(cluster, name, changes)
+          const requests = remoteRequests(cluster)
+          const resets = (options.deleteConfig ?? []).map((key) => [key, null] as const)
+          const changes = [...(options.config ?? []).map(splitSetting), ...resets]
+          if (changes.length > 0)
+            await alterConfigs(requests, { topic: name }, Object.fromEntries(changes))
           if (options.partitions !== undefined) {
-            await grow(cluster, name, int32(options.partitions, '--partitions'))
+            await growTopic(requests, name, int32(options.partitions, '--partitions'))
           }
           printStatus(`altered topic ${name}`)
         })
       },
     )
-}
-
-async function alterSettings(
-  cluster: Cluster,
-  name: string,
-  configs: { name: string; value: string | null; configOperation: number }[],
-): Promise<void> {
-  const controller = await cluster.controller()
-  const response = await controller.request(
-    incrementalAlterConfigs,
-    {
-      resources: [{ resourceType: TOPIC_RESOURCE, resourceName: name, configs }],
-      validateOnly: false,
-    },
-    cluster.options.timeoutMs,
-  )
-  for (const { errorCode, errorMessage } of response.responses)
-    check(errorCode, errorMessage ?? name)
-}
-
-async function grow(cluster: Cluster, name: string, count: number): Promise<void> {
-  const controller = await cluster.controller()
-  const response = await controller.request(
-    createPartitions,
-    {
-      topics: [{ name, count, assignments: null }],
-      timeoutMs: cluster.options.timeoutMs,
-      validateOnly: false,
-    },
-    cluster.options.timeoutMs,
-  )
-  for (const { errorCode, errorMessage } of response.results) check(errorCode, errorMessage ?? name)
 }
 
 function addDelete(topic: Command): void {
@@ -283,10 +223,10 @@ function addDelete(topic: Command): void {
     )
 }
 
-function splitSetting(text: string): { name: string; value: string } {
+function splitSetting(text: string): readonly [name: string, value: string] {
   const at = text.indexOf('=')
   if (at < 1) throw new UserError(`--config must be key=value, not '${text}'`, EXIT.usage)
-  return { name: text.slice(0, at), value: text.slice(at + 1) }
+  return [text.slice(0, at), text.slice(at + 1)]
 }
 
 /** Returns -1, which selects the broker's default, if the option is absent. */

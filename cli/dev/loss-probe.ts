@@ -4,7 +4,7 @@
  * disappears after it was first read.
  */
 
-import { createTopic } from '../../client/admin.ts'
+import { createTopic } from '../../client/admin/setup.ts'
 import { type Cluster, KafkaError } from '../../client/cluster.ts'
 import { ClientError } from '../../client/connection.ts'
 import { Consumer } from '../../client/consumer.ts'

@@ -109,7 +109,11 @@ function groupMethods(cluster: Cluster, requests: AdminRequests) {
       requests.retried(async () => {
         const { brokers } = await cluster.metadata([])
         const lists = await Promise.all(brokers.map(({ nodeId }) => groupsOfNode(requests, nodeId)))
-        const groups = new Map(lists.flat().map(({ listing }) => [listing.name, listing]))
+        const groups = new Map(
+          lists
+            .flat()
+            .map(({ listing }) => [listing.name, { ...listing, type: listing.type.toLowerCase() }]),
+        )
         return [...groups.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
       }),
     describeGroup: async (group) => describeGroup(requests, text('group', group)),

@@ -22,7 +22,7 @@ export async function groupsOfNode(requests: AdminRequests, nodeId: number) {
   return [...succeeded(response, `groups of node ${nodeId}`).groups].map((one) => {
     const listing: GroupListing = {
       name: one.groupId,
-      type: one.groupType.toLowerCase() || 'classic',
+      type: one.groupType || 'classic',
       state: one.groupState,
     }
     return { listing, protocolType: one.protocolType }

@@ -121,7 +121,7 @@ export function inPartitionOrder(a: Assigned, b: Assigned): number {
 
 /**
  * Returns the new offsets, each within its partition's range. Without a `selection`, it covers the
- * partitions that have a `current` offset, so the result may be empty. Changes nothing.
+ * partitions in `current`, where -1 means no offset, so the result may be empty. Changes nothing.
  */
 export async function planReset(
   requests: AdminRequests,
@@ -134,7 +134,7 @@ export async function planReset(
     known.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]),
   )
   const steps: ResetStep[] = []
-  for (const [topic, row] of byTopic(selection ? await selected(requests, selection) : known)) {
+  for (const [topic, row] of byTopic(selection ? await selected(requests, selection) : current)) {
     const partitions = [...new Set(row.map(({ partition }) => partition))]
     const lookUp = (at: 'earliest' | 'latest' | number) =>
       lookUpOffsets(requests, topic, partitions, at)

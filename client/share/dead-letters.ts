@@ -1,5 +1,6 @@
-/** The headers of a share group's dead-letter records (KIP-1191). */
+/** A share group's dead-letter records (KIP-1191): their headers, and what a replay writes. */
 import type { LogRecord } from '../../wire/batch/records.ts'
+import { partitionForKey } from '../partitioner.ts'
 import type { ProducerRecord } from '../producer.ts'
 
 const PREFIX = '__dlq.errors.'
@@ -36,7 +37,10 @@ export function originOf({ headers }: LogRecord): Origin | undefined {
   const topic = read('topic')
   const group = read('group')
   const timestamp = read('timestamp')
-  if (topic === undefined || group === undefined) return undefined
+  const isPlaced = [read('partition'), read('offset')].every((text) =>
+    /^\d{1,15}$/.test(text ?? ''),
+  )
+  if (topic === undefined || group === undefined || !isPlaced) return undefined
   return {
     topic,
     partition: Number(read('partition')),
@@ -45,6 +49,39 @@ export function originOf({ headers }: LogRecord): Origin | undefined {
     deliveryCount: Number(read('delivery.count')),
     message: read('message') ?? '',
     ...(timestamp !== undefined && { timestampMs: Number(timestamp) }),
+  }
+}
+
+/**
+ * Returns the record that replays a dead letter into the queue, which has `partitionCount`
+ * partitions. A letter may lack a copy of its job. Then `readOriginal` is asked for the record at
+ * the job's offset, and the result is undefined if the job is gone.
+ */
+export async function replayOf(
+  letter: LogRecord,
+  origin: Origin,
+  partitionCount: number,
+  readOriginal: () => Promise<LogRecord | undefined>,
+) {
+  const hasCopy = letter.key !== null || letter.value !== null
+  const job = hasCopy
+    ? letter
+    : origin.partition < partitionCount
+      ? await readOriginal()
+      : undefined
+  if (job === undefined) return undefined
+  // If the topic has been recreated, the offset holds another job.
+  const { timestampMs } = origin
+  const isSame =
+    timestampMs === undefined
+      ? job.timestampMs <= letter.timestampMs
+      : job.timestampMs === timestampMs
+  if (!hasCopy && !isSame) return undefined
+  // The job's own partition is right whichever partitioner its producer uses.
+  const fallback = job.key === null ? 0 : partitionForKey(job.key, partitionCount)
+  return {
+    ...withoutOrigin(job),
+    partition: origin.partition < partitionCount ? origin.partition : fallback,
   }
 }
 

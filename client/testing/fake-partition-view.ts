@@ -14,6 +14,7 @@ import type {
 } from '../../kafka/broker.ts'
 import { FakePartition } from '../../kafka/server/testing/fake-partition.ts'
 import { baseOffsetAt, lastOffsetDeltaAt, leaderEpochAt } from '../../wire/batch/batch-layout.ts'
+import { OUT_OF_ORDER_SEQUENCE_NUMBER } from '../../wire/errors.ts'
 
 const PRODUCER_ID_AT = 43
 const BASE_SEQUENCE_AT = 53
@@ -32,6 +33,8 @@ export class SharedPartition {
   readonly written = new Map<string, number>()
   /** If true, the next batch is appended but its response is lost. */
   losesAnswer = false
+  /** The producer IDs whose batches are rejected as out of order. */
+  readonly forgotten = new Set<bigint>()
 
   constructor(topic: string, topicId: string, index: number) {
     this.log = new FakePartition(topic, topicId, index)
@@ -121,6 +124,8 @@ export class PartitionView implements PartitionPort {
     const { log, written, leaderId } = this.#shared
     log.refusal = leaderId === this.#nodeId ? undefined : { error: 6 }
     const producerId = source.readBigInt64BE(start + PRODUCER_ID_AT)
+    if (this.#shared.forgotten.has(producerId))
+      log.refusal ??= { error: OUT_OF_ORDER_SEQUENCE_NUMBER }
     const key = `${producerId}/${source.readInt32BE(start + BASE_SEQUENCE_AT)}`
     const known = key.startsWith('-1/') ? undefined : written.get(key)
     log.append(source, start, end, options, outcome)

@@ -12,9 +12,7 @@ import type { GroupDetail, GroupMember, GroupSummary, GroupType } from '../api/g
 import { compare, int64Of, sumOf } from './lists.ts'
 import { rebalancesOf } from './rebalances.ts'
 import { type ShareOffset, shareOffsetsOf } from './share-offsets.ts'
-import type { NodeQuery } from './user-cluster.ts'
-
-export const OFFSETS_TOPIC = '__consumer_offsets'
+import { type NodeQuery, OFFSETS_TOPIC } from './user-cluster.ts'
 
 /** A partition that a group has an offset for, or has assigned to a member. */
 export interface Position {

@@ -1,27 +1,22 @@
 /** Lists, describes and deletes groups of every type. */
-import { partitionOf } from '../../coordinator/runtime.ts'
-import { deleteGroups } from '../../kafka/api/42-delete-groups.ts'
+
+import * as groups from '../../client/admin/groups.ts'
 import { leaderOf } from '../../metadata/image/image.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
-  COORDINATOR_NOT_AVAILABLE,
   GROUP_ID_NOT_FOUND,
   NON_EMPTY_GROUP,
 } from '../../wire/errors.ts'
 import type { Change } from '../api/common.ts'
 import type { GroupDetail } from '../api/groups.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
-import { expectPermission, expectSuccess, kafkaError, unreachable } from '../server/errors.ts'
+import { expectPermission, kafkaError, unreachable } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
-import {
-  type CoordinatedGroup,
-  GROUP_DETAIL,
-  GROUP_SUMMARIES,
-  OFFSETS_TOPIC,
-} from './group-queries.ts'
+import { adminRequests } from './admin-requests.ts'
+import { type CoordinatedGroup, GROUP_DETAIL, GROUP_SUMMARIES } from './group-queries.ts'
 import { int64Of, numberOf, pageOf, searchFor } from './lists.ts'
 import { logSizes } from './log-sizes.ts'
-import { nodeUnion, type UserCluster } from './user-cluster.ts'
+import { nodeUnion, OFFSETS_TOPIC, type UserCluster } from './user-cluster.ts'
 import { counted } from './wording.ts'
 
 /** Lag is measured only for the groups on the page, unless the list is sorted by it. */
@@ -68,21 +63,10 @@ export async function listGroups(
 
 const notFound = (group: string) => kafkaError(GROUP_ID_NOT_FOUND, `Group ${group} does not exist`)
 
-/** Returns the node that coordinates the group. Throws HttpError. */
-export function coordinatorOf(cluster: UserCluster, group: string): number {
-  const partitions = cluster.image.topics.get(OFFSETS_TOPIC)?.partitions
-  if (partitions === undefined) throw notFound(group)
-  const coordinator = leaderOf(cluster.image, partitions[partitionOf(group, partitions.length)]!)
-  if (coordinator < 0) {
-    throw kafkaError(COORDINATOR_NOT_AVAILABLE, `The coordinator of group ${group} is offline`)
-  }
-  return coordinator
-}
-
 /** Asks the group's coordinator. Throws HttpError. */
 export async function findGroup(cluster: UserCluster, group: string): Promise<CoordinatedGroup> {
   expectPermission(cluster.permissions, 'describe', 'group', group)
-  const coordinator = coordinatorOf(cluster, group)
+  const coordinator = cluster.coordinator(group)
   const found = await cluster.ask(coordinator, GROUP_DETAIL, { group })
   if (found === undefined) throw unreachable(coordinator)
   if (found === 'missing') throw notFound(group)
@@ -132,11 +116,7 @@ export async function deleteGroup(
   const found = await findGroup(cluster, group)
   const blocker = activeMembersMessage(found)
   if (blocker !== null) throw kafkaError(NON_EMPTY_GROUP, blocker)
-  if (!dryRun) {
-    const request = { groupsNames: [group] }
-    const { results } = await cluster.change(found.coordinator, deleteGroups, 2, request)
-    expectSuccess(results[0], `delete group ${group}`)
-  }
+  if (!dryRun) await groups.deleteGroup(adminRequests(cluster), group)
   const offsets = counted(found.positions.length, 'partition')
   return {
     isApplied: !dryRun,

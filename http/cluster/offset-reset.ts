@@ -1,21 +1,21 @@
 /** Previews and applies a reset of a group's offsets. */
-import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
-import { alterShareGroupOffsets } from '../../kafka/api/91-alter-share-group-offsets.ts'
+
+import { UserError } from '../../base/errors.ts'
+import {
+  applyReset,
+  planReset,
+  type ResetStep,
+  type ResetTarget,
+} from '../../client/admin/offsets.ts'
 import { errorName, NON_EMPTY_GROUP, NONE } from '../../wire/errors.ts'
 import type { OffsetReset } from '../api/groups.ts'
 import type { RequestOf } from '../api/routes.ts'
-import {
-  expectPermission,
-  expectSuccess,
-  HttpError,
-  invalidRequest,
-  kafkaError,
-} from '../server/errors.ts'
+import { expectPermission, invalidRequest, kafkaError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
+import { adminRequests } from './admin-requests.ts'
 import type { CoordinatedGroup } from './group-queries.ts'
 import { activeMembersMessage, findGroup } from './groups.ts'
-import { groupBy, int64Of } from './lists.ts'
-import { EARLIEST, LATEST, lookUpOffsets } from './offsets.ts'
+import { int64Of } from './lists.ts'
 import type { UserCluster } from './user-cluster.ts'
 import { counted } from './wording.ts'
 
@@ -23,18 +23,6 @@ type Request = RequestOf<'resetOffsets'>
 
 /** The latest time that a JavaScript date can hold. */
 const TIMESTAMP_MS_MAX = 8.64e15
-
-interface Step {
-  readonly topic: string
-  readonly partition: number
-  readonly current: number | null
-  readonly next: number
-  readonly start: number
-  readonly end: number
-}
-
-/** The error code of each partition, by `TOPIC/PARTITION`. */
-type Outcomes = ReadonlyMap<string, number>
 
 export async function resetOffsets(
   request: Request,
@@ -44,26 +32,18 @@ export async function resetOffsets(
   checkRequest(request)
   expectPermission(cluster.permissions, 'read', 'group', group)
   const found = await findGroup(cluster, group)
-  const steps: Step[] = []
-  for (const [topic, partitions] of targetsOf(request, found, cluster)) {
-    for (const step of await plan(request, found, cluster, topic, partitions)) steps.push(step)
-  }
+  const steps = await plan(request, found, cluster)
   const blocker = activeMembersMessage(found)
   if (blocker !== null && !dryRun) throw kafkaError(NON_EMPTY_GROUP, blocker)
-  const apply = found.type === 'share' ? alterStartOffsets : commit
-  const outcomes: Outcomes = dryRun ? new Map() : await apply(cluster, found, steps)
-  const codes = [...outcomes.values()]
-  if (!dryRun && !codes.includes(NONE)) {
-    const [code = -1] = codes
-    throw kafkaError(code, `Failed to reset the offsets of group ${group}: ${errorName(code)}`)
-  }
+  const target = { name: group, isShare: found.type === 'share' }
+  const codes = dryRun ? [] : await applyReset(adminRequests(cluster), target, steps)
   return {
     isApplied: !dryRun,
     summary: summaryOf(group, steps),
     command: commandFor(cluster, request),
     blocker,
-    partitions: steps.map(({ topic, partition, current, next, start, end }) => {
-      const code = outcomes.get(`${topic}/${partition}`) ?? NONE
+    partitions: steps.map(({ topic, partition, current, next, start, end }, at) => {
+      const code = codes[at] ?? NONE
       return {
         topic,
         partition,
@@ -91,109 +71,37 @@ function checkRequest({ to, value, topic, partitions }: Request): void {
   }
 }
 
-/** Returns the partitions to reset, by topic. */
-function targetsOf(
-  { group, topic, partitions }: Request,
-  { positions }: CoordinatedGroup,
-  cluster: UserCluster,
-): [topic: string, partitions: number[]][] {
-  if (topic !== undefined) {
-    const all = cluster.topic(topic, 'read').partitions.map(({ index }) => index)
-    const missing = partitions?.find((index) => index >= all.length)
-    if (missing !== undefined) throw invalidRequest(`Topic ${topic} has no partition ${missing}`)
-    return [[topic, [...new Set(partitions ?? all)]]]
-  }
-  const committed = positions.filter(({ offset }) => offset !== null)
-  if (committed.length === 0) {
-    throw invalidRequest(`Group ${group} has no committed offsets; specify \`topic\``)
-  }
-  return [...groupBy(committed, (one) => one.topic)].map(([name, some]) => {
-    cluster.topic(name, 'read')
-    return [name, some.map(({ partition }) => partition)]
-  })
-}
-
 async function plan(
-  { to, value }: Request,
+  request: Request,
   { positions }: CoordinatedGroup,
   cluster: UserCluster,
-  topic: string,
-  partitions: readonly number[],
-): Promise<Step[]> {
-  const lookUp = async (timestamp: number) => {
-    const lookup = { topic, partitions, timestamp, isReadCommitted: false }
-    const offsets = await lookUpOffsets(cluster, lookup)
-    for (const offset of offsets.values()) if (offset instanceof HttpError) throw offset
-    return offsets as Map<number, number>
+): Promise<ResetStep[]> {
+  const { group, topic, partitions } = request
+  const current = positions.flatMap((one) =>
+    one.offset === null ? [] : [{ ...one, offset: one.offset }],
+  )
+  if (topic === undefined) {
+    if (current.length === 0)
+      throw invalidRequest(`Group ${group} has no committed offsets; specify \`topic\``)
+    for (const name of new Set(current.map((one) => one.topic))) cluster.topic(name, 'read')
+  } else {
+    const count = cluster.topic(topic, 'read').partitions.length
+    const missing = partitions?.find((index) => index >= count)
+    if (missing !== undefined) throw invalidRequest(`Topic ${topic} has no partition ${missing}`)
   }
-  const [starts, ends] = await Promise.all([lookUp(EARLIEST), lookUp(LATEST)])
-  const atTime = to === 'timestamp' ? await lookUp(Number(value)) : undefined
-  const committed = new Map(
-    positions.filter((one) => one.topic === topic).map((one) => [one.partition, one.offset]),
-  )
-  return partitions.map((partition) => {
-    const [start, end] = [starts.get(partition)!, ends.get(partition)!]
-    const current = committed.get(partition) ?? null
-    if (to === 'shift' && current === null) {
-      throw invalidRequest(`The group has no offset in ${topic}-${partition} that could be shifted`)
-    }
-    const timed = atTime?.get(partition) ?? -1
-    const wanted = {
-      earliest: start,
-      latest: end,
-      offset: Number(value),
-      timestamp: timed < 0 ? end : timed,
-      shift: (current ?? 0) + Number(value),
-    }[to]
-    return { topic, partition, current, next: Math.min(Math.max(wanted, start), end), start, end }
+  const selection = topic === undefined ? undefined : [{ topic, partitions }]
+  return planReset(adminRequests(cluster), current, targetOf(request), selection).catch((error) => {
+    throw error instanceof UserError ? invalidRequest(error.message) : error
   })
 }
 
-async function commit(
-  cluster: UserCluster,
-  { group: groupId, coordinator }: CoordinatedGroup,
-  steps: readonly Step[],
-): Promise<Outcomes> {
-  const byTopic = [...groupBy(steps, ({ topic }) => topic)]
-  const { topics } = await cluster.change(coordinator, offsetCommit, 9, {
-    groupId,
-    generationIdOrMemberEpoch: -1,
-    memberId: '',
-    topics: byTopic.map(([name, some]) => ({
-      name,
-      partitions: some.map(({ partition, next }) => {
-        return { partitionIndex: partition, committedOffset: next, committedMetadata: '' }
-      }),
-    })),
-  })
-  return new Map(
-    topics.flatMap(({ name, partitions }) =>
-      partitions.map((one) => [`${name}/${one.partitionIndex}`, one.errorCode] as const),
-    ),
-  )
+function targetOf({ to, value }: Request): ResetTarget {
+  if (to === 'timestamp') return { timeMs: Number(value) }
+  if (to === 'offset') return { offset: Number(value) }
+  return to === 'shift' ? { shift: Number(value) } : to
 }
 
-async function alterStartOffsets(
-  cluster: UserCluster,
-  { group: groupId, coordinator }: CoordinatedGroup,
-  steps: readonly Step[],
-): Promise<Outcomes> {
-  const response = await cluster.change(coordinator, alterShareGroupOffsets, 0, {
-    groupId,
-    topics: [...groupBy(steps, ({ topic }) => topic)].map(([topicName, some]) => ({
-      topicName,
-      partitions: some.map((step) => ({ partitionIndex: step.partition, startOffset: step.next })),
-    })),
-  })
-  expectSuccess(response, `reset the offsets of group ${groupId}`)
-  return new Map(
-    response.responses.flatMap(({ topicName, partitions }) =>
-      partitions.map((one) => [`${topicName}/${one.partitionIndex}`, one.errorCode] as const),
-    ),
-  )
-}
-
-function summaryOf(group: string, steps: readonly Step[]): string {
+function summaryOf(group: string, steps: readonly ResetStep[]): string {
   let [skipped, repeated] = [0, 0]
   for (const { current, next, start } of steps) {
     const distance = current === null ? 0 : next - Math.max(current, start)
@@ -212,12 +120,12 @@ function commandFor(
   cluster: UserCluster,
   { group, topic, partitions, to, value = '' }: Request,
 ): string {
-  if (to === 'shift') return ''
   const position =
     to === 'timestamp'
       ? new Date(Number(value)).toISOString()
-      : { earliest: 'beginning', latest: 'end', offset: value }[to]
+      : { earliest: 'beginning', latest: 'end', offset: value, shift: value }[to]
   const topics = topic === undefined ? [] : (partitions?.map((at) => `${topic}:${at}`) ?? [topic])
   const selection = topics.map((one) => `--topic=${one}`)
-  return cluster.command('group reset', [group], ['--to', position, ...selection])
+  const move = to === 'shift' ? [`--shift=${position}`] : ['--to', position]
+  return cluster.command('group reset', [group], [...move, ...selection])
 }

@@ -2,7 +2,7 @@
 import { delay } from '../../base/clock.ts'
 import { listOffsets } from '../../kafka/api/02-list-offsets.ts'
 import { NONE } from '../../wire/errors.ts'
-import { HttpError, kafkaError } from '../server/errors.ts'
+import { HttpError, httpErrorOf, kafkaError } from '../server/errors.ts'
 import { groupBy } from './lists.ts'
 import type { UserCluster } from './user-cluster.ts'
 
@@ -22,7 +22,7 @@ export interface OffsetLookup {
   readonly isReadCommitted: boolean
 }
 
-const isTransient = (result: unknown) => result instanceof HttpError && result.status === 503
+const isTransient = (result: unknown) => httpErrorOf(result)?.status === 503
 
 /** Converts a rejection with HttpError into a value. */
 export function settled<T>(promise: Promise<T>): Promise<T | HttpError> {

@@ -1,9 +1,8 @@
 /** Lists, describes, creates, configures and deletes topics. */
 
+import { alterConfigs } from '../../client/admin/configs.ts'
+import * as admin from '../../client/admin/topics.ts'
 import { describeTopic } from '../../config/describe.ts'
-import { createTopics } from '../../kafka/api/19-create-topics.ts'
-import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
-import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { isInternalTopic } from '../../kafka/api/topic-names.ts'
 import { overridesOf, RESOURCE, type TopicImage } from '../../metadata/image/image.ts'
 import { replicationFactorOf } from '../../metadata/partitions/partition-change.ts'
@@ -11,19 +10,16 @@ import type { Operation } from '../../security/acls.ts'
 import type { PartitionDetail, Setting, TopicDetail, TopicSummary } from '../api/cluster.ts'
 import type { Change } from '../api/common.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
-import { expectSuccess, invalidRequest } from '../server/errors.ts'
+import { invalidRequest } from '../server/errors.ts'
 import type { ApiContext, Handlers } from '../server/handlers.ts'
+import { adminRequests } from './admin-requests.ts'
 import { GROUP_SUMMARIES } from './group-queries.ts'
 import { int64Of, numberOf, pageOf, searchFor, sumOf } from './lists.ts'
 import { type LogSizes, logSizes } from './log-sizes.ts'
 import { HEALTH_ORDER, minIsrOf, placementOf, topicValue } from './placement.ts'
 import type { RateCache, Rates } from './rates.ts'
-import { CHANGE_TIMEOUT_MS, nodeUnion, type UserCluster } from './user-cluster.ts'
+import { nodeUnion, type UserCluster } from './user-cluster.ts'
 import { counted } from './wording.ts'
-
-/** The operations of IncrementalAlterConfigs. */
-const SET = 0
-const DELETE = 1
 
 export function topicHandlers(rates: RateCache): Handlers {
   return {
@@ -152,22 +148,15 @@ async function createTopic(
 ): Promise<Change> {
   const { topic: name, partitionCount, replicationFactor, dryRun = false } = request
   const configs = (request.settings ?? []).filter(({ value }) => value !== null)
-  const numPartitions = partitionCount ?? -1
-  const { topics } = await cluster.change(cluster.node.settings.nodeId, createTopics, 7, {
-    topics: [
-      { name, numPartitions, replicationFactor: replicationFactor ?? -1, assignments: [], configs },
-    ],
-    timeoutMs: CHANGE_TIMEOUT_MS,
-    validateOnly: dryRun,
-  })
-  const result = topics[0]
-  expectSuccess(result, `create topic ${name}`)
+  const settings = Object.fromEntries(configs.map((one) => [one.name, one.value!]))
+  const topic = { name, partitions: partitionCount, replicationFactor, configs: settings }
+  const result = await admin.createTopic(adminRequests(cluster), topic, dryRun)
   // The response has the counts only if the user may describe the topic's settings.
   const shape =
-    result!.numPartitions < 0
+    result.partitions < 0
       ? ''
-      : ` with ${counted(result!.numPartitions, 'partition')} and replication factor ` +
-        `${result!.replicationFactor}`
+      : ` with ${counted(result.partitions, 'partition')} and replication factor ` +
+        `${result.replicationFactor}`
   return {
     isApplied: !dryRun,
     summary: `Create topic ${name}${shape}.`,
@@ -188,15 +177,8 @@ async function configureTopic(
   { cluster }: ApiContext,
 ): Promise<Change> {
   if (settings.length === 0) throw invalidRequest('`settings` must name at least one setting')
-  const configs = settings.map((one) => {
-    return { ...one, configOperation: one.value === null ? DELETE : SET }
-  })
-  const { nodeId } = cluster.node.settings
-  const { responses } = await cluster.change(nodeId, incrementalAlterConfigs, 1, {
-    resources: [{ resourceType: RESOURCE.topic, resourceName: topic, configs }],
-    validateOnly: dryRun,
-  })
-  expectSuccess(responses[0], `change the settings of topic ${topic}`)
+  const changes = Object.fromEntries(settings.map(({ name, value }) => [name, value]))
+  await alterConfigs(adminRequests(cluster), { topic }, changes, dryRun)
   return {
     isApplied: !dryRun,
     summary: `Change ${settings.map(({ name }) => name).join(', ')} of topic ${topic}.`,
@@ -212,13 +194,7 @@ async function deleteTopic(
   if (isInternalTopic(name)) {
     throw invalidRequest(`Topic ${name} is internal, and cannot be deleted over HTTP`)
   }
-  if (!dryRun) {
-    const { responses } = await cluster.change(cluster.node.settings.nodeId, deleteTopics, 5, {
-      topicNames: [name],
-      timeoutMs: CHANGE_TIMEOUT_MS,
-    })
-    expectSuccess(responses[0], `delete topic ${name}`)
-  }
+  if (!dryRun) await admin.deleteTopic(adminRequests(cluster), name)
   const size = counted(partitions.length, 'partition')
   return {
     isApplied: !dryRun,

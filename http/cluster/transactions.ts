@@ -2,23 +2,23 @@
  * Lists and aborts open transactions. It joins what the coordinators know with what the partition
  * leaders hold, so that it also finds hanging transactions, which only the leaders know (KIP-664).
  */
+
+import { UNFINISHED_STATES, willEnd, writeAbortMarker } from '../../client/admin/transactions.ts'
 import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
 import { initProducerId } from '../../kafka/api/22-init-producer-id.ts'
-import { writeTxnMarkers } from '../../kafka/api/27-write-txn-markers.ts'
 import { COORDINATOR_NOT_AVAILABLE } from '../../wire/errors.ts'
 import type { Transaction } from '../api/cluster.ts'
 import type { Change } from '../api/common.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
 import { expectPermission, expectSuccess, HttpError, kafkaError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
+import { adminRequests } from './admin-requests.ts'
 import { WAITING_GROUPS } from './group-queries.ts'
 import { groupBy, int64Of, pageOf, searchFor } from './lists.ts'
 import { retried } from './offsets.ts'
 import { type NodeQuery, nodeUnion, type UserCluster } from './user-cluster.ts'
 import { counted } from './wording.ts'
 
-/** In these states a coordinator will still write markers to the partitions that it lists. */
-const UNFINISHED_STATES = ['Ongoing', 'PrepareCommit', 'PrepareAbort', 'PrepareEpochFence']
 /** A shorter wait is normal wherever producers use transactions. */
 const BLOCKING_MS = 3000
 
@@ -114,13 +114,14 @@ async function survey(cluster: UserCluster) {
   const responsive = [...before.results.keys()]
   const asked = await cluster.askAll(COORDINATED_TRANSACTIONS, {}, responsive)
   const coordinated = [...asked.results.values()].flatMap(({ transactions }) => transactions)
-  const owned = new Set(
-    coordinated.flatMap(({ producerIds, partitions }) =>
-      producerIds.flatMap((id) => partitions.map((one) => placeOf(id, one))),
-    ),
+  const owners = groupBy(
+    coordinated.flatMap((known) => known.producerIds.map((id) => ({ id, known }))),
+    ({ id }) => id,
   )
   const ranges = [...before.results.values()].flat()
-  let orphans = ranges.filter((range) => !owned.has(placeOf(range.producerId, range)))
+  let orphans = ranges.filter(
+    (range) => !owners.get(range.producerId)?.some(({ known }) => willEnd(range, known)),
+  )
   if (orphans.length > 0) {
     const keyOf = (one: OpenRange) => `${placeOf(one.producerId, one)}/${one.firstOffset}`
     const after = await cluster.askAll(OPEN_RANGES, {}, responsive)
@@ -243,7 +244,13 @@ export async function abortTransaction(
   if (!cluster.permissions.allows('clusterAction', 'cluster')) {
     expectPermission(cluster.permissions, 'alter', 'cluster')
   }
-  if (!dryRun) for (const range of hanging) await writeAbortMarker(cluster, range)
+  for (const range of dryRun ? [] : hanging) {
+    await writeAbortMarker(
+      adminRequests(cluster),
+      cluster.leader(range.topic, range.partition),
+      range,
+    )
+  }
   const extent = counted(hanging.length, 'partition')
   return {
     isApplied: !dryRun,
@@ -278,19 +285,4 @@ async function abortCoordinated(
     summary: `Abort transaction ${id}, discard its records and fence its producer.`,
     command: cluster.command('transaction abort', [id]),
   }
-}
-
-async function writeAbortMarker(cluster: UserCluster, range: OpenRange): Promise<void> {
-  const { topic, partition, producerId, producerEpoch } = range
-  const marker = {
-    producerId,
-    producerEpoch,
-    // A higher epoch than the partition has seen would fence the producer's real coordinator.
-    coordinatorEpoch: Math.max(0, range.coordinatorEpoch),
-    transactionResult: false,
-    topics: [{ name: topic, partitionIndexes: [partition] }],
-  }
-  const leader = cluster.leader(topic, partition)
-  const { markers } = await cluster.change(leader, writeTxnMarkers, 1, { markers: [marker] })
-  expectSuccess(markers[0]?.topics[0]?.partitions[0], `write a marker to ${topic}-${partition}`)
 }

@@ -6,6 +6,7 @@
  * comes from a `NodeQuery`, which the node that holds the state runs with the user's permissions.
  */
 import { type Clock, delay } from '../../base/clock.ts'
+import { partitionOf } from '../../coordinator/runtime.ts'
 import type { Api } from '../../kafka/api/define.ts'
 import { requestFrame } from '../../kafka/api/request-frame.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
@@ -14,12 +15,18 @@ import type { Node } from '../../node/node.ts'
 import { KAFKA_SERVICE } from '../../node/relay/relay.ts'
 import type { Operation } from '../../security/acls.ts'
 import type { Subject } from '../../security/authorizer.ts'
-import { LEADER_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
+import {
+  COORDINATOR_NOT_AVAILABLE,
+  GROUP_ID_NOT_FOUND,
+  LEADER_NOT_AVAILABLE,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../wire/errors.ts'
 import { responseHeaderBytes } from '../../wire/frame.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import { expectPermission, HttpError, kafkaError, unreachable } from '../server/errors.ts'
 import { commandOf } from './wording.ts'
 
+export const OFFSETS_TOPIC = '__consumer_offsets'
 /** The client ID of all requests, for quotas and logs. */
 const CLIENT_ID = 'odradek-console'
 /** Limits how long a stalled node can delay a page. It leaves time for measuring lag. */
@@ -129,6 +136,16 @@ export class UserCluster {
     const leader = leaderOf(this.image, state)
     if (leader < 0) throw kafkaError(LEADER_NOT_AVAILABLE, `${name} has no leader`)
     return leader
+  }
+
+  /** Returns the node that coordinates the group. Throws HttpError. */
+  coordinator(group: string): number {
+    const partitions = this.image.topics.get(OFFSETS_TOPIC)?.partitions
+    if (partitions === undefined)
+      throw kafkaError(GROUP_ID_NOT_FOUND, `Group ${group} does not exist`)
+    const coordinator = leaderOf(this.image, partitions[partitionOf(group, partitions.length)]!)
+    if (coordinator >= 0) return coordinator
+    throw kafkaError(COORDINATOR_NOT_AVAILABLE, `The coordinator of group ${group} is offline`)
   }
 
   /** Returns undefined if the node does not respond. */

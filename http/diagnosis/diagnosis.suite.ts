@@ -1,7 +1,7 @@
 /** Triggers each finding with real clients on four simulated nodes, next to a harmless twin. */
 import assert from 'node:assert/strict'
 import { SimWorld } from '../../base/sim/world.ts'
-import { createTopic } from '../../client/admin.ts'
+import { createTopic } from '../../client/admin/setup.ts'
 import { Cluster } from '../../client/cluster.ts'
 import { GroupMember } from '../../client/group-member.ts'
 import { Producer } from '../../client/producer.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { until } from '../../base/testing/until.ts'
-import { createTopic } from '../../client/admin.ts'
+import { createTopic } from '../../client/admin/setup.ts'
 import { CoordinatorLink } from '../../client/coordinator.ts'
 import { Producer } from '../../client/producer.ts'
 import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'

@@ -1,6 +1,7 @@
 /** Lists queues, and reads and replays the failed jobs in their dead-letter topics (KIP-1191). */
+
+import { originOf, replayOf } from '../../client/share/dead-letters.ts'
 import type { ReplayProgress } from '../../client/share/replay-progress.ts'
-import type { LogRecord } from '../../wire/batch/records.ts'
 import type { FailedJob, Replay } from '../api/groups.ts'
 import type { TopicRecord } from '../api/records.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
@@ -14,7 +15,7 @@ import { counted } from '../cluster/wording.ts'
 import { HttpError, invalidRequest } from '../server/errors.ts'
 import type { ApiContext, Handlers } from '../server/handlers.ts'
 import { readPage } from './browse.ts'
-import { produceRecord, type RecordContent, writableTopic } from './produce.ts'
+import { produceRecord, writableTopic } from './produce.ts'
 import type { RecordReader } from './record-reader.ts'
 import { ReplayMarks } from './replay-marks.ts'
 
@@ -133,24 +134,29 @@ async function replay(
   dryRun: boolean,
 ): Promise<Outcome> {
   const letter = (await reader.readOne(address, context, 'raw')).match.raw!
-  const header: HeaderLookup = (name) =>
-    letter.headers.findLast(({ key }) => key === HEADER_PREFIX + name)?.value?.toString()
-  const source = sourceOf(header)
-  const group = header('group')
-  if (source === null || group === undefined) {
-    throw invalidRequest(`The record has no ${HEADER_PREFIX}* headers`)
-  }
-  const { topic, partition } = source
+  const origin = originOf(letter)
+  if (origin === undefined) throw invalidRequest(`The record has no ${HEADER_PREFIX}* headers`)
+  const { topic, group } = origin
   writableTopic(context.cluster, topic)
-  context.cluster.leader(topic, partition)
   const marks = new ReplayMarks(context.cluster, address, { topic, group })
   const progress = await marks.read()
   const letterOffset = Number(address.offset)
   if (progress.has(letterOffset)) return { target: null, isSkipped: true, error: null }
   marks.expectStorable(progress.with(letterOffset))
-  const original = await settled(reader.readOne(source, context, 'raw'))
-  const content = contentOf(letter, original instanceof HttpError ? original : original.match.raw!)
-  const offset = dryRun ? null : await produceRecord(context.cluster, source, content)
+  let reason = 'another record has its offset'
+  const { length } = context.cluster.topic(topic, 'write').partitions
+  const job = await replayOf(letter, origin, length, async () => {
+    const source = { topic, partition: origin.partition, offset: String(origin.offset) }
+    const original = await settled(reader.readOne(source, context, 'raw'))
+    if (!(original instanceof HttpError)) return original.match.raw!
+    reason = original.message
+    return undefined
+  })
+  if (job === undefined)
+    throw invalidRequest(`The job was not copied, and the original cannot be read: ${reason}`)
+  const { partition } = job
+  context.cluster.leader(topic, partition)
+  const offset = dryRun ? null : await produceRecord(context.cluster, { topic, partition }, job)
   // The replay is recorded last, so an interruption can repeat a job but cannot skip it.
   const failure = dryRun ? undefined : await settled(marks.add(letterOffset))
   const error =
@@ -159,26 +165,3 @@ async function replay(
       : null
   return { target: { topic, partition, offset: int64Of(offset) }, isSkipped: false, error }
 }
-
-/** A dead-letter record has the job's key and value only if its group asked for a copy. */
-function contentOf(letter: LogRecord, original: LogRecord | HttpError): RecordContent {
-  const hasCopy = letter.key !== null || letter.value !== null
-  if (!(original instanceof HttpError)) {
-    // If the topic was recreated, the offset now holds another record.
-    const isSame = hasCopy
-      ? isEqual(letter.key, original.key) && isEqual(letter.value, original.value)
-      : original.timestampMs <= letter.timestampMs
-    if (isSame) return original
-  }
-  if (hasCopy) {
-    return {
-      ...letter,
-      headers: letter.headers.filter(({ key }) => !key.startsWith(HEADER_PREFIX)),
-    }
-  }
-  const reason = original instanceof HttpError ? original.message : 'another record has its offset'
-  throw invalidRequest(`The job was not copied, and the original cannot be read: ${reason}`)
-}
-
-const isEqual = (a: Buffer | null, b: Buffer | null): boolean =>
-  a === null || b === null ? a === b : a.equals(b)

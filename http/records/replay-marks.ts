@@ -3,7 +3,6 @@
 import { ReplayProgress, replayGroupOf } from '../../client/share/replay-progress.ts'
 import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
 import { offsetFetch } from '../../kafka/api/09-offset-fetch.ts'
-import { coordinatorOf } from '../cluster/groups.ts'
 import { retried } from '../cluster/offsets.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'
 import { expectPermission, expectSuccess, invalidRequest } from '../server/errors.ts'
@@ -33,7 +32,7 @@ export class ReplayMarks {
     const topics = [{ name: this.#topic, partitionIndexes: [this.#partition] }]
     const body = { groupId, topics, requireStable: false }
     return retried(cluster, async () => {
-      const response = await cluster.read(coordinatorOf(cluster, groupId), offsetFetch, 7, body)
+      const response = await cluster.read(cluster.coordinator(groupId), offsetFetch, 7, body)
       const found = response.topics[0]?.partitions[0]
       for (const one of [response, found]) expectSuccess(one, `read the offsets of ${groupId}`)
       return ReplayProgress.of(found)
@@ -58,7 +57,7 @@ export class ReplayMarks {
     await retried(cluster, async () => {
       const progress = (await this.read()).with(offset)
       const partitions = [{ partitionIndex: this.#partition, ...progress.toCommit() }]
-      const { topics } = await cluster.change(coordinatorOf(cluster, groupId), offsetCommit, 9, {
+      const { topics } = await cluster.change(cluster.coordinator(groupId), offsetCommit, 9, {
         groupId,
         generationIdOrMemberEpoch: -1,
         memberId: '',

@@ -12,7 +12,7 @@ import type { Identity } from '../access-control.ts'
 import type { Change } from '../api/common.ts'
 import { API_PREFIX, ROUTES, type RouteName } from '../api/routes.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'
-import { HttpError } from './errors.ts'
+import { HttpError, httpErrorOf } from './errors.ts'
 import { type Gatekeeper, loginRequired, type SessionResult } from './gatekeeper.ts'
 import type { ApiContext, Handlers } from './handlers.ts'
 import { openApiDocument } from './openapi.ts'
@@ -90,7 +90,8 @@ export class ApiServer {
 
   /** Returns undefined if the client has disconnected. */
   #explain(error: unknown, request: IncomingMessage): HttpError | undefined {
-    if (error instanceof HttpError) return error
+    const known = httpErrorOf(error)
+    if (known !== undefined) return known
     if (error instanceof Error && error.name === 'AbortError') return undefined
     this.#deps.logger.error('HTTP request failed', {
       event: 'http.request_failed',

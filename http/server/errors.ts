@@ -1,4 +1,6 @@
 /** The errors with which the HTTP API responds. */
+
+import { KafkaError } from '../../client/errors.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
 import type { Operation, Resource } from '../../security/acls.ts'
 import { errorName, errorOf, NONE } from '../../wire/errors.ts'
@@ -41,6 +43,12 @@ export function kafkaError(errorCode: number, message: string): HttpError {
   const name = errorName(errorCode)
   const status = STATUS_BY_NAME.find(([pattern]) => pattern.test(name))?.[1]
   return new HttpError(status ?? (errorOf(errorCode)?.isRetriable ? 503 : 400), name, message)
+}
+
+/** Converts the errors of admin operations. Returns undefined for an unexpected error. */
+export function httpErrorOf(error: unknown): HttpError | undefined {
+  if (error instanceof KafkaError) return kafkaError(error.code, error.message)
+  return error instanceof HttpError ? error : undefined
 }
 
 /** Throws HttpError if a Kafka response failed. `action` completes "Failed to ...". */

@@ -9,9 +9,12 @@ export class TestIssuer {
   readonly keySet = JSON.stringify({ keys: [this.#pair.publicKey.export({ format: 'jwk' })] })
 
   /** Returns a token for the user `alice` that is valid for an hour. */
-  token(claims: { readonly iss: string; readonly aud: string }, nowMs: number): string {
+  token(
+    claims: { readonly iss: string; readonly aud: string; readonly sub?: string },
+    nowMs: number,
+  ): string {
     const iat = Math.floor(nowMs / 1000)
-    const payload = { ...claims, sub: 'alice', iat, exp: iat + 3600 }
+    const payload = { sub: 'alice', ...claims, iat, exp: iat + 3600 }
     const signed = `${encode({ alg: 'ES256' })}.${encode(payload)}`
     const key = { key: this.#pair.privateKey, dsaEncoding: 'ieee-p1363' } as const
     return `${signed}.${sign('sha256', Buffer.from(signed), key).toString('base64url')}`

@@ -5,7 +5,7 @@
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { realRandom } from '../../base/real/random.ts'
-import { createTopic, writeConfigs } from '../../client/admin.ts'
+import { createTopic, writeConfigs } from '../../client/admin/setup.ts'
 import { Cluster } from '../../client/cluster.ts'
 import { GroupMember } from '../../client/group-member.ts'
 import { Producer } from '../../client/producer.ts'

@@ -9,19 +9,21 @@ const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
 /** The specifier that users import. */
 const PACKAGE = 'odradek/streams'
 const ENTRIES = [
+  'dist/client/client.js',
+  'dist/queue/queue.js',
   'dist/streams/app.js',
   'dist/streams/testing/driver.js',
   'dist/streams/watchdog/watchdog-thread.js',
 ]
 /** The limit on CPU time. The fastest of several runs counts, since the machine may be busy. */
-const LOAD_MS_MAX = 100
+const LOAD_MS_MAX = { [PACKAGE]: 100, 'odradek/client': 30 }
 const RUNS = 5
-const BROKER = /^dist\/(?!(base|wire|log|client|streams|kafka\/api)\/|kafka\/[^/]+$)/
+const BROKER = /^dist\/(?!(base|wire|log|client|streams|queue|kafka\/api)\/|kafka\/[^/]+$)/
 /** The security modules that a client needs, for authentication and the types of the ACL APIs. */
 const CLIENT_SECURITY =
   /^dist\/security\/(scram|acls|quotas|token-source|issuer-keys|client-identity|key-store|der)\b/
 
-describe('tools/release: odradek/streams', () => {
+describe('tools/release: the libraries', () => {
   it('loads no broker code', async () => {
     const { metafile } = await build({
       ...ES_MODULES,
@@ -40,20 +42,27 @@ describe('tools/release: odradek/streams', () => {
   })
 
   it('is the same module whether Node imports or requires it', async () => {
-    for (const name of [PACKAGE, `${PACKAGE}/testing`, 'odradek/queue']) {
+    for (const name of [PACKAGE, `${PACKAGE}/testing`, 'odradek/queue', 'odradek/client']) {
       assert.deepEqual({ ...createRequire(import.meta.url)(name) }, { ...(await import(name)) })
     }
   })
 
-  it('loads quickly', () => {
-    const program = `const before = process.cpuUsage()
-      await import(${JSON.stringify(PACKAGE)})
+  it('shares its codecs with the other libraries', async () => {
+    const names = [PACKAGE, 'odradek/queue', 'odradek/client']
+    const codecs = await Promise.all(names.map(async (name) => (await import(name)).string))
+    assert.equal(new Set(codecs).size, 1)
+  })
+
+  for (const [name, limitMs] of Object.entries(LOAD_MS_MAX))
+    it(`loads ${name} quickly`, () => {
+      const program = `const before = process.cpuUsage()
+      await import(${JSON.stringify(name)})
       const { user, system } = process.cpuUsage(before)
       console.log((user + system) / 1000)`
-    const words = ['--input-type=module', '--eval', program]
-    const costs = Array.from({ length: RUNS }, () => {
-      return Number(execFileSync(process.execPath, words, { cwd: REPOSITORY, encoding: 'utf8' }))
+      const words = ['--input-type=module', '--eval', program]
+      const costs = Array.from({ length: RUNS }, () => {
+        return Number(execFileSync(process.execPath, words, { cwd: REPOSITORY, encoding: 'utf8' }))
+      })
+      assert.ok(Math.min(...costs) < limitMs, `${costs} ms`)
     })
-    assert.ok(Math.min(...costs) < LOAD_MS_MAX, `${costs} ms`)
-  })
 })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { quorumOf } from '../../../cli/client/quorum.ts'
 import { healthOf, summaryOf } from '../../../cli/commands/cluster.ts'
 import { elect } from '../../../cli/commands/partition.ts'
-import { createTopic } from '../../../client/admin.ts'
+import { createTopic } from '../../../client/admin/setup.ts'
 import { Cluster } from '../../../client/cluster.ts'
 import { Operated } from './operated-cluster.ts'
 

@@ -1,5 +1,5 @@
 /** A simulated cluster with the instances of a streams application and a client for its topics. */
-import { type Configs, createTopic } from '../../../client/admin.ts'
+import { type Configs, createTopic } from '../../../client/admin/setup.ts'
 import { Cluster } from '../../../client/cluster.ts'
 import { Consumer } from '../../../client/consumer.ts'
 import type { LogFields } from '../../../client/observe/log.ts'

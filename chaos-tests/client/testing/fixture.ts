@@ -1,6 +1,6 @@
 /** A client and a topic of its own for each test of `odradek/client`. */
 import { randomUUID } from 'node:crypto'
-import { until } from '../../base/testing/until.ts'
+import { until } from '../../../base/testing/until.ts'
 import {
   type Client,
   type ClientOptions,
@@ -11,7 +11,7 @@ import {
   string,
   type Topic,
   topic,
-} from '../../client/client.ts'
+} from '../../../client/client.ts'
 
 export type Numbers = Topic<string, number>
 
