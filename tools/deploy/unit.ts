@@ -150,7 +150,8 @@ async function checkSecuredUnits(report: Report, secrets: string): Promise<void>
     await THIRD.run(`odradek doctor ${FILE} ${login}; systemctl stop odradek`)
     const { stderr } = await THIRD.try(`sudo -u odradek odradek cluster recover ${FILE}`)
     await THIRD.run('systemctl start odradek')
-    assert.match(stderr, /ends at offset [1-9]|working quorum|has a leader/)
+    // The command can learn this only with the certificates that the unit names.
+    assert.match(stderr, /quorum is working/)
     await healthy(login)
     return undefined
   })
