@@ -27,6 +27,13 @@ function supported<T extends { readonly isSupported: boolean }>(response: T): T 
 
 /** Changes nothing. Throws UserError if the goal cannot be reached. */
 export async function planRebalance(cluster: Cluster, goal: Goal): Promise<RebalancePlan> {
+  const plan = await tryPlanning(cluster, goal)
+  if (plan.obstacle !== '') throw new UserError(plan.obstacle)
+  return plan
+}
+
+/** Like `planRebalance`, but returns the obstacle in the plan. */
+export async function tryPlanning(cluster: Cluster, goal: Goal): Promise<RebalancePlan> {
   const { replicas, disks } = await diskUsage(cluster)
   const sizes = [...replicas].map(([topic, partitions]) => {
     const sizesBytes = Array.from(partitions, (byNode) => Math.max(0, ...(byNode?.values() ?? [])))
@@ -34,9 +41,7 @@ export async function planRebalance(cluster: Cluster, goal: Goal): Promise<Rebal
   })
   const { timeoutMs } = cluster.options
   const request = { timeoutMs, topics: [], plan: { ...goal, sizes, disks } }
-  const plan = supported((await askController(cluster, listPartitionReassignments, request)).plan)
-  if (plan.obstacle !== '') throw new UserError(plan.obstacle)
-  return plan
+  return supported((await askController(cluster, listPartitionReassignments, request)).plan)
 }
 
 /** Returns a status without moves if the cluster does not support rebalancing. */

@@ -3,7 +3,7 @@ import { type Cluster, check } from '../../client/cluster.ts'
 import type { RestartCheck } from '../../http/api/cluster.ts'
 import { type NodeState, restartChecks } from '../../http/cluster/restart-check.ts'
 import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
-import { brokersOf } from '../commands/cluster.ts'
+import { brokersOf } from './brokers.ts'
 import { healthOfNode, healthOfUnlistedNode } from './node-health.ts'
 import { quorumOf } from './quorum.ts'
 

@@ -1,12 +1,11 @@
 /** odradek cluster info|health|rebalance|quorum|features|finalize|add-voter|remove-voter|recover */
 
 import type { Command } from 'commander'
-import { hostPort } from '../../base/address.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
-import { type Cluster, check, KafkaError } from '../../client/cluster.ts'
+import { type Cluster, KafkaError } from '../../client/cluster.ts'
 import { ClientError } from '../../client/connection.ts'
-import { isCutOff, viewAt } from '../../client/majority.ts'
-import { describeCluster } from '../../kafka/api/60-describe-cluster.ts'
+import { viewAt } from '../../client/majority.ts'
+import { brokersOf, isolatedAmong } from '../client/brokers.ts'
 import {
   type ClusterWarning,
   healthOfNode,
@@ -23,7 +22,6 @@ import { addRebalanceCommand } from './placement/rebalance.ts'
 import { addVoterCommands } from './placement/voter.ts'
 import { addRecoverCommand } from './recover.ts'
 
-const BROKERS = 1
 const WATCH_MS = 1000
 const MOVES_TIMEOUT_MS = 2000
 const NO_LEADER = 'the metadata quorum has no leader'
@@ -59,52 +57,6 @@ export function addClusterCommands(program: Command): void {
 interface WatchOptions {
   readonly watch?: boolean
   readonly exitWhenHealthy?: boolean
-}
-
-/**
- * Returns the cluster ID and all brokers, including fenced ones. Without a controller, dead brokers
- * are not fenced, so each broker is then contacted directly.
- */
-export async function brokersOf(cluster: Cluster) {
-  const response = await describe(cluster)
-  if (response.controllerId >= 0) return response
-  const brokers = await Promise.all(
-    [...response.brokers].map(async (one) => {
-      const isSilent = (await viewAt(cluster.deps, cluster.options, hostPort(one))) === undefined
-      return { ...one, isFenced: isSilent }
-    }),
-  )
-  return { ...response, brokers }
-}
-
-/** Returns every registered node, including those that lack the client's listener. */
-export async function registeredNodes(cluster: Cluster) {
-  const { brokers, unlistedNodes } = await brokersOf(cluster)
-  return [
-    ...brokers.map(({ brokerId: id, isFenced }) => ({ id, isFenced })),
-    ...unlistedNodes.map(({ nodeId: id, isFenced }) => ({ id, isFenced })),
-  ]
-}
-
-/** Returns the fenced brokers that respond, but know no controller. */
-export async function isolatedAmong(
-  { deps, options }: Cluster,
-  brokers: Awaited<ReturnType<typeof describe>>['brokers'],
-): Promise<number[]> {
-  const fenced = brokers.filter(({ isFenced }) => isFenced)
-  const views = await Promise.all(fenced.map((one) => viewAt(deps, options, hostPort(one))))
-  return fenced.filter((_, at) => isCutOff(views[at])).map(({ brokerId }) => brokerId)
-}
-
-async function describe(cluster: Cluster) {
-  const response = await cluster.request(undefined, describeCluster, {
-    includeClusterAuthorizedOperations: false,
-    endpointType: BROKERS,
-    includeFencedBrokers: true,
-    includeUnlistedNodes: true,
-  })
-  check(response.errorCode, response.errorMessage ?? 'cluster')
-  return response
 }
 
 async function info(cluster: Cluster, format: Format): Promise<void> {
@@ -174,9 +126,11 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
   const silent = idsOf(nodes, 'unreachable')
   const findings = nodes.flatMap((one) => one.findings)
   const kinds = [...new Set(findings.map(({ kind }) => kind))]
-  const asked = brokers.flatMap(({ brokerId, isFenced }) => (isFenced ? [] : [brokerId]))
+  const asked = brokers.flatMap(({ brokerId, isFenced }) => (isFenced ? [] : [brokerId])).join(', ')
   const problems = [
-    ...(controllerId < 0 ? [`${NO_LEADER} that these nodes can reach: ${asked.join(', ')}`] : []),
+    ...(controllerId < 0
+      ? [`${NO_LEADER}${asked === '' ? '' : ` that these nodes can reach: ${asked}`}`]
+      : []),
     ...(isolated.length > 0 ? [`nodes cut off from the quorum: ${isolated.join(', ')}`] : []),
     ...(silent !== '' ? [`unreachable nodes: ${silent}`] : []),
     // Without a controller, the metadata of the partitions is out of date.
@@ -193,17 +147,26 @@ export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
 }
 
 async function partitionProblems(cluster: Cluster): Promise<string[]> {
-  const { topics } = await cluster.metadata(null)
-  const partitions = topics.flatMap(({ name, partitions: all }) =>
-    all.map((one) => ({ ...one, key: `${name}:${one.partitionIndex}` })),
-  )
+  const read = async () => {
+    const { topics } = await cluster.metadata(null)
+    return topics.flatMap(({ name, partitions }) =>
+      partitions.map(({ partitionIndex, leaderId, replicaNodes, isrNodes }) => {
+        const missing = replicaNodes.length - isrNodes.length
+        return { key: `${name}:${partitionIndex}`, leaderId, missing }
+      }),
+    )
+  }
+  const partitions = await read()
   const offline = partitions.filter((one) => one.leaderId < 0).length
-  const lagging = partitions.filter((one) => one.isrNodes.length < one.replicaNodes.length)
-  const adding = await addingCounts(cluster, lagging.length > 0)
-  const behind = lagging.filter(
-    ({ key, isrNodes, replicaNodes }) =>
-      isrNodes.length < replicaNodes.length - (adding.get(key) ?? 0),
-  ).length
+  let lagging = partitions.filter(({ missing }) => missing > 0)
+  if (lagging.length > 0) {
+    // A move can end before it is listed, so a partition must lack replicas afterwards too.
+    const adding = await addingCounts(cluster)
+    const isShort = ({ key, missing }: (typeof lagging)[number]) => missing > (adding.get(key) ?? 0)
+    const before = new Set(lagging.filter(isShort).map(({ key }) => key))
+    lagging = (await read()).filter((one) => before.has(one.key) && isShort(one))
+  }
+  const behind = lagging.length
   return [
     ...(offline > 0 ? [`${offline} of ${partitions.length} partitions have no leader`] : []),
     ...(behind > 0 ? [`${behind} of ${partitions.length} partitions are under-replicated`] : []),
@@ -211,10 +174,10 @@ async function partitionProblems(cluster: Cluster): Promise<string[]> {
 }
 
 /** Counts the replicas that reassignments are adding. Returns none if they cannot be listed. */
-async function addingCounts(cluster: Cluster, isNeeded: boolean): Promise<Map<string, number>> {
+async function addingCounts(cluster: Cluster): Promise<Map<string, number>> {
   const timeoutMs = Math.min(cluster.options.timeoutMs, MOVES_TIMEOUT_MS)
   try {
-    const moves = isNeeded ? await movesOf(cluster, undefined, timeoutMs) : []
+    const moves = await movesOf(cluster, undefined, timeoutMs)
     return new Map(moves.map((move) => [`${move.topic}:${move.partition}`, move.adding.length]))
   } catch (error) {
     if (error instanceof KafkaError || error instanceof ClientError) return new Map()

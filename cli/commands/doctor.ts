@@ -11,6 +11,7 @@ import { RealDisk } from '../../base/real/disk.ts'
 import { ClientError } from '../../client/connection.ts'
 import type { Settings } from '../../config/settings.ts'
 import { rejectForeignDirectories } from '../../metadata/identity/foreign-directories.ts'
+import { brokersOf } from '../client/brokers.ts'
 import { httpUrlOf } from '../client/http-address.ts'
 import { commandConfigOption, DEFAULT_BOOTSTRAP, EXIT, withAnyCluster } from '../client/session.ts'
 import { HTTP_PORT_OFFSET } from '../dev/dev-node.ts'
@@ -18,7 +19,6 @@ import { formatOf, printRows } from '../output.ts'
 import { type LaunchOptions, settingsOfNode, withLaunchOptions } from '../server/launch.ts'
 import { withStorageHint } from '../server/storage-errors.ts'
 import { certificatesOf } from '../server/transports.ts'
-import { brokersOf } from './cluster.ts'
 import {
   advertisedFindings,
   certificateFinding,
@@ -208,7 +208,8 @@ async function clusterFindings(
       findings.push(finding('cluster', 'ok', `${clusterId} with ${brokers.length} nodes`))
       const fenced = brokers.filter((one) => one.isFenced).map((one) => one.brokerId)
       if (fenced.length > 0) {
-        const says = `these nodes are fenced: ${fenced.join(', ')}; check that they are running`
+        const advice = 'check that they are running, and that they can reach the other nodes'
+        const says = `these nodes are fenced: ${fenced.join(', ')}; ${advice}`
         findings.push(finding('cluster', 'fail', says))
       }
       const advertised = brokers

@@ -2,9 +2,9 @@
 
 import type { Command } from 'commander'
 import type { Cluster } from '../../client/cluster.ts'
+import { brokersOf } from '../client/brokers.ts'
 import { type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { type Format, printRows } from '../output.ts'
-import { brokersOf } from './cluster.ts'
 import { addDrainCommand } from './drain.ts'
 import { addResizeCommands } from './placement/resize.ts'
 import { addUnregisterCommand } from './placement/unregister.ts'

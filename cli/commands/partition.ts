@@ -10,6 +10,7 @@ import {
 } from '../../kafka/api/43-elect-leaders.ts'
 import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-reassignments.ts'
 import { ELECTION_NOT_NEEDED, errorName } from '../../wire/errors.ts'
+import { brokersOf, expectNotIsolated } from '../client/brokers.ts'
 import { rebalanceStatus } from '../client/rebalance.ts'
 import {
   EXIT,
@@ -20,7 +21,6 @@ import {
 } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { type Format, printRows, printStatus } from '../output.ts'
-import { brokersOf, isolatedAmong } from './cluster.ts'
 import { awaited, movesOf, progressOf } from './placement/reassignments.ts'
 import { addSkipCorruptCommand } from './skip-corrupt.ts'
 
@@ -177,13 +177,6 @@ async function waitingFor(cluster: Cluster, text: string): Promise<TopicPartitio
   }
   const unknown = lost.find((id) => brokers.every(({ brokerId }) => brokerId !== id))
   if (unknown !== undefined) throw new UserError(`node ${unknown} does not exist`, EXIT.notFound)
-  const isolated = (await isolatedAmong(cluster, brokers)).filter((id) => lost.includes(id))
-  if (isolated.length > 0) {
-    throw new UserError(
-      `these nodes are not lost, but running and cut off from the quorum: ${isolated.join(',')}. ` +
-        'Repair the network, which loses no records',
-    )
-  }
   const others = brokers.filter(({ brokerId, isFenced }) => isFenced && !lost.includes(brokerId))
   if (others.length > 0) {
     const ids = others.map(({ brokerId }) => brokerId).join(',')
@@ -198,6 +191,22 @@ async function waitingFor(cluster: Cluster, text: string): Promise<TopicPartitio
       .filter(({ leaderId }) => leaderId < 0)
       .map(({ partitionIndex: index }) => ({ topic: name ?? '', index })),
   )
+}
+
+/** Returns the replicas of those partitions that have no leader. An empty list selects all. */
+async function offlineReplicasOf(
+  cluster: Cluster,
+  selected: readonly TopicPartition[],
+): Promise<number[]> {
+  const keys = new Set(selected.map(({ topic, index }) => `${topic}:${index}`))
+  const { topics } = await cluster.metadata(null)
+  const replicas = topics.flatMap(({ name, partitions }) =>
+    partitions.flatMap(({ partitionIndex, leaderId, replicaNodes }) => {
+      const isSelected = keys.size === 0 || keys.has(`${name}:${partitionIndex}`)
+      return isSelected && leaderId < 0 ? replicaNodes : []
+    }),
+  )
+  return [...new Set(replicas)]
 }
 
 async function printMoves(cluster: Cluster, format: Format): Promise<void> {
@@ -251,6 +260,7 @@ export async function elect(
   }
   const many = wanted.length > 1 ? ` for ${wanted.length} partitions` : ''
   const question = `run an unclean election${many}, which can lose acknowledged records?`
+  if (isUnclean) await expectNotIsolated(cluster, await offlineReplicasOf(cluster, wanted))
   if (isUnclean) await ask(question, options.yes === true)
   const controller = await cluster.controller()
   const response = await controller.request(

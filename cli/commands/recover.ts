@@ -86,10 +86,16 @@ async function recover(file: string, options: RecoverOptions): Promise<void> {
       throw new UserError(`${directory} contains no metadata to recover from`)
     }
     const stored = await readStored({ ...deps, directory })
-    await expectQuorumLost(
+    const silent = await expectQuorumLost(
       { settings, ...meta, clusterId: meta.clusterId ?? stored.image.clusterId, stored },
       options.commandConfig,
     )
+    if (silent.length > 0) {
+      printStatus(
+        `warning: these voters did not respond: ${silent.join(', ')}. If they are only out of ` +
+          'reach, the cluster needs no recovery; check on their machines that they are lost',
+      )
+    }
     if (options.acceptLoss !== true) {
       if (stored.lost.length > 0) printStatus(describeLost(stored.lost))
       throw new UserError(lossOf(nodeId, stored))

@@ -2,6 +2,7 @@
  * Looks for a metadata quorum that still works. Forcing a new one beside it would split the cluster
  * in two, and one of them would later lose everything that it had acknowledged.
  */
+import { connect } from 'node:net'
 import { hostPort } from '../../base/address.ts'
 import { UserError } from '../../base/errors.ts'
 import { SILENT } from '../../base/logger.ts'
@@ -28,11 +29,14 @@ export interface StoppedNode {
   readonly stored: Pick<Stored, 'image' | 'voters'>
 }
 
-/** Throws UserError if the other nodes have a quorum, or would have one if this node started. */
+/**
+ * Throws UserError if the other nodes have a quorum, or would have one if this node started.
+ * Returns the other voters about which nothing could be learned.
+ */
 export async function expectQuorumLost(
   node: StoppedNode,
   commandConfig: string | undefined,
-): Promise<void> {
+): Promise<number[]> {
   const { settings, stored } = node
   const [statuses, seenByClients] = await Promise.all([
     statusesOf(node),
@@ -59,6 +63,7 @@ export async function expectQuorumLost(
         'join them, stop all nodes before you recover',
     )
   }
+  return [...stored.voters.keys()].filter((id) => id !== settings.nodeId && !statuses.has(id))
 }
 
 /** Asks the other nodes of this cluster on their controller listeners. */
@@ -71,11 +76,23 @@ async function statusesOf(node: StoppedNode): Promise<Map<number, StatusResponse
   if (addresses.size === 0) return statuses
   const { rpc } = transportsOf(settings, SILENT)
   const ask = async ([id, address]: [number, PeerAddress]) => {
-    const status = await statusAt(rpc, address, node)
+    const status = (await isListening(address)) ? await statusAt(rpc, address, node) : undefined
     if (status?.hello && status.hello.clusterId === node.clusterId) statuses.set(id, status)
   }
   await Promise.all([...addresses].map(ask))
   return statuses
+}
+
+/** A gRPC channel cannot abandon a connection attempt, which would keep the command running. */
+function isListening({ host, port }: PeerAddress): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect({ host, port, timeout: TIMEOUT_MS })
+    const end = (isConnected: boolean) => () => {
+      socket.destroy()
+      resolve(isConnected)
+    }
+    socket.once('connect', end(true)).once('timeout', end(false)).once('error', end(false))
+  })
 }
 
 async function statusAt(rpc: Rpc, address: PeerAddress, node: StoppedNode) {

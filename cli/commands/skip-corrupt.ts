@@ -7,11 +7,11 @@ import { ClientError } from '../../client/connection.ts'
 import { parseSkipRange, SKIP_RANGES } from '../../config/skip-ranges.ts'
 import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
+import { brokersOf } from '../client/brokers.ts'
 import { healthOfNode, type NodeHealth } from '../client/node-health.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { ask } from '../confirm.ts'
 import { printStatus } from '../output.ts'
-import { brokersOf } from './cluster.ts'
 
 const TOPIC_RESOURCE = 2
 const APPEND = 2

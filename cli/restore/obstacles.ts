@@ -73,14 +73,19 @@ export function dateOf(timestampMs: number): string {
   return Number.isNaN(date.getTime()) ? `${timestampMs} ms` : date.toISOString()
 }
 
-/**
- * Returns the obstacles, including those that appear once the others are fixed. `repeatsKeys` tells
- * whether compaction would delete a record that the original topic would have kept.
- */
+export interface Circumstances {
+  readonly nowMs: number
+  /** Whether compaction would delete a record that the original topic would have kept. */
+  readonly repeatsKeys: boolean
+  /** The size of the records that the partition already has. Infinity if it is unknown. */
+  readonly existingBytes?: number
+}
+
+/** Returns the obstacles, including those that appear once the others are fixed. */
 export function obstaclesTo(
   survey: Survey,
   settings: Settings,
-  { nowMs, repeatsKeys }: { readonly nowMs: number; readonly repeatsKeys: boolean },
+  { nowMs, repeatsKeys, existingBytes = 0 }: Circumstances,
 ): Obstacle[] {
   if (survey.count === 0) return []
   const { keylessCount, largestBatchBytes, sizeBytes, oldestMs, newestMs } = survey
@@ -103,6 +108,8 @@ export function obstaclesTo(
     if (isOlderThan('retention.ms')) add('deleted', 'retention.ms', '-1', `deletes ${oldest}`)
     if (exceeds('retention.bytes', sizeBytes)) {
       add('deleted', 'retention.bytes', '-1', `may not hold the records (up to ${sizeBytes} bytes)`)
+    } else if (exceeds('retention.bytes', sizeBytes + existingBytes)) {
+      add('deleted', 'retention.bytes', '-1', 'may delete records that the partition already has')
     }
   }
   if (exceeds('max.message.bytes', largestBatchBytes)) {

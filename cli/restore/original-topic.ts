@@ -1,7 +1,7 @@
 /** Finds out what the topic of a partition directory looked like, from the files around it. */
 import { realpathSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { CorruptionError, StorageError } from '../../base/errors.ts'
+import { CorruptionError, StorageError, UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import { SKIP_RANGES } from '../../config/skip-ranges.ts'
 import { PARTITION_METADATA, readIfThere } from '../../log/files/checkpoints.ts'
@@ -22,6 +22,9 @@ const isBoundToTopic = (name: string) =>
 /** `metadataDirectory` defaults to the log directory that contains the folder. */
 export function originalTopicOf(folder: string, metadataDirectory?: string): OriginalTopic {
   const disk = new RealDisk()
+  if (metadataDirectory !== undefined && !disk.exists(metadataDirectory)) {
+    throw new UserError(`--metadata-dir ${metadataDirectory} does not exist`)
+  }
   const real = realpathSync(folder)
   const topic = partitionOf(basename(real))?.topic
   let partitionCount = 0

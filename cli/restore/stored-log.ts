@@ -2,6 +2,7 @@
  * Reads the records of a partition directory without changing it. It yields the records that a
  * read_committed consumer would receive, including those that a crash has left only in the journal.
  */
+
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { CorruptionError, UserError } from '../../base/errors.ts'
@@ -15,6 +16,7 @@ import {
 import type { Entry } from '../../log/journal/frames.ts'
 import { readJournal } from '../../log/journal/replay.ts'
 import { resync } from '../../log/segment/resync.ts'
+import { META_PROPERTIES } from '../../metadata/identity/meta-properties.ts'
 import { readRunMark } from '../../metadata/identity/run-marks.ts'
 import {
   batchSizeAt,
@@ -125,6 +127,12 @@ export class StoredLog {
     const parent = dirname(this.#folder)
     const name = basename(this.#folder)
     if (!/-\d+$/.test(name)) return []
+    if (!this.#disk.exists(join(parent, META_PROPERTIES))) {
+      this.#problems.add(
+        `${parent} is not a log directory, so there is no journal; if the node had crashed ` +
+          'before this copy was made, the newest records may be missing',
+      )
+    }
     const lastRun = {
       id: readRunMark(this.#disk, parent)?.incarnationIds[0],
       wasClean: this.#disk.exists(join(parent, CLEAN_SHUTDOWN)),

@@ -143,6 +143,18 @@ describe('cli/restore/target-topic', () => {
     })
   })
 
+  it('does not push the records of the target out of its retention.bytes', async () => {
+    await using nodes = await startCluster({ nodes: 1 })
+    await withCluster(at(nodes.bootstrap), async (cluster) => {
+      const target = { topic: 'bounded', partition: 0 }
+      const folder = () => folderWith([{ timestampMs: Date.now(), key: 'a', size: 4000 }])
+      await create(cluster, 'bounded', 1, ['retention.bytes=10000'])
+      await restore(cluster, folder(), target)
+      await restore(cluster, folder(), target)
+      await assert.rejects(restore(cluster, folder(), target), /already has/)
+    })
+  })
+
   it("advises the original topic's shape, and finds records in the journal", async () => {
     const live = join(root, 'live')
     const copy = join(root, 'copy')

@@ -1,12 +1,19 @@
 /** Checks the topic that a restore writes to, and explains how to create or change it. */
+
 import { UserError } from '../../base/errors.ts'
 import { type Cluster, check } from '../../client/cluster.ts'
 import { Consumer } from '../../client/consumer.ts'
+import { hasCode } from '../../client/errors.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
 import { KeyMap } from '../../log/compaction/key-map.ts'
 import { RESOURCE } from '../../metadata/image/image.ts'
-import { TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
+import {
+  CLUSTER_AUTHORIZATION_FAILED,
+  TOPIC_AUTHORIZATION_FAILED,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../wire/errors.ts'
+import { diskUsage } from '../client/rebalance.ts'
 import { EXIT } from '../client/session.ts'
 import { hasPolicy, type Obstacle, obstaclesTo, type Settings, type Survey } from './obstacles.ts'
 import type { OriginalTopic } from './original-topic.ts'
@@ -48,7 +55,13 @@ export async function assess(cluster: Cluster, source: Source, to: Target): Prom
     const reason = `the settings of ${topic} are unknown without the DescribeConfigs permission`
     return { partitionCount, settings: new Map(), obstacles: [{ effect: 'deleted', reason }] }
   }
-  const obstacles = obstaclesOf(cluster, source, settings)
+  const isLimited = Number(settings.get('retention.bytes') ?? -1) >= 0
+  const obstacles = obstaclesOf(
+    cluster,
+    source,
+    settings,
+    isLimited ? await sizeOf(cluster, to) : 0,
+  )
   if (hasPolicy(settings, 'compact')) obstacles.push(...(await overwrites(cluster, source, to)))
   return { partitionCount, settings, obstacles }
 }
@@ -69,7 +82,26 @@ function toSettings(configs: readonly { name: string; value: string | null }[]):
   return new Map(configs.flatMap(({ name, value }) => (value === null ? [] : [[name, value]])))
 }
 
-function obstaclesOf(cluster: Cluster, source: Source, settings: Settings): Obstacle[] {
+/** Returns Infinity if the partition has records whose size this user may not see. */
+async function sizeOf(cluster: Cluster, { topic, partition }: Target): Promise<number> {
+  const consumer = new Consumer(cluster, { startAt: 'earliest' })
+  const offset = (at: 'earliest' | 'latest') => consumer.offset(topic, partition, at)
+  if ((await offset('earliest')) === (await offset('latest'))) return 0
+  try {
+    const sizes = (await diskUsage(cluster)).replicas.get(topic)?.[partition]
+    return sizes === undefined ? Number.POSITIVE_INFINITY : Math.max(...sizes.values())
+  } catch (error) {
+    if (hasCode(error, [CLUSTER_AUTHORIZATION_FAILED])) return Number.POSITIVE_INFINITY
+    throw error
+  }
+}
+
+function obstaclesOf(
+  cluster: Cluster,
+  source: Source,
+  settings: Settings,
+  existingBytes = 0,
+): Obstacle[] {
   const { log, survey, original } = source
   const wasCompacted = original.stored && hasPolicy(original.stored.overrides, 'compact')
   let repeatsKeys = false
@@ -79,7 +111,7 @@ function obstaclesOf(cluster: Cluster, source: Source, settings: Settings): Obst
     for (const { key } of log.records()) if (key !== null) keys.set(key, 0)
     repeatsKeys = keys.size < survey.count
   }
-  return obstaclesTo(survey, settings, { nowMs: cluster.clock.nowMs(), repeatsKeys })
+  return obstaclesTo(survey, settings, { nowMs: cluster.clock.nowMs(), repeatsKeys, existingBytes })
 }
 
 function keyMapFor(count: number): KeyMap {

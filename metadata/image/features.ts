@@ -53,7 +53,14 @@ const SEALED_LEVEL = 2
  * their snapshots, and then accept a replaced password even after they have been upgraded.
  */
 const SUCCESSOR_LEVEL = 3
-const RECORDS_VERSION = Math.max(SEALED_LEVEL, SUCCESSOR_LEVEL, ...Object.values(RECORD_LEVELS))
+/** The level of the nodes that can run a rebalance. No record requires it. */
+const REBALANCE_LEVEL = 4
+const RECORDS_VERSION = Math.max(
+  SEALED_LEVEL,
+  SUCCESSOR_LEVEL,
+  REBALANCE_LEVEL,
+  ...Object.values(RECORD_LEVELS),
+)
 
 export const SUPPORTED_FEATURES: readonly FeatureRange[] = [
   { name: 'metadata.version', minVersion: METADATA_VERSION_MIN, maxVersion: METADATA_VERSION },
@@ -146,6 +153,9 @@ function levelNeededBy(records: readonly MetadataRecord[]): number {
 export function supportsSuccessors({ brokers }: MetadataImage): boolean {
   return [...brokers.values()].every((one) => rangeOf(one, RECORDS_FEATURE)[1] >= SUCCESSOR_LEVEL)
 }
+
+export const supportsRebalancing = (broker: Pick<BrokerImage, 'features'>): boolean =>
+  rangeOf(broker, RECORDS_FEATURE)[1] >= REBALANCE_LEVEL
 
 function levelOfRecord(record: MetadataRecord): number {
   if (record.type === 'UserScramCredentialRecord' && record.successorStoredKey !== null) {

@@ -5,6 +5,7 @@
  * notified before the proposal's promise resolves. A leader proposes only after it has applied
  * everything that was committed before its term.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
@@ -49,6 +50,7 @@ import {
 import { describeGroup } from './quorum-description.ts'
 import { METADATA_LOG, RaftLog, type RaftLogOptions } from './raft-log.ts'
 import { LogRepair, type RepairPeers } from './repair/metadata-log-repair.ts'
+import { historyOf, RivalRecoveries } from './rival-recoveries.ts'
 import { takeSnapshot } from './snapshot-writer.ts'
 
 export interface RaftQuorumOptions {
@@ -111,6 +113,7 @@ export class RaftQuorum implements MetadataQuorum {
   #isSnapshotting = false
   #leaderlessSinceMs: number | undefined
   readonly #foreign: ForeignLeaders
+  readonly #rivals: RivalRecoveries
   readonly #repair: LogRepair
   /** The highest offset at which a read found corruption while running, or -1. */
   #corruptOffset = -1
@@ -125,6 +128,12 @@ export class RaftQuorum implements MetadataQuorum {
     const membership = () => this.#driver?.status.membership ?? NO_VOTERS
     this.#foreign = new ForeignLeaders({ clock, logger, clusterId, membership })
     const { nodeId, directory, disk, repairPeers: peers, voterIds } = options
+    this.#rivals = new RivalRecoveries({
+      ...{ nodeId, clock, logger },
+      history: () => historyOf(this.image),
+      status: () => this.#driver!.status,
+      onFatal: (error) => this.#onFatal(error),
+    })
     this.#repair = new LogRepair({
       ...{ nodeId, directory, disk, clock, logger, peers },
       hasOtherVoters: voterIds.some((id) => id !== nodeId),
@@ -444,10 +453,12 @@ export class RaftQuorum implements MetadataQuorum {
     return end
   }
 
-  /** Called by the transport. `clusterId` is the sender's, or '' if it has none yet. */
-  receive(from: number, message: Message, clusterId: string): void {
+  /** Called by the transport, with the sender's cluster ID and history, or '' if it has none. */
+  receive(from: number, message: Message, clusterId: string, history = ''): void {
+    const driver = this.#driver
     if (message.from !== from || this.#foreign.isForeign(message, clusterId)) return
-    this.#driver?.receive(message)
+    if (driver === undefined || this.#rivals.isRival(message, history)) return
+    driver.receive(message)
   }
 
   /** Reports a new connection to a peer, which may be the last voter that was missing. */

@@ -33,12 +33,9 @@ export function decideStart({ image }: View, change: RebalanceChange): Decision<
   const rejected = (message: string) => ({ records: [], result: message })
   if (change.throttleBytesPerSecond < 1) return rejected('The throttle must be positive.')
   if (change.moves.length > MOVES_MAX) return rejected(`A plan can have ${MOVES_MAX} moves.`)
-  // Copies in progress stay throttled, and still end with the election of their leader.
-  const moves = new Map(
-    [...(storedPlan(image)?.moves ?? [])].filter(
-      ([, move]) => stateOf(move, partitionOf(image, move)) === 'copying',
-    ),
-  )
+  // Moves that have started stay throttled, and still end with the election of their leader.
+  const started = unfinishedMoves(image).filter(({ state }) => state !== 'queued')
+  const moves = new Map(started.map(({ move }) => [moveKey(move.topicId, move.index), move]))
   for (const { topic: name, partition: index, from, to } of change.moves) {
     const topic = image.topics.get(name)
     const partition = topic?.partitions[index]

@@ -1,6 +1,8 @@
 /** Plans a rebalance, or the emptying of nodes, for a metadata image. */
+
 import type { Settings } from '../../config/settings.ts'
 import type { RebalancePlan, RebalancePlanRequest } from '../../kafka/api/messages/rebalance.ts'
+import { supportsRebalancing } from '../image/features.ts'
 import { leaderOf, type MetadataImage, type PartitionImage } from '../image/image.ts'
 import { settledReplicas, wantedReplicas } from '../partitions/partition-change.ts'
 import { placementNodes } from '../placement/cluster-layout.ts'
@@ -54,10 +56,10 @@ export function* planCluster(
     (id) => !request.joiningNodes.includes(id),
   )
   const registered = placementNodes(image, settings, leaving)
-  const obstacle = obstacleOf(registered, request)
+  const obstacle = obstacleOf(image, registered, request)
   if (obstacle !== undefined) return { ...NO_PLAN, obstacle }
   const topics = yield* existingTopics(context, request)
-  const nodes = withEmptiedNodes(registered, image, topics, isEmptying)
+  const nodes = withEmptiedNodes(registered, image, topics, request.joiningNodes)
   const plan = yield* planMoves({ nodes, topics, scope: isEmptying ? 'leaving' : 'all' })
   const summary = new Summary(image, nodes)
   for (const [at, { name, partitions }] of topics.entries()) {
@@ -88,9 +90,14 @@ export function* planCluster(
 }
 
 function obstacleOf(
+  image: MetadataImage,
   nodes: readonly PlacementNode[],
   request: RebalancePlanRequest,
 ): string | undefined {
+  const old = [...image.brokers.values()].find((one) => !one.isFenced && !supportsRebalancing(one))
+  if (old !== undefined) {
+    return `node ${old.id} runs a release that cannot throttle or continue a rebalance; upgrade it`
+  }
   if (request.goal === 'empty') return undefined
   if (request.goal !== 'rebalance') return `'${request.goal.slice(0, 50)}' is not a known goal`
   const down = nodes.find(({ state }) => state === 'down')?.id
@@ -105,16 +112,13 @@ function obstacleOf(
   return `a replication factor of ${request.replicationFactor} needs more than ${count} nodes`
 }
 
-/**
- * A rebalance starts from the present replicas, and so replaces the plan in progress. Emptying a
- * node starts from the result of that plan, and so extends it.
- */
+/** A plan starts from the result of the plan in progress, so that no earlier goal is dropped. */
 function* existingTopics(
   { image, internalReplicas }: PlanningContext,
   request: RebalancePlanRequest,
 ): Steps<ExistingTopic[]> {
   const sizes = new Map(request.sizes.map(({ topic, sizesBytes }) => [topic, sizesBytes]))
-  const queued = request.goal === 'empty' ? storedPlan(image)?.moves : undefined
+  const queued = storedPlan(image)?.moves
   const topics: ExistingTopic[] = []
   for (const { name, id, partitions } of image.topics.values()) {
     yield
@@ -138,14 +142,14 @@ function* existingTopics(
 }
 
 /**
- * Adds the unregistered nodes that still have replicas, as leaving. When nodes are emptied one
- * after another, a node that is still being emptied must not receive the replicas of the next.
+ * Adds the unregistered nodes that still have replicas, as leaving. A node that the plan in
+ * progress is emptying counts as leaving too.
  */
 function withEmptiedNodes(
   registered: readonly PlacementNode[],
   image: MetadataImage,
   topics: readonly ExistingTopic[],
-  isEmptying: boolean,
+  joiningNodes: readonly number[],
 ): PlacementNode[] {
   const [present, future] = [new Set<number>(), new Set<number>()]
   for (const { name, partitions } of topics) {
@@ -153,7 +157,7 @@ function withEmptiedNodes(
     for (const one of image.topics.get(name)!.partitions)
       for (const id of one.replicas) present.add(id)
   }
-  const isEmptied = (id: number) => isEmptying && present.has(id) && !future.has(id)
+  const isEmptied = (id: number) => present.has(id) && !future.has(id) && !joiningNodes.includes(id)
   const gone = [...new Set([...present, ...future])].filter((id) => !image.brokers.has(id))
   return [
     ...registered.map(

@@ -2,16 +2,20 @@
  * Warns about a cluster that works, but is less safe or less even than its nodes allow. Only the
  * active controller reports these warnings, because they describe the whole cluster.
  */
+
 import type { Clock } from '../../base/clock.ts'
 import { isInternalTopic } from '../../kafka/api/topic-names.ts'
+import type { MetadataImage } from '../../metadata/image/image.ts'
 import { ClusterRules } from '../../metadata/partitions/cluster-rules.ts'
 import { replicationFactorOf } from '../../metadata/partitions/partition-change.ts'
 import { placementNodes } from '../../metadata/placement/cluster-layout.ts'
 import type { PlacementNode } from '../../metadata/placement/layout.ts'
 import type { Steps } from '../../metadata/placement/spread.ts'
 import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
+import { hasReplicas } from '../../metadata/rebalance/decisions.ts'
 import {
   type ClusterPlan,
+  NO_PLAN,
   type PlanningContext,
   planCluster,
 } from '../../metadata/rebalance/planning.ts'
@@ -39,55 +43,66 @@ export interface PlacementReviewDeps {
 
 export class PlacementReview {
   readonly #deps: PlacementReviewDeps
-  #warnings: readonly Warning[] = []
-  #steps: Steps<Warning[]> | undefined
-  /** Identifies the metadata that the last review began with. */
-  #reviewed = ''
+  /** The warnings about replication factors, and the image that they describe. */
+  #replication: { readonly image: MetadataImage; readonly warnings: Warning[] } | undefined
+  /** The result of the last complete review. */
+  #plan = NO_PLAN
+  #steps: Steps<ClusterPlan> | undefined
+  /** The image that the last review began with. */
+  #reviewed: MetadataImage | undefined
   #nextReviewMs = 0
 
   constructor(deps: PlacementReviewDeps) {
     this.#deps = deps
   }
 
-  /** Continues the review, and returns the result of the last complete one. */
+  /** Only the warning about an uneven cluster can lag behind the metadata. */
   warnings(): readonly Warning[] {
-    const { nodeId, clock, quorum, context } = this.#deps
-    if (quorum.leaderId !== nodeId || storedPlan(quorum.image) !== undefined) {
-      this.#warnings = []
+    const { nodeId, quorum } = this.#deps
+    const isController = quorum.leaderId === nodeId
+    const isRebalancing = storedPlan(quorum.image) !== undefined
+    if (isController && !isRebalancing) this.#continueReview()
+    else {
+      this.#plan = NO_PLAN
       this.#steps = undefined
-      this.#reviewed = ''
-      return []
+      this.#reviewed = undefined
+    }
+    if (!isController) return []
+    const context = this.#deps.context()
+    const { image } = context
+    const nodes = placementNodes(image, context.settings)
+    if (this.#replication?.image !== image) {
+      this.#replication = { image, warnings: replicationWarnings(context, nodes) }
     }
     const voterIds = quorum.voters.map((voter) => voter.nodeId)
-    const state = `${quorum.image.offset} ${voterIds}`
-    const isDue = state !== this.#reviewed && clock.monotonicMs() >= this.#nextReviewMs
+    return [
+      ...voterWarnings(nodes, voterIds),
+      ...this.#replication.warnings,
+      ...unevenWarnings(this.#plan),
+      ...(isRebalancing ? [] : leavingWarnings(image, nodes)),
+    ]
+  }
+
+  /** A review plans a rebalance without sizes, and may take several calls in a large cluster. */
+  #continueReview(): void {
+    const { clock, quorum, context } = this.#deps
+    const isDue = quorum.image !== this.#reviewed && clock.monotonicMs() >= this.#nextReviewMs
     if (this.#steps === undefined && isDue) {
-      this.#reviewed = state
-      this.#steps = review(context(), voterIds)
+      this.#reviewed = quorum.image
+      const nodes = { leavingNodes: [], joiningNodes: [] }
+      const request = { ...nodes, goal: 'rebalance', replicationFactor: 0, sizes: [], disks: [] }
+      this.#steps = planCluster(context(), request)
     }
     const pauseAtMs = clock.monotonicMs() + TURN_MS
     while (this.#steps !== undefined && clock.monotonicMs() < pauseAtMs) {
       const step = this.#steps.next()
       if (step.done !== true) continue
-      this.#warnings = step.value
+      this.#plan = step.value
       this.#steps = undefined
       const excess = Math.max(0, quorum.image.partitionCount - SMALL_CLUSTER_PARTITIONS)
       this.#nextReviewMs = clock.monotonicMs() + excess * PAUSE_MS_PER_PARTITION
     }
-    return this.#warnings
   }
-}
-
-function* review(context: PlanningContext, voterIds: readonly number[]): Steps<Warning[]> {
-  const nodes = placementNodes(context.image, context.settings)
-  const request = { leavingNodes: [], joiningNodes: [], replicationFactor: 0, sizes: [], disks: [] }
-  const plan = yield* planCluster(context, { ...request, goal: 'rebalance' })
-  return [
-    ...voterWarnings(nodes, voterIds),
-    ...(yield* replicationWarnings(context, nodes)),
-    ...unevenWarnings(plan),
-    ...leavingWarnings(nodes, plan),
-  ]
 }
 
 function voterWarnings(nodes: readonly PlacementNode[], voterIds: readonly number[]): Warning[] {
@@ -109,15 +124,14 @@ function voterWarnings(nodes: readonly PlacementNode[], voterIds: readonly numbe
 }
 
 /** Finds the topics that accept no writes after one failure, although more replicas would. */
-function* replicationWarnings(
+function replicationWarnings(
   { image, settings, internalReplicas }: PlanningContext,
   nodes: readonly PlacementNode[],
-): Steps<Warning[]> {
+): Warning[] {
   const brokerCount = nodes.filter(({ state }) => state === 'available' || state === 'down').length
   const rules = new ClusterRules(image, settings)
   const weak: { name: string; needed: number }[] = []
   for (const { name, partitions } of image.topics.values()) {
-    yield
     const needed = rules.of(name).minInsyncReplicas + 1
     const isWeak = partitions.some((partition) => replicationFactorOf(partition) < needed)
     if (isWeak && needed <= brokerCount) weak.push({ name, needed })
@@ -171,12 +185,13 @@ function unevenWarnings({ nodes, crowdedCount }: ClusterPlan): Warning[] {
   return [{ kind: 'uneven-placement', resource: 'cluster', evidence: facts.join(' '), action }]
 }
 
-function leavingWarnings(nodes: readonly PlacementNode[], plan: ClusterPlan): Warning[] {
+function leavingWarnings(image: MetadataImage, nodes: readonly PlacementNode[]): Warning[] {
   return nodes
     .filter(({ state }) => state === 'leaving')
     .map(({ id }) => {
-      const count = plan.nodes.find(({ nodeId }) => nodeId === id)?.before.replicas
-      const next = count === 0 ? 'Stop the node' : `Run \`odradek node remove ${id}\` again`
+      const next = hasReplicas(image, id)
+        ? `Run \`odradek node remove ${id}\` again`
+        : 'Stop the node'
       return {
         kind: 'node-leaving',
         resource: `node-${id}`,

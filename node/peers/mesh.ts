@@ -12,6 +12,7 @@ import type { VoterAddress } from '../../config/listeners.ts'
 import type { Controller } from '../../metadata/controller/controller.ts'
 import type { MetadataImage } from '../../metadata/image/image.ts'
 import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
+import { historyOf } from '../../metadata/quorum/rival-recoveries.ts'
 import { statusRequest, statusResponse } from '../../proto/codecs.ts'
 import type { StatusRequest, StatusResponse } from '../../proto/generated/messages.ts'
 import {
@@ -66,7 +67,7 @@ export interface MeshQuorum
     | 'onApplied'
     | 'readIndex'
   > {
-  receive(from: number, message: Message, clusterId: string): void
+  receive(from: number, message: Message, clusterId: string, history: string): void
   peerIsUp(nodeId: number): void
   peerIsDead(nodeId: number): void
 }
@@ -130,8 +131,9 @@ export class Mesh {
       logger,
       peers: this.peers,
       clusterId: self.clusterId,
-      receive: (from, message, clusterId) =>
-        this.#membership?.quorum.receive(from, message, clusterId),
+      history: () =>
+        this.#membership === undefined ? '' : historyOf(this.#membership.quorum.image),
+      receive: (...message) => this.#membership?.quorum.receive(...message),
     })
     this.server.routeStream(RAFT_EXCHANGE, (remote, stream) =>
       this.transport.accept(remote, stream),

@@ -25,8 +25,10 @@ export interface RaftTransportDeps {
   readonly peers: Pick<Peers, 'peer' | 'isOpen' | 'heard'>
   /** This node's cluster ID. */
   readonly clusterId: () => string | undefined
-  /** Delivers a message to the Raft driver. `clusterId` is the sender's, or '' if it has none. */
-  receive(from: number, message: Message, clusterId: string): void
+  /** See `historyOf`. */
+  readonly history?: () => string
+  /** Delivers a message to the Raft driver, with the sender's cluster ID and history, or ''. */
+  receive(from: number, message: Message, clusterId: string, history: string): void
 }
 
 export class PeerRaftTransport implements RaftTransport {
@@ -115,7 +117,11 @@ export class PeerRaftTransport implements RaftTransport {
     while (outbox.queue.length > 0 && !outbox.isBlocked) {
       const messages = takeFrame(outbox)
       const clusterId = this.#deps.clusterId() ?? ''
-      const frame = { clusterId, messages: messages.map(toProto) }
+      const frame = {
+        clusterId,
+        history: this.#deps.history?.() ?? '',
+        messages: messages.map(toProto),
+      }
       const isOpen = stream.send(raftFrame.encode(frame))
       // Apply backpressure only to outbound streams. An inbound stream carries only small messages,
       // which the stream can buffer itself.
@@ -146,11 +152,11 @@ export class PeerRaftTransport implements RaftTransport {
     const { nodeId, incarnationId } = from
     try {
       let leads = false
-      const { clusterId, messages } = raftFrame.decode(bytes)
+      const { clusterId, history, messages } = raftFrame.decode(bytes)
       for (const encoded of messages) {
         const message = fromProto(encoded)
         leads ||= LEADERS_ONLY.has(message.type)
-        this.#deliver(nodeId, message, clusterId)
+        this.#deliver(nodeId, message, clusterId, history)
       }
       if (leads) this.#leader = { nodeId, incarnationId }
       this.#deps.peers.heard(nodeId, leads)
@@ -165,10 +171,10 @@ export class PeerRaftTransport implements RaftTransport {
     }
   }
 
-  #deliver(nodeId: number, message: Message, clusterId: string): void {
+  #deliver(nodeId: number, message: Message, clusterId: string, history: string): void {
     if (message.from !== nodeId)
       throw new ProtocolError(`the message claims to be from node ${message.from}`)
-    this.#deps.receive(nodeId, message, clusterId)
+    this.#deps.receive(nodeId, message, clusterId, history)
   }
 }
 

@@ -27,6 +27,7 @@ export interface RaftFrame {
   readonly hello: Hello | null
   readonly messages: readonly RaftMessage[]
   readonly clusterId: string
+  readonly history: string
 }
 
 export interface RaftMessage {

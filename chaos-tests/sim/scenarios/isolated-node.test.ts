@@ -43,6 +43,10 @@ describe('commands with an isolated node', () => {
           assert.match(summary, new RegExp(`^nodes cut off from the quorum: ${id};`))
           const lost = { unclean: true, yes: true, lost: String(id) }
           await assert.rejects(all.ask(elect(client, [], lost)), /not lost/)
+          for (const named of [[], [{ topic: 'single', index: 0 }]]) {
+            const election = elect(client, named, { unclean: true, yes: true })
+            await assert.rejects(all.ask(election), /not lost/)
+          }
           await all.ask(client.close())
         }
         await Operated.play(`${id} ${bootstrapIds}`, play, { nodes: 4 })

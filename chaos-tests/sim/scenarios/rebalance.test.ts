@@ -104,6 +104,7 @@ describe('rebalancing and resizing', () => {
       await all.until('copying', () => all.partition('orders')!.addingReplicas.length > 0)
       await fill(all, 'orders', 1, 1000)
       assert.ok(all.partition('orders')!.addingReplicas.length > 0, 'written during the copy')
+      assert.ok((await warningsOf(all)).includes('too-few-replicas topics'))
       await untilDone(all)
       assert.deepEqual(votersOf(all), [1, 2, 3])
       assert.deepEqual(await warningsOf(all), [])
@@ -207,6 +208,31 @@ describe('rebalancing and resizing', () => {
         assert.ok(replicaCounts(all, [id])[0]! >= 6)
       }
       await Operated.play(state, play, { nodes: 4 })
+    })
+  }
+
+  for (const goal of ['empty', 'replicate', 'down']) {
+    it(`keeps the goal of the plan in progress when it is run again (${goal})`, async () => {
+      const play = async (all: Operated) => {
+        await create(all, 'orders', 24, goal === 'empty' ? 2 : 1)
+        await fill(all, 'orders', 6)
+        const slowly = { yes: true, throttle: '10KB' }
+        await all.withClient((one) =>
+          goal === 'empty'
+            ? emptyNodes(one, 'text', [4], slowly)
+            : rebalance(one, 'text', { ...slowly, replicationFactor: '3' }),
+        )
+        if (goal === 'down') {
+          all.kill(4)
+          await all.until('fenced', () => all.image?.brokers.get(4)?.isFenced === true)
+        }
+        await all.withClient((one) => rebalance(one, 'text', { yes: true, throttle: 'none' }))
+        if (goal === 'down') await all.start(4)
+        await untilDone(all)
+        const expected = goal === 'empty' ? [16, 16, 16, 0] : [18, 18, 18, 18]
+        assert.deepEqual(replicaCounts(all, [1, 2, 3, 4]), expected)
+      }
+      await Operated.play(goal, play, { nodes: 4 })
     })
   }
 

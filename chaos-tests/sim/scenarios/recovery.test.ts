@@ -16,6 +16,33 @@ function scenario(
 }
 
 describe('chaos-tests/sim: recovery from the loss of a majority', () => {
+  for (const id of [1, 2, 3]) {
+    scenario(
+      `a working quorum survives a recovery on node ${id}, which was cut off`,
+      async (all) => {
+        const others = [1, 2, 3, 4, 5].filter((other) => other !== id)
+        const { links } = all.cluster.sim
+        for (const other of others) links.cut(`n${id}`, `n${other}`)
+        all.kill(id)
+        await all.cluster.sim.runFor(5000)
+        await all.make('orders', others.slice(0, 3))
+        const values = await all.write('orders', 5)
+        await all.recover(id)
+        all.boot(id)
+        await all.cluster.sim.runFor(15_000)
+        links.healAll()
+        await all.until('the recovered node stops', () => all.cluster.crashes.length > 0)
+        const [crash, ...more] = all.cluster.crashes.splice(0)
+        assert.deepEqual([crash!.node, more], [id, []])
+        assert.match(String(crash!.error), /previous quorum still works/)
+        all.wipe(id)
+        await all.start(id)
+        assert.equal(all.image!.recoveryId, undefined)
+        assert.deepEqual(await all.read('orders'), values)
+      },
+    )
+  }
+
   scenario('a broker keeps the only copy, although stale metadata omits it', async (all) => {
     await all.make('orders', [1, 2])
     const values = await all.write('orders', 5)

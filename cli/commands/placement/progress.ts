@@ -1,8 +1,10 @@
 /** Follows a rebalance to its end, and reports the progress and the time that is left. */
+
 import { UserError } from '../../../base/errors.ts'
 import type { Cluster } from '../../../client/cluster.ts'
 import { bytesText, durationText } from '../../../http/diagnosis/units.ts'
-import type { RebalancePlan, RebalanceStatus } from '../../../kafka/api/messages/rebalance.ts'
+import type { RebalanceChange, RebalanceStatus } from '../../../kafka/api/messages/rebalance.ts'
+import { expectNotIsolated } from '../../client/brokers.ts'
 import { diskUsage, rebalanceStatus } from '../../client/rebalance.ts'
 import { printStatus } from '../../output.ts'
 import { type Copy, copyTimeMs, counted, totalBytes } from './plan-output.ts'
@@ -17,7 +19,7 @@ const MOVE_OVERHEAD_BYTES = 1_000_000
 /** Resolves when the rebalance has ended. Throws UserError if it cannot, or has been cancelled. */
 export async function followRebalance(
   cluster: Cluster,
-  planned: RebalancePlan['moves'],
+  planned: RebalanceChange['moves'],
 ): Promise<void> {
   const { clock } = cluster
   const startedMs = clock.monotonicMs()
@@ -57,6 +59,7 @@ async function remainingWork(cluster: Cluster, { moves }: RebalanceStatus) {
   const isStranded = (move: (typeof moves)[number]) =>
     move.hasStarted && (partitions.get(keyOf(move))?.leaderId ?? 0) < 0
   if (lostIds.length > 0 && moves.every(isStranded)) {
+    await expectNotIsolated(cluster, lostIds)
     throw new UserError(
       `${counted(moves.length, 'partition')} cannot be copied without a leader; start the nodes ` +
         `that are down (${lostIds.join(', ')}). If their disks are permanently lost, \`odradek ` +
@@ -75,7 +78,7 @@ async function remainingWork(cluster: Cluster, { moves }: RebalanceStatus) {
 }
 
 /** The end of a rebalance looks the same whether it was completed or cancelled. */
-async function expectMoved(cluster: Cluster, planned: RebalancePlan['moves']): Promise<void> {
+async function expectMoved(cluster: Cluster, planned: RebalanceChange['moves']): Promise<void> {
   const { partitions } = await partitionsOf(cluster, planned)
   const missed = planned.filter((move) => {
     const replicas = partitions.get(keyOf(move))?.replicaNodes
@@ -93,7 +96,7 @@ interface Named {
   readonly partition: number
 }
 
-const keyOf = ({ topic, partition }: Named): string => `${topic}:${partition}`
+export const keyOf = ({ topic, partition }: Named): string => `${topic}:${partition}`
 
 /** Leaves out the topics that have been deleted, or that the user may not describe. */
 async function partitionsOf(cluster: Cluster, moves: readonly Named[]) {

@@ -4,13 +4,13 @@
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import type { Cluster } from '../../../client/cluster.ts'
-import type { RebalancePlan } from '../../../kafka/api/messages/rebalance.ts'
+import type { RebalancePlan, RebalanceStatus } from '../../../kafka/api/messages/rebalance.ts'
 import {
   cancelRebalance,
   type Goal,
-  planRebalance,
   rebalanceStatus,
   startRebalance,
+  tryPlanning,
 } from '../../client/rebalance.ts'
 import {
   EXIT,
@@ -22,7 +22,7 @@ import {
 import { ask } from '../../confirm.ts'
 import { type Format, printStatus } from '../../output.ts'
 import { counted, printPlan } from './plan-output.ts'
-import { followRebalance } from './progress.ts'
+import { followRebalance, keyOf } from './progress.ts'
 
 const DEFAULT_THROTTLE = '20MB'
 const UNITS = ['', 'k', 'm', 'g']
@@ -77,10 +77,11 @@ async function cancel(cluster: Cluster, { dryRun }: MoveOptions): Promise<void> 
 }
 
 export async function rebalance(cluster: Cluster, format: Format, options: MoveOptions) {
-  const moves = await Moves.plan(cluster, format, rebalanceGoal([], options), options)
+  const goal = rebalanceGoal([], options)
+  const moves = await Moves.plan(cluster, format, goal, options, goal.replicationFactor === 0)
   if (moves.count === 0 && !moves.isInProgress) return printStatus('the cluster is balanced')
   if (options.dryRun === true) return
-  if (moves.count > 0) await ask(`make ${counted(moves.count, 'move')}?`, options.yes === true)
+  if (moves.addsMoves) await ask(`make ${counted(moves.count, 'move')}?`, options.yes === true)
   await moves.start()
   await moves.finish()
 }
@@ -92,70 +93,86 @@ export function rebalanceGoal(joiningNodes: readonly number[], options: MoveOpti
   return { goal: 'rebalance', leavingNodes: [], joiningNodes, replicationFactor }
 }
 
+interface MovesDeps {
+  readonly cluster: Cluster
+  readonly goal: Goal
+  readonly plan: RebalancePlan
+  /** The unfinished moves of an earlier plan, whose result this plan starts from. */
+  readonly earlier: RebalanceStatus['moves']
+  readonly throttleBytesPerSecond: number
+  readonly waits: boolean
+}
+
 /** A plan that has been shown to the user. */
 export class Moves {
-  readonly plan: RebalancePlan
-  /** Whether an earlier plan has moves left, which this one takes over. */
-  readonly isInProgress: boolean
-  readonly #cluster: Cluster
-  readonly #joiningNodes: readonly number[]
-  readonly #throttleBytesPerSecond: number
-  readonly #waits: boolean
+  readonly #deps: MovesDeps
 
-  static async plan(cluster: Cluster, format: Format, goal: Goal, options: MoveOptions) {
+  /** With `mayContinue`, the rebalance in progress is taken as it is if no new plan is possible. */
+  static async plan(
+    cluster: Cluster,
+    format: Format,
+    goal: Goal,
+    options: MoveOptions,
+    mayContinue = false,
+  ): Promise<Moves> {
     const chosen = bytesPerSecond(options.throttle ?? DEFAULT_THROTTLE)
-    const status = await rebalanceStatus(cluster)
-    const isInProgress = status.moves.length > 0
-    const rate =
-      isInProgress && options.throttle === undefined ? status.throttleBytesPerSecond : chosen
-    const plan = await planRebalance(cluster, goal)
-    printPlan(plan, rate, format)
-    const started = status.moves.filter(({ hasStarted }) => hasStarted).length
-    if (started > 0) printStatus(`${counted(started, 'move')} in progress will continue`)
-    return new Moves({ cluster, plan, goal, rate, isInProgress, waits: options.wait === true })
+    const { moves: earlier, throttleBytesPerSecond: current } = await rebalanceStatus(cluster)
+    const keepsRate = earlier.length > 0 && options.throttle === undefined
+    const throttleBytesPerSecond = keepsRate ? current : chosen
+    if (earlier.length > 0) printStatus(`${counted(earlier.length, 'earlier move')} not yet done`)
+    let plan = await tryPlanning(cluster, goal)
+    if (plan.obstacle === '') printPlan(plan, throttleBytesPerSecond, format)
+    else if (mayContinue && earlier.length > 0) {
+      printStatus(`continuing only those, because ${plan.obstacle}`)
+      plan = { ...plan, moves: earlier.map((move) => ({ ...move, sizeBytes: 0 })) }
+    } else throw new UserError(plan.obstacle)
+    const waits = options.wait === true
+    return new Moves({ cluster, goal, plan, earlier, throttleBytesPerSecond, waits })
   }
 
-  private constructor(deps: {
-    cluster: Cluster
-    plan: RebalancePlan
-    goal: Goal
-    rate: number
-    isInProgress: boolean
-    waits: boolean
-  }) {
-    this.plan = deps.plan
-    this.isInProgress = deps.isInProgress
-    this.#cluster = deps.cluster
-    this.#joiningNodes = deps.goal.joiningNodes
-    this.#throttleBytesPerSecond = deps.rate
-    this.#waits = deps.waits
+  private constructor(deps: MovesDeps) {
+    this.#deps = deps
+  }
+
+  get plan(): RebalancePlan {
+    return this.#deps.plan
   }
 
   get count(): number {
     return this.plan.moves.length
   }
 
+  get isInProgress(): boolean {
+    return this.#deps.earlier.length > 0
+  }
+
+  /** False if the plan only repeats moves that have already been confirmed. */
+  get addsMoves(): boolean {
+    const confirmed = new Set(this.#deps.earlier.map((move) => `${keyOf(move)} ${move.to}`))
+    return this.plan.moves.some((move) => !confirmed.has(`${keyOf(move)} ${move.to}`))
+  }
+
   /** `leavingNodes` are removed from the cluster, and not only emptied. */
   start(leavingNodes: readonly number[] = []): Promise<void> {
-    return startRebalance(this.#cluster, {
-      moves: this.plan.moves,
-      throttleBytesPerSecond: this.#throttleBytesPerSecond,
-      leavingNodes,
-      joiningNodes: this.#joiningNodes,
-    })
+    const { cluster, goal, plan, throttleBytesPerSecond } = this.#deps
+    const nodes = { leavingNodes, joiningNodes: goal.joiningNodes }
+    return startRebalance(cluster, { ...nodes, moves: plan.moves, throttleBytesPerSecond })
   }
 
   /** Follows the moves to their end if the user wants to wait. */
   async finish(): Promise<void> {
     if (this.count === 0 && !this.isInProgress) return
-    if (!this.#waits) {
+    const { cluster, earlier, waits } = this.#deps
+    if (!waits) {
       printStatus(
         'the moves continue in the background; `odradek partition moves` lists them, and ' +
           '`odradek cluster rebalance --cancel` cancels them',
       )
       return
     }
-    await followRebalance(this.#cluster, this.plan.moves)
+    const started = earlier.filter(({ hasStarted }) => hasStarted)
+    const all = new Map([...started, ...this.plan.moves].map((move) => [keyOf(move), move]))
+    await followRebalance(cluster, [...all.values()])
     printStatus('all moves are complete')
   }
 }

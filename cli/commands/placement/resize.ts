@@ -3,12 +3,12 @@ import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import type { Cluster } from '../../../client/cluster.ts'
 import type { RebalancePlan } from '../../../kafka/api/messages/rebalance.ts'
+import { registeredNodes } from '../../client/brokers.ts'
 import { quorumOf } from '../../client/quorum.ts'
 import { type Goal, planRebalance, rebalanceStatus } from '../../client/rebalance.ts'
 import { EXIT, int32, type SharedOptions, withCluster } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, printStatus } from '../../output.ts'
-import { registeredNodes } from '../cluster.ts'
 import { counted } from './plan-output.ts'
 import {
   type MoveOptions,

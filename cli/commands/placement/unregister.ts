@@ -5,6 +5,7 @@ import { UserError } from '../../../base/errors.ts'
 import { type Cluster, hasCode } from '../../../client/cluster.ts'
 import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
 import { BROKER_ID_NOT_REGISTERED } from '../../../wire/errors.ts'
+import { registeredNodes } from '../../client/brokers.ts'
 import { askController } from '../../client/controller.ts'
 import { quorumOf } from '../../client/quorum.ts'
 import {
@@ -16,7 +17,6 @@ import {
 } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { printStatus } from '../../output.ts'
-import { registeredNodes } from '../cluster.ts'
 
 export function addUnregisterCommand(group: Command): void {
   withSharedOptions(

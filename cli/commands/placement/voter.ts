@@ -80,6 +80,7 @@ export async function changeVoters(
     'write this to the settings of every node, so that one with a new disk finds the cluster ' +
       `(no restart is needed):\n  controller.quorum.voters=${addresses.join(',')}`,
   )
+  for (const id of removed) printStatus(`if node ${id} stays, also set process.roles=broker on it`)
 }
 
 /** The leader rejects a change for a moment after an election, and while a new voter catches up. */
