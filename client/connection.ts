@@ -85,7 +85,7 @@ const RENEWAL_TIMEOUT_MS = 10_000
 /** A timeout that fires this late was delayed locally, so the response may be waiting unread. */
 const LATE_MS = 100
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
-const SOFTWARE = { clientSoftwareName: 'odradek', clientSoftwareVersion: '0.1.0' }
+const SOFTWARE = { clientSoftwareName: 'odradek', clientSoftwareVersion: '0.2.0' }
 
 export class BrokerConnection implements ConnectionHandler {
   /** 'host:port', as it was dialled. */

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 
 /** The version in package.json. A test checks that the two match. */
-export const VERSION = '0.1.0'
+export const VERSION = '0.2.0'
 
 /** The commit that this package was built from. Empty outside a package build. */
 export const REVISION = readRevision()

@@ -27,7 +27,7 @@ const BAD_REQUESTS: readonly (readonly [status: number, request: string])[] = [
   ),
   [400, `BREW /pot HTTP/1.1\r\n${HOST}`],
   [400, `GET /livez HTTP/9.9\r\n${HOST}`],
-  [400, 'GET /livez HTTP/1.1\r\nX: no host'],
+  [421, 'GET /api/v1/topics HTTP/1.1\r\nX: no host'],
   [431, `GET /livez HTTP/1.1\r\n${HOST}\r\nX: ${'y'.repeat(20_000)}`],
   [400, `GET /livez HTTP/1.1\r\n${HOST}\r\nContent-Length: 5\r\nTransfer-Encoding: chunked`],
   [400, '\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03'],

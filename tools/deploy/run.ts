@@ -23,7 +23,7 @@ type Check = (report: Report) => Promise<void>
 const SELF = fileURLToPath(import.meta.url)
 const NAME = `odradek-check-${process.pid}`
 /** The name that the chart uses by default. */
-const IMAGE = 'odradek:0.1.0'
+const IMAGE = 'odradek:0.2.0'
 const CONTAINER_HOST = 8
 const KUBERNETES_HOST = 9
 
