@@ -129,8 +129,7 @@ export class Operated {
   }
 
   /** Creates a client on a new machine. The caller must close it. */
-  connect(): Cluster {
-    const name = `client-${++this.#clients}`
+  connect(name = `client-${++this.#clients}`): Cluster {
     const { bootstrap } = this.cluster
     const options = { bootstrap, clientId: name, timeoutMs: 20_000 }
     return new Cluster(this.cluster.clientWorld(name), options)
