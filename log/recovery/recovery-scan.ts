@@ -286,10 +286,11 @@ class Tail {
   async #truncate(segment: Segment, position: number, offset: number): Promise<void> {
     const state = this.#state
     const { probe, logger } = state.deps
-    const lostBytes = segment.writtenBytes - position
-    await markTruncation(state, lostBytes)
     const later = state.segmentsFrom(segment.baseOffset).slice(1)
     const sources = [{ segment, position }, ...later.map((one) => ({ segment: one, position: 0 }))]
+    const lostBytes = sources.reduce((sum, one) => sum + one.segment.writtenBytes - one.position, 0)
+    // Even an empty later segment proves that there were more records.
+    await markTruncation(state, Math.max(1, lostBytes))
     await saveSalvage(state, sources, offset)
     state.replaceSegments(later)
     for (const one of later.toReversed()) await removeSegment(state, one)

@@ -290,6 +290,11 @@ export class Partitions implements DataPort {
     return this.#image
   }
 
+  /** Whether the image contains the registration of this process, and not of an earlier one. */
+  get isRegistered(): boolean {
+    return this.#brokerEpoch >= 0
+  }
+
   addLeadershipListener(listener: LeadershipListener): void {
     this.#listeners.push(listener)
   }

@@ -178,6 +178,8 @@ describe('replication of divergent logs', () => {
     cluster.world.links.healAll()
     await cluster.settled()
     assert.deepEqual([follower.logEndOffset, follower.highWatermark], [2, 2])
+    // The follower serves reads once the leader's response to its subscription has arrived.
+    await cluster.run(20)
     assert.equal(follower.checkReader(-1, true), 0)
   })
 

@@ -144,6 +144,9 @@ export class InSync {
     for (const { id, replicas } of hosts) {
       // A restarted broker may have lost data, so it is checked only once it is unfenced.
       if (image.brokers.get(id)?.isFenced !== false) continue
+      // Until then, the image may still show the previous process, which was unfenced.
+      const { partitions } = nodes.find((node) => node.id === id)!.running!
+      if (partitions.isRegistered === false) continue
       for (const one of replicas) {
         const topic = image.topics.get(one.topic)
         // A lagging node may still hold a deleted topic of the same name.

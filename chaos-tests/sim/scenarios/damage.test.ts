@@ -158,6 +158,24 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
     },
   )
 
+  story('a log that loses a recent segment is reported as truncated', ALL, async (topic, all) => {
+    await topic.write(30, 10)
+    await topic.stop([1], 'kill')
+    topic.deleteSegment(1, 15)
+    const { disk } = all.node(1).host
+    let isMarked = false
+    disk.fault = (operation, path) => {
+      const isMarker = operation === 'rename' && path.endsWith('t-0/end-cut.tmp')
+      isMarked ||= isMarker && Number(disk.peek(path)) > 0
+      return undefined
+    }
+    await all.start(1)
+    assert.ok(isMarked)
+    await topic.repaired()
+    await topic.keepOnly(1)
+    assert.deepEqual(await topic.read(), topic.values)
+  })
+
   for (let seed = FIRST; seed <= LAST; seed++) {
     story(`random damage to all replicas, seed ${seed}`, ALL, async (topic, all) => {
       const random = new SimRandom(`damage/${seed}`)
