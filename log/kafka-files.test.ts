@@ -63,7 +63,10 @@ describe("log over Kafka's files", () => {
     assert.equal(log.logEndOffset, 4)
     assert.deepEqual(log.integrity.holes, [])
     assert.deepEqual(valuesOf(log), ['abort', 'commit'])
-    assert.deepEqual(log.abortedRanges(0, 4), [{ producerId: 12, firstOffset: 0 }])
+    assert.deepEqual(
+      log.abortedRanges(0, 4).map((one) => [one.producerId, one.firstOffset]),
+      [[12, 0]],
+    )
     assert.deepEqual(log.abortedRanges(2, 4), [])
     assert.equal(log.producers.describe()[0]!.producerEpoch, 2)
     await log.close()

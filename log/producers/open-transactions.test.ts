@@ -96,7 +96,10 @@ describe('transactions in a log', () => {
     assert.equal(bench.end(2, true), 0)
     assert.equal(bench.log.lastStableOffset(3), 1, 'its marker is above the watermark')
     assert.equal(bench.stable, 4)
-    assert.deepEqual(bench.log.abortedRanges(0, 4), [{ producerId: 2, firstOffset: 1 }])
+    assert.deepEqual(
+      bench.log.abortedRanges(0, 4).map((one) => [one.producerId, one.firstOffset]),
+      [[2, 1]],
+    )
   })
 
   it('do not hold the last stable offset below the log start offset', () => {
@@ -105,7 +108,10 @@ describe('transactions in a log', () => {
     assert.equal(bench.stable, 3)
     bench.end(1, true)
     assert.equal(bench.stable, 6)
-    assert.deepEqual(bench.log.abortedRanges(3, 6), [{ producerId: 1, firstOffset: 0 }])
+    assert.deepEqual(
+      bench.log.abortedRanges(3, 6).map((one) => [one.producerId, one.firstOffset]),
+      [[1, 0]],
+    )
   })
 
   it('are open again when their marker is truncated, and after a restart', async () => {
@@ -121,7 +127,10 @@ describe('transactions in a log', () => {
     await bench.log.close()
     await bench.open()
     assert.equal(bench.stable, 2)
-    assert.deepEqual(bench.log.abortedRanges(0, 2), [{ producerId: 1, firstOffset: 0 }])
+    assert.deepEqual(
+      bench.log.abortedRanges(0, 2).map((one) => [one.producerId, one.firstOffset]),
+      [[1, 0]],
+    )
   })
 
   it('reject writes from a fenced producer or coordinator', () => {
