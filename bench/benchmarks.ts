@@ -23,6 +23,7 @@ import { manyGroupsBenchmark } from './broker/many-groups.ts'
 import { recordSearch } from './broker/record-search.ts'
 import { scrapeBenchmark } from './broker/scrape.ts'
 import type { LoadJob } from './clients/load-job.ts'
+import { nodeClientsBenchmark } from './clients/node-clients.ts'
 import { backlogBenchmark, catchUpBenchmark } from './cluster/backlog.ts'
 import { controllerBenchmark } from './cluster/controller-failover.ts'
 import { copyBenchmark } from './cluster/copy.ts'
@@ -611,6 +612,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
     inShort: false,
     run: anyRequestsBenchmark,
   },
+  { name: 'node-clients', startsOwnServers: true, inShort: false, run: nodeClientsBenchmark },
   { name: 'rebalance', startsOwnServers: true, runs: 3, inShort: false, run: rebalanceBenchmark },
   { name: 'record-search', startsOwnServers: true, runs: 1, inShort: false, run: recordSearch },
   { name: 'console-10000', startsOwnServers: true, runs: 1, inShort: false, run: consoleBenchmark },

@@ -165,6 +165,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'playwright-core': ['console/testing/', 'console/console.suite.ts'],
   'axe-core': ['console/testing/'],
   kafkajs: [
+    'bench/clients/node-clients.ts',
     'console/testing/',
     'chaos-tests/',
     'compat/',
