@@ -21,7 +21,7 @@ export interface IsolatedNode {
   readonly address: string
 }
 
-const REQUEST = { includeClusterAuthorizedOperations: false, includeFencedBrokers: true }
+const REQUEST = { includeClusterAuthorizedOperations: false, includeUnlistedNodes: true }
 
 /**
  * Asks one address for its view of the cluster, on a connection of its own. Returns undefined if it

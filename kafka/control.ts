@@ -138,6 +138,8 @@ export interface ClusterPort {
   waitForLiveBroker(listener: string): Promise<void>
   /** The other registered nodes, such as dedicated controllers. */
   nodesWithout?(listener: string): readonly { nodeId: number; isFenced: boolean }[]
+  /** Identifies the last forced recovery in this node's metadata. */
+  readonly history?: string
   features(): Features
   health(): NodeHealth
   /** Starts moving a replica to another of this node's log directories. Returns an error code. */

@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { messageOf, UserError } from '../../base/errors.ts'
 import { type Cluster, KafkaError } from '../../client/cluster.ts'
 import { ClientError } from '../../client/connection.ts'
-import { viewAt } from '../../client/majority.ts'
+import { type NodeView, viewAt } from '../../client/majority.ts'
 import { brokersOf, isolatedAmong } from '../client/brokers.ts'
 import {
   type ClusterWarning,
@@ -87,13 +87,26 @@ async function mixedClusters({ deps, options }: Cluster): Promise<string[]> {
   if (options.bootstrap.length < 2) return []
   const ask = async (address: string) => {
     const view = await viewAt(deps, options, address)
-    return view && { address, clusterId: view.clusterId }
+    return view && { ...view, address }
   }
   const responses = await Promise.all(options.bootstrap.map(ask))
   const heard = responses.filter((one) => one !== undefined)
-  if (new Set(heard.map(({ clusterId }) => clusterId)).size < 2) return []
+  if (new Set(heard.map(({ clusterId }) => clusterId)).size < 2) return rivalQuorums(heard)
   const which = heard.map(({ address, clusterId }) => `${address} to ${clusterId}`).join(', ')
   return [`the addresses belong to different clusters: ${which}`]
+}
+
+/** A recovery that was forced beside a working quorum leaves two controllers for one cluster ID. */
+function rivalQuorums(views: readonly (NodeView & { readonly address: string })[]): string[] {
+  const led = views.filter(({ controllerId, history }) => controllerId >= 0 && history !== '')
+  const sides = [...new Set(led.map(({ history }) => history))].map((history) =>
+    led.flatMap((view) => (view.history === history ? [view.address] : [])).join(', '),
+  )
+  if (sides.length < 2) return []
+  return [
+    `these addresses belong to separate quorums: ${sides.join(' and ')}. Stop the nodes of the ` +
+      'one that `odradek cluster recover` created, and start them with empty data directories',
+  ]
 }
 
 export interface ClusterHealth {

@@ -1,7 +1,7 @@
 /** Runs a node in this process: sets up its I/O, its HTTP server and its signal handlers. */
 
 import { resolve } from 'node:path'
-import { messageOf } from '../../base/errors.ts'
+import { messageOf, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { CutList, CutRpc } from '../../base/real/cut-rpc.ts'
@@ -65,7 +65,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   // A node that cannot persist its metadata could not be trusted later, so it exits.
   const onFatal = (error: unknown) => {
     printStatus(`odradek: fatal error: ${messageOf(error)}`)
-    process.exit(1)
+    process.exit(error instanceof UserError ? error.exitCode : 1)
   }
   // Start HTTP first, so that liveness and readiness probes get responses while logs load.
   const admin = await listenForHttp(settings, logger, httpTls).catch((error: unknown) => {

@@ -25,6 +25,7 @@ import { livenessOf, reportedController } from './leaders.ts'
 const HEALTH_TAG = 10_000
 const UNLISTED_TAG = 10_001
 const WARNINGS_TAG = 10_002
+const HISTORY_TAG = 10_003
 
 const request = struct({
   includeClusterAuthorizedOperations: bool(),
@@ -71,6 +72,8 @@ const response = struct({
     { kind: string(), resource: string(), evidence: string(), action: string() },
     { tag: WARNINGS_TAG },
   ),
+  /** Identifies the last forced recovery in the node's metadata. Sent with `unlistedNodes`. */
+  history: string({ tag: HISTORY_TAG }),
 })
 
 /** Endpoint types (KIP-919). */
@@ -121,6 +124,7 @@ export const describeCluster = defineApi({
       ),
       ...(request.includeUnlistedNodes && {
         unlistedNodes: cluster.nodesWithout?.(context.listener) ?? [],
+        history: cluster.history ?? '',
       }),
       ...(request.includeHealth && healthOf(context)),
     }

@@ -211,13 +211,14 @@ describe('metadata/placement/planner', () => {
     assert.ok(spreadOf(bytes) <= 200 * MIB, String(bytes))
   })
 
-  it('adds replicas as far as there are nodes, except to pinned partitions', () => {
-    const { partitions } = topicOf('t', [[1], [1], [1], [1]])
-    partitions[3]!.isPinned = true
-    const after = rebalanced(equalNodes(3), [{ name: 't', replicationFactor: 5, partitions }])
+  it('adds replicas as far as there are nodes, and otherwise leaves pinned partitions', () => {
+    const partitions = Array(4).fill({ replicas: [1], sizeBytes: 0, isPinned: true })
+    const planned = (replicationFactor: number) =>
+      listsOf(rebalanced(equalNodes(3), [{ name: 't', replicationFactor, partitions }]))
+    assert.deepEqual(planned(1), [[1], [1], [1], [1]])
     assert.deepEqual(
-      listsOf(after).map(({ length }) => length),
-      [3, 3, 3, 1],
+      planned(5).map(({ length }) => length),
+      [3, 3, 3, 3],
     )
   })
 })

@@ -56,7 +56,7 @@ export function placePartitions(layout: Layout, request: PlacementRequest): numb
 export interface ExistingPartition {
   readonly replicas: readonly number[]
   readonly sizeBytes: number
-  /** A pinned partition moves only if it has a replica on a node that is leaving. */
+  /** A pinned partition changes only if it has too few replicas, or one on a leaving node. */
   readonly isPinned: boolean
 }
 
@@ -88,13 +88,14 @@ export function* planMoves({ nodes, topics: existing, scope }: PlanRequest): Ste
   const leaving = layout.nodesIn('leaving')
   const topics: TopicLayout[] = []
   const all: PartitionLayout[][] = []
-  for (const { partitions } of existing) {
+  for (const { partitions, replicationFactor } of existing) {
     const topic = layout.newTopic()
     const loaded: PartitionLayout[] = []
     for (const { replicas, sizeBytes, isPinned } of partitions) {
       const partition = layout.load(topic, replicas, sizeBytes)
       const mustMove = partition.replicas.some((node) => leaving.includes(node))
-      if (mustMove || (scope === 'all' && !isPinned)) topic.partitions.push(partition)
+      const mayMove = !isPinned || replicas.length < replicationFactor
+      if (mustMove || (scope === 'all' && mayMove)) topic.partitions.push(partition)
       if (loaded.push(partition) % 20 === 1) yield
     }
     topics.push(topic)

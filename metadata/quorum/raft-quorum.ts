@@ -129,7 +129,7 @@ export class RaftQuorum implements MetadataQuorum {
     this.#foreign = new ForeignLeaders({ clock, logger, clusterId, membership })
     const { nodeId, directory, disk, repairPeers: peers, voterIds } = options
     this.#rivals = new RivalRecoveries({
-      ...{ nodeId, clock, logger },
+      ...{ nodeId, disk, directory, clock, logger },
       history: () => historyOf(this.image),
       status: () => this.#driver!.status,
       onFatal: (error) => this.#onFatal(error),
@@ -225,6 +225,7 @@ export class RaftQuorum implements MetadataQuorum {
     storage.onCorrupt = (offset) => this.#onCorruptEntry(offset)
     this.storedBrokers = brokersForAddedVoters(storage, voterIds)
     this.#load(storage)
+    this.#rivals.load()
     this.#noteLeader(NO_MEMBER_ID)
     const driver = this.#newDriver(storage)
     this.#driver = driver

@@ -3,17 +3,24 @@
  * recovered node has the same cluster ID and a far higher term, so Raft alone would make it the
  * leader and discard everything that the quorum has committed since they parted.
  *
- * Every Raft frame names the history of its sender. A node that has a leader ignores higher terms
- * from another history, and keeps ignoring that history during its own elections. The recovered
- * node, which hears that leader, stops. After a justified recovery, no other history has a leader.
+ * Every Raft frame names the history of its sender. A node that has a leader rejects a history with
+ * a higher term, and a node of that history rejects its own once it hears the leader. Both store
+ * the verdict, so that it holds in whichever order they restart. After a justified recovery, no
+ * other history has a leader.
  */
+
 import type { Clock } from '../../base/clock.ts'
-import { UserError } from '../../base/errors.ts'
+import type { Disk } from '../../base/disk.ts'
+import { StorageError, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type Membership, type Message, NO_MEMBER_ID } from '../../raft/messages.ts'
 import type { MetadataImage } from '../image/image.ts'
 
 const ORIGINAL = 'original'
+/** The file in the metadata directory that lists the rejected histories, one per line. */
+const REJECTED_FILE = 'rejected-recoveries'
+/** As for an invalid setting, so that systemd does not restart the node. */
+const EXIT_CODE = 2
 /** A leader without a majority steps down sooner than this. */
 const LEADS_FOR_MS = 3000
 
@@ -23,6 +30,8 @@ export const historyOf = ({ clusterId, recoveryId }: MetadataImage): string =>
 
 export interface RivalRecoveriesDeps {
   readonly nodeId: number
+  readonly disk: Disk
+  readonly directory: string
   readonly clock: Clock
   readonly logger: Logger
   /** The history of this node. */
@@ -43,11 +52,23 @@ export class RivalRecoveries {
     this.#deps = deps
   }
 
+  /** Call once the stored metadata is loaded. Throws UserError if its history was rejected. */
+  load(): void {
+    const { disk, directory, history } = this.#deps
+    const path = `${directory}/${REJECTED_FILE}`
+    if (!disk.exists(path)) return
+    for (const line of disk.readFile(path).toString('latin1').split('\n')) {
+      if (line !== '') this.#rejected.add(line)
+    }
+    if (this.#rejected.has(history())) throw this.#needlessRecovery()
+  }
+
   /** Returns true if the message must be ignored. `history` is the sender's, or empty. */
   isRival(message: Message, history: string): boolean {
     const ownHistory = this.#deps.history()
     if (history === '' || ownHistory === '' || history === ownHistory) return false
-    if (this.#rejected.has(history)) return true
+    // A request to follow carries no term, and lets the sender hear this quorum's leader.
+    if (this.#rejected.has(history)) return message.type !== 'follow'
     const own = this.#deps.status()
     if (message.term < own.term) {
       if (message.type === 'heartbeat' && ownHistory !== ORIGINAL) this.#onEarlierLeader(message)
@@ -60,7 +81,7 @@ export class RivalRecoveries {
       this.#adopted = history
       return false
     }
-    this.#rejected.add(history)
+    void this.#reject(history)
     this.#deps.logger.error('Ignoring a node that was recovered although this quorum works', {
       event: 'raft.rival_recovery',
       peer: message.from,
@@ -70,19 +91,38 @@ export class RivalRecoveries {
   }
 
   #onEarlierLeader({ from, term }: Message): void {
-    const { clock, nodeId, onFatal } = this.#deps
+    const { clock, history, onFatal } = this.#deps
     const key = `${from} ${term}`
     const nowMs = clock.monotonicMs()
     if (key !== this.#heard.key) this.#heard = { key, sinceMs: nowMs }
     if (nowMs - this.#heard.sinceMs < LEADS_FOR_MS) return
     this.#heard.sinceMs = Number.POSITIVE_INFINITY
-    onFatal(
-      new UserError(
-        `node ${nodeId} has the metadata of \`odradek cluster recover\`, but the previous quorum ` +
-          `still works, with node ${from} as its leader. Move the data directories of node ` +
-          `${nodeId} elsewhere, and start it again with empty ones. Records that it has accepted ` +
-          'since the recovery can be sent again from there with `odradek topic restore`',
-      ),
+    void this.#reject(history()).then(() => onFatal(this.#needlessRecovery()))
+  }
+
+  async #reject(history: string): Promise<void> {
+    const { disk, directory, logger } = this.#deps
+    this.#rejected.add(history)
+    const lines = [...this.#rejected].map((one) => `${one}\n`).join('')
+    try {
+      await disk.replaceFile(`${directory}/${REJECTED_FILE}`, Buffer.from(lines))
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      logger.warn('Failed to store that a recovery is rejected', {
+        event: 'raft.rival_recovery_not_stored',
+        error: error.message,
+      })
+    }
+  }
+
+  #needlessRecovery(): UserError {
+    const { nodeId } = this.#deps
+    return new UserError(
+      `node ${nodeId} has the metadata of \`odradek cluster recover\`, but the previous quorum ` +
+        `still works. Move the data directories of node ${nodeId} elsewhere, and start it again ` +
+        'with empty ones. Records that it has accepted since the recovery can be sent again ' +
+        'from there with `odradek topic restore`',
+      EXIT_CODE,
     )
   }
 }

@@ -13,6 +13,7 @@ import { changePartition, type PartitionTarget } from '../partitions/partition-c
 import { cancellation, validateAssignment } from '../partitions/reassignments.ts'
 import { MOVES_MAX } from './planning.ts'
 import {
+  isReassigning,
   leavingNodes,
   leavingRecords,
   type Move,
@@ -65,8 +66,8 @@ export function decideStart({ image }: View, change: RebalanceChange): Decision<
 export function decideCancel({ image, settings }: View): Decision<number> {
   const rules = new ClusterRules(image, settings)
   const unfinished = unfinishedMoves(image)
-  const records = unfinished.flatMap(({ move, partition, state }) => {
-    if (state !== 'copying') return []
+  const records = unfinished.flatMap(({ move, partition }) => {
+    if (!isReassigning(partition)) return []
     const ofTopic = rules.of(image.topicNames.get(move.topicId)!)
     const target = cancellation(partition, ofTopic)
     return 'error' in target

@@ -132,7 +132,8 @@ function* existingTopics(
         return {
           replicas: isQueued ? move.to : wantedReplicas(partition),
           sizeBytes: Math.max(0, sizesBytes?.[partition.index] ?? 0),
-          isPinned: isReassigning(partition),
+          // A move of the plan may be redirected, but not one that an operator has started by hand.
+          isPinned: isReassigning(partition) && move === undefined,
         }
       }),
     })

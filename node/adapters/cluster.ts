@@ -1,4 +1,5 @@
 /** Describes the cluster to clients: brokers, features and log directories. */
+
 import { type Clock, delay } from '../../base/clock.ts'
 import { parentOf } from '../../base/directories.ts'
 import type { Disk } from '../../base/disk.ts'
@@ -13,6 +14,7 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import type { LogStore } from '../../log/store/store.ts'
 import { KRAFT_FEATURE, SUPPORTED_FEATURES } from '../../metadata/image/features.ts'
 import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
+import { historyOf } from '../../metadata/quorum/rival-recoveries.ts'
 import { KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
 import type { HealthMonitor } from '../health/monitor.ts'
 import type { Partitions } from '../replicas/partitions.ts'
@@ -62,6 +64,10 @@ export class NodeCluster implements ClusterPort {
   /** Every node forwards admin requests, so each reports itself as the controller. */
   get controllerId(): number {
     return this.#quorum.leaderId === -1 ? -1 : this.nodeId
+  }
+
+  get history(): string {
+    return historyOf(this.#quorum.image)
   }
 
   brokers(listener: string): readonly BrokerDescription[] {

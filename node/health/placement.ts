@@ -79,7 +79,7 @@ export class PlacementReview {
       ...voterWarnings(nodes, voterIds),
       ...this.#replication.warnings,
       ...unevenWarnings(this.#plan),
-      ...(isRebalancing ? [] : leavingWarnings(image, nodes)),
+      ...(isRebalancing ? [] : leavingWarnings(image, nodes, voterIds)),
     ]
   }
 
@@ -185,13 +185,16 @@ function unevenWarnings({ nodes, crowdedCount }: ClusterPlan): Warning[] {
   return [{ kind: 'uneven-placement', resource: 'cluster', evidence: facts.join(' '), action }]
 }
 
-function leavingWarnings(image: MetadataImage, nodes: readonly PlacementNode[]): Warning[] {
+function leavingWarnings(
+  image: MetadataImage,
+  nodes: readonly PlacementNode[],
+  voterIds: readonly number[],
+): Warning[] {
   return nodes
     .filter(({ state }) => state === 'leaving')
     .map(({ id }) => {
-      const next = hasReplicas(image, id)
-        ? `Run \`odradek node remove ${id}\` again`
-        : 'Stop the node'
+      const isNeeded = voterIds.includes(id) || hasReplicas(image, id)
+      const next = isNeeded ? `Run \`odradek node remove ${id}\` again` : 'Stop the node'
       return {
         kind: 'node-leaving',
         resource: `node-${id}`,

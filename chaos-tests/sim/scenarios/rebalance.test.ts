@@ -236,6 +236,30 @@ describe('rebalancing and resizing', () => {
     })
   }
 
+  it('reaches a new goal also for the partitions that are being copied', async () => {
+    const play = async (all: Operated) => {
+      await create(all, 'orders', 12, 2)
+      await fill(all, 'orders', 6)
+      await all.withClient((one) => emptyNodes(one, 'text', [2], { yes: true, throttle: '10KB' }))
+      await all.until('copying', () => isMoving(all))
+      const options = { ...NOW, throttle: 'none', replicationFactor: '3' }
+      await all.withClient((one) => addNodes(one, 'text', [2], options))
+      assert.deepEqual(replicaCounts(all, [1, 2, 3, 4]), [9, 9, 9, 9])
+    }
+    await Operated.play('redirect', play, { nodes: 4 })
+  })
+
+  it('does not begin to remove a voter that the majority needs', async () => {
+    const play = async (all: Operated) => {
+      all.kill(2)
+      await all.until('fenced', () => all.image?.brokers.get(2)?.isFenced === true)
+      const removal = all.withClient((one) => removeNodes(one, 'text', [3], NOW))
+      await assert.rejects(removal, /no majority while these are down: 2/)
+      assert.deepEqual(await warningsOf(all), [])
+    }
+    await Operated.play('needed', play, { nodes: 3 })
+  })
+
   it('changes nothing if a removed node has replicas that no other node can take', async () => {
     const play = async (all: Operated) => {
       await create(all, 'orders', 2, 3)

@@ -1,5 +1,7 @@
 /** Recovery from stale metadata after a majority of the voters have lost their disks. */
+
 import assert from 'node:assert/strict'
+import { healthOf } from '../../../cli/commands/cluster.ts'
 import { electLeaders, UNCLEAN_ELECTION } from '../../../kafka/api/43-elect-leaders.ts'
 import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
 import { PEER_PORT } from '../runner/cluster.ts'
@@ -20,23 +22,31 @@ describe('chaos-tests/sim: recovery from the loss of a majority', () => {
     scenario(
       `a working quorum survives a recovery on node ${id}, which was cut off`,
       async (all) => {
-        const others = [1, 2, 3, 4, 5].filter((other) => other !== id)
-        const { links } = all.cluster.sim
-        for (const other of others) links.cut(`n${id}`, `n${other}`)
-        all.kill(id)
-        await all.cluster.sim.runFor(5000)
-        await all.make('orders', others.slice(0, 3))
+        const [side, others] = [[id, 5], [1, 2, 3, 4].filter((other) => other !== id)]
+        const { crashes, sim } = all.cluster
+        for (const one of side) for (const other of others) sim.links.cut(`n${one}`, `n${other}`)
+        all.kill(...side)
+        await sim.runFor(5000)
+        await all.make('orders', others)
         const values = await all.write('orders', 5)
         await all.recover(id)
-        all.boot(id)
-        await all.cluster.sim.runFor(15_000)
-        links.healAll()
-        await all.until('the recovered node stops', () => all.cluster.crashes.length > 0)
-        const [crash, ...more] = all.cluster.crashes.splice(0)
-        assert.deepEqual([crash!.node, more], [id, []])
-        assert.match(String(crash!.error), /previous quorum still works/)
-        all.wipe(id)
-        await all.start(id)
+        all.boot(...side)
+        await sim.runFor(15_000)
+        const { problems } = await all.withClient(healthOf)
+        assert.match(problems[0]!, /separate quorums/)
+        sim.links.healAll()
+        const stopped = () => [...new Set(crashes.map(({ node }) => node))].sort()
+        await all.until('the recovered nodes stop', () => stopped().length === 2)
+        // The verdict holds although the recovered node starts before the majority does.
+        all.kill(1, 2, 3, 4, 5)
+        for (const one of [id, ...others]) {
+          all.boot(one)
+          await sim.runFor(3000)
+        }
+        assert.deepEqual(stopped(), side)
+        for (const { error } of crashes.splice(0)) assert.match(String(error), /quorum still works/)
+        all.wipe(...side)
+        await all.start(...side)
         assert.equal(all.image!.recoveryId, undefined)
         assert.deepEqual(await all.read('orders'), values)
       },

@@ -121,6 +121,10 @@ export class Moves {
     const throttleBytesPerSecond = keepsRate ? current : chosen
     if (earlier.length > 0) printStatus(`${counted(earlier.length, 'earlier move')} not yet done`)
     let plan = await tryPlanning(cluster, goal)
+    const isRateChange = options.throttle !== undefined && options.yes !== true
+    if (isRateChange && mayContinue && earlier.length > 0) {
+      plan = { ...plan, obstacle: '--throttle without --yes changes only the rate' }
+    }
     if (plan.obstacle === '') printPlan(plan, throttleBytesPerSecond, format)
     else if (mayContinue && earlier.length > 0) {
       printStatus(`continuing only those, because ${plan.obstacle}`)

@@ -100,13 +100,14 @@ export async function removeNodes(
   const after = [...staying, ...promoted].sort((a, b) => a - b)
   if (after.length === 0) throw new UserError('no running node would be left as a voter')
   if (demoted.length > 0) {
+    await expectMajorityRunning(cluster, after)
     const risk = after.length < VOTERS_MIN ? ', so the cluster stops if one of them fails' : ''
     printStatus(`the voters become ${after.join(', ')}${risk}`)
   }
   if (options.dryRun === true) return
   await ask(`remove ${nodesText(ids)}?`, options.yes === true)
-  await moves.start(ids)
   if (demoted.length > 0) await changeVoters(cluster, promoted, demoted)
+  await moves.start(ids)
   await moves.finish()
   // Topics that were created while the user was reading the plan may have replicas there too.
   while (await hasReplicas(cluster, ids)) {
@@ -185,6 +186,16 @@ function expectEmptied({ stuck }: RebalancePlan, ids: readonly number[]): void {
   throw new UserError(
     `${counted(count, 'replica')} cannot be moved off ${nodesText(ids)}; add a node first, or ` +
       'start the nodes that are down',
+  )
+}
+
+async function expectMajorityRunning(cluster: Cluster, voters: readonly number[]): Promise<void> {
+  const running = (await registeredNodes(cluster)).filter(({ isFenced }) => !isFenced)
+  const down = voters.filter((id) => running.every((node) => node.id !== id))
+  if (2 * down.length < voters.length) return
+  throw new UserError(
+    `the remaining voters would have no majority while these are down: ${down.join(', ')}; ` +
+      'start or remove them first',
   )
 }
 
