@@ -111,6 +111,8 @@ interface Position {
   readonly name: string
   offset: number
   endOffset: number
+  /** The monotonic time at which the last successful fetch was sent. */
+  fetchedMs: number
   epochs: ReadEpochs
   /** The leader epoch in which the position was last validated. */
   checkedEpoch: number
@@ -249,6 +251,14 @@ export class Consumer {
     return [...this.#positions.values()].map(({ topic, partition, offset, endOffset, epochs }) => {
       return { topic, partition, offset, endOffset, epoch: epochs.last }
     })
+  }
+
+  /**
+   * Returns the monotonic time at which a partition's last records were requested, which can be
+   * before the poll that returned them. Infinity if no fetch has succeeded.
+   */
+  fetchedMs(topic: string, partition: number): number {
+    return this.#positions.get(`${topic}/${partition}`)?.fetchedMs ?? Number.POSITIVE_INFINITY
   }
 
   /** Makes the poll in progress, or else the next one, return without waiting. */
@@ -647,6 +657,7 @@ export class Consumer {
     const endOffset =
       this.#options.isolation === 'committed' ? answer.lastStableOffset : highWatermark
     position.endOffset = endOffset
+    position.fetchedMs = sentMs
     this.#options.onEndOffset?.(topic, partition, { endOffset, highWatermark, sentMs })
     if (preferredReadReplica !== -1) {
       position.nearId = preferredReadReplica
@@ -674,6 +685,7 @@ function newPosition(topic: string, partition: number, offset: number, epoch: nu
     name: `${topic}/${partition}`,
     offset,
     endOffset: 0,
+    fetchedMs: Number.POSITIVE_INFINITY,
     epochs: new ReadEpochs(epoch, offset),
     checkedEpoch: -1,
     nearId: -1,

@@ -62,6 +62,9 @@ export class Reading {
       const toOffset = this.#places[index]!.offset
       const own = records.filter((one) => one.topic === topic && one.partition === partition)
       if (own.length === 0 && toOffset === offset) return
+      // The read began when its fetch was sent, which may have been during an earlier poll.
+      const ageMs =
+        this.#context.world.clock.monotonicMs() - this.#consumer.fetchedMs(topic, partition)
       recorder.add({
         op: 'poll',
         client: this.#context.name,
@@ -71,7 +74,7 @@ export class Reading {
         fromOffset: offset,
         toOffset,
         records: own.map((record) => [record.offset, decodePayload(record.value)]),
-        startMs,
+        startMs: Math.min(startMs, recorder.nowMs - ageMs),
         endMs: recorder.nowMs,
       })
     })
