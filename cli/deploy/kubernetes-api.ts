@@ -23,7 +23,6 @@ export interface StatefulSet {
   readonly metadata: Metadata
   readonly spec: {
     readonly replicas: number
-    readonly serviceName: string
     readonly updateStrategy: { readonly type: string }
     readonly selector: { readonly matchLabels: Readonly<Record<string, string>> }
     readonly template: { readonly metadata: Partial<Metadata> }
@@ -73,12 +72,14 @@ export class KubernetesApi {
     return this.#send('PATCH', `statefulsets/${name}?fieldManager=${manager}`, patch)
   }
 
-  pods(owner: StatefulSet): Promise<Pod[]> {
-    return this.#list('pods', owner)
+  /** Finds the pods by the name of their StatefulSet, which may have been deleted. */
+  async pods(name: string): Promise<Pod[]> {
+    const pods = await this.#list<Pod>('pods', { 'app.kubernetes.io/name': 'odradek' })
+    return pods.filter(({ metadata }) => metadata.name.replace(/-\d+$/, '') === name)
   }
 
   claims(owner: StatefulSet): Promise<VolumeClaim[]> {
-    return this.#list('persistentvolumeclaims', owner)
+    return this.#list('persistentvolumeclaims', owner.spec.selector.matchLabels)
   }
 
   async resizeClaim(name: string, storage: string): Promise<void> {
@@ -101,8 +102,8 @@ export class KubernetesApi {
     })
   }
 
-  async #list<T>(resource: string, { spec }: StatefulSet): Promise<T[]> {
-    const labels = Object.entries(spec.selector.matchLabels).map((pair) => pair.join('='))
+  async #list<T>(resource: string, selector: Readonly<Record<string, string>>): Promise<T[]> {
+    const labels = Object.entries(selector).map((pair) => pair.join('='))
     const query = new URLSearchParams({ labelSelector: labels.join(',') })
     return (await this.#send<{ items: T[] }>('GET', `${resource}?${query}`)).items
   }

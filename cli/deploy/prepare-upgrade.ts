@@ -5,6 +5,7 @@
 import { messageOf, UserError } from '../../base/errors.ts'
 import { loadSettings } from '../../config/load.ts'
 import { bytesOf, type KubernetesApi } from './kubernetes-api.ts'
+import { nodeIdOf, PodCluster, surplusNodes } from './pod-cluster.ts'
 import { Release } from './release.ts'
 
 export interface Upgrade {
@@ -27,7 +28,8 @@ export async function prepareUpgrade(api: KubernetesApi, upgrade: Upgrade): Prom
     if (error instanceof UserError && error.cause === NOT_FOUND) return undefined
     throw error
   })
-  if (release === undefined) return
+  // Pods outlive a StatefulSet that is deleted with --cascade=orphan, and the new one adopts them.
+  if (release === undefined) return removeNodes(api, upgrade)
   if (bytesOf(storageSize) < bytesOf(previousStorageSize)) {
     const problem = `volumes cannot shrink from ${previousStorageSize} to ${storageSize}`
     throw volumeError(name, problem)
@@ -39,7 +41,12 @@ export async function prepareUpgrade(api: KubernetesApi, upgrade: Upgrade): Prom
   }
   const { replicas } = release.set.spec
   if (release.annotation('members') === undefined) await release.annotate('members', replicas)
-  await removeNodes(release, nodes)
+  // The operator would otherwise add the nodes again while they are being removed.
+  await release.annotate('shrinking', nodes < replicas ? release.set.metadata.generation : null)
+  await removeNodes(api, upgrade, replicas).catch(async (error: unknown) => {
+    await release.annotate('shrinking', null)
+    throw error
+  })
   if (release.set.spec.updateStrategy.type !== 'OnDelete') await disableRollingUpdate(api, name)
 }
 
@@ -53,24 +60,18 @@ async function disableRollingUpdate(api: KubernetesApi, name: string): Promise<v
 }
 
 /** Moves the replicas and votes off the nodes whose pods the upgrade will delete. */
-async function removeNodes(release: Release, nodes: number): Promise<void> {
-  const { metadata, spec } = release.set
-  if (nodes >= spec.replicas) {
-    // If an earlier upgrade emptied nodes and then failed, the operator must add them again.
-    const isAbandoned = release.annotation('shrinking') === String(metadata.generation)
-    if (isAbandoned) await release.annotate('members', 0)
-    return release.annotate('shrinking', null)
-  }
-  await release.annotate('shrinking', metadata.generation)
+async function removeNodes(api: KubernetesApi, { name, nodes }: Upgrade, replicas = 0) {
+  const pods = await api.pods(name)
+  const before = Math.max(replicas, ...pods.map(({ metadata }) => nodeIdOf(metadata.name)))
+  if (before <= nodes) return
+  const cluster = new PodCluster(name, api.namespace, pods)
   try {
     // A node may never have registered, for example because its pod cannot be scheduled.
-    const { checks } = await release.restarts()
-    const ids = [...checks.keys()].filter((id) => id > nodes && id <= spec.replicas)
-    if (ids.length > 0) await release.run(`node remove ${ids.join(' ')} --yes`)
+    const ids = surplusNodes(nodes, before, await cluster.membership())
+    if (ids.length > 0) await cluster.run(`node remove ${ids.join(' ')} --yes`)
   } catch (error) {
-    await release.annotate('shrinking', null)
     throw new UserError(
-      `cannot lower nodes from ${spec.replicas} to ${nodes}: ${messageOf(error)}. No pod was ` +
+      `cannot lower nodes from ${before} to ${nodes}: ${messageOf(error)}. No pod was ` +
         'stopped. If replicas cannot be moved, lower the replication factor of their topics ' +
         'with `odradek partition move`, or keep more nodes. Then run the upgrade again',
     )

@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { UserError } from '../../base/errors.ts'
 import { restartChecks } from '../../http/cluster/restart-check.ts'
 import type { Restarts } from '../client/restart-checks.ts'
-import { bytesOf } from './kubernetes-api.ts'
+import { bytesOf, type KubernetesApi } from './kubernetes-api.ts'
 import { resizeCommand } from './operator.ts'
+import { PodCluster } from './pod-cluster.ts'
+import { prepareUpgrade } from './prepare-upgrade.ts'
 import { type NodePod, nextStep } from './rollout.ts'
 
 /** `starting` nodes vote but are fenced, and `lagging` ones are unfenced but out of the ISRs. */
@@ -13,6 +16,7 @@ type Condition = (typeof CONDITIONS)[number]
 interface Model {
   readonly nodes: readonly { readonly condition: Condition; readonly isOutdated: boolean }[]
   readonly voterIds: readonly number[]
+  readonly wantedVoters?: number
   readonly partitions: readonly { readonly replicas: number[]; readonly minIsr: number }[]
 }
 
@@ -63,7 +67,8 @@ function stepIn(model: Model, allowsDowntime = false, checked = restartsIn(model
     const state = condition === 'crashed' ? 'idle' : isReady ? 'ready' : 'unready'
     return { name: `pod-${at}`, uid: '', nodeId: at + 1, isOutdated, state }
   })
-  const rollout = { nodes: pods.length, pods, isMaintenance: false, allowsDowntime }
+  const voters = model.wantedVoters ?? model.voterIds.length
+  const rollout = { nodes: pods.length, voters, pods, isMaintenance: false, allowsDowntime }
   return nextStep(rollout, async () => checked)
 }
 
@@ -128,17 +133,63 @@ describe('cli/deploy/rollout', () => {
     assert.equal((await roll(healthy(1, single), 'serving')).end, 'done')
   })
 
+  it('stops no pod before the quorum has grown', async () => {
+    const model = { ...healthy(3), voterIds: [1], wantedVoters: 3 }
+    assert.deepEqual(await roll(model, 'serving'), { replaced: [], end: 'wait' })
+  })
+
+  it('keeps the only voter running while a partition depends on it', async () => {
+    const model = (replicas: number[]) => ({
+      ...healthy(3, [{ replicas, minIsr: 1 }]),
+      voterIds: [1],
+    })
+    assert.deepEqual(await roll(model([1]), 'serving'), { replaced: [3, 2], end: 'wait' })
+    assert.equal((await roll(model([1, 2]), 'serving')).end, 'done')
+  })
+
   it('waits if ready pods cannot be checked', async () => {
     assert.equal((await stepIn(healthy(3), false, 'wrong password')).kind, 'wait')
   })
 })
 
 describe('cli/deploy/operator', () => {
-  function commandFor([nodes, voters, members]: number[], voterIds: number[], known: number[]) {
-    const states = known.map((id) => ({ id, state: 'up' as const, isVoter: false }))
+  function commandFor(
+    [nodes, voters, members]: number[],
+    voterIds: number[],
+    usedIds: number[],
+    leavingIds: number[] = [],
+  ) {
     const size = { nodes: nodes!, voters: voters!, members: members! }
-    return resizeCommand(size, { voterIds, checks: restartChecks(states, []) })
+    const ownIds = usedIds.filter((id) => id < 100)
+    return resizeCommand(size, { voterIds, ownIds, usedIds, leavingIds })
   }
+
+  it("follows the cluster's state where the recorded size disagrees with it", () => {
+    const five = [1, 2, 3, 4, 5]
+    assert.match(commandFor([3, 3, 3], [1, 2, 3], five)!, /^node remove 4 5 /)
+    assert.match(commandFor([5, 3, 5], [1, 2, 3], five, [5])!, /^node add 5 /)
+  })
+
+  it('empties surplus pods without their StatefulSet, or rejects the upgrade', async () => {
+    const ids = [1, 2, 3, 4, 5]
+    const api = {
+      statefulSet: () => Promise.reject(new UserError('not found', 1, { cause: 404 })),
+      pods: async () => ids.map((id) => ({ metadata: { name: `odradek-${id - 1}` } })),
+    } as unknown as KubernetesApi
+    const sizes = { storageSize: '5Gi', previousStorageSize: '5Gi' }
+    const upgrade = { name: 'odradek', nodes: 3, settings: 'node.id=1', ...sizes }
+    const { membership, run } = PodCluster.prototype
+    Object.assign(PodCluster.prototype, {
+      membership: async () => ({ voterIds: [1], ownIds: ids, usedIds: ids, leavingIds: [] }),
+      run: (command: string) => Promise.reject(new Error(command)),
+    })
+    try {
+      await assert.rejects(prepareUpgrade(api, upgrade), /from 5 to 3: node remove 4 5 /)
+      await prepareUpgrade(api, { ...upgrade, nodes: 5 })
+    } finally {
+      Object.assign(PodCluster.prototype, { membership, run })
+    }
+  })
 
   it('adds voters before it rebalances, and removes only the nodes of the chart', () => {
     assert.equal(commandFor([3, 3, 1], [1], [1, 2, 3]), 'cluster add-voter 2')

@@ -16,6 +16,8 @@ export interface NodePod {
 
 export interface Rollout {
   readonly nodes: number
+  /** The number of voters that the cluster is meant to have. */
+  readonly voters: number
   readonly pods: readonly NodePod[]
   readonly isMaintenance: boolean
   readonly allowsDowntime: boolean
@@ -62,11 +64,21 @@ function choose(rollout: Rollout, candidates: readonly NodePod[], checked: Check
     if (rollout.allowsDowntime) return { kind, pods: candidates.slice(-1) }
     return wait(`cannot check whether a node can be restarted: ${checked}. ${OVERRIDE}`)
   }
+  // The operator adds voters only while all pods are ready, and no pod may stop while it does.
+  if (kind === 'evict' && checked.voterIds.length < rollout.voters && !rollout.allowsDowntime) {
+    return wait(
+      `the quorum has ${checked.voterIds.length} of ${rollout.voters} voters. ${OVERRIDE}`,
+    )
+  }
   // The controller goes last, so that the quorum changes its leader only once.
   const rank = ({ nodeId }: NodePod) => (nodeId === checked.leaderId ? 0 : nodeId)
   const ordered = candidates.toSorted((a, b) => rank(b) - rank(a))
-  const isUnavoidable = ({ nodeId }: NodePod) =>
-    checked.voterIds.length < VOTERS_MIN && checked.voterIds.includes(nodeId)
+  const isUnavoidable = ({ nodeId, state }: NodePod) => {
+    if (checked.voterIds.length >= VOTERS_MIN || !checked.voterIds.includes(nodeId)) return false
+    // Other nodes can take over the partitions, although they cannot keep the quorum working.
+    const isNeeded = state === 'ready' && checked.checks.get(nodeId)?.affectedCount !== 0
+    return rollout.nodes === 1 || !isNeeded
+  }
   const pod =
     ordered.find(({ nodeId }) => riskOf(checked, nodeId) === undefined) ??
     ordered.find((one) => rollout.allowsDowntime || isUnavoidable(one))
