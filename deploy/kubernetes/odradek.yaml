@@ -1,5 +1,5 @@
 # Generated from the chart by tools/deploy/write-manifests.ts. Do not edit.
-# Chart c88aaff6c079e8994eb23981b38150f2a14fcae42e671d046512e61d6e1f6006
+# Chart 5f6dc9ab8a4ad7883fe5ae4b032c0f748a4705c2e0c4fe6b329a57285642ebb0
 ---
 # Source: odradek/templates/policies.yaml
 apiVersion: policy/v1

@@ -31,6 +31,15 @@ http.login=true
 {{- if or (has $name (list "node.id" "broker.id" "process.roles" "listeners" "advertised.listeners")) (and $.Values.rackLabel (eq $name "broker.rack")) (and $.Values.tls.enabled (eq $name "ssl.keystore.location")) }}
 {{- fail (printf "config: remove %s, which the chart sets for each node" $name) }}
 {{- end }}
+{{- if has $name (list "log.dirs" "log.dir" "metadata.log.dir") }}
+{{- fail (printf "config: remove %s, because data outside the node's volume is lost with its pod" $name) }}
+{{- end }}
+{{- if eq $name "http.address" }}
+{{- fail "config: remove http.address, which the probes depend on, and set ports.http instead" }}
+{{- end }}
+{{- if or (not (regexMatch "^[A-Za-z0-9._-]+$" $name)) (regexMatch "(^|[^\\\\])[\r\n]+\\s*\\S" (toString $value)) }}
+{{- fail (printf "config: %q must be the name of one setting, with a value on one line" $name) }}
+{{- end }}
 {{- if ne $name "http.hosts" }}
 {{ $name }}={{ include "odradek.setting" (list $name $value) }}
 {{- end }}
