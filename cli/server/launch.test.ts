@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -18,10 +20,16 @@ describe('cli/server/launch', () => {
   const odradek = (...words: string[]) =>
     spawnSync(process.execPath, [fileURLToPath(PROGRAM), ...words], { encoding: 'utf8' })
 
-  before(() => {
+  const silent = createServer((socket) => socket.destroy())
+
+  before(async () => {
+    await once(silent.listen(0, '127.0.0.1'), 'listening')
     directory = mkdtempSync(join(tmpdir(), 'odradek-launch-'))
   })
-  after(() => rmSync(directory, { recursive: true }))
+  after(() => {
+    silent.close()
+    rmSync(directory, { recursive: true })
+  })
 
   it("applies a unit's variables, environment files and flags in the order of systemd", () => {
     const file = write('unit.properties', 'node.id=1\nnum.partitions=1\nbroker.rack=a\n')
@@ -50,6 +58,28 @@ describe('cli/server/launch', () => {
   it('reads the quoting of environment files', () => {
     const text = 'A=x=[y=1]\n B = \'a\\b\' \n;C=1\nD="say \\"hi\\""\nE=a\\\nb\n'
     assert.deepEqual(parseVariables(text), { A: 'x=[y=1]', B: 'a\\b', D: 'say "hi"', E: 'ab' })
+  })
+
+  it('stops on SIGTERM while it waits for the quorum, even as PID 1', async function () {
+    // Windows has no signals.
+    if (process.platform === 'win32') this.skip()
+    this.timeout(30_000)
+    const settings = [
+      'node.id=1',
+      `log.dirs=${join(directory, 'waiting')}`,
+      'listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0',
+      'controller.listener.names=CONTROLLER',
+      'process.roles=broker',
+      `controller.quorum.voters=2@127.0.0.1:${(silent.address() as AddressInfo).port}`,
+      'http.address=127.0.0.1:0',
+    ]
+    // Like PID 1, a process with this handler is not ended by the signal's default action.
+    const init = write('init.cjs', "process.on('SIGTERM', () => {})")
+    const file = write('waiting.properties', settings.join('\n'))
+    const words = ['-r', init, fileURLToPath(PROGRAM), 'start', file]
+    const child = spawn(process.execPath, words, { timeout: 25_000, killSignal: 'SIGKILL' })
+    silent.once('connection', () => child.kill('SIGTERM'))
+    assert.deepEqual(await once(child, 'exit'), [0, null])
   })
 
   it('gives start, doctor and recover the same flags', function () {

@@ -41,6 +41,7 @@ const READY_POLL_MS = 10
 /** Runs one node in this process until it is stopped. Throws UserError if startup fails. */
 export async function runNode(options: NodeProcessOptions): Promise<void> {
   expectNodeJs(process.versions)
+  const signals = new StartupSignals()
   const { file, profile } = options
   const settings = settingsOfLaunch(options)
   const metrics = new PrometheusMetrics(realClock, { hasProcess: true })
@@ -74,7 +75,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const notice = new SystemdNotice(realClock)
   let node: Node
   try {
-    node = await Node.start(world, settings, onFatal, deferSignals())
+    node = await Node.start(world, settings, onFatal, () => signals.allowExit())
   } catch (error) {
     notice.cancel()
     await admin?.close()
@@ -97,6 +98,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   notice.ready()
   tellWhenReady(node, source)
   stopOnSignals(node, notice, admin, metrics)
+  signals.close()
 }
 
 function tellWhenReady(node: Node, source: NodeAdmin): void {
@@ -126,18 +128,29 @@ function listenersWithoutHost(settings: Settings): string[] {
 }
 
 /**
- * Delays SIGTERM and SIGINT until the returned function is called. A node that is started and
- * stopped right away then still completes its segments, which an older release relies on.
+ * Handles SIGTERM and SIGINT until the node has started, since PID 1 ignores a signal that has no
+ * handler. The exit is delayed until `allowExit`, so that a node that is started and stopped right
+ * away still completes its segments, which an older release relies on.
  */
-function deferSignals(): () => void {
-  let received: NodeJS.Signals | undefined
-  const note = (signal: NodeJS.Signals) => {
-    received = signal
+class StartupSignals {
+  #isReceived = false
+  #mayExit = false
+  readonly #handle = () => {
+    this.#isReceived = true
+    if (this.#mayExit) process.exit(0)
   }
-  process.on('SIGTERM', note).on('SIGINT', note)
-  return () => {
-    process.off('SIGTERM', note).off('SIGINT', note)
-    if (received !== undefined) process.kill(process.pid, received)
+
+  constructor() {
+    process.on('SIGTERM', this.#handle).on('SIGINT', this.#handle)
+  }
+
+  allowExit(): void {
+    this.#mayExit = true
+    if (this.#isReceived) this.#handle()
+  }
+
+  close(): void {
+    process.off('SIGTERM', this.#handle).off('SIGINT', this.#handle)
   }
 }
 
