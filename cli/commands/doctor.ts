@@ -16,7 +16,14 @@ import { httpUrlOf } from '../client/http-address.ts'
 import { commandConfigOption, DEFAULT_BOOTSTRAP, EXIT, withAnyCluster } from '../client/session.ts'
 import { HTTP_PORT_OFFSET } from '../dev/dev-node.ts'
 import { formatOf, printRows } from '../output.ts'
-import { type LaunchOptions, settingsOfNode, withLaunchOptions } from '../server/launch.ts'
+import {
+  type LaunchOptions,
+  settingsOfNode,
+  type Unit,
+  unitOf,
+  withLaunchOptions,
+} from '../server/launch.ts'
+import { hiddenDirectoryText, isHiddenBy } from '../server/sandbox.ts'
 import { withStorageHint } from '../server/storage-errors.ts'
 import { certificatesOf } from '../server/transports.ts'
 import {
@@ -71,13 +78,15 @@ async function doctor(file: string | undefined, given: DoctorOptions): Promise<v
     ...given,
     ...(given.commandConfig && { commandConfig: resolve(given.commandConfig) }),
   }
+  const unit = file === undefined ? undefined : unitOf(file)
+  const limit = unit?.openFileLimit
   const findings = [
     versionFinding(process.versions.node),
-    openFilesFinding(systemText('/proc/self/limits')),
+    openFilesFinding(limit ? `Max open files ${limit}` : systemText('/proc/self/limits')),
   ]
   const { settings, complaint } = file === undefined ? {} : settingsOf(file, options)
   if (complaint !== undefined) findings.push(complaint)
-  if (settings !== undefined) findings.push(...(await nodeFindings(settings)))
+  if (settings !== undefined) findings.push(...(await nodeFindings(settings, unit)))
   const nodes = httpNodesOf(settings, options)
   findings.push(await clockFindingOf(nodes))
   if (complaint === undefined) findings.push(...(await clusterFindings(settings, nodes, options)))
@@ -110,10 +119,15 @@ export function settingsOf(
 }
 
 /** Checks that this machine can run a node with these settings. */
-async function nodeFindings(settings: Settings): Promise<Finding[]> {
+async function nodeFindings(settings: Settings, unit: Unit | undefined): Promise<Finding[]> {
   const findings = [finding('settings', 'ok', `valid for node ${settings.nodeId}`)]
   const directories = new Set([...settings.logDirectories, settings.metadataDirectory])
-  for (const directory of directories) findings.push(diskFinding(directory))
+  for (const directory of directories) {
+    const isHidden = unit !== undefined && isHiddenBy(unit, directory)
+    findings.push(
+      isHidden ? finding('disk', 'fail', hiddenDirectoryText(directory)) : diskFinding(directory),
+    )
+  }
   findings.push(...ownerFindings([...directories]))
   findings.push(...certificateFindings(settings))
   const http = httpOf(settings)
@@ -225,7 +239,12 @@ async function clusterFindings(
     if (!(error instanceof ClientError)) throw error
     // Having no broker is normal before the first start, unless the user gave --bootstrap.
     const verdict = options.bootstrap === undefined ? 'warn' : 'fail'
-    const says = `cannot reach a broker at ${bootstrap}; start one, or pass --bootstrap HOST:PORT`
+    const security = own && settings?.securityOf(own.name)
+    const isSecured = security && (security.isEncrypted || security.mechanisms.length > 0)
+    const says =
+      isSecured && !options.commandConfig
+        ? `the listener at ${bootstrap} is secured; pass --command-config with a client's settings`
+        : `cannot reach a broker at ${bootstrap}; start one, or pass --bootstrap HOST:PORT`
     findings.push(finding('cluster', verdict, says))
   }
   const isRequired = options.http !== undefined

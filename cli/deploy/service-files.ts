@@ -17,6 +17,8 @@ import { readSettingsFile } from '../server/settings-file.ts'
 import { copyPackage, PACKAGE_ROOT } from './package-copy.ts'
 
 export const SETTINGS_FILE = '/etc/odradek/server.properties'
+/** The unit copies the settings here whenever it starts the node. */
+export const RUNNING_SETTINGS_FILE = '/run/odradek.properties'
 export const STATE_DIRECTORY = '/var/lib/odradek'
 const USER = 'odradek'
 const HOME = '/opt/odradek'
@@ -70,10 +72,34 @@ export function writePrivate(path: string, text: string): void {
   renameSync(`${path}.new`, path)
 }
 
-/** Installs the unit, and creates the data directories that it may write to. */
-export function writeUnit({ logDirectories, metadataDirectory }: Settings): void {
+export function dataDirectoriesOf({ logDirectories, metadataDirectory }: Settings): string[] {
   const paths = [...logDirectories, metadataDirectory].map((one) => resolve(STATE_DIRECTORY, one))
-  const outside = [...new Set(paths)].filter((one) => !`${one}/`.startsWith(`${STATE_DIRECTORY}/`))
+  return [...new Set(paths)]
+}
+
+/**
+ * Remembers the unit, the settings of the running node, and the files at `paths`. The returned
+ * function restores them, and keeps the replaced settings next to the restored ones.
+ */
+export function backUp(paths: readonly string[]): () => void {
+  const read = (path: string) => (existsSync(path) ? readFileSync(path, 'utf8') : undefined)
+  const texts = new Map([UNIT, SETTINGS_FILE, ...paths].map((path) => [path, read(path)]))
+  texts.set(SETTINGS_FILE, read(RUNNING_SETTINGS_FILE) ?? read(SETTINGS_FILE))
+  return () => {
+    renameSync(SETTINGS_FILE, `${SETTINGS_FILE}.rejected`)
+    for (const [path, text] of texts) {
+      if (text !== undefined) (path === UNIT ? writeFileSync : writePrivate)(path, text)
+      // A unit that was installed by hand may just have been replaced by this one.
+      else if (path !== UNIT) rmSync(path, { force: true })
+    }
+  }
+}
+
+/** Installs the unit, and creates the data directories that it may write to. */
+export function writeUnit(settings: Settings): void {
+  const outside = dataDirectoriesOf(settings).filter(
+    (one) => !`${one}/`.startsWith(`${STATE_DIRECTORY}/`),
+  )
   for (const path of outside) execFileSync('install', ['-d', '-m750', '-o', USER, '-g', USER, path])
   // The node starts without a directory whose disk has failed, so the unit must too.
   const writable = outside.map((path) => `ReadWritePaths="-${path}"\n`).join('')
@@ -92,10 +118,21 @@ export function writeUnit({ logDirectories, metadataDirectory }: Settings): void
   else printStatus(`keeping your ${ADMINISTRATOR_UNIT}, which takes precedence over ${UNIT}`)
 }
 
-/** Replaces the installed program with the staged one. The node must be stopped. */
-export function activateProgram(): void {
+/** Undoes `activateProgram`. */
+export function restoreProgram(): void {
+  rmSync(HOME, { recursive: true, force: true })
+  renameSync(PREVIOUS, HOME)
+}
+
+/**
+ * Replaces the installed program with the staged one, and returns whether they differ. The node
+ * must be stopped.
+ */
+export function activateProgram(): boolean {
   const bundleIn = (root: string) => readFileSync(join(root, 'dist/node/program.cjs'))
-  if (existsSync(join(HOME, 'dist/node/program.cjs')) && !bundleIn(HOME).equals(bundleIn(STAGED))) {
+  const differs =
+    existsSync(join(HOME, 'dist/node/program.cjs')) && !bundleIn(HOME).equals(bundleIn(STAGED))
+  if (differs) {
     rmSync(PREVIOUS, { recursive: true, force: true })
     renameSync(HOME, PREVIOUS)
     printStatus(`the previous version is kept in ${PREVIOUS}`)
@@ -103,7 +140,9 @@ export function activateProgram(): void {
   rmSync(HOME, { recursive: true, force: true })
   renameSync(STAGED, HOME)
   // A command that npm has installed globally stays npm's.
-  if (existsSync(COMMAND)) return
-  rmSync(COMMAND, { force: true })
-  symlinkSync(join(HOME, 'cli/bin.cjs'), COMMAND)
+  if (!existsSync(COMMAND)) {
+    rmSync(COMMAND, { force: true })
+    symlinkSync(join(HOME, 'cli/bin.cjs'), COMMAND)
+  }
+  return differs
 }

@@ -6,12 +6,16 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { hostPort } from '../../base/address.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
+import { RealDisk } from '../../base/real/disk.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import type { Settings } from '../../config/settings.ts'
+import { rejectForeignDirectories } from '../../metadata/identity/foreign-directories.ts'
+import { checkOwners } from '../../metadata/identity/meta-properties.ts'
 import { restartsOf, riskOf } from '../client/restart-checks.ts'
 import { commandConfigOption, EXIT, timeoutOf, withAnyCluster } from '../client/session.ts'
 import { printStatus } from '../output.ts'
 import { launchOf, launchOfUnit, unitOf } from '../server/launch.ts'
+import { hiddenDirectoryText, isHiddenBy, type Sandbox } from '../server/sandbox.ts'
 import { readSettingsFile, settingsOfLaunch } from '../server/settings-file.ts'
 import * as files from './service-files.ts'
 
@@ -25,8 +29,8 @@ interface InstallOptions {
 
 const POLL_MS = 1000
 const REQUEST_MS = '5000'
-/** The unit's `ProtectHome` hides these directories from the node. */
-const HIDDEN = /^\/(home|root|run\/user|tmp)\//
+/** The restrictions of the unit in deploy/systemd. */
+const SANDBOX = { hidesHome: true, hidesTmp: true }
 
 export function addServiceCommands(program: Command): void {
   program
@@ -51,22 +55,56 @@ async function install(file: string | undefined, options: InstallOptions): Promi
   process.umask(0o022)
   const { secrets } = options
   const settings = settingsToInstall(file ?? files.SETTINGS_FILE, secrets)
+  expectUsableDirectories(settings, unitOf(files.SETTINGS_FILE) ?? SANDBOX)
   const written = secrets === undefined ? [] : files.secureFiles(secrets, settings.nodeId)
   if (file !== undefined) written.push([files.SETTINGS_FILE, readSettingsFile(file)])
   files.stageProgram()
-  const isChecked = property('MainPID') !== '0' && options.allowDowntime !== true
-  const wasServing = isChecked && isStarted()
+  const wasRunning = property('MainPID') !== '0'
+  const isChecked = wasRunning && options.allowDowntime !== true
+  const wasServing = wasRunning && isStarted()
   if (isChecked) await withNode(runningSettings() ?? settings, options, expectDispensable)
   files.addUser()
+  const restoreFiles = files.backUp(written.map(([path]) => path))
   for (const [path, text] of written) files.writePrivate(path, text)
   files.writeUnit(settings)
   systemctl('daemon-reload')
   systemctl('stop', 'odradek')
-  files.activateProgram()
+  const isNewProgram = files.activateProgram()
   systemctl('reenable', 'odradek')
-  start()
-  if (wasServing) await waitUntilInSync(settings, options, timeoutMs)
+  try {
+    start()
+    if (isChecked && wasServing) await waitUntilInSync(settings, options, timeoutMs)
+  } catch (error) {
+    const isServing = property('ActiveState') === 'active' && isStarted()
+    if (!wasServing || isServing) throw error
+    printStatus(messageOf(error))
+    systemctl('stop', 'odradek')
+    restoreFiles()
+    if (isNewProgram) files.restoreProgram()
+    systemctl('daemon-reload')
+    start()
+    throw new UserError(
+      'the node was started again with its previous settings and version; the new settings are ' +
+        `in ${files.SETTINGS_FILE}.rejected`,
+    )
+  }
   printStatus(`node ${settings.nodeId} is installed and running: ${property('StatusText')}`)
+}
+
+/** Throws UserError if the node would reject its data directories, or could not see them. */
+export function expectUsableDirectories(settings: Settings, sandbox: Sandbox): void {
+  const directories = files.dataDirectoriesOf(settings)
+  const hidden = directories.find((one) => isHiddenBy(sandbox, one))
+  if (hidden !== undefined) throw new UserError(hiddenDirectoryText(hidden), EXIT.usage)
+  const disk = new RealDisk()
+  const clusterId = settings.optionalText('cluster.id') ?? undefined
+  try {
+    rejectForeignDirectories(disk, directories)
+    checkOwners(disk, directories, { nodeId: settings.nodeId, clusterId })
+  } catch (error) {
+    // The node starts without a directory whose disk has failed.
+    if (error instanceof UserError) throw error
+  }
 }
 
 function expectSystemd(): void {
@@ -74,7 +112,7 @@ function expectSystemd(): void {
     throw new UserError('this machine does not run systemd; use `odradek start FILE`', EXIT.usage)
   }
   if (process.getuid?.() !== 0) throw new UserError('run this command as root', EXIT.denied)
-  if (HIDDEN.test(process.execPath)) {
+  if (isHiddenBy(SANDBOX, process.execPath)) {
     throw new UserError(
       `a service cannot run ${process.execPath}; install Node.js for all users, for example in ` +
         '/usr/local, and run this command with it',
@@ -91,10 +129,11 @@ function settingsToInstall(file: string, secrets: string | undefined): Settings 
   return settingsOfLaunch({ ...launch, environment: { ...launch.environment, ...secure } })
 }
 
-/** The installed file may have been edited since the node started, and may be invalid now. */
+/** A unit that keeps no copy leaves only the installed file, which may be invalid by now. */
 function runningSettings(): Settings | undefined {
   try {
-    return settingsToInstall(files.SETTINGS_FILE, undefined)
+    const file = [files.RUNNING_SETTINGS_FILE].find(existsSync) ?? files.SETTINGS_FILE
+    return settingsToInstall(file, undefined)
   } catch (error) {
     if (error instanceof UserError) return undefined
     throw error

@@ -9,6 +9,7 @@ import type { Command } from 'commander'
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { Settings } from '../../config/settings.ts'
 import { printStatus } from '../output.ts'
+import type { Sandbox } from './sandbox.ts'
 import { type Launch, settingsOfLaunch } from './settings-file.ts'
 
 export interface LaunchOptions {
@@ -16,18 +17,21 @@ export interface LaunchOptions {
   readonly profile?: string
 }
 
-/** The parts of a systemd unit that determine its node's settings. */
-export interface Unit {
+/** The parts of a systemd unit that determine its node's settings and limits. */
+export interface Unit extends Sandbox {
   readonly name: string
   /** The arguments after `start`. */
   readonly words: readonly string[]
   readonly environment: Readonly<Record<string, string>>
   readonly environmentFiles: readonly string[]
   readonly directory: string
+  readonly openFileLimit: string | undefined
 }
 
 const PROFILES = ['dev', 'test', 'prod'] as const
-const PROPERTIES = 'Id,ExecStart,Environment,EnvironmentFiles,WorkingDirectory'
+const PROPERTIES =
+  'Id,ExecStart,Environment,EnvironmentFiles,WorkingDirectory,' +
+  'LimitNOFILESoft,ProtectHome,PrivateTmp'
 const SYSTEMCTL_MS = 10_000
 
 export function withLaunchOptions(command: Command): Command {
@@ -112,6 +116,9 @@ export function parseUnits(text: string): Unit[] {
       environment: Object.fromEntries(variables.map((word) => assignmentOf(unquoted(word)))),
       environmentFiles: all('EnvironmentFiles').map((line) => line.replace(/ \(.*\)$/, '')),
       directory: isAbsolute(directory) ? directory : '/',
+      openFileLimit: all('LimitNOFILESoft')[0]?.replace('infinity', 'unlimited'),
+      hidesHome: all('ProtectHome').some((value) => value !== 'no'),
+      hidesTmp: all('PrivateTmp').some((value) => value !== 'no'),
     }
   })
 }
