@@ -206,8 +206,16 @@ export class NodeAdmin implements AdminSource {
     return { ...all, partitions }
   }
 
-  drain(timeoutMs: number) {
-    return this.#node.drain(timeoutMs)
+  async drain(timeoutMs: number) {
+    const node = this.#node
+    const isDrained = await node.drain(timeoutMs)
+    const stranded = [...node.quorum.image.topics.values()]
+      .flatMap(({ partitions }) => [...partitions.values()])
+      .filter(({ replicas, isr }) => {
+        const { nodeId } = node.settings
+        return replicas.includes(nodeId) && isr.every((id) => id === nodeId)
+      })
+    return { isDrained, hasSuccessor: node.hasSuccessor(), strandedPartitions: stranded.length }
   }
 
   config() {

@@ -52,7 +52,7 @@ class Pages implements AdminSource {
   async drain(timeoutMs: number) {
     this.drains.push(timeoutMs)
     await delay(realClock, this.drainMs)
-    return timeoutMs > 1
+    return { isDrained: timeoutMs > 1 }
   }
 }
 

@@ -58,8 +58,8 @@ export interface AdminSource {
   /** The throughput of the whole cluster. */
   throughput(permissions: HttpPermissions): Promise<unknown>
   config(): unknown
-  /** Moves all leadership to other nodes. Returns false on a timeout. */
-  drain(timeoutMs: number): Promise<boolean>
+  /** Moves all leadership to other nodes. */
+  drain(timeoutMs: number): Promise<DrainResult>
   readonly api?: Pick<ApiServer, 'serve' | 'close'>
 }
 
@@ -77,6 +77,14 @@ const METRICS_PATHS = ['/metrics', '/metrics/kafka']
 const LOGGED_REJECTIONS_MAX = 100
 const HOST_LENGTH_MAX = 260
 const PATH_LENGTH_MAX = 2048
+export interface DrainResult {
+  readonly isDrained: boolean
+  /** Whether another live node could take over. */
+  readonly hasSuccessor?: boolean
+  /** The number of partitions that have no other in-sync replica. */
+  readonly strandedPartitions?: number
+}
+
 export const DRAIN_PATH = '/api/v1/drain'
 export const DRAIN_HEADER = 'x-odradek-drain'
 export const DRAIN_TOKEN_HEADER = 'x-odradek-drain-token'
@@ -349,8 +357,8 @@ export class AdminServer {
       principal: caller,
       host: callerOf(request).address,
     })
-    const isDone = await this.#source.drain(limit)
-    return json(isDone ? 200 : 504, { isDrained: isDone })
+    const result = await this.#source.drain(limit)
+    return json(result.isDrained ? 200 : 504, result)
   }
 
   /** Returns the principal of a caller who may drain the node, or else the error response. */

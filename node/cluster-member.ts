@@ -202,12 +202,12 @@ export class ClusterMember {
    * timeout, or if no other broker could take over.
    */
   async handOverPartitions(timeoutMs: number): Promise<boolean> {
-    if (!this.#hasSuccessor()) return false
+    if (!this.hasSuccessor()) return false
     let isOver = false
     const done = this.session.shutDown(timeoutMs).finally(() => {
       isOver = true
     })
-    while (!isOver && this.#hasSuccessor()) await this.#atMost(done, SUCCESSOR_POLL_MS)
+    while (!isOver && this.hasSuccessor()) await this.#atMost(done, SUCCESSOR_POLL_MS)
     if (isOver) return done
     this.session.close()
     return false
@@ -230,7 +230,7 @@ export class ClusterMember {
   }
 
   /** Whether there is another live broker, and a controller that could move leadership to it. */
-  #hasSuccessor(): boolean {
+  hasSuccessor(): boolean {
     const { quorum, mesh, self } = this
     if (!this.hasController()) return false
     for (const broker of quorum.image.brokers.values()) {

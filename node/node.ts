@@ -474,6 +474,10 @@ export class Node {
     return isDone
   }
 
+  hasSuccessor(): boolean {
+    return this.#deps.member.hasSuccessor()
+  }
+
   /** Controlled shutdown: sends responses, fsyncs logs and marks them clean, releases locks. */
   async stop(): Promise<void> {
     if (this.state === 'stopped' || this.state === 'draining') return

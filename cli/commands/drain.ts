@@ -5,7 +5,13 @@ import { request as httpsRequest } from 'node:https'
 import { text } from 'node:stream/consumers'
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
-import { DRAIN_HEADER, DRAIN_MAX_MS, DRAIN_PATH, DRAIN_TOKEN_HEADER } from '../../http/admin.ts'
+import {
+  DRAIN_HEADER,
+  DRAIN_MAX_MS,
+  DRAIN_PATH,
+  DRAIN_TOKEN_HEADER,
+  type DrainResult,
+} from '../../http/admin.ts'
 import { readDrainToken } from '../../http/drain-token.ts'
 import { httpUrlOf } from '../client/http-address.ts'
 import { httpHeaders } from '../client/http-auth.ts'
@@ -53,6 +59,10 @@ async function drain(options: DrainOptions): Promise<void> {
     )
   }
   if (response.status === 504) {
+    if (resultOf(response.body).hasSuccessor === false) {
+      const reason = 'no other node is running, or the quorum has no leader'
+      throw new UserError(`no node can take over the leadership: ${reason}`, EXIT.timeout)
+    }
     throw new UserError(`the node was not drained within ${timeoutMs} ms`, EXIT.timeout)
   }
   if (response.status !== 200) {
@@ -60,6 +70,21 @@ async function drain(options: DrainOptions): Promise<void> {
     throw new UserError(`the node rejected the request: ${response.body}`, exitCode)
   }
   printStatus('the node is drained and no longer leads any partition')
+  const { strandedPartitions = 0 } = resultOf(response.body)
+  if (strandedPartitions === 0) return
+  printStatus(
+    'warning: partitions without another in-sync replica are offline until the node is ' +
+      `restarted: ${strandedPartitions}`,
+  )
+}
+
+/** A proxy may respond with something other than JSON. */
+function resultOf(body: string): Partial<DrainResult> {
+  try {
+    return JSON.parse(body) ?? {}
+  } catch {
+    return {}
+  }
 }
 
 /** This avoids `fetch`, which waits at most five minutes for a response. */
