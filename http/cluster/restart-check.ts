@@ -2,8 +2,9 @@
  * Decides whether a node can be restarted, from the metadata and the state of the other nodes. The
  * console, `odradek service install` and the Kubernetes operator all use this rule.
  */
-import { requiredIsr } from '../../metadata/partitions/partition-change.ts'
+
 import type { PartitionImage } from '../../metadata/image/image.ts'
+import { requiredIsr } from '../../metadata/partitions/partition-change.ts'
 import type { NodeSummary, RestartCheck } from '../api/cluster.ts'
 import { counted } from './wording.ts'
 
