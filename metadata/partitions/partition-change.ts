@@ -88,9 +88,10 @@ export interface PartitionTarget {
   readonly lost?: ReadonlySet<number>
   /**
    * `preferred` elects the first replica if it is in sync. `unclean` elects any replica if no
-   * eligible one is available.
+   * eligible one is available. `staying` replaces a leader that is being removed, if a replica that
+   * stays is in sync.
    */
-  readonly election?: 'preferred' | 'unclean'
+  readonly election?: 'preferred' | 'unclean' | 'staying'
 }
 
 type Change = RecordOf<'PartitionChangeRecord'>
@@ -432,6 +433,10 @@ class PartitionChange {
     const active = inSync.filter((id) => this.#isActive(id))
     const [first] = this.#replicas
     if (this.#target.election === 'preferred' && active.includes(first!)) return first
+    if (this.#target.election === 'staying' && this.#removing.includes(leader)) {
+      const staying = active.find((id) => !this.#removing.includes(id))
+      if (staying !== undefined) return staying
+    }
     if (inSync.includes(leader)) {
       if (active.includes(leader) || this.#isSole()) return leader
       if (active.length === 0 && this.#isServing(leader)) return leader

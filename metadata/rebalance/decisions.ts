@@ -182,8 +182,10 @@ export function decideStep(view: View, confirmed: ReadonlySet<Move>): Decision<b
   const rules = new ClusterRules(image, view.settings)
   const records = next.flatMap(({ move, partition, state }) => {
     if (!confirmed.has(move)) return []
+    // A leader hands over while it still follows. The successor of a leader that has been removed
+    // must wait for its lease to expire (decision 4).
     const target: PartitionTarget =
-      state === 'queued' ? { wanted: move.to } : { election: 'preferred' }
+      state === 'queued' ? { wanted: move.to, election: 'staying' } : { election: 'preferred' }
     const ofTopic = rules.of(image.topicNames.get(move.topicId)!)
     return changePartition(move.topicId, partition, target, ofTopic) ?? []
   })

@@ -260,6 +260,30 @@ describe('rebalancing and resizing', () => {
     await Operated.play('needed', play, { nodes: 3 })
   })
 
+  it('does not make producers wait for the lease of a leader that it removes', async () => {
+    const play = async (all: Operated) => {
+      await create(all, 'orders', 12, 3)
+      await fill(all, 'orders', 4)
+      const client = all.connect()
+      const producer = new Producer(client)
+      let [slowestMs, isOver] = [0, false]
+      const writers = Array.from({ length: 12 }, async (_, partition) => {
+        while (!isOver) {
+          const sentMs = all.cluster.nowMs
+          await producer.send('orders', [{ value: Buffer.from('v'), partition }])
+          slowestMs = Math.max(slowestMs, all.cluster.nowMs - sentMs)
+          await client.pause(100)
+        }
+      })
+      await all.withClient((one) => emptyNodes(one, 'text', [4], NOW))
+      await all.withClient((one) => rebalance(one, 'text', NOW))
+      isOver = true
+      await all.ask(Promise.all(writers).then(() => client.close()))
+      assert.ok(slowestMs < 300, `a send took ${slowestMs} ms`)
+    }
+    await Operated.play('lease', play, { nodes: 4, isEven: true })
+  })
+
   it('changes nothing if a removed node has replicas that no other node can take', async () => {
     const play = async (all: Operated) => {
       await create(all, 'orders', 2, 3)
