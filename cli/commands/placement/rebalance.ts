@@ -24,7 +24,7 @@ import { type Format, printStatus } from '../../output.ts'
 import { counted, printPlan } from './plan-output.ts'
 import { followRebalance, keyOf } from './progress.ts'
 
-const DEFAULT_THROTTLE = '20MB'
+const DEFAULT_THROTTLE = '10MB'
 const UNITS = ['', 'k', 'm', 'g']
 const REPLICATION_FACTOR_MAX = 0x7fff
 
