@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { skip } from '../../base/testing/skip.ts'
 import { loadSettings } from '../../config/load.ts'
 import { withChecksum } from '../../metadata/identity/meta-properties.ts'
 import { parseUnits } from '../server/launch.ts'
@@ -14,8 +15,7 @@ function check(text: string, properties = ''): void {
 
 describe('cli/deploy/service', () => {
   before(function () {
-    // The paths are those of systemd, which runs only on Linux.
-    if (process.platform !== 'linux') this.skip()
+    if (process.platform !== 'linux') skip(this, 'systemd runs only on Linux')
   })
 
   it("rejects another node's directory", () => {

@@ -6,6 +6,7 @@ import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { skip } from '../../base/testing/skip.ts'
 import { PROGRAM } from '../../node/version.ts'
 import { EXIT } from '../client/session.ts'
 import { launchOfUnit, parseUnits, parseVariables } from './launch.ts'
@@ -61,8 +62,7 @@ describe('cli/server/launch', () => {
   })
 
   it('stops on SIGTERM while it waits for the quorum, even as PID 1', async function () {
-    // Windows has no signals.
-    if (process.platform === 'win32') this.skip()
+    if (process.platform === 'win32') skip(this, 'Windows has no signals')
     this.timeout(30_000)
     const settings = [
       'node.id=1',
