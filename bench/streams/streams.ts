@@ -75,15 +75,19 @@ export function streamsBenchmark(context: BenchmarkContext, load: StreamsWork): 
     const input = load.work === 'join' ? ORDERS_AND_PAYMENTS : ORDERS
     const total = await fill(server, cluster, input, context.seconds)
     const isPeer = context.target.options.peer === 'kafka'
-    const command = isPeer ? await javaCommand() : ourCommand('streams-work.js')
+    const command = isPeer ? await javaCommand('StreamsLoad') : ourCommand('streams-work.js')
     return { total, command: [...command, server.bootstrap, load.work, load.guarantee, state] }
   })
 }
 
 /**
  * Measures a Nexmark query with exactly-once. The rate counts the records of the topics it reads.
+ * Kafka Streams runs a copy, a repartitioned window, an aggregation, a top-N and a lookup.
  */
-export function nexmarkBenchmark(context: BenchmarkContext, query: Query): Promise<Results> {
+export async function nexmarkBenchmark(context: BenchmarkContext, query: Query): Promise<Results> {
+  const isPeer = context.target.options.peer === 'kafka'
+  if (isPeer && !['q0', 'q12', 'q17', 'q19', 'q20'].includes(query)) return {}
+  const command = isPeer ? await javaCommand('NexmarkLoad') : ourCommand('nexmark-work.js')
   return measureProgram(async (server, cluster, state) => {
     const names = ['people', 'auctions', 'bids', 'labels', 'results']
     await createTopics(
@@ -108,7 +112,7 @@ export function nexmarkBenchmark(context: BenchmarkContext, query: Query): Promi
       sending = []
     }
     await Promise.all(sending)
-    return { total, command: [...ourCommand('nexmark-work.js'), server.bootstrap, query, state] }
+    return { total, command: [...command, server.bootstrap, query, state] }
   })
 }
 
@@ -191,8 +195,8 @@ function ourCommand(file: string): string[] {
   return [process.execPath, fileURLToPath(new URL(file, import.meta.url))]
 }
 
-async function javaCommand(): Promise<string[]> {
-  return ['java', '-Xmx1G', '-Dlog4j2.level=WARN', '-cp', await prepareJava(), 'StreamsLoad']
+async function javaCommand(main: string): Promise<string[]> {
+  return ['java', '-Xmx1G', '-Dlog4j2.level=WARN', '-cp', await prepareJava(), main]
 }
 
 /** Starts the application, pinned to one core if `taskset` is available. */

@@ -155,6 +155,7 @@ const JAVA_SOURCES = [
   'Suite.java',
   'Topologies.java',
   'StreamsLoad.java',
+  'NexmarkLoad.java',
 ]
 
 /** Returns the class path of the Java driver, compiled against the jars. */
