@@ -1,8 +1,6 @@
 /** Waits for a cluster that is still starting, as when it starts together with the application. */
 import { isError } from '../base/errors.ts'
-import { TokenSourceError } from '../security/token-source.ts'
 import type { Cluster } from './cluster.ts'
-import { ClientError } from './errors.ts'
 
 const RETRY_MS = 200
 /** The socket errors of a broker that is not up yet, as opposed to one that rejects the client. */
@@ -16,9 +14,9 @@ const DOWN: ReadonlySet<unknown> = new Set([
 ])
 
 /**
- * Returns when a broker has responded, when waiting cannot help (a failed TLS handshake, rejected
- * credentials), or after `timeoutMs`. The caller's next request reports any failure, except that
- * of a token function that has used up the time. `onWaiting` is called once if no broker is up.
+ * Returns when a broker has responded. Throws the last ClientError after `timeoutMs`, or when
+ * waiting cannot help (a failed TLS handshake, rejected credentials). `onWaiting` is called once if
+ * no broker is up.
  */
 export async function awaitBrokers(
   cluster: Cluster,
@@ -26,16 +24,15 @@ export async function awaitBrokers(
   onWaiting: () => void,
 ): Promise<void> {
   const deadlineMs = cluster.clock.monotonicMs() + timeoutMs
-  for (let attempt = 1; !cluster.isClosed && cluster.clock.monotonicMs() < deadlineMs; attempt++) {
+  for (let attempt = 1; !cluster.isClosed; attempt++) {
+    const leftMs = () => deadlineMs - cluster.clock.monotonicMs()
     try {
+      const timeoutMs = Math.min(leftMs(), cluster.options.timeoutMs)
+      const { brokers } = await cluster.metadata([], { timeoutMs })
       // Apache Kafka serves requests a moment before it lists itself as a broker.
-      if ((await cluster.metadata([])).brokers.length > 0) return
+      if (brokers.length > 0 || leftMs() <= 0) return
     } catch (error) {
-      if (!(error instanceof ClientError)) throw error
-      if (!isDown(error)) return
-      if (error.cause instanceof TokenSourceError) {
-        if (cluster.clock.monotonicMs() + RETRY_MS >= deadlineMs) throw error
-      }
+      if (!isDown(error) || leftMs() <= RETRY_MS) throw error
     }
     if (attempt === 1) onWaiting()
     await cluster.pause(RETRY_MS)

@@ -141,8 +141,9 @@ export class Cluster {
     api: Api<Q, S>,
     bodyFor: (connection: BrokerConnection) => Written<Q>,
     exceptId?: number,
+    timeoutMs: number = this.options.timeoutMs,
   ): Promise<Infer<S>> {
-    const deadlineMs = this.clock.monotonicMs() + this.options.timeoutMs
+    const deadlineMs = this.clock.monotonicMs() + timeoutMs
     for (let failures = 0; ; failures++) {
       // Retry the first failure immediately, since it usually affects only that node.
       if (failures > 1) await this.pause(RETRY_MS)
@@ -165,13 +166,13 @@ export class Cluster {
   /** Fetches metadata and updates the cached nodes and leaders. Null requests all topics. */
   async metadata(
     topics: readonly string[] | null,
-    options: TopicOptions & { readonly exceptId?: number } = {},
+    options: TopicOptions & { readonly exceptId?: number; readonly timeoutMs?: number } = {},
   ): Promise<ClusterMetadata> {
     const body = {
       topics: topics === null ? null : topics.map((name) => ({ name })),
       allowAutoTopicCreation: options.allowAutoTopicCreation ?? false,
     }
-    const answer = await this.askAny(metadata, () => body, options.exceptId)
+    const answer = await this.askAny(metadata, () => body, options.exceptId, options.timeoutMs)
     this.#learn(answer)
     return answer
   }
@@ -206,12 +207,8 @@ export class Cluster {
   /** Returns the cached metadata of a topic, or fetches it. Throws KafkaError. */
   async topic(name: string, options: TopicOptions = {}): Promise<TopicView> {
     const known = this.#topics.get(name)
-    return known !== undefined && this.isYoung(known) ? known : this.refresh(name, options)
-  }
-
-  /** Returns false if the metadata is too old to be used. */
-  isYoung({ learnedMs }: TopicView): boolean {
-    return this.clock.monotonicMs() - learnedMs < TOPIC_AGE_MS
+    const isYoung = known && this.clock.monotonicMs() - known.learnedMs < TOPIC_AGE_MS
+    return isYoung ? known : this.refresh(name, options)
   }
 
   /**

@@ -1,7 +1,6 @@
 /** Implements `Client`, on the real network or in a simulation. */
 import { UserError } from '../base/errors.ts'
 import type { Random } from '../base/random.ts'
-import { RepeatedLine } from '../base/repeated-line.ts'
 import type { Codec } from '../wire/batch/compression.ts'
 import { adminOf } from './admin/admin.ts'
 import type { Admin } from './admin/types.ts'
@@ -39,6 +38,8 @@ export const DEFAULT_SETTINGS: ClientSettings = {
   bufferBytes: BUFFER_BYTES,
   rack: undefined,
 }
+/** Callers that await their sends rarely exceed the buffer by this much. */
+const OVERFLOW_BYTES = 512 * 1024 * 1024
 /** How long `close` waits for transactions if the client has no consumer. */
 const CLOSE_TIMEOUT_MS = 30_000
 
@@ -71,15 +72,9 @@ export class ConnectedClient implements Client {
   constructor(deps: ClientDeps, { rack, ...settings }: ClientSettings) {
     const { cluster, host, random } = deps
     this.#deps = deps
-    const overflowLine = new RepeatedLine()
     this.#producerOptions = {
       ...settings,
-      onOverflow: (bufferedBytes) =>
-        overflowLine.write(cluster.clock, () => {
-          const text = `sends with ${bufferedBytes} bytes are waiting for the brokers`
-          const fields = { event: 'client.buffer_full', bufferedBytes }
-          host.log(`${text}; await each send, or client.ready() before it`, fields)
-        }),
+      bufferBytesMax: settings.bufferBytes + OVERFLOW_BYTES,
       firstTurn: random.bytes(2).readUInt16BE(),
       errorFor: (cause, topic, mayHaveBeenWritten) =>
         new SendError(topic, mayHaveBeenWritten, cause),

@@ -36,6 +36,7 @@ export type ClientErrorCode =
   | 'malformed'
   | 'moved' // the leader or coordinator has changed
   | 'denied' // authentication failed
+  | 'overloaded' // too many sends are unacknowledged
 
 /** A failure for which no broker has sent an error code. */
 export class ClientError extends Error {

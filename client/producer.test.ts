@@ -48,10 +48,20 @@ describe('client/producer', () => {
     const added = partitions.splice(1)
     await sent('a')
     partitions.push(...added)
-    await fake.world.scheduler.runFor(320_000)
+    await fake.world.scheduler.runFor(10_000)
     const records = [...'abcdefgh'].map((key) => ({ key: Buffer.from(key), value: null }))
     const delivered = await fake.world.complete(producer.send('orders', records), 5000)
     assert.ok(delivered.some(({ partition }) => partition > 0))
+  })
+
+  it('rejects a call at the limit of its buffer, and accepts calls again below it', async () => {
+    open({ bufferBytesMax: 200 })
+    const outcomes = await fake.world.complete(
+      Promise.allSettled([...'abc'].map((v) => send(v, 0))),
+    )
+    assert.equal((outcomes[2] as PromiseRejectedResult).reason.code, 'overloaded')
+    await sent('d', 0)
+    assert.deepEqual(valuesOf(0), ['a', 'b', 'd'])
   })
 
   it('follows the leader hint in a response, without requesting metadata', async () => {

@@ -12,7 +12,7 @@ import {
 } from '../wire/errors.ts'
 import { BatchWriter, type BatchWriterOptions, type OutgoingBatch } from './batch-writer.ts'
 import type { Cluster } from './cluster.ts'
-import { hasCode, KafkaError } from './errors.ts'
+import { ClientError, hasCode, KafkaError } from './errors.ts'
 import { partitionForKey } from './partitioner.ts'
 import type { ProducerRecord } from './producer-record.ts'
 import { isOfRecord, isTransient, persist } from './retry.ts'
@@ -27,8 +27,8 @@ export interface ProducerOptions extends BatchWriterOptions {
   readonly batch?: { readonly records: number; readonly sizeBytes: number }
   /** `ready` waits while this much is unacknowledged. */
   readonly bufferBytes?: number
-  /** Called for each call that arrives while far more than `bufferBytes` is unacknowledged. */
-  readonly onOverflow?: (bufferedBytes: number) => void
+  /** A call is rejected if it arrives while this much is unacknowledged. Default: no limit. */
+  readonly bufferBytesMax?: number
   /** Where the round-robin starts, so that short-lived processes do not all use partition 0. */
   readonly firstTurn?: number
   /** Creates the topic when it does not exist, also after it has been deleted. */
@@ -82,8 +82,11 @@ const RECORD_FRAME_BYTES = 12
 const RECORD_OBJECT_BYTES = 128
 /** A larger buffer adds latency, and no throughput. */
 export const BUFFER_BYTES = 32 * 1024 * 1024
-/** Callers that await their sends rarely exceed the buffer by this much. */
-const OVERFLOW_BYTES = 256 * 1024 * 1024
+/**
+ * The partition count that places a record is at most twice this old. Nothing in a Produce response
+ * reveals that partitions were added, or that the topic was recreated with more of them.
+ */
+const PLACEMENT_REFRESH_MS = 5000
 /** A batch expires with its first call, so it takes no call that is much younger. */
 const DEADLINE_SPREAD = 0.1
 /** How often metadata is refreshed while records without a key avoid a partition. */
@@ -164,11 +167,15 @@ export class Producer {
         mayHaveBeenWritten: false,
         error: undefined,
       }
-      const { bufferBytes = BUFFER_BYTES, onOverflow } = this.#options
-      if (this.#bufferedBytes > bufferBytes + OVERFLOW_BYTES) onOverflow?.(this.#bufferedBytes)
+      const bufferedBytes = this.#bufferedBytes
       this.#bufferedBytes += sizeBytes
       this.#pendingCount++
-      this.#enqueue(call)
+      if (bufferedBytes < (this.#options.bufferBytesMax ?? Infinity)) this.#enqueue(call)
+      else {
+        const text = `sends with ${bufferedBytes} bytes are waiting for the brokers`
+        const advice = 'await each send, or client.ready() before it'
+        this.#failWhole(call, new ClientError('overloaded', `${text}; ${advice}`))
+      }
     })
   }
 
@@ -180,8 +187,11 @@ export class Producer {
     }
     // Stale leaders do no harm here, because they are looked up again when a batch is sent.
     const view = this.#cluster.known(call.topic)
-    const isUsable = view !== undefined && this.#cluster.isYoung(view)
+    const ageMs = this.#cluster.clock.monotonicMs() - (view?.learnedMs ?? -Infinity)
+    const isUsable = view !== undefined && ageMs < 2 * PLACEMENT_REFRESH_MS
     if (queue.unplaced.length === 0 && isUsable && missingPartition(call, view) === undefined) {
+      // A failure here is reported by the lookup of a later call.
+      if (ageMs > PLACEMENT_REFRESH_MS) this.#writer.refresh(call.topic).catch(() => {})
       this.#place(call, view, queue)
     } else if (queue.unplaced.push(call) === 1) void this.#placeAfterLookup(call.topic, queue)
   }

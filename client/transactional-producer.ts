@@ -4,7 +4,7 @@
  * an error.
  *
  * Invariant: opening another producer with the same transactional ID fences this one permanently. A
- * fenced producer never reclaims the ID.
+ * fenced producer never reclaims the ID, because `open` names the producer's previous epoch.
  */
 
 import { initProducerId } from '../kafka/api/22-init-producer-id.ts'
@@ -27,7 +27,7 @@ import type { Identity } from './batch-writer.ts'
 import type { Cluster } from './cluster.ts'
 import type { ReadPosition } from './consumer.ts'
 import { CoordinatorLink, TRANSACTION_KEY } from './coordinator.ts'
-import { check, KafkaError, SendError } from './errors.ts'
+import { check, hasCode, KafkaError, SendError } from './errors.ts'
 import { commitTopicsOf } from './group/offsets.ts'
 import { publishCommits } from './observe/channels.ts'
 import { type Delivered, Producer, type ProducerOptions, type ProducerRecord } from './producer.ts'
@@ -100,7 +100,10 @@ export class TransactionalProducer {
     return this.#state
   }
 
-  /** Fences earlier producers with this transactional ID and aborts their open transaction. */
+  /**
+   * Fences earlier producers with this transactional ID and aborts their open transaction. In state
+   * 'fenced', it succeeds only if no other producer has taken the ID, as after a timeout (KIP-360).
+   */
   async open(): Promise<void> {
     const before = this.#identity
     const response = await this.#ask(initProducerId, {
@@ -112,6 +115,7 @@ export class TransactionalProducer {
     const { producerId, producerEpoch } = response
     this.#identity = { producerId, producerEpoch, sequences: new Map() }
     this.#needsEpoch = false
+    this.#settle()
     this.#state = 'ready'
   }
 
@@ -346,12 +350,14 @@ export class TransactionalProducer {
   }
 
   #onFailure(failure: unknown): void {
-    const error = failure instanceof SendError ? failure.cause : failure
-    const isFenced =
-      error instanceof KafkaError &&
-      (error.code === PRODUCER_FENCED || error.code === INVALID_PRODUCER_EPOCH)
-    if (isFenced) this.#state = 'fenced'
+    if (isFencing(failure)) this.#state = 'fenced'
     else if (this.#state === 'open') this.#state = 'failed'
     this.#needsEpoch = true
   }
+}
+
+/** Returns true if the error says that the producer's epoch is no longer current. */
+export function isFencing(failure: unknown): boolean {
+  const error = failure instanceof SendError ? failure.cause : failure
+  return hasCode(error, [PRODUCER_FENCED, INVALID_PRODUCER_EPOCH])
 }

@@ -13,6 +13,7 @@ import { prepareKafkaLibs, Unavailable } from '../cluster/toolchains.ts'
 import { groupTests, handlerTests } from './testing/consuming.ts'
 import { eventually, fixture, range } from './testing/fixture.ts'
 import { failureTests, positionTests } from './testing/guarantees.ts'
+import { lostResponseTests } from './testing/lost-responses.ts'
 import { adminTests, sendTests, transactionTests } from './testing/producing.ts'
 import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
 
@@ -63,6 +64,7 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
     describe('positions', () => positionTests(brokers))
     describe('failures', () => failureTests(brokers))
     describe('admin', () => adminTests(brokers))
+    describe('lost responses', () => lostResponseTests(brokers))
     describe('other processes', processTests)
   })
 }

@@ -1,5 +1,7 @@
 /** Tests `odradek/client` on an in-process cluster. `brokers.suite.ts` uses real ones. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 import { connect, json, SendError, string, topic } from '../../client/client.ts'
 import { Consumer } from '../../client/consumer.ts'
 import { accessOf, clusterOf } from '../../client/options/access.ts'
@@ -8,6 +10,7 @@ import { queue } from '../../queue/queue.ts'
 import { groupTests, handlerTests } from './testing/consuming.ts'
 import { eventually, fixture, gate, range, sorted } from './testing/fixture.ts'
 import { failureTests, positionTests } from './testing/guarantees.ts'
+import { lostResponseTests } from './testing/lost-responses.ts'
 import { adminTests, sendTests, transactionTests } from './testing/producing.ts'
 import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
 
@@ -28,6 +31,7 @@ describe('odradek/client', function () {
   describe('positions', () => positionTests(brokers))
   describe('failures', () => failureTests(brokers))
   describe('admin', () => adminTests(brokers))
+  describe('lost responses', () => lostResponseTests(brokers))
 
   it('dead-letters no record whose send waits for a frozen broker', async () => {
     await using f = await fixture(brokers())
@@ -47,6 +51,16 @@ describe('odradek/client', function () {
     })
     await eventually('it has committed', async () => (await f.committed()) === 1)
     assert.deepEqual(await f.readAll(deadLetter), [])
+  })
+
+  it('gives up after connectTimeout on a server that closes every connection', async () => {
+    const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    const brokers = `127.0.0.1:${(server.address() as AddressInfo).port}`
+    const startMs = performance.now()
+    const connected = connect({ brokers, connectTimeout: 200, log() {} })
+    await assert.rejects(connected, /closed the connection/).finally(() => server.close())
+    assert.ok(performance.now() - startMs < 10_000, 'it waited for the request timeout')
   })
 
   it('suggests the right name for every unknown option', async () => {

@@ -1,8 +1,7 @@
 /** Reads and changes the settings of topics, groups and brokers. */
 import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
-import { type AdminRequests, ask, type Outcome, succeeded, type Target } from './requests.ts'
-import { found } from './topics.ts'
+import { type AdminRequests, ask, found, type Outcome, succeeded, type Target } from './requests.ts'
 import type { ConfigChanges, ConfigResource, ConfigValue } from './types.ts'
 
 /** The resource type of each kind, and the config source of the values that are set on it. */

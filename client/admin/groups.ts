@@ -7,7 +7,7 @@ import { shareGroupDescribe } from '../../kafka/api/77-share-group-describe.ts'
 import { GROUP_ID_NOT_FOUND, UNSUPPORTED_VERSION } from '../../wire/errors.ts'
 import { type Assigned, decodeAssignment } from '../consumer-protocol.ts'
 import { ClientError, hasCode } from '../errors.ts'
-import { type AdminRequests, ask, succeeded } from './requests.ts'
+import { type AdminRequests, ask, askOnce, ifMissing, succeeded } from './requests.ts'
 import type { GroupDescription, GroupListing } from './types.ts'
 
 type Topics = readonly { readonly topicName: string; readonly partitions: readonly number[] }[]
@@ -127,12 +127,11 @@ export function readShareGroup(requests: AdminRequests, name: string) {
 
 export async function deleteGroup(requests: AdminRequests, name: string): Promise<void> {
   const body = { groupsNames: [name] }
-  await ask(
+  await askOnce(
     requests,
-    { to: { group: name }, api: deleteGroups, body, isChange: true },
-    ({ results }) => {
-      succeeded(results[0], `group ${name}`)
-    },
+    { to: { group: name }, api: deleteGroups, body },
+    ({ results }) => void succeeded(results[0], `group ${name}`),
+    ifMissing(GROUP_ID_NOT_FOUND),
   )
 }
 

@@ -3,12 +3,12 @@
  * implements it for the HTTP API, so that each operation is written once.
  */
 import type { Api } from '../../kafka/api/define.ts'
-import { UNKNOWN_SERVER_ERROR } from '../../wire/errors.ts'
+import { UNKNOWN_SERVER_ERROR, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import type { Cluster } from '../cluster.ts'
 import type { BrokerConnection } from '../connection.ts'
 import { CoordinatorLink, GROUP_KEY, TRANSACTION_KEY } from '../coordinator.ts'
-import { check } from '../errors.ts'
+import { check, KafkaError } from '../errors.ts'
 import { isTransient, persist } from '../retry.ts'
 
 export type Target =
@@ -56,11 +56,49 @@ export function ask<Q extends Struct, S extends Struct, T>(
   return requests.retried(async () => read(await requests.send(request)), request.isChange)
 }
 
+/**
+ * Like `ask`, for a change that fails when it is made twice. If an attempt that may have taken
+ * effect is followed by a rejection, `ifApplied` looks at the cluster, and returns the result if
+ * the cluster is as requested. Otherwise it throws the rejection.
+ */
+export async function askOnce<Q extends Struct, S extends Struct, T>(
+  requests: AdminRequests,
+  request: Request<Q, S>,
+  read: (response: Infer<S>) => T,
+  ifApplied: (rejection: KafkaError) => Promise<T>,
+): Promise<T> {
+  let attempts = 0
+  const counted: AdminRequests = {
+    ...requests,
+    send: (one) => {
+      attempts++
+      return requests.send(one)
+    },
+  }
+  try {
+    return await ask(counted, { ...request, isChange: true }, read)
+  } catch (error) {
+    if (attempts > 1 && error instanceof KafkaError) return ifApplied(error)
+    throw error
+  }
+}
+
+/** Returns the `ifApplied` of a deletion, which has succeeded if its object is missing. */
+export function ifMissing(code: number): (rejection: KafkaError) => Promise<void> {
+  return (rejection) => (rejection.code === code ? Promise.resolve() : Promise.reject(rejection))
+}
+
 /** Returns a successful outcome, and otherwise throws KafkaError about `what`. */
 export function succeeded<T extends Outcome>(outcome: T | undefined, what: string): T {
   const { errorCode = UNKNOWN_SERVER_ERROR, errorMessage } = outcome ?? {}
   check(errorCode, errorMessage || what)
   return outcome!
+}
+
+/** Like `succeeded`, but a missing topic is an error that is not retried. */
+export function found<T extends Outcome>(outcome: T | undefined, topic: string): T {
+  if (outcome?.errorCode !== UNKNOWN_TOPIC_OR_PARTITION) return succeeded(outcome, `topic ${topic}`)
+  throw new KafkaError(UNKNOWN_TOPIC_OR_PARTITION, `topic ${topic} does not exist`, true)
 }
 
 /** Makes operations fail at their first error, for a caller that polls or can do without them. */

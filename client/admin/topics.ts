@@ -3,10 +3,16 @@ import { metadata } from '../../kafka/api/03-metadata.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
-import { LEADER_NOT_AVAILABLE, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
+import {
+  INVALID_PARTITIONS,
+  LEADER_NOT_AVAILABLE,
+  TOPIC_ALREADY_EXISTS,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
-import { check, hasCode, KafkaError } from '../errors.ts'
-import { type AdminRequests, ask, type Outcome, succeeded } from './requests.ts'
+import { check, hasCode } from '../errors.ts'
+import { readConfigs } from './configs.ts'
+import { type AdminRequests, askOnce, found, ifMissing, succeeded } from './requests.ts'
 import type { Configs, TopicDescription } from './types.ts'
 
 export interface NewTopic {
@@ -30,30 +36,46 @@ export function createTopic(requests: AdminRequests, topic: NewTopic, validateOn
   }))
   const topics = [{ name, numPartitions: partitions, replicationFactor, assignments: [], configs }]
   const body = { topics, timeoutMs: requests.timeoutMs, validateOnly }
-  return ask(
+  return askOnce(
     requests,
-    { to: 'controller', api: createTopics, body, isChange: true },
+    { to: 'controller', api: createTopics, body },
     (response) => {
       const created = succeeded(response.topics[0], `topic ${name}`)
       const { numPartitions, replicationFactor, configs } = created
       return { partitions: numPartitions, replicationFactor, configs: configs ?? [] }
     },
+    async (rejection) => {
+      if (validateOnly || rejection.code !== TOPIC_ALREADY_EXISTS) throw rejection
+      await untilLed(requests, name)
+      const found = (await describeTopic(requests, name)).partitions
+      const shape = { partitions: found.length, replicationFactor: found[0]!.replicas.length }
+      const settings = configs.length > 0 ? await readConfigs(requests, { topic: name }) : undefined
+      const isAsRequested =
+        [BROKER_DEFAULT, shape.partitions].includes(partitions) &&
+        [BROKER_DEFAULT, shape.replicationFactor].includes(replicationFactor) &&
+        configs.every((one) => settings?.get(one.name)?.value === one.value)
+      if (!isAsRequested) throw rejection
+      return { ...shape, configs: [] }
+    },
   )
 }
 
-export async function deleteTopic(requests: AdminRequests, name: string): Promise<void> {
+export function deleteTopic(requests: AdminRequests, name: string): Promise<void> {
   const { timeoutMs } = requests
   const body = (version: number) => {
     if (version < TOPICS_SINCE) return { topicNames: [name], timeoutMs }
     return { topics: [{ name, topicId: ZERO_UUID }], timeoutMs }
   }
-  await ask(requests, { to: 'controller', api: deleteTopics, body, isChange: true }, (response) => {
-    found(response.responses[0], name)
-  })
+  return askOnce(
+    requests,
+    { to: 'controller', api: deleteTopics, body },
+    ({ responses }) => void found(responses[0], name),
+    ifMissing(UNKNOWN_TOPIC_OR_PARTITION),
+  )
 }
 
 /** Raises the number of partitions to `count`. */
-export async function growTopic(
+export function growTopic(
   requests: AdminRequests,
   name: string,
   count: number,
@@ -61,11 +83,14 @@ export async function growTopic(
 ): Promise<void> {
   const topics = [{ name, count, assignments: null }]
   const body = { topics, timeoutMs: requests.timeoutMs, validateOnly }
-  await ask(
+  return askOnce(
     requests,
-    { to: 'controller', api: createPartitions, body, isChange: true },
-    (response) => {
-      found(response.results[0], name)
+    { to: 'controller', api: createPartitions, body },
+    ({ results }) => void found(results[0], name),
+    async (rejection) => {
+      if (validateOnly || rejection.code !== INVALID_PARTITIONS) throw rejection
+      await untilLed(requests, name, count)
+      if ((await describeTopic(requests, name)).partitions.length !== count) throw rejection
     },
   )
 }
@@ -121,10 +146,4 @@ export function untilLed(requests: AdminRequests, name: string, count = 1): Prom
     if (leaders.length < count || leaders.some((leader) => leader < 0))
       check(LEADER_NOT_AVAILABLE, `topic ${name}`)
   })
-}
-
-/** Like `succeeded`, but a missing topic is an error that is not retried. */
-export function found<T extends Outcome>(outcome: T | undefined, topic: string): T {
-  if (outcome?.errorCode !== UNKNOWN_TOPIC_OR_PARTITION) return succeeded(outcome, `topic ${topic}`)
-  throw new KafkaError(UNKNOWN_TOPIC_OR_PARTITION, `topic ${topic} does not exist`, true)
 }

@@ -13,8 +13,8 @@ import {
   saltPassword,
   scramOfCode,
 } from '../../security/scram.ts'
-import { DUPLICATE_RESOURCE } from '../../wire/errors.ts'
-import { type AdminRequests, ask, succeeded } from './requests.ts'
+import { DUPLICATE_RESOURCE, RESOURCE_NOT_FOUND } from '../../wire/errors.ts'
+import { type AdminRequests, ask, askOnce, ifMissing, succeeded } from './requests.ts'
 import type { UserDescription } from './types.ts'
 
 export function listUsers(requests: AdminRequests): Promise<UserDescription[]> {
@@ -59,13 +59,17 @@ export async function deleteUser(requests: AdminRequests, name: string): Promise
 
 async function alter(requests: AdminRequests, body: AlterUsersRequest): Promise<void> {
   const { deletions, upsertions } = body
-  const request = { to: 'any', api: alterUserScramCredentials, body, isChange: true } as const
-  const isDone = await ask(requests, request, ({ results }) => {
-    const isDuplicate = results.some(({ errorCode }) => errorCode === DUPLICATE_RESOURCE)
-    if (isDuplicate && deletions.length + upsertions.length > 1) return false
-    for (const result of results) succeeded(result, `user ${result.user}`)
-    return true
-  })
+  const isDone = await askOnce(
+    requests,
+    { to: 'any', api: alterUserScramCredentials, body },
+    ({ results }) => {
+      const isDuplicate = results.some(({ errorCode }) => errorCode === DUPLICATE_RESOURCE)
+      if (isDuplicate && deletions.length + upsertions.length > 1) return false
+      for (const result of results) succeeded(result, `user ${result.user}`)
+      return true
+    },
+    (rejection) => ifMissing(RESOURCE_NOT_FOUND)(rejection).then(() => true),
+  )
   if (isDone) return
   // Apache Kafka changes only one mechanism of a user per request.
   for (const one of deletions) await alter(requests, { deletions: [one], upsertions: [] })

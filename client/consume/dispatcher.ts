@@ -133,6 +133,7 @@ export class Dispatcher {
         const nowMs = this.#clock.monotonicMs()
         if (nowMs - (this.#turnStartMs ?? nowMs) > TURN_MS_MAX) break
         const job = this.#nextJob()
+        this.#subscription.hasIdleHandler = job === undefined
         if (job === undefined) break
         if (this.#turnStartMs === undefined) this.#beginTurn(nowMs)
         this.#running++

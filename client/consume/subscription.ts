@@ -49,8 +49,9 @@ export interface GroupPlan {
 }
 
 /**
- * Backpressure: nothing is fetched while the claims hold this much together, and a claim is not
- * fetched while it holds its share. The fetches in flight add up to `POLL_BYTES`.
+ * Backpressure: a claim is not fetched while it holds its share of this. Batches can exceed the
+ * shares, so nothing is fetched while the claims hold this much together, unless a handler is idle.
+ * Each handler can thus add one fetch. The fetches in flight add up to `POLL_BYTES`.
  */
 const BUFFER_BYTES = 24 * 1024 * 1024
 const POLL_BYTES = 8 * 1024 * 1024
@@ -71,6 +72,8 @@ export class Subscription {
   membership: Membership | undefined
   /** Called when a claim may have records to take, has changed its state, or has ended. */
   onChange: () => void = () => {}
+  /** Set by the dispatcher when a handler is free and no fetched record can start. */
+  hasIdleHandler = false
   readonly #cluster: Cluster
   readonly #options: SubscriptionOptions
   readonly #fetcher: Consumer
@@ -109,7 +112,7 @@ export class Subscription {
       isolation: options.isolation,
       ...(options.rack !== undefined && { rack: options.rack }),
       isFull: (topic, partition) =>
-        this.#heldBytes >= BUFFER_BYTES ||
+        (this.#heldBytes >= BUFFER_BYTES && !this.hasIdleHandler) ||
         (this.claimOf({ topic, partition })?.sizeBytes ?? 0) >= this.#claimBytes,
       onReset: (reset) => this.#onJump(reset),
       onTruncation: (truncation) => this.#onJump(truncation),
@@ -407,8 +410,10 @@ export class Subscription {
         })),
       )
     }
-    for (const batches of await this.#fetcher.pollBatches())
+    for (const batches of await this.#fetcher.pollBatches()) {
+      this.hasIdleHandler = false
       this.#fetchedClaim(batches)?.add(batches)
+    }
     for (const position of this.#fetcher.positions()) {
       const claim = this.#fetchedClaim(position)
       if (claim === undefined) continue

@@ -64,34 +64,21 @@ export function clusterOf(access: Access, deliveryTimeoutMs = Infinity): Cluster
 }
 
 /**
- * Waits until a broker is up, or for the connect timeout. `onWaiting` receives a message for the
- * user if none is up yet. Failures are left for the first request to report.
+ * Waits for a broker and runs `prepare`, again after each temporary error. Both together get the
+ * connect timeout. `onWaiting` receives a message for the user if no broker is up yet.
  */
-async function untilBrokerIsUp(
+export async function startUp<T>(
   cluster: Cluster,
   { bootstrap, connectTimeoutMs }: Access,
   onWaiting: (message: string) => void,
-): Promise<void> {
+  prepare: () => Promise<T>,
+): Promise<T> {
+  const deadlineMs = cluster.clock.monotonicMs() + connectTimeoutMs
   await awaitBrokers(cluster, connectTimeoutMs, () => {
     const at = bootstrap.join(',')
     onWaiting(`no broker is reachable at ${at}; waiting up to ${connectTimeoutMs / 1000} s for one`)
   })
-}
-
-/**
- * Waits for a broker and runs `prepare`, again after each temporary error. Both together get the
- * connect timeout.
- */
-export async function startUp<T>(
-  cluster: Cluster,
-  access: Access,
-  onWaiting: (message: string) => void,
-  prepare: () => Promise<T>,
-): Promise<T> {
-  const deadlineMs = cluster.clock.monotonicMs() + access.connectTimeoutMs
-  await untilBrokerIsUp(cluster, access, onWaiting)
-  // A broker that has served nothing by now wants TLS or SASL, which a retry does not change.
-  return persist(cluster, cluster.hasServed ? deadlineMs : 0, prepare)
+  return persist(cluster, deadlineMs, prepare)
 }
 
 function clientLoginOf(login: Required<Login> | OAuthLogin, timeoutMs: number): SaslCredentials {

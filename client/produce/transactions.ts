@@ -17,7 +17,7 @@ import type { Tracer } from '../observe/tracing.ts'
 import { text, wholeMs } from '../options/values.ts'
 import type { ProducerOptions } from '../producer.ts'
 import { delayMs } from '../retry.ts'
-import { TransactionalProducer } from '../transactional-producer.ts'
+import { isFencing, TransactionalProducer } from '../transactional-producer.ts'
 import type { Batch, Transaction, TransactionalOptions } from '../types.ts'
 import { senderOf } from './sender.ts'
 
@@ -132,9 +132,12 @@ export class Transactions {
       return result
     } catch (error) {
       await calls.end()
+      if (this.#inDoubt !== undefined) throw error
       // If this fails too, the next transaction tries again.
-      if (this.#inDoubt === undefined) await this.#producer.abort().catch(() => {})
-      throw error
+      const obstacle: unknown = await this.#reset().catch((failure: unknown) => failure)
+      if (!isFencing(error) || isFencing(obstacle)) throw error
+      const message = `the coordinator has aborted a transaction of ${this.#id}`
+      throw obstacle ?? new ClientError('timeout', `${message}, which exceeded its timeout`)
     } finally {
       timer.cancel()
       // Before Node.js 24, an enabled storage slows down every promise of the process.
@@ -156,10 +159,19 @@ export class Transactions {
 
   async #begin(): Promise<void> {
     if (this.#inDoubt !== undefined) throw this.#inDoubt
-    const { state } = this.#producer
-    if (state === 'new') await this.#producer.open()
-    else if (state !== 'ready') await this.#producer.abort()
+    if (this.#producer.state !== 'ready') await this.#reset()
     this.#producer.begin()
+  }
+
+  /** Makes the producer ready. Throws PRODUCER_FENCED if another producer has taken its ID. */
+  async #reset(): Promise<void> {
+    const producer = this.#producer
+    if (producer.state !== 'new') {
+      await producer.abort().catch((error: unknown) => {
+        if (!isFencing(error)) throw error
+      })
+    }
+    if (producer.state !== 'ready') await producer.open()
   }
 
   async #commitOffsets(batch: Batch<unknown, unknown>, attempts: Attempt[]): Promise<void> {

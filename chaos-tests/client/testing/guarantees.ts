@@ -122,6 +122,17 @@ export function positionTests(brokers: () => string): void {
     consumer.resume()
     await eventually('all are read', () => seen.size === 60)
     await consumer.close()
+
+    // Slow partitions that fill the buffer do not keep the others from free handlers.
+    const stuck = gate()
+    const started = new Set<number>()
+    const options = { group: `${f.group}-2`, concurrency: 64 }
+    const wide = await f.client.consume(large, options, ({ partition }) => {
+      started.add(partition)
+      return stuck.opened
+    })
+    await eventually('every partition has a handler', () => started.size === 60).finally(stuck.open)
+    await wide.close()
     await f.client.admin.deleteTopics([large])
   })
 }

@@ -4,6 +4,7 @@ export const CLIENT_TEST_SETTINGS = {
   'allow.everyone.if.no.acl.found': 'true',
   'offsets.topic.num.partitions': '3',
   'transaction.state.log.num.partitions': '3',
+  'transaction.abort.timed.out.transaction.cleanup.interval.ms': '200',
   'group.initial.rebalance.delay.ms': '0',
   'group.min.session.timeout.ms': '1000',
   'group.consumer.heartbeat.interval.ms': '200',

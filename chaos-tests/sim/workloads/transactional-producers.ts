@@ -2,12 +2,20 @@
  * A transactional producer that writes each value to two topics of its own, and aborts some
  * transactions. Sometimes a second producer takes over the transactional ID while a transaction is
  * open. The first producer then tries to commit, which must fail.
+ *
+ * Half of the producers use `client.transactional`. The others use the producer below it, as
+ * streams does, which can also learn the outcome of a commit that got no response.
  */
 
 import type { Cluster } from '../../../client/cluster.ts'
+import { clientOn } from '../../../client/connected-client.ts'
 import { Consumer } from '../../../client/consumer.ts'
 import { KafkaError } from '../../../client/errors.ts'
+import { faultOf } from '../../../client/retry.ts'
+import { string } from '../../../client/topics/codec.ts'
+import { topic } from '../../../client/topics/topic.ts'
 import { TransactionalProducer } from '../../../client/transactional-producer.ts'
+import type { Client } from '../../../client/types.ts'
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { INVALID_TXN_STATE, NONE, TOPIC_ALREADY_EXISTS } from '../../../wire/errors.ts'
 import type { Transacted } from '../../checkers/history.ts'
@@ -36,9 +44,10 @@ export async function runTransactor(context: ClientContext, spec: TransactorSpec
   const network = new LateEnds(context.world, context.random.split('late ends'))
   const cluster = context.connect(spec.timeoutMs, network)
   const transactor = new Transactor(context, spec, cluster)
+  const isPublic = context.random.split('api').chance(0.5)
   if (await transactor.makeTopics()) {
     while (!context.isOver) {
-      await transactor.transact()
+      await (isPublic ? transactor.transactInClient() : transactor.transact())
       await transactor.fetch()
       await context.rest(spec.pauseMs)
     }
@@ -54,6 +63,8 @@ class Transactor {
   readonly #cluster: Cluster
   readonly #topics: readonly string[]
   #producer: TransactionalProducer | undefined
+  #client: Client | undefined
+  #transactional: ReturnType<Client['transactional']> | undefined
   #reader: Consumer | undefined
   #written = 0
 
@@ -133,6 +144,36 @@ class Transactor {
       if (error instanceof TypeError) throw error
       if (!isDecided) entry.outcome = 'aborted'
       await this.#abortAfterError(entry)
+    } finally {
+      entry.endMs = recorder.nowMs
+    }
+  }
+
+  /** Like `transact`, through the public client. It keeps its producer after other errors. */
+  async transactInClient(): Promise<void> {
+    const { recorder, random } = this.#context
+    const { topic: id, deliveryTimeoutMs } = this.#spec
+    this.#client ??= clientOn(this.#cluster, random.split('client'), { deliveryTimeoutMs })
+    this.#transactional ??= this.#client.transactional(id, { timeout: TRANSACTION_TIMEOUT_MS })
+    const entry = this.#enter()
+    entry.outcome = 'aborted'
+    try {
+      await this.#transactional.transaction(async (transaction) => {
+        for (const name of this.#topics) {
+          await transaction.send(topic(name, { value: string }), { value: entry.value })
+        }
+        if (random.chance(this.#spec.successionChance)) {
+          await this.#open()
+          entry.isFenced = true
+        } else if (random.chance(this.#spec.abortChance)) throw new Error('aborted on purpose')
+        entry.outcome = 'unknown'
+      })
+      entry.outcome = 'committed'
+    } catch (error) {
+      if (error instanceof TypeError) throw error
+      if (faultOf(error) === 'client') this.#transactional = undefined
+      // The application repeats the work after an outage, so that must not have committed.
+      else entry.outcome = 'aborted'
     } finally {
       entry.endMs = recorder.nowMs
     }
