@@ -1,10 +1,11 @@
-/** Runs `queue dead` on dead letters that the test writes itself. */
+/** Runs `queue dead` and `queue replay` on dead letters that the test writes itself. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { Producer } from '../../client/producer.ts'
 import { deadLetterOf } from '../../client/share/dead-letters.ts'
+import { deleteRecords } from '../../kafka/api/21-delete-records.ts'
 import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
 import { PROGRAM } from '../../node/version.ts'
 import { withCluster } from '../client/session.ts'
@@ -16,18 +17,22 @@ describe('cli/commands/queue', () => {
   })
   after(() => nodes.stop())
 
-  function run(words: string) {
-    const args = [fileURLToPath(PROGRAM), ...words.split(' '), '-b', nodes.bootstrap]
+  function run(words: string, { bootstrap } = nodes) {
+    const args = [fileURLToPath(PROGRAM), ...words.split(' '), '-b', bootstrap]
     return promisify(execFile)(process.execPath, args)
   }
 
-  /** Adds each job to the queue, together with a dead letter for it. */
-  function addFailed(queue: string, jobs: readonly Buffer[]): Promise<void> {
-    const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '30000' }
+  /** Writes a dead letter for each job. The first `expired` and the last `forged` have no job. */
+  function addFailed(
+    queue: string,
+    jobs: readonly Buffer[],
+    { bootstrap = nodes.bootstrap, expired = 0, forged = 0 } = {},
+  ): Promise<void> {
+    const options = { bootstrap, output: 'text', timeout: '30000' }
     return withCluster(options, async (cluster) => {
       const producer = new Producer(cluster)
       for (const [offset, value] of jobs.entries()) {
-        await producer.send(queue, [{ value }])
+        if (offset < jobs.length - forged) await producer.send(queue, [{ value }])
         const copy = {
           offset,
           timestampMs: 0,
@@ -39,6 +44,8 @@ describe('cli/commands/queue', () => {
         const letter = deadLetterOf(copy, { ...place, deliveryCount: 1, message: 'failed' })
         await producer.send(`dlq.${queue}`, [letter])
       }
+      const topics = [{ name: queue, partitions: [{ partitionIndex: 0, offset: expired }] }]
+      await cluster.request(undefined, deleteRecords, { topics, timeoutMs: 5000 })
     })
   }
 
@@ -47,5 +54,30 @@ describe('cli/commands/queue', () => {
     const [binary, text] = JSON.parse((await run('queue dead binary -o json')).stdout)
     assert.deepEqual([binary.value, binary.valueEncoding], ['AJb/', 'base64'])
     assert.deepEqual([text.value, text.valueEncoding], ['é', undefined])
+  })
+
+  const JOBS = ['expired', 'present', 'forged'].map((one) => Buffer.from(one))
+  const listed = async (on: TestCluster): Promise<string[]> =>
+    JSON.parse((await run('queue dead mails -o json', on)).stdout).map(
+      ({ value }: { value: string }) => value,
+    )
+
+  it('replays an expired job without ACLs, but none that never existed', async () => {
+    await addFailed('mails', JOBS, { expired: 1, forged: 1 })
+    await run('queue replay mails')
+    assert.deepEqual(await listed(nodes), ['forged'])
+  })
+
+  it('replays only verified letters under ACLs, unless it is told otherwise', async () => {
+    const settings = {
+      'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+      'allow.everyone.if.no.acl.found': 'true',
+    }
+    await using guarded = await startCluster({ nodes: 1, settings })
+    await addFailed('mails', JOBS, { bootstrap: guarded.bootstrap, expired: 1, forged: 1 })
+    assert.match((await run('queue replay mails', guarded)).stderr, /--allow-unverified/)
+    assert.deepEqual(await listed(guarded), ['expired', 'forged'])
+    await run('queue replay mails --allow-unverified', guarded)
+    assert.deepEqual(await listed(guarded), [])
   })
 })

@@ -26,7 +26,7 @@ interface QueueOptions extends SharedOptions {
   readonly group?: string
   readonly deadLetter?: string
   readonly limit?: string
-  readonly verifiedOnly?: boolean
+  readonly allowUnverified?: boolean
 }
 
 const CELL_LENGTH_MAX = 60
@@ -52,7 +52,10 @@ export function addQueueCommands(program: Command): void {
     .action(run(dead))
   forOne('replay', 'Add the dead letters that have not been replayed to the queue again')
     .option('-n, --limit <count>', 'Replay at most this many (default: all)')
-    .option('--verified-only', 'Skip the dead letters that cannot be verified against the queue')
+    .option(
+      '--allow-unverified',
+      'Also replay dead letters that cannot be verified, and may be forged',
+    )
     .action(run(replay))
 }
 
@@ -165,10 +168,12 @@ async function dead(
 async function replay(cluster: Cluster, queue: string, options: QueueOptions): Promise<void> {
   const limit = options.limit === undefined ? undefined : wholeNumber(options.limit, '--limit')
   const letters = await requireDeadLetters(cluster, queue, options)
+  let held = 0
   const count = await letters.replay({
     limit,
-    allowsUnverified: options.verifiedOnly !== true,
-    onDoubt({ job, doubt }, { origin }) {
+    allowsUnverified: options.allowUnverified === true,
+    onDoubt({ kind, job, doubt }, { origin }) {
+      if (kind === 'held') held++
       const action = job === undefined ? 'skipping' : 'warning: replaying unverified'
       printStatus(
         `${action} job ${queue}-${origin.partition}@${origin.offset}: its dead letter ${doubt}`,
@@ -177,6 +182,11 @@ async function replay(cluster: Cluster, queue: string, options: QueueOptions): P
   })
   printStatus(
     `replayed ${count} dead letter${count === 1 ? '' : 's'} from ${letters.topic} to ${queue}`,
+  )
+  if (held === 0) return
+  printStatus(
+    `${held} cannot be verified; check them with \`odradek queue dead ${queue}\`, and if you ` +
+      'trust them, replay them with --allow-unverified',
   )
 }
 

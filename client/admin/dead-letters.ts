@@ -11,9 +11,9 @@ import {
   type DeadLetter,
   type Job,
   type Plan,
-  planReplay,
   type QueueAccess,
   ReplayMarks,
+  ReplayPlanner,
 } from './replay.ts'
 import { remoteRequests } from './requests.ts'
 import { readConfigs, topicExists } from './setup.ts'
@@ -101,6 +101,7 @@ export class DeadLetters {
   async replay({ limit, allowsUnverified, onDoubt }: Replay): Promise<number> {
     const name = this.#source.queue
     const queue = await queueAccess(this.#cluster, name)
+    const planner = new ReplayPlanner(remoteRequests(this.#cluster), queue, allowsUnverified)
     const producer = new Producer(this.#cluster, { createsTopics: false })
     const kept = new Map<ReplayMarks, number[]>()
     let count = 0
@@ -116,7 +117,7 @@ export class DeadLetters {
           end = letter.record.offset
           break
         }
-        const plan = await planReplay(queue, letter, allowsUnverified)
+        const plan = await planner.plan(letter)
         if (plan.kind !== 'verified') onDoubt(plan, letter)
         if (plan.job !== undefined) jobs.push(plan.job)
         else if (plan.kind !== 'gone') except.push(letter.record.offset)

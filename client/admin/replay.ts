@@ -2,16 +2,28 @@
  * Replays dead letters, for the command line, the HTTP API and `client.admin`. The offsets of the
  * consumer group `GROUP.replay.QUEUE` record which have been replayed.
  */
-import { COMMIT_BY_NAME, offsetCommit } from '../../kafka/api/08-offset-commit.ts'
+import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
 import { offsetFetch } from '../../kafka/api/09-offset-fetch.ts'
+import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../security/acls.ts'
 import type { LogRecord } from '../../wire/batch/records.ts'
-import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
+import {
+  CLUSTER_AUTHORIZATION_FAILED,
+  GROUP_ID_NOT_FOUND,
+  SECURITY_DISABLED,
+} from '../../wire/errors.ts'
+import { hasCode } from '../errors.ts'
 import { type Origin, replayOf, verify } from '../share/dead-letters.ts'
 import { ReplayProgress, replayGroupOf } from '../share/replay-progress.ts'
+import { findAcls } from './acls.ts'
+import { lookUpRange } from './offset-lookup.ts'
 import { type AdminRequests, ask, succeeded } from './requests.ts'
 
 /** The last version of OffsetFetch that takes a single group. */
 const FETCH_ONE_GROUP = 7
+/** The last version of OffsetCommit that has a retention time. */
+const COMMIT_WITH_RETENTION = 4
+/** Progress must outlive every letter that it covers. It is deleted with the dead-letter topic. */
+const PROGRESS_RETENTION_MS = 100 * 365 * 86_400_000
 
 /** The replays of one queue and share group, in one partition of their dead-letter topic. */
 export class ReplayMarks {
@@ -47,9 +59,10 @@ export class ReplayMarks {
     const { groupId } = this
     const partitions = [{ partitionIndex: this.#partition, ...progress.toCommit() }]
     const topics = [{ name: this.#topic, partitions }]
-    const body = { groupId, generationIdOrMemberEpoch: -1, memberId: '', topics }
+    const member = { groupId, generationIdOrMemberEpoch: -1, memberId: '' }
+    const body = { ...member, retentionTimeMs: PROGRESS_RETENTION_MS, topics }
     const request = { to: { group: groupId }, api: offsetCommit, body, isChange: true }
-    await ask(this.#requests, { ...request, newestVersion: COMMIT_BY_NAME }, (response) =>
+    await ask(this.#requests, { ...request, newestVersion: COMMIT_WITH_RETENTION }, (response) =>
       succeeded(response.topics[0]?.partitions[0], `offsets of group ${groupId}`),
     )
   }
@@ -78,24 +91,64 @@ export type Plan =
       readonly doubt: string
     }
 
-/**
- * Verifies a letter against the queue. One that can be neither confirmed nor refuted is `held`,
- * unless the caller allows it. Produce the job before marking the letter as replayed, so that an
- * interruption can repeat jobs, but cannot skip any.
- */
-export async function planReplay(
-  queue: QueueAccess,
-  { record, origin }: DeadLetter,
-  allowsUnverified: boolean,
-): Promise<Plan> {
-  const original =
-    origin.partition < queue.partitionCount
+/** Decides which dead letters one replay may write to one queue. */
+export class ReplayPlanner {
+  readonly #requests: AdminRequests
+  readonly #queue: QueueAccess
+  readonly #allowsUnverified: boolean
+  readonly #startOffsets = new Map<number, number>()
+  #hasAcls: boolean | undefined
+
+  constructor(requests: AdminRequests, queue: QueueAccess, allowsUnverified: boolean) {
+    this.#requests = requests
+    this.#queue = queue
+    this.#allowsUnverified = allowsUnverified
+  }
+
+  /**
+   * Verifies a letter against the queue. One that can be neither confirmed nor refuted is `held`,
+   * unless the caller allows it. Produce the job before marking the letter as replayed, so that an
+   * interruption can repeat jobs, but cannot skip any.
+   */
+  async plan({ record, origin }: DeadLetter): Promise<Plan> {
+    const queue = this.#queue
+    const hasPartition = origin.partition < queue.partitionCount
+    const original = hasPartition
       ? ((await queue.read(origin, 'committed')) ??
         ((await queue.read(origin, 'uncommitted')) && 'uncommitted'))
       : undefined
-  const { job: found, doubt, isGone } = verify(record, origin, original)
-  if (found === undefined) return { kind: isGone ? 'gone' : 'rejected', doubt: doubt! }
-  const job = replayOf(found, origin, queue.partitionCount)
-  if (doubt === undefined) return { kind: 'verified', job }
-  return allowsUnverified ? { kind: 'unverified', job, doubt } : { kind: 'held', doubt }
+    const { job: found, doubt, isGone, isBare } = verify(record, origin, original)
+    if (found === undefined) return { kind: isGone ? 'gone' : 'rejected', doubt: doubt! }
+    const job = replayOf(found, origin, queue.partitionCount)
+    if (doubt === undefined) return { kind: 'verified', job }
+    // Genuine letters lose their evidence in these two ways. Without ACLs, whoever could forge one
+    // could also write to the queue, so the replay lends nobody a permission.
+    const isPlausible = isBare || (hasPartition && (await this.#hasExpired(origin)))
+    if (isPlausible && !(await this.#isUnderAcls(origin.topic))) return { kind: 'verified', job }
+    return this.#allowsUnverified ? { kind: 'unverified', job, doubt } : { kind: 'held', doubt }
+  }
+
+  async #hasExpired({ topic, partition, offset }: Origin): Promise<boolean> {
+    if (offset >= (this.#startOffsets.get(partition) ?? 0)) {
+      const { earliest } = await lookUpRange(this.#requests, { topic, partition })
+      this.#startOffsets.set(partition, earliest)
+    }
+    return offset < this.#startOffsets.get(partition)!
+  }
+
+  async #isUnderAcls(resourceName: string): Promise<boolean> {
+    const filter = {
+      ...{ resourceType: RESOURCES.topic, resourceName, patternType: PATTERNS.literal },
+      ...{ principal: null, host: null },
+      ...{ operation: OPERATIONS.write, permissionType: PERMISSIONS.allow },
+    }
+    this.#hasAcls ??= await findAcls(this.#requests, [filter]).then(
+      () => true,
+      (error: unknown) => {
+        if (!hasCode(error, [SECURITY_DISABLED, CLUSTER_AUTHORIZATION_FAILED])) throw error
+        return error.code !== SECURITY_DISABLED
+      },
+    )
+    return this.#hasAcls
+  }
 }

@@ -64,6 +64,8 @@ export interface Verdict {
   readonly doubt?: string
   /** Whether neither the letter nor the queue has the job. */
   readonly isGone?: boolean
+  /** Whether the queue has the job, and the letter has nothing to compare with it. */
+  readonly isBare?: boolean
 }
 
 const isSame = (a: Buffer | null, b: Buffer | null) => (a && b ? a.equals(b) : a === b)
@@ -100,7 +102,7 @@ export function verify(letter: LogRecord, origin: Origin, original: Original): V
   }
   if (hasCopy) return { doubt: 'differs from the job that it names' }
   if (timestampMs !== undefined) return { job: original }
-  return { job: original, doubt: 'has no copy, so it could name any job' }
+  return { job: original, isBare: true, doubt: 'has no copy, so it could name any job' }
 }
 
 /** Returns the record that replays a job into a queue of `partitionCount` partitions. */

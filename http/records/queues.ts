@@ -1,6 +1,6 @@
 /** Lists queues, and reads and replays the failed jobs in their dead-letter topics (KIP-1191). */
 
-import { planReplay, type QueueAccess, ReplayMarks } from '../../client/admin/replay.ts'
+import { type QueueAccess, ReplayMarks, ReplayPlanner } from '../../client/admin/replay.ts'
 import { originOf } from '../../client/share/dead-letters.ts'
 import type { ReplayProgress } from '../../client/share/replay-progress.ts'
 import type { FailedJob, Replay } from '../api/groups.ts'
@@ -174,7 +174,8 @@ async function replay(
       throw found
     },
   }
-  const { kind, job, doubt } = await planReplay(queue, { record: letter, origin }, allowUnverified)
+  const planner = new ReplayPlanner(adminRequests(context.cluster), queue, allowUnverified)
+  const { kind, job, doubt } = await planner.plan({ record: letter, origin })
   const isUnverified = kind === 'held' || kind === 'unverified'
   if (job === undefined) {
     const advice = kind === 'held' ? '; if you trust it, allow unverified jobs' : ''
