@@ -13,6 +13,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<(program: Command) => void
   topic: async () => (await import('./commands/topic.ts')).addTopicCommands,
   produce: async () => (await import('./commands/produce.ts')).addProduceCommand,
   consume: async () => (await import('./commands/consume.ts')).addConsumeCommand,
+  schema: async () => (await import('./commands/schema.ts')).addSchemaCommands,
   group: async () => (await import('./commands/group.ts')).addGroupCommands,
   acl: async () => (await import('./commands/acl.ts')).addAclCommands,
   role: async () => (await import('./commands/role.ts')).addRoleCommands,

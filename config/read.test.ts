@@ -12,6 +12,7 @@ const FOLDERS = [
   'cli',
   'config',
   'coordinator',
+  'registry',
   'http',
   'kafka',
   'log',

@@ -12,6 +12,8 @@ export interface TopicValues {
   readonly log: LogConfig
   readonly minInsyncReplicas: number
   readonly throttledReplicas: readonly string[]
+  /** The parts of a record whose schema ID is validated. */
+  readonly validatedParts: readonly ('key' | 'value')[]
   /** `corrupt.skip.ranges`, by partition. */
   readonly skippedRanges: ReadonlyMap<number, readonly CorruptRange[]>
 }
@@ -101,5 +103,15 @@ export function topicLogConfig(
   const skipped = raw(SKIP_RANGES)
   assert(Array.isArray(skipped), 'skipped ranges are a list')
   const minInsyncReplicas = number('min.insync.replicas')
-  return { log, minInsyncReplicas, throttledReplicas, skippedRanges: rangesByPartition(skipped) }
+  const validatedParts = [
+    ...(raw('confluent.key.schema.validation') === true ? ['key' as const] : []),
+    ...(raw('confluent.value.schema.validation') === true ? ['value' as const] : []),
+  ]
+  return {
+    log,
+    minInsyncReplicas,
+    throttledReplicas,
+    validatedParts,
+    skippedRanges: rangesByPartition(skipped),
+  }
 }

@@ -192,6 +192,12 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
 /** All topic settings: Kafka's and Odradek's own. */
 export const TOPIC_SETTINGS: readonly Setting[] = [
   ...KAFKA_TOPIC_SETTINGS,
+  ...['key', 'value'].map((part) =>
+    bool(`confluent.${part}.schema.validation`, false, null, MEDIUM, CLUSTER).is(
+      `Whether the leader rejects a record unless its ${part} is null or has the ID of a schema ` +
+        `in the subject \`TOPIC-${part}\`.`,
+    ),
+  ),
   bool('errors.deadletterqueue.group.enable', false, null, MEDIUM, CLUSTER).is(
     'Whether share groups may use this topic as their dead-letter topic.',
   ),

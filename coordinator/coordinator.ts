@@ -14,7 +14,8 @@ export interface InternalTopic {
   readonly name: string
   /** The names of the settings with which the topic is created. */
   readonly settings: {
-    readonly partitions: string
+    /** Without this setting, the topic has one partition. */
+    readonly partitions?: string
     readonly replicas: string
     readonly segmentBytes: string
     /**
@@ -27,6 +28,8 @@ export interface InternalTopic {
   readonly maxMessageBytes: number
   /** If true, the topic is not compacted, and its coordinator deletes old records itself. */
   readonly isPruned?: boolean
+  /** If true, a load always reads the log, because few of its records supersede others. */
+  readonly hasNoTable?: boolean
   /** Normalizes a record key, so that different encodings of the same key compare equal. */
   keyOf(recordKey: Buffer): Buffer
 }

@@ -25,7 +25,7 @@ import {
 } from './cluster/transactions.ts'
 import { serveQueries, UserCluster } from './cluster/user-cluster.ts'
 import { DecoderPool } from './decoder/decoder-pool.ts'
-import { schemaSourcesOf } from './decoder/schema-sources.ts'
+import { schemaDirectoryOf } from './decoder/schema-sources.ts'
 import { type FaultControl, faultHandlers } from './dev-faults.ts'
 import { startDiagnosis } from './diagnosis/diagnosis.ts'
 import { type Drainable, drainHandler } from './drain.ts'
@@ -41,6 +41,8 @@ import { queueHandlers } from './records/queues.ts'
 import { RecordReader } from './records/record-reader.ts'
 import { storyHandler } from './records/story.ts'
 import { tailHandler } from './records/tail.ts'
+import { registryApiOf } from './registry/access.ts'
+import type { RegistryApi } from './registry/site.ts'
 import { Authenticator } from './server/authenticator.ts'
 import type { DrainToken } from './server/drain-token.ts'
 import { Gatekeeper } from './server/gatekeeper.ts'
@@ -60,7 +62,7 @@ export function clusterApi(
   node: NodeView & Drainable & ScrapedNode,
   world: World,
   { metrics, faults, drainToken }: ApiOptions,
-): Api {
+): Api & { readonly registry: RegistryApi } {
   const { clock, logger } = world
   const { settings, identity } = node
   const rates = new RateCache(node, clock)
@@ -75,7 +77,7 @@ export function clusterApi(
     OPEN_RANGES,
     COORDINATED_TRANSACTIONS,
   ])
-  const decoder = new DecoderPool({ clock, logger, sources: schemaSourcesOf(settings) })
+  const decoder = new DecoderPool({ clock, logger, directory: schemaDirectoryOf(settings) })
   const reader = new RecordReader(decoder, world.random)
   const diagnosis = startDiagnosis(node, world, reader)
   const handlers: Handlers = {
@@ -90,7 +92,7 @@ export function clusterApi(
     exportRecords: exportHandler(reader),
     tail: tailHandler(reader),
     recordStory: storyHandler(reader),
-    produce: produceHandler,
+    produce: (request, context) => produceHandler(request, context, decoder),
     ...overviewHandlers(rates),
     ...topicHandlers(rates),
     ...nodeHandlers(rates, nodeStatus),
@@ -119,6 +121,7 @@ export function clusterApi(
     readiness: () => readinessOf(node),
     gatekeeper,
     handlers,
+    registry: registryApiOf(node, gatekeeper, decoder),
     clusterFor: (user) => new UserCluster({ node, clock, throttles }, user),
     close() {
       diagnosis.close()

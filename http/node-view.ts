@@ -10,6 +10,7 @@ import type { ClusterLags } from '../node/monitoring/cluster-lags.ts'
 import type { ClusterThroughput } from '../node/monitoring/cluster-throughput.ts'
 import type { Relay } from '../node/relay/relay.ts'
 import type { Partitions } from '../node/replicas/partitions.ts'
+import type { SchemaRegistry } from '../registry/registry.ts'
 
 /** The cluster is changed only by Kafka requests, which `relay` sends as the user. */
 export interface NodeView {
@@ -34,5 +35,6 @@ export interface NodeView {
   readonly health: Pick<HealthMonitor, 'report' | 'warnings'>
   readonly lags: Pick<ClusterLags, 'measure' | 'highWatermarks'>
   readonly throughput: Pick<ClusterThroughput, 'read'>
+  readonly schemas: SchemaRegistry
   readonly relay: Pick<Relay, 'serve' | 'call'>
 }

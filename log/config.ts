@@ -1,4 +1,5 @@
 /** The log settings of one topic. The object is replaced as a whole and never mutated. */
+import type { RecordFilter } from '../wire/batch/batch-validation.ts'
 
 export interface LogConfig {
   readonly segmentBytes: number
@@ -25,6 +26,7 @@ export interface LogConfig {
   readonly timestampBeforeMaxMs: number
   readonly timestampAfterMaxMs: number
   readonly compressionType: 'producer' | 'uncompressed' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
+  readonly recordFilter?: RecordFilter
   readonly fileDeleteDelayMs: number
   /** Accepted but ignored, because a segment's file size defines where the segment ends. */
   readonly preallocate: boolean

@@ -57,6 +57,7 @@ import {
   CLUSTER_TRANSACT,
 } from '../proto/methods.ts'
 import type { RaftProbe } from '../raft/probe.ts'
+import type { SchemaRegistry } from '../registry/registry.ts'
 import { ReplicationProbe } from '../replication/probe.ts'
 import { QuotaTable } from '../security/quotas.ts'
 import { NodeController } from './adapters/controller.ts'
@@ -66,6 +67,11 @@ import { ClusterMember, type Endpoint } from './cluster-member.ts'
 import { Coordinators } from './coordination/coordinators.ts'
 import { autoCreation } from './coordination/internal-topics.ts'
 import { ProducerIds } from './coordination/producer-ids.ts'
+import {
+  REGISTRY_SERVICE,
+  schemaRegistryOf,
+  withValidation,
+} from './coordination/schema-registry.ts'
 import { type DescriptorBudget, descriptorBudget } from './descriptor-budget.ts'
 import { HealthMonitor } from './health/monitor.ts'
 import { ClusterLags } from './monitoring/cluster-lags.ts'
@@ -119,6 +125,7 @@ export class Node {
   readonly throughput: ClusterThroughput
   readonly lags: ClusterLags
   readonly relay: Relay
+  readonly schemas: SchemaRegistry
   readonly health: HealthMonitor
   readonly #meter: ThroughputMeter
   #justStartedUntilMs = Number.NEGATIVE_INFINITY
@@ -161,7 +168,7 @@ export class Node {
         turn,
         logger,
         probe: this.replicationProbe,
-        settingsOf: (topic) => settingsOf(topic, member),
+        settingsOf: (topic) => withValidation(this.schemas, topic, settingsOf(topic, member)),
         peers: member.replicaTransport(),
         controller: client,
         directories: deps.marks,
@@ -207,7 +214,13 @@ export class Node {
       writtenBytes: () => store.probe.appendedBytes,
     })
     const common = { world, turn, settings, logger, partitions, topics, producerIds, member }
-    this.coordinators = new Coordinators({ ...common, controller, lags: this.lags })
+    this.schemas = schemaRegistryOf({
+      ...common,
+      relay: () => this.relay,
+      refreshMetadata: () => isCurrent(quorum),
+    })
+    const schemas = this.schemas.writer
+    this.coordinators = new Coordinators({ ...common, controller, schemas, lags: this.lags })
     this.health = new HealthMonitor({
       ...{ clock: world.clock, disk: world.disk, coordinators: this.coordinators },
       ...{ settings, store, partitions, member },
@@ -248,6 +261,7 @@ export class Node {
       server: this.server,
       peer: (id) => member.mesh.peer(id),
     })
+    this.relay.serve(REGISTRY_SERVICE, (_user, request) => this.schemas.serve(request))
   }
 
   /**
@@ -332,6 +346,7 @@ export class Node {
       if (node !== undefined) node.#justStartedUntilMs = Number.NEGATIVE_INFINITY
       await node?.server.close()
       if (node !== undefined) await node.#telemetry?.close()
+      node?.schemas.close()
       await node?.coordinators.close()
       await node?.partitions.close()
       await member?.stop()
@@ -495,6 +510,7 @@ export class Node {
     member.session.close()
     await this.server.close()
     await this.#telemetry?.close()
+    this.schemas.close()
     await this.coordinators.close()
     await this.partitions.close()
     this.#producerExpiration.close()

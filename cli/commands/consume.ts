@@ -9,6 +9,7 @@ import { type GroupPlan, Subscription } from '../../client/consume/subscription.
 import type { ConsumedRecord } from '../../client/consumer.ts'
 import { ClassicMembership } from '../../client/group/classic-membership.ts'
 import { jsonOf } from '../../client/record-json.ts'
+import { type RegistryOptions, registryOption } from '../client/registry.ts'
 import {
   EXIT,
   int32,
@@ -19,7 +20,8 @@ import {
 } from '../client/session.ts'
 import { type Format, printStatus, writeData, yamlOf } from '../output.ts'
 
-interface ConsumeOptions extends SharedOptions {
+interface ConsumeOptions extends SharedOptions, RegistryOptions {
+  readonly schema?: boolean
   readonly group?: string
   readonly fromBeginning?: boolean
   readonly count?: string
@@ -78,6 +80,8 @@ export function addConsumeCommand(program: Command): void {
       '--rack <name>',
       'Rack of this client (client.rack), for fetching from a follower in that rack',
     )
+    .option('--schema', 'Print keys and values that have a registered schema as JSON')
+    .addOption(registryOption())
     .action((topic: string, options: ConsumeOptions) =>
       withCluster(options, (cluster, format) => consume(cluster, topic, options, format)),
     )
@@ -94,6 +98,9 @@ async function consume(
   }
   const countMax =
     options.count === undefined ? Number.POSITIVE_INFINITY : wholeNumber(options.count, '--count')
+  const decode = options.schema
+    ? (await import('../records/schema-json.ts')).jsonDecoder(options.registry)
+    : undefined
   const subscription = await subscriptionOf(cluster, topic, options)
   const interrupt = () => void subscription.close()
   process.once('SIGINT', interrupt)
@@ -101,7 +108,8 @@ async function consume(
   let count = 0
   const limits = { limit: () => countMax - count, isBounded: options.exit === true }
   for await (const records of recordBatches(subscription, limits)) {
-    const data = Buffer.concat(records.flatMap((record) => partsOf(record, options, format)))
+    const shown = (await decode?.(records)) ?? records
+    const data = Buffer.concat(shown.flatMap((record) => partsOf(record, options, format)))
     // Offsets are committed only for records that were written.
     if (data.length > 0 && !(await writeData(data))) break
     count += records.length

@@ -5,13 +5,15 @@ import { UserError } from '../../base/errors.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { KafkaError } from '../../client/errors.ts'
 import { Producer, type ProducerRecord } from '../../client/producer.ts'
+import { type RegistryOptions, registryOption } from '../client/registry.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { printStatus } from '../output.ts'
 import { checkCharset, linesOf, RECORD_BYTES_MAX } from '../records/input-lines.ts'
 import { LineParser, type RecordOptions } from '../records/line-parser.ts'
 import { type Line, LineSender } from '../records/line-sender.ts'
 
-interface ProduceOptions extends SharedOptions, RecordOptions {
+interface ProduceOptions extends SharedOptions, RecordOptions, RegistryOptions {
+  readonly schema?: boolean
   readonly compression: (typeof CODECS)[number]
   readonly file?: string
   readonly tombstone?: boolean
@@ -67,6 +69,8 @@ export function addProduceCommand(program: Command): void {
         'file',
       ]),
     )
+    .option('--schema', "Encode JSON with the latest schema of the topic's subject")
+    .addOption(registryOption())
     .action(produce)
 }
 
@@ -75,7 +79,11 @@ async function produce(topic: string, named: string | undefined, given: ProduceO
   checkUtf8(value, options)
   const parser = new LineParser(options, printStatus)
   if (options.charset !== undefined) checkCharset(options.charset)
-  const single = await singleRecord(value, options, parser)
+  const plain = await singleRecord(value, options, parser)
+  const encode: Sending['encode'] = options.schema
+    ? await (await import('../records/schema-json.ts')).jsonEncoder(options.registry, topic)
+    : (record) => record
+  const single = plain && encode(plain)
   await withCluster(options, async (cluster) => {
     const deliveryTimeoutMs = cluster.options.timeoutMs
     const producer = new Producer(cluster, { compression: options.compression, deliveryTimeoutMs })
@@ -83,7 +91,7 @@ async function produce(topic: string, named: string | undefined, given: ProduceO
     const stopReporting = reportProgress(sender, topic)
     try {
       if (single !== undefined) await sender.send([single])
-      else await sendInput({ cluster, topic, sender, parser }, options.charset)
+      else await sendInput({ cluster, topic, sender, parser, encode }, options.charset)
     } finally {
       stopReporting()
     }
@@ -171,6 +179,7 @@ interface Sending {
   readonly topic: string
   readonly sender: LineSender
   readonly parser: LineParser
+  encode(record: ProducerRecord): ProducerRecord
 }
 
 /**
@@ -192,7 +201,7 @@ async function sendInput(sending: Sending, charset: string | undefined): Promise
         if (record?.partition !== undefined && record.partition >= partitionCount) {
           partitionCount = await expectPartition(sending, record.partition)
         }
-        if (record !== undefined) parsed.push({ number, record })
+        if (record !== undefined) parsed.push({ number, record: sending.encode(record) })
         number++
       }
       isSending = true

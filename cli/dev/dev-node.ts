@@ -24,6 +24,8 @@ export interface DevPlan {
   readonly kafka: string
   readonly cluster: string
   readonly httpPort: number
+  /** If undefined, the node does not serve the schema registry. */
+  readonly registryPort?: number
   /** If undefined, all connections use plaintext. */
   readonly security?: DevSecurity
 }
@@ -32,6 +34,9 @@ const NODE_PORT_STEP = 100
 const CLUSTER_PORT_OFFSET = 1
 /** Kafka port 9092 gives HTTP port 9644. */
 export const HTTP_PORT_OFFSET = 552
+const USUAL_PORTS = { kafka: 9092, registry: 8081 }
+/** With any other Kafka port, the schema registry stays next to it. */
+const REGISTRY_PORT_OFFSET = 2
 const HOST = '127.0.0.1'
 
 export function planNodes(root: string, count: number, firstPort: number): readonly DevPlan[] {
@@ -91,6 +96,18 @@ export async function expectFree(plans: readonly Pick<DevPlan, 'httpPort'>[]): P
     const more = owner === undefined ? '' : `. ${owner}`
     throw new UserError(`${HOST}:${httpPort} is in use; ${instead}${more}`)
   }
+}
+
+/** Gives each node a port for the schema registry, if that port is free. */
+export async function withRegistry(plans: readonly DevPlan[]): Promise<DevPlan[]> {
+  const kafkaPortOf = ({ httpPort }: DevPlan) => httpPort - HTTP_PORT_OFFSET
+  const isUsual = kafkaPortOf(plans[0]!) === USUAL_PORTS.kafka
+  const offset = isUsual ? USUAL_PORTS.registry - USUAL_PORTS.kafka : REGISTRY_PORT_OFFSET
+  const add = async (plan: DevPlan) => {
+    const registryPort = kafkaPortOf(plan) + offset
+    return (await isTaken(registryPort)) ? plan : { ...plan, registryPort }
+  }
+  return Promise.all(plans.map(add))
 }
 
 function isTaken(port: number): Promise<boolean> {
@@ -243,6 +260,7 @@ function chosenFor(plan: DevPlan, all: readonly DevPlan[]): Record<string, strin
     'controller.quorum.voters': all.map(({ id, cluster }) => `${id}@${cluster}`).join(','),
     'log.dirs': plan.directory,
     'http.address': `${HOST}:${plan.httpPort}`,
+    ...(plan.registryPort && { 'schema.registry.address': `${HOST}:${plan.registryPort}` }),
     ...(security && secureSettings(dirname(plan.directory), plan.id, security)),
   }
 }

@@ -25,6 +25,7 @@ import {
   expectNodes,
   expectShared,
   planNodes,
+  withRegistry,
 } from './dev-node.ts'
 import { prepareSecurity } from './dev-security.ts'
 
@@ -38,6 +39,7 @@ interface DevOptions {
 }
 
 const READY_TIMEOUT_MS = 60_000
+const OWN_REGISTRY = /^(schema\.registry\.address|authorizer\.class\.name|http\.login)$/
 const NODES_MAX = 9
 const PORT_MAX = 65_535
 const PARENT_POLL_MS = 500
@@ -84,7 +86,13 @@ async function dev(options: DevOptions): Promise<void> {
     await expectFree(open)
     const plans = options.secure === true ? secured(root, open) : open
     if (options.secure === true) expectShared(Object.keys(flags), plans)
-    const cluster = new DevCluster(root, plans, options.set ?? [])
+    // With its own address or its own security, the user also decides about the registry.
+    const isChosen = Object.keys(flags).some((name) => OWN_REGISTRY.test(name))
+    const cluster = new DevCluster(
+      root,
+      isChosen ? plans : await withRegistry(plans),
+      options.set ?? [],
+    )
     forwardSignals(cluster)
     process.exitCode = await run(cluster)
   } finally {
@@ -177,6 +185,10 @@ function printTable(nodes: readonly DevNode[], controller: number): void {
   // performance.now() is the time since this process started.
   print(`  ready in ${(performance.now() / 1000).toFixed(1)} s · bootstrap ${bootstrap}`)
   print(`  web console: ${nodes[0]!.url}`)
+  const registries = nodes.flatMap(({ plan, url }) => {
+    return plan.registryPort === undefined ? [] : url.replace(/\d+$/, String(plan.registryPort))
+  })
+  if (registries.length > 0) print(`  schema registry: ${registries.join(',')}`)
   const security = nodes[0]!.plan.security
   if (security !== undefined) {
     for (const { client, lines } of clientLines(bootstrap, security)) {

@@ -6,6 +6,7 @@ import type { Logger } from '../../base/logger.ts'
 import type { TlsListeners } from '../../base/real/tls.ts'
 import type { Settings } from '../../config/settings.ts'
 import { checkSchemaSources } from '../../http/decoder/schema-sources.ts'
+import { RegistrySite } from '../../http/registry/site.ts'
 import {
   acceptedHosts,
   anonymousFeatures,
@@ -18,6 +19,7 @@ import {
 import { HttpServer } from '../../http/server/server.ts'
 
 const MONITORING = 'http.monitoring.address'
+const REGISTRY = 'schema.registry.address'
 const WILDCARDS = ['', '::', '0.0.0.0']
 
 /** Returns undefined if HTTP is disabled. Throws UserError. */
@@ -39,6 +41,34 @@ export async function listenForHttp(
     throw error
   }
   return admin
+}
+
+/** Returns undefined if the registry has no address. Throws UserError. */
+export async function listenForRegistry(
+  settings: Settings,
+  logger: Logger,
+  tls: TlsListeners | undefined,
+): Promise<{ readonly server: HttpServer; readonly site: RegistrySite } | undefined> {
+  const address = settings.address(REGISTRY)
+  if (address === undefined) return undefined
+  const isLocal = isLoopbackHost(address.host)
+  const hasLogin = settings.boolean('http.login')
+  if (isSecured(settings) && !hasLogin) {
+    throw new UserError(`${REGISTRY} needs http.login=true, because Kafka clients are secured`)
+  }
+  const isPlain = settings.text('http.tls') === 'none' && !settings.boolean('http.insecure')
+  if (hasLogin && !isLocal && isPlain) {
+    throw new UserError(
+      `${REGISTRY} ${hostPort(address)} would receive passwords in the clear; set http.tls, ` +
+        'or set http.insecure=true on a trusted network',
+    )
+  }
+  const site = new RegistrySite(logger)
+  // Other machines use names that the node cannot know, such as that of a Kubernetes service.
+  const server = new HttpServer(logger, isLocal ? acceptedHosts(settings) : 'any', undefined, site)
+  if (tls !== undefined) server.useTls(tls)
+  await server.listen(address.host, address.port, { setting: REGISTRY, scopeAt: () => 'all' })
+  return { server, site }
 }
 
 async function listenOnAll(

@@ -18,7 +18,7 @@ import { Node } from '../../node/node.ts'
 import { openFilesFinding, systemText } from '../commands/doctor-checks.ts'
 import { printStatus } from '../output.ts'
 import { devChannel } from './dev-channel.ts'
-import { listenForHttp, warnOfAnonymousAccess } from './http-listeners.ts'
+import { listenForHttp, listenForRegistry, warnOfAnonymousAccess } from './http-listeners.ts'
 import { withOwner } from './resource-holder.ts'
 import { expectNodeJs } from './runtime.ts'
 import { cutsFileOf, type Launch, settingsOfLaunch } from './settings-file.ts'
@@ -56,14 +56,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
     ...realWorld({ logger, metrics, rpc: links, ...(network && { network }) }),
     certificateEndsMs,
   }
-  const hostless = listenersWithoutHost(settings)
-  if (hostless.length > 0) {
-    const write = `advertised.listeners=${hostless.join(',')}`
-    logger.warn('Advertising localhost, so clients on other machines cannot connect', {
-      event: 'node.advertising_localhost',
-      write,
-    })
-  }
+  warnOfLocalhost(settings, logger)
   // A node that cannot persist its metadata could not be trusted later, so it exits.
   const onFatal = (error: unknown) => {
     printStatus(`odradek: fatal error: ${messageOf(error)}`)
@@ -75,17 +68,22 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   })
   const notice = new SystemdNotice(realClock)
   let node: Node
+  let registry: Awaited<ReturnType<typeof listenForRegistry>>
   try {
+    registry = await listenForRegistry(settings, logger, httpTls)
     node = await Node.start(world, settings, onFatal, () => signals.allowExit())
   } catch (error) {
     notice.cancel()
     await admin?.close()
+    await registry?.server.close()
     throw withOwner(withStorageHint(error))
   }
   const drainToken = protectsDrain(settings)
     ? new DrainToken(settings.logDirectories[0]!)
     : undefined
   const api = clusterApi(node, world, { metrics, faults: devChannel(profile), drainToken })
+  registry?.site.attach(api.registry)
+  if (registry !== undefined) node.schemas.follow()
   if (admin !== undefined) {
     drainToken?.write(admin.port, logger)
     admin.attach(api)
@@ -123,6 +121,15 @@ function logOpenFileLimit(logger: Logger): void {
       event: 'node.open_file_limit_low',
       ...fields,
     })
+}
+
+function warnOfLocalhost(settings: Settings, logger: Logger): void {
+  const hostless = listenersWithoutHost(settings)
+  if (hostless.length === 0) return
+  logger.warn('Advertising localhost, so clients on other machines cannot connect', {
+    event: 'node.advertising_localhost',
+    write: `advertised.listeners=${hostless.join(',')}`,
+  })
 }
 
 /** Returns the listeners with no advertised host, the most common cause of client problems. */

@@ -111,7 +111,8 @@ export function certificatesOf(settings: Settings, read: (path: string) => Buffe
 }
 
 const hasHttpTls = (settings: Settings) =>
-  settings.httpAddress !== undefined && settings.text('http.tls') === 'node'
+  (settings.httpAddress ?? settings.address('schema.registry.address')) !== undefined &&
+  settings.text('http.tls') === 'node'
 
 const firstExpiry = (all: readonly Expiring[]) => Math.min(...all.map((one) => one.expiresAtMs))
 

@@ -59,8 +59,8 @@ export const OWN_SETTINGS: readonly Setting[] = [
       'For `auto`, see [HTTP access](../operate/http-access.md#anonymous-access).',
   ),
   password('http.schema.registry.url', null, null, LOW, FIXED).is(
-    'The URL of a Confluent-compatible schema registry, with which the HTTP API decodes Avro ' +
-      'and Protobuf records. It may contain `USER:PASSWORD@`.',
+    'The URL of another Confluent-compatible schema registry, which the console and the HTTP ' +
+      'API then use instead of the built-in one. It may contain `USER:PASSWORD@`.',
   ),
   text('http.schemas.directory', null, null, LOW, FIXED).is(
     'A directory of schemas with which the HTTP API decodes records. The files are named ' +
@@ -111,6 +111,22 @@ export const OWN_SETTINGS: readonly Setting[] = [
   ),
   int('delegation.token.max.count.per.owner', 1000, atLeast(1), LOW, FIXED).is(
     'The maximum number of unexpired delegation tokens that one user can own.',
+  ),
+  text('schema.registry.address', '', hostAndPort, MEDIUM, FIXED).is(
+    'The address at which this node serves the REST API of the ' +
+      '[schema registry](../operate/schema-registry.md). `http.login` and `http.tls` apply to ' +
+      'it too. An empty value disables it.',
+  ),
+  int('schema.registry.max.bytes', 268_435_456, atLeast(1), LOW, CLUSTER).is(
+    'The approximate size of all schemas at which the registry rejects new ones. Each node that ' +
+      'uses the registry keeps them in memory.',
+  ),
+  int('schema.registry.topic.replication.factor', 3, atLeast(1), LOW, FIXED).is(
+    'The replication factor with which `__schema_registry` is created, capped at the number of ' +
+      'nodes.',
+  ),
+  int('schema.registry.topic.segment.bytes', 16_777_216, atLeast(1_048_576), LOW, FIXED).is(
+    'The segment size with which `__schema_registry` is created.',
   ),
   text('secrets.key.file', null, null, MEDIUM, FIXED).is(
     'A file with the keys that encrypt secrets in the metadata log; see ' +

@@ -12,6 +12,7 @@ type Encoding = NewPayload['encoding'] | 'null'
 const ENCODINGS: Options<Encoding> = [
   ['text', 'Text'],
   ['json', 'JSON'],
+  ['schema', "JSON, encoded with the topic's schema"],
   ['base64', 'Base64'],
   ['hex', 'Hex'],
 ]

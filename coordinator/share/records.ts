@@ -62,6 +62,7 @@ export const SHARE_STATE_TOPIC: InternalTopic = {
   },
   maxMessageBytes: 16 * 1024 * 1024,
   isPruned: true,
+  hasNoTable: true,
   keyOf: (key) => key,
 }
 

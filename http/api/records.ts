@@ -127,7 +127,11 @@ export const ScanEnd = named('ScanEnd', {
 export type ScanEnd = Infer<typeof ScanEnd>
 
 export const NewPayload = named('NewPayload', {
-  encoding: oneOf(['text', 'json', 'base64', 'hex'], '`json` is text that must be valid JSON.'),
+  encoding: oneOf(
+    ['text', 'json', 'base64', 'hex', 'schema'],
+    '`json` is text that must be valid JSON. `schema` is JSON that is encoded with the ' +
+      'latest schema of the subject `TOPIC-key` or `TOPIC-value`.',
+  ),
   data: text(),
 })
 export type NewPayload = Infer<typeof NewPayload>

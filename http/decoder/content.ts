@@ -1,9 +1,9 @@
 /** Decodes one key, value or header value, as far as a filter or the display needs it. */
 import { isUtf8 } from 'node:buffer'
 import { parse, stringify } from 'lossless-json'
+import { fieldsOf } from '../../schemas/protobuf/decode.ts'
 import type { Decoder, Payload, Reading } from '../api/records.ts'
 import { exactNumber } from './filter-syntax.ts'
-import { fieldsOf } from './protobuf.ts'
 import { type Schema, unframed } from './schemas.ts'
 
 /** Larger payloads are shown as text or hex, because parsing them could exhaust the heap. */
@@ -71,6 +71,13 @@ export class Content {
     if (structured !== null) return structured.data
     this.#json ??= { data: this.#parseJson(false) }
     return this.#json.data
+  }
+
+  /** The data with each time as it is stored, or undefined if no schema could have changed it. */
+  get storedData(): unknown {
+    const { format, schema } = this.#decode() ?? {}
+    if (schema === undefined || format === 'json') return undefined
+    return this.#schema!.decode(this.#bytes, 'stored')
   }
 
   /** The text in which filters search. It includes any text that is embedded in binary data. */
@@ -181,7 +188,7 @@ export class Content {
     try {
       if (fits) {
         this.#expectSmall()
-        const data = schema.decode(this.#bytes)
+        const data = schema.decode(this.#bytes, 'json')
         this.#structured = { format: schema.format, data, schema: schema.name }
       } else if (decoder === 'protobuf') {
         this.#expectSmall()

@@ -21,8 +21,7 @@ describe('http/decoder/decoder-pool', () => {
   let decoder: DecoderPool
 
   before(() => {
-    const sources = { directory: null, registryUrl: null }
-    decoder = new DecoderPool({ clock: realClock, logger: SILENT, sources })
+    decoder = new DecoderPool({ clock: realClock, logger: SILENT, directory: null })
   })
   after(() => decoder.close())
 

@@ -6,9 +6,11 @@
  * job gives up its process as soon as another lane needs it, and starts again later.
  */
 import type { Timer } from '../../base/clock.ts'
+import type { Analysis, AnalysisResult } from '../../registry/analysis-types.ts'
+import type { Transport } from '../../schemas/rest-types.ts'
 import { tooMany } from '../server/fair-shares.ts'
 import { DecoderProcess, type DecoderProcessDeps, decodingFailed } from './decoder-process.ts'
-import type { Job, JobResult } from './jobs.ts'
+import type { Encoded, Job, JobResult, SchemaJob } from './jobs.ts'
 
 const PROCESSES_MAX = 4
 const SLOW_JOBS_MAX = 2
@@ -20,13 +22,31 @@ const QUEUED_PER_LANE_MAX = 256
 
 export type Work = Omit<Job, 'sources'>
 
-const isSearch = ({ filter }: Work): boolean => filter.trim() !== ''
+type AnyWork = Work | { analysis: Analysis } | { subject: string; json: string }
+
+type ResultOf<W> = W extends Work
+  ? JobResult
+  : W extends { json: string }
+    ? Encoded | null
+    : AnalysisResult
+
+/** Only the size limit of a batch bounds a page. Any other job may be slow. */
+function kindOf(work: AnyWork): 'page' | 'search' | 'schema' {
+  if (!('filter' in work)) return 'schema'
+  return work.filter.trim() === '' ? 'page' : 'search'
+}
+
+export interface DecoderPoolDeps extends DecoderProcessDeps {
+  /** The directory in `http.schemas.directory`. */
+  readonly directory: string | null
+}
 
 interface Task {
   readonly lane: string
-  readonly work: Work
+  readonly job: Job | SchemaJob
+  readonly registry: Transport | undefined
   state: 'normal' | 'slow' | 'cancelled'
-  resolve(result: JobResult): void
+  resolve(result: unknown): void
   reject(error: unknown): void
 }
 
@@ -38,13 +58,13 @@ interface Worker {
 }
 
 export class DecoderPool {
-  readonly #deps: DecoderProcessDeps
+  readonly #deps: DecoderPoolDeps
   readonly #workers: readonly Worker[]
   /** The waiting tasks of each lane. The lane whose turn comes next is first. */
   readonly #lanes = new Map<string, Task[]>()
   #isClosed = false
 
-  constructor(deps: DecoderProcessDeps) {
+  constructor(deps: DecoderPoolDeps) {
     this.#deps = deps
     this.#workers = Array.from({ length: PROCESSES_MAX }, () => ({
       process: new DecoderProcess(deps),
@@ -52,16 +72,29 @@ export class DecoderPool {
   }
 
   /** Rejects with HttpError, or with the signal's reason as soon as it is aborted. */
-  async run(work: Work, account: string, signal: AbortSignal): Promise<JobResult> {
+  async run<W extends AnyWork>(
+    work: W,
+    account: string,
+    signal: AbortSignal,
+    registry?: Transport,
+  ): Promise<ResultOf<W>> {
     signal.throwIfAborted()
     if (this.#isClosed) throw decodingFailed('the node is stopping')
     // A user's pages do not wait for the same user's searches either.
-    const lane = `${isSearch(work) ? 'search' : 'page'} ${account}`
+    const lane = `${kindOf(work)} ${account}`
     const queue = this.#lanes.get(lane) ?? []
     if (queue.length >= QUEUED_PER_LANE_MAX) throw tooMany('This user is reading too many records')
     let onAbort = () => {}
-    return new Promise<JobResult>((resolve, reject) => {
-      const task: Task = { lane, work, state: 'normal', resolve, reject }
+    const sources = { directory: this.#deps.directory, registryScope: registry ? account : null }
+    return new Promise<ResultOf<W>>((resolve, reject) => {
+      const task: Task = {
+        lane,
+        job: { ...work, sources },
+        registry,
+        state: 'normal',
+        resolve,
+        reject,
+      }
       onAbort = () => {
         reject(signal.reason)
         this.#cancel(task)
@@ -137,12 +170,12 @@ export class DecoderPool {
       else this.#after(worker, REVIEW_MS, review)
       if (isPostponed) worker.process.stop('it was postponed')
     }
-    // Without a filter, the size limit of a batch bounds the work.
     const onStart = () => {
-      if (task.state === 'normal' && isSearch(task.work)) this.#after(worker, SLOW_MS, review)
+      if (task.state === 'normal' && kindOf(task.job) !== 'page')
+        this.#after(worker, SLOW_MS, review)
     }
     try {
-      task.resolve(await worker.process.run(task.work, onStart))
+      task.resolve(await worker.process.run(task.job, task.registry, onStart))
     } catch (error) {
       if (!isPostponed || this.#isClosed) task.reject(error)
       else this.#lanes.set(task.lane, [task, ...(this.#lanes.get(task.lane) ?? [])])

@@ -5,9 +5,11 @@
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import type { Clock, Timer } from '../../base/clock.ts'
+import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
+import { RegistryError, type Transport, UNAVAILABLE } from '../../schemas/rest-types.ts'
 import { HttpError } from '../server/errors.ts'
-import type { Job, JobReply, JobResult, SchemaSources } from './jobs.ts'
+import type { Job, JobReply, RegistryReply, RegistryRequest, SchemaJob } from './jobs.ts'
 
 /** Next to the bundled program is a bundled decoder; see `tools/release/program.ts`. */
 const SCRIPT = new URL(
@@ -22,13 +24,13 @@ const ERROR_OUTPUT_MAX = 2000
 export interface DecoderProcessDeps {
   readonly clock: Clock
   readonly logger: Logger
-  readonly sources: SchemaSources
 }
 
 interface Task {
-  readonly job: Job
+  readonly job: Job | SchemaJob
+  readonly registry: Transport | undefined
   onStart(): void
-  resolve(result: JobResult): void
+  resolve(result: unknown): void
   reject(error: unknown): void
 }
 
@@ -48,9 +50,9 @@ export class DecoderProcess {
   }
 
   /** Rejects with HttpError. The previous job must have ended. `onStart` follows any startup. */
-  run(work: Omit<Job, 'sources'>, onStart: () => void): Promise<JobResult> {
+  run(job: Task['job'], registry: Task['registry'], onStart: () => void): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      this.#running = { job: { ...work, sources: this.#deps.sources }, onStart, resolve, reject }
+      this.#running = { job, registry, onStart, resolve, reject }
       this.#stopAfter(JOB_TIMEOUT_MS, `it took more than ${JOB_TIMEOUT_MS / 1000} s`)
       try {
         if (this.#child !== undefined) onStart()
@@ -92,20 +94,22 @@ export class DecoderProcess {
     let output = ''
     const onEnd = (cause: string) => {
       if (this.#child !== child) return
+      const { topic, partition } = (this.#running?.job ?? {}) as Partial<Job>
       this.#deps.logger.warn('Record decoder process ended unexpectedly', {
         event: 'http.decoder_failed',
         cause,
-        topic: this.#running?.job.topic,
-        partition: this.#running?.job.partition,
+        topic,
+        partition,
         output,
       })
       this.stop('its process ended, possibly for lack of memory')
     }
     child.on('error', (error) => onEnd(String(error)))
     child.on('close', (code, signal) => onEnd(signal ?? `exit code ${code}`))
-    child.on('message', (reply: JobReply | 'ready') => {
+    child.on('message', (reply: JobReply<unknown> | RegistryRequest | 'ready') => {
       if (this.#child !== child) return
       if (reply === 'ready') this.#running?.onStart()
+      else if ('registryPath' in reply) void this.#readRegistry(child, reply.registryPath)
       else this.#finish(reply)
     })
     child.stderr?.on('data', (chunk: Buffer) => {
@@ -114,13 +118,25 @@ export class DecoderProcess {
     return child
   }
 
-  #finish(reply: JobReply): void {
+  async #readRegistry(child: ChildProcess, path: string): Promise<void> {
+    let reply: RegistryReply
+    try {
+      reply = { registryBody: await this.#running!.registry!({ method: 'GET', path }) }
+    } catch (error) {
+      const code = error instanceof RegistryError ? error.code : UNAVAILABLE
+      reply = { registryError: [code, messageOf(error)] }
+    }
+    if (this.#child === child && child.connected) child.send(reply)
+  }
+
+  #finish(reply: JobReply<unknown>): void {
     const task = this.#running
     this.#running = undefined
     if ('result' in reply) task?.resolve(reply.result)
     else {
       const { code, message, column } = reply.failure
-      task?.reject(new HttpError(code === 'INVALID_FILTER' ? 400 : 422, code, message, { column }))
+      const status = code.startsWith('INVALID') ? 400 : code === 'SCHEMA_UNAVAILABLE' ? 503 : 422
+      task?.reject(new HttpError(status, code, message, { column }))
     }
     this.#stopAfter(IDLE_MS, 'it was idle')
   }

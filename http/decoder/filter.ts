@@ -207,16 +207,24 @@ function valuesAt({ root, steps }: Path, candidate: Candidate): unknown[] {
   }
   const content = candidate[root]
   if (content === null) return steps.length === 0 ? [null] : []
-  let value = content.data
+  const value = fieldAt(content.data, steps)
+  // A time is displayed as text, and can also be compared with the number that is stored.
+  const mayBeTime = value === undefined || (typeof value === 'string' && /^\d+[-:]\d/.test(value))
+  const stored = mayBeTime ? fieldAt(content.storedData, steps) : undefined
+  const others = stored === undefined || stored === value ? [] : [stored]
+  if (steps.length > 0) return value === undefined ? others : [value, ...others]
+  if (value === undefined || value === null) return textsOf(content, content.searchText)
+  return [...spellingsOf(content.searchText), value, ...others]
+}
+
+function fieldAt(data: unknown, steps: Path['steps']): unknown {
+  let value = data
   for (const step of steps) {
     const isContainer = typeof value === 'object' && value !== null && !isLosslessNumber(value)
-    if (!isContainer || !Object.prototype.propertyIsEnumerable.call(value, step)) return []
+    if (!isContainer || !Object.prototype.propertyIsEnumerable.call(value, step)) return undefined
     value = (value as Record<string, unknown>)[step]
   }
-  if (isLosslessNumber(value)) value = exactNumber(value.value)
-  if (steps.length > 0) return [value]
-  if (value === undefined || value === null) return textsOf(content, content.searchText)
-  return [...spellingsOf(content.searchText), value]
+  return isLosslessNumber(value) ? exactNumber(value.value) : value
 }
 
 const isScalar = (value: unknown): boolean => typeof value !== 'object'

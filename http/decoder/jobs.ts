@@ -1,13 +1,35 @@
 /** The messages between a node and its decoder process. */
 import type { AbortedTransaction } from '../../client/aborted-batches.ts'
+import type { Analysis } from '../../registry/analysis-types.ts'
 import type { LogRecord } from '../../wire/batch/records.ts'
 import type { Decoder, TopicRecord } from '../api/records.ts'
 
-/** Where schemas come from. Both are set by the operator, never by a request. */
+/** Where schemas come from. */
 export interface SchemaSources {
   readonly directory: string | null
-  readonly registryUrl: string | null
+  /** The account for which registered schemas are cached, or null if there is no registry. */
+  readonly registryScope: string | null
 }
+
+export type SchemaJob = { readonly sources: SchemaSources } & (
+  | { readonly analysis: Analysis }
+  /** Encodes JSON with the latest schema of a subject. The result is null if there is none. */
+  | { readonly subject: string; readonly json: string }
+)
+
+export interface Encoded {
+  readonly bytes: Buffer
+  readonly id: number
+}
+
+/** The process reads the registry through its node, which knows the user of the job. */
+export interface RegistryRequest {
+  readonly registryPath: string
+}
+
+export type RegistryReply =
+  | { readonly registryBody: unknown }
+  | { readonly registryError: readonly [code: number, message: string] }
 
 /** The batches of one Fetch response. The last one may be incomplete. */
 export interface Fetched {
@@ -75,9 +97,14 @@ export interface JobResult {
 }
 
 export interface JobFailure {
-  readonly code: 'INVALID_FILTER' | 'CORRUPT_MESSAGE' | 'RECORD_TOO_LARGE'
+  readonly code:
+    | 'INVALID_FILTER'
+    | 'CORRUPT_MESSAGE'
+    | 'RECORD_TOO_LARGE'
+    | 'SCHEMA_UNAVAILABLE'
+    | 'INVALID_RECORD'
   readonly message: string
   readonly column?: number
 }
 
-export type JobReply = { readonly result: JobResult } | { readonly failure: JobFailure }
+export type JobReply<R = JobResult> = { readonly result: R } | { readonly failure: JobFailure }

@@ -4,8 +4,10 @@
  * exhaust its heap. The node sends one job at a time; see `decoder-pool.ts`.
  */
 import { getPriority, setPriority } from 'node:os'
-import type { Job } from './jobs.ts'
+import { RegistryError } from '../../schemas/rest-types.ts'
+import type { Job, RegistryReply, RegistryRequest, SchemaJob } from './jobs.ts'
 import { runJob } from './run-job.ts'
+import { runSchemaJob } from './schema-jobs.ts'
 import { Schemas } from './schemas.ts'
 
 /** Producers and consumers come first when the machine is short of CPU. */
@@ -16,11 +18,22 @@ try {
 } catch {
   // A sandbox may forbid it, as systemd's SystemCallFilter does. Decoding works regardless.
 }
-const schemas = new Schemas()
+/** A job waits for each reply before it sends another request. */
+let onReply: (reply: RegistryReply) => void
+const schemas = new Schemas(async ({ path }) => {
+  process.send?.({ registryPath: path } satisfies RegistryRequest)
+  const reply = await new Promise<RegistryReply>((resolve) => {
+    onReply = resolve
+  })
+  if ('registryError' in reply) throw new RegistryError(...reply.registryError)
+  return reply.registryBody
+})
 
 // A rejection is a bug. It ends this process, and the node logs its error output.
-process.on('message', (job: Job) => {
-  void runJob(job, schemas).then((reply) => process.send?.(reply))
+process.on('message', (message: Job | SchemaJob | RegistryReply) => {
+  if (!('sources' in message)) return onReply(message)
+  const running = 'fetched' in message ? runJob(message, schemas) : runSchemaJob(message, schemas)
+  void running.then((reply) => process.send?.(reply))
 })
 process.send?.('ready')
 process.on('disconnect', () => process.exit(0))

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import avsc from 'avsc'
 import fc from 'fast-check'
+import { httpTransport } from '../../schemas/http-transport.ts'
 import { encodeBatch } from '../../wire/batch/records.ts'
 import { jsonTokens } from '../api/display.ts'
 import { parseFilter } from './filter-syntax.ts'
@@ -15,7 +16,12 @@ import { Schemas } from './schemas.ts'
 
 const hex = (text: string) => Buffer.from(text.replaceAll(' ', ''), 'hex')
 
-function run(value: Buffer | string | null, options: Partial<Job> = {}) {
+type Options = Partial<Job> & { readonly url?: string }
+
+function run(
+  value: Buffer | string | null,
+  { url = 'http://127.0.0.1:1', ...options }: Options = {},
+) {
   const headers = [{ key: 'trace.source', value: Buffer.from('web-1') }]
   const bytes = encodeBatch([
     {
@@ -28,14 +34,14 @@ function run(value: Buffer | string | null, options: Partial<Job> = {}) {
   const job: Job = {
     ...{ topic: 't', filter: '', keyDecoder: 'auto', valueDecoder: 'auto', form: 'list' },
     ...{ partition: 0, fromOffset: 0, toOffset: 1, isBackward: false, matchesMax: 1 },
-    sources: { directory: null, registryUrl: null },
+    sources: { directory: null, registryScope: null },
     fetched: [{ bytes, aborted: [] }],
     ...options,
   }
-  return runJob(job, new Schemas())
+  return runJob(job, new Schemas(httpTransport({ urls: [url], timeoutMs: 2000 })))
 }
 
-async function shown(value: Buffer | string | null, options: Partial<Job> = {}) {
+async function shown(value: Buffer | string | null, options: Options = {}) {
   const reply = await run(value, options)
   assert.ok('result' in reply)
   return reply.result.matches[0]?.shown?.value
@@ -212,7 +218,8 @@ describe('http/decoder: formats', () => {
     hex('82 80 80 80 80 80 80 20'),
     avsc.Type.forSchema(JSON.parse(AVRO)).toBuffer(order).subarray(1),
   ])
-  const AVRO_TEXT = '{"at":9007199254740993,"price":-1.23,"blob":"AA==","tags":{"a":1.5}}'
+  const AVRO_TEXT =
+    '{"at":"1970-04-15T05:59:59.254740993Z","price":-1.23,"blob":"AA==","tags":{"a":1.5}}'
   const PROTO =
     'syntax = "proto3"; package shop; import "google/protobuf/timestamp.proto"; message Order ' +
     '{ int64 id = 1; string user_name = 2; int32 n = 3; google.protobuf.Timestamp at = 4; }'
@@ -231,12 +238,12 @@ describe('http/decoder: formats', () => {
 
   it('decodes with the schemas in a directory, and survives a huge declared array', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'odradek-schemas-'))
-    const sources = { directory, registryUrl: null }
+    const sources = { directory, registryScope: null }
     try {
       writeFileSync(join(directory, 'a-value.avsc'), AVRO)
       writeFileSync(join(directory, 'p-value.proto'), PROTO)
       writeFileSync(join(directory, 'nulls-value.avsc'), '{"type":"array","items":"null"}')
-      const filter = 'value.price < -1'
+      const filter = 'value.price < -1 and value.at = 9007199254740993 and value.at > "1970-04"'
       assert.equal((await shown(AVRO_BYTES, { sources, topic: 'a', filter }))?.text, AVRO_TEXT)
       assert.equal((await shown(PROTO_BYTES, { sources, topic: 'p' }))?.text, PROTO_TEXT)
       writeFileSync(join(directory, 'af-value.avsc'), '"float"')
@@ -264,7 +271,8 @@ describe('http/decoder: formats', () => {
     const { port } = registry.address() as AddressInfo
     const framed = (frame: string, bytes: Buffer, user = 'u') =>
       shown(Buffer.concat([hex(frame), bytes]), {
-        sources: { directory: null, registryUrl: `http://${user}:hunter2@127.0.0.1:${port}` },
+        sources: { directory: null, registryScope: user },
+        url: `http://${user}:hunter2@127.0.0.1:${port}`,
       })
     try {
       assert.equal((await framed('00 00000001', AVRO_BYTES))?.text, AVRO_TEXT)

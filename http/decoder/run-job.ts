@@ -76,12 +76,13 @@ function* recordsOf(job: Job): Generator<LogRecord> {
   }
 }
 
-async function contentReader(job: Job, schemas: Schemas, part: 'key' | 'value', decoder: Decoder) {
+function contentReader(job: Job, schemas: Schemas, part: 'key' | 'value', decoder: Decoder) {
   const usesSchema = decoder !== 'text' && decoder !== 'hex'
-  const find = usesSchema ? await schemas.finderOf(job.sources, `${job.topic}-${part}`) : undefined
-  return (bytes: Buffer | null): Content | null | Promise<Content> => {
+  const find = usesSchema ? schemas.finderOf(job.sources, job.topic, part) : undefined
+  return (record: LogRecord): Content | null | Promise<Content> => {
+    const bytes = record[part]
     if (bytes === null) return null
-    const schema = find?.(bytes)
+    const schema = find?.(bytes, record.headers)
     if (!(schema instanceof Promise)) return new Content(bytes, decoder, schema)
     return schema.then((loaded) => new Content(bytes, decoder, loaded))
   }
@@ -99,8 +100,8 @@ async function slice(job: Job, { key, fromBytes }: NonNullable<Job['slice']>, sc
 }
 
 async function scan(job: Job, schemas: Schemas, judge?: Predicate): Promise<JobResult> {
-  const readKey = await contentReader(job, schemas, 'key', job.keyDecoder)
-  const readValue = await contentReader(job, schemas, 'value', job.valueDecoder)
+  const readKey = contentReader(job, schemas, 'key', job.keyDecoder)
+  const readValue = contentReader(job, schemas, 'value', job.valueDecoder)
   const matches: Match[] = []
   const unexaminedOffsets: number[] = []
   let unexaminedReason: string | undefined
@@ -111,9 +112,9 @@ async function scan(job: Job, schemas: Schemas, judge?: Predicate): Promise<JobR
   for (const record of recordsOf(job)) {
     // The slice starts after the first batch is decoded, so that a huge batch still makes progress.
     stopAtMs ??= performance.now() + SLICE_MS
-    let key = readKey(record.key)
+    let key = readKey(record)
     if (key instanceof Promise) key = await key
-    let value = readValue(record.value)
+    let value = readValue(record)
     if (value instanceof Promise) value = await value
     const candidate = { partition: job.partition, record, key, value }
     scannedRecords++

@@ -18,8 +18,7 @@ describe('http/diagnosis/frequent-keys', () => {
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       'super.users': ANONYMOUS,
     })
-    const sources = { directory: null, registryUrl: null }
-    const decoder = new DecoderPool({ clock: realClock, logger: SILENT, sources })
+    const decoder = new DecoderPool({ clock: realClock, logger: SILENT, directory: null })
     try {
       const records = ['rare', 'whale', 'whale', 'whale'].map((key) => {
         return { key: Buffer.from(key), value: null, partition: 0 }

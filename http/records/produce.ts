@@ -4,6 +4,9 @@ import { partitionForKey } from '../../client/partitioner.ts'
 import { produce } from '../../kafka/api/00-produce.ts'
 import { isInternalTopic } from '../../kafka/api/topic-names.ts'
 import { leaderOf, type TopicImage } from '../../metadata/image/image.ts'
+import { type Part, subjectOf, unframe } from '../../schemas/framing.ts'
+import { RestClient } from '../../schemas/rest-client.ts'
+import { RegistryError, type Transport } from '../../schemas/rest-types.ts'
 import { encodeBatch, type LogRecord } from '../../wire/batch/records.ts'
 import { MESSAGE_TOO_LARGE } from '../../wire/errors.ts'
 import type { NewPayload, NewRecord } from '../api/records.ts'
@@ -11,6 +14,8 @@ import type { RequestOf, ResponseOf } from '../api/routes.ts'
 import { topicValue } from '../cluster/placement.ts'
 import { CHANGE_TIMEOUT_MS, type UserCluster } from '../cluster/user-cluster.ts'
 import { counted } from '../cluster/wording.ts'
+import type { DecoderPool } from '../decoder/decoder-pool.ts'
+import { registryFor } from '../registry/access.ts'
 import { expectSuccess, invalidRequest, kafkaError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 
@@ -46,29 +51,55 @@ export async function produceRecord(
 
 export async function produceHandler(
   { topic: name, record, dryRun = false }: RequestOf<'produce'>,
-  { cluster }: ApiContext,
+  context: ApiContext,
+  decoder: DecoderPool,
 ): Promise<ResponseOf<'produce'>> {
+  const { cluster, account, signal } = context
   const topic = writableTopic(cluster, name)
+  const registry = registryFor(cluster.node, cluster.permissions)
+  const encode = async (part: Part, payload: NewPayload | null) => {
+    if (payload?.encoding !== 'schema') return bytesOf(payload, `record.${part}`)
+    const work = { subject: subjectOf(name, part), json: payload.data }
+    const encoded = registry && (await decoder.run(work, account, signal, registry))
+    if (encoded) return encoded.bytes
+    throw invalidRequest(`Subject ${work.subject} has no schema; choose another encoding`)
+  }
   const content: RecordContent = {
-    key: bytesOf(record.key ?? null, 'record.key'),
-    value: bytesOf(record.value, 'record.value'),
+    key: await encode('key', record.key ?? null),
+    value: await encode('value', record.value),
     headers: (record.headers ?? []).map((header, at) => {
       return { key: header.name, value: bytesOf(header.value, `record.headers[${at}].value`) }
     }),
   }
   const partition = record.partition ?? partitionFor(cluster, topic, content.key)
   cluster.leader(name, partition)
+  const warnings = registry === undefined ? '' : await schemaWarnings(registry, name, content)
   if (dryRun) checkSize(cluster, name, content)
   const offset = dryRun ? null : await produceRecord(cluster, { topic: name, partition }, content)
   const what =
     content.value === null ? 'a tombstone' : `a value of ${counted(content.value.length, 'byte')}`
   return {
     isApplied: !dryRun,
-    summary: `Produce ${what} to ${name}-${partition}.`,
+    summary: `Produce ${what} to ${name}-${partition}.${warnings}`,
     command: commandFor(cluster, name, record),
     partition,
     offset: offset === null ? null : String(offset),
   }
+}
+
+/** Warns of a key or value that lacks a schema although its subject has one. */
+async function schemaWarnings(registry: Transport, topic: string, content: RecordContent) {
+  const warnings = (['key', 'value'] as const).map(async (part) => {
+    const [bytes, subject] = [content[part], subjectOf(topic, part)]
+    if (bytes === null || unframe(bytes, part, content.headers) !== undefined) return ''
+    const versions = await new RestClient(registry).versions(subject).catch((error: unknown) => {
+      if (error instanceof RegistryError) return []
+      throw error
+    })
+    if (versions.length === 0) return ''
+    return ` The ${part} is not encoded with the schema of ${subject}, so consumers may reject it.`
+  })
+  return (await Promise.all(warnings)).join('')
 }
 
 /** A dry run sends nothing, so the leader cannot reject the record. */
@@ -95,6 +126,7 @@ function bytesOf(payload: NewPayload | null, field: string): Buffer | null {
   if (payload === null) return null
   const { encoding, data } = payload
   const invalid = (reason: string) => invalidRequest(`\`${field}\` is not valid ${reason}`)
+  if (encoding === 'schema') throw invalidRequest(`\`${field}\` cannot have a schema`)
   if (encoding === 'hex' || encoding === 'base64') {
     const compact = data.replace(/\s/g, '')
     const bytes = Buffer.from(compact, encoding)

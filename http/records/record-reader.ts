@@ -11,6 +11,7 @@ import {
   requiredKey,
 } from '../decoder/filter-syntax.ts'
 import type { Match, View } from '../decoder/jobs.ts'
+import { registryFor } from '../registry/access.ts'
 import { HttpError, invalidRequest } from '../server/errors.ts'
 import { FairShares } from '../server/fair-shares.ts'
 import type { ApiContext } from '../server/handlers.ts'
@@ -85,7 +86,9 @@ export class RecordReader {
       form,
       payloadBytesMax: selection.payloadBytesMax,
     }
-    const decode: ScanContext['decode'] = (work) => this.#decoder.run(work, account, signal)
+    const registry = registryFor(cluster.node, cluster.permissions)
+    const decode: ScanContext['decode'] = (work) =>
+      this.#decoder.run(work, account, signal, registry)
     // Compiling a regular expression can be slow, so an empty job has the decoder check it.
     const nothing = { partition: 0, fetched: [], fromOffset: 0, toOffset: 0, matchesMax: 0 }
     if (filter.includes('~')) await decode({ ...view, ...nothing, isBackward: false })

@@ -85,8 +85,7 @@ describe('http/records', () => {
   })
 
   it('keeps the time order when each page ends at its budget', async () => {
-    const sources = { directory: null, registryUrl: null }
-    const decoder = new DecoderPool({ clock, logger: SILENT, sources })
+    const decoder = new DecoderPool({ clock, logger: SILENT, directory: null })
     const deps = { node: cluster.nodes[0]!.node, clock, throttles: new Map() }
     const context = contextOf(
       new UserCluster(deps, { principal: 'User:ANONYMOUS', host: '127.0.0.1' }),

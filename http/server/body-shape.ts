@@ -51,6 +51,17 @@ export function fitsShape(json: Buffer, schema: JsonSchema): boolean {
   return true
 }
 
+/** Bounds a body that has no schema by its total number of containers and values. */
+export function hasAtMost(json: Buffer, valuesMax: number): boolean {
+  let count = 0
+  for (let at = 0; at < json.length && count <= valuesMax; at++) {
+    const byte = json[at]
+    if (byte === QUOTE) at = endOfString(json, at + 1)
+    else if (byte === BRACE || byte === BRACKET || byte === COMMA) count++
+  }
+  return count <= valuesMax
+}
+
 function endOfString(json: Buffer, start: number): number {
   let at = start
   while (at < json.length && json[at] !== QUOTE) at += json[at] === BACKSLASH ? 2 : 1

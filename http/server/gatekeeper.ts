@@ -74,6 +74,13 @@ export const loginRequired = (): HttpError =>
 
 const crossSite = (message: string) => new HttpError(403, 'CROSS_SITE_REQUEST', message)
 
+/** Rejects a request that a web page made a browser send. */
+export function expectNoBrowser({ headers }: IncomingMessage): void {
+  const site = headers['sec-fetch-site'] ?? 'none'
+  if (headers.origin === undefined && site === 'none') return
+  throw crossSite('The schema registry does not accept requests from web pages')
+}
+
 export class Gatekeeper {
   readonly #deps: GatekeeperDeps
   readonly #sessions: Sessions
@@ -141,6 +148,16 @@ export class Gatekeeper {
     // Scrapes and drains never wait for the other requests of their user.
     const account = `${isDrain ? 'drain' : (route.scope ?? 'api')} ${name}`
     return { user, isCurrent, permissions, account, showsRecords: capabilities.records.isEnabled }
+  }
+
+  /** Returns a client of the schema registry, which has no sessions. Throws HttpError. */
+  async admitClient(request: IncomingMessage): Promise<Pick<Caller, 'user' | 'account'>> {
+    expectNoBrowser(request)
+    const requiresLogin = this.#deps.settings.boolean('http.login')
+    const identity = requiresLogin ? await this.#checkHeader(request) : NOBODY
+    if (identity === undefined) throw loginRequired()
+    const user = { principal: identity.principal, host: addressOf(request) }
+    return { user, account: `registry ${requiresLogin ? user.principal : user.host}` }
   }
 
   /** Scrapers also connect directly under `http.tls=proxy`, and `http.insecure` admits them all. */

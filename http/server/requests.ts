@@ -8,7 +8,7 @@ import { isLoopback, isLoopbackHost } from './exposure.ts'
 import { fromText, isObject, violation } from './validation.ts'
 
 /** Enough for a record of 1 MiB in hex. */
-const BODY_BYTES_MAX = 4 * 1024 * 1024
+export const BODY_BYTES_MAX = 4 * 1024 * 1024
 const BODY_CHUNKS_MAX = 16_384
 const PARAMETERS_MAX = 100
 const PROXY_HEADER =
@@ -144,7 +144,7 @@ async function bodyOf(message: IncomingMessage, { needs, request }: Route): Prom
   return body
 }
 
-function readBody(message: IncomingMessage, bytesMax: number): Promise<Buffer> {
+export function readBody(message: IncomingMessage, bytesMax: number): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = []
     let sizeBytes = 0

@@ -46,7 +46,12 @@ export function sendDocument(
 }
 
 /** Reports an error in whichever way the part of the response that was already sent allows. */
-export function sendError(response: ServerResponse, error: HttpError, headers: Headers = {}): void {
+export function sendError(
+  response: ServerResponse,
+  error: HttpError,
+  headers: Headers = {},
+  document = jsonDocument(error.body),
+): void {
   if (response.destroyed || response.writableEnded) return
   if (response.headersSent) {
     const isEventStream =
@@ -62,7 +67,7 @@ export function sendError(response: ServerResponse, error: HttpError, headers: H
   const isConsole =
     REQUEST_HEADER in request.headers || request.headers['sec-fetch-site'] === 'same-origin'
   const challenge = isConsole ? 'Bearer realm="odradek"' : 'Basic realm="odradek", charset="UTF-8"'
-  sendDocument(response, error.status, jsonDocument(error.body), {
+  sendDocument(response, error.status, document, {
     ...(error.status === 401 && { 'www-authenticate': challenge }),
     ...(retryAfterSeconds !== undefined && { 'retry-after': String(retryAfterSeconds) }),
     ...(!request.complete && { connection: 'close' }),

@@ -5,7 +5,6 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Clock, Timer } from '../../base/clock.ts'
-import { stackOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Subject } from '../../security/authorizer.ts'
 import type { Change } from '../api/common.ts'
@@ -13,8 +12,7 @@ import type { Readiness } from '../api/node.ts'
 import { ROUTES, type Route, type RouteName, urlPathOf } from '../api/routes.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'
 import { consoleAsset } from './console-assets.ts'
-import { HttpError, httpErrorOf } from './errors.ts'
-import { FairShares, Lanes } from './fair-shares.ts'
+import { HttpError } from './errors.ts'
 import { type Caller, type Gatekeeper, loginRequired } from './gatekeeper.ts'
 import {
   type ApiContext,
@@ -34,16 +32,11 @@ import {
   sendDocument,
   sendError,
 } from './responses.ts'
+import { abortExchange, type Exchange, Limits, serveExchange } from './serving.ts'
 
 /** Keeps proxies from closing an event stream that has nothing to report. */
 const HEARTBEAT_MS = 10_000
 const MIB = 1024 * 1024
-/** Streams count as requests. The total leaves some connections for probes and logins. */
-const REQUESTS = { unit: 'requests in progress', total: 224, perAccount: 128 }
-const STREAMS = { unit: 'open streams', total: 128, perAccount: 32 }
-const UNSENT = { unit: 'bytes of unread responses', total: 64 * MIB, perAccount: 32 * MIB }
-/** How many handlers other than streams run concurrently for one account. */
-const HANDLERS_PER_ACCOUNT_MAX = 8
 
 const STARTING: Readiness = { isReady: false, state: 'starting', reasons: ['starting'] }
 /** The routes that the router serves itself. */
@@ -60,20 +53,11 @@ export interface Api {
   close(): void
 }
 
-interface Exchange {
-  readonly request: IncomingMessage
-  readonly response: ServerResponse
-  readonly controller: AbortController
-  /** Protects the connection from eviction, and returns a function that ends the protection. */
-  claim(): () => void
-}
-
 /** A request whose caller has been admitted. */
 interface Call extends Exchange {
   readonly api: Api
   readonly match: Match
   readonly caller: Caller
-  abort(reason: Error): void
   run(output?: unknown): Promise<unknown>
 }
 
@@ -81,10 +65,7 @@ type AnyHandler = (request: object, context: ApiContext, output: unknown) => unk
 
 export class Router {
   readonly #logger: Logger
-  readonly #requests = new FairShares(REQUESTS)
-  readonly #streams = new FairShares(STREAMS)
-  readonly #unsent = new FairShares(UNSENT)
-  readonly #handlers = new Lanes(HANDLERS_PER_ACCOUNT_MAX)
+  readonly #limits = new Limits()
   #api: Api | undefined
   #openApi: Document | undefined
 
@@ -100,42 +81,17 @@ export class Router {
     this.#api?.close()
   }
 
-  /** Never rejects. */
-  async serve(
-    request: IncomingMessage,
-    response: ServerResponse,
-    claim: Exchange['claim'],
-  ): Promise<void> {
-    const controller = new AbortController()
-    // A pipelined response that is still queued gets no `close` event of its own.
-    const onClose = () => controller.abort()
-    request.socket.setMaxListeners(0).once('close', onClose)
-    response.once('close', () => {
-      request.socket.off('close', onClose)
-      onClose()
-    })
-    try {
-      await this.#dispatch({ request, response, controller, claim })
-    } catch (thrown) {
-      const { signal } = controller
-      const error = this.#explain(signal.aborted ? signal.reason : thrown, request)
-      if (error !== undefined) sendError(response, error)
-    }
+  scopeOf(path: string): Route['scope'] {
+    return routesAt(path)[0]?.route.scope
   }
 
-  /** Returns undefined if the client has disconnected. */
-  #explain(error: unknown, request: IncomingMessage): HttpError | undefined {
-    const known = httpErrorOf(error)
-    if (known !== undefined) return known
-    if (error instanceof Error && error.name === 'AbortError') return undefined
-    this.#logger.error('HTTP request failed', {
-      event: 'http.request_failed',
-      // The query is left out, because a filter may quote the contents of records.
-      path: pathOf(request),
-      error: stackOf(error),
-    })
-    const message = 'Internal error; see the log of this node for details'
-    return new HttpError(500, 'UNKNOWN_SERVER_ERROR', message)
+  reject(response: ServerResponse, error: HttpError, headers = {}): void {
+    sendError(response, error, headers)
+  }
+
+  serve(request: IncomingMessage, response: ServerResponse, claim: Exchange['claim']) {
+    const dispatch = (exchange: Exchange) => this.#dispatch(exchange)
+    return serveExchange({ request, response, claim }, this.#logger, this, dispatch)
   }
 
   async #dispatch(exchange: Exchange): Promise<void> {
@@ -175,18 +131,12 @@ export class Router {
   }
 
   #callOf(exchange: Exchange, api: Api, match: Match, caller: Caller): Call {
-    const { request, response, controller } = exchange
+    const { request, controller } = exchange
     const { signal } = controller
     const handler = api.handlers[match.name] as AnyHandler | undefined
     if (handler === undefined) throw noSuchRoute()
-    signal.throwIfAborted()
-    const abort = (reason: Error) => {
-      controller.abort(reason)
-      // A client that has stopped reading would otherwise keep its response in memory.
-      if (response.writableLength > 0) response.destroy()
-    }
-    untilEnd(signal, this.#requests.take(caller.account, abort))
-    untilEnd(signal, exchange.claim())
+    const abort = (reason: Error) => abortExchange(exchange, reason)
+    this.#limits.admit(exchange, caller.account)
     const run = async (output?: unknown) => {
       signal.throwIfAborted()
       const fields = await requestOf(request, match)
@@ -195,18 +145,18 @@ export class Router {
       const context = { principal: user.principal, permissions, account, showsRecords }
       return handler(fields, { ...context, cluster, signal, abort }, output)
     }
-    return { ...exchange, api, match, caller, abort, run }
+    return { ...exchange, api, match, caller, run }
   }
 
   async #serveResult(call: Call): Promise<void> {
-    const { response, match, caller, controller, abort } = call
+    const { response, match, caller } = call
     const { name, route } = match
-    const result = await this.#handlers.run(caller.account, call.run)
+    const result = await this.#limits.run(caller.account, call.run)
     if (route.method !== 'GET') this.#audit(caller.user, name, result as Change)
     if (result instanceof StreamedJson) {
       // One slice of it is in memory at a time.
       const heldBytes = Math.min(result.sizeBytes, MIB)
-      untilEnd(controller.signal, this.#unsent.take(caller.account, abort, heldBytes))
+      this.#limits.hold(call, caller.account, heldBytes)
       const body = outputOf(call, { 'content-type': JSON_TYPE })
       body.announce(result.sizeBytes)
       for await (const piece of result.pieces) await body.write(piece)
@@ -215,10 +165,7 @@ export class Router {
     const document = route.document === undefined ? documentOf(route, result) : (result as Document)
     const sizeBytes = document.pieces.reduce((sum, piece) => sum + piece.length, 0)
     // The outcome of a change is always reported.
-    if (route.method === 'GET') {
-      controller.signal.throwIfAborted()
-      untilEnd(controller.signal, this.#unsent.take(caller.account, abort, sizeBytes))
-    }
+    if (route.method === 'GET') this.#limits.hold(call, caller.account, sizeBytes)
     sendDocument(response, statusOf(route, result), document)
   }
 
@@ -235,8 +182,8 @@ export class Router {
   }
 
   async #serveEvents(call: Call): Promise<void> {
-    const { response, controller, caller, api } = call
-    untilEnd(controller.signal, this.#streams.take(caller.account, call.abort))
+    const { response, caller, api } = call
+    this.#limits.openStream(call, caller.account)
     const stream = outputOf(call, EVENT_STREAM_HEADERS)
     const send = (event: string, data: unknown) => stream.write(eventText(event, data))
     let heartbeat: Timer | undefined
@@ -257,7 +204,7 @@ export class Router {
   }
 
   async #serveDownload(call: Call, type: string): Promise<void> {
-    untilEnd(call.controller.signal, this.#streams.take(call.caller.account, call.abort))
+    this.#limits.openStream(call, call.caller.account)
     const name = (call.match.fields['topic'] ?? 'records').replace(/[^\w.-]/g, '_')
     const body = outputOf(call, {
       'content-type': type,
@@ -266,12 +213,6 @@ export class Router {
     await call.run(body satisfies Download)
     body.end()
   }
-}
-
-/** Calls `release` when the request ends, however it ends. */
-function untilEnd(signal: AbortSignal, release: () => void): void {
-  if (signal.aborted) release()
-  else signal.addEventListener('abort', release, { once: true })
 }
 
 /** The login is checked before every write. */

@@ -17,9 +17,18 @@ import { acceptTls } from './dual-protocol.ts'
 import { HttpError } from './errors.ts'
 import { isLoopback, type Scope } from './exposure.ts'
 import { tooMany } from './fair-shares.ts'
-import { addressOf, forwardedFor, isEncrypted, pathOf, routesAt } from './requests.ts'
-import { sendError } from './responses.ts'
+import { addressOf, forwardedFor, isEncrypted, pathOf } from './requests.ts'
 import { type Api, Router } from './router.ts'
+
+/** What a server serves: the HTTP API, or the schema registry. */
+export interface Site {
+  /** Returns the scope of a path that monitoring addresses serve too. */
+  scopeOf(path: string): Scope | undefined
+  /** Never rejects. */
+  serve(request: IncomingMessage, response: ServerResponse, claim: () => () => void): Promise<void>
+  reject(response: ServerResponse, error: HttpError, headers?: Record<string, string>): void
+  close(): void
+}
 
 export interface ListenOptions {
   /** The setting that the address comes from, for error messages. */
@@ -45,7 +54,8 @@ const METRICS_PROTECTED =
 export class HttpServer {
   readonly #logger: Logger
   readonly #router: Router
-  readonly #hosts: ReadonlySet<string>
+  readonly #site: Site
+  readonly #hosts: ReadonlySet<string> | undefined
   readonly #requestTimeoutMs: number
   /** One server for each address, so that the addresses do not share a connection limit. */
   readonly #servers = new Map<Server, Connections>()
@@ -54,10 +64,19 @@ export class HttpServer {
   #port = 0
 
   /** `hosts` are the allowed Host names, in addition to localhost and IP addresses. */
-  constructor(logger: Logger, hosts: readonly string[], requestTimeoutMs = REQUEST_TIMEOUT_MS) {
+  constructor(
+    logger: Logger,
+    hosts: readonly string[] | 'any',
+    requestTimeoutMs = REQUEST_TIMEOUT_MS,
+    site?: Site,
+  ) {
     this.#logger = logger
     this.#router = new Router(logger)
-    this.#hosts = new Set(['localhost', ...hosts.map((host) => host.toLowerCase())])
+    this.#site = site ?? this.#router
+    this.#hosts =
+      hosts === 'any'
+        ? undefined
+        : new Set(['localhost', ...hosts.map((host) => host.toLowerCase())])
     this.#requestTimeoutMs = requestTimeoutMs
   }
 
@@ -90,8 +109,8 @@ export class HttpServer {
       const rejection = connections.begin(socket, response, forwardedFor(request))
         ? this.#rejection(request, options.scopeAt(localIp))
         : tooMany('This connection has too many pipelined requests')
-      if (rejection !== undefined) sendError(response, rejection, { connection: 'close' })
-      else void this.#router.serve(request, response, () => connections.claim(socket))
+      if (rejection !== undefined) this.#site.reject(response, rejection, { connection: 'close' })
+      else void this.#site.serve(request, response, () => connections.claim(socket))
     })
     return new Promise((resolve, reject) => {
       // The handler stays, because a failed accept (EMFILE) is also reported as an error.
@@ -109,7 +128,7 @@ export class HttpServer {
   async close(): Promise<void> {
     const closed = [...this.#servers.keys()].map((one) => new Promise((done) => one.close(done)))
     for (const connections of this.#servers.values()) connections.closeAll()
-    this.#router.close()
+    this.#site.close()
     await Promise.all(closed)
   }
 
@@ -118,7 +137,7 @@ export class HttpServer {
     if (path.length > PATH_LENGTH_MAX) {
       return new HttpError(414, 'INVALID_REQUEST', 'The path is too long')
     }
-    const needed = routesAt(path)[0]?.route.scope
+    const needed = this.#site.scopeOf(path)
     if (needed === 'probes') return undefined
     if (needed === 'metrics') {
       if (scope === 'probes') return this.#reject(request, 403, 'metrics', METRICS_PROTECTED)
@@ -149,6 +168,7 @@ export class HttpServer {
   }
 
   #isKnownHost(header: string | undefined): boolean {
+    if (this.#hosts === undefined) return true
     if (header === undefined) return false
     const name = header.replace(/:\d+$/, '').toLowerCase()
     return this.#hosts.has(name) || isIP(name.replace(/^\[|\]$/g, '')) !== 0

@@ -13,6 +13,7 @@ import { nodeSettings } from '../../config/testing/node-settings.ts'
 import { Node } from '../../node/node.ts'
 import { GrpcRpc } from '../../proto/rpc.ts'
 import { clusterApi } from '../cluster-api.ts'
+import { RegistrySite } from '../registry/site.ts'
 import { HttpServer } from '../server/server.ts'
 import { ApiClient } from './api-client.ts'
 
@@ -21,6 +22,7 @@ const VOTERS_MAX = 3
 export interface ApiNode {
   readonly node: Node
   readonly url: string
+  readonly registryUrl: string
   readonly api: ApiClient
   stop(): Promise<void>
 }
@@ -104,13 +106,20 @@ async function startNode(
   })
   const server = new HttpServer(world.logger, [])
   await server.listen('127.0.0.1', 0)
-  server.attach(clusterApi(node, world, { metrics }))
+  const api = clusterApi(node, world, { metrics })
+  server.attach(api)
+  const site = new RegistrySite(world.logger)
+  const registry = new HttpServer(world.logger, [], undefined, site)
+  await registry.listen('127.0.0.1', 0)
+  site.attach(api.registry)
   const url = `http://127.0.0.1:${server.port}`
   return {
     node,
     url,
+    registryUrl: `http://127.0.0.1:${registry.port}`,
     api: new ApiClient(url),
     async stop() {
+      await registry.close()
       await server.close()
       await node.stop()
       metrics.close()

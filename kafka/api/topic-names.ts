@@ -22,8 +22,15 @@ export function topicNameFault(name: string): string | undefined {
   return undefined
 }
 
+export const SCHEMA_REGISTRY_TOPIC = '__schema_registry'
+
 /** Coordinator topics. The partition that holds a key's state depends on the partition count. */
-const INTERNAL = new Set(['__consumer_offsets', '__transaction_state', '__share_group_state'])
+const INTERNAL = new Set([
+  '__consumer_offsets',
+  '__transaction_state',
+  '__share_group_state',
+  SCHEMA_REGISTRY_TOPIC,
+])
 
 export function isInternalTopic(name: string): boolean {
   return INTERNAL.has(name)

@@ -81,6 +81,7 @@ export class Appender {
     hasProducers: false,
   }
   readonly #rules = {
+    recordFilter: undefined as LogState['config']['recordFilter'],
     maxMessageBytes: 0,
     timestampType: 'CreateTime' as 'CreateTime' | 'LogAppendTime',
     timestampBeforeMaxMs: 0,
@@ -107,6 +108,7 @@ export class Appender {
   updateRules(): void {
     const { config } = this.#state
     const rules = this.#rules
+    rules.recordFilter = config.recordFilter
     rules.maxMessageBytes = config.maxMessageBytes
     rules.timestampType = config.timestampType
     rules.timestampBeforeMaxMs = config.timestampBeforeMaxMs

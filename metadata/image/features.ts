@@ -2,6 +2,7 @@
  * The cluster features (KIP-584) that this release implements, and their supported levels. Other
  * features are not advertised, so clients fall back to their earlier behaviour.
  */
+import { SCHEMA_REGISTRY_TOPIC } from '../../kafka/api/topic-names.ts'
 import type { FeatureRange } from '../../kafka/control.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
@@ -55,7 +56,11 @@ const SEALED_LEVEL = 2
 const SUCCESSOR_LEVEL = 3
 /** The level of the nodes that can run a rebalance. No record requires it. */
 const REBALANCE_LEVEL = 4
+/** Earlier releases would let clients write to the registry's topic, and not validate records. */
+const SCHEMAS_LEVEL = 4
+const SCHEMA_VALIDATION = /^confluent\.(key|value)\.schema\.validation$/
 const RECORDS_VERSION = Math.max(
+  SCHEMAS_LEVEL,
   SEALED_LEVEL,
   SUCCESSOR_LEVEL,
   REBALANCE_LEVEL,
@@ -158,6 +163,10 @@ export const supportsRebalancing = (broker: Pick<BrokerImage, 'features'>): bool
   rangeOf(broker, RECORDS_FEATURE)[1] >= REBALANCE_LEVEL
 
 function levelOfRecord(record: MetadataRecord): number {
+  if (record.type === 'TopicRecord' && record.name === SCHEMA_REGISTRY_TOPIC) return SCHEMAS_LEVEL
+  if (record.type === 'ConfigRecord' && SCHEMA_VALIDATION.test(record.name)) {
+    if (record.value?.trim().toLowerCase() === 'true') return SCHEMAS_LEVEL
+  }
   if (record.type === 'UserScramCredentialRecord' && record.successorStoredKey !== null) {
     return SUCCESSOR_LEVEL
   }

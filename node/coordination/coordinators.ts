@@ -49,6 +49,8 @@ export interface CoordinatorsDeps {
   readonly topics: NodeTopics
   readonly producerIds: ProducerIds
   readonly controller: ControllerPort
+  /** The coordinator of the schema registry. */
+  readonly schemas: Coordinator
   readonly lags: Pick<ClusterLags, 'measure'>
   readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'brokerEpoch' | 'settings' | 'authorizer'>
 }
@@ -143,9 +145,14 @@ export class Coordinators {
       producerId: () => deps.producerIds.take(),
       disabled: () => transactionsDisabled(partitions.image, member),
     })
-    const all: readonly Coordinator[] = [this.groups, this.transactions, this.shares.coordinator]
+    const all: readonly Coordinator[] = [
+      this.groups,
+      this.transactions,
+      this.shares.coordinator,
+      deps.schemas,
+    ]
     this.#byTopic = new Map(all.map((one) => [one.topic.name, one]))
-    const internalTopics = all.map(({ topic }) => topic).filter(({ isPruned }) => !isPruned)
+    const internalTopics = all.map(({ topic }) => topic).filter(({ hasNoTable }) => !hasNoTable)
     this.tables = coordinatorTables({ world, settings, logger, partitions, internalTopics })
   }
 
@@ -166,7 +173,7 @@ export class Coordinators {
         const coordinator = this.#byTopic.get(partition.topic)
         if (coordinator === undefined) return
         const { topic } = coordinator
-        const table = topic.isPruned ? undefined : this.tables.of(tableLog(partition, topic))
+        const table = topic.hasNoTable ? undefined : this.tables.of(tableLog(partition, topic))
         coordinator.onLeadership(partition.index, new PartitionCoordinatorLog(partition, table))
       },
       onResigned: (topic, index) => this.#byTopic.get(topic)?.onResignation(index),

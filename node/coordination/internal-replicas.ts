@@ -3,8 +3,9 @@ import type { Settings } from '../../config/settings.ts'
 import { OFFSETS_TOPIC } from '../../coordinator/group/records.ts'
 import { SHARE_STATE_TOPIC } from '../../coordinator/share/records.ts'
 import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
+import { REGISTRY_TOPIC } from '../../registry/records.ts'
 
-const INTERNAL_TOPICS = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC]
+const INTERNAL_TOPICS = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC, REGISTRY_TOPIC]
 
 /** Returns undefined for a topic that is not internal. */
 export function internalReplicasOf(settings: Settings, name: string): number | undefined {

@@ -25,7 +25,8 @@ export function autoCreation(
     sizeOf: (name) => {
       const topic = internalTopic(name)
       if (topic === undefined) return { partitions: -1, replicas: -1 }
-      const partitions = settings.number(topic.settings.partitions)
+      const setting = topic.settings.partitions
+      const partitions = setting === undefined ? 1 : settings.number(setting)
       return { partitions, replicas: replicasOf(topic, settings, brokerCount()) }
     },
     configsOf: (name) => {

@@ -25,6 +25,7 @@ import { Node } from '../node.ts'
 import { Bridge } from './bridge.ts'
 import { FolderDisk } from './folder-disk.ts'
 import { Pump } from './pump.ts'
+import type { RegistryListener } from './registry-listener.ts'
 
 export interface TestClusterOptions {
   /** Number of nodes, from 1 to 9. Defaults to 3. */
@@ -38,6 +39,8 @@ export interface TestClusterOptions {
   readonly seed?: number
   /** Directory for the nodes' files, created if it is missing. By default, files are in memory. */
   readonly directory?: string
+  /** Whether each node serves the schema registry's REST API. */
+  readonly schemaRegistry?: boolean
 }
 
 const KAFKA_PORT = 9092
@@ -45,14 +48,17 @@ const CLUSTER_PORT = 9093
 const READY_WITHIN_MS = 60_000
 const DATA = '/data'
 
-const OPTIONS: readonly string[] = ['nodes', 'settings', 'seed', 'directory']
+const OPTIONS: readonly string[] = ['nodes', 'settings', 'seed', 'directory', 'schemaRegistry']
 const NODES_MAX = 9
 
-/** Starts a cluster and waits until it is ready. Throws UserError for invalid options. */
-export async function startCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
+/** `listener` is a RegistryListener, a type that the published declarations must not refer to. */
+export async function startCluster(
+  options: TestClusterOptions = {},
+  listener?: unknown,
+): Promise<TestCluster> {
   checkRuntime()
   checkOptions(options)
-  const cluster = new TestCluster(options)
+  const cluster = new TestCluster(options, listener)
   try {
     await cluster.start()
   } catch (error) {
@@ -99,7 +105,7 @@ export class TestCluster {
   readonly #isOnDisk: boolean
 
   /** Use `startCluster`. */
-  constructor(options: TestClusterOptions) {
+  constructor(options: TestClusterOptions, listener?: unknown) {
     const count = options.nodes ?? 3
     const { directory, seed = 1 } = options
     if (directory !== undefined) rejectForeignLocation(new RealDisk(), directory)
@@ -115,9 +121,11 @@ export class TestCluster {
     for (const [name, value] of Object.entries(options.settings ?? {})) {
       settings[name] = String(value)
     }
+    assert(!options.schemaRegistry || listener !== undefined, 'the registry needs its listener')
+    const registry = options.schemaRegistry ? listener : undefined
     this.nodes = names.map((name, at) => {
       const deps = { id: at + 1, name, world: this.#world, pump: this.#pump, settings }
-      return new TestNode({ ...deps, folder: directory && `${directory}/${name}` })
+      return new TestNode({ ...deps, registry, folder: directory && `${directory}/${name}` })
     })
   }
 
@@ -131,6 +139,11 @@ export class TestCluster {
     return this.brokers.join(',')
   }
 
+  /** The schema registry of the first node. Throws UserError without the option for it. */
+  get schemaRegistryUrl(): string {
+    return this.nodes[0]!.schemaRegistryUrl
+  }
+
   async start(): Promise<void> {
     for (const node of this.nodes) await node.listen()
     const starts = Promise.all(this.nodes.map((node) => node.boot()))
@@ -140,6 +153,7 @@ export class TestCluster {
     for (const node of this.nodes) node.setClock(realClock.nowMs(), nowMs)
     this.#pump.start()
     await starts
+    for (const node of this.nodes) await node.serveRegistry()
   }
 
   /** Partitions the network between two nodes. Clients can still reach both. */
@@ -176,6 +190,7 @@ interface TestNodeDeps {
   readonly settings: Readonly<Record<string, string>>
   /** The directory for the node's disk; undefined for an in-memory disk. */
   readonly folder: string | undefined
+  readonly registry: unknown
 }
 
 export class TestNode {
@@ -187,6 +202,8 @@ export class TestNode {
   /** The disk of the running process. */
   #folderDisk: FolderDisk | undefined
   #failure: unknown
+  #node: Node | undefined
+  #registry: Awaited<ReturnType<RegistryListener>> | undefined
 
   constructor(deps: TestNodeDeps) {
     const { id, name, world, pump } = deps
@@ -206,6 +223,12 @@ export class TestNode {
     return `127.0.0.1:${this.#bridge.port}`
   }
 
+  /** Stays the same when the node restarts. Throws UserError without the option for it. */
+  get schemaRegistryUrl(): string {
+    if (this.#registry !== undefined) return `http://127.0.0.1:${this.#registry.port}`
+    throw new UserError('the cluster has no schema registry; pass { schemaRegistry: true }')
+  }
+
   get isRunning(): boolean {
     return this.#host.isRunning
   }
@@ -221,6 +244,7 @@ export class TestNode {
     this.#folderDisk = undefined
     await disk?.end()
     await this.#bridge.close()
+    await this.#registry?.close()
     this.#deps.pump.wake()
   }
 
@@ -231,6 +255,26 @@ export class TestNode {
     const serves = this.boot()
     this.#deps.pump.wake()
     await serves
+    await this.serveRegistry()
+  }
+
+  /** Internal: opens the port of the schema registry once the node runs. */
+  async serveRegistry(): Promise<void> {
+    const listen = this.#deps.registry as RegistryListener | undefined
+    if (listen === undefined) return
+    const node = this.#node!
+    const { clock, logger } = this.#host.world
+    const resume = () =>
+      new Promise<void>((resolve) => {
+        clock.after(0, resolve)
+        this.#deps.pump.wake()
+      })
+    await resume()
+    node.schemas.follow()
+    this.#registry = await listen({
+      ...{ settings: node.settings, logger, port: this.#registry?.port ?? 0 },
+      run: (work) => resume().then(() => work(node, resume)),
+    })
   }
 
   /** Pauses the node as SIGSTOP would: connections stay open, but it does not respond. */
@@ -267,7 +311,11 @@ export class TestNode {
       this.#host.kill()
       void disk?.end()
     }
-    await Node.start(disk === undefined ? world : { ...world, disk }, this.#settings(), onFatal)
+    this.#node = await Node.start(
+      disk === undefined ? world : { ...world, disk },
+      this.#settings(),
+      onFatal,
+    )
     if (this.#failure !== undefined) throw this.#failure
   }
 

@@ -8,7 +8,7 @@ const CLIENT = 'dist/client/client.js'
 const STREAMS = 'dist/streams/app.js'
 const DRIVER = 'dist/streams/testing/driver.js'
 const QUEUE = 'dist/queue/queue.js'
-const TESTING = 'dist/node/testing/cluster.js'
+const TESTING = 'dist/http/testing/start-cluster.js'
 const LIBRARIES = { client: CLIENT, streams: STREAMS, driver: DRIVER, queue: QUEUE }
 const FOLDER = 'dist/libraries'
 /** Matches the relative specifier of an import, a re-export or an import type in a declaration. */

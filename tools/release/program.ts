@@ -23,7 +23,7 @@ const RULE = `\n${'-'.repeat(80)}\n\n`
  */
 export async function writeProgram(root: string): Promise<void> {
   const folder = join(root, 'dist/node')
-  const entries = { main: 'dist/cli/main.js', testing: 'dist/node/testing/cluster.js' }
+  const entries = { main: 'dist/cli/main.js', testing: 'dist/http/testing/start-cluster.js' }
   const { outputFiles, metafile } = await build({
     ...COMMON_JS,
     stdin: lazyEntries(root, entries),

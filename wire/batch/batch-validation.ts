@@ -77,7 +77,21 @@ const RECORD_ERRORS_MAX = 100
 const INFLATED_SLACK_BYTES = 32 * 1024 * 1024
 const INFLATED_BYTES_MAX = 1024 * 1024 * 1024
 
+export interface RecordRejection {
+  readonly error: number
+  readonly message: string
+}
+
+/** A further check of the records that clients produce to a topic. */
+export interface RecordFilter {
+  /** Called before the first record of each batch. */
+  begin(): void
+  /** `cursor` is on a record in `records`. The filter may read all of its headers, or none. */
+  check(records: Buffer, cursor: RecordCursor): RecordRejection | undefined
+}
+
 export interface AppendRules {
+  readonly recordFilter?: RecordFilter | undefined
   readonly maxMessageBytes: number
   readonly timestampType: 'CreateTime' | 'LogAppendTime'
   /** How far a record timestamp may be before and after the leader's clock. */
@@ -431,9 +445,17 @@ class BatchChecker {
     let offsetOfMax = 0
     let keyless = 0
     let misplaced = 0
+    const filter = this.#rules.isClient ? this.#rules.recordFilter : undefined
+    filter?.begin()
     cursor.reset(records, from, to)
     for (let index = 0; index < count; index++) {
       if (!cursor.next()) return this.#rejectRecord()
+      const rejection = filter?.check(records, cursor)
+      if (rejection !== undefined) {
+        const { error, message } = rejection
+        if (error === INVALID_RECORD) this.#addError(index, error, message)
+        return reject(verdict, error, `Record ${index}: ${message}`)
+      }
       if (cursor.offsetDelta !== index) misplaced++
       if (cursor.keyLength < 0) keyless++
       const delta = cursor.timestampDelta

@@ -1,0 +1,56 @@
+/** Connects the schema registry to the rest of a node. */
+import type { Logger } from '../../base/logger.ts'
+import type { Turn } from '../../base/turn.ts'
+import type { World } from '../../base/world.ts'
+import type { TopicValues } from '../../config/topic-log-config.ts'
+import { ANONYMOUS } from '../../kafka/client-permissions.ts'
+import { leaderOf } from '../../metadata/image/image.ts'
+import { REGISTRY_TOPIC } from '../../registry/records.ts'
+import { SchemaRegistry } from '../../registry/registry.ts'
+import { schemaFilter } from '../../registry/validation.ts'
+import { errorName, NONE, UNSUPPORTED_VERSION } from '../../wire/errors.ts'
+import type { NodeTopics } from '../adapters/topics.ts'
+import type { ClusterMember } from '../cluster-member.ts'
+import type { Relay } from '../relay/relay.ts'
+
+/** Its calls carry no user, because the node that received a request has authorized it. */
+export const REGISTRY_SERVICE = 'schema-registry'
+const NO_USER = { principal: ANONYMOUS, host: '' }
+
+export function schemaRegistryOf(deps: {
+  readonly world: World
+  readonly turn: Turn
+  readonly logger: Logger
+  readonly topics: NodeTopics
+  readonly member: Pick<ClusterMember, 'mesh' | 'quorum' | 'settings'>
+  relay(): Relay
+  refreshMetadata(): Promise<boolean>
+}): SchemaRegistry {
+  const { world, turn, logger, topics, member, refreshMetadata } = deps
+  const { name } = REGISTRY_TOPIC
+  const topic = () => member.quorum.image.topics.get(name)
+  return new SchemaRegistry({
+    ...{ clock: member.mesh.time.asClock(), turn, logger, maybe: world.maybe, refreshMetadata },
+    bytesMax: () => member.settings().number('schema.registry.max.bytes'),
+    topicId: () => topic()?.id,
+    leader: () => {
+      const partition = topic()?.partitions[0]
+      return partition === undefined ? -1 : leaderOf(member.quorum.image, partition)
+    },
+    call: (nodeId, body, timeoutMs) =>
+      deps.relay().call({ nodeId, user: NO_USER, service: REGISTRY_SERVICE, body, timeoutMs }),
+    createTopic: async () => {
+      const errorCode = (await topics.create(undefined, [name])).get(name) ?? NONE
+      if (errorCode === UNSUPPORTED_VERSION) return 'all nodes must be upgraded first'
+      return errorCode === NONE ? undefined : `${name} was not created (${errorName(errorCode)})`
+    },
+  })
+}
+
+/** Adds the check of schema IDs to the settings of a topic that asks for it. */
+export function withValidation(registry: SchemaRegistry, topic: string, values: TopicValues) {
+  const recordFilter = schemaFilter(registry, topic, values.validatedParts)
+  if (recordFilter === undefined) return values
+  registry.follow()
+  return { ...values, log: { ...values.log, recordFilter } }
+}

@@ -1,0 +1,226 @@
+/**
+ * The contents of the registry. Records are kept by key, and every index derives from single
+ * records, so any compacted history replays to the same state.
+ */
+import type { Metadata } from '../schemas/rest-types.ts'
+import type { Reference } from '../schemas/schema.ts'
+import {
+  type Config,
+  GLOBAL,
+  type Level,
+  type Mode,
+  type RegistryRecord,
+  type Retired,
+  type Schema,
+  type VersionValue,
+} from './records.ts'
+
+export interface Version extends VersionValue {
+  readonly subject: string
+  readonly version: number
+}
+
+export interface StoredSchema extends Schema {
+  readonly id: number
+  readonly sizeBytes: number
+}
+
+/** Roughly the memory that a schema or a version takes, apart from its text. */
+const OVERHEAD_BYTES = 400
+const NONE: readonly never[] = []
+
+export const sizeOf = ({ text, references, metadata }: Schema): number =>
+  OVERHEAD_BYTES + text.length + JSON.stringify([references, metadata]).length
+
+/** A multimap that needs no array for a key with one value. */
+class Index<K, V extends number | Version> {
+  readonly #values = new Map<K, V | V[]>()
+
+  get(key: K): readonly V[] {
+    const found = this.#values.get(key)
+    return found === undefined ? NONE : Array.isArray(found) ? found : [found]
+  }
+
+  add(key: K, value: V): void {
+    const found = this.#values.get(key)
+    if (Array.isArray(found)) found.push(value)
+    else this.#values.set(key, found === undefined ? value : [found, value])
+  }
+
+  remove(key: K, value: V): void {
+    const rest = this.get(key).filter((one) => one !== value)
+    if (rest.length === 0) this.#values.delete(key)
+    else this.#values.set(key, rest)
+  }
+}
+
+const targetOf = ({ subject, version }: Omit<Reference, 'name'>) => `${version} ${subject}`
+
+export class RegistryState {
+  highestId = 0
+  sizeBytes = 0
+  /** Increases with each record. */
+  revision = 0
+  readonly configs = new Map<string, Config>()
+  readonly modes = new Map<string, Mode>()
+  readonly #role: 'writer' | 'copy'
+  readonly #schemas = new Map<number, StoredSchema | Retired>()
+  /** The versions of each subject in ascending order, including the soft-deleted ones. */
+  readonly #subjects = new Map<string, Version[]>()
+  readonly #byHash = new Index<string, number>()
+  readonly #byGuid = new Index<string, number>()
+  readonly #users = new Index<number, Version>()
+  readonly #referrers = new Index<string, number>()
+
+  /** The writer drops the texts, which its node's copy has. Only the writer looks up hashes. */
+  constructor(role: 'writer' | 'copy') {
+    this.#role = role
+  }
+
+  replay({ key, value }: RegistryRecord): void {
+    this.revision++
+    if (key[0] === 'schema') this.#setSchema(key[1], value as Schema | Retired)
+    else if (key[0] === 'version') this.#setVersion(key[1], key[2], value as VersionValue | null)
+    else {
+      const values: Map<string, unknown> = key[0] === 'config' ? this.configs : this.modes
+      if (value === null) values.delete(key[1])
+      else values.set(key[1], value)
+    }
+  }
+
+  activate(): void {}
+
+  deactivate(): void {}
+
+  #setSchema(id: number, value: Schema | Retired): void {
+    this.highestId = Math.max(this.highestId, id)
+    this.#index(this.schema(id), 'remove')
+    if ('text' in value) {
+      const { format, hash, guid, metadata } = value
+      this.#schemas.set(id, {
+        ...{ id, format, hash, guid, metadata, sizeBytes: sizeOf(value) },
+        text: this.#role === 'copy' ? value.text : '',
+        references: value.references.length === 0 ? NONE : value.references,
+        normalHash: value.normalHash === hash ? hash : value.normalHash,
+      })
+    } else this.#schemas.set(id, value)
+    this.#index(this.schema(id), 'add')
+  }
+
+  #index(schema: StoredSchema | undefined, change: 'add' | 'remove'): void {
+    if (schema === undefined) return
+    const { id } = schema
+    this.sizeBytes += change === 'add' ? schema.sizeBytes : -schema.sizeBytes
+    if (this.#role === 'writer') this.#byHash[change](schema.hash, id)
+    this.#byGuid[change](schema.guid, id)
+    for (const target of new Set(schema.references.map(targetOf)))
+      this.#referrers[change](target, id)
+  }
+
+  #setVersion(name: string, version: number, value: VersionValue | null): void {
+    const versions = this.#subjects.get(name) ?? []
+    // All versions share one copy of the name.
+    const subject = versions[0]?.subject ?? name
+    const at = versions.findLastIndex((one) => one.version < version) + 1
+    if (versions[at]?.version === version) {
+      const [old] = versions.splice(at, 1)
+      this.#users.remove(old!.id, old!)
+      this.sizeBytes -= OVERHEAD_BYTES
+    }
+    if (value !== null) {
+      const { id, isDeleted, timeMs } = value
+      const added = { subject, version, id, isDeleted, timeMs }
+      versions.splice(at, 0, added)
+      this.#users.add(id, added)
+      this.sizeBytes += OVERHEAD_BYTES
+    }
+    if (versions.length === 0) this.#subjects.delete(subject)
+    else this.#subjects.set(subject, versions)
+  }
+
+  schema(id: number): StoredSchema | undefined {
+    const found = this.#schemas.get(id)
+    return found !== undefined && 'id' in found ? found : undefined
+  }
+
+  /** Also knows the schemas that were deleted permanently. */
+  hashOf(id: number): string | undefined {
+    return this.#schemas.get(id)?.hash
+  }
+
+  idsWithHash(hash: string): readonly number[] {
+    return this.#byHash.get(hash)
+  }
+
+  idsWithGuid(guid: string): readonly number[] {
+    return this.#byGuid.get(guid)
+  }
+
+  /** The versions that have this schema. */
+  usersOf(id: number): readonly Version[] {
+    return this.#users.get(id)
+  }
+
+  /** The IDs of the schemas that refer to a version. */
+  referrersOf(version: Version): readonly number[] {
+    return this.#referrers.get(targetOf(version))
+  }
+
+  subjects(): IterableIterator<string> {
+    return this.#subjects.keys()
+  }
+
+  versions(subject: string, withDeleted = false): readonly Version[] {
+    const all = this.#subjects.get(subject) ?? NONE
+    return withDeleted ? all : all.filter(({ isDeleted }) => !isDeleted)
+  }
+
+  /** Also returns a soft-deleted version. */
+  version(subject: string, version: number): Version | undefined {
+    return this.#subjects.get(subject)?.findLast((one) => one.version === version)
+  }
+
+  /** The subject's configuration, completed by the global one. */
+  configOf(subject: string): Config & { readonly compatibilityLevel: Level } {
+    const { configs } = this
+    return { compatibilityLevel: 'BACKWARD', ...configs.get(GLOBAL), ...configs.get(subject) }
+  }
+
+  modeOf(subject: string): Mode {
+    const global = this.modes.get(GLOBAL) ?? 'READWRITE'
+    return global === 'READONLY_OVERRIDE' ? global : (this.modes.get(subject) ?? global)
+  }
+
+  /** The versions that a new schema with this metadata must be compatible with, newest first. */
+  predecessors(subject: string, metadata: Metadata | undefined): Version[] {
+    const { compatibilityLevel: level, compatibilityGroup: group } = this.configOf(subject)
+    const groupOf = (one: Metadata | undefined) => group && one?.properties?.[group]
+    const versions = this.versions(subject)
+      .filter(({ id }) => groupOf(this.schema(id)?.metadata) === groupOf(metadata))
+      .reverse()
+    return level.endsWith('_TRANSITIVE') ? versions : versions.slice(0, level === 'NONE' ? 0 : 1)
+  }
+
+  /**
+   * Returns the newest version that has the schema. A schema without metadata matches any, because
+   * serializers do not send it.
+   */
+  find(subject: string, wanted: Wanted, withDeleted = false): Version | undefined {
+    const versions = this.versions(subject, withDeleted)
+    const having = (hash: 'hash' | 'normalHash') =>
+      versions.findLast(({ id }) => {
+        const schema = this.schema(id)
+        if (schema?.[hash] !== wanted[hash]) return false
+        return wanted.metadata === undefined || hasMetadata(schema, wanted.metadata)
+      })
+    return having('hash') ?? (wanted.isNormalized ? having('normalHash') : undefined)
+  }
+}
+
+export interface Wanted extends Pick<Schema, 'hash' | 'normalHash' | 'metadata'> {
+  readonly isNormalized: boolean
+}
+
+/** Metadata is stored with its names sorted. */
+export const hasMetadata = (schema: Schema, metadata: Metadata | undefined): boolean =>
+  JSON.stringify(schema.metadata) === JSON.stringify(metadata)

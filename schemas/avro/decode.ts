@@ -1,0 +1,211 @@
+/** Decodes Avro's binary encoding, and resolves the writer's schema to the reader's. */
+import { ByteReader, bytesIn, floatIn, narrowed } from '../bytes.ts'
+import { integerOf, type JsonObject, numberOf } from '../json-text.ts'
+import { NESTING_MAX, own, put, type Style } from '../schema.ts'
+import { logicalTypeOf } from './logical-types.ts'
+import { isDefaultOf } from './parse.ts'
+import {
+  type AvroEnum,
+  type AvroField,
+  type AvroRecord,
+  type AvroType,
+  describe,
+  isPromotable,
+  type NamedType,
+  nameOf,
+  namesMatch,
+  writerFieldOf,
+} from './types.ts'
+
+/** Items such as nulls take no bytes, so the size of the data does not limit their number. */
+const EMPTY_ITEMS_MAX = 1_000_000
+
+/** How the fields of a writer's record become those of a reader's. */
+interface Plan {
+  readonly read: readonly { readonly from: AvroType; readonly to: AvroField | undefined }[]
+  readonly defaulted: readonly AvroField[]
+}
+
+const plans = new WeakMap<AvroRecord, WeakMap<AvroRecord, Plan>>()
+
+/** Throws if the bytes are not a value of `writer`, or `reader` cannot represent that value. */
+export function decodeAvro(bytes: Buffer, writer: AvroType, reader: AvroType, style: Style) {
+  const input = new ByteReader(bytes)
+  const value = new Decoder(input, style).read(writer, reader, 0)
+  if (input.leftBytes > 0) throw new Error(`${input.leftBytes} bytes are left over`)
+  return value
+}
+
+function planOf(writer: AvroRecord, reader: AvroRecord): Plan {
+  const known = plans.get(writer)?.get(reader)
+  if (known !== undefined) return known
+  const fields = [...reader.fields.values()]
+  const targets = new Map(fields.map((field) => [writerFieldOf(field, writer), field]))
+  const defaulted = fields.filter((field) => writerFieldOf(field, writer) === undefined)
+  const missing = defaulted.find((field) => field.default === undefined)
+  if (missing !== undefined) {
+    throw new Error(`the field ${reader.name}.${missing.name} is missing and has no default`)
+  }
+  const read = [...writer.fields.values()].map((one) => ({ from: one.type, to: targets.get(one) }))
+  const plan = { read, defaulted }
+  plans.set(writer, (plans.get(writer) ?? new WeakMap()).set(reader, plan))
+  return plan
+}
+
+const isSameKind = (reader: AvroType, writer: AvroType) =>
+  reader.kind === writer.kind && (!('name' in reader) || namesMatch(reader, writer as NamedType))
+
+/** Returns the reader's type, or the branch of its union, that takes a value of `writer`. */
+function targetOf(reader: AvroType, writer: AvroType): AvroType {
+  const choices = reader.kind === 'union' ? reader.branches : [reader]
+  const found =
+    choices.find((one) => one.kind === writer.kind && nameOf(one) === nameOf(writer)) ??
+    choices.find((one) => isSameKind(one, writer)) ??
+    choices.find((one) => isPromotable(one, writer))
+  if (found !== undefined) return found
+  throw new Error(`a value of type ${describe(writer)} cannot be read as ${describe(reader)}`)
+}
+
+function choose<T>(choices: readonly T[], index: number | bigint): T {
+  const found = choices[Number(index)]
+  if (found === undefined) throw new Error(`index ${index} is not in the schema`)
+  return found
+}
+
+/** Represents an underlying value as its type requires. */
+function presented(type: AvroType, value: unknown, style: Style, logical = logicalTypeOf(type)) {
+  const converted = logical?.decode(value as never, style)
+  if (converted !== undefined) return converted
+  if (type.kind === 'float' || type.kind === 'double') return floatIn(style, Number(value))
+  if (type.kind === 'string') return String(value)
+  if (type.kind !== 'bytes' && type.kind !== 'fixed') return value
+  return bytesIn(style, typeof value === 'string' ? Buffer.from(value) : (value as Buffer))
+}
+
+/** Converts a default from its JSON form. Each call returns a new object. */
+export function defaultValue(type: AvroType, json: unknown, style: Style, depth = 0): unknown {
+  if (depth > NESTING_MAX || !isDefaultOf(type, json)) {
+    throw new Error(`the schema has an invalid default for type ${describe(type)}`)
+  }
+  const inner = (of: AvroType, one: unknown) => defaultValue(of, one, style, depth + 1)
+  switch (type.kind) {
+    case 'union':
+      return inner(type.branches.find((one) => isDefaultOf(one, json))!, json)
+    case 'array':
+      return (json as unknown[]).map((one) => inner(type.items, one))
+    case 'map':
+      return Object.fromEntries(
+        Object.entries(json as JsonObject).map(([key, one]) => [key, inner(type.items, one)]),
+      )
+    case 'record':
+      return Object.fromEntries(
+        [...type.fields.values()].map((field) => {
+          const given = own(json as JsonObject, field.name)
+          return [field.name, inner(field.type, given === undefined ? field.default : given)]
+        }),
+      )
+    case 'int':
+    case 'long':
+      return presented(type, narrowed(BigInt(integerOf(json)!)), style)
+    case 'bytes':
+    case 'fixed':
+      return presented(type, Buffer.from(json as string, 'latin1'), style)
+    default:
+      return presented(type, numberOf(json) ?? json, style)
+  }
+}
+
+class Decoder {
+  readonly #input: ByteReader
+  readonly #style: Style
+  #itemsLeft: number
+
+  constructor(input: ByteReader, style: Style) {
+    this.#input = input
+    this.#style = style
+    this.#itemsLeft = EMPTY_ITEMS_MAX + 2 * input.leftBytes
+  }
+
+  read(writer: AvroType, wanted: AvroType, depth: number): unknown {
+    const input = this.#input
+    if (--this.#itemsLeft < 0) throw new Error(`the data has more than ${EMPTY_ITEMS_MAX} items`)
+    if (depth > NESTING_MAX) throw new Error(`the data has more than ${NESTING_MAX} levels`)
+    if (writer.kind === 'union') {
+      const branch = choose(writer.branches, input.zigzag())
+      return this.read(branch, writer === wanted ? branch : wanted, depth)
+    }
+    const isSame = writer === wanted || isSameKind(wanted, writer)
+    const reader = isSame ? wanted : targetOf(wanted, writer)
+    switch (writer.kind) {
+      case 'record':
+        return this.#record(planOf(writer, reader as AvroRecord), depth + 1)
+      case 'enum':
+        return symbolOf(choose(writer.symbols, input.zigzag()), reader as AvroEnum)
+      case 'array':
+      case 'map':
+        return this.#collection(writer, (reader as typeof writer).items, depth + 1)
+      default: {
+        // Only the writer knows the unit of a time or the scale of a decimal.
+        const logical = logicalTypeOf(reader) && (logicalTypeOf(writer) ?? logicalTypeOf(reader))
+        return presented(reader, this.#scalar(writer), this.#style, logical)
+      }
+    }
+  }
+
+  #scalar(type: AvroType): unknown {
+    const input = this.#input
+    switch (type.kind) {
+      case 'boolean':
+        return input.byte() !== 0
+      case 'int':
+      case 'long':
+        return input.zigzag()
+      case 'float':
+        return input.float()
+      case 'double':
+        return input.double()
+      case 'string':
+        return input.text(Number(input.zigzag()))
+      case 'bytes':
+        return input.take(Number(input.zigzag()))
+      case 'fixed':
+        return input.take(type.size)
+      default:
+        return null
+    }
+  }
+
+  #record({ read, defaulted }: Plan, depth: number): object {
+    const record: Record<string, unknown> = {}
+    for (const { from, to } of read) {
+      const value = this.read(from, to?.type ?? from, depth)
+      if (to !== undefined) put(record, to.name, value)
+    }
+    for (const field of defaulted) {
+      put(record, field.name, defaultValue(field.type, field.default, this.#style))
+    }
+    return record
+  }
+
+  #collection(writer: AvroType & { items: AvroType }, reader: AvroType, depth: number): object {
+    const input = this.#input
+    const items: unknown[] = []
+    const entries: Record<string, unknown> = {}
+    for (let count = Number(input.zigzag()); count !== 0; count = Number(input.zigzag())) {
+      // A negative count is followed by the size of the block.
+      if (count < 0) input.zigzag()
+      for (let left = Math.abs(count); left > 0; left--) {
+        if (writer.kind === 'array') items.push(this.read(writer.items, reader, depth))
+        else
+          put(entries, input.text(Number(input.zigzag())), this.read(writer.items, reader, depth))
+      }
+    }
+    return writer.kind === 'array' ? items : entries
+  }
+}
+
+function symbolOf(symbol: string, reader: AvroEnum): string {
+  const found = reader.indexes.has(symbol) ? symbol : reader.default
+  if (found === undefined) throw new Error(`the enum ${reader.name} has no symbol ${symbol}`)
+  return found
+}

@@ -1,0 +1,167 @@
+/** Encodes a value in Avro's binary encoding. */
+import { type ByteWriter, expectBytes, expectFloat, expectInteger } from '../bytes.ts'
+import { isObject, type JsonObject, numberOf } from '../json-text.ts'
+import { InvalidValueError, mismatch, NESTING_MAX, own, type Style } from '../schema.ts'
+import { isDate } from '../times.ts'
+import { defaultValue } from './decode.ts'
+import { logicalTypeOf } from './logical-types.ts'
+import { type AvroRecord, type AvroType, type AvroUnion, describe, nameOf } from './types.ts'
+
+/** Throws InvalidValueError. */
+export function encodeAvro(output: ByteWriter, type: AvroType, value: unknown, style: Style): void {
+  new Encoder(output, style).write(type, value, 0)
+}
+
+const isRecord = (value: unknown): value is JsonObject =>
+  isObject(value) && !ArrayBuffer.isView(value) && !isDate(value)
+
+/** A quick test that spares most unions the cost of a failed attempt. */
+function mayHold(type: AvroType, value: unknown, style: Style): boolean {
+  if (value === null || type.kind === 'null') return value === null && type.kind === 'null'
+  if (type.kind === 'record' || type.kind === 'map') return isRecord(value)
+  if (type.kind === 'array') return Array.isArray(value)
+  if (type.kind === 'boolean') return typeof value === 'boolean'
+  if (type.kind === 'string' || type.kind === 'enum') return typeof value === 'string'
+  if (isRecord(value) || Array.isArray(value)) return false
+  return typeof value !== 'string' || style === 'json' || logicalTypeOf(type) !== undefined
+}
+
+/** Ranks the branches that could hold a value, so that the one that keeps it exactly is first. */
+function costOf(type: AvroType, value: unknown): number {
+  if (typeof value === 'string') return type.kind === 'string' || type.kind === 'enum' ? 0 : 1
+  if (type.kind !== 'float' && type.kind !== 'double') return 0
+  if (typeof value !== 'number') return type.kind === 'float' ? 2 : 1
+  return type.kind === 'float' && Math.fround(value) !== numberOf(value) ? 1 : 0
+}
+
+class Encoder {
+  readonly #output: ByteWriter
+  readonly #style: Style
+
+  constructor(output: ByteWriter, style: Style) {
+    this.#output = output
+    this.#style = style
+  }
+
+  write(type: AvroType, value: unknown, depth: number): void {
+    if (depth > NESTING_MAX) throw new InvalidValueError(`has more than ${NESTING_MAX} levels`)
+    if (type.kind === 'union') this.#union(type, value, depth)
+    else if (type.kind === 'record') this.#record(type, value, depth + 1)
+    else if (type.kind === 'array') this.#array(type.items, value, depth + 1)
+    else if (type.kind === 'map') this.#map(type.items, value, depth + 1)
+    else this.#scalar(type, logicalTypeOf(type)?.encode(value) ?? value)
+  }
+
+  #scalar(type: AvroType, value: unknown): void {
+    const output = this.#output
+    switch (type.kind) {
+      case 'null':
+        if (value !== null) throw mismatch('null', value)
+        break
+      case 'boolean':
+        if (typeof value !== 'boolean') throw mismatch('true or false', value)
+        output.byte(Number(value))
+        break
+      case 'int':
+      case 'long':
+        output.zigzag(expectInteger(value, type.kind === 'int' ? 32 : 64))
+        break
+      case 'float':
+      case 'double':
+        output[type.kind](expectFloat(value, this.#style))
+        break
+      case 'string':
+        this.#text(value)
+        break
+      case 'enum': {
+        const index = type.indexes.get(value as string)
+        if (index === undefined) throw mismatch(`one of ${type.symbols.slice(0, 20)}`, value)
+        output.zigzag(index)
+        break
+      }
+      default: {
+        const bytes = expectBytes(value, this.#style)
+        if (type.kind !== 'fixed') output.zigzag(bytes.length)
+        else if (bytes.length !== type.size) {
+          throw new InvalidValueError(`must have ${type.size} bytes, not ${bytes.length}`)
+        }
+        output.raw(bytes)
+      }
+    }
+  }
+
+  #text(value: unknown): void {
+    if (typeof value !== 'string') throw mismatch('a string', value)
+    const sizeBytes = Buffer.byteLength(value)
+    this.#output.zigzag(sizeBytes)
+    this.#output.text(value, sizeBytes)
+  }
+
+  #within(step: string | number, type: AvroType, value: unknown, depth: number): void {
+    try {
+      this.write(type, value, depth)
+    } catch (error) {
+      throw InvalidValueError.within(step, error)
+    }
+  }
+
+  #record(type: AvroRecord, value: unknown, depth: number): void {
+    if (!isRecord(value)) throw mismatch(`a record ${type.name}`, value)
+    for (const name of Object.keys(value)) {
+      if (type.fields.has(name) || value[name] === undefined) continue
+      throw InvalidValueError.within(name, new InvalidValueError(`is not a field of ${type.name}`))
+    }
+    for (const field of type.fields.values()) {
+      let given = own(value, field.name)
+      if (given === undefined && field.default !== undefined) {
+        given = defaultValue(field.type, field.default, this.#style)
+      }
+      this.#within(field.name, field.type, given, depth)
+    }
+  }
+
+  #array(items: AvroType, value: unknown, depth: number): void {
+    if (!Array.isArray(value)) throw mismatch('an array', value)
+    if (value.length > 0) this.#output.zigzag(value.length)
+    for (let at = 0; at < value.length; at++) this.#within(at, items, value[at], depth)
+    this.#output.byte(0)
+  }
+
+  #map(items: AvroType, value: unknown, depth: number): void {
+    if (!isRecord(value)) throw mismatch('an object', value)
+    const entries = value instanceof Map ? [...value] : Object.entries(value)
+    if (entries.length > 0) this.#output.zigzag(entries.length)
+    for (const [key, one] of entries) {
+      this.#text(key)
+      this.#within(key, items, one, depth)
+    }
+    this.#output.byte(0)
+  }
+
+  /** A value selects its branch by its shape, or by name as in Avro's JSON: `{"long": 1}`. */
+  #union(union: AvroUnion, given: unknown, depth: number): void {
+    const { branches } = union
+    const value = given ?? null
+    const choices = branches
+      .filter((branch) => mayHold(branch, value, this.#style))
+      .sort((a, b) => costOf(a, value) - costOf(b, value))
+      .map((branch): [AvroType, unknown] => [branch, value])
+    const names = isRecord(value) ? Object.keys(value) : []
+    const named = names.length === 1 && branches.find((branch) => nameOf(branch) === names[0])
+    if (named) choices.push([named, (value as JsonObject)[names[0]!]])
+    const start = this.#output.length
+    let failure: unknown
+    for (const [branch, one] of choices) {
+      try {
+        this.#output.zigzag(branches.indexOf(branch))
+        this.write(branch, one, depth)
+        return
+      } catch (error) {
+        if (!(error instanceof InvalidValueError)) throw error
+        if (failure === undefined || branch === named) failure = error
+        this.#output.length = start
+      }
+    }
+    throw failure ?? mismatch(`one of ${describe(union)}`, given)
+  }
+}

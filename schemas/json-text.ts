@@ -1,0 +1,68 @@
+/** Parses and prints JSON without rounding its numbers. */
+import { LosslessNumber } from 'lossless-json'
+import { NESTING_MAX } from './schema.ts'
+
+export type JsonObject = Readonly<Record<string, unknown>>
+
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*|[[\]{}]/g
+
+export const isObject = (value: unknown): value is JsonObject =>
+  typeof value === 'object' &&
+  value !== null &&
+  !Array.isArray(value) &&
+  !(value instanceof LosslessNumber)
+
+/** Returns a number that JavaScript would print differently as a LosslessNumber. */
+export function parseJson(text: string): unknown {
+  const plain: unknown = JSON.parse(text)
+  let depth = 0
+  let hasExact = false
+  // Each number becomes its index in this list, and is put back after parsing.
+  const numbers: (number | LosslessNumber)[] = []
+  const indexed = text.replace(TOKEN, (token) => {
+    const first = token[0]
+    if (first === '[' || first === '{') {
+      if (++depth > NESTING_MAX) throw new SyntaxError(`it has more than ${NESTING_MAX} levels`)
+    } else if (first === ']' || first === '}') depth--
+    else if (first !== '"') {
+      const isPlain = String(Number(token)) === token
+      hasExact ||= !isPlain
+      return String(numbers.push(isPlain ? Number(token) : new LosslessNumber(token)) - 1)
+    }
+    return token
+  })
+  if (!hasExact) return plain
+  return JSON.parse(indexed, (_, value) => (typeof value === 'number' ? numbers[value] : value))
+}
+
+/** Prints compact JSON. Properties that are undefined are left out. */
+export function printJson(value: unknown, isSorted = false): string {
+  if (value instanceof LosslessNumber || typeof value === 'bigint') return value.toString()
+  if (Array.isArray(value)) return `[${value.map((one) => printJson(one, isSorted)).join(',')}]`
+  if (!isObject(value)) return JSON.stringify(value) ?? 'null'
+  const names = Object.keys(value).filter((name) => value[name] !== undefined)
+  if (isSorted) names.sort()
+  const members = names.map((name) => `${JSON.stringify(name)}:${printJson(value[name], isSorted)}`)
+  return `{${members.join(',')}}`
+}
+
+export const exactNumber = (text: string): unknown => new LosslessNumber(text)
+
+/** Returns the value as a double, or undefined if it is not a number. */
+export function numberOf(value: unknown): number | undefined {
+  if (typeof value === 'number') return value
+  if (typeof value === 'bigint') return Number(value)
+  return value instanceof LosslessNumber ? Number(value.value) : undefined
+}
+
+/** Returns undefined unless the value is exactly an integer. */
+export function integerOf(value: unknown): number | bigint | undefined {
+  if (typeof value === 'bigint') return value
+  if (value instanceof LosslessNumber && /^-?\d{1,40}$/.test(value.value)) {
+    return BigInt(value.value)
+  }
+  const number = numberOf(value)
+  if (Number.isSafeInteger(number)) return number
+  // JSON such as 9007199254740994 happens to survive as a double.
+  return Number.isInteger(number) && Math.abs(number!) < 1e21 ? BigInt(String(number)) : undefined
+}

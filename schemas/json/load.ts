@@ -1,0 +1,125 @@
+/** Parses a JSON Schema of draft 4 to 2020-12, and validates documents. It fetches nothing. */
+import { dereference, type Schema, type SchemaDraft, validate } from '@cfworker/json-schema'
+import { messageOf } from '../../base/errors.ts'
+import { isObject, type JsonObject, parseJson } from '../json-text.ts'
+import { type Import, InvalidSchemaError, InvalidValueError, shown } from '../schema.ts'
+
+export type JsonNode = boolean | JsonObject
+
+export const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'object']
+/** The keywords whose value is a schema or a list of schemas, and those that have one per name. */
+const APPLICATORS = `additionalItems additionalProperties allOf anyOf contains else if items not
+  oneOf prefixItems propertyNames then unevaluatedItems unevaluatedProperties`.split(/\s+/)
+const LISTS = ['allOf', 'anyOf', 'oneOf', 'prefixItems']
+const MAPS = '$defs definitions dependencies dependentSchemas patternProperties properties'.split(
+  ' ',
+)
+const NUMBERS = /^(m(in|ax)(imum|Length|Items|Properties|Contains)|multipleOf)$/
+/** Relative references are resolved against this address, which belongs to no host. */
+const BASE = 'schema://registry/'
+
+const isNode = (json: unknown): json is JsonNode => typeof json === 'boolean' || isObject(json)
+
+export class JsonSchema {
+  readonly root: JsonNode
+  /** The schema with its exact numbers, for printing. */
+  readonly exact: unknown
+  readonly draft: SchemaDraft
+  readonly #lookup: Record<string, Schema | boolean> = Object.create(null)
+
+  /** Throws InvalidSchemaError. */
+  constructor(text: string, imports: readonly Import[]) {
+    try {
+      this.exact = parseJson(text)
+      this.root = JSON.parse(text)
+      const documents = [this.root, ...imports.map((one): JsonNode => JSON.parse(one.text))]
+      const nodes = documents.flatMap((document) => [...nodesOf(document, '#')])
+      this.#register(this.root, new URL('root', BASE))
+      // The name of a reference is the text of a `$ref`, which may be relative to an `$id`.
+      const bases = [(this.root as Schema).__absolute_uri__ ?? BASE]
+      for (let at = imports.length; at > 0; at--) {
+        const addresses = bases.map((base) => new URL(imports[at - 1]!.name, base))
+        bases.push(this.#register(documents[at]!, ...addresses))
+      }
+      for (const node of nodes) this.targetOf(node)
+    } catch (cause) {
+      if (cause instanceof InvalidSchemaError) throw cause
+      throw new InvalidSchemaError(`it cannot be read as a JSON Schema: ${messageOf(cause)}`)
+    }
+    const version = String((this.root as JsonObject)['$schema'])
+    this.draft = /draft-04/.test(version) ? '4' : /draft-0/.test(version) ? '7' : '2020-12'
+  }
+
+  /** Makes a document known under each address. Returns the base of its own references. */
+  #register(document: JsonNode, ...addresses: URL[]): string {
+    for (const address of addresses) address.hash = ''
+    const found = dereference(document as Schema, Object.create(null), addresses[0])
+    const base = (document as Schema).__absolute_uri__ ?? addresses[0]!.href
+    for (const [uri, node] of Object.entries(found)) {
+      this.#lookup[uri] ??= node
+      if (uri.split('#')[0] !== base) continue
+      for (const { href } of addresses) this.#lookup[href + uri.slice(base.length)] ??= node
+    }
+    return base
+  }
+
+  /** Returns what the `$ref` of a node points to, or undefined if it has none. */
+  targetOf(node: JsonObject): JsonNode | undefined {
+    const uri = (node as Schema).__absolute_ref__
+    if (uri === undefined) return undefined
+    const target = this.#lookup[uri]
+    if (target !== undefined) return target
+    const problem = `the $ref ${shown(node['$ref'])} cannot be resolved`
+    throw new InvalidSchemaError(`${problem}; another document needs a reference with that name`)
+  }
+
+  /** Throws InvalidValueError. `document` must consist only of JSON values. */
+  check(document: unknown): void {
+    const { errors } = validate(document, this.root as Schema, this.draft, this.#lookup)
+    // The errors go from the root to the cause, which is vague only for a forbidden property.
+    const cause = errors.findLast(({ keyword }) => keyword !== 'false') ?? errors[0]
+    if (cause === undefined) return
+    throw new InvalidValueError(
+      `does not match the schema at ${cause.instanceLocation}: ${cause.error}`,
+    )
+  }
+
+  accepts(node: JsonObject, document: unknown): boolean {
+    return validate(document, node as Schema, this.draft, this.#lookup).valid
+  }
+}
+
+/** Yields a schema and its subschemas, after checking the types of their keywords. */
+function* nodesOf(json: unknown, path: string): Generator<JsonObject> {
+  const expect = (isValid: boolean, at: string, what: string) => {
+    if (!isValid) throw new InvalidSchemaError(`${at}: must be ${what}`)
+  }
+  expect(isNode(json), path, 'a schema, which is an object or a boolean')
+  if (!isObject(json)) return
+  yield json
+  for (const [keyword, value] of Object.entries(json)) {
+    const at = `${path}/${keyword}`
+    if (NUMBERS.test(keyword)) expect(typeof value === 'number', at, 'a number')
+    if (keyword === '$ref' || keyword === 'pattern')
+      expect(typeof value === 'string', at, 'a string')
+    if (keyword === 'enum' || LISTS.includes(keyword)) expect(Array.isArray(value), at, 'an array')
+    if (keyword === 'required') {
+      const areNames = Array.isArray(value) && value.every((one) => typeof one === 'string')
+      expect(areNames, at, 'an array of names')
+    }
+    if (keyword === 'type') {
+      const areKnown = [value].flat().every((one) => TYPES.includes(one as string))
+      expect(areKnown, at, `one of ${TYPES.join(', ')}`)
+    }
+    if (APPLICATORS.includes(keyword)) {
+      const isList = Array.isArray(value) && (keyword === 'items' || LISTS.includes(keyword))
+      if (!isList) yield* nodesOf(value, at)
+      else for (const [index, one] of value.entries()) yield* nodesOf(one, `${at}/${index}`)
+    }
+    if (!MAPS.includes(keyword)) continue
+    expect(isObject(value), at, 'an object')
+    for (const [name, one] of Object.entries(value as JsonObject)) {
+      if (keyword !== 'dependencies' || !Array.isArray(one)) yield* nodesOf(one, `${at}/${name}`)
+    }
+  }
+}

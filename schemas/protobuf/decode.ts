@@ -1,0 +1,192 @@
+/** Decodes Protobuf, with a schema or by field numbers. */
+import { ByteReader, bytesIn, floatIn, narrowed } from '../bytes.ts'
+import { put, type Style } from '../schema.ts'
+import { isoTime } from '../times.ts'
+import {
+  FIELD_NUMBER_MAX,
+  FIXED_32,
+  FIXED_64,
+  type Field,
+  GROUP_END,
+  GROUP_START,
+  hasPresence,
+  type Message,
+  SCALARS,
+  SIZED,
+  VARINT,
+} from './types.ts'
+
+/** The limit of Google's libraries. */
+export const DEPTH_MAX = 100
+const UNKNOWN_DEPTH_MAX = 32
+export const TIMESTAMP = 'google.protobuf.Timestamp'
+
+/** A field as it is on the wire. A value that is not a varint is its bytes. */
+export interface WireField {
+  readonly number: number
+  readonly wireType: number
+  readonly value: number | bigint | Buffer
+}
+
+export function wireFieldsOf(bytes: Buffer): WireField[] {
+  const input = new ByteReader(bytes)
+  const fields: WireField[] = []
+  /** The tag of the group that is being skipped, and the start of its contents. */
+  let group: { number: number; start: number } | undefined
+  for (let depth = 0; input.leftBytes > 0 || depth > 0; ) {
+    const before = bytes.length - input.leftBytes
+    const tag = Number(input.varint())
+    const [number, wireType] = [Math.floor(tag / 8), tag % 8]
+    if (number < 1 || number > FIELD_NUMBER_MAX) throw new Error(`${number} is not a field number`)
+    if (wireType === GROUP_START) {
+      if (depth++ === 0) group = { number, start: bytes.length - input.leftBytes }
+    } else if (wireType === GROUP_END && depth > 0) {
+      const value = bytes.subarray(group!.start, before)
+      if (--depth === 0) fields.push({ number: group!.number, wireType: GROUP_START, value })
+    } else {
+      const value = wireValue(input, wireType)
+      if (depth === 0) fields.push({ number, wireType, value })
+    }
+  }
+  return fields
+}
+
+function wireValue(input: ByteReader, wireType: number): WireField['value'] {
+  if (wireType === VARINT) return input.varint()
+  if (wireType === SIZED) return input.take(Number(input.varint()))
+  if (wireType === FIXED_32 || wireType === FIXED_64)
+    return input.take(wireType === FIXED_32 ? 4 : 8)
+  throw new Error(`wire type ${wireType} is not valid here`)
+}
+
+export function wireTypeOf({ type, target }: Field): number {
+  return SCALARS.get(type)?.wireType ?? (target!.kind === 'enum' ? VARINT : SIZED)
+}
+
+/** Returns the values that one occurrence of a field holds, which are several if it is packed. */
+export function valuesIn(field: Field, { wireType, value }: WireField): WireField['value'][] {
+  const expected = wireTypeOf(field)
+  if (wireType === expected) return [value]
+  if (wireType === GROUP_START && field.target?.kind === 'message') return [value]
+  if (wireType !== SIZED || field.label !== 'repeated') {
+    throw new Error(`the field ${field.name} has wire type ${wireType} instead of ${expected}`)
+  }
+  const input = new ByteReader(value as Buffer)
+  const values: WireField['value'][] = []
+  while (input.leftBytes > 0) values.push(wireValue(input, expected))
+  return values
+}
+
+/** Converts the value of a field that is not a message. An enum value becomes its name. */
+export function scalarOf(field: Field, value: WireField['value'], style: Style): unknown {
+  const { type, target } = field
+  if (typeof value === 'object') {
+    if (type === 'string') return value.toString()
+    if (type === 'bytes') return bytesIn(style, value)
+    if (type === 'float' || type === 'double') return floatIn(style, new ByteReader(value)[type]())
+    if (type.endsWith('32')) return type === 'fixed32' ? value.readUInt32LE() : value.readInt32LE()
+    return narrowed(type === 'fixed64' ? value.readBigUInt64LE() : value.readBigInt64LE())
+  }
+  if (type === 'bool') return Number(value) !== 0
+  const bits = target === undefined && type.endsWith('64') ? 64 : 32
+  let integer = value
+  if (target === undefined && type.startsWith('s')) {
+    const unsigned = BigInt.asUintN(bits, BigInt(value))
+    integer = narrowed((unsigned >> 1n) ^ -(unsigned & 1n))
+  } else if (value >= 2 ** 31) {
+    const isUnsigned = target === undefined && type.startsWith('u')
+    integer = narrowed((isUnsigned ? BigInt.asUintN : BigInt.asIntN)(bits, BigInt(value)))
+  }
+  if (target?.kind !== 'enum') return integer
+  return target.values.find(({ number }) => number === integer)?.name ?? integer
+}
+
+const ZEROS = Buffer.alloc(8)
+
+function zeroOf(field: Field, style: Style, depth: number): unknown {
+  const { target } = field
+  if (target?.kind === 'message') return decodeProtobuf(ZEROS.subarray(8), target, style, depth)
+  const wireType = wireTypeOf(field)
+  return scalarOf(
+    field,
+    wireType === VARINT ? 0 : ZEROS.subarray(wireType === SIZED ? 8 : 0),
+    style,
+  )
+}
+
+const fieldsByNumber = new WeakMap<Message, ReadonlyMap<number, Field>>()
+
+export function fieldOf(message: Message, number: number): Field | undefined {
+  let fields = fieldsByNumber.get(message)
+  if (fields === undefined) {
+    fields = new Map(message.fields.map((field) => [field.number, field]))
+    fieldsByNumber.set(message, fields)
+  }
+  return fields.get(number)
+}
+
+/** Skips unknown fields. An absent field is left out if it has presence, and is zero otherwise. */
+export function decodeProtobuf(bytes: Buffer, message: Message, style: Style, depth = 0): unknown {
+  if (depth > DEPTH_MAX) throw new Error(`the data has more than ${DEPTH_MAX} levels`)
+  const found = new Map<Field, WireField['value'][]>()
+  const chosen = new Map<string | undefined, Field>()
+  for (const wire of wireFieldsOf(bytes)) {
+    const field = fieldOf(message, wire.number)
+    if (field === undefined) continue
+    if (field.oneof !== undefined) chosen.set(field.oneof, field)
+    const values = found.get(field) ?? found.set(field, []).get(field)!
+    for (const value of valuesIn(field, wire)) values.push(value)
+  }
+  const data: Record<string, unknown> = {}
+  for (const field of message.fields) {
+    const { name, target } = field
+    const values = (chosen.get(field.oneof) ?? field) === field ? found.get(field) : undefined
+    const convert = (value: WireField['value']) =>
+      target?.kind === 'message'
+        ? decodeProtobuf(value as Buffer, target, style, depth + 1)
+        : scalarOf(field, value, style)
+    if (field.label === 'repeated') {
+      const items = values?.map(convert) ?? []
+      const pairOf = (entry: unknown) => Object.values(entry as object) as [string, unknown]
+      put(data, name, field.form === 'map' ? Object.fromEntries(items.map(pairOf)) : items)
+    } else if (values !== undefined) {
+      // The parts of a message are merged, and of any other value the last one applies.
+      const isSplit = target?.kind === 'message' && values.length > 1
+      put(data, name, convert(isSplit ? Buffer.concat(values as Buffer[]) : values.at(-1)!))
+    } else if (message.isMapEntry || !hasPresence(field, message)) {
+      put(data, name, zeroOf(field, style, depth + 1))
+    }
+  }
+  return style === 'json' && message.fullName === TIMESTAMP ? (timeOf(data) ?? data) : data
+}
+
+function timeOf({ seconds = 0, nanos = 0 }: Record<string, unknown>): string | undefined {
+  const count = BigInt(seconds as number) * 10n ** 9n + BigInt(nanos as number)
+  return isoTime(count, 9)?.replace(/(000){1,2}Z$/, 'Z')
+}
+
+/** Decodes a message without its schema. A repeated field number becomes a list. */
+export function fieldsOf(bytes: Buffer, depth = 0): Record<string, unknown> {
+  const fields = new Map<number, unknown[]>()
+  for (const field of wireFieldsOf(bytes)) {
+    if (!fields.has(field.number)) fields.set(field.number, [])
+    fields.get(field.number)!.push(unknownValue(field, depth))
+  }
+  return Object.fromEntries(
+    [...fields].map(([number, values]) => [number, values.length === 1 ? values[0] : values]),
+  )
+}
+
+function unknownValue({ wireType, value }: WireField, depth: number): unknown {
+  if (typeof value !== 'object') return narrowed(BigInt.asIntN(64, BigInt(value)))
+  if (wireType === FIXED_64) return narrowed(value.readBigUInt64LE())
+  if (wireType === FIXED_32) return value.readUInt32LE()
+  const isUtf8 = Buffer.from(value.toString()).equals(value)
+  if (isUtf8 && !value.some((byte) => byte < 0x20)) return value.toString()
+  try {
+    if (depth < UNKNOWN_DEPTH_MAX) return fieldsOf(value, depth + 1)
+  } catch {
+    // The bytes are not a nested message.
+  }
+  return value.toString(isUtf8 ? 'utf8' : 'base64')
+}

@@ -1,0 +1,177 @@
+/** Prints a `.proto` file in one layout, without its comments. */
+import { lookUp, type Symbols } from './link.ts'
+import {
+  type Constant,
+  ENUM_NUMBER_MAX,
+  type Enum,
+  FIELD_NUMBER_MAX,
+  type Field,
+  isEdition,
+  type Message,
+  type Option,
+  type ProtoFile,
+  quoted,
+  type Range,
+  type Scope,
+} from './types.ts'
+
+/**
+ * With `symbols`, the file is normalized: type names are fully qualified, and imports, options,
+ * fields and enum values are sorted. Messages keep their order, because records refer to it.
+ */
+export const printProto = (file: ProtoFile, symbols?: Symbols): string =>
+  new Printer(file, symbols).file()
+
+const text = (value: string) => quoted(Buffer.from(value))
+
+const block = (head: string, lines: readonly string[]): string[] =>
+  lines.length === 0 ? [`${head} {}`] : [`${head} {`, ...lines.map((line) => `  ${line}`), '}']
+
+function constant(value: Constant): string {
+  if (typeof value === 'string') return value
+  if (!('fields' in value)) return `[${value.map(constant).join(', ')}]`
+  return `{ ${value.fields.map((one) => `${one.name}: ${constant(one.value)}`).join(', ')} }`
+}
+
+const ranges = (keyword: string, all: readonly Range[], max: number): string[] =>
+  all.map(([first, last]) => {
+    return `${keyword} ${first}${first === last ? '' : ` to ${last === max ? 'max' : last}`};`
+  })
+
+class Printer {
+  readonly #file: ProtoFile
+  readonly #symbols: Symbols | undefined
+
+  constructor(file: ProtoFile, symbols: Symbols | undefined) {
+    this.#file = file
+    this.#symbols = symbols
+  }
+
+  file(): string {
+    const file = this.#file
+    const syntax = file.syntax ?? (this.#symbols && 'proto2')
+    const imports = this.#sorted(file.imports, ({ path }) => path).map(({ path, kind }) => {
+      return `import ${kind === undefined ? '' : `${kind} `}${text(path)};`
+    })
+    const sections = [
+      [
+        ...(syntax ? [`${isEdition(file) ? 'edition' : 'syntax'} = ${text(syntax)};`] : []),
+        ...(file.package === '' ? [] : [`package ${file.package};`]),
+      ],
+      imports,
+      this.#options(file.options),
+      this.#members(file, [], file.package),
+      file.services.flatMap((service) => this.#service(service)),
+    ]
+    const filled = sections.filter(({ length }) => length > 0)
+    return `${filled.map((lines) => lines.join('\n')).join('\n\n')}\n`
+  }
+
+  #sorted<T>(items: readonly T[], keyOf: (item: T) => string | number): readonly T[] {
+    if (this.#symbols === undefined) return items
+    return items.toSorted((a, b) => Number(keyOf(a) > keyOf(b)) - Number(keyOf(a) < keyOf(b)))
+  }
+
+  #assignments(options: readonly Option[]): string[] {
+    const sorted = this.#sorted(options, ({ name }) => name)
+    return sorted.map(({ name, value }) => `${name} = ${constant(value)}`)
+  }
+
+  #options(options: readonly Option[]): string[] {
+    return this.#assignments(options).map((one) => `option ${one};`)
+  }
+
+  #inBrackets(options: readonly Option[]): string {
+    return options.length === 0 ? '' : ` [${this.#assignments(options).join(', ')}]`
+  }
+
+  #name(name: string, scope: string): string {
+    const found = this.#symbols && lookUp(this.#symbols.types, name, scope)
+    return found ? `.${found.fullName}` : name
+  }
+
+  #type({ type, target }: Field): string {
+    return this.#symbols && target ? `.${target.fullName}` : type
+  }
+
+  /** A map or a group declares a message, so the messages before that one are printed first. */
+  #members(scope: Scope, fields: readonly Field[], name: string): string[] {
+    const inline = new Set([...fields, ...scope.extensions].map((one) => one.form && one.target))
+    let printed = 0
+    const messagesBefore = (declared: readonly Field[] | undefined) => {
+      const at = (one: Field) => (one.form ? scope.messages.indexOf(one.target as Message) : 0)
+      const end = declared?.reduce((most, one) => Math.max(most, at(one)), printed)
+      const due = scope.messages.slice(printed, end).filter((message) => !inline.has(message))
+      printed = end ?? scope.messages.length
+      return due.flatMap((one) => block(`message ${one.name}`, this.#body(one)))
+    }
+    const groups = new Map<string | Field, Field[]>()
+    for (const field of this.#sorted(fields, ({ number }) => number)) {
+      const key = field.oneof ?? field
+      if (groups.get(key)?.push(field) === undefined) groups.set(key, [field])
+    }
+    const lines = [...groups].flatMap(([key, members]) => {
+      const own = members.flatMap((field) => this.#field(field))
+      if (typeof key !== 'string') return [...messagesBefore(members), ...own]
+      const options = this.#options((scope as Message).oneofs.get(key)!)
+      return [...messagesBefore(members), ...block(`oneof ${key}`, [...options, ...own])]
+    })
+    const extensions = scope.extensions.flatMap((field) => [
+      ...messagesBefore([field]),
+      ...block(`extend ${this.#name(field.extendee!, name)}`, this.#field(field)),
+    ])
+    const enums = scope.enums.flatMap((one) => this.#enum(one))
+    return [...lines, ...extensions, ...messagesBefore(undefined), ...enums]
+  }
+
+  #field(field: Field): string[] {
+    const { name, label, form } = field
+    const target = field.target as Message
+    const end = ` = ${field.number}${this.#inBrackets(field.options)}`
+    if (form === 'map') {
+      return [`map<${target.fields.map((one) => this.#type(one)).join(', ')}> ${name}${end};`]
+    }
+    const start = label === undefined ? '' : `${label} `
+    if (form === 'group') return block(`${start}group ${target.name}${end}`, this.#body(target))
+    return [`${start}${this.#type(field)} ${name}${end};`]
+  }
+
+  #body(message: Message): string[] {
+    return [
+      ...this.#options(message.options),
+      ...this.#reserved(message, FIELD_NUMBER_MAX),
+      ...this.#members(message, message.fields, message.fullName),
+      ...ranges('extensions', message.extensionRanges, FIELD_NUMBER_MAX),
+    ]
+  }
+
+  #reserved({ reservedNumbers, reservedNames }: Message | Enum, max: number): string[] {
+    const numbers = this.#sorted(reservedNumbers, ([first]) => first)
+    const names = this.#sorted(reservedNames, String).map((name) => {
+      return `reserved ${isEdition(this.#file) && /^\w+$/.test(name) ? name : text(name)};`
+    })
+    return [...ranges('reserved', numbers, max), ...names]
+  }
+
+  #enum(type: Enum): string[] {
+    // The first value is the default, so it keeps its place.
+    const [first, ...others] = type.values
+    const values = [first!, ...this.#sorted(others, ({ number }) => number)]
+    return block(`enum ${type.name}`, [
+      ...this.#options(type.options),
+      ...this.#reserved(type, ENUM_NUMBER_MAX),
+      ...values.map((one) => `${one.name} = ${one.number}${this.#inBrackets(one.options)};`),
+    ])
+  }
+
+  #service({ name, methods, options }: ProtoFile['services'][number]): string[] {
+    const lines = methods.flatMap((method) => {
+      const [request, response] = method.sides.map(({ type, isStream }) => {
+        return `(${isStream ? 'stream ' : ''}${this.#name(type, this.#file.package)})`
+      })
+      const head = `rpc ${method.name} ${request} returns ${response}`
+      return method.options.length === 0 ? [`${head};`] : block(head, this.#options(method.options))
+    })
+    return block(`service ${name}`, [...this.#options(options), ...lines])
+  }
+}

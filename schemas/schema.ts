@@ -1,0 +1,102 @@
+/** The types that the three schema formats share, and their limits. */
+
+export const FORMATS = ['AVRO', 'JSON', 'PROTOBUF'] as const
+export type Format = (typeof FORMATS)[number]
+
+export const SCHEMA_BYTES_MAX = 1024 * 1024
+/** The limits for the schemas that one schema refers to, directly or not. */
+export const IMPORTS_MAX = 1000
+export const IMPORTED_BYTES_MAX = 8 * SCHEMA_BYTES_MAX
+/** How deeply the text of a schema, or a value, may be nested. */
+export const NESTING_MAX = 200
+
+/** Points to a version of a subject. `name` is an Avro name, an import path or a `$ref`. */
+export interface Reference {
+  readonly name: string
+  readonly subject: string
+  readonly version: number
+}
+
+export interface Import {
+  readonly name: string
+  readonly text: string
+}
+
+/** Everything that is needed to parse a schema. */
+export interface SchemaSource {
+  readonly format: Format
+  readonly text: string
+  /** The referenced schemas. Each comes after those that it depends on. */
+  readonly imports: readonly Import[]
+}
+
+export class InvalidSchemaError extends Error {
+  override readonly name = 'InvalidSchemaError'
+}
+
+/** A value that does not fit its schema. */
+export class InvalidValueError extends Error {
+  override readonly name = 'InvalidValueError'
+  readonly #problem: string
+  #path = ''
+
+  constructor(problem: string) {
+    super(`the value ${problem}`)
+    this.#problem = problem
+  }
+
+  /** Prepends a field name or an index to the path in the message of this class of error. */
+  static within(step: string | number, error: unknown): unknown {
+    if (!(error instanceof InvalidValueError)) return error
+    error.#path = `${typeof step === 'number' ? `[${step}]` : `.${step}`}${error.#path}`
+    error.message = `${error.#path.replace(/^\./, '')} ${error.#problem}`
+    return error
+  }
+}
+
+/** A reason why one schema (the reader) cannot read all data of another (the writer). */
+export interface Incompatibility {
+  /** A stable name, which is Confluent's where it has one. */
+  readonly rule: string
+  readonly path: string
+  readonly problem: string
+  /** How to change the new schema. */
+  readonly advice: string
+}
+
+/** The words for the two schemas in messages. Either of them may be the new one. */
+export interface Roles {
+  readonly reader: string
+  readonly writer: string
+  readonly isReaderNew: boolean
+}
+
+/**
+ * How values are represented. `native` uses Buffer, Date and bigint. `json` is for people and
+ * command lines: bytes are in base64, times in ISO 8601, and numbers are exact. `stored` is only
+ * for decoding, and is like `json` except that times stay numbers.
+ */
+export type Style = 'native' | 'json' | 'stored'
+
+/** Describes a value in an error message without quoting much of it. */
+export function shown(value: unknown): string {
+  if (typeof value === 'string') return JSON.stringify(value.slice(0, 40))
+  if (Array.isArray(value)) return 'an array'
+  const isPlain = typeof value === 'object' && value !== null && !('isLosslessNumber' in value)
+  return isPlain ? 'an object' : String(value).slice(0, 40)
+}
+
+export const mismatch = (expected: string, value: unknown): InvalidValueError =>
+  new InvalidValueError(
+    value === undefined ? 'is missing' : `must be ${expected}, not ${shown(value)}`,
+  )
+
+/** Sets a property whose name comes from data, and may therefore be `__proto__`. */
+export function put(target: Record<string, unknown>, name: string, value: unknown): void {
+  if (name !== '__proto__') target[name] = value
+  else Object.defineProperty(target, name, { value, enumerable: true, writable: true })
+}
+
+/** Reads a property whose name comes from a schema, and may therefore be `constructor`. */
+export const own = (source: Readonly<Record<string, unknown>>, name: string): unknown =>
+  name in Object.prototype && !Object.hasOwn(source, name) ? undefined : source[name]
