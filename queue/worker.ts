@@ -15,7 +15,7 @@ import { observed } from '../client/observe/observed.ts'
 import type { Tracer } from '../client/observe/tracing.ts'
 import { ShareConsumer } from '../client/share/consumer.ts'
 import type { Delivery, Lock, Outcome } from '../client/share/locks.ts'
-import type { Codec } from '../client/topics/codec.ts'
+import { type Codec, whenReady } from '../client/topics/codec.ts'
 import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
 import { Context } from './context.ts'
 import { CrashGuard } from './crash-guard.ts'
@@ -262,8 +262,19 @@ export class QueueWorker<T> {
     }
     let job: T
     try {
-      if (delivery.record.value === null) throw new Error('the record has no value')
-      job = this.#deps.codec.decode(delivery.record.value)
+      const { value, headers } = delivery.record
+      const { codec, log } = this.#deps
+      if (value === null) throw new Error('the record has no value')
+      const decoded =
+        codec.decodeWithHeaders === undefined
+          ? { value: codec.decode(value) }
+          : await whenReady(
+              () => codec.decodeWithHeaders!(value, headers),
+              () => !delivery.lock.isLost && !this.#isAbandoned,
+              (reason) => log(reason, { event: 'queue.codec_waiting' }),
+            )
+      if (decoded === undefined) return { isCompleted: false, outcome: undefined }
+      job = decoded.value
     } catch (error) {
       return this.#giveUp(delivery, `cannot decode the job: ${messageOf(error)}`)
     }

@@ -211,8 +211,7 @@ function remove(state: RegistryState, command: Command & { type: 'delete' }): De
     if (staying(id).length > 0) continue
     records.push({ key: ['schema', id], value: { hash: state.hashOf(id)! } })
   }
-  // A subject's settings end with its last live version.
-  if (live.length > 0 && live.length === state.versions(subject).length) {
+  if (isWhole && isPermanent) {
     if (state.configs.has(subject)) records.push({ key: ['config', subject], value: null })
     if (state.modes.has(subject)) records.push({ key: ['mode', subject], value: null })
   }

@@ -12,10 +12,11 @@ import type { ConsumedRecord } from '../fetched-batches.ts'
 import type { Log } from '../observe/log.ts'
 import { isObserved, isPromise, type Observer, observed } from '../observe/observed.ts'
 import { attemptDelayMs, faultOf } from '../retry.ts'
+import { NotReadyError, whenReady } from '../topics/codec.ts'
 import type { Topic } from '../topics/topic.ts'
 import { Attempt } from './attempt.ts'
 import type { Claim, Ticket } from './claim.ts'
-import { type Item, itemOf } from './decode.ts'
+import { type Item, itemOf, itemOfRaw } from './decode.ts'
 import { BATCH_BYTES_MAX } from './record-batches.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -241,6 +242,10 @@ export class Dispatcher {
   #attempt(job: Job, nowMs: number): void {
     const { handle, observer, timeoutMs } = this.#options
     const { items, claim } = job
+    if (items[0]!.error instanceof NotReadyError) {
+      this.#awaitCodec(job).catch((error: unknown) => this.#subscription.fail(error))
+      return
+    }
     if (items[0]!.error !== undefined) {
       this.#giveUp(job, items[0]!.error)
       return
@@ -273,6 +278,28 @@ export class Dispatcher {
       },
       (error: unknown) => job.context === context && this.#onFailure(job, error),
     )
+  }
+
+  /** The job waits as in a backoff, and keeps its slot and its key. No attempt is counted. */
+  async #awaitCodec(job: Job): Promise<void> {
+    const { topics, log } = this.#options
+    const { topic, partition } = job.claim
+    let isWanted = true
+    job.backoff = {
+      cancel: () => {
+        isWanted = false
+      },
+    }
+    this.#pending.add(job)
+    const item = await whenReady(
+      () => itemOfRaw(job.items[0]!.raw!, topics.get(topic)!),
+      () => isWanted,
+      (reason) => log(reason, { event: 'client.codec_waiting', topic, partition }),
+    )
+    if (item === undefined || !isWanted) return
+    job.backoff = undefined
+    job.items = [item.value]
+    this.#attempt(job, this.#clock.monotonicMs())
   }
 
   /** One timer checks all attempts, because a timer for each would cost more than a handler. */

@@ -2,6 +2,7 @@
 import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
 import { ClientError } from '../errors.ts'
 import { between, list, placeOf } from '../options/values.ts'
+import { whenReady } from '../topics/codec.ts'
 import { expectTopic, type Topic } from '../topics/topic.ts'
 import type { ConsumerRecord, ReadOptions } from '../types.ts'
 import { decoded } from './decode.ts'
@@ -51,6 +52,9 @@ export async function* read<K, V>(
       )
     return subscription.close()
   }
+  const mayWait = (topic.key?.decodeWithHeaders ?? topic.value.decodeWithHeaders) !== undefined
+  const report = (reason: string) =>
+    host.log(reason, { event: 'client.codec_waiting', topic: topic.name })
   const leaveClient = adopt({ drain: close, close })
   signal?.addEventListener('abort', abort)
   try {
@@ -60,7 +64,12 @@ export async function* read<K, V>(
     })) {
       for (const record of records) {
         if (subscription.isClosing) break
-        yield decoded(record, topic as Topic<unknown, unknown>) as ConsumerRecord<K, V>
+        const decode = () =>
+          decoded(record, topic as Topic<unknown, unknown>) as ConsumerRecord<K, V>
+        const ready = mayWait
+          ? await whenReady(decode, () => !subscription.isClosing, report)
+          : { value: decode() }
+        if (ready !== undefined) yield ready.value
       }
     }
   } finally {

@@ -11,6 +11,42 @@ export interface Codec<T> {
   encode(value: T): Uint8Array
   /** Throws if the bytes are not a valid encoding. */
   decode(bytes: Buffer): T
+  /** Replaces `decode` in the codecs of `odradek/schemas`, and may throw NotReadyError. */
+  decodeWithHeaders?(bytes: Buffer, headers: readonly { key: string; value: Buffer | null }[]): T
+}
+
+/** A codec must load something first. The record is not at fault, and must be decoded again. */
+export class NotReadyError extends Error {
+  override readonly name = 'NotReadyError'
+  /** Resolves when it is time to try again, with the reason if the loading failed. */
+  readonly attempt: Promise<string | undefined>
+
+  constructor(message: string, attempt: Promise<string | undefined>) {
+    super(message)
+    this.attempt = attempt
+  }
+}
+
+/**
+ * Runs `decode` until its codec is ready. Resolves with undefined once `isWanted` returns false.
+ * `report` is called for the first failure to load.
+ */
+export async function whenReady<T>(
+  decode: () => T,
+  isWanted: () => boolean,
+  report: (reason: string) => void,
+): Promise<{ readonly value: T } | undefined> {
+  for (let isReported = false; isWanted(); ) {
+    try {
+      return { value: decode() }
+    } catch (error) {
+      if (!(error instanceof NotReadyError)) throw error
+      const reason = await error.attempt
+      if (reason !== undefined && !isReported) report(`waiting for the schema registry: ${reason}`)
+      isReported ||= reason !== undefined
+    }
+  }
+  return undefined
 }
 
 /** T after a JSON round trip, with `never` in place of the parts that JSON does not preserve. */
@@ -152,7 +188,14 @@ const validators = new WeakMap<object, (value: unknown) => unknown>()
  * Returns the codec with which a topic's values are kept in stores and repartition topics. Reading
  * them back applies a schema again, so `encode` throws UserError if that would change a value.
  */
-export function keptValueOf<T>(topic: { name: string; value: Codec<T> }): Codec<T> {
+export function keptValueOf<T>(topic: {
+  name: string
+  key?: Codec<unknown> | undefined
+  value: Codec<T>
+}): Codec<T> {
+  if (topic.key?.decodeWithHeaders ?? topic.value.decodeWithHeaders) {
+    throw new UserError(`streams cannot read ${topic.name} with a codec of odradek/schemas`)
+  }
   const validate = validators.get(topic.value)
   if (validate === undefined) return topic.value
   return {

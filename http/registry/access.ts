@@ -1,5 +1,6 @@
 /** Gives a user of the HTTP API access to the schema registry, whether built in or external. */
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
+import { VERSION } from '../../node/version.ts'
 import type { Analyzer } from '../../registry/analysis-types.ts'
 import { httpTransport } from '../../schemas/http-transport.ts'
 import { RegistryError, TIMED_OUT, type Transport } from '../../schemas/rest-types.ts'
@@ -25,7 +26,10 @@ export function builtInRegistry(
 ): Transport {
   return async (request) => {
     routes ??= import('../../registry/rest/routes.ts')
-    return (await routes).serveRest({ registry, permissions, analyzer, clusterId }, request)
+    return (await routes).serveRest(
+      { registry, permissions, analyzer, clusterId, version: VERSION },
+      request,
+    )
   }
 }
 

@@ -36,7 +36,10 @@ export async function setConfig(session: Session, input: Input): Promise<object>
   authorize(session, 'alterConfigs', subject)
   const config = configIn(input.body)
   await change(session, 'AlterSchemaConfig', { type: 'config', subject, config })
-  const { compatibilityLevel: compatibility, ...others } = config
+  const isEmpty = Object.keys(config).length === 0
+  const { compatibilityLevel: compatibility, ...others } = isEmpty
+    ? session.registry.state.configOf(subject)
+    : config
   return { compatibility, ...others }
 }
 

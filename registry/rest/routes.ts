@@ -66,6 +66,7 @@ const ROUTES: Readonly<Record<string, Readonly<Record<string, Handler>>>> = {
       return { scope: { path: [], clusters }, id: clusterId }
     },
   },
+  '/v1/metadata/version': { GET: ({ version }) => ({ version, commitId: '' }) },
   '': { GET: () => ({}), POST: () => ({}) },
 }
 

@@ -24,6 +24,8 @@ export interface Session {
   readonly permissions: ClientPermissions
   readonly analyzer: Analyzer
   readonly clusterId: string
+  /** The release of this node. */
+  readonly version: string
 }
 
 /** `T-key` and `T-value` have the ACLs of topic `T`, and any other subject those of its name. */

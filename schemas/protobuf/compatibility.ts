@@ -25,13 +25,6 @@ export function protobufProblems(reader: ProtoFile, writer: ProtoFile, roles: Ro
   return [...new Set(found)].slice(0, PROBLEMS_MAX)
 }
 
-/** A change of the package is reported once, and not for each field. */
-function localName({ fullName, file }: Message, user: Message): string {
-  return file === user.file && file!.package !== ''
-    ? fullName.slice(file!.package.length + 1)
-    : fullName
-}
-
 function familyOf({ type, target, form }: Field): string {
   if (target === undefined) return SCALARS.get(type)!.family
   return target.kind === 'enum' ? 'varint' : form === 'map' ? 'map' : 'message'
@@ -100,8 +93,9 @@ class Checker {
       return changed(areScalar ? 'FIELD_SCALAR_KIND_CHANGED' : 'FIELD_KIND_CHANGED', typeOf)
     }
     if (field.target?.kind === 'message') {
+      // A message may move to another package or file, since its fields are compared too.
       const other = written.target as Message
-      if (family !== 'map' && localName(field.target, reader) !== localName(other, writer)) {
+      if (family !== 'map' && field.target.name !== other.name) {
         return changed('FIELD_NAMED_TYPE_CHANGED', typeOf)
       }
       return this.#messages(field.target, other)

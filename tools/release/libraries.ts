@@ -8,8 +8,15 @@ const CLIENT = 'dist/client/client.js'
 const STREAMS = 'dist/streams/app.js'
 const DRIVER = 'dist/streams/testing/driver.js'
 const QUEUE = 'dist/queue/queue.js'
+const SCHEMAS = 'dist/schemas/schemas.js'
 const TESTING = 'dist/http/testing/start-cluster.js'
-const LIBRARIES = { client: CLIENT, streams: STREAMS, driver: DRIVER, queue: QUEUE }
+const LIBRARIES = {
+  client: CLIENT,
+  streams: STREAMS,
+  driver: DRIVER,
+  queue: QUEUE,
+  schemas: SCHEMAS,
+}
 const FOLDER = 'dist/libraries'
 /** Matches the relative specifier of an import, a re-export or an import type in a declaration. */
 const IMPORTED = /(?:from |import\(|import )['"](\.[^'"]*)\.[jt]s['"]/g

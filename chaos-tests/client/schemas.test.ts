@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict'
+import { until } from '../../base/testing/until.ts'
+import { bytes, connect, topic } from '../../client/client.ts'
+import { startCluster } from '../../http/testing/start-cluster.ts'
+import { queue } from '../../queue/queue.ts'
+import { idFrame } from '../../schemas/framing.ts'
+import { avro, schemaRegistry } from '../../schemas/schemas.ts'
+
+describe('odradek/schemas', () => {
+  it('pauses during an outage of the registry, and dead-letters only bad records', async () => {
+    const cluster = await startCluster({ nodes: 1 })
+    const other = await startCluster({ nodes: 1, schemaRegistry: true })
+    const events: string[] = []
+    const log = (_: string, { event }: { event: string }) => void events.push(event)
+    const client = await connect({ brokers: cluster.brokers, log })
+    try {
+      const registry = schemaRegistry({ url: other.schemaRegistryUrl })
+      const codecOf = (register: boolean, ...fields: object[]) => {
+        const schema = { type: 'record', name: 'R', fields }
+        return avro<object>(registry, { subject: 't-value', schema, register })
+      }
+      const old = await codecOf(true, { name: 'n', type: 'int' })
+      const value = await codecOf(
+        false,
+        { name: 'n', type: 'long' },
+        { name: 's', type: 'string', default: '' },
+      )
+      await client.admin.createTopics(['t', 'dead'], { partitions: 1 })
+      await client.send(topic('t', { value: bytes }), { value: idFrame(99) })
+      await client.send(topic('t', { value: old }), [{ value: { n: 1 } }, { value: { n: 2 } }])
+      await other.nodes[0]!.kill()
+      const [seen, jobs]: [unknown[], unknown[]] = [[], []]
+      const options = { group: 'g', from: 'earliest', deadLetter: 'dead' } as const
+      await client.consume(topic('t', { value }), options, (record) => void seen.push(record.value))
+      await queue('q', value, client).work({ attempts: 2 }, (job) => void jobs.push(job))
+      await queue('q', old, client).add({ n: 3 })
+      const isWaiting = (name: string) => events.includes(`${name}.codec_waiting`)
+      await until('both to report the outage', () => isWaiting('client') && isWaiting('queue'))
+      await other.nodes[0]!.start()
+      await until('the records', () => seen.length === 2 && jobs.length === 1)
+      assert.deepEqual(
+        [...seen, ...jobs],
+        [1, 2, 3].map((n) => ({ n, s: '' })),
+      )
+      const dead = []
+      for await (const one of client.read(topic('dead', { value: bytes }), { until: 'latest' })) {
+        dead.push(one.value)
+      }
+      assert.deepEqual(dead, [idFrame(99)])
+    } finally {
+      await client.close()
+      await Promise.all([cluster.stop(), other.stop()])
+    }
+  }).timeout(40_000)
+})
