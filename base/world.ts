@@ -8,6 +8,7 @@ import type { KvStores } from './kv.ts'
 import type { Logger } from './logger.ts'
 import type { Metrics } from './metrics.ts'
 import type { Network } from './network.ts'
+import type { ObjectStore, StoreLocation } from './object-store.ts'
 import type { Random } from './random.ts'
 import type { Rpc } from './rpc.ts'
 
@@ -20,6 +21,8 @@ export interface World {
   readonly rpc: Rpc
   readonly logger: Logger
   readonly metrics: Metrics
+  /** Returns a client of the object store for tiered storage. */
+  openObjectStore?(location: StoreLocation): ObjectStore
   /** The HTTP client for reaching the token issuer. Absent in simulation. */
   readonly fetch?: typeof fetch
   /** Reads the issuer's keys from a `file:` URL. Absent in simulation. */

@@ -9,7 +9,7 @@ import { GROUP_SETTINGS } from './group-settings.ts'
 import { boundOf } from './group-values.ts'
 import { isReadAtStartup, whyNotDynamic } from './security.ts'
 import { brokerSetting, complaintOf, type Settings } from './settings.ts'
-import { effectiveValue } from './topic-log-config.ts'
+import { effectiveValue, enablesTier } from './topic-log-config.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
 import { addressCounts, unmatchableAddress } from './validators.ts'
 
@@ -127,6 +127,13 @@ function checkEffective(
   return undefined
 }
 
+/** Coordinators read only the local log. */
+export function checkInternalTopic(overrides: Changes | Overrides): Refused | undefined {
+  const value = overrides.get('remote.storage.enable') ?? ''
+  if (!enablesTier(new Map([['remote.storage.enable', value]]))) return undefined
+  return { error: INVALID_CONFIG, message: 'An internal topic cannot be tiered' }
+}
+
 /** Validates the settings of a new topic. */
 export function checkNewTopicConfigs(
   configs: readonly { readonly name: string; readonly value: string | null }[],
@@ -203,7 +210,7 @@ function checked(
     const refused = checkOne(kind, name, value)
     if (refused !== undefined) return refused
   }
-  const complaint = kind === 'topic' ? checkTopic(next, settings) : undefined
+  const complaint = kind === 'topic' ? checkTopic(current, next, settings) : undefined
   if (complaint !== undefined) return { error: INVALID_CONFIG, message: complaint }
   const invalid = kind === 'clientMetrics' ? checkSubscription(changes) : undefined
   if (invalid !== undefined) return { error: INVALID_REQUEST, message: invalid }
@@ -238,7 +245,11 @@ function checkOne(kind: ResourceKind, name: string, value: string | null): Refus
 }
 
 /** Checks the constraints between a topic's settings. */
-function checkTopic(overrides: Overrides, settings: Settings): string | undefined {
+function checkTopic(
+  current: Overrides,
+  overrides: Overrides,
+  settings: Settings,
+): string | undefined {
   const number = (name: string) =>
     BigInt(effectiveValue(tables.topic.get(name)!, overrides, settings) ?? '0')
   const min = number('min.compaction.lag.ms')
@@ -246,8 +257,32 @@ function checkTopic(overrides: Overrides, settings: Settings): string | undefine
   if (min > max) {
     return `min.compaction.lag.ms (${min}) must not exceed max.compaction.lag.ms (${max})`
   }
-  if (overrides.get('remote.storage.enable')?.trim().toLowerCase() === 'true') {
-    return 'Tiered storage is not supported, so remote.storage.enable must be false'
+  const text = (name: string) => effectiveValue(tables.topic.get(name)!, overrides, settings) ?? ''
+  const isTrue = (name: string) => text(name).trim().toLowerCase() === 'true'
+  if (!enablesTier(overrides)) {
+    if (!enablesTier(current) || isTrue('remote.log.delete.on.disable')) return undefined
+    return (
+      'Turning remote.storage.enable off deletes the tiered records. Confirm that with ' +
+      'remote.log.delete.on.disable=true, or keep them with remote.log.copy.disable=true'
+    )
+  }
+  if (!enablesTier(current) && !settings.boolean('remote.log.storage.system.enable')) {
+    return (
+      'remote.storage.enable needs remote.log.storage.system.enable=true and an object store ' +
+      'on every node'
+    )
+  }
+  if (elements(text('cleanup.policy')).includes('compact')) {
+    return 'A compacted topic cannot be tiered; set cleanup.policy=delete'
+  }
+  for (const name of ['retention.ms', 'retention.bytes']) {
+    const [local, total] = [number(`local.${name}`), number(name)]
+    if (total >= 0n && overrides.has(`local.${name}`) && (local === -1n || local > total)) {
+      return `local.${name} (${local}) must not exceed ${name} (${total})`
+    }
+    if (isTrue('remote.log.copy.disable') && local !== -2n && local !== total) {
+      return `With remote.log.copy.disable=true, local.${name} must be -2 or equal to ${name}`
+    }
   }
   return undefined
 }

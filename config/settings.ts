@@ -5,6 +5,7 @@
  * A Settings object is immutable. It stores values as text and parses them on access. The values
  * were validated on entry, so getters do not fail.
  */
+
 import type { Address } from '../base/address.ts'
 import { assert } from '../base/assert.ts'
 import { UserError } from '../base/errors.ts'
@@ -20,6 +21,7 @@ import {
   parseVoters,
   type VoterAddress,
 } from './listeners.ts'
+import { storeConfigOf } from './object-store.ts'
 import { authorizerOptionsOf, checkSecurity, isReadAtStartup } from './security.ts'
 import { parseValue } from './validators.ts'
 
@@ -280,6 +282,7 @@ export class Settings {
     for (const listener of listeners) checkProtocol(listener.name, protocols, controllers)
     checkPorts(listeners)
     authorizerOptionsOf(this)
+    storeConfigOf(this)
     const secured = listeners.map(({ name }) => ({
       name,
       protocol: protocols.get(name) ?? 'PLAINTEXT',

@@ -52,6 +52,14 @@ function scaled(value: string, times: number): string {
   return number < 0n ? '-1' : String(number * BigInt(times))
 }
 
+/** Whether a topic with these settings is tiered. The setting has no default in the brokers. */
+export const enablesTier = (overrides: ReadonlyMap<string, string> | undefined): boolean =>
+  overrides?.get('remote.storage.enable')?.trim().toLowerCase() === 'true'
+
+/** A negative local limit stands for the total one, which it never exceeds. */
+const localLimit = (local: number, total: number): number =>
+  local < 0 || (total >= 0 && total < local) ? total : local
+
 export function topicLogConfig(
   overrides: ReadonlyMap<string, string>,
   settings: Settings,
@@ -73,6 +81,12 @@ export function topicLogConfig(
   }
   const policies = raw('cleanup.policy')
   assert(Array.isArray(policies), 'cleanup.policy is a list')
+  const isTiered = raw('remote.storage.enable') === true
+  const tier = isTiered && {
+    retentionMs: localLimit(number('local.retention.ms'), number('retention.ms')),
+    retentionBytes: localLimit(number('local.retention.bytes'), number('retention.bytes')),
+    isCopyDisabled: raw('remote.log.copy.disable') === true,
+  }
   const log: LogConfig = {
     segmentBytes: number('segment.bytes'),
     segmentMs: number('segment.ms'),
@@ -81,7 +95,8 @@ export function topicLogConfig(
     indexIntervalBytes: number('index.interval.bytes'),
     retentionMs: number('retention.ms'),
     retentionBytes: number('retention.bytes'),
-    isCompacted: policies.includes('compact'),
+    // The default policy of the brokers can change after a topic has become tiered.
+    isCompacted: policies.includes('compact') && !isTiered,
     isDeleted: policies.includes('delete'),
     minCompactionLagMs: number('min.compaction.lag.ms'),
     maxCompactionLagMs: number('max.compaction.lag.ms'),
@@ -97,6 +112,7 @@ export function topicLogConfig(
     flush: raw('flush') as LogConfig['flush'],
     flushMs: number('flush.ms'),
     flushMessages: number('flush.messages'),
+    ...(tier && { tier }),
   }
   const throttledReplicas = raw('leader.replication.throttled.replicas')
   assert(Array.isArray(throttledReplicas), 'throttled replicas are a list')

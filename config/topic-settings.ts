@@ -84,12 +84,14 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
     'The leader replicas whose traffic to lagging followers is limited by ' +
       '`leader.replication.throttled.rate`, as `partition:broker` pairs or `*` for all.',
   ),
-  long('local.retention.bytes', -2, atLeast(-2), MEDIUM, CLUSTER).hasNoEffect(
-    'tiered storage is not supported.',
+  long('local.retention.bytes', -2, atLeast(-2), MEDIUM, CLUSTER).is(
+    'The local size of a tiered partition above which its oldest segments are kept only in the ' +
+      'object store. -2 means the value of `retention.bytes`.',
     { synonyms: ['log.local.retention.bytes'] },
   ),
-  long('local.retention.ms', -2, atLeast(-2), MEDIUM, CLUSTER).hasNoEffect(
-    'tiered storage is not supported.',
+  long('local.retention.ms', -2, atLeast(-2), MEDIUM, CLUSTER).is(
+    'How long the records of a tiered topic stay on local disks too. -2 means the value of ' +
+      '`retention.ms`.',
     { synonyms: ['log.local.retention.ms'] },
   ),
   long('max.compaction.lag.ms', LONG_MAX, atLeast(1), MEDIUM, CLUSTER).is(
@@ -142,14 +144,15 @@ const KAFKA_TOPIC_SETTINGS: readonly Setting[] = [
     'segment files are not preallocated.',
     { synonyms: ['log.preallocate'] },
   ),
-  bool('remote.log.copy.disable', false, null, MEDIUM, CLUSTER).hasNoEffect(
-    'tiered storage is not supported.',
+  bool('remote.log.copy.disable', false, null, MEDIUM, CLUSTER).is(
+    'Whether a tiered topic uploads no more records. Those in its tier stay readable.',
   ),
-  bool('remote.log.delete.on.disable', false, null, MEDIUM, CLUSTER).hasNoEffect(
-    'tiered storage is not supported.',
+  bool('remote.log.delete.on.disable', false, null, MEDIUM, CLUSTER).is(
+    'Must be true to turn `remote.storage.enable` off, which deletes the records in the tier.',
   ),
   bool('remote.storage.enable', false, null, MEDIUM, CLUSTER).is(
-    'Must be false, because tiered storage is not supported.',
+    'Whether the topic keeps old records in the object store ' +
+      '([tiered storage](../operate/tiered-storage.md)).',
   ),
   long('retention.bytes', -1, null, MEDIUM, CLUSTER).is(
     'The size of a partition above which its oldest segments are deleted. -1 means no limit.',

@@ -92,7 +92,7 @@ function topicHandlers(node: Source) {
         const hosted = node.partitions.find(name, index)
         return {
           ...{ index, leader, leaderEpoch, replicas, isr },
-          logStartOffset: hosted?.logStartOffset ?? null,
+          logStartOffset: hosted?.earliestOffset ?? null,
           highWatermark: hosted?.highWatermark ?? null,
           logEndOffset: hosted?.logEndOffset ?? null,
           sizeBytes: hosted?.log.sizeBytes() ?? null,

@@ -47,7 +47,8 @@ export interface PartitionPort {
   /** -1 if there is no leader. */
   readonly leaderId: number
   readonly leaderEpoch: number
-  readonly logStartOffset: number
+  /** The log start offset as clients see it, which includes the records in the tier. */
+  readonly earliestOffset: number
   readonly logEndOffset: number
   readonly highWatermark: number
   readonly lastStableOffset: number
@@ -124,7 +125,7 @@ export interface PartitionReads {
   abortedTransactions(
     fromOffset: number,
     toOffset: number,
-  ): readonly { producerId: number; firstOffset: number }[]
+  ): readonly { producerId: number; firstOffset: number; lastOffset: number }[]
   /** Adding the same waiter twice has no further effect. */
   addDataWaiter(waiter: DataWaiter): void
   removeDataWaiter(waiter: DataWaiter): void

@@ -38,6 +38,13 @@ export interface LogConfig {
   readonly flushMs: number
   /** Under every fsync policy, this many unsynced records start an fsync. */
   readonly flushMessages: number
+  /** Set for a tiered topic, whose `retentionMs` and `retentionBytes` include its tier. */
+  readonly tier?: TierConfig
+}
+
+/** The limits apply to the local log, and are at most those of the whole partition. */
+export interface TierConfig extends Pick<LogConfig, 'retentionMs' | 'retentionBytes'> {
+  readonly isCopyDisabled: boolean
 }
 
 const DAY_MS = 86_400_000

@@ -58,6 +58,9 @@ export type LogUpkeep = Pick<
   | 'settled'
   | 'checkFiles'
   | 'roll'
+  | 'followTier'
+  | 'expiredOffset'
+  | 'activeBaseOffset'
 >
 
 export class PartitionLog implements CleanableLog {

@@ -14,35 +14,45 @@ export interface SegmentFacts {
 /** `compaction` means that several segments were merged into one. */
 export type DeletionReason = 'time' | 'size' | 'start_offset' | 'compaction'
 
+/** Whether the oldest records have expired, if `remainingBytes` would be left without them. */
+export function isExpired(
+  { isDeleted, retentionMs, retentionBytes }: LogConfig,
+  ageMs: number,
+  remainingBytes: number,
+): 'time' | 'size' | undefined {
+  if (isDeleted && retentionMs >= 0 && ageMs > retentionMs) return 'time'
+  return isDeleted && retentionBytes >= 0 && remainingBytes >= retentionBytes ? 'size' : undefined
+}
+
 /**
  * Returns a deletion reason for each of the oldest segments, up to the first one that is retained.
  * Nothing above the high watermark is deleted. The active segment expires if all its records are
- * too old or `retentionBytes` is 0; the log then rolls before deleting it.
+ * too old or `retentionBytes` is 0; the log then rolls before deleting it. Records from
+ * `keptOffset` on do not expire.
  */
 export function expiredSegments(
   segments: readonly SegmentFacts[],
   config: LogConfig,
   limits: { nowMs: number; highWatermark: number; logStartOffset: number },
+  keptOffset = Number.POSITIVE_INFINITY,
 ): DeletionReason[] {
   assert(segments.length > 0, 'a log has a segment')
   const reasons: DeletionReason[] = []
-  let excessBytes = -config.retentionBytes
-  for (const segment of segments) excessBytes += segment.sizeBytes
+  let remainingBytes = 0
+  for (const segment of segments) remainingBytes += segment.sizeBytes
   for (const segment of segments) {
     const isActive = reasons.length === segments.length - 1
     if (segment.nextOffset > limits.highWatermark) break
     // A closed segment can be empty after compaction, and is deleted.
     if (isActive && segment.sizeBytes === 0) break
     const isBelowStart = !isActive && segment.nextOffset <= limits.logStartOffset
-    const isOld =
-      config.isDeleted &&
-      config.retentionMs >= 0 &&
-      limits.nowMs - segment.largestTimestampMs > config.retentionMs
-    const isExcess =
-      config.isDeleted && config.retentionBytes >= 0 && excessBytes - segment.sizeBytes >= 0
-    if (!isBelowStart && !isOld && !isExcess) break
-    excessBytes -= segment.sizeBytes
-    reasons.push(isBelowStart ? 'start_offset' : isOld ? 'time' : 'size')
+    remainingBytes -= segment.sizeBytes
+    const ageMs = limits.nowMs - segment.largestTimestampMs
+    const isKept = segment.nextOffset > keptOffset
+    const expiry = isKept ? undefined : isExpired(config, ageMs, remainingBytes)
+    const reason = isBelowStart ? 'start_offset' : expiry
+    if (reason === undefined) break
+    reasons.push(reason)
   }
   return reasons
 }

@@ -87,6 +87,7 @@ import { firstUsers } from './security/first-users.ts'
 import { listenerSecurity } from './security/listener-security.ts'
 import { ClientTelemetry } from './telemetry/client-telemetry.ts'
 import { OtlpExporter } from './telemetry/exporter.ts'
+import { NodeTier, termOf } from './tier/node-tier.ts'
 import { VERSION } from './version.ts'
 
 const SAMPLE_MS = 1000
@@ -127,6 +128,8 @@ export class Node {
   readonly relay: Relay
   readonly schemas: SchemaRegistry
   readonly health: HealthMonitor
+  /** Undefined if the node has no object store. */
+  readonly tier: NodeTier | undefined
   readonly #meter: ThroughputMeter
   #justStartedUntilMs = Number.NEGATIVE_INFINITY
   readonly #telemetry: ClientTelemetry | undefined
@@ -160,6 +163,8 @@ export class Node {
     const current = () => member.settings()
     this.#producerExpiration = new ProducerExpiration({ clock, store, settings: current })
     const brokerEpoch = () => member.brokerEpoch(quorum.image)
+    const tier = NodeTier.open({ world, logger, member, clusterId: identity.clusterId })
+    this.tier = tier
     this.partitions = new Partitions(
       {
         nodeId,
@@ -172,6 +177,7 @@ export class Node {
         peers: member.replicaTransport(),
         controller: client,
         directories: deps.marks,
+        tier,
         askLogEnds: (id, questions) => member.logEnds.ask(id, questions),
         readRange: (id, range) => member.rangeReads.read(id, range),
         throttleRate: () => current().number('leader.replication.throttled.rate'),
@@ -200,7 +206,7 @@ export class Node {
       internalTopic: (name) => this.coordinators.topic(name),
     })
     const controller = new NodeController(client, partitions)
-    const topics = new NodeTopics(partitions, controller, creation)
+    const topics = new NodeTopics(partitions, controller, creation, (one) => termOf(one, member))
     const producerIds = new ProducerIds(() =>
       client.ask(allocateProducerIds, { brokerId: nodeId, brokerEpoch: brokerEpoch() }),
     )
@@ -223,7 +229,7 @@ export class Node {
     this.coordinators = new Coordinators({ ...common, controller, schemas, lags: this.lags })
     this.health = new HealthMonitor({
       ...{ clock: world.clock, disk: world.disk, coordinators: this.coordinators },
-      ...{ settings, store, partitions, member },
+      ...{ settings, store, partitions, member, tier },
       isRejectingClients: () => this.server.counts.isOutOfDescriptors,
     })
     this.#telemetry = telemetryOf(deps)
@@ -347,6 +353,7 @@ export class Node {
       await node?.server.close()
       if (node !== undefined) await node.#telemetry?.close()
       node?.schemas.close()
+      node?.tier?.close()
       await node?.coordinators.close()
       await node?.partitions.close()
       await member?.stop()
@@ -444,6 +451,7 @@ export class Node {
     await member.session.whenUnfenced()
     this.#diskGenerations.start()
     this.#producerExpiration.start()
+    this.tier?.start(partitions)
     store.startMaintenance((log) => partitions.find(log.topic, log.partition)?.watermark.sure, {
       // Mutation test: retention-by-local-clock
       expiryTimeMs: () => member.mesh.time.nowMs(),
@@ -511,6 +519,7 @@ export class Node {
     await this.server.close()
     await this.#telemetry?.close()
     this.schemas.close()
+    this.tier?.close()
     await this.coordinators.close()
     await this.partitions.close()
     this.#producerExpiration.close()

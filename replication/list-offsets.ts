@@ -1,6 +1,13 @@
 /** ListOffsets for one partition: special timestamps and the search by time (KIP-79, 405, 734). */
 
-import { OFFSET_NOT_AVAILABLE } from '../wire/errors.ts'
+import { ObjectStoreError } from '../base/object-store.ts'
+import type { FoundOffset } from '../log/partition-log.ts'
+import { searchTierMaxTimestamp, searchTierTime } from '../tier/time-search.ts'
+import {
+  KAFKA_STORAGE_ERROR,
+  NOT_LEADER_OR_FOLLOWER,
+  OFFSET_NOT_AVAILABLE,
+} from '../wire/errors.ts'
 import type { ServingReplica } from './serving-replica.ts'
 
 const LATEST = -1
@@ -39,7 +46,7 @@ export async function offsetForListing(
   timestampMs: number,
   isolation: 'uncommitted' | 'committed',
 ): Promise<ListedOffset> {
-  const { log } = replica
+  const { log, tier } = replica
   const needsWatermark = timestampMs >= 0 || timestampMs === LATEST || timestampMs === MAX_TIMESTAMP
   const commit = needsWatermark ? ownCommit() : undefined
   if (commit !== undefined) await commit
@@ -54,22 +61,60 @@ export async function offsetForListing(
       return { error: 0, offset: limit, timestampMs: -1, leaderEpoch: replica.leaderEpoch }
     case EARLIEST:
     case EARLIEST_LOCAL: {
-      const offset = log.logStartOffset
+      const offset = timestampMs === EARLIEST ? tier.earliestOffset : log.logStartOffset
       // An empty log begins with the records that this leader will write.
       const known = log.epochForOffset(offset)
       const leaderEpoch = known === -1 && offset === log.logEndOffset ? replica.leaderEpoch : known
       return { error: 0, offset, timestampMs: -1, leaderEpoch }
     }
     case LATEST_TIERED:
-    case EARLIEST_PENDING_UPLOAD: // There is no tiered storage.
-      return { ...NOTHING }
-    case MAX_TIMESTAMP: {
-      const found = await log.maxTimestamp(limit)
-      return found === undefined ? { ...NOTHING } : { error: 0, ...found }
+    case EARLIEST_PENDING_UPLOAD: {
+      const range = tier.pointer?.range
+      if (range === undefined || range.manifest === '') return { ...NOTHING }
+      if (timestampMs === LATEST_TIERED) {
+        return { ...NOTHING, offset: range.endOffset - 1, leaderEpoch: range.epochs.at(-1)!.epoch }
+      }
+      const offset = Math.max(range.endOffset, log.logStartOffset)
+      return { ...NOTHING, offset, leaderEpoch: log.epochForOffset(offset) }
     }
-    default: {
-      const found = await log.offsetForTimestamp(timestampMs, limit)
-      return found === undefined ? { ...NOTHING } : { error: 0, ...found }
+    default:
+      return search(replica, timestampMs, limit)
+  }
+}
+
+/** Searches by time in the tier and the local log, and starts again if their boundary has moved. */
+async function search(
+  replica: ServingReplica,
+  timestampMs: number,
+  limit: number,
+): Promise<ListedOffset> {
+  const { log, tier } = replica
+  const isMax = timestampMs === MAX_TIMESTAMP
+  for (;;) {
+    const range = { fromOffset: tier.earliestOffset, toOffset: log.logStartOffset }
+    const { reader, gap } = tier
+    let found: FoundOffset | undefined
+    if (range.fromOffset < range.toOffset) {
+      if (reader === undefined) return { ...NOTHING, error: KAFKA_STORAGE_ERROR }
+      try {
+        found = await (isMax
+          ? searchTierMaxTimestamp(reader, range)
+          : searchTierTime(reader, range, timestampMs))
+      } catch (error) {
+        if (!(error instanceof ObjectStoreError)) throw error
+        return { ...NOTHING, error: KAFKA_STORAGE_ERROR }
+      }
+      if (replica.state !== 'leading') return { ...NOTHING, error: NOT_LEADER_OR_FOLLOWER }
+      if (found !== undefined && !isMax) return { error: 0, ...found }
+      if (gap !== undefined) return { ...NOTHING, error: KAFKA_STORAGE_ERROR }
     }
+    const local = await (isMax
+      ? log.maxTimestamp(limit)
+      : log.offsetForTimestamp(timestampMs, limit))
+    if (tier.pointer !== undefined && log.logStartOffset !== range.toOffset) continue
+    if (local !== undefined && (found === undefined || local.timestampMs > found.timestampMs)) {
+      found = local
+    }
+    return found === undefined ? { ...NOTHING } : { error: 0, ...found }
   }
 }

@@ -29,6 +29,7 @@ import type { ServingReplica } from './serving-replica.ts'
 import { StorageWarnings } from './storage-warnings.ts'
 import type { Subscribe } from './stream/messages.ts'
 import { SyncLoop, type SyncOwner } from './sync-loop.ts'
+import { ReplicaTier } from './tier.ts'
 import { Traffic } from './traffic.ts'
 import { Watermark } from './watermark.ts'
 import { ReplicaWrites } from './writes.ts'
@@ -61,6 +62,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   readonly following: FollowerRole
   readonly deletions: Deletions
   readonly remedies: Remedies
+  readonly tier: ReplicaTier
   readonly traffic = new Traffic()
   /** Handles truncation. A role change from the metadata image waits until it has finished. */
   readonly end: LogEnd
@@ -111,6 +113,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     this.#yielding = yielding
     this.#syncs = new SyncLoop(this, deps.turn)
     this.tail = new LogTail(deps.tails)
+    this.tier = new ReplicaTier(this, deps, () => this.reads.wake())
     this.lease = new Lease(this, deps)
     this.end = new LogEnd(this, deps)
     this.hold = options.hold ?? new Hold(deps.nodeId, deps)
@@ -184,8 +187,14 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     return this.#leader
   }
 
+  /** The start of the local log, which replication uses. */
   get logStartOffset(): number {
     return this.log.logStartOffset
+  }
+
+  /** The log start offset as clients see it. It is lower if older records are in the tier. */
+  get earliestOffset(): number {
+    return this.tier.earliestOffset
   }
 
   get logEndOffset(): number {
@@ -246,6 +255,11 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     const { leaderEpoch, replicas, isr, partitionEpoch } = this.#leadership
     assert(this.#leader === undefined, 'the previous term has ended')
     assert(!this.end.isChanging, 'no truncation is in progress')
+    if (this.tier.restartOffset !== undefined) {
+      if (this.#failure === undefined) this.end.repair(() => this.tier.restart())
+      else this.#deps.onFailure(this, this.#failure)
+      return
+    }
     // Committed records missing here were lost to an unclean election or to corruption.
     // Mutation test: new-leader-exposes-tail
     this.watermark.lead(this.log.logEndOffset)
@@ -397,6 +411,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     if (this.#isClosed) return
     this.#isClosed = true
     this.remedies.close()
+    this.tier.close()
     this.#syncs.close()
     this.tail.clear()
     const leader = this.#leader

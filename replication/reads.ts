@@ -1,10 +1,11 @@
 /**
  * Serves the consumers of a replica, in any role, and keeps their delayed fetches. Readers that
  * keep up are served from the in-memory tail, whose batches were validated on append. All others
- * read from the file, where batches are validated again.
+ * read from the file, where batches are validated again, or from the tier.
  */
 import { CorruptionError, StorageError } from '../base/errors.ts'
 import type { ReadPlan } from '../log/partition-log.ts'
+import type { Aborted } from '../tier/format.ts'
 import {
   FENCED_LEADER_EPOCH,
   NOT_LEADER_OR_FOLLOWER,
@@ -96,8 +97,9 @@ export class ReplicaReads {
   }
 
   locate(fromOffset: number, upTo: number, plan: ReadPlan): void {
-    if (!this.#locateInTail(fromOffset, upTo, plan))
-      this.#replica.log.reader.locate(fromOffset, upTo, plan)
+    const { log, tier } = this.#replica
+    if (tier.serves(fromOffset)) tier.locate(fromOffset, plan)
+    else if (!this.#locateInTail(fromOffset, upTo, plan)) log.reader.locate(fromOffset, upTo, plan)
   }
 
   #locateInTail(fromOffset: number, upTo: number, plan: ReadPlan): boolean {
@@ -107,13 +109,10 @@ export class ReplicaReads {
     if (fromOffset < log.logStartOffset || fromOffset >= limit) return false
     const firstBatchBytes = tail.bytesFrom(fromOffset, limit, 0)
     if (firstBatchBytes === 0) return false
-    plan.error = 0
-    plan.segment = undefined
-    plan.isCold = false
+    plan.reset(fromOffset)
     plan.isInTail = true
     plan.firstBatchBytes = firstBatchBytes
     plan.availableBytes = tail.bytesFrom(fromOffset, limit, Number.MAX_SAFE_INTEGER)
-    plan.nextOffset = fromOffset
     return true
   }
 
@@ -129,7 +128,8 @@ export class ReplicaReads {
   }
 
   copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
-    const { log } = this.#replica
+    const { log, tier } = this.#replica
+    if (plan.isInTier) return tier.reader?.copy(plan, upTo, target, at, limitBytes) ?? 0
     if (plan.isInTail) {
       const tail = this.#currentTail()
       const bytes = tail.bytesFrom(plan.nextOffset, Math.min(upTo, log.writtenOffset), limitBytes)
@@ -146,7 +146,8 @@ export class ReplicaReads {
   }
 
   wholeBytes(plan: ReadPlan, upTo: number, limitBytes: number): number {
-    return plan.isInTail ? 0 : this.#replica.log.reader.wholeBytes(plan, upTo, limitBytes)
+    if (plan.isInTail || plan.isInTier) return 0
+    return this.#replica.log.reader.wholeBytes(plan, upTo, limitBytes)
   }
 
   copyAsync(
@@ -159,8 +160,12 @@ export class ReplicaReads {
     return this.#replica.log.reader.copyAsync(plan, upTo, target, at, limitBytes)
   }
 
-  abortedTransactions(fromOffset: number, toOffset: number) {
-    return this.#replica.log.abortedRanges(fromOffset, toOffset)
+  abortedTransactions(fromOffset: number, toOffset: number): readonly Aborted[] {
+    const { log, tier } = this.#replica
+    const reader = tier.serves(fromOffset) ? tier.reader : undefined
+    return (
+      reader?.abortedTransactions(fromOffset, toOffset) ?? log.abortedRanges(fromOffset, toOffset)
+    )
   }
 
   addDataWaiter(waiter: DataWaiter): void {

@@ -5,6 +5,7 @@ import type { Logger } from '../base/logger.ts'
 import type { Turn } from '../base/turn.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import type { RangeCopy, RangeRequest } from '../log/repair/range-messages.ts'
+import type { TierAccess } from '../tier/reader.ts'
 import type { IsrPort } from './leader/isr.ts'
 import type { TailMemory } from './leader/tail.ts'
 import type { ReplicationProbe } from './probe.ts'
@@ -83,6 +84,8 @@ export interface ReplicaDeps {
   readonly isr: IsrPort
   /** The memory for log tails, shared by all replicas on the node. */
   readonly tails: TailMemory
+  /** Undefined if the node has no object store. */
+  readonly tier?: TierAccess | undefined
   /** The previous process did not shut down cleanly. */
   readonly hasCrashed?: boolean
   /** `replica.lag.time.max.ms`. */

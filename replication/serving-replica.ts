@@ -4,6 +4,7 @@ import type { Leader } from './leader/leader.ts'
 import type { Lease } from './leader/lease.ts'
 import type { LogTail } from './leader/tail.ts'
 import type { Replica } from './role.ts'
+import type { ReplicaTier } from './tier.ts'
 
 export interface ServingReplica extends Replica {
   readonly leader: Leader | undefined
@@ -13,6 +14,7 @@ export interface ServingReplica extends Replica {
   readonly lease: Lease
   readonly hold: Hold
   readonly tail: LogTail
+  readonly tier: ReplicaTier
   wake(): void
   onStorageFailed(error: unknown): void
 }

@@ -139,6 +139,7 @@ export class ReplicaWrites {
   #append(source: Buffer, start: number, end: number, outcome: AppendOutcome): void {
     this.#context.leaderEpoch = this.#replica.leaderEpoch
     this.#replica.log.append(source, start, end, this.#context, outcome)
+    outcome.logStartOffset = this.#replica.tier.earliestOffset
     if (outcome.error !== 0) {
       this.#parts.traffic.countRejection(outcome.error, source, start, end)
       if (this.#replica.log.isFailed) {

@@ -11,6 +11,7 @@ import { RealDisk } from './disk.ts'
 import { keepFreedMemory } from './freed-memory.ts'
 import { realKvStores } from './kv.ts'
 import { realNetwork } from './network.ts'
+import { openObjectStore } from './object-stores.ts'
 import { realRandom } from './random.ts'
 import { trackAllocation } from './young.ts'
 
@@ -35,6 +36,7 @@ export function realWorld(options: {
     maybe: () => false,
     trackAllocation,
     descriptorLimit,
+    openObjectStore,
     fetch: globalThis.fetch,
     readText: (url) => readFile(url, 'utf8'),
   }

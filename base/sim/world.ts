@@ -11,6 +11,7 @@ import { SimLogger, type SimLogLine } from './logger.ts'
 import { Links, Machine, type ProcessEnd, SimProcess } from './machine.ts'
 import { SimMetrics } from './metrics.ts'
 import { Fabric, SimNetwork } from './network.ts'
+import { SimBucket } from './object-store.ts'
 import { SimRandom } from './random.ts'
 import { RpcFabric, SimRpc } from './rpc.ts'
 import { Scheduler } from './scheduler.ts'
@@ -53,6 +54,7 @@ export class SimWorld {
   readonly #fabric: Fabric
   readonly #rpc: RpcFabric
   readonly #hosts = new Map<string, SimHost>()
+  readonly #buckets = new Map<string, SimBucket>()
   readonly #ignoresCase: boolean
   readonly maybes: Maybes
 
@@ -79,11 +81,23 @@ export class SimWorld {
         fabric: this.#fabric,
         rpc: this.#rpc,
         maybes: this.maybes,
+        bucket: (name) => this.bucket(name),
         ignoresCase: this.#ignoresCase,
       })
       this.#hosts.set(name, host)
     }
     return host
+  }
+
+  /** Returns the object store that nodes reach by this bucket name or root directory. */
+  bucket(name: string): SimBucket {
+    let bucket = this.#buckets.get(name)
+    if (bucket === undefined) {
+      const clock = new SimClock(this.scheduler, undefined, name)
+      bucket = new SimBucket(name, clock, this.random.split(`bucket ${name}`))
+      this.#buckets.set(name, bucket)
+    }
+    return bucket
   }
 
   /** Resets the connections between two machines. Part of the data in flight is delivered. */
@@ -131,6 +145,7 @@ interface HostDeps {
   readonly rpc: RpcFabric
   readonly maybes: Maybes
   readonly ignoresCase: boolean
+  bucket(name: string): SimBucket
 }
 
 /** One machine. It runs one process at a time, and its disk outlives the processes. */
@@ -197,6 +212,8 @@ export class SimHost {
       logger: new SimLogger(() => this.#deps.scheduler.nowMs, {}, this.logLines),
       metrics: new SimMetrics(),
       maybe: (name) => this.#deps.maybes.ask(name, maybes),
+      openObjectStore: (location) =>
+        this.#deps.bucket(location.kind === 's3' ? location.bucket : location.root).connect(clock),
     }
     return this.#world
   }

@@ -45,7 +45,23 @@ const CORRUPTION = 'chaos-tests/sim/scenarios/corruption.test.js'
 const JOURNAL = 'log/journal/journal.test.js'
 const OBJECTION = 'replication/follower/objection.test.js'
 
+const TIER = 'chaos-tests/sim/scenarios/tier.test.js'
+
 export const BUGS: readonly Bug[] = [
+  {
+    id: 'delete-before-upload',
+    name: 'local retention deletes records that the tier lacks',
+    file: 'replication/tier.js',
+    mutation: value('2 ** 50'),
+    test: TIER,
+  },
+  {
+    id: 'sweep-referenced-object',
+    name: 'the sweep deletes objects that a manifest lists',
+    file: 'node/tier/sweeper.js',
+    mutation: never,
+    test: TIER,
+  },
   {
     id: 'ack-before-fsync',
     name: 'records are acknowledged before they are fsynced',

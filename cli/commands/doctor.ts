@@ -7,10 +7,17 @@ import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { messageOf, UserError } from '../../base/errors.ts'
+import { SILENT } from '../../base/logger.ts'
+import { ObjectStoreError } from '../../base/object-store.ts'
+import { realClock } from '../../base/real/clock.ts'
 import { RealDisk } from '../../base/real/disk.ts'
+import { openObjectStore } from '../../base/real/object-stores.ts'
+import { realRandom } from '../../base/real/random.ts'
 import { ClientError } from '../../client/errors.ts'
+import { storeConfigOf } from '../../config/object-store.ts'
 import type { Settings } from '../../config/settings.ts'
 import { rejectForeignDirectories } from '../../metadata/identity/foreign-directories.ts'
+import { Bucket } from '../../tier/bucket.ts'
 import { brokersOf } from '../client/brokers.ts'
 import { httpUrlOf } from '../client/http-address.ts'
 import { commandConfigOption, DEFAULT_BOOTSTRAP, EXIT, withAnyCluster } from '../client/session.ts'
@@ -129,7 +136,7 @@ async function nodeFindings(settings: Settings, unit: Unit | undefined): Promise
     )
   }
   findings.push(...ownerFindings([...directories]))
-  findings.push(...certificateFindings(settings))
+  findings.push(...certificateFindings(settings), ...(await storeFindings(settings)))
   const http = httpOf(settings)
   const isRunning = async () => (await clockOf(http)) !== undefined
   const internal = settings.controllerListener
@@ -142,6 +149,25 @@ async function nodeFindings(settings: Settings, unit: Unit | undefined): Promise
     findings.push(await portFinding('http.address', httpAddress, isRunning))
   }
   return findings
+}
+
+/** Writes, reads, lists and deletes a small object, with the credentials of this process. */
+async function storeFindings(settings: Settings): Promise<Finding[]> {
+  const config = storeConfigOf(settings)
+  if (config === undefined) return []
+  const bucket = new Bucket({
+    ...{ store: openObjectStore(config.location), prefix: config.prefix },
+    ...{ clock: realClock, random: realRandom, logger: SILENT, rateOf: () => Infinity },
+  })
+  try {
+    await bucket.test(`doctor-${realRandom.bytes(4).toString('hex')}/`)
+    return [finding('object store', 'ok', `${bucket.name} accepts writes, reads and deletions`)]
+  } catch (error) {
+    if (!(error instanceof ObjectStoreError)) throw error
+    return [finding('object store', 'fail', error.message)]
+  } finally {
+    bucket.close()
+  }
 }
 
 function ownerFindings(directories: readonly string[]): Finding[] {

@@ -1,11 +1,12 @@
 /** odradek dev: runs a local cluster, with one child process per node, until Ctrl-C. */
 
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
+import { localStoreSettings } from '../../config/object-store.ts'
 import {
   rejectForeignDirectories,
   rejectForeignLocation,
@@ -36,6 +37,7 @@ interface DevOptions {
   readonly set?: string[]
   readonly ephemeral?: boolean
   readonly secure?: boolean
+  readonly tiered?: boolean
 }
 
 const READY_TIMEOUT_MS = 60_000
@@ -62,6 +64,7 @@ export function addDevCommand(program: Command): void {
       ),
     )
     .option('--secure', 'Enable TLS and SASL authentication; see docs/operate/security.md')
+    .option('--tiered', 'Enable tiered storage, with a directory as the object store')
     .action(dev)
 }
 
@@ -88,16 +91,23 @@ async function dev(options: DevOptions): Promise<void> {
     if (options.secure === true) expectShared(Object.keys(flags), plans)
     // With its own address or its own security, the user also decides about the registry.
     const isChosen = Object.keys(flags).some((name) => OWN_REGISTRY.test(name))
-    const cluster = new DevCluster(
-      root,
-      isChosen ? plans : await withRegistry(plans),
-      options.set ?? [],
-    )
+    const cluster = new DevCluster(root, isChosen ? plans : await withRegistry(plans), [
+      ...storeFlags(root, options),
+      ...(options.set ?? []),
+    ])
     forwardSignals(cluster)
     process.exitCode = await run(cluster)
   } finally {
     if (options.ephemeral === true) rmSync(root, { recursive: true, force: true })
   }
+}
+
+/** A store that exists is always used, because it may have the only copy of records. */
+function storeFlags(root: string, { tiered }: DevOptions): string[] {
+  const store = resolve(root, 'store')
+  if (tiered !== true && !existsSync(store)) return []
+  mkdirSync(store, { recursive: true })
+  return Object.entries(localStoreSettings(store)).map(([name, value]) => `${name}=${value}`)
 }
 
 /** The nodes check their own directories too, but only after their settings have been written. */

@@ -104,7 +104,7 @@ export class PartitionView implements PartitionPort {
   get leaderEpoch(): number {
     return this.#shared.leaderEpoch
   }
-  get logStartOffset(): number {
+  get earliestOffset(): number {
     return this.#shared.log.logStartOffset
   }
   get logEndOffset(): number {

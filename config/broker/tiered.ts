@@ -1,22 +1,102 @@
-/** Broker settings for tiered storage, which is not supported. */
-import { double, FIXED, LOW, long, type Setting } from '../definition.ts'
-import { atLeast, between } from '../validators.ts'
+/** Broker settings for the object store and tiered storage. */
+import {
+  bool,
+  CLUSTER,
+  double,
+  FIXED,
+  HIGH,
+  LONG_MAX,
+  LOW,
+  long,
+  MEDIUM,
+  password,
+  type Setting,
+  text,
+} from '../definition.ts'
+import { atLeast, between, httpUrl } from '../validators.ts'
+
+const HOUR_MS = 3_600_000
+const DAY_MS = 24 * HOUR_MS
+const FIXED_RETRIES = 'the delays between requests to the object store are fixed.'
+
+/** These have the names of Aiven's plug-in for Kafka. */
+const STORE_SETTINGS: readonly Setting[] = [
+  text('rsm.config.key.prefix', '', null, MEDIUM, FIXED).is(
+    'The prefix of all keys in the object store, such as `odradek/`.',
+  ),
+  text('rsm.config.storage.root', null, null, HIGH, FIXED).is(
+    'A directory to use as the object store. Every node must mount the same one.',
+  ),
+  text('rsm.config.storage.s3.bucket.name', null, null, HIGH, FIXED).is(
+    'The S3 bucket to use as the object store.',
+  ),
+  text('rsm.config.storage.s3.region', null, null, HIGH, FIXED).is(
+    'The region of the bucket. If not set, it is `AWS_REGION` or `us-east-1`.',
+  ),
+  text('rsm.config.storage.s3.endpoint.url', null, httpUrl, MEDIUM, FIXED).is(
+    'The URL of an S3-compatible service. If not set, the service is AWS.',
+  ),
+  bool('rsm.config.storage.s3.path.style.access.enabled', null, null, LOW, FIXED).is(
+    'Whether the bucket is named in the path instead of the host name. If not set, that is done ' +
+      'with an endpoint URL, and for a bucket name that contains a dot.',
+  ),
+  password('rsm.config.storage.aws.access.key.id', null, null, MEDIUM, FIXED).is(
+    'The access key ID. If neither this nor a credentials file is set, the variables ' +
+      '`AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN` are used.',
+  ),
+  password('rsm.config.storage.aws.secret.access.key', null, null, MEDIUM, FIXED).is(
+    'The secret access key.',
+  ),
+  text('rsm.config.storage.aws.credentials.file', null, null, MEDIUM, FIXED).is(
+    'A file with `aws_access_key_id`, `aws_secret_access_key` and optionally ' +
+      '`aws_session_token`. Changes take effect within five seconds.',
+  ),
+]
 
 export const TIERED_SETTINGS: readonly Setting[] = [
+  ...STORE_SETTINGS,
+  long('log.local.retention.bytes', -2, atLeast(-2), MEDIUM, CLUSTER).is(
+    'The default of the topic setting `local.retention.bytes`.',
+  ),
+  long('log.local.retention.ms', -2, atLeast(-2), MEDIUM, CLUSTER).is(
+    'The default of the topic setting `local.retention.ms`.',
+  ),
+  long('remote.log.cache.bytes', 67_108_864, atLeast(1_048_576), LOW, FIXED).is(
+    'The memory for records that were read from the object store.',
+  ),
+  long('remote.log.delete.delay.ms', DAY_MS, atLeast(1000), LOW, CLUSTER).is(
+    'How long an object is kept once no topic refers to it.',
+  ),
+  long('remote.log.manager.copy.max.bytes.per.second', LONG_MAX, atLeast(1), MEDIUM, CLUSTER).is(
+    'The rate at which each node may upload records.',
+  ),
+  long('remote.log.manager.fetch.max.bytes.per.second', LONG_MAX, atLeast(1), MEDIUM, CLUSTER).is(
+    'The rate at which each node may download records.',
+  ),
+  long('remote.log.manager.task.interval.ms', 30_000, atLeast(1), LOW, FIXED).is(
+    'How often a leader checks an idle tiered partition, and a node checks the object store. A ' +
+      'shorter `log.retention.check.interval.ms` applies too.',
+  ),
+  bool('remote.log.storage.system.enable', false, null, MEDIUM, FIXED).is(
+    'Whether topics may use [tiered storage](../operate/tiered-storage.md).',
+  ),
+  long('remote.log.upload.interval.ms', HOUR_MS, atLeast(1), LOW, CLUSTER).is(
+    'The longest time for which the records of a tiered partition wait for their upload.',
+  ),
   long('remote.log.index.file.cache.ttl.ms', 900_000, atLeast(-1), LOW, FIXED).hasNoEffect(
-    'tiered storage is not supported.',
+    'the indexes of tiered records are cached in memory.',
     { isInternal: true },
   ),
   long('remote.log.manager.task.retry.backoff.max.ms', 30_000, atLeast(1), LOW, FIXED).hasNoEffect(
-    'tiered storage is not supported.',
+    FIXED_RETRIES,
     { isInternal: true },
   ),
   long('remote.log.manager.task.retry.backoff.ms', 500, atLeast(1), LOW, FIXED).hasNoEffect(
-    'tiered storage is not supported.',
+    FIXED_RETRIES,
     { isInternal: true },
   ),
   double('remote.log.manager.task.retry.jitter', 0.2, between(0, 0.5), LOW, FIXED).hasNoEffect(
-    'tiered storage is not supported.',
+    FIXED_RETRIES,
     { isInternal: true },
   ),
 ]

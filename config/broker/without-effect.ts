@@ -131,22 +131,17 @@ this task runs as part of periodic log maintenance.
   log.flush.start.offset.checkpoint.interval.ms int 60000 high fixed >=0
   replica.high.watermark.checkpoint.interval.ms long 5000 high fixed
 
-tiered storage is not supported.
-  log.local.retention.bytes long -2 medium cluster >=-2
-  log.local.retention.ms long -2 medium cluster >=-2
+tiered storage is built in, and manages its own threads, caches and metadata.
   remote.fetch.max.wait.ms int 500 medium cluster >=1
   remote.list.offsets.request.timeout.ms long 30000 medium cluster >=1
   remote.log.index.file.cache.total.size.bytes long 1073741824 low cluster >=1
   remote.log.manager.copier.thread.pool.size int 10 medium cluster >=1
-  remote.log.manager.copy.max.bytes.per.second long 9223372036854775807 medium cluster >=1
   remote.log.manager.copy.quota.window.num int 11 medium fixed >=1
   remote.log.manager.copy.quota.window.size.seconds int 1 medium fixed >=1
   remote.log.manager.expiration.thread.pool.size int 10 medium cluster >=1
-  remote.log.manager.fetch.max.bytes.per.second long 9223372036854775807 medium cluster >=1
   remote.log.manager.fetch.quota.window.num int 11 medium fixed >=1
   remote.log.manager.fetch.quota.window.size.seconds int 1 medium fixed >=1
   remote.log.manager.follower.thread.pool.size int 2 medium cluster >=1
-  remote.log.manager.task.interval.ms long 30000 low fixed >=1
   remote.log.manager.thread.pool.size int 2 medium fixed >=1
   remote.log.metadata.custom.metadata.max.bytes int 128 low fixed >=0
   remote.log.metadata.manager.class.name string \
@@ -160,7 +155,6 @@ medium fixed not-empty
   remote.log.storage.manager.class.name string - medium fixed not-empty
   remote.log.storage.manager.class.path string - medium fixed
   remote.log.storage.manager.impl.prefix string rsm.config. medium fixed not-empty
-  remote.log.storage.system.enable boolean false medium fixed
   follower.fetch.last.tiered.offset.enable boolean false medium cluster
 
 each listener starts as soon as the node can serve it.

@@ -101,6 +101,42 @@ tests:
       - expr: count(ALERTS{alertname="LastStableOffsetStuck", alertstate="firing", resource="orders-0"}) > bool 0
         eval_time: 200s
         exp_samples: []
+  - name: ObjectStoreUnavailable fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_store_outage_disk_seconds{job="odradek",instance="n1"}'
+        values: '9000-10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ObjectStoreUnavailable", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: ObjectStoreUnavailable stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_store_outage_disk_seconds{job="odradek",instance="n1"}'
+        values: '9000 9000 stale'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ObjectStoreUnavailable", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
+  - name: TierDamaged fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="tier-damaged",resource="orders-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="TierDamaged", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: TierDamaged stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="corrupt-records",resource="orders-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="TierDamaged", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
   - name: PartitionNotWritable fires
     interval: 10s
     input_series:

@@ -122,6 +122,22 @@ groups:
           summary: 'The last stable offset of {{ $labels.resource }} on {{ $labels.instance }} has not moved for {{ $value | humanizeDuration }}.'
           description: 'Consumers with read_committed receive no further records from this partition.'
           runbook_url: docs/operate/runbooks.md#laststableoffsetstuck
+      - alert: ObjectStoreUnavailable
+        expr: 'odradek_store_outage_disk_seconds'
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Node {{ $labels.instance }} cannot use the object store, and its disks last {{ $value | humanizeDuration }}.'
+          description: 'Old records cannot be read, and tiered topics keep all their local records.'
+          runbook_url: docs/operate/runbooks.md#objectstoreunavailable
+      - alert: TierDamaged
+        expr: 'odradek_health_finding_seconds{kind="tier-damaged"}'
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The tiered offsets {{ $labels.offsets }} of {{ $labels.resource }} cannot be read.'
+          description: 'An object is missing or corrupt, so consumers stop at these offsets.'
+          runbook_url: docs/operate/runbooks.md#tierdamaged
       - alert: PartitionNotWritable
         expr: 'odradek_health_finding_seconds{kind="partition-not-writable"}'
         for: 30s

@@ -26,8 +26,8 @@ export const LOG_SIZES: NodeQuery<{ readonly topic: string | null }, Row[]> = {
       if (topic !== (request.topic ?? topic) || !replica.isLeader) continue
       if (!replica.isLogReadable || !replica.reads.isWatermarkKnown) continue
       if (!permissions.allows('describe', 'topic', topic)) continue
-      const { logStartOffset, highWatermark, lastStableOffset, log } = replica
-      rows.push([topic, index, logStartOffset, highWatermark, lastStableOffset, log.sizeBytes()])
+      const { earliestOffset, highWatermark, lastStableOffset, log } = replica
+      rows.push([topic, index, earliestOffset, highWatermark, lastStableOffset, log.sizeBytes()])
     }
     return rows
   },

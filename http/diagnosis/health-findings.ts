@@ -14,12 +14,15 @@ const TITLES: Readonly<Record<FindingKind, (resource: string, node: number) => s
   'coordinator-unavailable': (resource) => `The coordinator of ${resource} is unavailable`,
   'partition-not-writable': (resource) => `Partition ${resource} is not writable`,
   'last-stable-offset-stuck': (resource) => `A hanging transaction blocks ${resource}`,
+  'object-store-unavailable': (_, node) => `Node ${node} cannot use the object store`,
+  'tier-damaged': (resource) => `Tiered records of ${resource} cannot be read`,
 }
 
 const ABOUT_NODES: readonly FindingKind[] = [
   'disk-full',
   'file-descriptors-exhausted',
   'metadata-log-stalled',
+  'object-store-unavailable',
 ]
 
 const WARNING_TITLES: Readonly<Record<Warning['kind'], string>> = {

@@ -132,7 +132,7 @@ function partition(index: number): ScrapedPartition {
       batchesIn: [1, 0, 0, 2, 0],
       rejections: new Map([[10, 2]]),
     },
-    logStartOffset: 0,
+    earliestOffset: 0,
     logEndOffset: 1_000_000,
     highWatermark: 999_999,
     lastStableOffset: 999_999,

@@ -15,6 +15,7 @@ import { REPLICATION_FAMILIES } from './replication.ts'
 import { SERVER_FAMILIES } from './server.ts'
 import { SHARE_GROUP_FAMILIES } from './share-groups.ts'
 import { type Family, type ScrapedNode, Source, type SourceDeps } from './source.ts'
+import { TIER_FAMILIES } from './tier.ts'
 import { TRANSACTION_FAMILIES } from './transactions.ts'
 
 /** In output order. A new component adds its own list here. */
@@ -26,6 +27,7 @@ export const FAMILIES: readonly Family[] = [
   ...REPLICATION_FAMILIES,
   ...RAFT_FAMILIES,
   ...LOG_FAMILIES,
+  ...TIER_FAMILIES,
   ...GROUP_FAMILIES,
   ...SHARE_GROUP_FAMILIES,
   ...TRANSACTION_FAMILIES,

@@ -49,7 +49,7 @@ const EXPORTER_CLUSTER: readonly Family[] = [
 
 const EXPORTER_PARTITIONS: readonly Family[] = [
   atLeader('current_offset', 'High watermark of the partition.', ([one]) => one.highWatermark),
-  atLeader('oldest_offset', 'Log start offset of the partition.', ([one]) => one.logStartOffset),
+  atLeader('oldest_offset', 'Log start offset of the partition.', ([one]) => one.earliestOffset),
   atLeader(
     'in_sync_replica',
     'Number of in-sync replicas of the partition.',

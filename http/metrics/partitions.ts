@@ -42,7 +42,7 @@ const FLOWS: readonly Reading[] = [
 ]
 
 const STATES: readonly Reading[] = [
-  ['log_start_offset', 'gauge', 'Log start offset of the leader.', (one) => one.logStartOffset],
+  ['log_start_offset', 'gauge', 'Log start offset of the leader.', (one) => one.earliestOffset],
   ['log_end_offset', 'gauge', 'Log end offset of the leader.', (one) => one.logEndOffset],
   ['high_watermark', 'gauge', 'High watermark of the leader.', (one) => one.highWatermark],
   [

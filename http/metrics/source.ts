@@ -29,6 +29,7 @@ import type { RaftProbe } from '../../raft/probe.ts'
 import type { RemoteReplica } from '../../replication/leader/remote-replica.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { ReplicationProbe } from '../../replication/probe.ts'
+import type { TierProbe } from '../../tier/probe.ts'
 import type { GroupLags } from '../group-lags.ts'
 
 export type Emit = (labels: Labels, value: number | Histogram) => void
@@ -51,7 +52,7 @@ export type ScrapedPartition = Pick<
   | 'leaderEpoch'
   | 'isr'
   | 'minIsr'
-  | 'logStartOffset'
+  | 'earliestOffset'
   | 'logEndOffset'
   | 'highWatermark'
   | 'lastStableOffset'
@@ -83,7 +84,17 @@ export interface ScrapedNode {
   }
   readonly identity: { readonly clusterId: string }
   readonly state: string
-  readonly health: { report(): HealthReport; warnings(): readonly Warning[] }
+  readonly health: {
+    report(): HealthReport
+    warnings(): readonly Warning[]
+    readonly tier?: { readonly diskSecondsLeft: number | undefined }
+  }
+  readonly tier?:
+    | {
+        readonly bucket: { readonly probe: TierProbe }
+        readonly cache: { readonly usedBytes: number }
+      }
+    | undefined
   readonly partitions: {
     doubts(): Iterable<readonly Doubt[]>
     readonly image: MetadataImage

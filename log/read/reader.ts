@@ -44,10 +44,28 @@ export class ReadPlan {
   isCold = false
   /** Set only by the log's owner, if it has the data in memory and no file read is needed. */
   isInTail = false
+  /** Set only by the log's owner, if the data is in the object store. */
+  isInTier = false
+  /** The data is being loaded from the object store. Locate it again once this has resolved. */
+  loading: Promise<void> | undefined = undefined
   /** Set by the caller, to make `copyAsync` verify what the device holds. */
   isFromDevice = false
   /** After a copy: the offset after the last batch copied. */
   nextOffset = -1
+
+  /** Makes this a plan that reads nothing from `fromOffset`. */
+  reset(fromOffset: number): void {
+    this.error = NONE
+    this.segment = undefined
+    this.position = 0
+    this.firstBatchBytes = 0
+    this.availableBytes = 0
+    this.isCold = false
+    this.isInTail = false
+    this.isInTier = false
+    this.loading = undefined
+    this.nextOffset = fromOffset
+  }
 }
 
 const HINTS = 8
@@ -82,14 +100,7 @@ export class LogReader {
   locate(fromOffset: number, upTo: number, plan: ReadPlan): void {
     const state = this.#state
     assert(state.active.state !== 'gone', 'the log is open')
-    plan.error = NONE
-    plan.segment = undefined
-    plan.position = 0
-    plan.firstBatchBytes = 0
-    plan.availableBytes = 0
-    plan.isCold = false
-    plan.isInTail = false
-    plan.nextOffset = fromOffset
+    plan.reset(fromOffset)
     if (fromOffset < state.logStartOffset || fromOffset > state.logEndOffset) {
       plan.error = OFFSET_OUT_OF_RANGE
       return

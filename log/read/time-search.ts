@@ -127,7 +127,14 @@ async function youngest(
   return best
 }
 
-function firstInBatch(buffer: Buffer, at: number, end: number, timestampMs: number, least: number) {
+/** Finds the first record of a batch from `least` on whose timestamp is at least `timestampMs`. */
+export function firstInBatch(
+  buffer: Buffer,
+  at: number,
+  end: number,
+  timestampMs: number,
+  least: number,
+) {
   let result: FoundOffset | undefined
   eachRecord(buffer, at, end, (offset, recordMs) => {
     if (offset < least || recordMs < timestampMs) return false
@@ -138,7 +145,7 @@ function firstInBatch(buffer: Buffer, at: number, end: number, timestampMs: numb
 }
 
 /** `visit` returns true to stop. */
-function eachRecord(
+export function eachRecord(
   buffer: Buffer,
   at: number,
   end: number,

@@ -13,7 +13,12 @@ import type { Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import { allOf } from '../concurrency.ts'
 import { encodeSnapshot } from '../producers/producer-snapshot.ts'
-import { type DeletionReason, expiredSegments, rollAfterMs } from '../retention.ts'
+import {
+  type DeletionReason,
+  expiredSegments,
+  rollAfterMs,
+  type SegmentFacts,
+} from '../retention.ts'
 import type { Segment } from '../segment/segment.ts'
 import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
 import { ignoreStorageError } from '../shortage.ts'
@@ -123,17 +128,34 @@ export class Housekeeping {
   }
 
   #expired(nowMs: number, highWatermark: number): DeletionReason[] {
-    const { config, logStartOffset, savedRecoveryPoint } = this.#state
+    const { config, logStartOffset, savedRecoveryPoint, tieredOffset } = this.#state
+    // Keep the segments at or above the recovery point (see `dropNeverSynced` in recovery.ts).
+    const limit = Math.min(highWatermark, savedRecoveryPoint)
+    const limits = { nowMs, highWatermark: limit, logStartOffset }
+    const keptOffset = config.tier === undefined ? undefined : tieredOffset()
+    return expiredSegments(this.#facts(nowMs), { ...config, ...config.tier }, limits, keptOffset)
+  }
+
+  /**
+   * The end of the segments that have expired, whether or not the tier has them. The limits are
+   * those of a tiered topic's local log, or those of the whole partition.
+   */
+  expiredOffset(nowMs: number, limits: 'local' | 'total'): number {
+    const { config, logStartOffset, writtenOffset: highWatermark } = this.#state
+    const facts = this.#facts(nowMs)
+    const applied = limits === 'local' ? { ...config, ...config.tier } : config
+    const { length } = expiredSegments(facts, applied, { nowMs, highWatermark, logStartOffset })
+    return facts[length - 1]?.nextOffset ?? logStartOffset
+  }
+
+  #facts(nowMs: number): SegmentFacts[] {
     const isNew = (segment: Segment) => segment.isEmpty && segment.state === 'active'
-    const facts = this.#state.segmentsFrom().map((segment) => ({
+    return this.#state.segmentsFrom().map((segment) => ({
       baseOffset: segment.baseOffset,
       nextOffset: segment.nextOffset,
       sizeBytes: segment.sizeBytes,
       largestTimestampMs: isNew(segment) ? nowMs : segment.largestTimestampMs(),
     }))
-    // Keep the segments at or above the recovery point (see `dropNeverSynced` in recovery.ts).
-    const limit = Math.min(highWatermark, savedRecoveryPoint)
-    return expiredSegments(facts, config, { nowMs, highWatermark: limit, logStartOffset })
   }
 
   /** Deletes the oldest segment durably before the next one, so that a crash leaves no hole. */

@@ -145,6 +145,21 @@ export class LogWork {
     this.highWatermark = Math.min(highWatermark, this.#state.writtenOffset)
   }
 
+  /** See `LogState.tieredOffset`. */
+  followTier(tieredOffset: () => number): void {
+    this.#state.tieredOffset = tieredOffset
+  }
+
+  /** See `Housekeeping.expiredOffset`. Throws StorageError. */
+  expiredOffset(nowMs: number, limits: 'local' | 'total'): number {
+    return this.#housekeeping.expiredOffset(nowMs, limits)
+  }
+
+  /** All segments before this offset are closed. */
+  get activeBaseOffset(): number {
+    return this.#state.active.baseOffset
+  }
+
   /** Removes the state of producers that have been idle for `expirationMs`. */
   expireProducers(nowMs: number, expirationMs: number): void {
     if (this.isClosed || this.#failure !== undefined) return

@@ -1,8 +1,10 @@
 /** Validates AlterConfigs and IncrementalAlterConfigs requests and generates their records. */
+
 import {
   alterIncrementally,
   alterWhole,
   type Changes,
+  checkInternalTopic,
   isRefused,
   type Refused,
   type ResourceKind,
@@ -10,6 +12,7 @@ import {
 import { parseOverride } from '../../config/listener-overrides.ts'
 import type { AlterConfigsRequest } from '../../kafka/api/33-alter-configs.ts'
 import type { IncrementalAlterConfigsRequest } from '../../kafka/api/44-incremental-alter-configs.ts'
+import { isInternalTopic } from '../../kafka/api/topic-names.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
 import type { Subject } from '../../security/authorizer.ts'
 import {
@@ -135,7 +138,9 @@ function decideAll<R extends Resource>(
         : kindOf(image, resourceType, resourceName)
     const changes = 'error' in kind ? kind : checkMinIsr(image, kind, decide(kind.kind, resource))
     const outcome =
-      resourceType === RESOURCE.broker ? checkListeners(image, resourceName, changes) : changes
+      resourceType === RESOURCE.broker
+        ? checkListeners(image, resourceName, changes)
+        : checkInternal(resource, changes)
     const owned = isRefused(outcome) ? outcome : decideOwner(image, resource, outcome, author)
     const rejected = 'error' in owned ? owned : undefined
     responses.push({
@@ -153,6 +158,11 @@ function decideAll<R extends Resource>(
   const result = { responses }
   if (validateOnly) return { records: [], result }
   return { records: [...records, ...consequences(view, records)], result }
+}
+
+function checkInternal({ resourceName }: Resource, changes: Changes | Refused): Changes | Refused {
+  if (isRefused(changes) || !isInternalTopic(resourceName)) return changes
+  return checkInternalTopic(changes) ?? changes
 }
 
 /** Makes the author the owner of a group's dead letters, if the request concerns them. */

@@ -109,6 +109,7 @@ import {
 } from '../security/delegation-tokens.ts'
 import { nodesAwaitingKey, sealIfReady, staleSecrets } from '../security/secrets.ts'
 import { alterUsers, firstUserRecords, type NewUser } from '../security/users.ts'
+import { changeTier, decideTierChange } from '../tier/tier-changes.ts'
 import {
   decideCreatePartitions,
   decideCreateTopics,
@@ -367,6 +368,7 @@ export class Controller implements ControllerPort {
     this.#decide(alterPartition, decideAlterPartition)
     this.#registerReport(reportFailedReplica, decideFailedReplica)
     this.#registerReport(reportReplicas, decideReplicaReport, () => this.#recovered.begin())
+    this.#registerReport(changeTier, decideTierChange)
     this.#registerReport(yieldLeadership, decideYield)
     this.#registerReport(noteDiskGeneration, decideDiskGeneration)
     this.#registerReport(objectToLeader, decideObjection, (request) =>

@@ -3,7 +3,9 @@
  * result must depend only on the image and the record. A record that is inconsistent with the image
  * violates an invariant and terminates the process.
  */
+
 import { assert } from '../../base/assert.ts'
+import { enablesTier } from '../../config/topic-log-config.ts'
 import { aclKey } from '../../security/acls.ts'
 import { quotaKey } from '../../security/quotas.ts'
 import { changedPartition } from '../partitions/partition-change.ts'
@@ -107,6 +109,9 @@ export class ImageBuilder {
       case 'PartitionChangeRecord':
         this.#changePartition(record)
         break
+      case 'TierRecord':
+        this.#setTier(record)
+        break
       case 'RemoveTopicRecord':
         this.#removeTopic(record.topicId)
         break
@@ -136,10 +141,7 @@ export class ImageBuilder {
         this.#nextProducerId = record.nextProducerId
         break
       case 'NoOpRecord':
-        this.#nameCluster(record.clusterId)
-        this.#recoveryId = record.recoveryId ?? this.#recoveryId
-        this.#loginSecret = record.loginSecret ?? this.#loginSecret
-        this.#deletedTopicIds.push(...(record.deletedTopicIds ?? []))
+        this.#noOp(record)
         break
       case 'UserScramCredentialRecord':
         this.#setUser(record)
@@ -207,6 +209,13 @@ export class ImageBuilder {
     return { image, delta }
   }
 
+  #noOp(record: RecordOf<'NoOpRecord'>): void {
+    this.#nameCluster(record.clusterId)
+    this.#recoveryId = record.recoveryId ?? this.#recoveryId
+    this.#loginSecret = record.loginSecret ?? this.#loginSecret
+    this.#deletedTopicIds.push(...(record.deletedTopicIds ?? []))
+  }
+
   #createTopic(record: RecordOf<'TopicRecord'>): void {
     assert(!this.#topics.has(record.name), `topic ${record.name} already exists`)
     assert(!this.#topicNames.has(record.topicId), 'topic IDs must be unique')
@@ -256,6 +265,28 @@ export class ImageBuilder {
     this.#noteChange(record.topicId, record.partitionId)
   }
 
+  /** A pointer changes neither of the partition's epochs. */
+  #setTier(record: RecordOf<'TierRecord'>): void {
+    const { type: _, topicId, partitionId, ...tier } = record
+    const partitions = this.#partitionsToChange(topicId)
+    const before = partitions[partitionId]
+    assert(before !== undefined, 'cannot change an unknown partition')
+    partitions[partitionId] = { ...before, tier }
+    this.#noteChange(topicId, partitionId)
+  }
+
+  /** Ordinary retention takes over in the same step, so no pointer can fall behind a local log. */
+  #removeTiers(name: string): void {
+    const topic = this.#topics.get(name)
+    if (topic === undefined) return
+    const partitions = this.#partitionsToChange(topic.id)
+    for (const { tier, ...others } of [...partitions]) {
+      if (tier === undefined) continue
+      partitions[others.index] = others
+      this.#noteChange(topic.id, others.index)
+    }
+  }
+
   #removeTopic(topicId: string): void {
     const name = this.#topicNames.get(topicId)
     assert(name !== undefined, 'cannot remove an unknown topic')
@@ -291,6 +322,8 @@ export class ImageBuilder {
     const next = new Map(this.#configs.get(key))
     if (record.value === null) next.delete(record.name)
     else next.set(record.name, record.value)
+    const isDisabled = enablesTier(this.#configs.get(key)) && !enablesTier(next)
+    if (record.resourceType === RESOURCE.topic && isDisabled) this.#removeTiers(record.resourceName)
     if (next.size === 0) this.#configs.delete(key)
     else this.#configs.set(key, next)
     this.#changedConfigs.add(key)

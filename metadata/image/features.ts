@@ -2,6 +2,8 @@
  * The cluster features (KIP-584) that this release implements, and their supported levels. Other
  * features are not advertised, so clients fall back to their earlier behaviour.
  */
+
+import { enablesTier } from '../../config/topic-log-config.ts'
 import { SCHEMA_REGISTRY_TOPIC } from '../../kafka/api/topic-names.ts'
 import type { FeatureRange } from '../../kafka/control.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
@@ -46,6 +48,7 @@ const RECORD_LEVELS: Partial<Record<RecordName, number>> = {
   RemoveAccessControlEntryRecord: 2,
   DelegationTokenRecord: 2,
   RemoveDelegationTokenRecord: 2,
+  TierRecord: 4,
 }
 /** The level required for encrypted secrets. */
 const SEALED_LEVEL = 2
@@ -54,7 +57,7 @@ const SEALED_LEVEL = 2
  * their snapshots, and then accept a replaced password even after they have been upgraded.
  */
 const SUCCESSOR_LEVEL = 3
-/** The level of the nodes that can run a rebalance. No record requires it. */
+/** The level of the nodes that can run a rebalance. */
 const REBALANCE_LEVEL = 4
 /** Earlier releases would let clients write to the registry's topic, and not validate records. */
 const SCHEMAS_LEVEL = 4
@@ -169,6 +172,9 @@ function levelOfRecord(record: MetadataRecord): number {
   }
   if (record.type === 'UserScramCredentialRecord' && record.successorStoredKey !== null) {
     return SUCCESSOR_LEVEL
+  }
+  if (record.type === 'ConfigRecord' && enablesTier(new Map([[record.name, record.value ?? '']]))) {
+    return RECORD_LEVELS.TierRecord!
   }
   return hasSealed(record) ? SEALED_LEVEL : (RECORD_LEVELS[record.type] ?? 0)
 }

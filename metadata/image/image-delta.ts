@@ -51,9 +51,13 @@ function changedIn(before: TopicImage, after: TopicImage): Set<number> {
   return changed
 }
 
-/** Comparing epochs is enough, because every change to a partition bumps one. */
+/** Every change to a partition's replicas or leader bumps one of its epochs. */
 function isSamePartition(one: PartitionImage, other: PartitionImage): boolean {
-  return one.partitionEpoch === other.partitionEpoch && one.leaderEpoch === other.leaderEpoch
+  return (
+    one.partitionEpoch === other.partitionEpoch &&
+    one.leaderEpoch === other.leaderEpoch &&
+    JSON.stringify(one.tier) === JSON.stringify(other.tier)
+  )
 }
 
 function changedBrokers(before: MetadataImage, after: MetadataImage): Set<number> {

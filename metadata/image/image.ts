@@ -3,9 +3,11 @@
  * safe to retain. Replay (apply.ts) builds the next image, sharing everything that did not change.
  */
 
+import { enablesTier } from '../../config/topic-log-config.ts'
 import type { Acl } from '../../security/acls.ts'
 import type { Limits } from '../../security/quotas.ts'
 import type { ScramCredential } from '../../security/scram.ts'
+import type { TierPointer } from '../../tier/format.ts'
 import type { BrokerEndpoint, BrokerFeature, RecordOf } from './records.ts'
 import { SharedMap } from './shared-map.ts'
 
@@ -24,6 +26,8 @@ export interface PartitionImage {
   readonly directories: readonly string[]
   readonly eligibleLeaderReplicas: readonly number[]
   readonly lastKnownElr: readonly number[]
+  /** Set by the leader of a tiered partition. */
+  readonly tier?: TierPointer
 }
 
 export interface TopicImage {
@@ -181,6 +185,9 @@ export function leaderOf(image: MetadataImage, partition: PartitionImage): numbe
 export function overridesOf(image: MetadataImage, type: number, name: string): ConfigOverrides {
   return image.configs.get(configKey(type, name)) ?? NO_OVERRIDES
 }
+
+export const isTiered = (image: MetadataImage, topic: string): boolean =>
+  enablesTier(overridesOf(image, RESOURCE.topic, topic))
 
 /** Returns a broker's endpoint for a listener, or undefined if it has none or is fenced. */
 export function endpointOf(

@@ -70,7 +70,8 @@ describe('metadata/image/records', () => {
       assert.equal(line.framed, prefix.join('') + line.hex)
       seen.add(`${line.record} ${line.version}`)
     }
-    for (const [name, { versions }] of Object.entries(DEFINITIONS)) {
+    for (const [name, { id, versions }] of Object.entries(DEFINITIONS)) {
+      if (id >= 10_000) continue // Kafka does not have this type.
       for (let one = 0; one <= versions[1]; one++) assert.ok(seen.has(`${name} ${one}`), name)
     }
   })

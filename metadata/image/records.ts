@@ -4,6 +4,7 @@
  * uvarints, followed by the message. An unknown type or version is an error and is never skipped,
  * because a node that ignored a record would diverge from its peers.
  */
+
 import { CorruptionError } from '../../base/errors.ts'
 import type { ScramCredential } from '../../security/scram.ts'
 import { defineRecord, readPrefix } from '../../wire/record.ts'
@@ -26,6 +27,7 @@ import {
   uint16,
   uuid,
 } from '../../wire/schema.ts'
+import { tierRecord } from '../tier/tier-records.ts'
 
 /** The `leader` value of a PartitionChangeRecord that does not change the leader. */
 const NO_LEADER_CHANGE = -2
@@ -218,6 +220,8 @@ export const DEFINITIONS = {
   NoOpRecord: define(20, 0, noOp),
   RemoveDelegationTokenRecord: define(26, 0, struct({ tokenId: string() })),
   RemoveUserScramCredentialRecord: define(22, 0, struct({ name: string(), mechanism: int8() })),
+  // Kafka does not have this type.
+  TierRecord: define(10_020, 0, tierRecord),
 } as const
 
 export type RecordName = keyof typeof DEFINITIONS

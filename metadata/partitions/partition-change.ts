@@ -173,6 +173,7 @@ export function changedPartition(before: PartitionImage, change: Change): Partit
     directories: change.directories ?? before.directories,
     eligibleLeaderReplicas: change.eligibleLeaderReplicas ?? before.eligibleLeaderReplicas,
     lastKnownElr: change.lastKnownElr ?? before.lastKnownElr,
+    ...(before.tier && { tier: before.tier }),
   }
 }
 

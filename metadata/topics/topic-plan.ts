@@ -1,9 +1,11 @@
 /** Validates and plans a new topic: its name, partition count, replica placement and settings. */
+
 import type { Random } from '../../base/random.ts'
-import { checkNewTopicConfigs, type Refused } from '../../config/alter.ts'
+import { checkInternalTopic, checkNewTopicConfigs, type Refused } from '../../config/alter.ts'
 import { type DescribedSetting, describeTopic } from '../../config/describe.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { CreateTopicsRequest } from '../../kafka/api/19-create-topics.ts'
+import { isInternalTopic } from '../../kafka/api/topic-names.ts'
 import {
   INVALID_PARTITIONS,
   INVALID_REPLICA_ASSIGNMENT,
@@ -70,6 +72,8 @@ export function planTopic(topic: NewTopic, context: PlanContext): TopicPlan | Re
   if (rejected !== undefined) return rejected
   const overrides = checkNewTopicConfigs([...topic.configs], settings)
   if ('error' in overrides) return overrides
+  const misplaced = isInternalTopic(topic.name) ? checkInternalTopic(overrides) : undefined
+  if (misplaced !== undefined) return misplaced
   const assignments =
     topic.assignments.length > 0 ? manualAssignments(topic, image) : placed(topic, context)
   if ('error' in assignments) return assignments

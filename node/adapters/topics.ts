@@ -1,4 +1,5 @@
 /** Describes topics to clients, creates missing ones automatically, and serves DeleteRecords. */
+
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import type {
   DeleteRecordsRequest,
@@ -19,6 +20,8 @@ import {
   type TopicImage,
   topicById,
 } from '../../metadata/image/image.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { Superseded } from '../../tier/upload.ts'
 import {
   INVALID_TOPIC_EXCEPTION,
   KAFKA_STORAGE_ERROR,
@@ -28,6 +31,7 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
 import type { Partitions } from '../replicas/partitions.ts'
+import type { LeaderTerm } from '../tier/terms.ts'
 
 export interface AutoCreation {
   readonly isEnabled: boolean
@@ -44,8 +48,15 @@ export class NodeTopics implements TopicsPort {
   readonly #partitions: Partitions
   readonly #controller: ControllerPort
   readonly #autoCreation: AutoCreation
+  readonly #termOf: (partition: Partition) => LeaderTerm
 
-  constructor(partitions: Partitions, controller: ControllerPort, autoCreation: AutoCreation) {
+  constructor(
+    partitions: Partitions,
+    controller: ControllerPort,
+    autoCreation: AutoCreation,
+    termOf: (partition: Partition) => LeaderTerm,
+  ) {
+    this.#termOf = termOf
     this.#partitions = partitions
     this.#controller = controller
     this.#autoCreation = autoCreation
@@ -115,12 +126,7 @@ export class NodeTopics implements TopicsPort {
           partitions.map(async ({ partitionIndex, offset }) => {
             const timeoutMs = this.#deletionTimeoutMs(name, partitionIndex, request.timeoutMs)
             await this.#committed(name, partitionIndex, offset, timeoutMs)
-            const result = this.#deleteRecords(name, partitionIndex, offset)
-            if (result.errorCode !== 0) return result
-            // Wait for the followers, so that a leader change cannot bring the records back.
-            const partition = this.#partitions.find(name, partitionIndex)!
-            const errorCode = await partition.deletions.deleted(result.lowWatermark, timeoutMs)
-            return { ...result, errorCode, lowWatermark: partition.deletions.lowWatermark }
+            return this.#deleteRecords(name, partitionIndex, offset, timeoutMs)
           }),
         ),
       })),
@@ -147,7 +153,7 @@ export class NodeTopics implements TopicsPort {
     return isUncommitted ? partition.writes.committed(offset, timeoutMs) : Promise.resolve()
   }
 
-  #deleteRecords(name: string, partitionIndex: number, requested: number) {
+  async #deleteRecords(name: string, partitionIndex: number, requested: number, timeoutMs: number) {
     const rejected = (errorCode: number) => ({ partitionIndex, errorCode, lowWatermark: -1 })
     if (isInternalTopic(name)) return rejected(INVALID_TOPIC_EXCEPTION)
     const topic = this.#partitions.topic(name)
@@ -160,8 +166,14 @@ export class NodeTopics implements TopicsPort {
     if (!partition.log.config.isDeleted) return rejected(POLICY_VIOLATION)
     const offset = requested === HIGH_WATERMARK ? partition.highWatermark : requested
     if (offset < 0 || offset > partition.highWatermark) return rejected(OFFSET_OUT_OF_RANGE)
-    partition.deletions.deleteBefore(offset)
-    return { partitionIndex, errorCode: 0, lowWatermark: partition.logStartOffset }
+    try {
+      const errorCode = await this.#termOf(partition).deleteBefore(offset, timeoutMs)
+      const lowWatermark = Math.min(partition.deletions.lowWatermark, partition.earliestOffset)
+      return { partitionIndex, errorCode, lowWatermark }
+    } catch (error) {
+      if (!(error instanceof Superseded)) throw error
+      return rejected(NOT_LEADER_OR_FOLLOWER)
+    }
   }
 
   get #image(): MetadataImage {

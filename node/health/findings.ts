@@ -13,6 +13,8 @@ export const FINDING_KINDS = [
   'coordinator-unavailable',
   'partition-not-writable',
   'last-stable-offset-stuck',
+  'object-store-unavailable',
+  'tier-damaged',
 ] as const
 
 export type FindingKind = (typeof FINDING_KINDS)[number]

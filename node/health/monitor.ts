@@ -12,11 +12,13 @@ import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
 import { internalReplicasOf } from '../coordination/internal-replicas.ts'
 import type { Partitions } from '../replicas/partitions.ts'
+import type { NodeTier } from '../tier/node-tier.ts'
 import { type HealthReport, type Symptom, Symptoms, type Warning } from './findings.ts'
 import { OpenTransactions } from './open-transactions.ts'
 import { PlacementReview } from './placement.ts'
 import { replicaSymptoms, STALL_MS } from './replicas.ts'
 import { Shortages } from './shortages.ts'
+import { TierHealth } from './tier.ts'
 
 /**
  * How long a follower's metadata log may stall before it is reported. The limit allows for
@@ -32,11 +34,13 @@ export interface HealthMonitorDeps {
   readonly partitions: Partitions
   readonly coordinators: Coordinators
   readonly member: ClusterMember
+  readonly tier: NodeTier | undefined
   isRejectingClients(): boolean
 }
 
 export class HealthMonitor {
   readonly openTransactions: OpenTransactions
+  readonly tier: TierHealth
   readonly #deps: HealthMonitorDeps
   readonly #symptoms = new Symptoms()
   readonly #shortages: Shortages
@@ -54,6 +58,11 @@ export class HealthMonitor {
       directories,
       probe: store.probe,
       isRejectingClients: () => deps.isRejectingClients(),
+    })
+    this.tier = new TierHealth({
+      ...{ nodeId, clock, tier: deps.tier },
+      appendedBytes: () => store.probe.appendedBytes,
+      freeBytes: () => this.#shortages.freeBytes,
     })
     this.#placement = new PlacementReview({
       ...{ nodeId, clock, quorum: member.quorum },
@@ -101,6 +110,7 @@ export class HealthMonitor {
     yield* metadataSymptoms(nodeId, member.quorum)
     yield* replicaSymptoms({ nodeId, store, partitions, coordinators })
     yield* this.openTransactions.symptoms(partitions.all())
+    yield* this.tier.symptoms(partitions.all())
   }
 }
 

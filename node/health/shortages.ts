@@ -63,6 +63,12 @@ export class Shortages {
     }
   }
 
+  /** The free space of the fullest disk, as of the last sample. */
+  get freeBytes(): number | undefined {
+    const free = [...this.#spaces.values()].map((one) => one.writableBytes ?? one.freeBytes)
+    return free.length === 0 ? undefined : Math.min(...free)
+  }
+
   *symptoms(): Generator<Symptom> {
     const { nodeId, directories } = this.#deps
     const isOutOfFiles = this.#isRecent(this.#noDescriptorAtMs)

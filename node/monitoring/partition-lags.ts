@@ -85,8 +85,8 @@ export class PartitionLags {
   }
 
   #scanOf(partition: Partition, offset: number, endOffset: number): Scan {
-    const { topic, topicId, index, leaderEpoch, logStartOffset, log } = partition
-    const fromOffset = Math.max(offset, logStartOffset)
+    const { topic, topicId, index, leaderEpoch, earliestOffset, log } = partition
+    const fromOffset = Math.max(offset, earliestOffset)
     // A cached scan stays valid until the log is truncated or compacted, so the key includes the
     // leader epoch and the compaction count.
     const key = [topic, topicId, index, leaderEpoch, log.compactions, fromOffset].join('/')

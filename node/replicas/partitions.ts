@@ -41,6 +41,7 @@ import type { ReplicationProbe } from '../../replication/probe.ts'
 import { copyRange, noCopy } from '../../replication/repair/range-copy.ts'
 import type { Replica } from '../../replication/role.ts'
 import type { ReplicaTransport } from '../../replication/stream/transport.ts'
+import type { TierAccess } from '../../tier/reader.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
 import { DirectoryMoves } from './directory-moves.ts'
 import { type Departure, DisownedLogs } from './disowned-logs.ts'
@@ -82,6 +83,7 @@ export interface PartitionsDeps {
   readonly peers: ReplicaPeers
   readonly controller: ControllerPort
   readonly directories: DirectoryFacts
+  readonly tier?: TierAccess | undefined
   /** The current value of `replica.lag.time.max.ms`. */
   lagMaxMs(): number
   /** Queries another node's log ends. Resolves to undefined if it does not respond. */
@@ -188,6 +190,7 @@ export class Partitions implements DataPort {
       nodeId,
       isr: new ControllerIsr({ nodeId, clock, logger, controller, brokerEpoch }),
       tails: new TailMemory(),
+      tier: deps.tier,
       hasCrashed: deps.store.lastEnd === 'crashed',
       lagMaxMs: () => deps.lagMaxMs(),
       ...(deps.leaseUntilMs && { leaseUntilMs: () => deps.leaseUntilMs!() }),
@@ -727,7 +730,8 @@ export class Partitions implements DataPort {
 
   #lead(partition: Partition, image: PartitionImage): void {
     const { leader, leaderEpoch, partitionEpoch, replicas, isr } = image
-    const eligible = image.eligibleLeaderReplicas
+    const { eligibleLeaderReplicas: eligible, tier } = image
+    partition.tier.update(tier)
     if (leader === this.#deps.nodeId && !this.#mayLead(partition, image)) {
       partition.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
       return

@@ -13,12 +13,15 @@
 
 import { assert } from '../../base/assert.ts'
 import { UserError } from '../../base/errors.ts'
+import type { ObjectStore, StoreLocation } from '../../base/object-store.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import { realNetwork } from '../../base/real/network.ts'
+import { openObjectStore as openRealStore } from '../../base/real/object-stores.ts'
 import { realRandom } from '../../base/real/random.ts'
 import { type SimHost, SimWorld } from '../../base/sim/world.ts'
 import { loadSettings } from '../../config/load.ts'
+import { localStoreSettings } from '../../config/object-store.ts'
 import { rejectForeignLocation } from '../../metadata/identity/foreign-directories.ts'
 import { newUuid } from '../../metadata/identity/meta-properties.ts'
 import { Node } from '../node.ts'
@@ -41,14 +44,27 @@ export interface TestClusterOptions {
   readonly directory?: string
   /** Whether each node serves the schema registry's REST API. */
   readonly schemaRegistry?: boolean
+  /**
+   * Gives the cluster an object store, for tiered topics. It is in memory, or below
+   * `directory`. Retention is checked every second.
+   */
+  readonly tiered?: boolean
 }
 
 const KAFKA_PORT = 9092
 const CLUSTER_PORT = 9093
 const READY_WITHIN_MS = 60_000
 const DATA = '/data'
+const STORE = '/store'
 
-const OPTIONS: readonly string[] = ['nodes', 'settings', 'seed', 'directory', 'schemaRegistry']
+const OPTIONS: readonly string[] = [
+  'nodes',
+  'settings',
+  'seed',
+  'directory',
+  'schemaRegistry',
+  'tiered',
+]
 const NODES_MAX = 9
 
 /** `listener` is a RegistryListener, a type that the published declarations must not refer to. */
@@ -87,7 +103,10 @@ function checkOptions(options: TestClusterOptions): void {
   if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX) {
     throw new UserError(`startCluster takes one to ${NODES_MAX} nodes, not ${String(nodes)}`)
   }
-  const { directory } = options
+  const { directory, tiered = false } = options
+  if (typeof tiered !== 'boolean') {
+    throw new UserError(`tiered of startCluster must be true or false, not '${String(tiered)}'`)
+  }
   if (directory !== undefined && (typeof directory !== 'string' || directory === '')) {
     throw new UserError(`the directory of startCluster must be a path, not '${String(directory)}'`)
   }
@@ -118,6 +137,7 @@ export class TestCluster {
     const settings: Record<string, string> = { 'controller.quorum.voters': voters }
     // All other IDs derive from the seed, so clients could otherwise confuse two new clusters.
     if (isNew(directory)) settings['cluster.id'] = newUuid(realRandom)
+    if (options.tiered === true) Object.assign(settings, localStoreSettings(STORE))
     for (const [name, value] of Object.entries(options.settings ?? {})) {
       settings[name] = String(value)
     }
@@ -201,6 +221,7 @@ export class TestNode {
   readonly #bridge: Bridge
   /** The disk of the running process. */
   #folderDisk: FolderDisk | undefined
+  #store: ObjectStore | undefined
   #failure: unknown
   #node: Node | undefined
   #registry: Awaited<ReturnType<RegistryListener>> | undefined
@@ -240,6 +261,7 @@ export class TestNode {
   async kill(): Promise<void> {
     this.#host.kill()
     this.#host.disk.powerLoss()
+    this.#store?.close()
     const disk = this.#folderDisk
     this.#folderDisk = undefined
     await disk?.end()
@@ -311,8 +333,14 @@ export class TestNode {
       this.#host.kill()
       void disk?.end()
     }
+    const openObjectStore = (location: StoreLocation) => {
+      const isOwn = location.kind === 'directory' && location.root === STORE
+      return isOwn && disk === undefined
+        ? world.openObjectStore!(location)
+        : this.#realStore(location, isOwn)
+    }
     this.#node = await Node.start(
-      disk === undefined ? world : { ...world, disk },
+      { ...world, openObjectStore, ...(disk && { disk }) },
       this.#settings(),
       onFatal,
     )
@@ -325,6 +353,32 @@ export class TestNode {
     this.#host.setClock(
       wallMs - (clock.nowMs() - clock.offsetMs) - (virtualMs - clock.monotonicMs()),
     )
+  }
+
+  /** Opens the store next to the nodes' directories, or the one that the settings name. */
+  #realStore(location: StoreLocation, isOwn: boolean): ObjectStore {
+    const { folder, pump } = this.#deps
+    const root = `${folder?.slice(0, folder.lastIndexOf('/'))}${STORE}`
+    if (isOwn && !new RealDisk().exists(root)) new RealDisk().makeDirectory(root)
+    const real = openRealStore(isOwn ? { kind: 'directory', root } : location)
+    const { clock } = this.#host.world
+    this.#store = real
+    const deliver = <T>(result: Promise<T>) =>
+      new Promise<T>((resolve) => {
+        const settle = () => {
+          clock.soon(() => resolve(result)) // never, if the process has been killed
+          pump.wake()
+        }
+        result.then(settle, settle)
+      })
+    return {
+      name: real.name,
+      put: (key, bytes) => deliver(real.put(key, bytes)),
+      get: (key, range) => deliver(real.get(key, range)),
+      list: (prefix, token) => deliver(real.list(prefix, token)),
+      delete: (key) => deliver(real.delete(key)),
+      close: () => real.close(),
+    }
   }
 
   #makeDisk(): FolderDisk | undefined {

@@ -103,7 +103,7 @@ export class DeadLetterWriter {
       for (let offset = firstOffset; offset <= range.lastOffset; offset++) {
         let original: LogRecord | undefined
         // A record that retention or compaction has removed gets only the headers.
-        if (copies && offset >= replica.logStartOffset) {
+        if (copies && offset >= replica.earliestOffset) {
           if (offset > (chunk.at(-1)?.lastOffset ?? -1)) {
             if (replica.reads.checkReader(-1) !== 0) return letters
             const read = await readBatches(replica, offset, 'uncommitted')

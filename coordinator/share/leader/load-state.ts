@@ -55,14 +55,14 @@ export async function loadState(deps: LoadDeps): Promise<StateResult> {
 function survivingEnd(replica: ShareReplica, epoch: number): number {
   const { endOffset } = replica.reads.endOffsetForEpoch(epoch)
   if (epoch < 0 || endOffset < 0) return replica.logEndOffset
-  return Math.max(endOffset, replica.logStartOffset)
+  return Math.max(endOffset, replica.earliestOffset)
 }
 
 const LATEST = -1
 
 async function firstStartOffset({ clock, replica, settings }: LoadDeps): Promise<number> {
   const { offsetReset, isolation } = settings()
-  if (offsetReset === 'earliest') return replica.logStartOffset
+  if (offsetReset === 'earliest') return replica.earliestOffset
   // Look up the end first, so that a record that arrives between the lookups is not skipped.
   const end = await replica.reads.listOffset(LATEST, isolation)
   if (end.error !== NONE) return NO_START_OFFSET

@@ -22,7 +22,7 @@ export interface ShareReplica extends PartitionPort {
   readonly lease: { readonly isHeld: boolean }
   /** `check` returns true while a former leader may still serve requests. */
   readonly hold: { check(): boolean }
-  readonly log: Pick<PartitionLog, 'abortedRanges' | 'compactions'>
+  readonly log: Pick<PartitionLog, 'compactions'>
 }
 
 const READ_BYTES = 128 * 1024
@@ -141,8 +141,15 @@ export function readBatches(
   const plan = new ReadPlan()
   replica.reads.locate(offset, upTo, plan)
   if (plan.error !== NONE) return plan.error === OFFSET_OUT_OF_RANGE ? [] : KAFKA_STORAGE_ERROR
+  if (plan.loading !== undefined) {
+    return plan.loading.then(() =>
+      replica.reads.checkReader(-1) === NONE
+        ? readBatches(replica, offset, isolation, decodings)
+        : [],
+    )
+  }
   // Compaction can remove even the last records of a log.
-  if (plan.segment === undefined && !plan.isInTail) return [gap(offset, upTo - 1)]
+  if (plan.firstBatchBytes === 0) return [gap(offset, upTo - 1)]
   const sizeBytes = Math.max(plan.firstBatchBytes, Math.min(READ_BYTES, plan.availableBytes))
   const target = Buffer.allocUnsafe(sizeBytes)
   const { compactions } = replica.log
@@ -178,7 +185,7 @@ function classify(
   }
   const aborted =
     isolation === 'committed' && stored.length > 0
-      ? replica.log.abortedRanges(offset, stored.at(-1)!.lastOffset + 1)
+      ? replica.reads.abortedTransactions(offset, stored.at(-1)!.lastOffset + 1)
       : []
   const isAborted = ({ bytes: batch, firstOffset }: StoredBatch) =>
     isTransactionalAt(batch, 0) &&
@@ -223,7 +230,7 @@ export class LogReader implements BatchSource {
   }
 
   get startOffset(): number {
-    return this.#replica.logStartOffset
+    return this.#replica.earliestOffset
   }
 
   /** Must be called before each acquisition. */

@@ -159,7 +159,7 @@ export class FetchPlanner {
     if (entry.error !== 0 || entry.divergingEpoch !== -1) return
     entry.limitOffset = partition.reads.readLimit(limits.isolation)
     const { fetchOffset } = entry
-    if (fetchOffset < partition.logStartOffset || fetchOffset > partition.logEndOffset) {
+    if (fetchOffset < partition.earliestOffset || fetchOffset > partition.logEndOffset) {
       entry.error = outOfRange(entry)
       return
     }
@@ -215,7 +215,7 @@ export class FetchPlanner {
   /** Allocates the entry's part of the response size limit. */
   #want(entry: FetchEntry, maxBytes: number): void {
     if (entry.readableBytes === 0) return
-    const { firstBatchBytes, isCold } = entry.plan!
+    const { firstBatchBytes, isCold, isInTier } = entry.plan!
     const takesFirst = this.recordBytes === 0
     const limitBytes = Math.max(0, Math.min(entry.maxBytes, maxBytes - this.recordBytes))
     let wantedBytes = Math.min(entry.readableBytes, limitBytes)
@@ -223,6 +223,8 @@ export class FetchPlanner {
     entry.wantedBytes = wantedBytes
     this.recordBytes += wantedBytes
     if (wantedBytes > 0 && isCold) this.isCold = true
+    // Only the cached part of a tier is counted, so waiting for `minBytes` would gain nothing.
+    if (wantedBytes > 0 && isInTier) this.isUrgent = true
   }
 }
 
@@ -254,7 +256,7 @@ function compareEpochs(entry: FetchEntry): number {
   const partition = hosted(entry)
   const { epoch, endOffset } = partition.reads.endOffsetForEpoch(entry.lastFetchedEpoch)
   if (epoch === -1 || endOffset === -1) return outOfRange(entry)
-  if (entry.fetchOffset < partition.logStartOffset) return outOfRange(entry)
+  if (entry.fetchOffset < partition.earliestOffset) return outOfRange(entry)
   if (epoch < entry.lastFetchedEpoch || endOffset < entry.fetchOffset) {
     if (!partition.reads.isSureOfEnd) return NOT_LEADER_OR_FOLLOWER
     entry.divergingEpoch = epoch
@@ -294,6 +296,6 @@ function hasChanges(entry: FetchEntry): boolean {
   const partition = hosted(entry)
   return (
     partition.highWatermark !== entry.toldHighWatermark ||
-    partition.logStartOffset !== entry.toldLogStartOffset
+    partition.earliestOffset !== entry.toldLogStartOffset
   )
 }

@@ -164,7 +164,7 @@ export class FetchEncoder {
     }
     const partition = entry.partition!
     entry.toldHighWatermark = partition.highWatermark
-    entry.toldLogStartOffset = partition.logStartOffset
+    entry.toldLogStartOffset = partition.earliestOffset
     writer.int32(entry.index)
     writer.int16(0)
     writer.int64(entry.toldHighWatermark)

@@ -54,6 +54,11 @@ export class FakePartition implements PartitionPort {
   bytesOut = 0
   /** If set, `append` fails with this outcome. */
   refusal: Partial<AppendOutcome> | undefined
+
+  get earliestOffset(): number {
+    return this.logStartOffset
+  }
+
   /** Producers waiting for a write, or for replication below. `commit` acknowledges them. */
   readonly written: Waiting[] = []
   readonly replicated: Waiting[] = []

@@ -1,0 +1,195 @@
+/**
+ * An object store in a mounted directory. It does not use `Disk`, which opens and writes files
+ * synchronously, so a hung mount stalls only this store and at most two threads of the pool.
+ */
+import { randomUUID } from 'node:crypto'
+import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import { messageOf } from '../errors.ts'
+import {
+  type ByteRange,
+  missingObject,
+  type ObjectPage,
+  type ObjectStore,
+  ObjectStoreError,
+} from '../object-store.ts'
+
+const THREADS_MAX = 2
+const TIMEOUT_MS = 30_000
+const PAGE_KEYS = 1000
+const PERMANENT: ReadonlySet<string> = new Set(['EACCES', 'EPERM', 'EROFS', 'ENOSPC', 'ENOTDIR'])
+
+const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? ''
+
+export class DirectoryStore implements ObjectStore {
+  readonly name: string
+  readonly #root: string
+  /** The functions that start the waiting operations, oldest first. */
+  readonly #waiting = new Set<() => void>()
+  /** The functions that fail the unfinished operations. */
+  readonly #unfinished = new Set<(reason: string) => void>()
+  #running = 0
+
+  constructor(root: string) {
+    this.#root = resolve(root)
+    this.name = `directory ${this.#root}`
+  }
+
+  put(key: string, bytes: Buffer): Promise<void> {
+    const path = join(this.#root, key)
+    return this.#run(`write ${key} to`, async () => {
+      await this.#makeDirectory(dirname(path))
+      // A temporary file that a crash leaves behind is listed, so that a sweep deletes it.
+      const temporary = `${path}.${randomUUID()}.tmp`
+      try {
+        const file = await open(temporary, 'wx')
+        try {
+          await file.writeFile(bytes)
+          await file.sync()
+        } finally {
+          await file.close()
+        }
+        await rename(temporary, path)
+      } catch (error) {
+        await rm(temporary, { force: true })
+        throw error
+      }
+      await syncDirectory(dirname(path))
+    })
+  }
+
+  get(key: string, range?: ByteRange): Promise<Buffer> {
+    return this.#run(`read ${key} from`, async () => {
+      const file = await open(join(this.#root, key), 'r').catch(async (error: unknown) => {
+        if (codeOf(error) !== 'ENOENT') throw error
+        await this.#checkRoot()
+        throw missingObject(this.name, key)
+      })
+      try {
+        if (range === undefined) return await file.readFile()
+        const bytes = Buffer.allocUnsafeSlow(range.sizeBytes)
+        let length = 0
+        while (length < bytes.length) {
+          const read = await file.read(
+            bytes,
+            length,
+            bytes.length - length,
+            range.position + length,
+          )
+          if (read.bytesRead === 0) break
+          length += read.bytesRead
+        }
+        return bytes.subarray(0, length)
+      } finally {
+        await file.close()
+      }
+    })
+  }
+
+  /** A page consists of whole directories, and its token is the last of them. */
+  list(prefix: string, token = ''): Promise<ObjectPage> {
+    return this.#run(`list ${prefix} in`, async () => {
+      await this.#checkRoot()
+      const keys: string[] = []
+      for await (const { directory, names } of this.#walk(prefix, token)) {
+        for (const name of names) keys.push(directory + name)
+        if (keys.length >= PAGE_KEYS) return { keys, next: directory }
+      }
+      return { keys, next: undefined }
+    })
+  }
+
+  /** Yields the directories whose paths sort after `after`, in order, with their files. */
+  async *#walk(
+    directory: string,
+    after: string,
+  ): AsyncGenerator<{ directory: string; names: string[] }> {
+    if (directory < after && !after.startsWith(directory)) return
+    const entries = await readdir(join(this.#root, directory), { withFileTypes: true }).catch(
+      (error: unknown) => {
+        if (codeOf(error) === 'ENOENT') return []
+        throw error
+      },
+    )
+    const names = entries.filter((one) => !one.isDirectory()).map(({ name }) => name)
+    if (directory > after) yield { directory, names: names.sort() }
+    const below = entries.filter((one) => one.isDirectory()).map(({ name }) => `${name}/`)
+    for (const name of below.sort()) yield* this.#walk(directory + name, after)
+  }
+
+  delete(key: string): Promise<void> {
+    return this.#run(`delete ${key} from`, () => rm(join(this.#root, key), { force: true }))
+  }
+
+  close(): void {
+    for (const fail of this.#unfinished) fail('the node is stopping')
+  }
+
+  /** The root is never created, because its absence usually means that a mount is missing. */
+  async #checkRoot(): Promise<void> {
+    await stat(this.#root).catch((error: unknown) => {
+      if (codeOf(error) !== 'ENOENT') throw error
+      const advice = 'create or mount it, or correct rsm.config.storage.root'
+      throw new ObjectStoreError('rejected', `The ${this.name} does not exist; ${advice}`)
+    })
+  }
+
+  async #makeDirectory(path: string): Promise<void> {
+    if (path === this.#root) return this.#checkRoot()
+    try {
+      await mkdir(path)
+    } catch (error) {
+      if (codeOf(error) === 'EEXIST') return
+      if (codeOf(error) !== 'ENOENT') throw error
+      await this.#makeDirectory(dirname(path))
+      await this.#makeDirectory(path)
+    }
+    await syncDirectory(dirname(path))
+  }
+
+  /** An operation that times out keeps its thread until the file system responds. */
+  #run<T>(action: string, operation: () => Promise<T>): Promise<T> {
+    return new Promise((done, reject) => {
+      const end = () => {
+        clearTimeout(timer)
+        this.#waiting.delete(start)
+        this.#unfinished.delete(fail)
+      }
+      const fail = (reason: string, isPermanent = false) => {
+        end()
+        const message = `Cannot ${action} ${this.name}: ${reason}`
+        reject(new ObjectStoreError(isPermanent ? 'rejected' : 'unavailable', message))
+      }
+      const onError = (error: unknown) => {
+        if (error instanceof ObjectStoreError) reject(error)
+        else fail(messageOf(error), PERMANENT.has(codeOf(error)))
+      }
+      const start = () => {
+        this.#waiting.delete(start)
+        this.#running++
+        void operation()
+          .then(done, onError)
+          .finally(() => {
+            end()
+            this.#running--
+            const [next] = this.#waiting
+            next?.()
+          })
+      }
+      const timer = setTimeout(fail, TIMEOUT_MS, `no response within ${TIMEOUT_MS / 1000} s`)
+      this.#unfinished.add(fail)
+      if (this.#running < THREADS_MAX) start()
+      else this.#waiting.add(start)
+    })
+  }
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  if (process.platform === 'win32') return // Windows cannot open a directory.
+  const directory = await open(path, 'r')
+  try {
+    await directory.sync()
+  } finally {
+    await directory.close()
+  }
+}

@@ -1,0 +1,226 @@
+/** An object store in a bucket of an S3-compatible service. Redirects are never followed. */
+import { createHash } from 'node:crypto'
+import http from 'node:http'
+import https from 'node:https'
+import { setImmediate } from 'node:timers/promises'
+import { messageOf } from '../errors.ts'
+import {
+  type ByteRange,
+  missingObject,
+  type ObjectPage,
+  type ObjectStore,
+  ObjectStoreError,
+  type S3Location,
+} from '../object-store.ts'
+import { CredentialSource, type Environment } from './aws-credentials.ts'
+import { encodeComponent, encodeQuery, signedHeaders } from './aws-signature.ts'
+import { realNames } from './names.ts'
+
+/** A request fails when its connection has been silent for this long. */
+const IDLE_MS = 10_000
+/** Ends a request whose bytes only trickle. */
+const REQUEST_MS_MAX = 300_000
+const RESPONSE_BYTES_MAX = 512 * 1024 * 1024
+/** MD5 hashes this many bytes in about half a millisecond. */
+const SLICE_BYTES = 256 * 1024
+const RETRIED_STATUSES: ReadonlySet<number> = new Set([408, 409, 429])
+const RETRIED_CODES: ReadonlySet<string> = new Set(['RequestTimeout', 'BadDigest'])
+
+const BUCKET = 'check rsm.config.storage.s3.bucket.name, or create the bucket'
+const REGION = 'check rsm.config.storage.s3.region'
+/** Replaces the service's own messages, some of which quote the access key or the token. */
+const ADVICE: Readonly<Record<string, string>> = {
+  NoSuchBucket: `the bucket does not exist; ${BUCKET}`,
+  InvalidBucketName: `the bucket name is invalid; ${BUCKET}`,
+  InvalidAccessKeyId: 'the access key ID is unknown; check the credentials',
+  SignatureDoesNotMatch: 'the signature is wrong; check the secret access key',
+  ExpiredToken: 'the temporary credentials have expired; renew them',
+  InvalidToken: 'the session token is invalid; check the credentials',
+  RequestTimeTooSkewed: "this node's clock differs too much from the store's",
+  AccessDenied: 'the credentials need permission to get, put, list and delete objects',
+  AuthorizationHeaderMalformed: `the region is wrong; ${REGION}`,
+  PermanentRedirect: `the bucket is in another region; ${REGION}`,
+  InvalidObjectState: 'the object was archived; remove the lifecycle rule and restore the object',
+}
+
+interface S3Request {
+  /** Completes "Cannot ... the store". */
+  readonly action: string
+  readonly method: string
+  readonly key: string
+  readonly query?: Readonly<Record<string, string>>
+  readonly headers?: Readonly<Record<string, string>>
+  readonly body?: Buffer
+}
+
+interface S3Response {
+  readonly status: number
+  readonly headers: http.IncomingHttpHeaders
+  readonly body: Buffer
+}
+
+export class S3Store implements ObjectStore {
+  readonly name: string
+  readonly #url: URL
+  readonly #basePath: string
+  readonly #region: string
+  readonly #credentials: CredentialSource
+  readonly #agent: http.Agent
+  #isClosed = false
+
+  constructor(location: S3Location, environment: Environment) {
+    const { bucket, isPathStyle } = location
+    this.#region =
+      location.region ??
+      environment['AWS_REGION'] ??
+      environment['AWS_DEFAULT_REGION'] ??
+      'us-east-1'
+    const url = new URL(location.endpoint ?? `https://s3.${this.#region}.amazonaws.com`)
+    this.name = `bucket ${bucket} at ${url.origin}`
+    if (!isPathStyle) url.hostname = `${bucket}.${url.hostname}`
+    this.#url = url
+    this.#basePath = url.pathname.replace(/\/$/, '') + (isPathStyle ? `/${bucket}` : '')
+    this.#credentials = new CredentialSource(location, environment)
+    const options = { keepAlive: true, lookup: realNames.forSocket, autoSelectFamily: true }
+    this.#agent = url.protocol === 'https:' ? new https.Agent(options) : new http.Agent(options)
+  }
+
+  /** Some services ignore every checksum header except Content-MD5. */
+  async put(key: string, body: Buffer): Promise<void> {
+    const md5 = createHash('md5')
+    for (let at = 0; at < body.length; at += SLICE_BYTES) {
+      if (at > 0) await setImmediate()
+      md5.update(body.subarray(at, at + SLICE_BYTES))
+    }
+    const headers = { 'content-md5': md5.digest('base64'), 'content-length': `${body.length}` }
+    await this.#send({ action: `write ${key} to`, method: 'PUT', key, headers, body })
+  }
+
+  async get(key: string, range?: ByteRange): Promise<Buffer> {
+    const request = { action: `read ${key} from`, method: 'GET', key }
+    if (range === undefined) return (await this.#send(request)).body
+    const end = range.position + range.sizeBytes
+    const headers = { range: `bytes=${range.position}-${end - 1}` }
+    const { status, body } = await this.#send({ ...request, headers })
+    if (status === 416) return Buffer.alloc(0)
+    // A service that ignores the range sends the whole object.
+    return status === 206 ? body : Buffer.from(body.subarray(range.position, end))
+  }
+
+  async list(prefix: string, token?: string): Promise<ObjectPage> {
+    const action = `list ${prefix} in`
+    const query = { 'list-type': '2', prefix, ...(token && { 'continuation-token': token }) }
+    const xml = (await this.#send({ action, method: 'GET', key: '', query })).body.toString()
+    const [next] = elements(xml, 'NextContinuationToken')
+    const isTruncated = elements(xml, 'IsTruncated')[0] === 'true'
+    if (!xml.includes('</ListBucketResult>') || (isTruncated && !next)) {
+      const reason = 'the response is not a list of objects; check the endpoint URL'
+      throw new ObjectStoreError('rejected', `Cannot ${action} ${this.name}: ${reason}`)
+    }
+    // Some services list a placeholder for each directory.
+    const keys = elements(xml, 'Key').filter((key) => !key.endsWith('/'))
+    return { keys, next: isTruncated ? next : undefined }
+  }
+
+  async delete(key: string): Promise<void> {
+    await this.#send({ action: `delete ${key} from`, method: 'DELETE', key })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#agent.destroy()
+  }
+
+  async #send(request: S3Request): Promise<S3Response> {
+    const { action, method, key } = request
+    const unsigned = {
+      method,
+      path: `${this.#basePath}/${key.split('/').map(encodeComponent).join('/')}`,
+      query: encodeQuery(request.query ?? {}),
+      headers: {
+        ...request.headers,
+        host: this.#url.host,
+        'x-amz-content-sha256': 'UNSIGNED-PAYLOAD',
+      },
+    }
+    const credentials = await this.#credentials.current()
+    const headers = signedHeaders(unsigned, credentials, this.#region, Date.now())
+    const path = unsigned.query === '' ? unsigned.path : `${unsigned.path}?${unsigned.query}`
+    const response = await this.#exchange({ method, path, headers }, request.body).catch(
+      (cause: NodeJS.ErrnoException) => {
+        const message = `Cannot ${action} ${this.name}: ${messageOf(cause) || cause.code}`
+        throw new ObjectStoreError('unavailable', message, { cause })
+      },
+    )
+    const { status } = response
+    if ((status >= 200 && status < 300) || status === 416) return response
+    const code = /^\w{1,64}$/.exec(elements(response.body.toString(), 'Code')[0] ?? '')?.[0] ?? ''
+    if (code === 'NoSuchKey' && method === 'DELETE') return response
+    if (code === 'NoSuchKey' && key !== '') throw missingObject(this.name, key)
+    const isRetried = status >= 500 || RETRIED_STATUSES.has(status) || RETRIED_CODES.has(code)
+    if (!isRetried) this.#credentials.forget()
+    const reason = `HTTP ${status} ${code}`.trim() + this.#advice(code, response)
+    const message = `Cannot ${action} ${this.name}: ${reason}`
+    throw new ObjectStoreError(isRetried ? 'unavailable' : 'rejected', message)
+  }
+
+  #advice(code: string, { headers, body }: S3Response): string {
+    const region = String(headers['x-amz-bucket-region'] ?? elements(`${body}`, 'Region')[0] ?? '')
+    if (/^[\w-]{1,32}$/.test(region) && region !== this.#region) {
+      return `: the bucket is in region ${region}, not ${this.#region}; ${REGION}`
+    }
+    return Object.hasOwn(ADVICE, code) ? `: ${ADVICE[code]}` : ''
+  }
+
+  #exchange(options: http.RequestOptions, body: Buffer | undefined): Promise<S3Response> {
+    return new Promise((resolve, reject) => {
+      if (this.#isClosed) throw new Error('the node is stopping')
+      const { request: send } = this.#url.protocol === 'https:' ? https : http
+      const request = send(this.#url, { ...options, agent: this.#agent, timeout: IDLE_MS })
+      const abort = (reason: string) => {
+        reject(new Error(reason))
+        request.destroy()
+      }
+      const timer = setTimeout(abort, REQUEST_MS_MAX, 'the request took too long')
+      request.on('close', () => clearTimeout(timer))
+      request.on('timeout', () => abort(`no response for ${IDLE_MS / 1000} s`))
+      request.on('error', reject)
+      request.on('response', (response) => {
+        const chunks: Buffer[] = []
+        let sizeBytes = 0
+        response.on('data', (chunk: Buffer) => {
+          chunks.push(chunk)
+          sizeBytes += chunk.length
+          if (sizeBytes > RESPONSE_BYTES_MAX) abort('the response is too large')
+        })
+        response.on('error', reject)
+        response.on('end', () => {
+          const { statusCode: status = 0, headers } = response
+          resolve({ status, headers, body: Buffer.concat(chunks, sizeBytes) })
+          // A service may reject an upload without reading its body.
+          if (!request.writableFinished && status >= 300) request.destroy()
+        })
+      })
+      request.end(body)
+    })
+  }
+}
+
+const ENTITIES: Readonly<Record<string, string>> = {
+  amp: '&',
+  lt: '<',
+  gt: '>',
+  quot: '"',
+  apos: "'",
+}
+
+/** Returns the text of every element with this name. */
+function elements(xml: string, name: string): string[] {
+  return [...xml.matchAll(new RegExp(`<${name}>([^<]*)</${name}>`, 'g'))].map(([, text]) =>
+    text!.replace(/&(#x?)?(\w+);/g, (all, number: string | undefined, word: string) =>
+      number === undefined
+        ? (ENTITIES[word] ?? all)
+        : String.fromCharCode(Number.parseInt(word, number === '#x' ? 16 : 10)),
+    ),
+  )
+}

@@ -1,0 +1,203 @@
+/**
+ * Tiered storage with a faulty store. Two checks apply: every committed record within retention
+ * stays readable, and no object is deleted while a pointer refers to it.
+ */
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { string, topic } from '../../../client/client.ts'
+import { clientOn } from '../../../client/connected-client.ts'
+import { localStoreSettings } from '../../../config/object-store.ts'
+import { listOffsets } from '../../../kafka/api/02-list-offsets.ts'
+import { deleteRecords } from '../../../kafka/api/21-delete-records.ts'
+import { decodeDocument, type Manifest, tierDirectory } from '../../../tier/format.ts'
+import { Operated } from './operated-cluster.ts'
+
+const SEEDS = Number(process.env['SEEDS'] ?? 1)
+const NAME = 'history'
+const history = topic(NAME, { value: string })
+const SETTINGS = {
+  ...localStoreSettings('store'),
+  'remote.log.delete.delay.ms': '1000',
+  'transaction.state.log.num.partitions': '1',
+}
+const TIERED = {
+  'remote.storage.enable': 'true',
+  'local.retention.ms': '500',
+  'retention.ms': '-1',
+}
+
+class Tiered {
+  readonly all: Operated
+  readonly bucket
+  readonly client
+  /** The values that a read_committed consumer must receive. */
+  readonly committed: string[] = []
+  readonly wronglyDeleted: string[] = []
+
+  constructor(all: Operated) {
+    this.all = all
+    this.bucket = all.cluster.sim.bucket('store')
+    this.client = clientOn(all.connect(), new SimRandom('client'))
+    this.bucket.onDelete = (key) => {
+      if (this.#isReferenced(key)) this.wronglyDeleted.push(key)
+    }
+  }
+
+  static play(seed: string, scenario: (tiered: Tiered) => Promise<void>): Promise<void> {
+    const run = async (all: Operated) => {
+      const tiered = new Tiered(all)
+      await all.make(NAME, [1, 2, 3])
+      await all.ask(tiered.client.admin.alterConfigs({ topic: NAME }, TIERED))
+      await scenario(tiered)
+      assert.deepEqual(tiered.wronglyDeleted, [], 'a referenced object was deleted')
+    }
+    return Operated.play(seed, run, { nodes: 3, settingsOf: () => SETTINGS })
+  }
+
+  #isReferenced(key: string): boolean {
+    const { image } = this.all
+    const manifest = this.all.partition(NAME)?.tier?.range.manifest
+    if (image === undefined || !manifest) return false
+    const directory = tierDirectory(image.clusterId!, image.topics.get(NAME)!.id, 0)
+    const root = `${directory}${manifest}.manifest`
+    const { objects } = decodeDocument<Manifest>(root, this.bucket.objects.get(root)!)!
+    return key === root || objects.some(({ name }) => key.startsWith(directory + name))
+  }
+
+  get replica() {
+    const leader = this.all.partition(NAME)?.leader ?? -1
+    return leader < 0 ? undefined : this.all.node(leader).running?.partitions.find(NAME, 0)
+  }
+
+  get logKeys(): string[] {
+    return [...this.bucket.objects.keys()].filter((key) => key.endsWith('.log')).sort()
+  }
+
+  async write(count: number): Promise<void> {
+    this.committed.push(...(await this.all.write(NAME, count)))
+  }
+
+  untilOnlyTiered(): Promise<void> {
+    return this.all.until('the local log is empty', () => {
+      const { replica } = this
+      return replica?.isLeader === true && replica.logStartOffset === replica.logEndOffset
+    })
+  }
+
+  async expectReadable(): Promise<void> {
+    const read = async () => {
+      const values: (string | null)[] = []
+      for await (const one of this.client.read(history, { until: 'latest' })) values.push(one.value)
+      return values
+    }
+    assert.deepEqual(await this.all.ask(read()), this.committed)
+  }
+
+  offsetAt(timestamp: number): Promise<number> {
+    const topics = [{ name: NAME, partitions: [{ partitionIndex: 0, timestamp }] }]
+    return this.all.withClient(async (client) => {
+      await client.metadata([NAME])
+      const body = { replicaId: -1, isolationLevel: 0, topics }
+      const response = await client.request(this.replica!.leaderId, listOffsets, body)
+      return response.topics[0]!.partitions[0]!.offset
+    })
+  }
+
+  findings(): string[] {
+    const node = this.all.node(this.replica!.leaderId).running!
+    return node.health.report().findings.map(({ kind, evidence }) => `${kind} ${evidence}`)
+  }
+}
+
+describe('chaos-tests/sim/scenarios/tier', () => {
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    it(`keeps every committed record readable under faults, seed ${seed}`, () =>
+      Tiered.play(`tier ${seed}`, async (tiered) => {
+        const { all, bucket, client } = tiered
+        const random = new SimRandom(seed)
+        bucket.faultProbability = 0.1
+        bucket.latencyMsMax = 100
+        const producer = client.transactional('writer')
+        for (let round = 0; round < 8; round++) {
+          bucket.outage = round % 4 === 1 ? 'unavailable' : undefined
+          await tiered.write(1 + random.below(20))
+          const isAborted = random.chance(0.5)
+          const ended = producer.transaction(async (transaction) => {
+            await transaction.send(history, { value: `t${round}` })
+            if (isAborted) throw new Error('abort')
+          })
+          await all.ask(isAborted ? assert.rejects(ended, /abort/) : ended)
+          if (!isAborted) tiered.committed.push(`t${round}`)
+          await all.cluster.sim.runFor(random.below(4000))
+          if (round % 2 === 0) continue
+          const id = all.partition(NAME)!.leader
+          all.kill(id)
+          await all.start(id)
+          await all.until('the ISR is full', () => all.partition(NAME)?.isr.length === 3)
+        }
+        await tiered.untilOnlyTiered()
+        await all.cluster.sim.runFor(5000)
+        await tiered.expectReadable()
+      }))
+  }
+
+  it('finds offsets, deletes records without the store, and then sweeps their objects', () =>
+    Tiered.play('deletion', async (tiered) => {
+      const { all, bucket } = tiered
+      for (let round = 0; round < 2; round++) {
+        await tiered.write(10)
+        await tiered.untilOnlyTiered()
+      }
+      const found = []
+      for (const time of [-2, -4, -5, -6, 0]) found.push(await tiered.offsetAt(time))
+      assert.deepEqual(found, [0, 20, 19, 20, 0])
+      assert.ok((await tiered.offsetAt(-3)) >= 10)
+      bucket.outage = 'rejected'
+      const topics = [{ name: NAME, partitions: [{ partitionIndex: 0, offset: 13 }] }]
+      await all.withClient(async (client) => {
+        await client.metadata([NAME])
+        await client.request(tiered.replica!.leaderId, deleteRecords, { topics, timeoutMs: 5000 })
+      })
+      assert.equal(await tiered.offsetAt(-2), 13)
+      await all.until('health reports the store', () => /^object-store/.test(tiered.findings()[0]!))
+      bucket.outage = undefined
+      tiered.committed.splice(0, 13)
+      await all.until('one object is left', () => tiered.logKeys.length === 1)
+      await tiered.expectReadable()
+      await all.ask(tiered.client.admin.alterConfigs({ topic: NAME }, { 'retention.ms': '1000' }))
+      await all.until('retention has emptied the tier', () => tiered.logKeys.length === 0)
+      assert.equal(await tiered.offsetAt(-2), 20)
+    }))
+
+  it('names a missing object until it is back', () =>
+    Tiered.play('missing', async (tiered) => {
+      await tiered.write(10)
+      await tiered.untilOnlyTiered()
+      const { objects } = tiered.bucket
+      const key = tiered.logKeys[0]!
+      const bytes = objects.get(key)!
+      objects.delete(key)
+      await tiered.all.until('health names it', () => tiered.findings().join().includes(key))
+      objects.set(key, bytes)
+      await tiered.expectReadable()
+      assert.deepEqual(tiered.findings(), [])
+    }))
+
+  it('keeps the tiered records after an unclean election of a replica that lacks them', () =>
+    Tiered.play('unclean', async (tiered) => {
+      const { all } = tiered
+      const configs = { 'unclean.leader.election.enable': 'true' }
+      await all.ask(tiered.client.admin.alterConfigs({ topic: NAME }, configs))
+      await all.moved(NAME, [1, 2])
+      await tiered.write(5)
+      all.kill(2)
+      await tiered.write(5)
+      await tiered.untilOnlyTiered()
+      all.kill(1)
+      await all.start(2)
+      await all.until('node 2 leads', () => all.partition(NAME)?.leader === 2)
+      await all.says(2, /replica.restarted_at_tier/)
+      await tiered.write(5)
+      await tiered.expectReadable()
+    }))
+})

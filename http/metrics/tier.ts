@@ -1,0 +1,90 @@
+/** Metrics for the object store and tiered storage. A node without a store has no series. */
+import type { MetricType } from '../../base/metrics.ts'
+import type { TierPointer } from '../../tier/format.ts'
+import type { Family, ScrapedNode } from './source.ts'
+
+type ScrapedTier = NonNullable<ScrapedNode['tier']>
+
+/** Defines a family with one series, or none if `read` returns undefined. */
+function ofStore(
+  name: string,
+  type: MetricType,
+  help: string,
+  read: (tier: ScrapedTier, node: ScrapedNode) => number | undefined,
+): Family {
+  const collect: Family['collect'] = ({ node }, emit) => {
+    const value = node.tier && read(node.tier, node)
+    if (value !== undefined) emit({}, value)
+  }
+  return { name, type, help, collect }
+}
+
+function byOperation(name: string, help: string, field: 'requests' | 'errors'): Family {
+  const collect: Family['collect'] = ({ node }, emit) => {
+    const counts = node.tier?.bucket.probe[field] ?? {}
+    for (const [operation, count] of Object.entries<number>(counts)) emit({ operation }, count)
+  }
+  return { name, type: 'counter', help, collect }
+}
+
+/** Defines a gauge that adds up the tiered partitions of each topic that this node leads. */
+function byTopic(
+  name: string,
+  help: string,
+  read: (pointer: TierPointer, highWatermark: number) => number,
+): Family {
+  const collect: Family['collect'] = ({ node }, emit) => {
+    if (node.tier === undefined) return
+    const sums = new Map<string, number>()
+    for (const { topic, index, isLeader, highWatermark } of node.partitions.all()) {
+      const pointer = node.partitions.image.topics.get(topic)?.partitions[index]?.tier
+      if (!isLeader || pointer === undefined) continue
+      sums.set(topic, (sums.get(topic) ?? 0) + read(pointer, highWatermark))
+    }
+    for (const [topic, sum] of sums) emit({ topic }, sum)
+  }
+  return { name, type: 'gauge', help, collect }
+}
+
+export const TIER_FAMILIES: readonly Family[] = [
+  byOperation('odradek_store_requests_total', 'Requests to the object store.', 'requests'),
+  byOperation(
+    'odradek_store_errors_total',
+    'Requests to the object store that failed or returned corrupt bytes.',
+    'errors',
+  ),
+  ofStore(
+    'odradek_store_written_bytes_total',
+    'counter',
+    'Bytes written to the object store.',
+    ({ bucket }) => bucket.probe.writtenBytes,
+  ),
+  ofStore(
+    'odradek_store_read_bytes_total',
+    'counter',
+    'Bytes read from the object store.',
+    ({ bucket }) => bucket.probe.readBytes,
+  ),
+  ofStore(
+    'odradek_store_outage_disk_seconds',
+    'gauge',
+    'While the object store is failing: how long the disks last at the current rate of writes.',
+    (_, { health }) => health.tier?.diskSecondsLeft,
+  ),
+  ofStore(
+    'odradek_tier_cache_bytes',
+    'gauge',
+    'Memory in use for records that were read from the object store.',
+    ({ cache }) => cache.usedBytes,
+  ),
+  byTopic(
+    'odradek_tier_size_bytes',
+    'Size of the tiers of the partitions that this node leads.',
+    ({ range }) => range.sizeBytes,
+  ),
+  byTopic(
+    'odradek_tier_pending_records',
+    'Committed offsets that are not in the tier yet, in the partitions that this node leads.',
+    ({ range }, highWatermark) => Math.max(0, highWatermark - range.endOffset),
+  ),
+]

@@ -1,0 +1,95 @@
+/**
+ * The controller's decisions about tiers. It fences uploads: it accepts a change only from the
+ * current leader, and a new range only as the successor of the current one.
+ */
+import { defineApi } from '../../kafka/api/define.ts'
+import { emptyRange, type TierPointer } from '../../tier/format.ts'
+import {
+  FENCED_LEADER_EPOCH,
+  INVALID_CONFIG,
+  INVALID_UPDATE_VERSION,
+  NONE,
+  STALE_BROKER_EPOCH,
+  UNKNOWN_TOPIC_ID,
+} from '../../wire/errors.ts'
+import { array, type Infer, int16, int32, int64, string, struct, uuid } from '../../wire/schema.ts'
+import type { Decision, View } from '../controller/decision.ts'
+import { isTiered, type MetadataImage, type PartitionImage, topicById } from '../image/image.ts'
+import { type MetadataRecord, partitionChangeRecord } from '../image/records.ts'
+import { storedRange } from './tier-records.ts'
+
+const leader = {
+  brokerId: int32(),
+  brokerEpoch: int64(),
+  topicId: uuid(),
+  partitionIndex: int32(),
+  leaderEpoch: int32(),
+}
+const betweenNodes = {
+  versions: [0, 0],
+  flexibleSince: 0,
+  response: struct({ errorCode: int16() }),
+  requiredAcls: 'nodes',
+} as const
+
+/** See `TierChange` in tier/tiering.ts. */
+export const changeTier = defineApi({
+  ...betweenNodes,
+  key: 10_020,
+  name: 'ChangeTier',
+  request: struct({
+    ...leader,
+    recoveryId: string(),
+    earliestOffset: int64(),
+    /** At most one element. */
+    replacements: array({ version: int64(), range: storedRange }),
+  }),
+})
+
+type FromLeader = Infer<typeof changeTier.request>
+
+const rejected = (errorCode: number): Decision<number> => ({ records: [], result: errorCode })
+
+/** Returns the partition, or an error code if the request is not from its current leader. */
+function ledPartition(image: MetadataImage, request: FromLeader): PartitionImage | number {
+  const { brokerId, brokerEpoch, topicId, partitionIndex, leaderEpoch } = request
+  if (image.brokers.get(brokerId)?.epoch !== brokerEpoch) return STALE_BROKER_EPOCH
+  const partition = topicById(image, topicId)?.partitions[partitionIndex]
+  if (partition === undefined) return UNKNOWN_TOPIC_ID
+  const isCurrent = partition.leader === brokerId && partition.leaderEpoch === leaderEpoch
+  return isCurrent ? partition : FENCED_LEADER_EPOCH
+}
+
+/** Starts a new epoch with the same leader, which then takes up its role afresh. */
+const newEpoch = (topicId: string, { index, leader }: PartitionImage): MetadataRecord =>
+  partitionChangeRecord(topicId, index, { leader })
+
+export function decideTierChange(
+  { image, nextOffset }: View,
+  request: Infer<typeof changeTier.request>,
+): Decision<number> {
+  const { topicId, partitionIndex: partitionId, recoveryId } = request
+  const partition = ledPartition(image, request)
+  if (typeof partition === 'number') return rejected(partition)
+  if (!isTiered(image, image.topicNames.get(topicId)!)) return rejected(INVALID_CONFIG)
+  if (recoveryId !== (image.recoveryId ?? '')) return rejected(FENCED_LEADER_EPOCH)
+  const old = partition.tier
+  const [replacement] = request.replacements
+  if (replacement !== undefined && replacement.version !== (old?.version ?? -1)) {
+    return rejected(INVALID_UPDATE_VERSION)
+  }
+  const base = replacement ? { version: nextOffset, range: replacement.range, recoveryId } : old
+  if (base === undefined) return rejected(INVALID_UPDATE_VERSION)
+  const { startOffset, endOffset } = base.range
+  const earliestOffset = Math.max(old?.earliestOffset ?? 0, request.earliestOffset, startOffset)
+  const isEmptied = earliestOffset >= endOffset && earliestOffset > startOffset
+  const emptied = isEmptied && { version: nextOffset, range: emptyRange(earliestOffset) }
+  const pointer: TierPointer = { ...base, earliestOffset, ...emptied }
+  const records: MetadataRecord[] = [{ type: 'TierRecord', topicId, partitionId, ...pointer }]
+  // The leader's log may not continue a manifest that it has adopted after a forced recovery.
+  const isAdopted = pointer.recoveryId !== (old?.recoveryId ?? '')
+  if (isAdopted && pointer.range.manifest !== (old?.range.manifest ?? '')) {
+    records.push(newEpoch(topicId, partition))
+  }
+  return { records, result: NONE }
+}

@@ -1,0 +1,131 @@
+/**
+ * Deletes the objects that no pointer refers to (docs/internals/tier-format.md#deletion). It runs
+ * on the controller, but is safe with any outdated image, because an object is garbage only if its
+ * name shows that no later pointer can refer to it.
+ */
+import { isDamage, ObjectStoreError } from '../../base/object-store.ts'
+import { isTiered, type MetadataImage, topicById } from '../../metadata/image/image.ts'
+import { historyOf, parseName, type Writer } from '../../tier/format.ts'
+import type { TierAccess } from '../../tier/reader.ts'
+import { StoredLog } from '../../tier/stored-log.ts'
+
+const INTERVAL_MS_MAX = 86_400_000
+/** A cluster whose nodes restart every day still sweeps. */
+const FIRST_MS_MAX = 600_000
+/** Says since when each object in its directory has been garbage. */
+const MARKS = 'garbage'
+
+export interface SweeperDeps extends Omit<TierAccess, 'cache'> {
+  image(): MetadataImage
+  expiryTimeMs(): number | undefined
+  delayMs(): number
+}
+
+export class Sweeper {
+  readonly #deps: SweeperDeps
+  /** The monotonic time of the last attempt, or of the start. */
+  #sinceMs: number
+  #isComplete = false
+  #isRunning = false
+
+  constructor(deps: SweeperDeps) {
+    this.#deps = deps
+    this.#sinceMs = deps.clock.monotonicMs()
+  }
+
+  /** Sweeps if that is due. */
+  async check(): Promise<void> {
+    const { bucket, clock, logger, delayMs } = this.#deps
+    const intervalMs = Math.min(delayMs(), this.#isComplete ? INTERVAL_MS_MAX : FIRST_MS_MAX)
+    const isDue = clock.monotonicMs() - this.#sinceMs >= intervalMs
+    if (!isDue || this.#isRunning || bucket.failure !== undefined) return
+    this.#isRunning = true
+    this.#isComplete = false
+    try {
+      await this.#sweep()
+      this.#isComplete = true
+    } catch (error) {
+      if (!(error instanceof ObjectStoreError)) throw error
+      logger.debug('A sweep was interrupted', { event: 'tier.sweep_failed', error: error.message })
+    } finally {
+      this.#isRunning = false
+      this.#sinceMs = clock.monotonicMs()
+    }
+  }
+
+  async #sweep(): Promise<void> {
+    const { bucket, clusterId } = this.#deps
+    let directory = ''
+    let names: string[] = []
+    for await (const key of bucket.list(`${clusterId}/`)) {
+      const nameAt = key.lastIndexOf('/') + 1
+      if (key.slice(0, nameAt) !== directory) {
+        await this.#sweepDirectory(directory, names)
+        directory = key.slice(0, nameAt)
+        names = []
+      }
+      names.push(key.slice(nameAt))
+    }
+    await this.#sweepDirectory(directory, names)
+  }
+
+  async #sweepDirectory(directory: string, names: readonly string[]): Promise<void> {
+    const { bucket, expiryTimeMs, delayMs } = this.#deps
+    const garbage = await this.#garbage(directory, names).catch(ifDamaged(undefined))
+    const nowMs = expiryTimeMs()
+    if (garbage === undefined || nowMs === undefined) return
+    const hasMarks = names.includes(MARKS)
+    const known = hasMarks
+      ? await bucket.getDocument<[string, number][]>(directory + MARKS).catch(ifDamaged([]))
+      : []
+    const sinceMs = new Map(known)
+    const marks: [string, number][] = []
+    for (const name of garbage) {
+      const markedMs = sinceMs.get(name) ?? nowMs
+      if (nowMs - markedMs >= delayMs()) await bucket.delete(directory + name)
+      else marks.push([name, markedMs])
+    }
+    if (marks.length > 0) await bucket.putDocument(directory + MARKS, marks)
+    else if (hasMarks) await bucket.delete(directory + MARKS)
+  }
+
+  /** Returns undefined if the metadata cannot tell what is still needed. */
+  async #garbage(directory: string, names: readonly string[]): Promise<string[] | undefined> {
+    const [, topicId, index] = /^[^/]+\/([\w-]{22})\/(\d+)\/$/.exec(directory) ?? []
+    if (topicId === undefined) return undefined
+    const image = this.#deps.image()
+    const written = (isOver: (writer: Writer, name: string) => boolean) =>
+      names.filter((name) => {
+        const writer = parseName(name)
+        return writer !== undefined && isOver(writer, name)
+      })
+    const topic = topicById(image, topicId)
+    if (topic === undefined) {
+      return image.deletedTopicIds.includes(topicId) ? written(() => true) : undefined
+    }
+    const partition = topic.partitions[Number(index)]
+    if (partition === undefined) return undefined
+    const { tier, leaderEpoch } = partition
+    const { recoveryId = '' } = image
+    if (tier === undefined) {
+      if (isTiered(image, topic.name)) return undefined
+      // Tiering was turned off, unless a forced recovery has only forgotten that it is on.
+      return written((one) => one.history === historyOf(recoveryId) && one.version <= image.offset)
+    }
+    if (tier.recoveryId !== recoveryId) return undefined
+    const stored = new StoredLog(this.#deps.bucket, directory, tier.range.manifest)
+    const referenced = new Set(await stored.names())
+    return written((one, name) => {
+      // Mutation test: sweep-referenced-object
+      if (referenced.has(name)) return false
+      return one.leaderEpoch < leaderEpoch || one.version < tier.version
+    })
+  }
+}
+
+function ifDamaged<T>(fallback: T): (error: unknown) => T {
+  return (error) => {
+    if (!isDamage(error)) throw error
+    return fallback
+  }
+}

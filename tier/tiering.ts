@@ -1,0 +1,248 @@
+/**
+ * Keeps the tier of one partition up to date during one term of its leader: uploads records,
+ * applies retention, and proposes each result to the controller.
+ *
+ * Invariants: only records below the last stable offset are uploaded. An object is proposed only
+ * after it has been read back. The earliest offset can advance without the store.
+ */
+import type { Clock } from '../base/clock.ts'
+import { isDamage } from '../base/object-store.ts'
+import { Lock } from '../log/concurrency.ts'
+import { isExpired } from '../log/retention.ts'
+import { earliestOffsetOf } from './agreement.ts'
+import {
+  type Extent,
+  emptyRange,
+  historyOf,
+  parseName,
+  type StoredRange,
+  type TierPointer,
+  tierDirectory,
+  type Writer,
+} from './format.ts'
+import type { TierAccess } from './reader.ts'
+import { type NewObject, StoredLog } from './stored-log.ts'
+import {
+  checkCurrent,
+  localBytesFrom,
+  OBJECT_BYTES,
+  Superseded,
+  type Term,
+  uploadObject,
+} from './upload.ts'
+
+export interface TierChange {
+  /** The pointer's earliest offset is raised to this value. */
+  readonly earliestOffset: number
+  /** Replaces the range of the pointer with this version, or of no pointer if it is -1. */
+  readonly replacement?: { readonly version: number; readonly range: StoredRange }
+}
+
+export interface TieredTerm extends Term {
+  pointer(): TierPointer | undefined
+  /** Advances the start of the local log on all replicas. */
+  deleteLocally(offset: number): void
+  /** Resolves once `pointer` shows the change. Rejects with Superseded if it was not accepted. */
+  propose(change: TierChange): Promise<void>
+}
+
+export interface TieringDeps extends Pick<TierAccess, 'clusterId' | 'bucket'> {
+  readonly clock: Clock
+  /** The ID of the cluster's last forced recovery, or ''. */
+  recoveryId(): string
+  /** The time for retention, or undefined while the nodes do not agree on it. */
+  expiryTimeMs(): number | undefined
+  uploadIntervalMs(): number
+  /** Rejects with ObjectStoreError if the store is not the cluster's. */
+  checkMarker(): Promise<void>
+  maybe(name: string): boolean
+}
+
+export class Tiering {
+  readonly term: TieredTerm
+  readonly #deps: TieringDeps
+  readonly #directory: string
+  readonly #lock = new Lock()
+  /** The monotonic time since which records have been waiting for an upload. */
+  #pendingSinceMs: number | undefined
+
+  constructor(deps: TieringDeps, term: TieredTerm) {
+    this.#deps = deps
+    this.term = term
+    this.#directory = tierDirectory(deps.clusterId, term.topicId, term.index)
+  }
+
+  /** After a forced recovery, the store may be ahead of the metadata. */
+  get #mustAdopt(): boolean {
+    return (this.term.pointer()?.recoveryId ?? '') !== this.#deps.recoveryId()
+  }
+
+  /** Does the work that needs no store, so that a disk can be freed during an outage. */
+  async retain(): Promise<void> {
+    const { term } = this
+    const { log } = term
+    checkCurrent(term)
+    const pointer = term.pointer()
+    if (pointer === undefined) {
+      if (!this.#mustAdopt) await this.#replace(undefined, emptyRange(log.logStartOffset))
+      return
+    }
+    const earliestOffset = this.#mustAdopt ? 0 : this.#earliestWithoutStore(pointer)
+    if (earliestOffset > pointer.earliestOffset) await term.propose({ earliestOffset })
+    checkCurrent(term)
+    // A hole in records that the tier has needs no repair.
+    const holeEnds = log.integrity.doubts.flatMap((one) =>
+      one.kind === 'hole' && one.toOffset <= pointer.range.endOffset ? one.toOffset : [],
+    )
+    term.deleteLocally(Math.max(term.pointer()?.earliestOffset ?? 0, ...holeEnds))
+  }
+
+  #earliestWithoutStore({ range }: TierPointer): number {
+    const { log } = this.term
+    const nowMs = this.#deps.expiryTimeMs()
+    if (range.manifest === '') {
+      const expired = nowMs === undefined ? 0 : log.upkeep.expiredOffset(nowMs, 'total')
+      return Math.min(Math.max(expired, log.logStartOffset), this.term.highWatermark())
+    }
+    const expires = this.#retention(range)
+    if (expires(range)) return range.endOffset
+    return expires(range.oldest) ? range.oldest.endOffset : 0
+  }
+
+  /**
+   * Returns a function that says whether the first extent of the tier has expired, given that
+   * `goneBytes` before it have. A record that is both tiered and local counts once (KAFKA-20732).
+   */
+  #retention(range: StoredRange): (extent: Extent, goneBytes?: number) => boolean {
+    const { log } = this.term
+    const nowMs = this.#deps.expiryTimeMs()
+    const isLimited = log.config.retentionBytes >= 0
+    const totalBytes = range.sizeBytes + (isLimited ? localBytesFrom(log, range.endOffset) : 0)
+    return ({ sizeBytes, maxTimestampMs }, goneBytes = 0) => {
+      if (nowMs === undefined) return false
+      const ageMs = nowMs - maxTimestampMs
+      return isExpired(log.config, ageMs, totalBytes - goneBytes - sizeBytes) !== undefined
+    }
+  }
+
+  /** Whether `step` has something to do. */
+  isDue(): boolean {
+    const pointer = this.term.pointer()
+    if (this.#mustAdopt) return true
+    return pointer !== undefined && (isTrimDue(pointer) || this.#isUploadDue(pointer))
+  }
+
+  #isUploadDue({ range: { endOffset } }: TierPointer): boolean {
+    const { log } = this.term
+    const { clock, expiryTimeMs, uploadIntervalMs } = this.#deps
+    const stableOffset = this.term.lastStableOffset()
+    const isPending = stableOffset > Math.max(endOffset, log.logStartOffset)
+    if (!isPending || log.config.tier?.isCopyDisabled !== false) {
+      this.#pendingSinceMs = undefined
+      return false
+    }
+    this.#pendingSinceMs ??= clock.monotonicMs()
+    if (clock.monotonicMs() - this.#pendingSinceMs >= uploadIntervalMs()) return true
+    if (localBytesFrom(log, endOffset) - localBytesFrom(log, stableOffset) >= OBJECT_BYTES) {
+      return true
+    }
+    // Kafka copies a segment once it is closed, and local retention may be waiting for the copy.
+    const nowMs = expiryTimeMs()
+    const expired = nowMs === undefined ? 0 : log.upkeep.expiredOffset(nowMs, 'local')
+    return Math.max(expired, log.upkeep.activeBaseOffset) > endOffset
+  }
+
+  /** Uploads at most one object, and drops the expired ones. Returns false if nothing changed. */
+  step(): Promise<boolean> {
+    return this.#lock.run(async () => {
+      await this.#deps.checkMarker()
+      checkCurrent(this.term)
+      const pointer = this.term.pointer()
+      if (this.#mustAdopt) await this.#adopt(pointer)
+      else if (pointer === undefined) await this.retain()
+      else return this.#advance(pointer)
+      return true
+    })
+  }
+
+  async #advance(pointer: TierPointer): Promise<boolean> {
+    const { term } = this
+    const { bucket, maybe } = this.#deps
+    const { range } = pointer
+    const writer = this.#writer(pointer)
+    const stored = new StoredLog(bucket, this.#directory, range.manifest)
+    const expires = this.#retention(range)
+    const isWanted = this.#isUploadDue(pointer)
+    let earliestOffset = earliestOffsetOf(pointer, term.log)
+    let goneBytes = 0
+    // This reads the manifest, so nothing is uploaded that could not be added to it.
+    for await (const object of stored.objects()) {
+      if (object.endOffset > earliestOffset && !expires(object, goneBytes)) break
+      earliestOffset = Math.max(earliestOffset, object.endOffset)
+      goneBytes += object.sizeBytes
+    }
+    const object = isWanted ? await this.#upload(pointer, writer) : undefined
+    if (object === undefined && !isTrimDue({ ...pointer, earliestOffset })) return false
+    const added = object === undefined ? [] : [object]
+    const pageObjects = maybe('tier.page') ? 2 : undefined
+    const next = await stored.rewrite({ writer, earliestOffset, added, pageObjects })
+    await this.#replace(pointer, next, earliestOffset)
+    if (object !== undefined) this.#pendingSinceMs = undefined
+    return true
+  }
+
+  #upload({ range }: TierPointer, writer: Writer): Promise<NewObject | undefined> {
+    const { term } = this
+    checkCurrent(term)
+    if (term.log.config.tier?.isCopyDisabled !== false) return Promise.resolve(undefined)
+    const fromOffset = Math.max(range.endOffset, term.log.logStartOffset)
+    const upTo = term.lastStableOffset()
+    const nowMs = this.#deps.clock.nowMs()
+    const directory = this.#directory
+    return uploadObject(this.#deps.bucket, { term, directory, writer, fromOffset, upTo, nowMs })
+  }
+
+  #writer({ version, recoveryId }: TierPointer): Writer {
+    return { leaderEpoch: this.term.leaderEpoch, version, history: historyOf(recoveryId) }
+  }
+
+  #replace(old: TierPointer | undefined, range: StoredRange, earliestOffset = 0): Promise<void> {
+    checkCurrent(this.term)
+    const replacement = { version: old?.version ?? -1, range }
+    return this.term.propose({ earliestOffset, replacement })
+  }
+
+  /**
+   * Points to the complete manifest that reaches furthest. The controller may never have accepted
+   * it, but it lists only committed records.
+   */
+  async #adopt(pointer: TierPointer | undefined): Promise<void> {
+    const { bucket, recoveryId } = this.#deps
+    const adoptedId = recoveryId()
+    const present = new Set<string>()
+    for await (const key of bucket.list(this.#directory)) {
+      present.add(key.slice(this.#directory.length))
+    }
+    const candidates = [...present]
+      .filter((name) => name.endsWith('.manifest'))
+      .map((name) => ({ ...parseName(name)!, name: name.slice(0, -'.manifest'.length) }))
+      .filter(({ history }) => history !== undefined && history !== historyOf(adoptedId))
+      .sort((a, b) => b.offset - a.offset || b.leaderEpoch - a.leaderEpoch || b.version - a.version)
+    let range = pointer?.range ?? emptyRange(this.term.log.logStartOffset)
+    for (const { name } of candidates.filter(({ offset }) => offset >= range.endOffset)) {
+      const stored = new StoredLog(bucket, this.#directory, name)
+      try {
+        if (!(await stored.names()).every((one) => present.has(one))) continue
+        range = await stored.range()
+        break
+      } catch (error) {
+        if (!isDamage(error)) throw error
+      }
+    }
+    if (recoveryId() !== adoptedId) throw new Superseded('the cluster was recovered again')
+    await this.#replace(pointer, range)
+  }
+}
+
+const isTrimDue = ({ range, earliestOffset }: TierPointer): boolean =>
+  range.manifest !== '' && range.oldest.endOffset <= earliestOffset
