@@ -178,6 +178,8 @@ export class Bucket {
   /** Writes, reads, lists and deletes a small object in `directory`. */
   async test(directory: string): Promise<void> {
     const key = `${directory}test`
+    // Some services create a missing bucket on a put, which would hide a wrong name.
+    await this.list(directory).next()
     await this.putDocument(key, {})
     let isListed = false
     for await (const listed of this.list(directory)) isListed ||= listed === key

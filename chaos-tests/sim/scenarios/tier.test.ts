@@ -60,7 +60,8 @@ class Tiered {
     if (image === undefined || !manifest) return false
     const directory = tierDirectory(image.clusterId!, image.topics.get(NAME)!.id, 0)
     const root = `${directory}${manifest}.manifest`
-    const { objects } = decodeDocument<Manifest>(root, this.bucket.objects.get(root)!)!
+    const bytes = this.bucket.objects.get(root)
+    const objects = (bytes && decodeDocument<Manifest>(root, bytes)?.objects) ?? []
     return key === root || objects.some(({ name }) => key.startsWith(directory + name))
   }
 
@@ -167,6 +168,20 @@ describe('chaos-tests/sim/scenarios/tier', () => {
       await all.ask(tiered.client.admin.alterConfigs({ topic: NAME }, { 'retention.ms': '1000' }))
       await all.until('retention has emptied the tier', () => tiered.logKeys.length === 0)
       assert.equal(await tiered.offsetAt(-2), 20)
+    }))
+
+  it('keeps local records until a slow store has them', () =>
+    Tiered.play('slow', async (tiered) => {
+      const { all, bucket } = tiered
+      await tiered.write(5)
+      await tiered.untilOnlyTiered()
+      bucket.latencyMsMax = 600_000
+      await tiered.write(5)
+      await all.cluster.sim.runFor(20_000)
+      assert.equal(all.partition(NAME)?.tier?.range.endOffset, 5)
+      assert.equal(tiered.replica!.logStartOffset, 5, 'the only copy was deleted')
+      bucket.latencyMsMax = 2
+      await tiered.expectReadable()
     }))
 
   it('names a missing object until it is back', () =>
