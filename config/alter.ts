@@ -2,11 +2,12 @@
  * Dynamic configuration changes (KIP-226, KIP-339): computes the new values or rejects the change.
  * These functions have no side effects.
  */
+import { SHARE_TOPICS, shareTopicsOf } from '../base/share-topics.ts'
 import { INVALID_CONFIG, INVALID_REQUEST } from '../wire/errors.ts'
 import { CLIENT_METRICS_SETTINGS, checkSubscription } from './client-metrics-settings.ts'
 import type { Setting } from './definition.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
-import { boundOf } from './group-values.ts'
+import { boundOf, DELIVERY_LIMIT } from './group-values.ts'
 import { isReadAtStartup, whyNotDynamic } from './security.ts'
 import { brokerSetting, complaintOf, type Settings } from './settings.ts'
 import { effectiveValue, enablesTier } from './topic-log-config.ts'
@@ -215,7 +216,7 @@ function checked(
   const invalid = kind === 'clientMetrics' ? checkSubscription(changes) : undefined
   if (invalid !== undefined) return { error: INVALID_REQUEST, message: invalid }
   if (kind === 'group') {
-    const bounds = checkGroup(next, settings)
+    const bounds = checkGroup(next, settings) ?? checkShareTopics(current, next, settings)
     if (bounds !== undefined) return { error: INVALID_CONFIG, message: bounds }
   }
   return changes
@@ -283,6 +284,27 @@ function checkTopic(
     if (isTrue('remote.log.copy.disable') && local !== -2n && local !== total) {
       return `With remote.log.copy.disable=true, local.${name} must be -2 or equal to ${name}`
     }
+  }
+  return undefined
+}
+
+/** The group settings that a partition's leader reads, which can therefore differ by topic. */
+const OF_TOPIC = /^(errors\.|share\.(?!topics|assignment|heartbeat|session))/
+const TOPIC_DELIVERY_LIMIT_MAX = 25
+
+/** Checks the entries that a change adds to `share.topics`. */
+function checkShareTopics(current: Overrides, next: Overrides, settings: Settings) {
+  const known = new Set(elements(current.get(SHARE_TOPICS) ?? null))
+  for (const { text, name, value } of shareTopicsOf(next.get(SHARE_TOPICS))) {
+    if (name === undefined || known.has(text)) continue
+    if (!OF_TOPIC.test(name)) return `${name} cannot be set for a single topic in ${SHARE_TOPICS}`
+    if (name === DELIVERY_LIMIT) {
+      if (/^[1-9]\d?$/.test(value) && Number(value) <= TOPIC_DELIVERY_LIMIT_MAX) continue
+      return `${name} must be from 1 to ${TOPIC_DELIVERY_LIMIT_MAX} in ${SHARE_TOPICS}`
+    }
+    const complaint =
+      checkOne('group', name, value)?.message ?? checkGroup(new Map([[name, value]]), settings)
+    if (complaint !== undefined) return complaint
   }
   return undefined
 }

@@ -1,6 +1,13 @@
 /** Per-group settings. Their defaults come from the corresponding broker settings. */
-import { bool, CLUSTER, int, MEDIUM, type Setting, text } from './definition.ts'
-import { atLeast, between, deadLetterTopic, oneOf, shareOffsetReset } from './validators.ts'
+import { bool, CLUSTER, int, list, MEDIUM, type Setting, text } from './definition.ts'
+import {
+  atLeast,
+  between,
+  deadLetterTopic,
+  oneOf,
+  shareOffsetReset,
+  shareTopics,
+} from './validators.ts'
 
 export const GROUP_SETTINGS: readonly Setting[] = [
   int('consumer.assignment.interval.ms', 1000, atLeast(0), MEDIUM, CLUSTER).is(
@@ -56,6 +63,16 @@ export const GROUP_SETTINGS: readonly Setting[] = [
       'Records that `share.ordering` withholds do not count.',
     { synonyms: ['group.share.partition.max.record.locks'] },
   ),
+  bool('share.paused', false, null, MEDIUM, CLUSTER).is(
+    'Whether the group receives no records. Those that members hold can still be acknowledged.',
+  ),
+  int('share.rate.limit.interval.ms', 1000, atLeast(1), MEDIUM, CLUSTER).is(
+    'The interval to which `share.rate.limit.records` applies.',
+  ),
+  int('share.rate.limit.records', 0, atLeast(0), MEDIUM, CLUSTER).is(
+    'The most records of each topic that all members together receive in any interval of ' +
+      '`share.rate.limit.interval.ms`, or 0 for no limit.',
+  ),
   int('share.record.lock.duration.ms', 30_000, atLeast(1000), MEDIUM, CLUSTER).is(
     'How long a member holds a record before the record is delivered again.',
     { synonyms: ['group.share.record.lock.duration.ms'] },
@@ -77,6 +94,11 @@ export const GROUP_SETTINGS: readonly Setting[] = [
   int('share.spare.delivery.count', 0, between(0, 100), MEDIUM, CLUSTER).is(
     'How many deliveries beyond `share.delivery.count.limit` a record gets if its consumer ' +
       'disappears without having processed it alone. `odradek/queue` sets this.',
+  ),
+  list('share.topics', '', shareTopics, MEDIUM, CLUSTER).is(
+    'The topics in which retention keeps the records that the group has not finished. An entry ' +
+      '`TOPIC:NAME=VALUE` also overrides a setting for that topic, where ' +
+      '`share.delivery.count.limit` can be from 1 to 25. `odradek/queue` sets this.',
   ),
   int('streams.assignment.interval.ms', 1000, atLeast(0), MEDIUM, CLUSTER).hasNoEffect(
     'streams groups are not supported.',

@@ -9,6 +9,7 @@ import { TOPIC_SETTINGS } from './topic-settings.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
 const FOLDERS = [
+  'base',
   'cli',
   'config',
   'coordinator',

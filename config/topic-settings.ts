@@ -204,6 +204,17 @@ export const TOPIC_SETTINGS: readonly Setting[] = [
   bool('errors.deadletterqueue.group.enable', false, null, MEDIUM, CLUSTER).is(
     'Whether share groups may use this topic as their dead-letter topic.',
   ),
+  bool('queue.enable', false, null, MEDIUM, CLUSTER).is(
+    'Whether the topic is a job queue, so that retention keeps its records until a share group ' +
+      'has started, and its leaders run delayed jobs. `odradek/queue` sets this.',
+  ),
+  int('queue.max.indexed.jobs', 2_000_000, between(1, 50_000_000), MEDIUM, CLUSTER).is(
+    'The most unfinished jobs with a delay or an ID in one partition. Further ones are rejected.',
+  ),
+  long('queue.retention.hold.bytes', 10_737_418_240, atLeast(0), MEDIUM, CLUSTER).is(
+    'How many bytes of one partition are kept beyond the retention limits for unfinished jobs. ' +
+      'Above that, the oldest segments are deleted.',
+  ),
   list(SKIP_RANGES, '', skipRanges, MEDIUM, CLUSTER).is(
     'Offset ranges that a replica drops if they are corrupt and no other replica has an intact ' +
       'copy. `odradek partition skip-corrupt` adds a range, and removes it once it is skipped.',

@@ -3,6 +3,7 @@
  * valid. The messages resemble Kafka's, since tools display them. `describe` returns the rule as it
  * appears in the documentation.
  */
+import { parseShareTopic } from '../base/share-topics.ts'
 import { normalAddress } from '../security/quotas.ts'
 import type { ParsedValue, SettingType, Validator } from './definition.ts'
 
@@ -200,6 +201,14 @@ export const deadLetterTopic: Validator = {
   check(name, value) {
     if (typeof value === 'string' && /^(?!__|\.\.?$)[\w.-]{0,249}$/.test(value)) return undefined
     return invalid(name, value, 'Value must be a valid topic name that does not start with `__`')
+  },
+}
+
+export const shareTopics: Validator = {
+  describe: () => '[topic] or [topic]:[name]=[value],...',
+  check(name, value) {
+    if (Array.isArray(value) && value.every((one) => parseShareTopic(one))) return undefined
+    return invalid(name, value, 'Value must be a list of TOPIC or TOPIC:NAME=VALUE')
   },
 }
 

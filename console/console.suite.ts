@@ -373,6 +373,12 @@ describe('console', () => {
           () => worker.output.includes('sent to user@example.com'),
         )
         await tab.seesRow('mails-0 · 0', 'Replayed')
+        await tab.press('Pause')
+        await tab.press('Pause')
+        await tab.sees('Paused')
+        await tab.press('Replay all')
+        await tab.press('Replay all')
+        await tab.sees('Replayed 0 of 0 jobs')
       } finally {
         await worker.stop()
       }

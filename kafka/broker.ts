@@ -17,7 +17,7 @@ import type {
   UsersPort,
 } from './control.ts'
 import type { NodeEndpoint } from './node-endpoint.ts'
-import type { ShareFetchesPort, ShareGroupsPort } from './share-ports.ts'
+import type { QueuesPort, ShareFetchesPort, ShareGroupsPort } from './share-ports.ts'
 import type { TelemetryPort } from './telemetry-port.ts'
 
 export type { AppendOutcome, NodeEndpoint, ReadPlan }
@@ -197,6 +197,8 @@ export interface Broker {
   readonly groups: GroupsPort
   readonly shareGroups: ShareGroupsPort
   readonly shareFetches: ShareFetchesPort
+  /** Undefined if QueueJobs is not served. */
+  readonly queues?: QueuesPort | undefined
   readonly transactions: TransactionsPort
   readonly producers: ProducersPort
   readonly controller: ControllerPort

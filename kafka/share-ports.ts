@@ -25,6 +25,7 @@ import type {
   DeleteShareGroupOffsetsRequest,
   DeleteShareGroupOffsetsResponse,
 } from './api/messages/92-delete-share-group-offsets.ts'
+import type { QueueJobsRequest, QueueJobsResponse } from './api/messages/1000-queue-jobs.ts'
 import type { RequestContext } from './api/request-context.ts'
 import type { Failure } from './api/spec.ts'
 
@@ -58,6 +59,11 @@ export interface ShareReader {
   readonly bytesMax: number
 }
 
+export interface Member {
+  readonly groupId: string | null
+  readonly memberId: string | null
+}
+
 /** Delivery, on the partitions' leader. The handler has validated the group and member IDs. */
 export interface ShareFetchesPort {
   fetch(
@@ -70,6 +76,13 @@ export interface ShareFetchesPort {
     request: ShareAcknowledgeRequest,
     reader: ShareReader,
   ): Promise<ShareAcknowledgeResponse | Failure>
+  /** Lets the locks of a member that keeps them outlast `extraMs` of throttling. */
+  extendLocks(member: Member, extraMs: number): void
+}
+
+/** Delayed jobs, job IDs and schedules, on the partition's leader. */
+export interface QueuesPort {
+  perform(request: QueueJobsRequest): Promise<QueueJobsResponse | Failure>
 }
 
 export function isFailure(result: object): result is Failure {

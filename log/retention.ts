@@ -24,6 +24,35 @@ export function isExpired(
   return isDeleted && retentionBytes >= 0 && remainingBytes >= retentionBytes ? 'size' : undefined
 }
 
+/** Keeps segments that retention would delete, because their records are still needed. */
+export interface RetentionHold {
+  /** The records from this offset on are kept, in at most `bytesMax` of expired segments. */
+  readonly offset: number
+  readonly bytesMax: number
+  /** The records from this offset on are kept at any size. It is at least `offset`. */
+  readonly firmOffset: number
+  /** Receives the size of the expired segments that are needed, before `bytesMax` is applied. */
+  onHeld(bytes: number): void
+}
+
+/** Returns how many of the `expired` oldest segments may be deleted despite a hold. */
+export function releasedCount(
+  expired: readonly Pick<SegmentFacts, 'nextOffset' | 'sizeBytes'>[],
+  hold: RetentionHold,
+  logStartOffset: number,
+): number {
+  const isBelow = (at: number, offset: number) =>
+    at < expired.length && expired[at]!.nextOffset <= Math.max(offset, logStartOffset)
+  let count = 0
+  while (isBelow(count, hold.offset)) count++
+  let heldBytes = expired.slice(count).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  hold.onHeld(heldBytes)
+  while (heldBytes > hold.bytesMax && isBelow(count, hold.firmOffset)) {
+    heldBytes -= expired[count++]!.sizeBytes
+  }
+  return count
+}
+
 /**
  * Returns a deletion reason for each of the oldest segments, up to the first one that is retained.
  * Nothing above the high watermark is deleted. The active segment expires if all its records are

@@ -9,7 +9,7 @@ import type {
   GroupsPort,
   TransactionsPort,
 } from '../kafka/control.ts'
-import type { ShareFetchesPort, ShareGroupsPort } from '../kafka/share-ports.ts'
+import type { QueuesPort, ShareFetchesPort, ShareGroupsPort } from '../kafka/share-ports.ts'
 import type { TelemetryPort } from '../kafka/telemetry-port.ts'
 import type { LogStore } from '../log/store/store.ts'
 import type { MetadataQuorum } from '../metadata/quorum/quorum.ts'
@@ -31,6 +31,7 @@ export class NodeBroker implements Broker {
   readonly groups: GroupsPort
   readonly shareGroups: ShareGroupsPort
   readonly shareFetches: ShareFetchesPort
+  readonly queues: QueuesPort
   readonly transactions: TransactionsPort
   readonly producers: NodeProducers
   readonly controller: ControllerPort
@@ -50,6 +51,7 @@ export class NodeBroker implements Broker {
     groups: GroupsPort
     shareGroups: ShareGroupsPort
     shareFetches: ShareFetchesPort
+    queues: QueuesPort
     transactions: TransactionsPort
     producerIds: ProducerIds
     store: LogStore
@@ -68,6 +70,7 @@ export class NodeBroker implements Broker {
     this.groups = deps.groups
     this.shareGroups = deps.shareGroups
     this.shareFetches = deps.shareFetches
+    this.queues = deps.queues
     this.transactions = deps.transactions
     this.controller = deps.controller
     this.quotas = new NodeQuotas(deps.quorum)

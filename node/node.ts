@@ -248,6 +248,7 @@ export class Node {
       groups: this.groups,
       shareGroups: this.groups.share,
       shareFetches: this.coordinators.shares.fetches,
+      queues: this.coordinators.shares.queues,
       transactions: this.coordinators.transactions,
       producerIds,
       store,
@@ -414,6 +415,8 @@ export class Node {
     const { settings, store, member, marks } = this.#deps
     const { partitions } = this
     this.coordinators.follow(partitions)
+    const { queues } = this.coordinators.shares
+    if (this.tier) this.tier.heldOffset = (...log) => queues.holdOf(...log)?.offset
     // Metadata changes are queued until the initial replicas are hosted.
     const waiting: { image: MetadataImage; delta: MetadataDelta }[] = []
     let isHosted = false
@@ -455,6 +458,7 @@ export class Node {
     store.startMaintenance((log) => partitions.find(log.topic, log.partition)?.watermark.sure, {
       // Mutation test: retention-by-local-clock
       expiryTimeMs: () => member.mesh.time.nowMs(),
+      holdOf: (...log) => queues.holdOf(...log),
       areAllInSync: (...log) => partitions.find(...log)?.areAllInSync === true,
       scrubbing: {
         bytesPerSecond: () => member.settings().number('log.scrub.bytes.per.second'),

@@ -1,6 +1,23 @@
 /** What a handler is told about its job. The costly parts are created only if they are used. */
 import type { Delivery } from '../client/share/locks.ts'
+import { ID_HEADER, RECEIPT_HEADER } from '../kafka/api/messages/1000-queue-jobs.ts'
 import type { JobContext } from './job.ts'
+
+/** The header of a job that has its own timeout, in milliseconds. */
+export const TIMEOUT_HEADER = 'odradek.timeout'
+const OWN_HEADERS = [ID_HEADER, RECEIPT_HEADER, TIMEOUT_HEADER]
+
+type Headed = Pick<Delivery['record'], 'headers'>
+
+export function headerOf({ headers }: Headed, name: string): string | undefined {
+  return headers.findLast(({ key }) => key === name)?.value?.toString()
+}
+
+/** Returns the headers that the job was added with. */
+export function headersOf({ headers }: Headed): Record<string, Buffer | null> {
+  const given = headers.filter(({ key }) => !OWN_HEADERS.includes(key))
+  return Object.fromEntries(given.map(({ key, value }) => [key, value]))
+}
 
 export class Context implements JobContext {
   readonly attempt: number
@@ -28,11 +45,15 @@ export class Context implements JobContext {
   }
 
   get headers(): Record<string, Buffer | null> {
-    return Object.fromEntries(this.#record.headers.map(({ key, value }) => [key, value]))
+    return headersOf(this.#record)
   }
 
-  abort(reason: string): void {
+  get id(): string | null {
+    return headerOf(this.#record, ID_HEADER) ?? null
+  }
+
+  abort(reason: string, name = 'AbortError'): void {
     this.#controller ??= new AbortController()
-    this.#controller.abort(new DOMException(reason, 'AbortError'))
+    this.#controller.abort(new DOMException(reason, name))
   }
 }

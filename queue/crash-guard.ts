@@ -1,13 +1,14 @@
 /**
  * Saves other jobs' attempts from one that crashes its worker. A crash costs an attempt of every
  * job that the worker holds, so jobs that were fetched together would run out of attempts together.
- * When a job arrives on one of its last two attempts and no recent handler error explains that, the
- * worker takes one job at a time for a moment. A new worker starts that way too, because it may
- * replace one that has crashed, and would otherwise fetch a suspect from every broker concurrently.
+ * When a job whose last worker disappeared arrives on one of its last two attempts, the worker
+ * takes one job at a time for a moment. A new worker starts that way too, because it may replace
+ * one that has crashed, and would otherwise fetch a suspect from every broker concurrently.
  */
 import type { Clock } from '../base/clock.ts'
+import type { Grant } from '../client/share/locks.ts'
 
-/** How long a handler error counts as the explanation for redeliveries. */
+/** Kafka does not say why it delivers a job again. A handler error explains it for this long. */
 const EXPLAINED_MS = 600_000
 /** The longest that one suspect keeps the worker from fetching. */
 const ALONE_MS = 2000
@@ -37,13 +38,13 @@ export class CrashGuard {
   }
 
   /** Returns how long a job that has been fetched should wait for a suspect that is running. */
-  waitMs(attempt: number): number {
-    return this.#isSuspect(attempt) ? this.#aloneMs : 0
+  waitMs(grant: Grant): number {
+    return this.#isSuspect(grant) ? this.#aloneMs : 0
   }
 
   /** Returns true if the job is a suspect, in which case `onSuspectSettled` must follow. */
-  onDelivery(attempt: number): boolean {
-    if (!this.#isSuspect(attempt)) {
+  onDelivery(grant: Grant): boolean {
+    if (!this.#isSuspect(grant)) {
       this.#cautiousUntilMs = Number.NEGATIVE_INFINITY
       return false
     }
@@ -65,7 +66,8 @@ export class CrashGuard {
     return this.#suspects === 0 ? 0 : Math.max(0, this.#aloneUntilMs - this.#clock.monotonicMs())
   }
 
-  #isSuspect(attempt: number): boolean {
-    return attempt >= this.#suspectFrom && this.#clock.monotonicMs() >= this.#explainedUntilMs
+  #isSuspect({ deliveryCount, isKept, wasAbandoned }: Grant): boolean {
+    if (deliveryCount < this.#suspectFrom) return false
+    return isKept ? wasAbandoned : this.#clock.monotonicMs() >= this.#explainedUntilMs
   }
 }

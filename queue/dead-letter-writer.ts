@@ -67,7 +67,7 @@ export class DeadLetterWriter {
           deadLetterTopic: deadLetter,
         })
         // A rejection would make the broker write a second dead letter.
-        return this.#support.hasDeadLetters ? 'accept' : 'reject'
+        return this.#support.mayWriteDeadLetters ? 'accept' : 'reject'
       } catch (error) {
         if (letter.value !== null && hasCode((error as Error).cause, [MESSAGE_TOO_LARGE])) {
           // The headers still lead to the job, which stays in the queue's topic.

@@ -24,6 +24,7 @@ export function explained(error: unknown, cluster: Cluster, topic: string, group
 }
 
 function adviceFor(error: unknown, topic: string, group: string): string | undefined {
+  if (error instanceof UserError) return undefined
   if (error instanceof ClientError && error.code === 'unsupported') return NO_SHARE_GROUPS
   if (!(error instanceof KafkaError)) return undefined
   switch (error.code) {

@@ -1,7 +1,9 @@
 /** The public types of `odradek/queue`. `docs/build/queue.md` describes them. */
 
+import type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
 import type { LibraryOptions } from '../client/options/connection-options.ts'
 import type { Duration } from '../client/options/duration.ts'
+import { wholeMs } from '../client/options/values.ts'
 import type { Client } from '../client/types.ts'
 
 export interface QueueOptions extends LibraryOptions {
@@ -17,9 +19,29 @@ export interface ClientQueueOptions extends Pick<QueueOptions, 'partitions'> {
 export interface Queue<T> {
   readonly name: string
   /** Adds a job, and resolves when it is replicated. Concurrent calls are sent in batches. */
-  add(job: T, options?: AddOptions): Promise<JobId>
+  add(job: T, options?: AddOptions): Promise<AddedJob>
+  /** Removes a delayed job. Resolves with false if there is none that is not due yet. */
+  cancel(id: string): Promise<boolean>
+  /** Creates or replaces a schedule, which adds `job` at each tick. Odradek only. */
+  schedule(name: string, options: ScheduleOptions, job: T): Promise<void>
+  /** Resolves with false if there is no such schedule. */
+  unschedule(name: string): Promise<boolean>
+  schedules(): Promise<Schedule[]>
   /** Starts a worker. Resolves when it has joined its share group. */
   work(options: WorkOptions<T>, handler: Handler<T>): Promise<Worker>
+  /** Stops all workers of the group from taking jobs. Running ones continue. Odradek only. */
+  pause(options?: GroupOptions): Promise<void>
+  resume(options?: GroupOptions): Promise<void>
+  isPaused(options?: GroupOptions): Promise<boolean>
+  counts(options?: DeadLetterOptions): Promise<JobCounts>
+  /** Resolves when no job is waiting, delayed or running, and rejects after the timeout. */
+  drained(options?: DrainOptions): Promise<void>
+  /** Returns the failed jobs that have been neither replayed nor discarded, oldest first. */
+  deadLetters(options?: DeadLetterOptions & Limit): Promise<FailedJob<T>[]>
+  /** Adds the failed jobs to the queue again. */
+  replay(options?: ReplayOptions): Promise<ReplayResult>
+  /** Removes failed jobs from the list without running them, and resolves with their number. */
+  discard(options?: DeadLetterOptions & Limit): Promise<number>
   /** Closes the queue's workers, waits for the jobs that are being added, and disconnects. */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
@@ -29,6 +51,78 @@ export interface AddOptions {
   /** Jobs with the same key go to the same partition. See `WorkOptions.ordering`. */
   readonly key?: string
   readonly headers?: Readonly<Record<string, string | Uint8Array>>
+  /** The job is ignored while another with this ID is unfinished. Odradek only. */
+  readonly id?: string
+  /** How long the job waits before it joins the queue, up to a year. Odradek only. */
+  readonly delay?: Duration
+  /** The same as a time, which can also be in milliseconds since 1970. */
+  readonly runAt?: Date | number
+  /** Replaces the `timeout` of the workers for this job. */
+  readonly timeout?: Duration
+}
+
+export interface ScheduleOptions extends Pick<AddOptions, 'headers' | 'timeout'> {
+  /** A cron expression with five fields, or six if it starts with the second. */
+  readonly cron?: string
+  /** The IANA time zone of `cron`. Default: 'UTC'. */
+  readonly timeZone?: string
+  /** An interval, instead of `cron`. */
+  readonly every?: Duration
+}
+
+export interface Schedule {
+  readonly name: string
+  readonly cron?: string
+  readonly timeZone?: string
+  /** In milliseconds. */
+  readonly every?: number
+  /** The next tick, or null if the expression matches no further time. */
+  readonly next: Date | null
+}
+
+/** The position of a delayed job is that of the record that holds it until it is due. */
+export interface AddedJob extends JobId {
+  /** Set for a job with an ID or a delay. */
+  readonly id?: string
+  /** True if the job was ignored. The position is then that of the unfinished job. */
+  readonly isDuplicate?: boolean
+}
+
+export interface GroupOptions {
+  /** The share group of the workers. Default: the name of the queue. */
+  readonly group?: string
+}
+
+export interface DeadLetterOptions extends GroupOptions {
+  /** The dead-letter topic. Default: the group's, or `dlq.QUEUE`. */
+  readonly deadLetter?: string
+}
+
+export interface Limit {
+  /** Default: 100 for `deadLetters`, and all for `discard`. */
+  readonly limit?: number
+}
+
+export interface DrainOptions extends GroupOptions {
+  /** Default: 30 s. */
+  readonly timeout?: Duration
+}
+
+export interface JobCounts {
+  readonly waiting: number
+  /** The jobs that are not due yet, or wait for their next attempt. */
+  readonly delayed: number
+  /** Null on Apache Kafka, where these jobs and those in a backoff count as waiting. */
+  readonly running: number | null
+  readonly failed: number
+}
+
+export interface FailedJob<T> extends JobId, Pick<JobContext, 'id' | 'key' | 'headers'> {
+  /** Undefined if the dead letter has no copy of the job, or it cannot be decoded. */
+  readonly job: T | undefined
+  readonly error: string
+  readonly attempts: number
+  readonly failedAt: Date
 }
 
 /** The position of a job in its topic, which stays the same across attempts. */
@@ -40,7 +134,9 @@ export interface JobId {
 export interface JobContext extends JobId {
   /** The number of this attempt, from 1. An attempt that was interrupted by a crash counts too. */
   readonly attempt: number
-  /** Aborted when the worker loses the job's lock, or when `closeTimeout` has passed. */
+  /** The ID that the job was added with or was given, or `NAME@TIME` for a schedule's tick. */
+  readonly id: string | null
+  /** Aborted when the worker loses the job's lock, or `timeout` or `closeTimeout` has passed. */
   readonly signal: AbortSignal
   readonly key: string | null
   readonly headers: Readonly<Record<string, Buffer | null>>
@@ -54,14 +150,20 @@ export type Handler<T> = (job: T, context: JobContext) => unknown
 export interface WorkOptions<T = unknown> {
   /** How many jobs the worker runs at the same time. Default: 1. */
   readonly concurrency?: number
-  /** How often a job is attempted, from 2 to 10. Default: 5. */
+  /** How often a job is attempted, from 1 to 25. Default: 5. */
   readonly attempts?: number
   /** The wait before the second attempt, which doubles with each further one. Default: 1 s. */
   readonly backoff?: Duration
   /** The limit up to which `backoff` doubles. Default: 5 minutes. */
   readonly maxBackoff?: Duration
-  /** The topic for jobs that are rejected or run out of attempts. Its name starts with `dlq.`. */
-  readonly deadLetter?: string
+  /** The largest fraction, from 0 to 1, by which a backoff is shortened at random. Default: 0. */
+  readonly jitter?: number
+  /** How long an attempt may take before it is aborted and fails. Default: no limit. */
+  readonly timeout?: Duration
+  /** The most attempts that all workers together start in any interval. Odradek only. */
+  readonly rateLimit?: { readonly max: number; readonly per: Duration }
+  /** The topic for jobs that fail for good, or false for none. Default: `dlq.QUEUE`. */
+  readonly deadLetter?: string | false
   /** The share group. Each group receives every job. Default: the name of the queue. */
   readonly group?: string
   /** With 'key', a job waits until the earlier jobs with its key are finished. Odradek only. */
@@ -87,4 +189,16 @@ export interface Worker {
 /** A handler throws this error to fail a job without further attempts. */
 export class Reject extends Error {
   override readonly name = 'Reject'
+}
+
+/** A handler throws this error to have its job run again later, without using an attempt. */
+export class RetryAfter extends Error {
+  override readonly name = 'RetryAfter'
+  readonly delayMs: number
+
+  constructor(delay: Duration) {
+    const delayMs = wholeMs('the delay of RetryAfter', delay)
+    super(`retry after ${delayMs} ms`)
+    this.delayMs = delayMs
+  }
 }

@@ -8,8 +8,8 @@ describe('queue/options', () => {
 
   it('rejects invalid options of a worker', async () => {
     const invalid: [object | undefined, RegExp][] = [
-      [{ attempts: 1 }, /attempts must be an integer from 2 to 10, not 1/],
-      [{ attempts: 11 }, /attempts/],
+      [{ attempts: 0 }, /attempts must be an integer from 1 to 25, not 0/],
+      [{ attempts: 26 }, /attempts/],
       [{ concurrency: 0 }, /concurrency/],
       [{ concurrency: 1.5 }, /concurrency/],
       [{ backoff: 'soon' }, /invalid duration/],
@@ -34,7 +34,8 @@ describe('queue/options', () => {
     assert.throws(() => queue('mails', json(), {} as never), /needs the option brokers/)
     assert.throws(() => queue('mails', options as never, options), /needs a codec/)
     assert.throws(() => queue('mails', json(), { ...options, partitions: 0 }), /partitions/)
-    await assert.rejects(mails.add('a', { delay: 5 } as never), /no option delay/)
+    await assert.rejects(mails.add('a', { priority: 5 } as never), /no option priority/)
+    await assert.rejects(mails.add('a', { delay: '367d' }), /at most 366 days/)
     await assert.rejects(mails.add('a', { key: 5 } as never), /key of a job/)
     for (const given of [null, 'key', 5, { headers: null }, { headers: 'a' }, { headers: ['a'] }]) {
       const expected = { name: 'UserError', message: /must be an object/ }

@@ -6,48 +6,77 @@
  *     await mails.work({ concurrency: 20, deadLetter: 'dlq.mails' }, (mail) => send(mail))
  */
 import { UserError } from '../base/errors.ts'
+import { realClock } from '../base/real/clock.ts'
 import { realRandom } from '../base/real/random.ts'
+import type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { type Access, accessOf, clusterOf, startUp } from '../client/options/access.ts'
 import { type Host, hostOf, unknownNestedOptions, warnOfOptions } from '../client/options/host.ts'
 import { type Parent, parentOf } from '../client/parent.ts'
-import type { Producer, ProducerRecord } from '../client/producer.ts'
+import type { ProducerRecord } from '../client/producer.ts'
 import type { Codec } from '../client/topics/codec.ts'
 import { checkTopicName } from '../client/topics/topic.ts'
 import type { Client } from '../client/types.ts'
+import { CANCEL, UNSCHEDULE } from '../kafka/api/messages/1000-queue-jobs.ts'
+import { Adder } from './adder.ts'
 import { explained } from './error-messages.ts'
+import { Inspection } from './inspection.ts'
 import type {
+  AddedJob,
   AddOptions,
   ClientQueueOptions,
+  DeadLetterOptions,
+  DrainOptions,
+  FailedJob,
+  GroupOptions,
   Handler,
-  JobId,
+  JobCounts,
+  Limit,
   Queue,
   QueueOptions,
+  Schedule,
+  ScheduleOptions,
   Worker,
   WorkOptions,
 } from './job.ts'
-import { jobProducer } from './job-producer.ts'
-import { checkQueueOptions, planOf, recordOf } from './options.ts'
-import { prepareGroup, prepareTopic } from './setup.ts'
+import {
+  checkObject,
+  checkQueueOptions,
+  idOf,
+  planOf,
+  recordOf,
+  termsOf,
+  timingOf,
+} from './options.ts'
+import { prepareGroup, prepareQueue } from './setup.ts'
 import { QueueWorker } from './worker.ts'
 
+export type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
 export type { LogFields } from '../client/observe/log.ts'
 export type { ConnectionOptions } from '../client/options/connection-options.ts'
 export type { Duration } from '../client/options/duration.ts'
 export type { Codec } from '../client/topics/codec.ts'
 export { bytes, json, string } from '../client/topics/codec.ts'
 export type {
+  AddedJob,
   AddOptions,
   ClientQueueOptions,
+  DeadLetterOptions,
+  DrainOptions,
+  FailedJob,
+  GroupOptions,
   Handler,
   JobContext,
+  JobCounts,
   JobId,
   Queue,
   QueueOptions,
+  Schedule,
+  ScheduleOptions,
   Worker,
   WorkOptions,
 } from './job.ts'
-export { Reject } from './job.ts'
+export { Reject, RetryAfter } from './job.ts'
 
 /** Declares a queue whose jobs are stored in the topic `name`. It connects on first use. */
 export function queue<T>(
@@ -74,7 +103,8 @@ class TopicQueue<T> implements Queue<T> {
   readonly #host: Host
   readonly #leaveParent: (() => void) | undefined
   readonly #workers = new Set<Promise<Worker>>()
-  #adder: Promise<{ readonly cluster: Cluster; readonly producer: Producer }> | undefined
+  /** The connection for everything but workers, which have their own. */
+  #connection: Promise<{ readonly cluster: Cluster; readonly adder: Adder }> | undefined
   #forgetSignals: (() => void) | undefined
   #closing: Promise<void> | undefined
   /** Set after the workers have closed, because their last jobs may still add others. */
@@ -97,26 +127,65 @@ class TopicQueue<T> implements Queue<T> {
     }
   }
 
-  async add(job: T, options: AddOptions = {}): Promise<JobId> {
-    if (this.#isClosed) throw new UserError(`queue ${this.name} is closed`)
+  async add(job: T, options: AddOptions = {}): Promise<AddedJob> {
+    const terms = termsOf(options, realClock.nowMs())
     const records = [recordOf(this.#codec.encode(job), options)]
-    this.#adder ??= this.#connect(async () => {}).then(
-      ([cluster]) => ({
-        cluster,
-        producer: jobProducer(cluster, () => this.#prepareTopic(cluster)),
-      }),
-      (error: unknown) => {
-        this.#adder = undefined
-        throw error
-      },
-    )
-    this.#forgetSignals ??= this.#host.onSignals(
-      async () => (await this.#adder)?.producer.flush(),
-      'flush',
-    )
-    const { producer } = await this.#adder
-    const send = (sent: readonly ProducerRecord[]) => producer.send(this.name, sent)
+    const { adder } = await this.#connected()
+    const send = async (sent: readonly ProducerRecord[]) => [await adder.add(sent[0]!, terms)]
     return (await (this.#host.tracer?.send(this.name, records, send) ?? send(records)))[0]!
+  }
+
+  async cancel(id: string): Promise<boolean> {
+    idOf('the ID of a job', id)
+    return (await this.#connected()).adder.remove(CANCEL, id)
+  }
+
+  async schedule(name: string, options: ScheduleOptions, job: T): Promise<void> {
+    idOf('the name of a schedule', name)
+    const timing = timingOf(options)
+    const record = recordOf(this.#codec.encode(job), options)
+    await (await this.#connected()).adder.schedule(name, timing, record)
+  }
+
+  async unschedule(name: string): Promise<boolean> {
+    idOf('the name of a schedule', name)
+    return (await this.#connected()).adder.remove(UNSCHEDULE, name)
+  }
+
+  schedules(): Promise<Schedule[]> {
+    return this.#inspect({}, (one) => one.schedules())
+  }
+
+  pause(options: GroupOptions = {}): Promise<void> {
+    return this.#inspect(options, (one) => one.setPaused(true, options))
+  }
+
+  resume(options: GroupOptions = {}): Promise<void> {
+    return this.#inspect(options, (one) => one.setPaused(false, options))
+  }
+
+  isPaused(options: GroupOptions = {}): Promise<boolean> {
+    return this.#inspect(options, (one) => one.isPaused(options))
+  }
+
+  counts(options: DeadLetterOptions = {}): Promise<JobCounts> {
+    return this.#inspect(options, (one) => one.counts(options))
+  }
+
+  drained(options: DrainOptions = {}): Promise<void> {
+    return this.#inspect(options, (one) => one.drained(options))
+  }
+
+  deadLetters(options: DeadLetterOptions & Limit = {}): Promise<FailedJob<T>[]> {
+    return this.#inspect(options, (one) => one.deadLetters(options, this.#codec))
+  }
+
+  replay(options: ReplayOptions = {}): Promise<ReplayResult> {
+    return this.#inspect(options, (one) => one.replay(options))
+  }
+
+  discard(options: DeadLetterOptions & Limit = {}): Promise<number> {
+    return this.#inspect(options, (one) => one.discard(options))
   }
 
   async work(options: WorkOptions<T>, handler: Handler<T>): Promise<Worker> {
@@ -143,17 +212,18 @@ class TopicQueue<T> implements Queue<T> {
   async #close(): Promise<void> {
     await this.#drain()
     this.#isClosed = true
-    const adder = await this.#adder?.catch(() => undefined)
-    await adder?.producer.flush()
-    await adder?.cluster.close()
+    const connection = await this.#connection?.catch(() => undefined)
+    await connection?.adder.flush()
+    await connection?.cluster.close()
     this.#forgetSignals?.()
     this.#leaveParent?.()
   }
 
   async #start(options: WorkOptions<T>, handler: Handler<T>, onEnd: () => void): Promise<Worker> {
-    const plan = planOf(this.name, options, handler)
-    const [cluster, support] = await this.#connect((one) => prepareGroup(one, plan), plan.group)
+    const asked = planOf(this.name, options, handler)
     const { log, tracer, onSignals } = this.#host
+    const prepare = (one: Cluster) => prepareGroup(one, asked, log)
+    const [cluster, { plan, support }] = await this.#connect(prepare, asked.group)
     const deps = { cluster, random: realRandom, log, tracer, codec: this.#codec }
     const worker = new QueueWorker(deps, plan, support)
     try {
@@ -172,6 +242,33 @@ class TopicQueue<T> implements Queue<T> {
     return { finished, close, [Symbol.asyncDispose]: close }
   }
 
+  #connected(): Promise<{ readonly cluster: Cluster; readonly adder: Adder }> {
+    if (this.#isClosed) throw new UserError(`queue ${this.name} is closed`)
+    this.#connection ??= this.#connect(async () => {}).then(
+      ([cluster]) => {
+        const create = () => prepareQueue(cluster, this.name, this.#partitions)
+        return { cluster, adder: new Adder(cluster, this.name, realRandom, create) }
+      },
+      (error: unknown) => {
+        this.#connection = undefined
+        throw error
+      },
+    )
+    this.#forgetSignals ??= this.#host.onSignals(
+      async () => (await this.#connection)?.adder.flush(),
+      'flush',
+    )
+    return this.#connection
+  }
+
+  /** Sees the jobs whose `add` has been called, also if it has not been awaited. */
+  async #inspect<R>(options: GroupOptions, run: (one: Inspection) => Promise<R>): Promise<R> {
+    checkObject('the options', options, "{ group: 'workers' }")
+    const { cluster, adder } = await this.#connected()
+    await adder.flush()
+    return run(new Inspection(cluster, this.name, options.group))
+  }
+
   /** Returns a new client and the result of `prepare`, once the queue's topic exists. */
   async #connect<R>(
     prepare: (cluster: Cluster) => Promise<R>,
@@ -181,17 +278,12 @@ class TopicQueue<T> implements Queue<T> {
     const onWaiting = (line: string) => this.#host.log(line, { event: 'queue.brokers_unavailable' })
     try {
       return await startUp(cluster, this.#access, onWaiting, async () => {
-        await this.#prepareTopic(cluster)
+        await prepareQueue(cluster, this.name, this.#partitions)
         return [cluster, await prepare(cluster)]
       })
     } catch (error) {
       await cluster.close()
       throw explained(error, cluster, this.name, group)
     }
-  }
-
-  #prepareTopic(cluster: Cluster): Promise<void> {
-    // Compaction, if it is the broker's default, would delete jobs that have the same key.
-    return prepareTopic(cluster, this.name, this.#partitions, { 'cleanup.policy': 'delete' })
   }
 }

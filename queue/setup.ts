@@ -1,9 +1,20 @@
 /** Creates a queue's topics, and applies a worker's options as the settings of its share group. */
 import { UserError } from '../base/errors.ts'
+import { SHARE_TOPICS } from '../base/share-topics.ts'
+import * as configs from '../client/admin/configs.ts'
+import {
+  DEAD_LETTER_TOPIC,
+  DELIVERY_LIMIT,
+  declareQueue,
+  isSharedGroup,
+  type QueueSettings,
+  readQueueSettings,
+  untilApplied,
+  writeQueueSettings,
+} from '../client/admin/queue-settings.ts'
 import { remoteRequests } from '../client/admin/requests.ts'
 import {
   type Configs,
-  type ConfigValue,
   createTopic,
   readConfigs,
   topicExists,
@@ -12,35 +23,53 @@ import {
 import { untilLed } from '../client/admin/topics.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { check, hasCode } from '../client/errors.ts'
-import { isTransient } from '../client/retry.ts'
+import type { Log } from '../client/observe/log.ts'
 import { metadata } from '../kafka/api/03-metadata.ts'
 import { apiVersions } from '../kafka/api/18-api-versions.ts'
 import { shareFetch } from '../kafka/api/78-share-fetch.ts'
+import { queueJobs } from '../kafka/api/1000-queue-jobs.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   GROUP_AUTHORIZATION_FAILED,
   INVALID_CONFIG,
   INVALID_REQUEST,
+  INVALID_TOPIC_EXCEPTION,
   POLICY_VIOLATION,
   TOPIC_AUTHORIZATION_FAILED,
+  UNSUPPORTED_VERSION,
 } from '../wire/errors.ts'
-import { ATTEMPTS_MAX, type GroupPlan } from './options.ts'
+import { messageOf } from './error-messages.ts'
+import type { GroupPlan, Plan } from './options.ts'
 
 /** What the broker does itself. The worker makes up for the rest. */
 export interface BrokerSupport {
   readonly hasBackoff: boolean
+  /** True if the broker keeps a rejected job until it has written the dead letter. */
   readonly hasDeadLetters: boolean
+  /** True if it writes a dead letter for a rejected job, or at least tries to. */
+  readonly mayWriteDeadLetters: boolean
   /** True if a delivery count above `attempts` asks the worker to run the job alone. */
   readonly hasSpareDeliveries: boolean
 }
 
-const LIMIT = 'share.delivery.count.limit'
+/** A share group as a worker finds it. */
+interface Found {
+  readonly cluster: Cluster
+  readonly current: QueueSettings
+  /** Whether the group has other queues, whose settings must not change. */
+  readonly isShared: boolean
+  readonly hasDeadLetters: boolean
+}
+
 const BACKOFF = 'share.retry.backoff.ms'
 const SPARE = 'share.spare.delivery.count'
+const RATE = 'share.rate.limit.records'
 /** A job uses one up whenever its worker dies while the job waits to run alone. */
 const SPARE_DELIVERIES = 20
-const DEAD_LETTER = 'errors.deadletterqueue.topic.name'
-/** The level of `share.version` below which a broker ignores `DEAD_LETTER`. */
+/** The highest delivery limit that brokers allow by default, and the limit if none is set. */
+const LIMIT_MAX = 10
+const LIMIT_DEFAULT = 5
+/** The level of `share.version` below which a broker ignores `DEAD_LETTER_TOPIC`. */
 const DEAD_LETTERS_LEVEL = 2
 const TAKES_DEAD_LETTERS = 'errors.deadletterqueue.group.enable'
 const DENIED = [
@@ -48,14 +77,33 @@ const DENIED = [
   GROUP_AUTHORIZATION_FAILED,
   CLUSTER_AUTHORIZATION_FAILED,
 ]
-const INVALID = [INVALID_CONFIG, INVALID_REQUEST, POLICY_VIOLATION]
+const INVALID = [
+  INVALID_CONFIG,
+  INVALID_REQUEST,
+  INVALID_TOPIC_EXCEPTION,
+  POLICY_VIOLATION,
+  UNSUPPORTED_VERSION,
+]
 /** The bit of the Write operation in a topic's authorized operations. */
 const MAY_WRITE = 1 << 4
-const POLL_MS = 20
-const SPREAD_MS_MAX = 5000
+
+/** Creates a queue's topic unless it exists. -1 is the default partition count. */
+export async function prepareQueue(cluster: Cluster, name: string, partitions: number) {
+  // Compaction, if it is the broker's default, would delete jobs that have the same key.
+  const plain = { 'cleanup.policy': 'delete' }
+  if ((await cluster.any()).knows(queueJobs.key)) {
+    try {
+      return await prepareTopic(cluster, name, partitions, { ...plain, 'queue.enable': 'true' })
+    } catch (error) {
+      // During an upgrade, the controller may not know the setting yet.
+      if (!hasCode(error, [INVALID_CONFIG])) throw error
+    }
+  }
+  await prepareTopic(cluster, name, partitions, plain)
+}
 
 /** Creates a topic unless it exists, and waits until it is known. -1 is the default count. */
-export async function prepareTopic(
+async function prepareTopic(
   cluster: Cluster,
   name: string,
   partitions: number,
@@ -75,49 +123,124 @@ export async function prepareTopic(
   await untilLed(remoteRequests(cluster), name)
 }
 
-/** Throws UserError if the broker cannot do what the options ask for. */
-export async function prepareGroup(cluster: Cluster, plan: GroupPlan): Promise<BrokerSupport> {
+/**
+ * Returns the plan with the defaults that this broker and its ACLs allow. Throws UserError if they
+ * do not allow what the options ask for.
+ */
+export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log) {
   // This throws on a broker without share groups, whose other errors would be confusing.
   ;(await cluster.any()).version(shareFetch as never)
-  const current = await readConfigs(cluster, { type: 'group', name: plan.group })
-  const hasDeadLetters =
-    current.has(DEAD_LETTER) && (await shareVersion(cluster)) >= DEAD_LETTERS_LEVEL
-  const support = {
+  const found = await findGroup(cluster, asked, log)
+  const attempts = found.current.has(DELIVERY_LIMIT)
+    ? asked.attempts
+    : await fit(cluster, asked, log)
+  const plan = { ...asked, attempts }
+  if (plan.isDefault.deadLetter) {
+    const deadLetter = found.current.get(DEAD_LETTER_TOPIC) || `dlq.${plan.topic}`
+    try {
+      return await configure(found, { ...plan, deadLetter })
+    } catch (error) {
+      if (!(error instanceof UserError || hasCode(error, INVALID))) throw error
+      const configured = await configure(found, plan)
+      log(`the worker cannot use the dead-letter topic ${deadLetter}: ${messageOf(error)}`, {
+        event: 'queue.no_dead_letter_topic',
+        queue: plan.topic,
+      })
+      return configured
+    }
+  }
+  return configure(found, plan)
+}
+
+async function findGroup(cluster: Cluster, { topic, group }: GroupPlan, log: Log): Promise<Found> {
+  const requests = remoteRequests(cluster)
+  const source = { queue: topic, group }
+  const current = new Map(await readQueueSettings(requests, source))
+  try {
+    // Of two queues that start together, at least the second one then sees the other.
+    if (current.has(SHARE_TOPICS) && (await declareQueue(requests, source, current))) {
+      for (const entry of await untilApplied(cluster, source, {})) current.set(...entry)
+    }
+  } catch (error) {
+    if (!hasCode(error, [...DENIED, ...INVALID])) throw error
+    if (hasCode(error, INVALID)) current.delete(SHARE_TOPICS)
+    const text = `retention may delete jobs, because ${SHARE_TOPICS} of ${group} lacks ${topic}`
+    log(`${text} (${messageOf(error)})`, { event: 'queue.no_retention_hold', queue: topic })
+  }
+  // Kafka 4.4 has the setting too, but archives a job whose dead letter it cannot write.
+  const isOdradek = current.has(BACKOFF)
+  const hasDeadLetters = isOdradek && (await shareVersion(cluster)) >= DEAD_LETTERS_LEVEL
+  return {
+    cluster,
+    current,
+    hasDeadLetters,
+    isShared: await isSharedGroup(requests, source, current),
+  }
+}
+
+/** Returns the attempts on Kafka 4.2, where all groups have the broker's delivery limit. */
+async function fit<T>(cluster: Cluster, { topic, attempts, isDefault }: Plan<T>, log: Log) {
+  const name = `group.${DELIVERY_LIMIT}`
+  const broker = (await cluster.metadata([])).brokers[0]!.nodeId
+  const limit = await configs.readConfigs(remoteRequests(cluster), { broker }).then(
+    (found) => Number(found.get(name)?.value ?? LIMIT_DEFAULT),
+    (error) => (hasCode(error, DENIED) ? LIMIT_DEFAULT : Promise.reject(error)),
+  )
+  if (isDefault.attempts) return Math.min(attempts, limit - 1)
+  if (attempts > limit)
+    throw new UserError(`attempts can be at most the broker's ${name} of ${limit}`)
+  if (attempts === limit) {
+    const text = `with ${limit} attempts, this broker drops a job whose last attempt is interrupted`
+    log(`${text}; use fewer, or raise ${name}`, { event: 'queue.no_spare_delivery', queue: topic })
+  }
+  return attempts
+}
+
+async function configure<T>(found: Found, plan: Plan<T>) {
+  const { cluster, current, hasDeadLetters } = found
+  const support: BrokerSupport = {
     hasBackoff: current.has(BACKOFF),
     hasDeadLetters,
+    mayWriteDeadLetters: hasDeadLetters || Boolean(current.get(DEAD_LETTER_TOPIC)),
     // Without the broker's dead letters, a delivery beyond `attempts` is for writing one.
     hasSpareDeliveries: current.has(SPARE) && (hasDeadLetters || plan.deadLetter === undefined),
   }
-  const settings = settingsOf(plan, support, current)
-  const withLimit = (limit: number) => {
-    return apply(cluster, plan.group, { ...settings, [LIMIT]: `${limit}` }, current)
-  }
-  if (plan.deadLetter !== undefined) {
-    // The broker will probably reject this name, and should do so before the topic is created.
-    if (support.hasDeadLetters && !plan.deadLetter.startsWith('dlq.')) {
-      await withLimit(plan.attempts)
+  const settings = await withLimit(found, plan, support, settingsOf(plan, support, current))
+  if (plan.deadLetter !== undefined) await prepareDeadLetters(cluster, plan.deadLetter, support)
+  await apply(found, plan, settings)
+  return { plan, support }
+}
+
+/** Adds the highest useful delivery limit, and checks that the broker accepts the settings. */
+async function withLimit<T>(
+  found: Found,
+  plan: Plan<T>,
+  support: BrokerSupport,
+  settings: Configs,
+) {
+  const { attempts, deadLetter } = plan
+  if (!found.current.has(DELIVERY_LIMIT)) return settings
+  // A broker without spare deliveries would silently archive a job whose last attempt is
+  // interrupted. With a higher limit, a worker receives it once more and reports it.
+  const higher = [Math.max(LIMIT_MAX, attempts + 1), attempts + 1]
+  const isExact = support.hasSpareDeliveries || (support.hasBackoff && deadLetter === undefined)
+  const limits = isExact ? [attempts] : deadLetter === undefined ? [...higher, attempts] : higher
+  let rejection: UserError | undefined
+  for (const limit of limits) {
+    const limited = { ...settings, [DELIVERY_LIMIT]: `${limit}` }
+    try {
+      await apply(found, plan, limited, true)
+      return limited
+    } catch (error) {
+      if (!(error instanceof UserError)) throw error
+      rejection = error
     }
-    await prepareDeadLetters(cluster, plan.deadLetter, support)
   }
-  if (plan.deadLetter === undefined || support.hasDeadLetters) {
-    await withLimit(plan.attempts)
-    return support
-  }
-  // This broker would silently archive a job whose last attempt ends in a crash. Spare deliveries
-  // let a worker receive the job once more, and write the dead letter instead of running it.
-  try {
-    await withLimit(Math.max(ATTEMPTS_MAX, plan.attempts + 1))
-  } catch (error) {
-    if (!(error instanceof UserError && hasCode(error.cause, INVALID))) throw error
-    if (plan.attempts < ATTEMPTS_MAX) await withLimit(plan.attempts + 1)
-    else {
-      const text = `with deadLetter, attempts can be at most ${ATTEMPTS_MAX - 1} on this broker`
-      throw new UserError(
-        `${text}, unless group.share.max.delivery.count.limit is raised; ${error.message}`,
-      )
-    }
-  }
-  return support
+  if (attempts < LIMIT_MAX || !hasCode(rejection!.cause, INVALID) || isExact) throw rejection
+  const text = `with deadLetter, attempts can be at most ${LIMIT_MAX - 1} on this broker`
+  throw new UserError(
+    `${text}, unless group.share.max.delivery.count.limit is raised; ${rejection!.message}`,
+  )
 }
 
 async function shareVersion(cluster: Cluster): Promise<number> {
@@ -127,11 +250,8 @@ async function shareVersion(cluster: Cluster): Promise<number> {
   return finalizedFeatures.find(({ name }) => name === 'share.version')?.maxVersionLevel ?? 0
 }
 
-function settingsOf(
-  plan: GroupPlan,
-  { hasBackoff, hasDeadLetters, hasSpareDeliveries }: BrokerSupport,
-  current: ReadonlyMap<string, ConfigValue>,
-): Configs {
+function settingsOf<T>(plan: Plan<T>, support: BrokerSupport, current: QueueSettings): Configs {
+  const { deadLetter, rateLimit } = plan
   const settings: Record<string, string> = {
     // Kafka's default would skip the jobs that were added before the first worker started.
     'share.auto.offset.reset': 'earliest',
@@ -140,18 +260,20 @@ function settingsOf(
   if (current.has('share.renew.acknowledge.enable'))
     settings['share.renew.acknowledge.enable'] = 'true'
   if (plan.lockMs !== undefined) settings['share.record.lock.duration.ms'] = `${plan.lockMs}`
-  if (hasSpareDeliveries) settings[SPARE] = `${SPARE_DELIVERIES}`
-  if (hasBackoff) {
+  if (support.hasSpareDeliveries) settings[SPARE] = `${SPARE_DELIVERIES}`
+  if (support.hasBackoff) {
     settings[BACKOFF] = `${plan.backoffMs}`
     settings['share.retry.backoff.max.ms'] = `${plan.maxBackoffMs}`
   }
-  if (hasDeadLetters && plan.deadLetter !== undefined) {
-    settings[DEAD_LETTER] = plan.deadLetter
-    settings['errors.deadletterqueue.copy.record.enable'] = 'true'
+  if (support.hasDeadLetters && (deadLetter !== undefined || !plan.isDefault.deadLetter)) {
+    settings[DEAD_LETTER_TOPIC] = deadLetter ?? ''
+    if (deadLetter !== undefined) settings['errors.deadletterqueue.copy.record.enable'] = 'true'
   }
+  if (rateLimit !== undefined) settings['share.rate.limit.interval.ms'] = `${rateLimit.perMs}`
   for (const [option, setting, value, unset] of [
     ['ordering', 'share.ordering', plan.ordering, 'none'],
     ['delay', 'share.delivery.delay.ms', `${plan.delayMs}`, '0'],
+    ['rateLimit', RATE, `${rateLimit?.max ?? 0}`, '0'],
   ] as const) {
     if (current.has(setting)) settings[setting] = value
     else if (value !== unset) {
@@ -162,43 +284,42 @@ function settingsOf(
 }
 
 /** Writes the settings that differ, so that a prepared group needs no AlterConfigs ACL. */
-async function apply(
-  cluster: Cluster,
-  group: string,
-  settings: Configs,
-  current: ReadonlyMap<string, ConfigValue>,
-): Promise<void> {
-  const differing = (found: ReadonlyMap<string, ConfigValue>) => {
-    return Object.entries(settings).filter(([name, value]) => found.get(name)?.value !== value)
+async function apply(found: Found, plan: GroupPlan, settings: Configs, validateOnly = false) {
+  const { cluster, current, isShared } = found
+  const { topic: queue, group } = plan
+  const changes = Object.entries(settings).filter(([name, value]) => current.get(name) !== value)
+  const list = changes.map(([name, value]) => `${name}=${value}`).join(', ')
+  if (
+    isShared &&
+    !current.has(SHARE_TOPICS) &&
+    changes.some(([name]) => name === 'share.ordering')
+  ) {
+    const text = `group ${group} also serves another queue, whose ordering would change`
+    throw new UserError(`${text}; choose another group with { group: 'NAME' }`)
   }
-  const changes = differing(current)
-  if (changes.length === 0) return
-  const resource = { type: 'group', name: group } as const
   try {
-    await writeConfigs(cluster, resource, Object.fromEntries(changes))
+    const options = { current, isShared, validateOnly }
+    const isWritten = await writeQueueSettings(
+      remoteRequests(cluster),
+      { queue, group },
+      settings,
+      options,
+    )
+    // A leader that still had the old settings at the first fetch would skip the existing jobs.
+    if (isWritten && !validateOnly) await untilApplied(cluster, { queue, group }, settings)
   } catch (error) {
     if (!hasCode(error, [...DENIED, ...INVALID])) throw error
-    // A group that an administrator has prepared works without spare deliveries too.
-    if (hasCode(error, DENIED) && changes.every(([name]) => name === SPARE)) return
-    const list = changes.map(([name, value]) => `${name}=${value}`).join(', ')
-    const text = hasCode(error, DENIED)
+    // An administrator's group may lack spare deliveries, and may have a rate limit.
+    const isOptional = ([name, value]: string[]) =>
+      name === SPARE || (name === RATE && value === '0')
+    if (hasCode(error, DENIED) && changes.every(isOptional)) return
+    const text = hasCode(error, [GROUP_AUTHORIZATION_FAILED])
       ? `the worker may not configure group ${group}; grant it AlterConfigs on the group, or set`
-      : `the broker rejected the settings of group ${group} (${(error as Error).message}):`
+      : hasCode(error, DENIED)
+        ? `the worker needs the ACL Write on its dead-letter topic ${plan.deadLetter} to set`
+        : `the broker rejected the settings of group ${group} (${(error as Error).message}):`
     throw new UserError(`${text} ${list}`, 1, { cause: error })
   }
-  // A leader that still had the old settings at the first fetch would skip the existing jobs.
-  const deadlineMs = cluster.clock.monotonicMs() + SPREAD_MS_MAX
-  const awaitNode = async ({ nodeId }: { nodeId: number }) => {
-    try {
-      while (differing(await readConfigs(cluster, resource, nodeId)).length > 0) {
-        if (cluster.clock.monotonicMs() >= deadlineMs) return
-        await cluster.pause(POLL_MS)
-      }
-    } catch (error) {
-      if (!isTransient(error)) throw error
-    }
-  }
-  await Promise.all((await cluster.metadata([])).brokers.map(awaitNode))
 }
 
 /** Creates the dead-letter topic, and checks that the broker or the worker can write to it. */

@@ -1,9 +1,9 @@
 /**
  * Runs a handler for each job that a share consumer acquires, and acknowledges the result.
  *
- * Invariants: at most `concurrency` handlers run, including those whose locks have been lost. A
- * job on a spare delivery runs alone until its result is confirmed, so that the broker can blame a
- * crash on it.
+ * Invariants: at most `concurrency` handlers run, including those whose locks have been lost but
+ * not those that have timed out. A job on a spare delivery runs alone until its result is
+ * confirmed, so that the broker can blame a crash on it.
  */
 import type { Timer } from '../base/clock.ts'
 import type { Random } from '../base/random.ts'
@@ -13,15 +13,16 @@ import { hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import { observed } from '../client/observe/observed.ts'
 import type { Tracer } from '../client/observe/tracing.ts'
+import { INT_MAX } from '../client/options/values.ts'
 import { ShareConsumer } from '../client/share/consumer.ts'
-import type { Delivery, Lock, Outcome } from '../client/share/locks.ts'
+import type { Delivery, Lock, Outcome, Release } from '../client/share/locks.ts'
 import { type Codec, whenReady } from '../client/topics/codec.ts'
 import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
-import { Context } from './context.ts'
+import { Context, headerOf, TIMEOUT_HEADER } from './context.ts'
 import { CrashGuard } from './crash-guard.ts'
 import { DeadLetterWriter } from './dead-letter-writer.ts'
 import { explained, messageOf } from './error-messages.ts'
-import { Reject } from './job.ts'
+import { Reject, RetryAfter } from './job.ts'
 import type { Plan } from './options.ts'
 import type { BrokerSupport } from './setup.ts'
 
@@ -36,7 +37,11 @@ export interface WorkerDeps<T> {
 /** The end of an attempt. `outcome` is undefined if there is nothing to acknowledge now. */
 type Result<T> =
   | { readonly isCompleted: true; readonly outcome: 'accept'; readonly job: T }
-  | { readonly isCompleted: false; readonly outcome: Outcome | undefined }
+  | {
+      readonly isCompleted: false
+      readonly outcome: Outcome | undefined
+      readonly release?: Release
+    }
 
 /** Failures are logged only once they have lasted this long, which a failover does not. */
 const QUIET_MS = 3000
@@ -44,6 +49,14 @@ const QUIET_MS = 3000
 const OUTAGE_GAP_MS = 20_000
 /** How long `close` waits for the last acknowledgements, and again for `onCompleted`. */
 const SETTLE_MS = 5000
+/** After starting jobs for this long, the worker lets the event loop turn, which renews locks. */
+const SLICE_MS = 50
+/** Gives a job back without using its attempt. */
+const UNSTARTED: Release = { delayMs: 0, isPostponed: true }
+const UNSETTLED = { isCompleted: false, outcome: undefined } as const
+
+/** The workers of a process share its event loop, so the progress of one keeps the locks of all. */
+const consumers = new Set<ShareConsumer>()
 
 export class QueueWorker<T> {
   /** Resolves when the worker is closed, and rejects if it stops because of an error. */
@@ -54,13 +67,15 @@ export class QueueWorker<T> {
   readonly #consumer: ShareConsumer
   readonly #guard: CrashGuard
   readonly #deadLetters: DeadLetterWriter
-  readonly #running = new Set<Context>()
+  readonly #running = new Map<Context, Lock>()
   /** Jobs that a broker delivered beyond the number asked for, or that must wait for others. */
   #waiting: Delivery[] = []
   #guardTimer: Timer | undefined
+  /** Set while no job may start until the event loop has turned. */
+  #sliceTimer: Timer | undefined
   /** True while a job runs alone, or is about to. */
   #isExclusive = false
-  /** The locks that are held until their backoff ends, on a broker that has no backoff. */
+  /** The locks that are held until a wait ends, on a broker that cannot apply it. */
   readonly #backoffs = new Map<Lock, Timer>()
   readonly #outageLine = new RepeatedLine()
   readonly #missingLine = new RepeatedLine()
@@ -99,6 +114,7 @@ export class QueueWorker<T> {
   }
 
   start(): Promise<void> {
+    consumers.add(this.#consumer)
     return this.#consumer.start()
   }
 
@@ -123,7 +139,7 @@ export class QueueWorker<T> {
   }
 
   async #close(): Promise<void> {
-    // Jobs from a fetch in flight are run too, because releasing them would use up an attempt.
+    // Jobs from a fetch in flight are run too, because on Kafka a release uses up an attempt.
     let isFetching = true
     void this.#consumer.stopFetching().then(() => {
       isFetching = false
@@ -131,7 +147,8 @@ export class QueueWorker<T> {
     })
     await this.#until(() => !isFetching && this.#jobCount === 0, this.#plan.closeTimeoutMs)
     this.#abandon()
-    await this.#until(() => this.#unconfirmed === 0, SETTLE_MS)
+    await this.#until(() => this.#unconfirmed === 0, SETTLE_MS + this.#consumer.throttleMs)
+    consumers.delete(this.#consumer)
     await this.#consumer.close()
     await this.#deps.cluster.close()
     await this.#until(() => this.#completing === 0, SETTLE_MS)
@@ -139,11 +156,16 @@ export class QueueWorker<T> {
     else this.#settle!.reject(this.#failure.error)
   }
 
-  /** Stops the jobs that are left. Closing the consumer releases them. */
+  /** Stops the jobs that are left, and gives them back. */
   #abandon(): void {
     this.#isAbandoned = true
     this.#guardTimer?.cancel()
+    this.#sliceTimer?.cancel()
     for (const timer of this.#backoffs.values()) timer.cancel()
+    // Closing the consumer releases the other locks.
+    for (const lock of [...this.#running.values(), ...this.#waiting.map(({ lock }) => lock)]) {
+      if (lock.isKept) void this.#acknowledge(lock, 'release', UNSTARTED)
+    }
     if (this.#running.size === 0) return
     const { topic, closeTimeoutMs } = this.#plan
     const jobs = this.#running.size
@@ -152,7 +174,7 @@ export class QueueWorker<T> {
       queue: topic,
       jobs,
     })
-    for (const context of this.#running) context.abort('the worker is closed')
+    for (const context of this.#running.keys()) context.abort('the worker is closed')
   }
 
   async #until(isDone: () => boolean, limitMs: number): Promise<void> {
@@ -173,20 +195,33 @@ export class QueueWorker<T> {
 
   #startJobs(): void {
     if (this.#isAbandoned || this.#isExclusive || this.#waiting.length === 0) return
+    if (this.#sliceTimer !== undefined) return
+    const { clock } = this.#deps.cluster
+    const sliceEndMs = clock.monotonicMs() + SLICE_MS
+    let isOver = false
     const deliveries = this.#waiting
     this.#waiting = []
     let pauseMs = 0
     for (const delivery of deliveries) {
       if (delivery.lock.isLost) continue
-      const waitMs = this.#guard.waitMs(delivery.lock.deliveryCount)
+      const waitMs = this.#guard.waitMs(delivery.lock)
       pauseMs ||= waitMs
-      const isFull = this.#running.size >= this.#plan.concurrency
+      const isFull = isOver || this.#running.size >= this.#plan.concurrency
       if (waitMs > 0 || isFull || this.#mustRunAlone(delivery)) this.#waiting.push(delivery)
-      else this.#run(delivery).catch((error) => this.#fail(error))
+      else {
+        this.#run(delivery).catch((error) => this.#fail(error))
+        isOver = clock.monotonicMs() > sliceEndMs
+      }
+    }
+    if (isOver) {
+      this.#sliceTimer = clock.after(0, () => {
+        this.#sliceTimer = undefined
+        this.#startJobs()
+      })
     }
     this.#guardTimer?.cancel()
     if (pauseMs > 0) {
-      this.#guardTimer = this.#deps.cluster.clock.after(pauseMs, () => this.#startJobs())
+      this.#guardTimer = clock.after(pauseMs, () => this.#startJobs())
     }
     if (this.#nextAlone !== undefined) this.#runAlone().catch((error) => this.#fail(error))
     this.#onProgress?.()
@@ -218,14 +253,16 @@ export class QueueWorker<T> {
   async #run(delivery: Delivery): Promise<void> {
     const { lock } = delivery
     const context = new Context(delivery, this.#plan.attempts)
-    const isSuspect = this.#guard.onDelivery(lock.deliveryCount)
-    this.#running.add(context)
+    const isSuspect = this.#guard.onDelivery(lock)
+    this.#running.set(context, lock)
     lock.onLost = () => this.#onLost(context)
     let result: Result<T>
     let confirmed: Promise<boolean> | undefined
     try {
       result = await this.#attempt(delivery, context)
-      if (result.outcome !== undefined) confirmed = this.#acknowledge(lock, result.outcome)
+      const release = result.isCompleted ? undefined : result.release
+      if (result.outcome !== undefined) confirmed = this.#acknowledge(lock, result.outcome, release)
+      for (const consumer of consumers) consumer.onProgress()
     } finally {
       this.#running.delete(context)
       this.#startJobs()
@@ -239,7 +276,7 @@ export class QueueWorker<T> {
       this.#startJobs()
       this.#consumer.wake()
     }
-    if (isConfirmed === false && !wasLost) this.#logLost(context)
+    if (isConfirmed === false && !wasLost && !this.#isAbandoned) this.#logLost(context)
     if (isConfirmed && result.isCompleted) this.#complete(result.job, context)
   }
 
@@ -282,41 +319,76 @@ export class QueueWorker<T> {
       const { record } = delivery
       const { cluster, tracer } = this.#deps
       const observer = { clock: cluster.clock, clientId: cluster.options.clientId, group, tracer }
-      await observed(observer, record, [record], () => handler(job, context))
+      const ownMs = Number(headerOf(record, TIMEOUT_HEADER))
+      const timeoutMs = ownMs > 0 ? Math.min(ownMs, INT_MAX) : this.#plan.timeoutMs
+      const run = () => handler(job, context)
+      const timed = () => this.#within(timeoutMs!, context, run)
+      await observed(observer, record, [record], timeoutMs === undefined ? run : timed)
       return { isCompleted: true, outcome: 'accept', job }
     } catch (error) {
-      if (delivery.lock.isLost || this.#isAbandoned)
-        return { isCompleted: false, outcome: undefined }
+      if (delivery.lock.isLost || this.#isAbandoned) return UNSETTLED
+      if (error instanceof RetryAfter) return this.#postpone(delivery, error.delayMs)
       if (error instanceof Reject) return this.#giveUp(delivery, messageOf(error))
       this.#guard.onHandlerError()
       if (context.attempt >= attempts) return this.#giveUp(delivery, messageOf(error))
-      return { isCompleted: false, outcome: this.#retry(delivery.lock, context, error) }
+      return this.#retry(delivery.lock, context, error)
     }
+  }
+
+  /** Rejects after the timeout even if the handler ignores its signal, which frees the slot. */
+  async #within(timeoutMs: number, context: Context, run: () => unknown): Promise<void> {
+    let timer: Timer | undefined
+    try {
+      await new Promise((resolve, reject) => {
+        timer = this.#deps.cluster.clock.after(timeoutMs, () => {
+          context.abort(`the job timed out after ${timeoutMs} ms`, 'TimeoutError')
+          reject(new Error(`the job timed out after ${timeoutMs} ms`))
+        })
+        context.signal.addEventListener('abort', () => this.#isAbandoned && timer?.cancel())
+        Promise.resolve(run()).then(resolve, reject)
+      })
+    } finally {
+      timer?.cancel()
+    }
+  }
+
+  #postpone(delivery: Delivery, delayMs: number): Result<T> {
+    const release = { delayMs, isPostponed: true }
+    if (delivery.lock.isKept) return { isCompleted: false, outcome: 'release', release }
+    this.#holdFor(delivery.lock, delayMs, () => {
+      this.#waiting.push(delivery)
+      this.#startJobs()
+    })
+    return UNSETTLED
   }
 
   async #giveUp(delivery: Delivery, reason: string): Promise<Result<T>> {
     return { isCompleted: false, outcome: await this.#deadLetters.finish(delivery, reason) }
   }
 
-  /** Returns 'release' if the broker applies the backoff. Otherwise the job is released later. */
-  #retry(lock: Lock, context: Context, error: unknown): Outcome | undefined {
-    const { backoffMs, maxBackoffMs, attempts } = this.#plan
+  /** Releases the job now if the broker applies the backoff, and otherwise after it. */
+  #retry(lock: Lock, context: Context, error: unknown): Result<T> {
+    const { backoffMs, maxBackoffMs, attempts, jitter } = this.#plan
     const { attempt } = context
-    const waitMs = Math.min(backoffMs * 2 ** (attempt - 1), maxBackoffMs)
+    const fullMs = Math.min(backoffMs * 2 ** (attempt - 1), maxBackoffMs)
+    const waitMs = Math.round(fullMs * (1 - jitter * this.#deps.random.unit()))
     this.#deps.log(
       `${this.#nameOf(context)} failed on attempt ${attempt} of ${attempts} ` +
         `(${messageOf(error)}); retrying in ${waitMs} ms`,
       { event: 'queue.job_failed', ...this.#fieldsOf(context), error },
     )
-    if (this.#support.hasBackoff || waitMs === 0) return 'release'
-    this.#releaseAfter(lock, waitMs)
-    return undefined
+    if (this.#support.hasBackoff || waitMs === 0) {
+      const release = { delayMs: waitMs, isPostponed: false }
+      return { isCompleted: false, outcome: 'release', ...(jitter > 0 && { release }) }
+    }
+    this.#holdFor(lock, waitMs, () => void this.#acknowledge(lock, 'release'))
+    return UNSETTLED
   }
 
-  #releaseAfter(lock: Lock, waitMs: number): void {
+  #holdFor(lock: Lock, waitMs: number, then: () => void): void {
     const timer = this.#deps.cluster.clock.after(waitMs, () => {
       this.#backoffs.delete(lock)
-      void this.#acknowledge(lock, 'release')
+      then()
     })
     this.#backoffs.set(lock, timer)
     lock.onLost = () => {
@@ -325,9 +397,9 @@ export class QueueWorker<T> {
     }
   }
 
-  async #acknowledge(lock: Lock, outcome: Outcome): Promise<boolean> {
+  async #acknowledge(lock: Lock, outcome: Outcome, release?: Release): Promise<boolean> {
     this.#unconfirmed++
-    const isConfirmed = await lock.acknowledge(outcome)
+    const isConfirmed = await lock.acknowledge(outcome, release)
     this.#unconfirmed--
     this.#startJobs()
     this.#onProgress?.()

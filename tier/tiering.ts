@@ -53,6 +53,8 @@ export interface TieringDeps extends Pick<TierAccess, 'clusterId' | 'bucket'> {
   /** The time for retention, or undefined while the nodes do not agree on it. */
   expiryTimeMs(): number | undefined
   uploadIntervalMs(): number
+  /** The offset from which retention keeps a queue's unfinished jobs. */
+  heldOffset?(topic: string, partition: number): number | undefined
   /** Rejects with ObjectStoreError if the store is not the cluster's. */
   checkMarker(): Promise<void>
   maybe(name: string): boolean
@@ -102,7 +104,8 @@ export class Tiering {
     const nowMs = this.#deps.expiryTimeMs()
     if (range.manifest === '') {
       const expired = nowMs === undefined ? 0 : log.upkeep.expiredOffset(nowMs, 'total')
-      return Math.min(Math.max(expired, log.logStartOffset), this.term.highWatermark())
+      const released = Math.min(expired, this.#heldOffset)
+      return Math.min(Math.max(released, log.logStartOffset), this.term.highWatermark())
     }
     const expires = this.#retention(range)
     if (expires(range)) return range.endOffset
@@ -118,11 +121,16 @@ export class Tiering {
     const nowMs = this.#deps.expiryTimeMs()
     const isLimited = log.config.retentionBytes >= 0
     const totalBytes = range.sizeBytes + (isLimited ? localBytesFrom(log, range.endOffset) : 0)
-    return ({ sizeBytes, maxTimestampMs }, goneBytes = 0) => {
-      if (nowMs === undefined) return false
+    return ({ sizeBytes, maxTimestampMs, endOffset }, goneBytes = 0) => {
+      if (nowMs === undefined || endOffset > this.#heldOffset) return false
       const ageMs = nowMs - maxTimestampMs
       return isExpired(log.config, ageMs, totalBytes - goneBytes - sizeBytes) !== undefined
     }
+  }
+
+  get #heldOffset(): number {
+    const { topic, partition } = this.term.log
+    return this.#deps.heldOffset?.(topic, partition) ?? Number.POSITIVE_INFINITY
   }
 
   /** Whether `step` has something to do. */

@@ -1,4 +1,5 @@
 /** Runs the same tests of `odradek/queue` on real nodes of Odradek and of Apache Kafka. */
+// KAFKA_LIBS names a directory with the jars of another Kafka release.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -37,7 +38,10 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
     before(async function () {
       const kafka = async () => {
         try {
-          return { kafkaLibs: await prepareKafkaLibs(), runtimeArguments: SMALL_JVM }
+          return {
+            kafkaLibs: process.env['KAFKA_LIBS'] ?? (await prepareKafkaLibs()),
+            runtimeArguments: SMALL_JVM,
+          }
         } catch (error) {
           if (!(error instanceof Unavailable)) throw error
           return skip(this, error.message)
@@ -199,7 +203,9 @@ function rejectionTests(): void {
   it('logs a job that runs out of attempts without a dead-letter topic', async () => {
     await using q = fixture()
     await q.add('bad')
-    await q.jobs.work({ attempts: 2, backoff: 0 }, () => Promise.reject(Object.create(null)))
+    await q.jobs.work({ attempts: 2, backoff: 0, deadLetter: false }, () =>
+      Promise.reject(Object.create(null)),
+    )
     await q.until('the job is discarded', () => q.events('queue.job_discarded').length === 1)
     assert.equal(q.events('queue.job_failed').length, 1)
   })
@@ -271,9 +277,12 @@ function lockTests(): void {
     await using q = fixture()
     await q.add('interrupted')
     let calls = 0
-    await q.jobs.work({ backoff: 0, onCompleted: q.onCompleted }, async (_, { signal }) => {
-      if (++calls === 1) await once(signal, 'abort')
-    })
+    await q.jobs.work(
+      { backoff: 0, lockDuration: '3s', onCompleted: q.onCompleted },
+      async (_, { signal }) => {
+        if (++calls === 1) await once(signal, 'abort')
+      },
+    )
     await q.until('the job runs', () => calls === 1)
     await server.kill()
     await q.until('the job is aborted', () => q.events('queue.lock_lost').length === 1)
@@ -337,6 +346,18 @@ function processTests(): void {
       .finally(() => programs.end(child, 'SIGTERM'))
     assert.deepEqual(programs.printed, ['slow', 'finished'])
     assert.equal(JSON.parse(await q.cli('describe', '-o', 'json')).unfinished, 0)
+  })
+
+  it('finishes the running job if one Ctrl-C arrives twice', async () => {
+    await using q = fixture()
+    await q.add('slow')
+    const programs = programsOf(q)
+    const child = programs.start()
+    await q.until('the job runs', () => programs.printed.length > 0)
+    child.kill('SIGINT')
+    await sleep(30)
+    await programs.end(child, 'SIGINT')
+    assert.deepEqual(programs.printed, ['slow', 'finished'])
   })
 
   it('dead-letters a job that always crashes its worker, and no other job', async () => {
@@ -585,21 +606,12 @@ function featureLevelTests(): void {
     await using q = fixture()
     await using _restored = { [Symbol.asyncDispose]: () => setShareVersion(q, 2) }
     await setShareVersion(q, 1)
-    await q.add('job')
-    const options = { attempts: 2, deadLetter: q.deadLetter, closeTimeout: 0 }
-    let runs = 0
-    while (q.events('queue.dead_lettered').length === 0) {
-      const before = runs
-      const worker = await q.jobs.work(options, (_, { signal }) => {
-        runs++
-        return once(signal, 'abort')
-      })
-      await q.until('the job runs or is dead', () => {
-        return runs > before || q.events('queue.dead_lettered').length > 0
-      })
-      await worker.close()
-    }
-    assert.deepEqual([runs, (await q.dead()).map(({ value }) => value)], [2, ['job']])
+    await q.add('poison')
+    const programs = new Programs('../queue/crashing-worker.js', q.brokers, q.name)
+    for (let crash = 0; crash < 3; crash++) await once(programs.start(), 'close')
+    await q.jobs.work({ attempts: 3, backoff: 0 }, () => assert.fail('the job ran again'))
+    await q.until('the job is dead', () => q.events('queue.dead_lettered').length === 1)
+    assert.match((await q.dead())[0]!.error, /interrupted/)
   })
 }
 
@@ -643,6 +655,9 @@ function missingFeatureTests(): void {
     await using q = fixture()
     const work = (options: WorkOptions) => q.jobs.work(options, () => {})
     await assert.rejects(work({ ordering: 'key' }), /ordering needs Odradek/)
+    await assert.rejects(work({ rateLimit: { max: 1, per: 1 } }), /rateLimit needs Odradek/)
+    await assert.rejects(q.jobs.add('job', { delay: '1s' }), /need Odradek/)
+    await assert.rejects(q.jobs.pause(), /needs Odradek/)
     await assert.rejects(work({ delay: '1s' }), /delay needs Odradek/)
     await assert.rejects(work({ attempts: 10, deadLetter: q.deadLetter }), /at most 9/)
   })

@@ -1,17 +1,15 @@
-/** odradek queue list|describe|dead|replay: inspects the job queues of odradek/queue. */
+/** odradek queue: inspects and operates the job queues of odradek/queue. */
 
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { type ConsumedLetter, DeadLetters } from '../../client/admin/dead-letters.ts'
 import { groupsOfNode, readShareGroup } from '../../client/admin/groups.ts'
-import { lookUpRanges } from '../../client/admin/offset-lookup.ts'
-import { type ShareOffset, shareOffsets } from '../../client/admin/offsets.ts'
+import { startOffsetsOf, untilApplied } from '../../client/admin/queue-settings.ts'
+import { countJobs, isQueuePaused, pauseQueue } from '../../client/admin/queues.ts'
 import { remoteRequests } from '../../client/admin/requests.ts'
 import { topicExists } from '../../client/admin/setup.ts'
 import type { Cluster } from '../../client/cluster.ts'
-import { hasCode } from '../../client/errors.ts'
 import { keyAndValueOf } from '../../client/record-json.ts'
-import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
 import { fromEachNode } from '../client/each-node.ts'
 import {
   EXIT,
@@ -35,10 +33,16 @@ export function addQueueCommands(program: Command): void {
   const queue = program
     .command('queue')
     .description('Inspect job queues (odradek/queue) and replay their dead letters')
+  const forGroup = (name: string, description: string) =>
+    withSharedOptions(queue.command(`${name} <queue>`).description(description)).option(
+      '-g, --group <name>',
+      'Share group of the workers (default: the name of the queue)',
+    )
   const forOne = (name: string, description: string) =>
-    withSharedOptions(queue.command(`${name} <queue>`).description(description))
-      .option('-g, --group <name>', 'Share group of the workers (default: the name of the queue)')
-      .option('--dead-letter <topic>', "Dead-letter topic (default: the group's, or dlq.QUEUE)")
+    forGroup(name, description).option(
+      '--dead-letter <topic>',
+      "Dead-letter topic (default: the group's, or dlq.QUEUE)",
+    )
   const run = (action: typeof describe) => (name: string, options: QueueOptions) =>
     withCluster(options, (cluster, format) => action(cluster, name, options, format))
   withSharedOptions(
@@ -57,6 +61,11 @@ export function addQueueCommands(program: Command): void {
       'Also replay dead letters that cannot be verified, and may be forged',
     )
     .action(run(replay))
+  forOne('discard', 'Remove the dead letters from the list without replaying them')
+    .option('-n, --limit <count>', 'Discard at most this many (default: all)')
+    .action(run(discard))
+  forGroup('pause', 'Stop the workers of a queue from taking jobs').action(run(pause(true)))
+  forGroup('resume', 'Let the workers of a paused queue take jobs again').action(run(pause(false)))
 }
 
 async function list(cluster: Cluster, format: Format): Promise<void> {
@@ -69,9 +78,13 @@ async function list(cluster: Cluster, format: Format): Promise<void> {
   const rows = []
   for (const group of [...groups.rows].sort()) {
     const members = await membersOf(cluster, group)
-    for (const queue of new Set((await startOffsetsOf(cluster, group)).map(({ topic }) => topic))) {
+    for (const queue of new Set(
+      (await startOffsetsOf(remoteRequests(cluster), group)).map(({ topic }) => topic),
+    )) {
       const workers = members.filter(({ topics }) => topics.includes(queue)).length
-      const unfinished = sumOf(await progressOf(cluster, queue, group))
+      const unfinished = sumOf(
+        (await countJobs(remoteRequests(cluster), { queue, group })).partitions,
+      )
       rows.push({ queue, group, workers, unfinished })
     }
   }
@@ -96,16 +109,27 @@ async function describe(
 ): Promise<void> {
   const { group = queue } = options
   const letters = await deadLettersOf(cluster, queue, options)
-  const partitions = await progressOf(cluster, queue, group)
+  const requests = remoteRequests(cluster)
+  const { partitions, ...counts } = await countJobs(requests, { queue, group })
+  const isPaused = await isQueuePaused(requests, { queue, group })
   const members = await membersOf(cluster, group)
   const workers = members
     .filter(({ topics }) => topics.includes(queue))
     .map(({ memberId, host }) => ({ memberId, host }))
-  let deadLetters = 0
-  for await (const page of letters?.pages() ?? []) deadLetters += page.letters.length
+  const deadLetters = (await letters?.count()) ?? 0
   const unfinished = sumOf(partitions)
   const deadLetterTopic = letters?.topic ?? null
-  const all = { queue, group, workers, unfinished, deadLetterTopic, deadLetters, partitions }
+  const all = {
+    queue,
+    group,
+    workers,
+    isPaused,
+    unfinished,
+    ...counts,
+    deadLetterTopic,
+    deadLetters,
+    partitions,
+  }
   if (format === 'yaml') return print(yamlOf(all, '').join('\n'))
   if (format === 'json' || format === 'ndjson') {
     return print(JSON.stringify(all, null, format === 'json' ? 2 : undefined))
@@ -113,7 +137,8 @@ async function describe(
   const deadText = letters === undefined ? '' : `  dead letters ${deadLetters} in ${letters.topic}`
   printStatus(
     `queue ${queue}  group ${group}  workers ${workers.length}  ` +
-      `unfinished ${unfinished}${deadText}`,
+      `unfinished ${unfinished}  running ${counts.running ?? '-'}  delayed ${counts.delayed}` +
+      `${deadText}${isPaused ? '  paused' : ''}`,
   )
   printRows(
     partitions,
@@ -190,11 +215,30 @@ async function replay(cluster: Cluster, queue: string, options: QueueOptions): P
   )
 }
 
+async function discard(cluster: Cluster, queue: string, options: QueueOptions): Promise<void> {
+  const limit = options.limit === undefined ? undefined : wholeNumber(options.limit, '--limit')
+  const letters = await requireDeadLetters(cluster, queue, options)
+  const count = await letters.discard(limit)
+  printStatus(`discarded ${count} dead letter${count === 1 ? '' : 's'} of ${queue}`)
+}
+
+function pause(isPaused: boolean) {
+  return async (cluster: Cluster, queue: string, { group = queue }: QueueOptions) => {
+    await requireQueue(cluster, queue)
+    const settings = await pauseQueue(remoteRequests(cluster), { queue, group }, isPaused)
+    await untilApplied(cluster, { queue, group }, settings)
+    printStatus(`${isPaused ? 'paused' : 'resumed'} queue ${queue} for group ${group}`)
+  }
+}
+
+async function requireQueue(cluster: Cluster, queue: string): Promise<void> {
+  if (await topicExists(cluster, queue)) return
+  throw new UserError(`queue ${queue} does not exist`, EXIT.notFound)
+}
+
 /** Returns undefined if the queue has no dead-letter topic. Throws if the queue does not exist. */
 async function deadLettersOf(cluster: Cluster, queue: string, options: QueueOptions) {
-  if (!(await topicExists(cluster, queue))) {
-    throw new UserError(`queue ${queue} does not exist`, EXIT.notFound)
-  }
+  await requireQueue(cluster, queue)
   const letters = await DeadLetters.of(cluster, queue, options)
   if (letters !== undefined || options.deadLetter === undefined) return letters
   throw new UserError(`dead-letter topic ${options.deadLetter} does not exist`, EXIT.notFound)
@@ -207,28 +251,8 @@ async function requireDeadLetters(cluster: Cluster, queue: string, options: Queu
   throw new UserError(text, EXIT.notFound)
 }
 
-/** A partition that no worker has fetched yet is unfinished from its first record. */
-async function progressOf(cluster: Cluster, queue: string, group: string) {
-  const known = await startOffsetsOf(cluster, group)
-  const ranges = await lookUpRanges(remoteRequests(cluster), queue)
-  return ranges.map(({ partition, earliest, latest: endOffset }) => {
-    const found = known.find((one) => one.topic === queue && one.partition === partition)
-    const startOffset = Math.max(earliest, found?.startOffset ?? -1)
-    const span = endOffset - startOffset
-    const unfinished = found === undefined || found.lag < 0 ? span : Math.min(found.lag, span)
-    return { partition, startOffset, endOffset, unfinished }
-  })
-}
-
 function sumOf(partitions: readonly { unfinished: number }[]): number {
   return partitions.reduce((sum, { unfinished }) => sum + unfinished, 0)
-}
-
-function startOffsetsOf(cluster: Cluster, group: string): Promise<ShareOffset[]> {
-  return shareOffsets(remoteRequests(cluster), group).catch((error: unknown) => {
-    if (!hasCode(error, [GROUP_ID_NOT_FOUND])) throw error
-    return []
-  })
 }
 
 async function membersOf(cluster: Cluster, group: string) {

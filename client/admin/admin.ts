@@ -20,7 +20,7 @@ import { hasCode } from '../errors.ts'
 import { between, list, oneOf, placeOf, text } from '../options/values.ts'
 import { addAcls, findAcls, removeAcls } from './acls.ts'
 import { alterConfigs, readConfigs } from './configs.ts'
-import { DeadLetters } from './dead-letters.ts'
+import { replayDeadLetters } from './dead-letters.ts'
 import { deleteGroup, describeGroup, findShareGroup, groupsOfNode } from './groups.ts'
 import { abortHanging, findHanging } from './hanging.ts'
 import { lookUpRanges } from './offset-lookup.ts'
@@ -46,7 +46,6 @@ import type {
   CreateTopicsOptions,
   HangingFilter,
   OffsetChange,
-  ReplayOptions,
   ResetOptions,
   TopicName,
 } from './types.ts'
@@ -263,30 +262,6 @@ async function resetOffsets(
     offset: step.next,
     previousOffset: step.current,
   }))
-}
-
-async function replayDeadLetters(cluster: Cluster, queue: string, options: ReplayOptions) {
-  checkOptionNames('replayDeadLetters()', options, {
-    group: true,
-    deadLetter: true,
-    limit: true,
-    allowUnverified: true,
-  })
-  const { group, deadLetter, limit } = options
-  if (group !== undefined) text('group', group)
-  if (deadLetter !== undefined) text('deadLetter', deadLetter)
-  if (limit !== undefined) between('limit', limit, 1)
-  const letters = await DeadLetters.of(cluster, queue, options)
-  if (letters === undefined) throw new UserError(`found no dead-letter topic for queue ${queue}`)
-  const counts = { verified: 0, unverified: 0, held: 0, rejected: 0, gone: 0 }
-  const allowsUnverified = options.allowUnverified === true
-  const replayed = await letters.replay({
-    limit,
-    allowsUnverified,
-    onDoubt: ({ kind }) => counts[kind]++,
-  })
-  const { gone, rejected, held, unverified } = counts
-  return { replayed, gone, rejected, unverified: held + unverified }
 }
 
 async function groupOf(requests: AdminRequests, name: string): Promise<Group> {

@@ -2,11 +2,14 @@
  * Reads and replays the dead letters of one queue and share group, in a topic that others may use.
  */
 import { UserError } from '../../base/errors.ts'
+import { checkOptionNames } from '../../base/option-names.ts'
 import type { Cluster } from '../cluster.ts'
 import { type ConsumedRecord, Consumer } from '../consumer.ts'
+import { between, text } from '../options/values.ts'
 import { Producer } from '../producer.ts'
 import { originOf } from '../share/dead-letters.ts'
 import { ReplayProgress } from '../share/replay-progress.ts'
+import { DEAD_LETTER_TOPIC, readQueueSettings } from './queue-settings.ts'
 import {
   type DeadLetter,
   type Job,
@@ -16,7 +19,8 @@ import {
   ReplayPlanner,
 } from './replay.ts'
 import { remoteRequests } from './requests.ts'
-import { readConfigs, topicExists } from './setup.ts'
+import { topicExists } from './setup.ts'
+import type { ReplayOptions } from './types.ts'
 
 export type ConsumedLetter = DeadLetter<ConsumedRecord>
 
@@ -60,8 +64,8 @@ export class DeadLetters {
     const { group = queue } = options
     let topic = options.deadLetter
     if (topic === undefined) {
-      const configs = await readConfigs(cluster, { type: 'group', name: group })
-      topic = configs.get('errors.deadletterqueue.topic.name')?.value || `dlq.${queue}`
+      const settings = await readQueueSettings(remoteRequests(cluster), { queue, group })
+      topic = settings.get(DEAD_LETTER_TOPIC) || `dlq.${queue}`
     }
     const exists = await topicExists(cluster, topic)
     return exists ? new DeadLetters(cluster, topic, { queue, group }) : undefined
@@ -95,6 +99,22 @@ export class DeadLetters {
         yield { letters, marks, progress, nextOffset }
       }
     }
+  }
+
+  async count(): Promise<number> {
+    let count = 0
+    for await (const { letters } of this.pages()) count += letters.length
+    return count
+  }
+
+  /** Marks letters as replayed without adding their jobs, and returns how many. */
+  async discard(limit?: number): Promise<number> {
+    let count = 0
+    for await (const { letters, marks, progress, nextOffset } of this.pages(limit)) {
+      await marks.write(progress.withAllBelow(nextOffset))
+      count += letters.length
+    }
+    return count
   }
 
   /** Returns the number of jobs that were added again. Held and rejected letters stay listed. */
@@ -164,4 +184,29 @@ async function queueAccess(cluster: Cluster, topic: string): Promise<QueueAccess
       return last.records.find((one) => one.offset === offset)
     },
   }
+}
+
+/** Validates the options of a program, and replays. */
+export async function replayDeadLetters(cluster: Cluster, queue: string, options: ReplayOptions) {
+  checkOptionNames('replayDeadLetters()', options, {
+    group: true,
+    deadLetter: true,
+    limit: true,
+    allowUnverified: true,
+  })
+  const { group, deadLetter, limit } = options
+  if (group !== undefined) text('group', group)
+  if (deadLetter !== undefined) text('deadLetter', deadLetter)
+  if (limit !== undefined) between('limit', limit, 1)
+  const letters = await DeadLetters.of(cluster, queue, options)
+  if (letters === undefined) throw new UserError(`found no dead-letter topic for queue ${queue}`)
+  const counts = { verified: 0, unverified: 0, held: 0, rejected: 0, gone: 0 }
+  const allowsUnverified = options.allowUnverified === true
+  const replayed = await letters.replay({
+    limit,
+    allowsUnverified,
+    onDoubt: ({ kind }) => counts[kind]++,
+  })
+  const { gone, rejected, held, unverified } = counts
+  return { replayed, gone, rejected, unverified: held + unverified }
 }

@@ -2,12 +2,16 @@
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
+/** A wrapper such as `npm start` forwards the Ctrl-C that the terminal has already sent. */
+const COPY_MS = 1000
+
 /** Producers are flushed last, because the handlers that are finishing may still send. */
 type Step = 'close' | 'flush'
 
 /** All of them share one listener, because Node warns about more than ten. */
 const actions = new Map<() => Promise<void>, Step>()
-let isClosing = false
+/** When the signal arrived for which they are being closed. */
+let closingSinceMs: number | undefined
 
 /**
  * Calls `action` on SIGINT or SIGTERM, so that a group can rebalance without waiting for the
@@ -22,7 +26,7 @@ export function onSignals(action: () => Promise<void>, step: Step = 'close'): ()
 
 function forget(action: () => Promise<void>): void {
   if (!actions.delete(action) || actions.size > 0) return
-  isClosing = false
+  closingSinceMs = undefined
   for (const signal of SIGNALS) process.off(signal, onSignal)
 }
 
@@ -51,12 +55,13 @@ function onSignal(signal: NodeJS.Signals): void {
       process.kill(process.pid, signal)
   }
   // A second signal stops waiting for the graceful shutdown.
-  if (isClosing) end()
-  else {
+  if (closingSinceMs !== undefined) {
+    if (performance.now() - closingSinceMs >= COPY_MS) end()
+  } else {
     // The last turn lets a program continue that has awaited the closing itself.
     void run('close')
       .then(() => run('flush'))
       .then(() => setImmediate(end))
+    if (actions.size > 0) closingSinceMs = performance.now()
   }
-  isClosing = actions.size > 0
 }

@@ -12,14 +12,15 @@ export interface AcquiredRange {
   readonly firstOffset: number
   readonly lastOffset: number
   readonly deliveryCount: number
+  readonly wasAbandoned: boolean
 }
 
 export interface AcquiredVisitor {
-  onRecord(record: LogRecord, deliveryCount: number): void
+  onRecord(record: LogRecord, range: AcquiredRange): void
   /** Receives acquired offsets that have no record, because of compaction or a marker. */
   onGap(firstOffset: number, lastOffset: number): void
   /** Receives acquired offsets past the last complete batch, about which nothing is known. */
-  onMissing(offset: number, deliveryCount: number): void
+  onMissing(offset: number, range: AcquiredRange): void
 }
 
 /** Visits every acquired offset in ascending order. Throws CorruptionError. */
@@ -31,19 +32,20 @@ export function visitAcquired(
   const ranges = [...acquired].sort((a, b) => a.firstOffset - b.firstOffset)
   const { records, endOffset } = decodeOverlapping(bytes, ranges)
   let at = 0
-  for (const { firstOffset, lastOffset, deliveryCount } of ranges) {
+  for (const range of ranges) {
+    const { firstOffset, lastOffset } = range
     let next = firstOffset
     for (; at < records.length && records[at]!.offset <= lastOffset; at++) {
       const record = records[at]!
       if (record.offset < next) continue
       if (record.offset > next) visitor.onGap(next, record.offset - 1)
-      visitor.onRecord(record, deliveryCount)
+      visitor.onRecord(record, range)
       next = record.offset + 1
     }
     const lastKnown = Math.min(lastOffset, endOffset - 1)
     if (next <= lastKnown) visitor.onGap(next, lastKnown)
     for (let offset = Math.max(next, endOffset); offset <= lastOffset; offset++) {
-      visitor.onMissing(offset, deliveryCount)
+      visitor.onMissing(offset, range)
     }
   }
 }

@@ -17,7 +17,7 @@ import {
 import type { Cluster } from '../cluster.ts'
 import { KafkaError } from '../errors.ts'
 import { delayMs, isTransient } from '../retry.ts'
-import type { Delivery } from './locks.ts'
+import { type Delivery, PartitionLocks } from './locks.ts'
 import { type ShareAssignment, ShareMember } from './member.ts'
 import { type SessionResult, type SharePlace, ShareSession } from './session.ts'
 
@@ -69,6 +69,9 @@ export class ShareConsumer {
   readonly #member: ShareMember
   /** Keyed by node ID. */
   readonly #sources = new Map<number, Source>()
+  /** Keyed by `topicId/partition`. */
+  readonly #locks = new Map<string, PartitionLocks>()
+  #tickedAtMs = 0
   #assignment: ShareAssignment = []
   /** The number of records that the fetches in flight ask for. */
   #requested = 0
@@ -98,7 +101,19 @@ export class ShareConsumer {
   /** Joins the group and starts fetching. Throws KafkaError or ClientError. */
   async start(): Promise<void> {
     await this.#member.join()
+    this.#tickedAtMs = this.#cluster.clock.monotonicMs()
     this.#tick()
+  }
+
+  /** How long a quota will still delay acknowledgements. */
+  get throttleMs(): number {
+    return Math.max(0, ...Array.from(this.#sources.values(), ({ session }) => session.throttleMs))
+  }
+
+  /** Keeps the locks if work goes on without returning to the event loop. Cheap to call often. */
+  onProgress(): void {
+    if (this.#cluster.clock.monotonicMs() - this.#tickedAtMs < 2 * TICK_MS) return
+    for (const { session } of this.#sources.values()) session.extendLocks()
   }
 
   /** Sends requests after this turn of the event loop, so that acknowledgements are batched. */
@@ -144,13 +159,17 @@ export class ShareConsumer {
       return request === undefined ? session.close(CLOSE_TIMEOUT_MS) : session.end()
     })
     await Promise.all(closed)
+    for (const locks of this.#locks.values()) locks.loseAll()
     await this.#member.leave()
   }
 
   #tick(): void {
     if (this.#isClosed) return
     this.#ticker = this.#cluster.clock.after(TICK_MS, () => this.#tick())
-    for (const { session } of this.#sources.values()) session.checkLocks()
+    const elapsedMs = this.#cluster.clock.monotonicMs() - this.#tickedAtMs
+    this.#tickedAtMs += elapsedMs
+    const blockedMs = Math.max(0, elapsedMs - 2 * TICK_MS)
+    for (const { session } of this.#sources.values()) session.checkLocks(elapsedMs, blockedMs)
     if (this.#areLeadersStale) void this.#locate()
     this.wake()
   }
@@ -188,7 +207,12 @@ export class ShareConsumer {
   #addSource(nodeId: number): void {
     if (this.#sources.has(nodeId)) return
     const { group } = this.#options
-    const options = { group, memberId: this.#memberId, nodeId, onQueued: () => this.wake() }
+    const locksOf = ({ topicId, partition }: SharePlace) => {
+      const key = `${topicId}/${partition}`
+      if (!this.#locks.has(key)) this.#locks.set(key, new PartitionLocks(() => this.wake()))
+      return this.#locks.get(key)!
+    }
+    const options = { group, memberId: this.#memberId, nodeId, locksOf }
     this.#sources.set(nodeId, {
       session: new ShareSession(this.#cluster, options),
       request: undefined,
@@ -224,7 +248,7 @@ export class ShareConsumer {
           count,
           backlogs > 0 ? BACKLOG_WAIT_MS : isBusy ? BUSY_WAIT_MS : IDLE_WAIT_MS,
         )
-      } else if (session.hasAcknowledgements) {
+      } else if (session.hasAcknowledgements && nowMs >= retryAtMs) {
         source.request = session.acknowledge().then((result) => this.#onResult(source, result))
       }
     }

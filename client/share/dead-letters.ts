@@ -1,4 +1,5 @@
 /** A share group's dead-letter records (KIP-1191): their headers, and what a replay writes. */
+import { RECEIPT_HEADER } from '../../kafka/api/messages/1000-queue-jobs.ts'
 import type { LogRecord } from '../../wire/batch/records.ts'
 import { partitionForKey } from '../partitioner.ts'
 import type { ProducerRecord } from '../producer.ts'
@@ -109,8 +110,12 @@ export function verify(letter: LogRecord, origin: Origin, original: Original): V
 export function replayOf(job: LogRecord, origin: Origin, partitionCount: number) {
   // The job's own partition is right whichever partitioner its producer uses.
   const fallback = job.key === null ? 0 : partitionForKey(job.key, partitionCount)
+  const { key, value, headers } = withoutOrigin(job)
   return {
-    ...withoutOrigin(job),
+    key,
+    value,
+    // A receipt would make the broker take the job for one that it has queued itself.
+    headers: headers.filter((header) => header.key !== RECEIPT_HEADER),
     partition: origin.partition < partitionCount ? origin.partition : fallback,
   }
 }

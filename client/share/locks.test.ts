@@ -6,6 +6,8 @@ import { batchesOf, PartitionLocks } from './locks.ts'
 
 const leaseAt = (sinceMs: number) => ({ sinceMs, durationMs: 3000 })
 
+const grantOf = (deliveryCount: number) => ({ deliveryCount, isKept: false, wasAbandoned: false })
+
 describe('client/share', () => {
   let locks: PartitionLocks
   beforeEach(() => {
@@ -19,10 +21,14 @@ describe('client/share', () => {
       [0, 'accept'],
       [7, 'accept'],
     ] as const) {
-      void locks.acquire(offset, 1, leaseAt(0)).acknowledge(outcome)
+      void locks.acquire(offset, grantOf(1), leaseAt(0)).acknowledge(outcome)
     }
     locks.addGap(3, 5)
-    const batches = batchesOf(locks.take()).map((one) => Object.values(one).flat())
+    const batches = batchesOf(locks.take()).map((one) => [
+      one.firstOffset,
+      one.lastOffset,
+      ...one.acknowledgeTypes,
+    ])
     assert.deepEqual(batches, [
       [0, 1, 1],
       [2, 2, 2],
@@ -33,7 +39,7 @@ describe('client/share', () => {
 
   it('does not let one expired lock fail the acknowledgements that were sent with it', async () => {
     const confirmed = [0, 1, 2].map((offset) =>
-      locks.acquire(offset, 1, leaseAt(0)).acknowledge('accept'),
+      locks.acquire(offset, grantOf(1), leaseAt(0)).acknowledge('accept'),
     )
     while (locks.hasAcknowledgements) {
       const sent = locks.take()
@@ -45,13 +51,13 @@ describe('client/share', () => {
   })
 
   it('does not apply the result of an old delivery to a new one', async () => {
-    const confirmed = locks.acquire(0, 1, leaseAt(0)).acknowledge('reject')
-    const again = locks.acquire(0, 2, leaseAt(0))
+    const confirmed = locks.acquire(0, grantOf(1), leaseAt(0)).acknowledge('reject')
+    const again = locks.acquire(0, grantOf(2), leaseAt(0))
     assert.deepEqual([await confirmed, locks.take(), again.isLost], [false, [], false])
   })
 
   it('renews after a third of the lock duration, and loses a lock that is not renewed', () => {
-    const lock = locks.acquire(0, 1, leaseAt(0))
+    const lock = locks.acquire(0, grantOf(1), leaseAt(0))
     locks.check(999)
     assert.deepEqual(locks.take(), [])
     locks.check(1000)
@@ -70,7 +76,7 @@ describe('client/share', () => {
       return batch
     })
     const seen: string[] = []
-    const acquired = [{ firstOffset: 1, lastOffset: 7, deliveryCount: 1 }]
+    const acquired = [{ firstOffset: 1, lastOffset: 7, deliveryCount: 1, wasAbandoned: false }]
     visitAcquired(Buffer.concat(batches), acquired, {
       onRecord: ({ offset }) => seen.push(`record ${offset}`),
       onGap: (first, last) => seen.push(`gap ${first}-${last}`),

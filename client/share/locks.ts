@@ -13,16 +13,32 @@ const TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const
 
 export type Outcome = 'accept' | 'release' | 'reject'
 
-/** One delivery of a record. Its lock is renewed until it is acknowledged or lost. */
-export interface Lock {
-  readonly offset: number
+/** Changes what a release does. Only a broker that keeps locks applies it. */
+export interface Release {
+  /** Replaces the group's backoff. */
+  readonly delayMs: number
+  /** If true, the delivery does not count. */
+  readonly isPostponed: boolean
+}
+
+/** What a broker says about a delivery. */
+export interface Grant {
   /** Starts at 1. */
   readonly deliveryCount: number
+  /** Whether the lock outlasts the connection and the leader, as it does on Odradek. */
+  readonly isKept: boolean
+  /** Whether the previous holder disappeared. Known only if the lock is kept. */
+  readonly wasAbandoned: boolean
+}
+
+/** One delivery of a record. Its lock is renewed until it is acknowledged or lost. */
+export interface Lock extends Grant {
+  readonly offset: number
   readonly isLost: boolean
   /** Called once if the lock is lost before `acknowledge` is called. */
   onLost: (() => void) | undefined
   /** Resolves with true when the broker confirms, or with false if the lock is lost first. */
-  acknowledge(outcome: Outcome): Promise<boolean>
+  acknowledge(outcome: Outcome, release?: Release): Promise<boolean>
 }
 
 /** The two are separate so that a lock can be kept without keeping the record in memory. */
@@ -37,6 +53,7 @@ export interface Acknowledgement {
   readonly type: keyof typeof TYPES
   /** Undefined for a gap. */
   readonly lock: HeldLock | undefined
+  readonly release?: Release | undefined
 }
 
 /** When the broker granted or renewed a lock, by the monotonic clock, and for how long. */
@@ -48,9 +65,13 @@ export interface Lease {
 class HeldLock implements Lock {
   readonly offset: number
   readonly deliveryCount: number
+  readonly isKept: boolean
+  readonly wasAbandoned: boolean
   readonly #enqueue: (acknowledgement: Acknowledgement) => void
   /** A change of the group's lock duration affects a lock only from its next renewal. */
   lease: Lease
+  /** The part of the lease in which the member could not have renewed it. */
+  excusedMs = 0
   isLost = false
   onLost: (() => void) | undefined
   /** Defined once `acknowledge` has been called. */
@@ -58,26 +79,36 @@ class HeldLock implements Lock {
 
   constructor(
     offset: number,
-    deliveryCount: number,
+    grant: Grant,
     lease: Lease,
     enqueue: (acknowledgement: Acknowledgement) => void,
   ) {
     this.offset = offset
-    this.deliveryCount = deliveryCount
+    this.deliveryCount = grant.deliveryCount
+    this.isKept = grant.isKept
+    this.wasAbandoned = grant.wasAbandoned
     this.lease = lease
     this.#enqueue = enqueue
   }
 
-  acknowledge(type: Outcome): Promise<boolean> {
+  acknowledge(type: Outcome, release?: Release): Promise<boolean> {
     if (this.isLost || this.confirm !== undefined) return Promise.resolve(false)
     return new Promise((resolve) => {
       this.confirm = resolve
-      this.#enqueue({ firstOffset: this.offset, lastOffset: this.offset, type, lock: this })
+      this.#enqueue({
+        firstOffset: this.offset,
+        lastOffset: this.offset,
+        type,
+        lock: this,
+        release,
+      })
     })
   }
 }
 
 export class PartitionLocks {
+  /** The node whose session sends the acknowledgements. */
+  nodeId = -1
   readonly #held = new Map<number, HeldLock>()
   readonly #enqueue: (acknowledgement: Acknowledgement) => void
   #queued: Acknowledgement[] = []
@@ -106,10 +137,10 @@ export class PartitionLocks {
     return this.#isRenewalDue || this.#suspects.length > 0
   }
 
-  acquire(offset: number, deliveryCount: number, lease: Lease): Lock {
+  acquire(offset: number, grant: Grant, lease: Lease): Lock {
     const expired = this.#held.get(offset)
     if (expired !== undefined) this.#lose(expired)
-    const lock = new HeldLock(offset, deliveryCount, lease, this.#enqueue)
+    const lock = new HeldLock(offset, grant, lease, this.#enqueue)
     this.#held.set(offset, lock)
     return lock
   }
@@ -119,12 +150,16 @@ export class PartitionLocks {
     this.#enqueue({ firstOffset, lastOffset, type: 'gap', lock: undefined })
   }
 
-  /** Gives up the locks that have expired, and renews after a third of the lock duration. */
-  check(nowMs: number): void {
+  /**
+   * Renews after a third of the lock duration, and gives up the locks that have expired. After
+   * `excusedMs` in which no request could be sent, the broker decides whether they have.
+   */
+  check(nowMs: number, excusedMs = 0): void {
     for (const lock of this.#held.values()) {
       if (lock.confirm !== undefined) continue
       const { sinceMs, durationMs } = lock.lease
-      if (nowMs - sinceMs >= durationMs) this.#lose(lock)
+      lock.excusedMs += Math.min(excusedMs, nowMs - sinceMs)
+      if (nowMs - sinceMs - lock.excusedMs >= durationMs) this.#lose(lock)
       else if (nowMs - sinceMs >= durationMs / 3) this.#isRenewalDue = true
     }
   }
@@ -150,18 +185,33 @@ export class PartitionLocks {
   settle(sent: readonly Acknowledgement[], errorCode: number, lease: Lease): void {
     // One expired lock fails all the acknowledgements of its partition.
     if (errorCode === INVALID_RECORD_STATE && sent.length > 1) {
-      this.#suspects = [...sent]
+      this.#suspects = this.#suspects.concat(sent)
       return
     }
     for (const { lock, type } of sent) {
       if (lock === undefined || lock.isLost) continue
       if (errorCode !== 0) this.#lose(lock)
-      else if (type === 'renew') lock.lease = lease
-      else {
+      else if (type === 'renew') {
+        lock.lease = lease
+        lock.excusedMs = 0
+      } else {
         this.#held.delete(lock.offset)
         lock.confirm!(true)
       }
     }
+  }
+
+  /**
+   * Called when the session or the leader is gone, with the acknowledgements that were in flight.
+   * Locks that the broker keeps are renewed or acknowledged again, and the others are lost.
+   */
+  interrupt(sent: readonly Acknowledgement[] = []): void {
+    for (const lock of this.#held.values()) if (!lock.isKept) this.#lose(lock)
+    this.#queued = [...this.#queued, ...this.#suspects, ...sent].filter(
+      ({ lock, type }) => type !== 'renew' && lock?.isLost === false,
+    )
+    this.#suspects = []
+    this.#isRenewalDue = this.#held.size > 0
   }
 
   loseAll(): void {
@@ -179,14 +229,29 @@ export class PartitionLocks {
   }
 }
 
+interface AcknowledgementBatch {
+  readonly firstOffset: number
+  lastOffset: number
+  readonly acknowledgeTypes: number[]
+  readonly releaseDelayMs: number
+  readonly isPostponed: boolean
+}
+
 /** Converts sorted acknowledgements to the wire format, merging neighbours of the same type. */
 export function batchesOf(acknowledgements: readonly Acknowledgement[]) {
-  const batches: { firstOffset: number; lastOffset: number; acknowledgeTypes: number[] }[] = []
-  for (const { firstOffset, lastOffset, type } of acknowledgements) {
+  const batches: AcknowledgementBatch[] = []
+  for (const { firstOffset, lastOffset, type, release } of acknowledgements) {
+    const { delayMs: releaseDelayMs = -1, isPostponed = false } = release ?? {}
     const last = batches.at(-1)
-    if (last?.lastOffset === firstOffset - 1 && last.acknowledgeTypes[0] === TYPES[type]) {
-      last.lastOffset = lastOffset
-    } else batches.push({ firstOffset, lastOffset, acknowledgeTypes: [TYPES[type]] })
+    const isAlike =
+      last?.acknowledgeTypes[0] === TYPES[type] &&
+      last.releaseDelayMs === releaseDelayMs &&
+      last.isPostponed === isPostponed
+    if (isAlike && last.lastOffset === firstOffset - 1) last.lastOffset = lastOffset
+    else {
+      const acknowledgeTypes = [TYPES[type]]
+      batches.push({ firstOffset, lastOffset, acknowledgeTypes, releaseDelayMs, isPostponed })
+    }
   }
   return batches
 }

@@ -46,6 +46,14 @@ export class ReplayProgress {
     return offset < this.offset || this.#ranges.some(([from, to]) => from <= offset && offset <= to)
   }
 
+  /** Counts the offsets in [fromOffset, toOffset) that are not replayed. */
+  countOthers(fromOffset: number, toOffset: number): number {
+    const overlap = ([first, last]: Range) =>
+      Math.max(0, Math.min(last + 1, toOffset) - Math.max(first, fromOffset))
+    const ranges: Range[] = [[0, this.offset - 1], ...this.#ranges]
+    return ranges.reduce((count, range) => count - overlap(range), toOffset - fromOffset)
+  }
+
   with(offset: number): ReplayProgress {
     return new ReplayProgress(this.offset, [...this.#ranges, [offset, offset]])
   }

@@ -1,12 +1,14 @@
 /**
  * A share session with one broker (KIP-932). It has its own connection and one request in flight.
- * The broker releases the session's records when the connection closes, so after any failure the
- * session closes the connection, gives up its locks and starts again.
+ * After any failure it closes the connection and starts again. Kafka then releases the session's
+ * records, whereas Odradek keeps the locks for a renewal, also on the partition's next leader.
  */
 
 import { shareFetch } from '../../kafka/api/78-share-fetch.ts'
 import { shareAcknowledge } from '../../kafka/api/79-share-acknowledge.ts'
 import {
+  COORDINATOR_LOAD_IN_PROGRESS,
+  COORDINATOR_NOT_AVAILABLE,
   FENCED_LEADER_EPOCH,
   INVALID_RECORD_STATE,
   NOT_LEADER_OR_FOLLOWER,
@@ -18,8 +20,8 @@ import type { Infer } from '../../wire/schema.ts'
 import type { Cluster } from '../cluster.ts'
 import type { BrokerConnection } from '../connection.ts'
 import { ClientError, check, KafkaError } from '../errors.ts'
-import { visitAcquired } from './acquired.ts'
-import { type Acknowledgement, batchesOf, type Delivery, PartitionLocks } from './locks.ts'
+import { type AcquiredRange, visitAcquired } from './acquired.ts'
+import { type Acknowledgement, batchesOf, type Delivery, type PartitionLocks } from './locks.ts'
 
 export interface SharePlace {
   readonly topic: string
@@ -31,8 +33,8 @@ export interface SessionOptions {
   readonly group: string
   readonly memberId: string
   readonly nodeId: number
-  /** Called when there is a new acknowledgement to send. */
-  readonly onQueued: () => void
+  /** Returns the locks of a partition, which all sessions of the member share. */
+  locksOf(place: SharePlace): PartitionLocks
 }
 
 export interface SessionResult {
@@ -61,13 +63,11 @@ const RECORD_LIMIT = 1
 const FETCH_BYTES = 4 * 1024 * 1024
 /** Delay before asking other nodes whether an unresponsive leader is still the leader. */
 const FIRST_CHECK_MS = 1000
-/** After these errors, the broker no longer has the partition's locks. */
-const GONE = [
-  NOT_LEADER_OR_FOLLOWER,
-  FENCED_LEADER_EPOCH,
-  UNKNOWN_TOPIC_ID,
-  UNKNOWN_TOPIC_OR_PARTITION,
-]
+const DELETED = [UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION]
+const MOVED = [NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH]
+/** After these errors, a broker that keeps locks can still take the acknowledgements. */
+const UNDECIDED = [...MOVED, COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE]
+const NO_RECORDS = { maxWaitMs: 0, minBytes: 0, maxBytes: 0, maxRecords: 0, batchSize: 0 }
 
 export class ShareSession {
   readonly #cluster: Cluster
@@ -77,6 +77,9 @@ export class ShareSession {
   #connection: BrokerConnection | undefined
   #epoch = OPENING
   #lockMs = Number.POSITIVE_INFINITY
+  #keepsLocks = false
+  #throttledUntilMs = 0
+  #extendedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(cluster: Cluster, options: SessionOptions) {
     this.#cluster = cluster
@@ -85,6 +88,11 @@ export class ShareSession {
 
   get wantsRecords(): boolean {
     return this.#some(({ isWanted }) => isWanted)
+  }
+
+  /** How long the broker will still delay this session's requests because of a quota. */
+  get throttleMs(): number {
+    return Math.max(0, this.#throttledUntilMs - this.#cluster.clock.monotonicMs())
   }
 
   get holdsRecords(): boolean {
@@ -112,14 +120,32 @@ export class ShareSession {
   /** Replaces the partitions to fetch. Records that are held can still be acknowledged. */
   want(places: readonly SharePlace[]): void {
     for (const partition of this.#partitions.values()) partition.isWanted = false
-    for (const place of places) this.#partitionAt(place).isWanted = true
+    for (const place of places) {
+      const partition = this.#partitionAt(place)
+      partition.isWanted = true
+      if (!this.#owns(partition)) partition.locks.interrupt()
+      partition.locks.nodeId = this.#options.nodeId
+    }
   }
 
   /** Notices lost and expired locks, and those that are due for renewal. */
-  checkLocks(): void {
+  checkLocks(elapsedMs: number, blockedMs: number): void {
     if (this.#connection?.isOpen === false) this.end()
     const nowMs = this.#cluster.clock.monotonicMs()
-    for (const { locks } of this.#partitions.values()) locks.check(nowMs)
+    const excusedMs = this.throttleMs > 0 ? elapsedMs : blockedMs
+    for (const { locks } of this.#owned()) locks.check(nowMs, excusedMs)
+  }
+
+  /**
+   * Renews all locks while the event loop is blocked. The request is written immediately, behind
+   * the one in flight, and needs no response.
+   */
+  extendLocks(): void {
+    const nowMs = this.#cluster.clock.monotonicMs()
+    if (!this.#keepsLocks || nowMs - this.#extendedAtMs < this.#lockMs / 10) return
+    this.#extendedAtMs = nowMs
+    const body = { ...this.#header(), isRenewAck: false, extendsLocks: true, topics: [] }
+    this.#connection?.request(shareAcknowledge, body, this.#timeoutMs).catch(() => {})
   }
 
   /** Sends the acknowledgements and acquires up to `maxRecords` records. Never rejects. */
@@ -129,7 +155,8 @@ export class ShareSession {
       const wanted = all.filter(({ isWanted }) => isWanted)
       const forgotten = all.filter(({ isWanted, isInSession }) => isInSession && !isWanted)
       for (const one of all) one.isInSession = one.isWanted
-      for (const one of wanted) one.sent = one.locks.mayRenew ? [] : one.locks.take()
+      for (const one of wanted)
+        one.sent = one.locks.mayRenew || this.#epoch === OPENING ? [] : one.locks.take()
       const sentAtMs = this.#cluster.clock.monotonicMs()
       const body = {
         ...this.#header(),
@@ -140,12 +167,14 @@ export class ShareSession {
         batchSize: maxRecords,
         shareAcquireMode: RECORD_LIMIT,
         isRenewAck: false,
+        keepsLocks: true,
         topics: byTopic(wanted, acknowledged),
         forgottenTopicsData: byTopic(forgotten, ({ partition }) => partition),
       }
       const asked = connection.request(shareFetch, body, maxWaitMs + this.#timeoutMs)
       const response = await this.#watch(connection, asked, wanted, maxWaitMs)
       this.#lockMs = response.acquisitionLockTimeoutMs || this.#lockMs
+      this.#keepsLocks = response.keepsLocks
       for (const [partition, answer] of this.#paired(response.responses)) {
         this.#settle(partition, answer.acknowledgeErrorCode, sentAtMs, result)
         if (answer.errorCode === 0) this.#acquire(partition, answer, result)
@@ -157,8 +186,10 @@ export class ShareSession {
   /** Sends the acknowledgements without fetching. Never rejects. */
   acknowledge(): Promise<SessionResult> {
     return this.#exchange(async (connection, result) => {
-      for (const one of this.#partitions.values()) one.sent = one.locks.take()
-      const named = [...this.#partitions.values()].filter(({ sent }) => sent.length > 0)
+      // Only a fetch without acknowledgements can open a session.
+      if (this.#epoch === OPENING) await this.#fetchNothing(connection, [])
+      for (const one of this.#owned()) one.sent = one.locks.take()
+      const named = this.#owned().filter(({ sent }) => sent.length > 0)
       if (named.length === 0) return
       const sentAtMs = this.#cluster.clock.monotonicMs()
       const isRenewAck = named.some(({ sent }) => sent.some(({ type }) => type === 'renew'))
@@ -179,15 +210,24 @@ export class ShareSession {
         ({ partition }) => partition === index,
       )
       for (const one of forgotten) one.isInSession = false
-      const body = {
-        ...this.#header(),
-        ...{ maxWaitMs: 0, minBytes: 0, maxBytes: 0, maxRecords: 0, batchSize: 0 },
-        topics: [],
-        forgottenTopicsData: byTopic(forgotten, ({ partition }) => partition),
-      }
-      const asked = connection.request(shareFetch, body, this.#timeoutMs)
-      await this.#watch(connection, asked, forgotten, 0)
+      await this.#fetchNothing(connection, forgotten)
     })
+  }
+
+  async #fetchNothing(
+    connection: BrokerConnection,
+    forgotten: readonly Partition[],
+  ): Promise<void> {
+    const forgottenTopicsData = byTopic(forgotten, ({ partition }) => partition)
+    const body = {
+      ...this.#header(),
+      ...NO_RECORDS,
+      keepsLocks: true,
+      topics: [],
+      forgottenTopicsData,
+    }
+    const asked = connection.request(shareFetch, body, this.#timeoutMs)
+    this.#keepsLocks = (await this.#watch(connection, asked, this.#owned(), 0)).keepsLocks
   }
 
   /** Closes the session, which releases the records that it still holds. Never rejects. */
@@ -199,15 +239,17 @@ export class ShareSession {
     this.end()
   }
 
-  /** Drops the connection and all locks. */
+  /** Drops the connection, and the locks that the broker does not keep. */
   end(): void {
     this.#connection?.abort(new ClientError('closed', 'the share session has ended'))
     this.#connection = undefined
     this.#epoch = OPENING
+    this.#throttledUntilMs = 0
     for (const partition of this.#partitions.values()) {
       partition.isInSession = false
+      if (this.#owns(partition) || partition.sent.length > 0)
+        partition.locks.interrupt(partition.sent)
       partition.sent = []
-      partition.locks.loseAll()
     }
   }
 
@@ -229,7 +271,8 @@ export class ShareSession {
       // Acknowledgements that the response does not mention are unconfirmed.
       this.#settle(partition, UNKNOWN_SERVER_ERROR, 0, result)
       const { isWanted, isInSession, locks } = partition
-      if (!isWanted && !isInSession && locks.isEmpty) this.#partitions.delete(key)
+      const isNeeded = isWanted || isInSession || (this.#owns(partition) && !locks.isEmpty)
+      if (!isNeeded) this.#partitions.delete(key)
     }
     return result
   }
@@ -251,7 +294,9 @@ export class ShareSession {
   }
 
   /** Waits for a response and advances the session epoch. Throws on a top-level error. */
-  async #watch<T extends { errorCode: number; errorMessage: string | null }>(
+  async #watch<
+    T extends { errorCode: number; errorMessage: string | null; throttleTimeMs: number },
+  >(
     connection: BrokerConnection,
     asked: Promise<T>,
     places: readonly SharePlace[],
@@ -266,6 +311,7 @@ export class ShareSession {
     if (connection !== this.#connection) {
       throw new ClientError('closed', 'the share session has ended')
     }
+    this.#throttledUntilMs = this.#cluster.clock.monotonicMs() + response.throttleTimeMs
     check(response.errorCode, response.errorMessage || `share group ${group} on node ${nodeId}`)
     this.#epoch = (this.#epoch % EPOCH_MAX) + 1
     return response
@@ -286,26 +332,31 @@ export class ShareSession {
     const { sent, locks } = partition
     if (sent.length === 0) return
     partition.sent = []
-    locks.settle(sent, code, { sinceMs: sentAtMs, durationMs: this.#lockMs })
+    if (UNDECIDED.includes(code) && sent.some(({ lock }) => lock?.isKept)) locks.interrupt(sent)
+    else locks.settle(sent, code, { sinceMs: sentAtMs, durationMs: this.#lockMs })
     if (code !== 0 && code !== INVALID_RECORD_STATE) this.#onError(partition, code, result)
   }
 
-  #onError({ topic, partition, locks }: Partition, code: number, result: SessionResult): void {
-    if (GONE.includes(code)) locks.loseAll()
+  #onError(failed: Partition, code: number, result: SessionResult): void {
+    const { topic, partition, locks } = failed
+    if (this.#owns(failed) && DELETED.includes(code)) locks.loseAll()
+    if (this.#owns(failed) && MOVED.includes(code)) locks.interrupt()
     result.errors.push(new KafkaError(code, `${topic}-${partition}`))
   }
 
   #acquire(place: Partition, answer: FetchedPartition, { deliveries }: SessionResult): void {
     const { topic, partition, locks } = place
     const lease = { sinceMs: this.#cluster.clock.monotonicMs(), durationMs: this.#lockMs }
+    const acquire = (offset: number, { deliveryCount, wasAbandoned }: AcquiredRange) =>
+      locks.acquire(offset, { deliveryCount, wasAbandoned, isKept: this.#keepsLocks }, lease)
     visitAcquired(answer.records ?? Buffer.alloc(0), answer.acquiredRecords, {
-      onRecord: (record, count) => {
-        const lock = locks.acquire(record.offset, count, lease)
+      onRecord: (record, range) => {
+        const lock = acquire(record.offset, range)
         deliveries.push({ record: { topic, partition, ...record }, lock })
       },
       onGap: (firstOffset, lastOffset) => locks.addGap(firstOffset, lastOffset),
       // Reporting these as a gap would archive records that may exist.
-      onMissing: (offset, count) => void locks.acquire(offset, count, lease).acknowledge('release'),
+      onMissing: (offset, range) => void acquire(offset, range).acknowledge('release'),
     })
   }
 
@@ -313,7 +364,7 @@ export class ShareSession {
     const key = `${place.topicId}/${place.partition}`
     let partition = this.#partitions.get(key)
     if (partition === undefined) {
-      const locks = new PartitionLocks(this.#options.onQueued)
+      const locks = this.#options.locksOf(place)
       partition = { ...place, locks, sent: [], isWanted: false, isInSession: false }
       this.#partitions.set(key, partition)
     }
@@ -321,8 +372,16 @@ export class ShareSession {
   }
 
   #some(test: (partition: Partition) => boolean): boolean {
-    for (const partition of this.#partitions.values()) if (test(partition)) return true
+    for (const one of this.#partitions.values()) if (this.#owns(one) && test(one)) return true
     return false
+  }
+
+  #owns({ locks }: Partition): boolean {
+    return locks.nodeId === this.#options.nodeId
+  }
+
+  #owned(): Partition[] {
+    return [...this.#partitions.values()].filter((one) => this.#owns(one))
   }
 }
 

@@ -13,6 +13,12 @@ export interface Known {
 export const KNOWN: readonly Known[] = [
   {
     request: /ApiVersions/,
+    path: /^apiKeys\.1000$/,
+    kafka: /^absent$/,
+    reason: 'QueueJobs is our own API',
+  },
+  {
+    request: /ApiVersions/,
     path: /^(apiKeys\.\d+|(supported|finalized)Features\.[a-z.]+)$/,
     ours: /^absent$/,
     reason: 'APIs that are not served, such as those of streams groups, are not advertised',

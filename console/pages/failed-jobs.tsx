@@ -2,7 +2,7 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
 import type { FailedJob, GroupDetail, Replay } from '../../http/api/groups.ts'
-import type { ResponseOf } from '../../http/api/routes.ts'
+import type { RequestOf, ResponseOf } from '../../http/api/routes.ts'
 import { call, type RequestError, requestErrorOf } from '../api/client.ts'
 import { useResource } from '../api/hooks.ts'
 import { count, plural, UNKNOWN } from '../format.ts'
@@ -14,6 +14,7 @@ import { PayloadLine } from '../ui/payload.tsx'
 import { Failure, Loaded } from '../ui/resource.tsx'
 import { type Column, PAGE_SIZE, Table } from '../ui/table.tsx'
 import { recordHref, Text, Time, TopicLink } from '../ui/text.tsx'
+import { DiscardButton } from './queue-jobs.tsx'
 
 const REPLAY_JOBS_MAX = 100
 
@@ -101,6 +102,16 @@ function FailedJobs({ group, topic }: { group: string; topic: string }) {
                   dialog={<ReplayOldest topic={topic} group={group} />}
                 />
               )}
+              {jobs.length > 0 && (
+                <>
+                  <ChangeButton
+                    label="Replay all"
+                    class="small"
+                    dialog={<ReplayAll topic={topic} group={group} />}
+                  />
+                  <DiscardButton group={group} />
+                </>
+              )}
             </>
           }
           isFlush
@@ -171,6 +182,51 @@ function ReplayOldest({ topic, group }: { topic: string; group: string }) {
   return (
     <Dialog title="Replay jobs">
       <div class="dialog-body">{error ? <Failure error={error} /> : status}</div>
+    </Dialog>
+  )
+}
+
+/** Replays in log order, and leaves out the jobs that fail again meanwhile. */
+async function replayAll(topic: string, group: string, onStatus: (text: string) => void) {
+  const found: FailedJob[] = []
+  for (let start: { from: 'oldest' } | { cursor: string } | null = { from: 'oldest' }; start; ) {
+    const request: RequestOf<'failedJobs'> = { topic, group, limit: REPLAY_JOBS_MAX, ...start }
+    const { jobs, end }: ResponseOf<'failedJobs'> = await call('failedJobs', request)
+    found.push(...unreplayed(jobs))
+    start = end.cursor === null || end.reason === 'end' ? null : { cursor: end.cursor }
+  }
+  let replayed = 0
+  for (let at = 0; at < found.length; at += REPLAY_JOBS_MAX) {
+    const jobs = found
+      .slice(at, at + REPLAY_JOBS_MAX)
+      .map(({ record: { partition, offset } }) => ({ partition, offset }))
+    const result = await call('replayJobs', { topic, jobs })
+    replayed += result.jobs.filter(({ target }) => target !== null).length
+    onStatus(`Replayed ${replayed} of ${plural(found.length, 'job')}…`)
+  }
+  const rest =
+    replayed < found.length ? ' Replay the others singly to see why they were skipped.' : ''
+  onStatus(`Replayed ${replayed} of ${plural(found.length, 'job')}.${rest}`)
+}
+
+function ReplayAll({ topic, group }: { topic: string; group: string }) {
+  const [status, setStatus] = useState<string | undefined>(undefined)
+  const [error, setError] = useState<RequestError | undefined>(undefined)
+  const start = () => {
+    setStatus('Finding the jobs…')
+    replayAll(topic, group, setStatus).catch((thrown) => setError(requestErrorOf(thrown)))
+  }
+  return (
+    <Dialog title="Replay all failed jobs">
+      <div class="dialog-body">
+        <p role="status">{status ?? 'Each job is added to its queue again, oldest first.'}</p>
+        {error && <Failure error={error} />}
+        {status === undefined && (
+          <button type="button" onClick={start}>
+            Replay all
+          </button>
+        )}
+      </div>
     </Dialog>
   )
 }

@@ -16,6 +16,7 @@ import { Freshness, Loaded, sentence } from '../ui/resource.tsx'
 import { type Column, currentOrder, PagedTable } from '../ui/table.tsx'
 import { Ago, NodeLink, Text, Time, type Tone, TopicLink } from '../ui/text.tsx'
 import { FailedJobsTab } from './failed-jobs.tsx'
+import { PauseButton, QueueTotals } from './queue-jobs.tsx'
 import { ResetOffsets } from './reset-offsets.tsx'
 
 const TREND_POLL_MS = 5000
@@ -33,6 +34,7 @@ export function GroupPage({ name }: { name: string }) {
   const trend = useResource('lagTrend', data && { group: name }, TREND_POLL_MS)
   const blocked = useHeldBack(data?.partitions ?? []).filter(isWaiting)
   const isQueue = data?.type === 'share'
+  const jobs = useResource('queueJobs', isQueue ? { group: name } : undefined, TREND_POLL_MS).data
   const named = route.value.path[2] ?? ''
   const current = Object.hasOwn(TABS, named) ? (named as keyof typeof TABS) : 'partitions'
   const Tab = TABS[current][1]
@@ -44,6 +46,7 @@ export function GroupPage({ name }: { name: string }) {
   const actions = data && (
     <>
       <Freshness of={resource} />
+      {jobs && <PauseButton group={name} jobs={jobs} />}
       <ChangeButton
         label="Delete"
         isAllowed={data.allowed.delete}
@@ -70,11 +73,15 @@ export function GroupPage({ name }: { name: string }) {
             <FindingsAbout matches={({ subject }) => subject.group === name} />
             <Uncommitted group={group} />
             <Blocked partitions={blocked} />
-            <Totals
-              group={group}
-              trend={trend.error ? undefined : trend.data}
-              isBlocked={blocked.length > 0}
-            />
+            {jobs && !group.areOffsetsUnknown ? (
+              <QueueTotals group={group} jobs={jobs} />
+            ) : (
+              <Totals
+                group={group}
+                trend={trend.error ? undefined : trend.data}
+                isBlocked={blocked.length > 0}
+              />
+            )}
             <LagChart
               trend={trend}
               isPartial={!group.areOffsetsUnknown && group.partitions.some((one) => one.lagAtMost)}

@@ -21,9 +21,9 @@ export interface ClusterView {
   featureLevel(feature: GroupFeature): number
   /**
    * Returns a setting of config/group-settings.ts: the group's own value within the broker's
-   * bounds, or else the broker's default.
+   * bounds, or else the broker's default. A `topic` may have a value of its own.
    */
-  groupSetting(groupId: string, name: string): string
+  groupSetting(groupId: string, name: string, topic?: string): string
 }
 
 /** A change of the cluster metadata. The `ClusterView` already reflects it. */

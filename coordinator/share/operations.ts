@@ -3,13 +3,24 @@
  * correspond to Kafka's APIs 83 to 87, and travel between nodes over gRPC.
  */
 import { NONE } from '../../wire/errors.ts'
-import { type Infer, int8, int16, int32, int64, string, struct, uuid } from '../../wire/schema.ts'
+import {
+  array,
+  bool,
+  type Infer,
+  int8,
+  int16,
+  int32,
+  int64,
+  string,
+  struct,
+  uuid,
+} from '../../wire/schema.ts'
 import type { ShareKey } from './records.ts'
 import { stateBatches } from './state-batches.ts'
 
 /** Creates the state with `startOffset`, unless it exists. */
 export const INITIALIZE = 0
-/** Returns the state without its batches. */
+/** Returns the state, and its batches only if `wantsBatches` is set. */
 export const SUMMARIZE = 1
 /**
  * Returns the state to a leader and fences earlier leaders. The state from `endOffset` on is
@@ -21,6 +32,11 @@ export const WRITE = 3
 /** Replaces the state with `startOffset` in a new state epoch. */
 export const RESET = 4
 export const DELETE = 5
+/** Returns and borrows permits under the topic's rate limit. It needs no state and no epoch. */
+export const BORROW = 6
+
+/** The partition in the key of the state that concerns all partitions: the rate limit. */
+export const WHOLE_TOPIC = -1
 
 /** The start offset of a share-partition to which `share.auto.offset.reset` has yet to apply. */
 export const NO_START_OFFSET = -1
@@ -37,6 +53,19 @@ export const stateOperation = struct({
   startOffset: int64(),
   endOffset: int64(),
   batches: stateBatches,
+  wantsBatches: bool({ tag: 0, default: false }),
+  /** BORROW has one request. */
+  permitRequests: array(
+    {
+      partition: int32(),
+      rateLimit: int32(),
+      rateIntervalMs: int32(),
+      wantedPermits: int32(),
+      loanId: int64(),
+      usedPermits: int32(),
+    },
+    { tag: 1 },
+  ),
 })
 
 /** The error is GROUP_ID_NOT_FOUND if the share-partition has no state. */
@@ -49,6 +78,10 @@ export const stateResult = struct({
   /** The offset after the last finished record, or -1 if none is above the start offset. */
   finishedEnd: int64({ tag: 0, default: -1 }),
   batches: stateBatches,
+  /** The result of BORROW. */
+  loanId: int64({ tag: 1, default: 0 }),
+  permits: int32({ tag: 2, default: 0 }),
+  waitMs: int32({ tag: 3, default: 0 }),
 })
 
 export type StateOperation = Infer<typeof stateOperation>
@@ -62,11 +95,15 @@ export function operation(
   const { stateEpoch = -1, leaderEpoch = -1, previousLeaderEpoch = -1, batches = [] } = fields
   const { startOffset = NO_START_OFFSET, endOffset = -1 } = fields
   const epochs = { stateEpoch, leaderEpoch, previousLeaderEpoch }
-  return { kind, groupId, topicId, partition, ...epochs, startOffset, endOffset, batches }
+  const { wantsBatches = false, permitRequests = [] } = fields
+  const rest = { startOffset, endOffset, batches, wantsBatches, permitRequests }
+  return { kind, groupId, topicId, partition, ...epochs, ...rest }
 }
 
+const NO_LOAN = { loanId: 0, permits: 0, waitMs: 0 }
+
 export function emptyResult(errorCode = NONE): StateResult {
-  const finished = { finishedCount: 0, finishedEnd: -1, batches: [] }
+  const finished = { finishedCount: 0, finishedEnd: -1, batches: [], ...NO_LOAN }
   return { errorCode, stateEpoch: -1, leaderEpoch: -1, startOffset: NO_START_OFFSET, ...finished }
 }
 

@@ -3,9 +3,10 @@
  * snapshot plus the updates after it. All updates have the same key, so the topic is not compacted.
  */
 import { defineRecord } from '../../wire/record.ts'
-import { type Infer, int32, int64, string, struct, uuid } from '../../wire/schema.ts'
+import { array, type Infer, int32, int64, string, struct, uuid } from '../../wire/schema.ts'
 import type { InternalTopic } from '../coordinator.ts'
 import type { RecordCodec } from '../shard.ts'
+import { permits } from './rate-window.ts'
 import { stateBatches } from './state-batches.ts'
 
 const SNAPSHOT_TYPE = 0
@@ -22,6 +23,8 @@ const snapshotValue = struct({
   createTimestamp: int64(),
   writeTimestamp: int64(),
   stateBatches,
+  /** The permits that count towards the rate limit, in the state of `WHOLE_TOPIC`. */
+  rateWindow: array(permits, { tag: 100 }),
 })
 
 const updateValue = struct({

@@ -30,7 +30,7 @@ function coordinator() {
 }
 
 function accepted(firstOffset: number, lastOffset: number) {
-  const state = { deliveryState: ACKNOWLEDGED, deliveryCount: 1, dueMs: 0, cause: 0 }
+  const state = { deliveryState: ACKNOWLEDGED, deliveryCount: 1, dueMs: 0, cause: 0, holder: '' }
   return [{ firstOffset, lastOffset, ...state }]
 }
 

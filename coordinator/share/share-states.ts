@@ -10,7 +10,6 @@ import {
   FENCED_STATE_EPOCH,
   GROUP_ID_NOT_FOUND,
   INVALID_REQUEST,
-  NONE,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
 import { type Change, confirm, type Decision, response } from '../decision.ts'
@@ -18,6 +17,7 @@ import type { CoordinatorLog } from '../log.ts'
 import type { ShardPort, StateMachine } from '../shard.ts'
 import { ScheduledTask } from '../timers.ts'
 import {
+  BORROW,
   DELETE,
   emptyResult,
   INITIALIZE,
@@ -26,8 +26,10 @@ import {
   type StateOperation,
   type StateResult,
   SUMMARIZE,
+  WHOLE_TOPIC,
   WRITE,
 } from './operations.ts'
+import { RateWindow } from './rate-window.ts'
 import { keyText, type ShareKey, type ShareStateRecord, type SnapshotValue } from './records.ts'
 import {
   areOrdered,
@@ -74,6 +76,7 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
   readonly #deps: ShareStatesDeps
   readonly #port: ShardPort<ShareStateRecord>
   readonly #stored = new Map<string, Stored>()
+  readonly #windows = new Map<string, RateWindow>()
   readonly #pruning = new ScheduledTask(() => this.#prune())
   #log: CoordinatorLog | undefined
   /** Records that the next pruning will delete. */
@@ -124,10 +127,14 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
 
   decide(operation: StateOperation): StateDecision {
     const stored = this.#stored.get(keyText(operation))
+    if (operation.kind === BORROW) return this.#borrow(operation, stored)
     if (operation.kind === INITIALIZE && stored === undefined) return this.#create(operation)
     if (stored === undefined) return confirm(emptyResult(GROUP_ID_NOT_FOUND))
     const { kind, stateEpoch, leaderEpoch } = operation
-    if (kind === INITIALIZE || kind === SUMMARIZE) return confirm(summaryOf(stored.value))
+    if (kind === INITIALIZE || kind === SUMMARIZE) {
+      const batches = operation.wantsBatches ? [...stored.value.stateBatches] : []
+      return confirm({ ...summaryOf(stored.value), batches })
+    }
     if (stateEpoch !== stored.value.stateEpoch) return confirm(emptyResult(FENCED_STATE_EPOCH))
     if (kind === RESET) return this.#create(operation, stored)
     if (kind === DELETE) return { records: [tombstone(stored.key)], response: emptyResult() }
@@ -140,10 +147,16 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
   #create(operation: StateOperation, replaced?: Stored): StateDecision {
     const { groupId, topicId, partition, startOffset } = operation
     if (!this.#deps.hasTopic(topicId)) return response(emptyResult(UNKNOWN_TOPIC_OR_PARTITION))
+    const value = this.#newValue(startOffset, replaced)
+    const records = [this.#snapshot({ groupId, topicId, partition }, value)]
+    return { records, response: summaryOf(value) }
+  }
+
+  #newValue(startOffset: number, replaced: Stored | undefined): SnapshotValue {
     // The log end offset outlives deleted states, and grows before anyone learns of this epoch.
     const stateEpoch = this.#log!.logEndOffset % INT32_MAX
     const nowMs = this.#deps.clock.nowMs()
-    const value: SnapshotValue = {
+    return {
       snapshotEpoch: replaced?.value.snapshotEpoch ?? -1,
       stateEpoch,
       leaderEpoch: -1,
@@ -152,9 +165,31 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
       createTimestamp: nowMs,
       writeTimestamp: nowMs,
       stateBatches: [],
+      rateWindow: [],
     }
-    const records = [this.#snapshot({ groupId, topicId, partition }, value)]
-    return { records, response: summaryOf(value) }
+  }
+
+  #borrow(operation: StateOperation, stored: Stored | undefined): StateDecision {
+    const { groupId, topicId, partition, permitRequests } = operation
+    const [request] = permitRequests
+    if (request === undefined || partition !== WHOLE_TOPIC) {
+      return response(emptyResult(INVALID_REQUEST))
+    }
+    const window = this.#windows.get(keyText(operation)) ?? new RateWindow()
+    this.#windows.set(keyText(operation), window)
+    const loanId = this.#log!.logEndOffset + 1
+    const nowMs = this.#deps.clock.nowMs()
+    const grant = window.decide(stored?.value.rateWindow ?? [], request, loanId, nowMs)
+    const result = { ...emptyResult(), loanId, permits: grant.permits, waitMs: grant.waitMs }
+    if (grant.permits === 0 && request.loanId === 0) return response(result)
+    this.#pruneIfLong()
+    const value = { ...this.#newValue(0, stored), rateWindow: grant.window }
+    return { records: [this.#snapshot({ groupId, topicId, partition }, value)], response: result }
+  }
+
+  #pruneIfLong(): void {
+    const limit = PRUNE_AFTER_RECORDS + PRUNE_AFTER_RECORDS_PER_STATE * this.#stored.size
+    if (this.#prunable > limit) this.#port.timers.set(this.#pruning, 0)
   }
 
   #read({ key, value }: Stored, operation: StateOperation): StateDecision {
@@ -174,8 +209,7 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
   #write({ key, value, updates }: Stored, operation: StateOperation): StateDecision {
     const { leaderEpoch, startOffset, batches } = operation
     if (batches.length === 0 && startOffset <= value.startOffset) return confirm(emptyResult())
-    const limit = PRUNE_AFTER_RECORDS + PRUNE_AFTER_RECORDS_PER_STATE * this.#stored.size
-    if (this.#prunable > limit) this.#port.timers.set(this.#pruning, 0)
+    this.#pruneIfLong()
     const update = {
       snapshotEpoch: value.snapshotEpoch,
       leaderEpoch,
@@ -205,8 +239,14 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
     if (this.#prunable === 0) return
     const log = this.#log!
     const offset = log.logEndOffset
+    const nowMs = this.#deps.clock.nowMs()
+    const isSpent = ({ key, value }: Stored) =>
+      key.partition === WHOLE_TOPIC && value.rateWindow.every((one) => one.expiresMs <= nowMs)
+    this.#windows.clear()
     this.#port.apply({
-      records: [...this.#stored.values()].map(({ key, value }) => this.#snapshot(key, value)),
+      records: [...this.#stored.values()].map((one) =>
+        isSpent(one) ? tombstone(one.key) : this.#snapshot(one.key, one.value),
+      ),
       response: undefined,
       replicated: () => log.deleteBefore?.(offset),
     })
@@ -231,8 +271,8 @@ function summaryOf(value: SnapshotValue): StateResult {
   const { stateEpoch, leaderEpoch, startOffset, stateBatches } = value
   const last = stateBatches.findLast(({ deliveryState }) => isFinished(deliveryState))
   const finishedEnd = last === undefined ? -1 : last.lastOffset + 1
-  const finished = { finishedCount: finishedCount(stateBatches), finishedEnd, batches: [] }
-  return { errorCode: NONE, stateEpoch, leaderEpoch, startOffset, ...finished }
+  const finished = { finishedCount: finishedCount(stateBatches), finishedEnd }
+  return { ...emptyResult(), stateEpoch, leaderEpoch, startOffset, ...finished }
 }
 
 function tombstone(key: ShareKey): ShareStateRecord {

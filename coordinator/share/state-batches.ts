@@ -5,7 +5,7 @@
  * Invariant: merging never moves an offset backwards in its life cycle. A write that is repeated or
  * arrives late is therefore harmless.
  */
-import { array, type Infer, int8, int16, int64, struct } from '../../wire/schema.ts'
+import { array, type Infer, int8, int16, int64, string, struct } from '../../wire/schema.ts'
 
 /** Kafka's codes for the state of a record. ACQUIRED is never stored. */
 export const AVAILABLE = 0
@@ -23,6 +23,8 @@ export const RELEASED = 1
 /** The lock expired or the connection broke, so the record may have crashed its consumer. */
 export const ABANDONED = 2
 export const REJECTED = 3
+/** The consumer gave the record back, and that delivery does not count. */
+export const POSTPONED = 4
 
 /** Our tags are far above Kafka's, so that its future fields do not collide with them. */
 const stateBatch = struct({
@@ -33,6 +35,8 @@ const stateBatch = struct({
   /** The wall-clock time before which an available record is not delivered. */
   dueMs: int64({ tag: 100, default: 0 }),
   cause: int8({ tag: 101, default: NO_CAUSE }),
+  /** The member that has acquired an available record, and keeps it under the next leader. */
+  holder: string({ tag: 102, default: '' }),
 })
 
 export const stateBatches = array(stateBatch)
@@ -143,7 +147,8 @@ export function areAlike(one: StateBatch, other: StateBatch): boolean {
     one.deliveryState === other.deliveryState &&
     one.deliveryCount === other.deliveryCount &&
     one.dueMs === other.dueMs &&
-    one.cause === other.cause
+    one.cause === other.cause &&
+    one.holder === other.holder
   )
 }
 

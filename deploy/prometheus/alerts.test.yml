@@ -924,6 +924,24 @@ tests:
       - expr: count(ALERTS{alertname="DeadLettersBlocked", alertstate="firing"}) > bool 0
         eval_time: 20m
         exp_samples: []
+  - name: QueueRetentionHoldFilling fires
+    interval: 1m
+    input_series:
+      - series: 'odradek_queue_retention_hold_ratio{job="odradek",instance="n1",topic="t"}'
+        values: '0.6x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="QueueRetentionHoldFilling", alertstate="firing"}) > bool 0
+        eval_time: 20m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: QueueRetentionHoldFilling stays quiet
+    interval: 1m
+    input_series:
+      - series: 'odradek_queue_retention_hold_ratio{job="odradek",instance="n1",topic="t"}'
+        values: '0.1x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="QueueRetentionHoldFilling", alertstate="firing"}) > bool 0
+        eval_time: 20m
+        exp_samples: []
   - name: ShareStateWritesFailing fires
     interval: 1m
     input_series:

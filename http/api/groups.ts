@@ -112,6 +112,14 @@ export const Queue = named('Queue', {
 })
 export type Queue = Infer<typeof Queue>
 
+export const QueueJobs = named('QueueJobs', {
+  waiting: int(),
+  delayed: int('The jobs that are not due yet, or wait for another attempt.'),
+  running: int('The jobs that workers of `odradek/queue` have locked.'),
+  failed: nullable(int(), 'The dead letters that are not replayed, with those of other queues.'),
+  isPaused: bool(),
+})
+
 /** A record of a dead-letter topic. The other fields come from its `__dlq.errors.*` headers. */
 export const FailedJob = named('FailedJob', {
   record: TopicRecord,

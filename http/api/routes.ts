@@ -39,6 +39,7 @@ import {
   GroupType,
   OffsetReset,
   Queue,
+  QueueJobs,
   Replay,
 } from './groups.ts'
 import {
@@ -488,6 +489,29 @@ const GROUP_ROUTES = {
     summary: 'List share groups with their dead-letter topics',
     request: object(PAGING),
     response: object({ items: list(Queue), total, unreachableNodes }),
+  },
+  queueJobs: {
+    method: 'GET',
+    path: 'cluster/queues/{group}',
+    summary: "Count the jobs of a share group's queues",
+    request: object({ group: groupId }),
+    response: QueueJobs,
+  },
+  pauseQueue: {
+    method: 'POST',
+    path: 'cluster/queues/{group}/pause',
+    summary: "Pause or resume the delivery of a share group's jobs",
+    needs: ['changes'],
+    request: object({ group: groupId, isPaused: bool(), dryRun }),
+    response: Change,
+  },
+  discardJobs: {
+    method: 'POST',
+    path: 'cluster/queues/{group}/discard',
+    summary: "Mark all of a share group's failed jobs so that no replay runs them",
+    needs: ['changes'],
+    request: object({ group: groupId, dryRun }),
+    response: Change,
   },
   failedJobs: {
     method: 'GET',

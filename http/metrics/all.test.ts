@@ -86,6 +86,7 @@ function nodeWith(partitionCount: number, level = 'auto'): ScrapedNode {
     },
     coordinators: {
       shares: {
+        queues: { all: () => [] },
         fetches: { sessionCount: 0, partitions: { probe: new ShareProbe(), all: () => [] } },
       },
     },

@@ -1,6 +1,7 @@
 /** Metrics for the share-partitions that this node leads. Their lag is reported in groups.ts. */
 import type { Labels } from '../../base/metrics.ts'
 import type { LedPartition } from '../../coordinator/share/leader/led-partition.ts'
+import type { QueuePartition } from '../../coordinator/share/queue/queue-partition.ts'
 import { ACQUIRED, ARCHIVING, AVAILABLE, WITHHELD } from '../../coordinator/share/state-batches.ts'
 import { type Emit, type Family, type Source, single } from './source.ts'
 
@@ -97,7 +98,34 @@ export const SHARE_GROUP_FAMILIES: readonly Family[] = [
         (one) => (one.deadLetterFailure && one.inFlight?.count(ARCHIVING)) ?? 0,
       ),
   },
+  {
+    name: 'odradek_queue_delayed_records',
+    type: 'gauge',
+    help: 'Jobs that are not due yet, in the partitions that this node leads.',
+    collect: (source, emit) =>
+      byQueue(source, emit, (sum, one) => sum + one.jobs.index.delayedCount),
+  },
+  {
+    name: 'odradek_queue_retention_hold_ratio',
+    type: 'gauge',
+    help:
+      'The bytes that are kept beyond retention for unfinished jobs, as a fraction of ' +
+      'queue.retention.hold.bytes, in the fullest partition that this node leads.',
+    collect: (source, emit) =>
+      byQueue(source, emit, (most, { heldBytes, hold }) =>
+        Math.max(most, heldBytes / Math.max(1, hold.bytesMax)),
+      ),
+  },
 ]
+
+function byQueue(source: Source, emit: Emit, add: (value: number, one: QueuePartition) => number) {
+  const values = new Map<string, number>()
+  for (const partition of source.node.coordinators.shares.queues.all()) {
+    const { topic } = partition.replica
+    values.set(topic, add(values.get(topic) ?? 0, partition))
+  }
+  if (source.level !== 'none') for (const [topic, value] of values) emit({ topic }, value)
+}
 
 function sumByTopic(source: Source, emit: Emit, read: (partition: LedPartition) => number): void {
   if (source.level === 'none') return

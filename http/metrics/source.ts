@@ -12,6 +12,7 @@ import type { GroupStats } from '../../coordinator/group/group-reads.ts'
 import type { ShareGroups } from '../../coordinator/group/share/share-groups.ts'
 import type { CoordinatorProbe } from '../../coordinator/probe.ts'
 import type { LedPartitions } from '../../coordinator/share/leader/led-partitions.ts'
+import type { QueuePartition } from '../../coordinator/share/queue/queue-partition.ts'
 import type { TablesProbe } from '../../coordinator/snapshots/table-store.ts'
 import type { MarkerProbe, TransactionProbe } from '../../coordinator/transaction/options.ts'
 import type { Transaction } from '../../coordinator/transaction/records.ts'
@@ -117,6 +118,7 @@ export interface ScrapedNode {
   }
   readonly coordinators: {
     readonly shares: {
+      readonly queues: { all(): readonly QueuePartition[] }
       readonly fetches: {
         readonly sessionCount: number
         readonly partitions: Pick<LedPartitions, 'probe' | 'all'>

@@ -168,6 +168,13 @@ describe('http/records/queues: dead letters under ACLs', () => {
     )
   })
 
+  it('counts and pauses the jobs of a group', async () => {
+    const group = 'workers'
+    await api.call('pauseQueue', { group, isPaused: true })
+    const { isPaused, failed, delayed } = await api.call('queueJobs', { group })
+    assert.deepEqual({ isPaused, failed, delayed }, { isPaused: true, failed: 6, delayed: 0 })
+  })
+
   it('applies the same rules for a client, and keeps the letters that it skips', async () => {
     const letters = new DeadLetters(admin, 'dlq.jobs', { queue: 'jobs', group: 'workers' })
     for (const expected of [1, 0]) {
@@ -178,5 +185,10 @@ describe('http/records/queues: dead letters under ACLs', () => {
       })
       assert.deepEqual([count, kinds], [expected, ['rejected', 'held', 'rejected']])
     }
+  })
+
+  it('discards the failed jobs', async () => {
+    await api.call('discardJobs', { group: 'workers' })
+    assert.equal((await api.call('queueJobs', { group: 'workers' })).failed, 0)
   })
 })

@@ -19,6 +19,7 @@ import type { ApiContext, Handlers } from '../server/handlers.ts'
 import { readPage } from './browse.ts'
 import { OriginChecks } from './origin-checks.ts'
 import { produceRecord, writableTopic } from './produce.ts'
+import { queueJobHandlers } from './queue-jobs.ts'
 import type { RecordReader } from './record-reader.ts'
 
 const HEADER_PREFIX = '__dlq.errors.'
@@ -27,6 +28,7 @@ type Outcome = Pick<Replay['jobs'][number], 'target' | 'isSkipped' | 'error' | '
 
 export function queueHandlers(reader: RecordReader): Handlers {
   return {
+    ...queueJobHandlers,
     queues: listQueues,
 
     async failedJobs({ group, ...request }, context) {

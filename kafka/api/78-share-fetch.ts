@@ -27,7 +27,9 @@ export const shareFetch = defineApi({
     if (context.fetchQuota === undefined) return result
     const partitions = result.responses.flatMap((topic) => topic.partitions)
     const bytes = partitions.reduce((sum, { records }) => sum + records.length, 0)
-    return { ...result, throttleTimeMs: context.fetchQuota.shareFetch(bytes) }
+    const throttleTimeMs = context.fetchQuota.shareFetch(bytes)
+    if (throttleTimeMs > 0) context.broker.shareFetches.extendLocks(request, throttleTimeMs)
+    return { ...result, throttleTimeMs }
   },
   errorResponse: (_context, _request, failure) => failed(failure),
 })

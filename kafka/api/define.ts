@@ -17,11 +17,13 @@ import type { ApiDefinition, ApiSpec } from './spec.ts'
 export type { RequestConnection, RequestContext } from './request-context.ts'
 export type { Failure } from './spec.ts'
 
-/** A client's `consumer_byte_rate`, for the handler of ShareFetch. */
+/** A client's byte rates, for the handlers of ShareFetch and QueueJobs. */
 export interface FetchQuota {
   readonly fetchBytesMax: number
   /** Charges the bytes of a response, and returns its throttle time. */
   shareFetch(bytes: number): number
+  /** Charges the bytes of a request, and returns its throttle time. */
+  produce(bytes: number): number
 }
 
 /** The request context, plus the broker and the APIs that the listener serves. */

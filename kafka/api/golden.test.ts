@@ -146,11 +146,16 @@ function hasUnsafeNumber(json: unknown): boolean {
 
 /** Returns a schema without the properties that Kafka's definitions lack. */
 /** Removes Odradek's own tagged fields, whose tags are far above Kafka's. */
-function kafkasOwn<S extends Api['request']>(schema: S): S {
+function kafkasOwn<S extends Field>(schema: S): S {
+  if (schema.element !== undefined) return { ...schema, element: kafkasOwn(schema.element) }
+  if (schema.fields === undefined) return schema
   const fields = Object.entries(schema.fields).filter(([, field]) => {
     return (field.options.tag ?? 0) < PRIVATE_TAGS
   })
-  return { ...schema, fields: Object.fromEntries(fields) }
+  return {
+    ...schema,
+    fields: Object.fromEntries(fields.map(([name, one]) => [name, kafkasOwn(one)])),
+  }
 }
 
 function normal(field: Field): unknown {

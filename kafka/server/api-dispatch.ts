@@ -3,10 +3,12 @@
  * ordinary async code. That costs a promise and a few objects per request, but keeps the handlers
  * readable.
  */
+
 import type { Clock } from '../../base/clock.ts'
 import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
 import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../wire/frame.ts'
 import { Writer } from '../../wire/writer.ts'
+import { queueJobs } from '../api/1000-queue-jobs.ts'
 import type { Api, FetchQuota, HandlerContext, RequestConnection } from '../api/define.ts'
 import type { Reauthentication } from '../api/reauthentication.ts'
 import { registry } from '../api/registry.ts'
@@ -147,9 +149,9 @@ export class SlowRequests {
   }
 }
 
-function apisOf({ telemetry }: Broker): readonly Api[] {
-  if (telemetry === undefined) return registry
-  return [...registry, ...telemetryApis].sort((a, b) => a.key - b.key)
+function apisOf({ telemetry, queues }: Broker): readonly Api[] {
+  const optional = [...(telemetry ? telemetryApis : []), ...(queues ? [queueJobs] : [])]
+  return [...registry, ...optional].sort((a, b) => a.key - b.key)
 }
 
 function noteSoftware(request: unknown, peer: Peer): void {

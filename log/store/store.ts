@@ -24,6 +24,7 @@ import type { JournalOptions } from '../journal/journal.ts'
 import { type LogDeps, PartitionLog } from '../partition-log.ts'
 import { LogProbe } from '../probe.ts'
 import { Scrubber, type ScrubbingOptions } from '../repair/scrubber.ts'
+import type { RetentionHold } from '../retention.ts'
 import { withRecoverySpace } from '../shortage.ts'
 import { Cleaning, type CleaningOptions } from './cleaning-schedule.ts'
 import { DroppedLogs } from './dropped-logs.ts'
@@ -82,6 +83,7 @@ export interface UpkeepOptions {
   expiryTimeMs?(): number | undefined
   /** Whether every replica has all committed records. Tombstones are kept until they do. */
   areAllInSync?(topic: string, partition: number): boolean
+  holdOf?(topic: string, partition: number): RetentionHold | undefined
 }
 
 const CHECKPOINT_MS = 5000
@@ -126,7 +128,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   readonly #cleaning: Cleaning | undefined
   #watermarkOf: WatermarkOf = () => undefined
   #expiryTimeMs: () => number | undefined
-  #areAllInSync: (topic: string, partition: number) => boolean = () => true
+  #upkeep: UpkeepOptions = {}
   #owner: LogOwner | undefined
   #scrubber: Scrubber | undefined
   #timer: Timer | undefined
@@ -188,9 +190,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
         return Math.min(this.#watermarkOf(log) ?? 0, parent.watermarks.get(name) ?? 0)
       }
       const expiryTimeMs = () => this.#expiryTimeMs()
-      const areAllInSync = (topic: string, partition: number) => {
-        return this.#areAllInSync(topic, partition)
-      }
+      const areAllInSync = (...log: [string, number]) => this.#upkeep.areAllInSync?.(...log) ?? true
       const owner = { logs, watermarkOf, areAllInSync, expiryTimeMs }
       this.#cleaning = new Cleaning({ clock, logger, probe, checkpoint: this, ...owner }, cleaning)
     }
@@ -614,16 +614,15 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /** Starts background checkpoints, retention, compaction and, optionally, scrubbing. */
   startMaintenance(watermarkOf: WatermarkOf, upkeep: UpkeepOptions = {}): void {
-    const { scrubbing } = upkeep
     this.#watermarkOf = watermarkOf
+    this.#upkeep = upkeep
     if (upkeep.expiryTimeMs) this.#expiryTimeMs = () => upkeep.expiryTimeMs!()
-    if (upkeep.areAllInSync) this.#areAllInSync = (...log) => upkeep.areAllInSync!(...log)
     this.#lastMaintenanceMs = this.#deps.clock.monotonicMs()
     this.#schedule()
     this.#cleaning?.start()
-    if (scrubbing === undefined) return
+    if (upkeep.scrubbing === undefined) return
     const { clock, logger } = this.#deps
-    this.#scrubber = new Scrubber({ clock, logger, logs: () => this.logs() }, scrubbing)
+    this.#scrubber = new Scrubber({ clock, logger, logs: () => this.logs() }, upkeep.scrubbing)
   }
 
   /** Removes the state of producers that have been idle for `expirationMs` from every log. */
@@ -660,7 +659,10 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       if (isDue || isFull) {
         this.#lastMaintenanceMs = clock.monotonicMs()
         const nowMs = this.#expiryTimeMs() ?? LONG_AGO_MS
-        await this.#eachLog((log) => log.upkeep.maintain(nowMs, this.#watermarkOf(log) ?? 0))
+        await this.#eachLog((log) => {
+          const hold = this.#upkeep.holdOf?.(log.topic, log.partition)
+          return log.upkeep.maintain(nowMs, this.#watermarkOf(log) ?? 0, hold)
+        })
       }
       if (!this.#isClosed) await this.checkpoint()
       await this.#saveExpiryTime(SAVE_TIME_MS)

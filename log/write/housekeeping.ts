@@ -16,6 +16,8 @@ import { encodeSnapshot } from '../producers/producer-snapshot.ts'
 import {
   type DeletionReason,
   expiredSegments,
+  type RetentionHold,
+  releasedCount,
   rollAfterMs,
   type SegmentFacts,
 } from '../retention.ts'
@@ -72,9 +74,9 @@ export class Housekeeping {
   }
 
   /** Deletes the segments that retention has expired. Rejects with StorageError. */
-  async retain(nowMs: number, highWatermark: number): Promise<void> {
+  async retain(nowMs: number, highWatermark: number, hold?: RetentionHold): Promise<void> {
     const state = this.#state
-    const reasons = this.#expired(nowMs, highWatermark)
+    const reasons = this.#expired(nowMs, highWatermark, hold)
     const count = reasons.length
     if (count === 0) return
     if (count < state.segmentCount) return this.#drop(reasons)
@@ -82,7 +84,7 @@ export class Housekeeping {
     if (count > 1) {
       await this.#drop(reasons.slice(0, -1))
       // Check again, because records may have been appended to the active segment meanwhile.
-      const isStill = this.#expired(nowMs, highWatermark).length === state.segmentCount
+      const isStill = this.#expired(nowMs, highWatermark, hold).length === state.segmentCount
       if (this.#mustEnd() || !isStill) return
     }
     this.#appender().roll()
@@ -127,13 +129,17 @@ export class Housekeeping {
     }
   }
 
-  #expired(nowMs: number, highWatermark: number): DeletionReason[] {
+  #expired(nowMs: number, highWatermark: number, hold?: RetentionHold): DeletionReason[] {
     const { config, logStartOffset, savedRecoveryPoint, tieredOffset } = this.#state
     // Keep the segments at or above the recovery point (see `dropNeverSynced` in recovery.ts).
     const limit = Math.min(highWatermark, savedRecoveryPoint)
     const limits = { nowMs, highWatermark: limit, logStartOffset }
     const keptOffset = config.tier === undefined ? undefined : tieredOffset()
-    return expiredSegments(this.#facts(nowMs), { ...config, ...config.tier }, limits, keptOffset)
+    const facts = this.#facts(nowMs)
+    const reasons = expiredSegments(facts, { ...config, ...config.tier }, limits, keptOffset)
+    // The tier has what a tiered log deletes, and applies the hold itself.
+    if (hold === undefined || config.tier !== undefined) return reasons
+    return reasons.slice(0, releasedCount(facts.slice(0, reasons.length), hold, logStartOffset))
   }
 
   /**

@@ -15,6 +15,7 @@ import { Lock } from '../concurrency.ts'
 import type { Flushable } from '../files/flush-schedule.ts'
 import type { JournaledLog } from '../files/journal-port.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
+import type { RetentionHold } from '../retention.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { ShortageRetries } from '../shortage.ts'
 import { ignoreStorageError } from '../shortage.ts'
@@ -399,7 +400,7 @@ export class LogWork {
    * Applies retention, rolls the active segment by age and rebuilds indexes. Rejects with
    * StorageError, which takes the log offline unless the error is transient.
    */
-  async maintain(nowMs: number, highWatermark: number): Promise<void> {
+  async maintain(nowMs: number, highWatermark: number, hold?: RetentionHold): Promise<void> {
     if (this.#isClosed || this.#failure !== undefined) return
     this.noteHighWatermark(highWatermark)
     if (this.#isEndChanging) return
@@ -415,7 +416,7 @@ export class LogWork {
       } catch (error) {
         tolerate(error)
       }
-      await this.#housekeeping.retain(nowMs, this.highWatermark)
+      await this.#housekeeping.retain(nowMs, this.highWatermark, hold)
     })
     if (this.#housekeeping.isRebuildDue()) await this.#rebuildIndexes()
   }

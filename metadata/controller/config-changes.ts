@@ -1,5 +1,6 @@
 /** Validates AlterConfigs and IncrementalAlterConfigs requests and generates their records. */
 
+import { SHARE_TOPICS, shareTopicsOf } from '../../base/share-topics.ts'
 import {
   alterIncrementally,
   alterWhole,
@@ -172,18 +173,27 @@ function decideOwner(
   changes: Changes,
   author: Author | undefined,
 ): MetadataRecord[] | Refused {
+  if (resourceType !== RESOURCE.group) return []
+  const before = overridesOf(image, resourceType, group)
+  const after = new Map([...before, ...changes])
   const names = [...changes.keys(), ...Array.from(configs, ({ name }) => name)]
-  if (resourceType !== RESOURCE.group || !names.some((name) => OWNED_SETTINGS.includes(name))) {
-    return []
-  }
-  const after = new Map([...overridesOf(image, resourceType, group), ...changes])
-  const topic = after.get(DEAD_LETTER_TOPIC)?.trim() ?? ''
-  if (topic === '' || author === undefined) return ownerRecords(image, group, undefined)
+  const [oldEntries, entries] = [before, after].map((one) =>
+    shareTopicsOf(one.get(SHARE_TOPICS)).filter(({ name }) => OWNED_SETTINGS.includes(name ?? '')),
+  )
+  const isConcerned =
+    names.some((name) => OWNED_SETTINGS.includes(name)) ||
+    JSON.stringify(oldEntries) !== JSON.stringify(entries)
+  if (!isConcerned) return []
+  const ofTopics = entries!.filter(({ name }) => name === DEAD_LETTER_TOPIC)
+  const topics = [after.get(DEAD_LETTER_TOPIC)?.trim() ?? '', ...ofTopics.map(({ value }) => value)]
+  const named = topics.filter((topic) => topic !== '')
+  if (named.length === 0 || author === undefined) return ownerRecords(image, group, undefined)
   const { permissions, subject } = author
-  if (permissions.allows('alter', 'cluster') || permissions.check('write', 'topic', topic)) {
-    return ownerRecords(image, group, subject)
-  }
-  const message = `Configuring dead letters requires the Write permission on topic ${topic}.`
+  const denied = permissions.allows('alter', 'cluster')
+    ? undefined
+    : named.find((topic) => !permissions.check('write', 'topic', topic))
+  if (denied === undefined) return ownerRecords(image, group, subject)
+  const message = `Configuring dead letters requires the Write permission on topic ${denied}.`
   return { error: TOPIC_AUTHORIZATION_FAILED, message }
 }
 

@@ -10,6 +10,7 @@ import { Unavailable } from '../../kafka/unavailable.ts'
 import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
 import { hasSealed } from '../security/secrets.ts'
 import type { BrokerImage, MetadataImage } from './image.ts'
+import { limitsDelivery } from './queues.ts'
 import type { MetadataRecord, RecordName } from './records.ts'
 
 /** Level 7 is 3.3-IV3, the oldest that Kafka 4 supports. Level 30 is 4.3-IV0. */
@@ -62,7 +63,10 @@ const REBALANCE_LEVEL = 4
 /** Earlier releases would let clients write to the registry's topic, and not validate records. */
 const SCHEMAS_LEVEL = 4
 const SCHEMA_VALIDATION = /^confluent\.(key|value)\.schema\.validation$/
+/** The level required for delayed jobs, pauses and rate limits, which earlier releases ignore. */
+export const QUEUE_LEVEL = 4
 const RECORDS_VERSION = Math.max(
+  QUEUE_LEVEL,
   SCHEMAS_LEVEL,
   SEALED_LEVEL,
   SUCCESSOR_LEVEL,
@@ -176,6 +180,7 @@ function levelOfRecord(record: MetadataRecord): number {
   if (record.type === 'ConfigRecord' && enablesTier(new Map([[record.name, record.value ?? '']]))) {
     return RECORD_LEVELS.TierRecord!
   }
+  if (record.type === 'ConfigRecord' && limitsDelivery(record)) return QUEUE_LEVEL
   return hasSealed(record) ? SEALED_LEVEL : (RECORD_LEVELS[record.type] ?? 0)
 }
 

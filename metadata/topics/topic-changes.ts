@@ -33,6 +33,7 @@ import {
   type TopicImage,
   topicById,
 } from '../image/image.ts'
+import { orderingGroupOf } from '../image/queues.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { wantedReplicas } from '../partitions/partition-change.ts'
 import { lazyLayout } from '../placement/cluster-layout.ts'
@@ -316,6 +317,14 @@ function grow(
       `The topic ${growth.name} currently has ${length} partition(s); ${growth.count} would ` +
         'not be an increase.',
     )
+  }
+  const ordered = orderingGroupOf(image, growth.name)
+  if (ordered !== undefined) {
+    const message =
+      `Share group ${ordered} orders the records of topic ${growth.name} by key, and more ` +
+      'partitions would let new records overtake earlier ones. Stop the producers, let the group ' +
+      'finish, and turn its ordering off while you add partitions.'
+    return { error: POLICY_VIOLATION, message }
   }
   const added = growth.count - length
   if (added > partitionsLeft) {

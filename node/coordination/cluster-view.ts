@@ -44,9 +44,9 @@ export class ImageClusterView implements ClusterView {
     return this.#image().features.get(feature) ?? 0
   }
 
-  groupSetting(groupId: string, name: string): string {
+  groupSetting(groupId: string, name: string, topic?: string): string {
     const overrides = overridesOf(this.#image(), RESOURCE.group, groupId)
-    return groupSettingValue(name, overrides, this.#settings())
+    return groupSettingValue(name, overrides, this.#settings(), topic)
   }
 
   /** Must be called for each delta. Returns undefined if nothing that concerns groups changed. */

@@ -170,6 +170,7 @@ export class Coordinators {
   follow(partitions: Partitions): void {
     partitions.addLeadershipListener({
       onLeading: (partition) => {
+        this.shares.queues.open(partition)
         const coordinator = this.#byTopic.get(partition.topic)
         if (coordinator === undefined) return
         const { topic } = coordinator
@@ -181,6 +182,7 @@ export class Coordinators {
   }
 
   apply(delta: MetadataDelta): void {
+    this.shares.queues.onMetadata()
     const change = this.cluster.changeOf(delta)
     if (change !== undefined) this.groups.onClusterChanged(change)
     const { removedTopics } = delta

@@ -11,26 +11,27 @@ const CACHED_MAX = 10_000
 export function cachedDeliverySettings(
   cluster: ClusterView,
   image: () => MetadataImage,
-): (groupId: string) => DeliverySettings {
+): (groupId: string, topic: string) => DeliverySettings {
   const cache = new Map<string, DeliverySettings>()
   let seen: Pick<MetadataImage, 'configs' | 'features'> | undefined
-  return (groupId) => {
+  return (groupId, topic) => {
     const { configs, features } = image()
     if (configs !== seen?.configs || features !== seen.features || cache.size > CACHED_MAX) {
       cache.clear()
       seen = { configs, features }
     }
-    let settings = cache.get(groupId)
+    const key = `${topic}/${groupId}`
+    let settings = cache.get(key)
     if (settings === undefined) {
-      settings = deliverySettings(cluster, groupId)
-      cache.set(groupId, settings)
+      settings = deliverySettings(cluster, groupId, topic)
+      cache.set(key, settings)
     }
     return settings
   }
 }
 
-function deliverySettings(cluster: ClusterView, groupId: string): DeliverySettings {
-  const text = (name: string) => cluster.groupSetting(groupId, name)
+function deliverySettings(cluster: ClusterView, groupId: string, topic: string): DeliverySettings {
+  const text = (name: string) => cluster.groupSetting(groupId, name, topic)
   const number = (name: string) => Number(text(name))
   const isOn = (name: string) => text(name).toLowerCase() === 'true'
   const reset = text('share.auto.offset.reset')
@@ -47,6 +48,9 @@ function deliverySettings(cluster: ClusterView, groupId: string): DeliverySettin
     retryBackoffMaxMs: number('share.retry.backoff.max.ms'),
     deliveryDelayMs: number('share.delivery.delay.ms'),
     isOrderedByKey: text('share.ordering') === 'key',
+    isPaused: isOn('share.paused'),
+    rateLimit: number('share.rate.limit.records'),
+    rateIntervalMs: number('share.rate.limit.interval.ms'),
     deadLetterTopic: hasDeadLetters ? text('errors.deadletterqueue.topic.name') : '',
     copiesDeadLetters: isOn('errors.deadletterqueue.copy.record.enable'),
   }

@@ -13,6 +13,7 @@ import type { ClusterMember } from '../cluster-member.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import { NodeDeadLetterTopics } from './dead-letter-topics.ts'
 import { cachedDeliverySettings } from './delivery-settings.ts'
+import { Queues } from './queues.ts'
 import { ShareCalls } from './share-calls.ts'
 
 export interface SharesDeps {
@@ -32,6 +33,7 @@ export class Shares {
   readonly coordinator: ShareCoordinator
   readonly calls: ShareCalls
   readonly fetches: ShareFetches
+  readonly queues: Queues
 
   constructor(deps: SharesDeps) {
     const { clock, turn, logger, partitions, member, controller } = deps
@@ -72,9 +74,11 @@ export class Shares {
       sessionsMax: number('group.share.max.share.sessions'),
       fetchBytesMax: number('fetch.max.bytes'),
     })
+    this.queues = new Queues({ ...deps, settings, states: calls, led: this.fetches.partitions })
   }
 
   close(): void {
+    this.queues.close()
     this.fetches.close()
     this.calls.close()
   }

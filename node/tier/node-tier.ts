@@ -41,6 +41,8 @@ export class NodeTier implements TierAccess {
   readonly uploads = new Slots(CONCURRENT_UPLOADS)
   /** How often the node's background tasks look for work. */
   readonly tickMs: number
+  /** Set by the node, whose queues are created after the tier. */
+  heldOffset: LedPartitionDeps['heldOffset']
   readonly #deps: NodeTierDeps
   readonly #ledDeps: LedPartitionDeps
   readonly #led = new Map<Partition, LedPartition>()
@@ -89,6 +91,7 @@ export class NodeTier implements TierAccess {
     this.#ledDeps = {
       ...{ clusterId, bucket, logger, checkIntervalMs, clock: this.clock, maybe: world.maybe },
       uploads: this.uploads,
+      heldOffset: (...partition) => this.heldOffset?.(...partition),
       recoveryId: () => this.#image.recoveryId ?? '',
       expiryTimeMs: () => member.mesh.time.nowMs(),
       uploadIntervalMs: () => member.settings().number('remote.log.upload.interval.ms'),

@@ -79,6 +79,7 @@ async function prepare(cluster: Cluster): Promise<void> {
   await createTopic(cluster, TOPIC, 1, {})
   const settings = {
     'share.auto.offset.reset': 'earliest',
+    'share.topics': TOPIC,
     'errors.deadletterqueue.topic.name': DEAD_LETTERS,
   }
   await writeConfigs(cluster, { type: 'group', name: SHARE_GROUP }, settings)

@@ -10,6 +10,10 @@ export interface Acknowledgement {
   readonly firstOffset: number
   lastOffset: number
   readonly type: (typeof TYPES)[number]
+  /** For a release, the wait that replaces the group's backoff. */
+  readonly delayMs?: number | undefined
+  /** For a release, whether the delivery does not count. */
+  readonly isPostponed?: boolean
 }
 
 export interface AcknowledgementBatch {
@@ -17,6 +21,9 @@ export interface AcknowledgementBatch {
   readonly lastOffset: number
   /** One type for the whole batch, or one for each offset. */
   readonly acknowledgeTypes: readonly number[]
+  /** -1 if the group's backoff applies. */
+  readonly releaseDelayMs: number
+  readonly isPostponed: boolean
 }
 
 /** `allowsRenewal` is the request's `isRenewAck` (KIP-1222). */
@@ -34,6 +41,8 @@ export function parseAcknowledgements(
     if (count !== 1 && count !== sizeOf(batch)) {
       return invalid('An acknowledgement batch must have one type, or one type for each offset.')
     }
+    const { releaseDelayMs, isPostponed } = batch
+    const delayMs = releaseDelayMs < 0 ? undefined : releaseDelayMs
     let firstOffset = batch.firstOffset
     for (const code of batch.acknowledgeTypes) {
       const type = TYPES[code]
@@ -43,8 +52,10 @@ export function parseAcknowledgements(
       }
       const lastOffset = count === 1 ? batch.lastOffset : firstOffset
       const last = parsed.at(-1)
-      if (last?.type === type && last.lastOffset === firstOffset - 1) last.lastOffset = lastOffset
-      else parsed.push({ firstOffset, lastOffset, type })
+      const isAlike =
+        last?.type === type && last.delayMs === delayMs && last.isPostponed === isPostponed
+      if (isAlike && last.lastOffset === firstOffset - 1) last.lastOffset = lastOffset
+      else parsed.push({ firstOffset, lastOffset, type, delayMs, isPostponed })
       firstOffset++
     }
   }

@@ -33,6 +33,8 @@ export interface FetchBudget {
   readonly memberId: string
   /** If false, the last batch is acquired whole even if it exceeds `records` (KIP-1206). */
   readonly isStrict: boolean
+  /** Whether the member's locks outlast its connection and the leader. */
+  readonly keepsLocks: boolean
   records: number
   bytes: number
   /** True until the first record is acquired. That record's batch may exceed `bytes`. */
@@ -41,8 +43,19 @@ export interface FetchBudget {
   holdsSuspect(): boolean
 }
 
+export interface Acquired {
+  readonly firstOffset: number
+  lastOffset: number
+  readonly deliveryCount: number
+  /** Whether the previous holder disappeared. Only a member that keeps its locks is told. */
+  readonly wasAbandoned: boolean
+}
+
 export class Delivery {
-  readonly acquired: { firstOffset: number; lastOffset: number; deliveryCount: number }[] = []
+  readonly acquired: Acquired[] = []
+  count = 0
+  /** True if a deliverable record was left for lack of permits. */
+  isLimited = false
   readonly #budget: FetchBudget
   readonly #parts: { readonly batch: LogBatch; readonly ranges: OffsetRange[] }[] = []
   #batches: Buffer[] | undefined
@@ -65,17 +78,19 @@ export class Delivery {
   }
 
   /** Must be called in offset order. */
-  add(batch: LogBatch, firstOffset: number, lastOffset: number, deliveryCount: number): void {
+  add(batch: LogBatch, acquired: Acquired): void {
+    const { firstOffset, lastOffset, deliveryCount, wasAbandoned } = acquired
     if (batch.firstOffset !== this.#parts.at(-1)?.batch.firstOffset) {
       this.#parts.push({ batch, ranges: [] })
       this.#budget.bytes -= batch.bytes!.length
     }
     this.#parts.at(-1)!.ranges.push({ firstOffset, lastOffset })
     this.#budget.records -= lastOffset - firstOffset + 1
+    this.count += lastOffset - firstOffset + 1
     this.#budget.isUnused = false
     const last = this.acquired.at(-1)
-    if (last?.lastOffset === firstOffset - 1 && last.deliveryCount === deliveryCount) {
-      last.lastOffset = lastOffset
-    } else this.acquired.push({ firstOffset, lastOffset, deliveryCount })
+    const isAlike = last?.deliveryCount === deliveryCount && last.wasAbandoned === wasAbandoned
+    if (isAlike && last.lastOffset === firstOffset - 1) last.lastOffset = lastOffset
+    else this.acquired.push(acquired)
   }
 }

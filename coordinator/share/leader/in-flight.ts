@@ -53,18 +53,19 @@ export class InFlight {
     this.#endOffset = startOffset
     this.#onFinished = onFinished
     for (const batch of batches) {
-      // Acquisitions are not stored, so a gap holds records whose first delivery never ended.
+      // Most acquisitions are not stored, so a gap holds records whose first delivery never ended.
       this.extend(batch.firstOffset - 1, AVAILABLE)
       const { firstOffset, lastOffset, deliveryState, deliveryCount, dueMs, cause } = batch
+      const holder = deliveryState === AVAILABLE ? batch.holder : ''
       // A spread would be several times slower, and there may be very many batches.
       this.#push({
         firstOffset,
         lastOffset,
-        deliveryState,
-        deliveryCount,
+        deliveryState: holder === '' ? deliveryState : ACQUIRED,
+        deliveryCount: holder === '' ? deliveryCount : deliveryCount + 1,
         dueMs,
         cause,
-        holder: '',
+        holder,
         lockedUntilMs: 0,
         isDirty: false,
       })
@@ -159,19 +160,20 @@ export class InFlight {
     for (let i = 0; i < finished.length; i += 2) this.#onFinished(finished[i]!, finished[i + 1]!)
   }
 
-  /** Returns the changed ranges in their stored form, and marks them as clean. */
-  takeChanges(): StateBatch[] {
+  /** Returns the changed ranges in their stored form, with the locks of `keepers`. */
+  takeChanges(keepers: ReadonlySet<string>): StateBatch[] {
     const batches: StateBatch[] = []
     for (const range of this.#ranges) {
       if (!range.isDirty) continue
       range.isDirty = false
       const { firstOffset, lastOffset, dueMs, cause } = range
-      // A record that was acquired again is stored as it was before, because locks are not stored.
+      // An acquired record is stored as it was before, which is all that Kafka's format can say.
       const isHeld = range.deliveryState === ACQUIRED
       const isAvailable = isHeld || range.deliveryState === WITHHELD
       const deliveryState = isAvailable ? AVAILABLE : range.deliveryState
       const deliveryCount = range.deliveryCount - Number(isHeld)
-      batches.push({ firstOffset, lastOffset, deliveryState, deliveryCount, dueMs, cause })
+      const holder = keepers.has(range.holder) ? range.holder : ''
+      batches.push({ firstOffset, lastOffset, deliveryState, deliveryCount, dueMs, cause, holder })
     }
     return batches
   }
@@ -198,8 +200,7 @@ export class InFlight {
     for (let i = kept + 1; i < end; i++) {
       const left = ranges[kept]!
       const right = ranges[i]!
-      const isSameLock = left.holder === right.holder && left.lockedUntilMs === right.lockedUntilMs
-      if (isSameLock && areAlike(left, right)) {
+      if (left.lockedUntilMs === right.lockedUntilMs && areAlike(left, right)) {
         left.lastOffset = right.lastOffset
         left.isDirty ||= right.isDirty
       } else ranges[++kept] = right

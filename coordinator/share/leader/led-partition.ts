@@ -13,6 +13,7 @@ import type { Flushable, Turn } from '../../../base/turn.ts'
 import type { Failure } from '../../../kafka/api/spec.ts'
 import type { DataWaiter } from '../../../kafka/broker.ts'
 import {
+  COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
   errorName,
   INVALID_RECORD_STATE,
@@ -20,14 +21,15 @@ import {
   NOT_LEADER_OR_FOLLOWER,
 } from '../../../wire/errors.ts'
 import { ScheduledTask, type Timers } from '../../timers.ts'
-import { operation, type ShareStateClient, WRITE } from '../operations.ts'
+import { operation, type ShareStateClient, type StateOperation, WRITE } from '../operations.ts'
 import type { ShareKey } from '../records.ts'
-import { ARCHIVING, AVAILABLE } from '../state-batches.ts'
+import { ACQUIRED, ARCHIVING, AVAILABLE } from '../state-batches.ts'
 import type { Acknowledgement } from './acknowledgements.ts'
 import { type DeadLetterTopics, DeadLetterWriter } from './dead-letters.ts'
-import type { Delivery, FetchBudget } from './delivery.ts'
+import type { Delivery, FetchBudget, OffsetRange } from './delivery.ts'
 import { loadState } from './load-state.ts'
 import { LogReader, type ShareReplica } from './log-reader.ts'
+import { Permits } from './permits.ts'
 import type { ShareProbe } from './probe.ts'
 import type { DeliverySettings } from './settings.ts'
 import { SharePartition } from './share-partition.ts'
@@ -40,7 +42,7 @@ export interface LedPartitionDeps {
   readonly probe: ShareProbe
   readonly states: ShareStateClient
   readonly deadLetterTopics: DeadLetterTopics
-  settingsOf(groupId: string): DeliverySettings
+  settingsOf(groupId: string, topic: string): DeliverySettings
   onClosed(partition: LedPartition): void
 }
 
@@ -50,6 +52,7 @@ export interface RecordWaiter {
   onRecords(partition: LedPartition): void
 }
 
+type Member = Pick<FetchBudget, 'memberId' | 'keepsLocks'>
 type Reply = (failure: Failure | undefined) => void
 
 const RETRY_FIRST_MS = 20
@@ -57,10 +60,16 @@ const RETRY_MAX_MS = 1000
 const DEAD_LETTER_RETRY_MAX_MS = 5000
 /** An idle share-partition frees its cached batches after this time. */
 const IDLE_MS = 5000
+/** New locks are stored after this time, unless another write has carried them. */
+const STORE_LOCKS_MS = 25
 
 export const LOCKS_LOST: Failure = {
   errorCode: INVALID_RECORD_STATE,
   message: 'The member holds no records of this partition. Its leader may have changed.',
+}
+const LOADING: Failure = {
+  errorCode: COORDINATOR_LOAD_IN_PROGRESS,
+  message: 'The leader is loading the state of the share-partition.',
 }
 const REPLACED: Failure = {
   errorCode: NOT_LEADER_OR_FOLLOWER,
@@ -87,6 +96,8 @@ export class LedPartition implements Flushable, DataWaiter {
   readonly #idle = new ScheduledTask(() => this.#reader.forget())
   readonly #loadPause = new ScheduledTask(() => this.#wake())
   readonly #deadLetterPause = new ScheduledTask(() => this.#requireWrite())
+  readonly #lockWrite = new ScheduledTask(() => this.#state?.hasNewLocks && this.#requireWrite())
+  readonly #permits: Permits
   readonly #loadBackoff = new Backoff(RETRY_FIRST_MS, RETRY_MAX_MS)
   readonly #deadLetterBackoff = new Backoff(RETRY_FIRST_MS, DEAD_LETTER_RETRY_MAX_MS)
   #state: SharePartition | undefined
@@ -110,10 +121,16 @@ export class LedPartition implements Flushable, DataWaiter {
     this.key = key
     this.replica = replica
     this.#leaderEpoch = replica.leaderEpoch
-    this.#settings = () => deps.settingsOf(groupId)
+    this.#settings = () => deps.settingsOf(groupId, replica.topic)
     this.#reader = new LogReader(replica, () => this.#wake())
     const { clock, deadLetterTopics: topics } = deps
     this.#deadLetters = new DeadLetterWriter({ clock, groupId, replica, topics })
+    this.#permits = new Permits({
+      ...deps,
+      key,
+      settings: this.#settings,
+      wake: () => this.#wake(),
+    })
     replica.reads.addDataWaiter(this)
   }
 
@@ -155,8 +172,14 @@ export class LedPartition implements Flushable, DataWaiter {
 
   /** Releases the records that a member holds. */
   unlock(memberId: string, isOrderly: boolean): void {
-    this.#state?.releaseAll(memberId, isOrderly)
+    if (this.#state === undefined) return
+    this.#state.releaseAll(memberId, isOrderly)
+    this.#arm(this.#state)
     this.#wake()
+  }
+
+  extendLocks(memberId: string, extraMs: number): void {
+    this.#state?.extendAll(memberId, extraMs)
   }
 
   onForgotten(memberId: string): void {
@@ -183,22 +206,27 @@ export class LedPartition implements Flushable, DataWaiter {
     if (state === undefined) this.#load()
     // Without the lease, another leader may exist, and records may have been accepted there.
     if (state === undefined || this.#isInDoubt || !this.replica.lease.isHeld) return undefined
-    const { probe } = this.#deps
+    if (this.#settings().isPaused) return undefined
+    const { probe, timers } = this.#deps
     const { deleted } = probe
-    const delivery = state.acquire(this.#reader, budget)
+    const delivery = state.acquire(this.#reader, budget, this.#permits.available)
+    this.#permits.use(delivery.count, delivery.isLimited ? state.inFlight.count(AVAILABLE) : 0)
+    if (state.hasNewLocks && !this.#lockWrite.isSet) timers.set(this.#lockWrite, STORE_LOCKS_MS)
     if (probe.deleted > deleted) this.#logDeleted(probe.deleted - deleted)
     this.#arm(state)
     if (state.hasChanges) this.#deps.turn.stores(this)
     if (delivery.acquired.length > 0 || !this.#idle.isSet) {
-      this.#deps.timers.set(this.#idle, IDLE_MS)
+      timers.set(this.#idle, IDLE_MS)
     }
     return delivery.acquired.length > 0 ? delivery : undefined
   }
 
   /** Calls `reply`, possibly synchronously, once the acknowledgements are replicated or fail. */
-  acknowledge(memberId: string, all: readonly Acknowledgement[], reply: Reply): void {
+  acknowledge(member: Member, all: readonly Acknowledgement[], reply: Reply): void {
     const state = this.#state
-    const failure = state === undefined ? LOCKS_LOST : state.acknowledge(memberId, all)
+    if (state === undefined && member.keepsLocks) this.#load()
+    const unloaded = member.keepsLocks ? LOADING : LOCKS_LOST
+    const failure = state === undefined ? unloaded : state.acknowledge(member.memberId, all)
     if (state !== undefined) this.#arm(state)
     if (failure !== undefined || all.every(({ type }) => type === 'renew')) {
       reply(failure)
@@ -227,15 +255,20 @@ export class LedPartition implements Flushable, DataWaiter {
     if (state !== undefined && (state.hasChanges || this.#needsWrite)) void this.#write(state)
     else if (this.#sessions === 0) {
       const isLeading = this.replica.reads.checkReader(-1) === NONE
-      if (!isLeading || (state?.inFlight.count(ARCHIVING) ?? 0) === 0) this.close()
+      const isBusy = [ACQUIRED, ARCHIVING].some((one) => (state?.inFlight.count(one) ?? 0) > 0)
+      if (!isLeading || !isBusy) this.close()
     }
   }
 
-  /** Discards the state, including all locks. */
+  /** Discards the state. The locks that are stored pass to the next leader. */
   close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
+    // This write is fenced if the next leader has already loaded the state.
+    if (this.#state?.hasNewLocks) void this.#deps.states.perform(this.#changesOf(this.#state))
     this.#state = undefined
+    this.#permits.close()
+    this.#deps.timers.cancel(this.#lockWrite)
     this.#reader.forget()
     this.replica.reads.removeDataWaiter(this)
     for (const task of [this.#deadline, this.#idle, this.#loadPause, this.#deadLetterPause]) {
@@ -286,17 +319,23 @@ export class LedPartition implements Flushable, DataWaiter {
         return
       }
       this.#stateEpoch = loaded.stateEpoch
-      this.#state = new SharePartition({ clock, probe, settings }, loaded)
+      const onDropped = (range: OffsetRange) => this.#logDropped(range)
+      this.#state = new SharePartition({ clock, probe, settings, onDropped }, loaded)
+      this.#arm(this.#state)
       this.#sendDeadLetters(this.#state)
       this.#wake()
     })
   }
 
+  #changesOf(state: SharePartition): StateOperation {
+    const epochs = { stateEpoch: this.#stateEpoch, leaderEpoch: this.#leaderEpoch }
+    return operation(WRITE, this.key, { ...epochs, ...state.takeChanges() })
+  }
+
   async #write(state: SharePartition): Promise<void> {
     const { states, probe, logger } = this.#deps
     const replies = this.#replies.splice(0)
-    const epochs = { stateEpoch: this.#stateEpoch, leaderEpoch: this.#leaderEpoch }
-    const write = operation(WRITE, this.key, { ...epochs, ...state.takeChanges() })
+    const write = this.#changesOf(state)
     this.#isWriting = true
     this.#needsWrite = false
     let endsDoubt = this.#isInDoubt
@@ -371,6 +410,14 @@ export class LedPartition implements Flushable, DataWaiter {
       event: 'share.records_deleted',
       ...this.#logFields(),
       records,
+    })
+  }
+
+  #logDropped(range: OffsetRange): void {
+    this.#deps.logger.warn('Archiving records whose last delivery was interrupted', {
+      event: 'share.records_dropped',
+      ...this.#logFields(),
+      ...range,
     })
   }
 

@@ -20,7 +20,7 @@ export interface LoadDeps {
   readonly states: ShareStateClient
   readonly key: ShareKey
   readonly replica: ShareReplica
-  settings(): DeliverySettings
+  settings(): Pick<DeliverySettings, 'offsetReset' | 'isolation'>
 }
 
 /** Any error in the result is temporary. A loaded state has a start offset, which is stored. */

@@ -14,6 +14,7 @@ import {
 } from '../../../wire/batch/batch-layout.ts'
 import { decodeBatch, type LogRecord } from '../../../wire/batch/records.ts'
 import { KAFKA_STORAGE_ERROR, NONE, OFFSET_OUT_OF_RANGE } from '../../../wire/errors.ts'
+import { EMPTY_BYTES } from '../../../wire/reader.ts'
 import { BatchExcerpts, DECOMPRESSED_BYTES_MAX } from './batch-excerpts.ts'
 import type { BatchSource, LogBatch, OffsetRange } from './delivery.ts'
 
@@ -137,39 +138,65 @@ export function readBatches(
   decodings = new Decodings(),
 ): ReadResult | Promise<ReadResult> {
   const upTo = replica.reads.readLimit(isolation)
-  if (offset >= upTo) return []
+  const { compactions } = replica.log
+  const parse = (bytes: ReadBytes): ReadResult => {
+    if (typeof bytes === 'number') return bytes
+    if (bytes === 'gap') return [gap(offset, upTo - 1)]
+    // Compaction forgets aborted transactions, so records read before it would look committed.
+    if (replica.log.compactions !== compactions || replica.reads.checkReader(-1) !== NONE) return []
+    try {
+      return classify(replica, bytes, offset, isolation, decodings)
+    } catch (error) {
+      return reportFailure(replica, error)
+    }
+  }
+  const read = readBytes(replica, offset, upTo, READ_BYTES)
+  return read instanceof Promise ? read.then(parse) : parse(read)
+}
+
+/** Whole batches, which are none if the read must be repeated, or a Kafka error code. */
+type ReadBytes = Buffer | number | 'gap'
+
+/** Reads at least one batch. The result is `gap` if the log has none in [offset, upTo). */
+export function readBytes(
+  replica: ShareReplica,
+  offset: number,
+  upTo: number,
+  wantedBytes: number,
+): ReadBytes | Promise<ReadBytes> {
+  if (offset >= upTo) return EMPTY_BYTES
   const plan = new ReadPlan()
   replica.reads.locate(offset, upTo, plan)
-  if (plan.error !== NONE) return plan.error === OFFSET_OUT_OF_RANGE ? [] : KAFKA_STORAGE_ERROR
+  if (plan.error !== NONE)
+    return plan.error === OFFSET_OUT_OF_RANGE ? EMPTY_BYTES : KAFKA_STORAGE_ERROR
   if (plan.loading !== undefined) {
     return plan.loading.then(() =>
       replica.reads.checkReader(-1) === NONE
-        ? readBatches(replica, offset, isolation, decodings)
-        : [],
+        ? readBytes(replica, offset, upTo, wantedBytes)
+        : EMPTY_BYTES,
     )
   }
   // Compaction can remove even the last records of a log.
-  if (plan.firstBatchBytes === 0) return [gap(offset, upTo - 1)]
-  const sizeBytes = Math.max(plan.firstBatchBytes, Math.min(READ_BYTES, plan.availableBytes))
+  if (plan.firstBatchBytes === 0) return 'gap'
+  const sizeBytes = Math.max(plan.firstBatchBytes, Math.min(wantedBytes, plan.availableBytes))
   const target = Buffer.allocUnsafe(sizeBytes)
-  const { compactions } = replica.log
-  const parse = (readBytes: number) => {
-    // Compaction forgets aborted transactions, so records read before it would look committed.
-    if (replica.log.compactions !== compactions || replica.reads.checkReader(-1) !== NONE) return []
-    return classify(replica, target.subarray(0, readBytes), offset, isolation, decodings)
+  if (plan.isCold) {
+    return replica.reads.copyAsync(plan, upTo, target, 0, sizeBytes).then(
+      (copied) => target.subarray(0, copied),
+      (error: unknown) => reportFailure(replica, error),
+    )
   }
-  const fail = (error: unknown) => {
-    if (!(error instanceof CorruptionError || error instanceof StorageError)) throw error
-    replica.reads.onCorruption(error)
-    return KAFKA_STORAGE_ERROR
-  }
-  if (plan.isCold)
-    return replica.reads.copyAsync(plan, upTo, target, 0, sizeBytes).then(parse).catch(fail)
   try {
-    return parse(replica.reads.copy(plan, upTo, target, 0, sizeBytes))
+    return target.subarray(0, replica.reads.copy(plan, upTo, target, 0, sizeBytes))
   } catch (error) {
-    return fail(error)
+    return reportFailure(replica, error)
   }
+}
+
+function reportFailure(replica: ShareReplica, error: unknown): number {
+  if (!(error instanceof CorruptionError || error instanceof StorageError)) throw error
+  replica.reads.onCorruption(error)
+  return KAFKA_STORAGE_ERROR
 }
 
 function classify(

@@ -43,6 +43,7 @@ export class PendingFetch implements RecordWaiter {
     this.#budget = {
       memberId: session.memberId,
       isStrict: options.isStrict,
+      keepsLocks: session.keepsLocks,
       records: options.maxRecords,
       bytes: options.maxBytes,
       isUnused: true,

@@ -1,6 +1,7 @@
 /**
  * A share session (KIP-932): the partitions that one member fetches from this node, and through
- * which it holds locks. The locks end with the session, and the session with its connection.
+ * which it holds locks. The session ends with its connection, and so do the locks, unless the
+ * member has asked to keep them.
  */
 import type { RequestConnection } from '../../../kafka/api/request-context.ts'
 import { NONE } from '../../../wire/errors.ts'
@@ -28,6 +29,7 @@ export class ShareSession {
   /** Counts fetches, so that each partition takes its turn at being read first. */
   fetches = 0
   isClosed = false
+  keepsLocks = false
   /** Completes the delayed fetch, if there is one. */
   interrupt: (() => void) | undefined
   readonly #led: LedPartitions
@@ -92,6 +94,10 @@ export class ShareSession {
     entry.led = opened
     opened.retain()
     return opened
+  }
+
+  extendLocks(extraMs: number): void {
+    for (const { led } of this.partitions.values()) led?.extendLocks(this.memberId, extraMs)
   }
 
   holdsSuspect(): boolean {

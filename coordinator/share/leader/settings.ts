@@ -15,6 +15,10 @@ export interface DeliverySettings {
   readonly retryBackoffMaxMs: number
   readonly deliveryDelayMs: number
   readonly isOrderedByKey: boolean
+  readonly isPaused: boolean
+  /** The most deliveries from all partitions of the topic in `rateIntervalMs`, or 0 for any. */
+  readonly rateLimit: number
+  readonly rateIntervalMs: number
   /** Empty if the group has no dead-letter topic. */
   readonly deadLetterTopic: string
   readonly copiesDeadLetters: boolean

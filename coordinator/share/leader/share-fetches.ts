@@ -14,11 +14,12 @@ import type {
 } from '../../../kafka/api/messages/79-share-acknowledge.ts'
 import type { RequestContext } from '../../../kafka/api/request-context.ts'
 import type { Failure } from '../../../kafka/api/spec.ts'
-import type { ShareFetchesPort, ShareReader } from '../../../kafka/share-ports.ts'
+import type { Member, ShareFetchesPort, ShareReader } from '../../../kafka/share-ports.ts'
 import {
   errorName,
   INVALID_REQUEST,
   INVALID_SHARE_SESSION_EPOCH,
+  NONE,
   SHARE_SESSION_LIMIT_REACHED,
   SHARE_SESSION_NOT_FOUND,
   TOPIC_AUTHORIZATION_FAILED,
@@ -37,6 +38,8 @@ export interface ShareFetchesDeps extends LedPartitionsDeps {
   /** `fetch.max.bytes` */
   readonly fetchBytesMax: number
 }
+
+type SessionRequest = ShareFetchRequest | ShareAcknowledgeRequest
 
 const OPEN_EPOCH = 0
 const CLOSE_EPOCH = -1
@@ -77,6 +80,7 @@ export class ShareFetches implements ShareFetchesPort {
       if (session.errorCode === SHARE_SESSION_LIMIT_REACHED) await this.#pause(request.maxWaitMs)
       return session
     }
+    session.keepsLocks ||= request.keepsLocks
     const results = new PartitionResults(this.#deps.data, context.listener)
     const writes = this.#acknowledge(session, request, reader, results)
     const isClosing = request.shareSessionEpoch === CLOSE_EPOCH
@@ -101,7 +105,24 @@ export class ShareFetches implements ShareFetchesPort {
         }
       }
     }
-    return results.toFetchResponse(this.#deps.settingsOf(session.groupId).lockDurationMs)
+    const { keepsLocks } = session
+    return { ...results.toFetchResponse(this.#lockDurationMs(session)), keepsLocks }
+  }
+
+  extendLocks({ groupId, memberId }: Member, extraMs: number): void {
+    const session = this.#sessions.get(sessionName({ groupId, memberId }))
+    if (session?.keepsLocks) session.extendLocks(extraMs)
+  }
+
+  /** A response has one lock duration, so it is the shortest among the session's topics. */
+  #lockDurationMs({ groupId, partitions }: ShareSession): number {
+    let shortestMs = Number.POSITIVE_INFINITY
+    const ids = new Set(Array.from(partitions.values(), ({ key }) => key.topicId))
+    for (const id of ids.size === 0 ? [''] : ids) {
+      const topic = this.#deps.data.topicById(id)?.name ?? ''
+      shortestMs = Math.min(shortestMs, this.#deps.settingsOf(groupId, topic).lockDurationMs)
+    }
+    return shortestMs
   }
 
   async acknowledge(
@@ -109,6 +130,10 @@ export class ShareFetches implements ShareFetchesPort {
     request: ShareAcknowledgeRequest,
     reader: ShareReader,
   ): Promise<ShareAcknowledgeResponse | Failure> {
+    if (request.extendsLocks) {
+      this.extendLocks(request, 0)
+      return { errorCode: NONE, responses: [], nodeEndpoints: [] }
+    }
     if (request.shareSessionEpoch === OPEN_EPOCH) {
       const message = 'Only a ShareFetch request can open a share session.'
       return { errorCode: INVALID_SHARE_SESSION_EPOCH, message }
@@ -120,13 +145,14 @@ export class ShareFetches implements ShareFetchesPort {
       for (const { partitionIndex: partition } of partitions) results.of({ topicId, partition })
     }
     const writes = this.#acknowledge(session, request, reader, results)
+    const lockDurationMs = this.#lockDurationMs(session)
     if (request.shareSessionEpoch === CLOSE_EPOCH) this.#end(session, true)
     await Promise.all(writes)
-    return results.toAcknowledgeResponse(this.#deps.settingsOf(session.groupId).lockDurationMs)
+    return results.toAcknowledgeResponse(lockDurationMs)
   }
 
   /** Finds or opens the session, and advances its epoch. */
-  #sessionOf(context: RequestContext, request: ShareAcknowledgeRequest): ShareSession | Failure {
+  #sessionOf(context: RequestContext, request: SessionRequest): ShareSession | Failure {
     const groupId = request.groupId ?? ''
     const memberId = request.memberId ?? ''
     const epoch = request.shareSessionEpoch
@@ -161,7 +187,7 @@ export class ShareFetches implements ShareFetchesPort {
   /** Returns one promise for each partition with acknowledgements. */
   #acknowledge(
     session: ShareSession,
-    { topics, isRenewAck }: ShareAcknowledgeRequest,
+    { topics, isRenewAck }: SessionRequest,
     reader: ShareReader,
     results: PartitionResults,
   ): Promise<void>[] {
@@ -175,7 +201,7 @@ export class ShareFetches implements ShareFetchesPort {
         const led = reader.mayRead(topicId) ? session.open(entry) : TOPIC_AUTHORIZATION_FAILED
         const write = new Promise<Failure | undefined>((resolve) => {
           if (typeof led === 'number') resolve({ errorCode: led, message: errorName(led) })
-          else if (Array.isArray(parsed)) led.acknowledge(session.memberId, parsed, resolve)
+          else if (Array.isArray(parsed)) led.acknowledge(session, parsed, resolve)
           else resolve(parsed)
         })
         if (!entry.isFetched) session.forget(entry.key)
@@ -238,6 +264,6 @@ export class ShareFetches implements ShareFetchesPort {
   }
 }
 
-function sessionName({ groupId, memberId }: { groupId: string; memberId: string }): string {
-  return `${groupId.length}:${groupId}${memberId}`
+function sessionName({ groupId, memberId }: Member): string {
+  return `${groupId?.length}:${groupId}${memberId}`
 }

@@ -19,6 +19,9 @@ const DEFAULTS: DeliverySettings = {
   retryBackoffMaxMs: 300_000,
   deliveryDelayMs: 0,
   isOrderedByKey: false,
+  isPaused: false,
+  rateLimit: 0,
+  rateIntervalMs: 1000,
   deadLetterTopic: '',
   copiesDeadLetters: false,
 }
@@ -90,7 +93,15 @@ class Queue implements BatchSource {
 
   take(memberId = 'a', records = 10_000, isStrict = false): number[] {
     const holdsSuspect = () => this.partition.holdsSuspect(memberId)
-    const budget = { memberId, isStrict, records, bytes: 1e6, isUnused: true, holdsSuspect }
+    const budget = {
+      memberId,
+      isStrict,
+      keepsLocks: false,
+      records,
+      bytes: 1e6,
+      isUnused: true,
+      holdsSuspect,
+    }
     const { deferrals } = this
     const { acquired } = this.partition.acquire(this, budget)
     if (acquired.length === 0 && this.deferrals > deferrals) {

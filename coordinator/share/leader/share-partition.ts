@@ -22,6 +22,7 @@ import {
   ARCHIVING,
   AVAILABLE,
   isFinished,
+  POSTPONED,
   REJECTED,
   RELEASED,
   type StateBatch,
@@ -29,7 +30,13 @@ import {
   WITHHELD,
 } from '../state-batches.ts'
 import type { Acknowledgement } from './acknowledgements.ts'
-import { type BatchSource, Delivery, type FetchBudget, type LogBatch } from './delivery.ts'
+import {
+  type BatchSource,
+  Delivery,
+  type FetchBudget,
+  type LogBatch,
+  type OffsetRange,
+} from './delivery.ts'
 import { InFlight, type Range } from './in-flight.ts'
 import { KeyOrder } from './key-order.ts'
 import type { ShareProbe } from './probe.ts'
@@ -39,6 +46,8 @@ export interface SharePartitionDeps {
   readonly clock: Pick<Clock, 'nowMs' | 'monotonicMs'>
   readonly probe: ShareProbe
   settings(): DeliverySettings
+  /** Reports records that are archived without the knowledge of any consumer. */
+  onDropped?(range: OffsetRange): void
 }
 
 export interface StoredState {
@@ -50,6 +59,8 @@ export interface StoredState {
 const WITHHELD_MAX = 50_000
 /** Limits the time for which one acquisition blocks the event loop while it withholds records. */
 const KEYS_PER_ACQUISITION = 4000
+/** How long a member that keeps its locks has to reconnect and renew them. */
+const RECONNECT_MS = 2000
 
 export class SharePartition {
   readonly #deps: SharePartitionDeps
@@ -59,6 +70,9 @@ export class SharePartition {
   #keysRead = 0
   /** The offsets of spare deliveries that their holders process alone. */
   readonly #alone = new Set<number>()
+  /** The members whose locks are stored. */
+  readonly #keepers = new Set<string>()
+  #hasNewLocks = false
   /** The unfinished records below this offset have been scanned with `#settings`. */
   #scannedTo: number
   #settings: DeliverySettings
@@ -72,6 +86,10 @@ export class SharePartition {
     this.#scannedTo = this.#flight.startOffset
     this.#settings = deps.settings()
     this.#limitBackoffs()
+    for (const { holder } of batches) if (holder !== '') this.#keepers.add(holder)
+    // The holders need time to find this leader.
+    const lockedUntilMs = deps.clock.monotonicMs() + this.#settings.lockDurationMs
+    this.#updateHeld((range) => this.#lockUntil(range, lockedUntilMs))
   }
 
   get inFlight(): Pick<InFlight, 'startOffset' | 'endOffset' | 'ranges' | 'count'> {
@@ -87,11 +105,18 @@ export class SharePartition {
     return this.#hasChanges
   }
 
+  /** True if locks should be stored. That can wait, because most jobs end first. */
+  get hasNewLocks(): boolean {
+    return this.#hasNewLocks
+  }
+
   /** Returns the changes since the last call, for the share coordinator. */
   takeChanges(): StoredState {
     this.#hasChanges = false
+    this.#hasNewLocks = false
     this.#keys.onWriting()
-    return { startOffset: this.#flight.startOffset, batches: this.#flight.takeChanges() }
+    const batches = this.#flight.takeChanges(this.#keepers)
+    return { startOffset: this.#flight.startOffset, batches }
   }
 
   /** Called once the changes taken so far are stored. Returns true if that may free records. */
@@ -99,8 +124,8 @@ export class SharePartition {
     return this.#keys.onStored()
   }
 
-  /** Acquires records in offset order until the budget or the deliverable records run out. */
-  acquire(log: BatchSource, budget: FetchBudget): Delivery {
+  /** Acquires records in offset order until the budget, the permits or the records run out. */
+  acquire(log: BatchSource, budget: FetchBudget, permits = Number.POSITIVE_INFINITY): Delivery {
     this.#refreshSettings()
     const flight = this.#flight
     if (flight.startOffset < log.startOffset) this.#archiveDeleted(log.startOffset)
@@ -116,7 +141,7 @@ export class SharePartition {
         if (this.#scan(log, budget)) continue
         break
       }
-      const { firstOffset, deliveryCount } = range
+      const { firstOffset } = range
       const batch = log.batchAt(firstOffset)
       if (batch === undefined) break
       // Compaction may have removed the records since they were scanned.
@@ -127,26 +152,39 @@ export class SharePartition {
       }
       // More records than the limit are available after the ordering has been turned off.
       const locks = delivery.fits(batch) ? this.#settings.inFlightMax - flight.count(ACQUIRED) : 0
-      const count = Math.min(locks, this.#countToDeliver(range, batch, budget))
+      const wanted = Math.min(locks, this.#countToDeliver(range, batch, budget))
+      const count = Math.min(wanted, permits - delivery.count)
+      delivery.isLimited = count < wanted
       if (count <= 0) break
       offset = firstOffset + count
-      this.#lock(firstOffset, offset - 1, budget.memberId, lockedUntilMs)
-      delivery.add(batch, firstOffset, offset - 1, deliveryCount + 1)
-      if (this.#isNearLimit(deliveryCount)) budget.records = 0
+      const lastOffset = offset - 1
+      const deliveryCount = range.deliveryCount + 1
+      const wasAbandoned = budget.keepsLocks && range.cause === ABANDONED
+      this.#lock(firstOffset, lastOffset, budget, lockedUntilMs)
+      delivery.add(batch, { firstOffset, lastOffset, deliveryCount, wasAbandoned })
+      if (this.#mustIsolate(range, budget)) budget.records = 0
     }
     return delivery
   }
 
-  #lock(firstOffset: number, lastOffset: number, memberId: string, untilMs: number): void {
+  #lock(firstOffset: number, lastOffset: number, budget: FetchBudget, untilMs: number): void {
     const { probe } = this.#deps
+    const { memberId, keepsLocks } = budget
+    if (keepsLocks) this.#keepers.add(memberId)
+    this.#hasNewLocks ||= keepsLocks
     this.#flight.update(firstOffset, lastOffset, AVAILABLE, (range) => {
       probe.delivered += sizeOf(range)
       if (range.deliveryCount > 0) probe.redelivered += sizeOf(range)
       range.deliveryState = ACQUIRED
       range.deliveryCount++
       range.holder = memberId
-      range.lockedUntilMs = untilMs
+      range.isDirty ||= keepsLocks
+      this.#lockUntil(range, untilMs)
     })
+  }
+
+  #lockUntil(range: Range, untilMs: number): void {
+    range.lockedUntilMs = untilMs
     this.#deadlineMs = Math.min(this.#deadlineMs, untilMs)
   }
 
@@ -179,7 +217,7 @@ export class SharePartition {
    */
   #countToDeliver(range: Range, batch: LogBatch, budget: FetchBudget): number {
     const count = Math.min(range.lastOffset, batch.lastOffset) - range.firstOffset + 1
-    if (!this.#isNearLimit(range.deliveryCount)) {
+    if (!this.#mustIsolate(range, budget)) {
       return budget.isStrict ? Math.min(count, budget.records) : count
     }
     if (!budget.isUnused) return 0
@@ -187,7 +225,11 @@ export class SharePartition {
     return Math.min(Math.ceil(count / 2), budget.records)
   }
 
-  #isNearLimit(deliveryCount: number): boolean {
+  /** A member that keeps its locks also reports its failures, so a release is not a crash. */
+  #mustIsolate({ deliveryCount, cause }: Range, { keepsLocks }: FetchBudget): boolean {
+    if (keepsLocks && cause !== ABANDONED && deliveryCount < this.#settings.deliveryLimit) {
+      return false
+    }
     return deliveryCount >= Math.ceil(this.#settings.deliveryLimit / 2)
   }
 
@@ -246,7 +288,8 @@ export class SharePartition {
     const { deliveryDelayMs, isOrderedByKey } = this.#settings
     const dueMs = deliveryDelayMs > 0 ? batch.maxTimestampMs + deliveryDelayMs : 0
     flight.update(firstOffset, lastOffset, AVAILABLE, (range) => {
-      if (range.deliveryCount === 0) range.dueMs = Math.min(dueMs, Number.MAX_SAFE_INTEGER)
+      if (range.deliveryCount > 0 || range.cause === POSTPONED) return
+      range.dueMs = Math.min(dueMs, Number.MAX_SAFE_INTEGER)
     })
     if (!isOrderedByKey) return
     const records = batch.records() ?? []
@@ -297,18 +340,17 @@ export class SharePartition {
       if (message !== undefined) return { errorCode: INVALID_RECORD_STATE, message }
     }
     const lockedUntilMs = this.#deps.clock.monotonicMs() + this.#settings.lockDurationMs
-    for (const { firstOffset, lastOffset, type } of all) {
+    for (const { firstOffset, lastOffset, type, delayMs, isPostponed } of all) {
       this.#flight.update(firstOffset, lastOffset, ACQUIRED, (range) => {
         this.#deps.probe.acknowledged[type] += sizeOf(range)
         if (type === 'accept') this.#settle(range, ACKNOWLEDGED)
         else if (type === 'gap') this.#settle(range, ARCHIVED)
         else if (type === 'reject') this.#giveUp(range, REJECTED)
-        else if (type === 'release') this.#retry(range, RELEASED, false)
-        else range.lockedUntilMs = lockedUntilMs
+        else if (type === 'renew') this.#lockUntil(range, lockedUntilMs)
+        else if (isPostponed) this.#postpone(range, delayMs ?? 0)
+        else this.#retry(range, RELEASED, false, delayMs)
       })
     }
-    // The lock duration may have been shortened.
-    this.#deadlineMs = Math.min(this.#deadlineMs, lockedUntilMs)
     return undefined
   }
 
@@ -338,11 +380,30 @@ export class SharePartition {
    * failed, so they are available again without a backoff.
    */
   releaseAll(memberId: string, isOrderly: boolean): void {
+    const isKept = !isOrderly && this.#keepers.has(memberId)
+    const untilMs = this.#deps.clock.monotonicMs() + RECONNECT_MS
     this.#updateHeld((range) => {
       if (range.holder !== memberId) return
-      this.#retry(range, isOrderly ? RELEASED : ABANDONED, true)
-      if (isOrderly) range.dueMs = 0
+      if (isKept) this.#lockUntil(range, Math.min(range.lockedUntilMs, untilMs))
+      else if (isOrderly) this.#retry(range, RELEASED, true, 0)
+      else this.#retry(range, ABANDONED, true)
     })
+    this.#forgetKeepers()
+  }
+
+  /** Renews all locks of a member, and adds `extraMs` in which it cannot send requests. */
+  extendAll(memberId: string, extraMs: number): void {
+    if (!this.#settings.isRenewalEnabled) return
+    const untilMs = this.#deps.clock.monotonicMs() + this.#settings.lockDurationMs + extraMs
+    this.#updateHeld((range) => {
+      if (range.holder === memberId) range.lockedUntilMs = Math.max(range.lockedUntilMs, untilMs)
+    })
+  }
+
+  #forgetKeepers(): void {
+    if (this.#keepers.size === 0) return
+    const holders = new Set(this.#flight.ranges.map(({ holder }) => holder))
+    for (const memberId of this.#keepers) if (!holders.has(memberId)) this.#keepers.delete(memberId)
   }
 
   /**
@@ -387,25 +448,36 @@ export class SharePartition {
   }
 
   /** A delivery is interrupted if it ends without an acknowledgement. */
-  #retry(range: Range, cause: number, isInterrupted: boolean): void {
+  #retry(range: Range, cause: number, isInterrupted: boolean, delayMs?: number): void {
     const { probe, clock } = this.#deps
     const { deliveryLimit, spareDeliveries } = this.#settings
     const spare = isInterrupted && !this.#alone.has(range.firstOffset) ? spareDeliveries : 0
     if (cause === ABANDONED) probe.abandoned += sizeOf(range)
     if (range.deliveryCount >= deliveryLimit + spare) {
       probe.exhausted += sizeOf(range)
+      const { firstOffset, lastOffset } = range
+      if (isInterrupted && this.#settings.deadLetterTopic === '')
+        this.#deps.onDropped?.({ firstOffset, lastOffset })
       this.#giveUp(range, cause)
       return
     }
     // Mutation test: share-release-keeps-lock
     this.#settle(range, AVAILABLE)
-    const waitMs = backoffMs(this.#settings, Math.min(range.deliveryCount, deliveryLimit))
+    const waitMs =
+      delayMs ?? backoffMs(this.#settings, Math.min(range.deliveryCount, deliveryLimit))
     // The last delivery becomes a spare one, whose count tells the consumer to process it alone.
     if (spare > 0 && cause === ABANDONED && range.deliveryCount === deliveryLimit - 1) {
       range.deliveryCount = deliveryLimit
     }
     range.cause = cause
     range.dueMs = waitMs > 0 ? clock.nowMs() + waitMs : 0
+  }
+
+  #postpone(range: Range, delayMs: number): void {
+    this.#settle(range, AVAILABLE)
+    range.deliveryCount--
+    range.cause = POSTPONED
+    range.dueMs = delayMs > 0 ? this.#deps.clock.nowMs() + delayMs : 0
   }
 
   #giveUp(range: Range, cause: number): void {
@@ -431,7 +503,7 @@ export class SharePartition {
     const nowMs = this.#deps.clock.nowMs()
     for (const state of [AVAILABLE, WITHHELD]) {
       this.#flight.update(0, this.#flight.endOffset - 1, state, (range) => {
-        if (range.deliveryCount === 0) return
+        if (range.deliveryCount === 0 || range.cause === POSTPONED) return
         range.dueMs = Math.min(range.dueMs, nowMs + backoffMs(this.#settings, range.deliveryCount))
       })
     }

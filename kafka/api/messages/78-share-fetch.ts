@@ -34,6 +34,10 @@ export const request = struct({
         firstOffset: int64(),
         lastOffset: int64(),
         acknowledgeTypes: array(int8()),
+        /** Odradek's own: the wait after a release, instead of the group's backoff. */
+        releaseDelayMs: int32({ tag: 10_000, default: -1 }),
+        /** Odradek's own: a release after which the delivery does not count. */
+        isPostponed: bool({ tag: 10_001, default: false }),
       }),
     }),
   }),
@@ -41,6 +45,8 @@ export const request = struct({
     topicId: uuid(),
     partitions: array(int32()),
   }),
+  /** Odradek's own: asks that the session's locks outlast its connection and the leader. */
+  keepsLocks: bool({ tag: 10_000, default: false }),
 })
 
 export const response = struct({
@@ -65,6 +71,8 @@ export const response = struct({
         firstOffset: int64(),
         lastOffset: int64(),
         deliveryCount: int16(),
+        /** Odradek's own, with `keepsLocks`: the previous holder disappeared. */
+        wasAbandoned: bool({ tag: 10_000, default: false }),
       }),
     }),
   }),
@@ -74,6 +82,8 @@ export const response = struct({
     port: int32(),
     rack: nullableString({ default: null }),
   }),
+  /** Odradek's own: confirms `keepsLocks`, and that the broker knows all the other tags. */
+  keepsLocks: bool({ tag: 10_000, default: false }),
 })
 
 export type ShareFetchRequest = Infer<typeof request>

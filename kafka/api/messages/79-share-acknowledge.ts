@@ -27,9 +27,15 @@ export const request = struct({
         firstOffset: int64(),
         lastOffset: int64(),
         acknowledgeTypes: array(int8()),
+        /** Odradek's own: the wait after a release, instead of the group's backoff. */
+        releaseDelayMs: int32({ tag: 10_000, default: -1 }),
+        /** Odradek's own: a release after which the delivery does not count. */
+        isPostponed: bool({ tag: 10_001, default: false }),
       }),
     }),
   }),
+  /** Odradek's own: only renews all locks, and leaves the session's epoch alone. */
+  extendsLocks: bool({ tag: 10_000, default: false }),
 })
 
 export const response = struct({

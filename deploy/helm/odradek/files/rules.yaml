@@ -413,6 +413,14 @@ groups:
           summary: 'Share group {{ $labels.group }} cannot write failed records of topic {{ $labels.topic }} to its dead-letter topic.'
           description: 'The records are kept, but delivery stops once they fill the in-flight limit.'
           runbook_url: docs/operate/runbooks.md#deadlettersblocked
+      - alert: QueueRetentionHoldFilling
+        expr: 'max by (cluster, topic) (odradek_queue_retention_hold_ratio) > 0.5'
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Unfinished jobs of queue {{ $labels.topic }} use {{ $value | humanizePercentage }} of its retention hold.'
+          description: 'At 100%, retention deletes the oldest jobs even if they have not run.'
+          runbook_url: docs/operate/runbooks.md#queueretentionholdfilling
       - alert: ShareStateWritesFailing
         expr: 'increase(odradek_share_state_writes_failed_total[2m]) > 0'
         for: 5m

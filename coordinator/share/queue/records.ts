@@ -1,0 +1,85 @@
+/**
+ * The records with which a leader keeps delayed jobs, job IDs and schedules in a queue's own
+ * partition (decision 28). Everything that is not a job is a control record, which consumers skip.
+ * A job has a receipt header that says which delay or tick it fulfils, so one append does both.
+ */
+import { ID_HEADER, RECEIPT_HEADER, timing } from '../../../kafka/api/messages/1000-queue-jobs.ts'
+import type { LogRecord, NewRecord, RecordHeader } from '../../../wire/batch/records.ts'
+import { compile } from '../../../wire/compile.ts'
+import { WireError } from '../../../wire/reader.ts'
+import {
+  type Infer,
+  int8,
+  int32,
+  int64,
+  nullableBytes,
+  string,
+  struct,
+} from '../../../wire/schema.ts'
+
+export const DELAYED = 0
+export const CANCELLED = 1
+export const SCHEDULED = 2
+export const UNSCHEDULED = 3
+/** These two are jobs. */
+export const QUEUED = 4
+export const TICKED = 5
+
+const stepValue = struct({
+  kind: int8(),
+  /** The ID of a job, or the name of a schedule. */
+  id: string(),
+  token: int32(),
+  /** When a delayed job or a schedule's next tick is due. */
+  dueMs: int64(),
+  ...timing,
+  key: nullableBytes(),
+  value: nullableBytes(),
+})
+const values = compile(stepValue, { version: 0, isFlexible: true })
+
+/** One change of a partition's jobs. */
+export type Step = Readonly<Infer<typeof stepValue>> & { readonly headers: readonly RecordHeader[] }
+
+/** Version 0 and the control record type 1000, which is far above Kafka's. */
+const CONTROL_KEY = Buffer.from([0, 0, 0x03, 0xe8])
+const RECEIPT = /^(job|tick) (-?\d{1,16})(?: (.*))?$/s
+
+export function stepOf(kind: number, id: string, fields: Partial<Step> = {}): Step {
+  const { token = 0, dueMs = 0, cron = '', timeZone = '', everyMs = 0 } = fields
+  const { key = null, value = null, headers = [] } = fields
+  return { kind, id, token, dueMs, cron, timeZone, everyMs, key, value, headers }
+}
+
+export const isJob = ({ kind }: Step): boolean => kind === QUEUED || kind === TICKED
+
+export function recordOf(step: Step, timestampMs: number): NewRecord {
+  const { kind, id, token, dueMs, key, value, headers } = step
+  if (!isJob(step)) return { timestampMs, key: CONTROL_KEY, value: values.encode(step), headers }
+  const receipt = Buffer.from(kind === QUEUED ? `job ${token}` : `tick ${dueMs} ${id}`)
+  const named = kind === QUEUED ? [{ key: ID_HEADER, value: Buffer.from(id) }] : []
+  const added = [...named, { key: RECEIPT_HEADER, value: receipt }]
+  return { timestampMs, key, value, headers: [...headers, ...added] }
+}
+
+/** Returns undefined for any other record. The step of a job has no contents. */
+export function decodeStep(
+  { key, value, headers }: LogRecord,
+  isControl: boolean,
+): Step | undefined {
+  if (isControl) {
+    if (value === null || key?.equals(CONTROL_KEY) !== true) return undefined
+    try {
+      return { ...values.decode(value), headers }
+    } catch (error) {
+      if (!(error instanceof WireError)) throw error
+      return undefined
+    }
+  }
+  const [named, last] = [headers.at(-2), headers.at(-1)]
+  if (last?.key !== RECEIPT_HEADER || named?.key !== ID_HEADER) return undefined
+  const [, kind, number, name = ''] = RECEIPT.exec(String(last.value)) ?? []
+  if (kind === 'job') return stepOf(QUEUED, String(named.value), { token: Number(number) })
+  const dueMs = Number(number)
+  return Number.isSafeInteger(dueMs) ? stepOf(TICKED, name, { dueMs }) : undefined
+}

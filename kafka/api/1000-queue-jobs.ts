@@ -1,0 +1,52 @@
+// QueueJobs, v0
+// Odradek's own API, for the delayed jobs, job IDs and schedules of `odradek/queue`
+import { isFailure, SHARE_GROUPS_DISABLED } from '../share-ports.ts'
+import { defineApi, type Failure } from './define.ts'
+import { type JobOperation, OPERATIONS_MAX, request, response } from './messages/1000-queue-jobs.ts'
+
+export const queueJobs = defineApi({
+  // The key is far above Kafka's, but low enough for the tables by key to remain plain arrays.
+  key: 1000,
+  name: 'QueueJobs',
+  versions: [0, 0],
+  flexibleSince: 0,
+  request,
+  response,
+  requiredAcls: {
+    whole: [
+      { to: 'describe', on: 'topic', name: ({ topic }) => topic },
+      {
+        to: 'write',
+        on: 'topic',
+        name: (one) => (one.operations.length > 0 ? one.topic : undefined),
+      },
+      { to: 'describe', on: 'group', name: ({ countedGroup }) => countedGroup ?? undefined },
+    ],
+  },
+  async handle({ broker, fetchQuota }, request) {
+    if (!broker.shareGroups.isEnabled) return failed(SHARE_GROUPS_DISABLED)
+    const result = await broker.queues!.perform(request)
+    if (isFailure(result)) return failed(result)
+    const bytes = request.operations.reduce((sum, one) => sum + sizeOf(one), 0)
+    return { ...result, throttleTimeMs: fetchQuota?.produce(bytes) ?? 0 }
+  },
+  excess: ({ operations }) =>
+    operations.length > OPERATIONS_MAX
+      ? `A request can have at most ${OPERATIONS_MAX} operations.`
+      : undefined,
+  errorResponse: (_context, _request, failure) => failed(failure),
+})
+
+export function sizeOf({
+  id,
+  key,
+  value,
+  headers,
+}: Pick<JobOperation, 'id' | 'key' | 'value' | 'headers'>): number {
+  const headerBytes = headers.reduce((sum, one) => sum + one.key.length + one.value.length, 0)
+  return id.length + (key?.length ?? 0) + (value?.length ?? 0) + headerBytes
+}
+
+function failed({ errorCode, message }: Failure) {
+  return { errorCode, errorMessage: message, results: [], schedules: [] }
+}

@@ -1,0 +1,231 @@
+/** Opens the partitions of job queues that this node leads, and routes QueueJobs to them. */
+import type { Clock } from '../../base/clock.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { Settings } from '../../config/settings.ts'
+import { effectiveValue, topicSetting } from '../../config/topic-log-config.ts'
+import type { LedPartitions } from '../../coordinator/share/leader/led-partitions.ts'
+import type { ShareStateClient } from '../../coordinator/share/operations.ts'
+import { Jobs } from '../../coordinator/share/queue/jobs.ts'
+import { Progress } from '../../coordinator/share/queue/progress.ts'
+import {
+  NO_PROGRESS,
+  QueuePartition,
+  type QueueSettings,
+} from '../../coordinator/share/queue/queue-partition.ts'
+import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
+import { UPGRADE, updateFeatures } from '../../kafka/api/57-update-features.ts'
+import {
+  ADD,
+  type QueueJobsRequest,
+  type QueueJobsResponse,
+  SCHEDULE,
+} from '../../kafka/api/messages/1000-queue-jobs.ts'
+import type { Failure } from '../../kafka/api/spec.ts'
+import { isInternalTopic } from '../../kafka/api/topic-names.ts'
+import type { ControllerPort } from '../../kafka/control.ts'
+import type { QueuesPort } from '../../kafka/share-ports.ts'
+import type { RetentionHold } from '../../log/retention.ts'
+import { QUEUE_LEVEL, RECORDS_FEATURE } from '../../metadata/image/features.ts'
+import { type MetadataImage, overridesOf, RESOURCE } from '../../metadata/image/image.ts'
+import { groupsByQueue } from '../../metadata/image/queues.ts'
+import type { Partition } from '../../replication/partition.ts'
+import {
+  COORDINATOR_LOAD_IN_PROGRESS,
+  errorName,
+  INVALID_TOPIC_EXCEPTION,
+  INVALID_UPDATE_VERSION,
+  NONE,
+  NOT_LEADER_OR_FOLLOWER,
+  UNSUPPORTED_VERSION,
+} from '../../wire/errors.ts'
+import type { Partitions } from '../replicas/partitions.ts'
+
+export interface QueuesDeps {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly partitions: Pick<Partitions, 'image' | 'find'>
+  readonly controller: ControllerPort
+  readonly states: ShareStateClient
+  readonly led: LedPartitions
+  settings(): Settings
+}
+
+const ENABLE = 'queue.enable'
+const UPKEEP_MS_MAX = 10_000
+const CONTROLLER_TIMEOUT_MS = 10_000
+/** A follower deletes only what its leader has deleted. */
+const FOLLOWING: RetentionHold = { offset: 0, firmOffset: 0, bytesMax: 0, onHeld() {} }
+
+export class Queues implements QueuesPort {
+  readonly #deps: QueuesDeps
+  readonly #open = new Map<Partition, QueuePartition>()
+  /** The metadata for which partitions were last opened, and from which `#groups` comes. */
+  #applied: Pick<MetadataImage, 'configs' | 'features'> | undefined
+  #grouped: MetadataImage['configs'] | undefined
+  #groups = new Map<string, string[]>()
+  #isClosed = false
+
+  constructor(deps: QueuesDeps) {
+    this.#deps = deps
+  }
+
+  all(): QueuePartition[] {
+    return [...this.#open.values()].filter(({ isOpen }) => isOpen)
+  }
+
+  /** Returns undefined unless the replica leads a queue's partition. */
+  open(replica: Partition): QueuePartition | undefined {
+    const known = this.#open.get(replica)
+    const isWanted = this.#isQueue(replica.topic) && replica.reads.checkReader(-1) === NONE
+    if (isWanted && known?.isOpen) return known
+    known?.close()
+    this.#open.delete(replica)
+    if (!isWanted || this.#isClosed) return undefined
+    const { led, settings } = this.#deps
+    const partition = new QueuePartition({
+      ...this.#deps,
+      replica,
+      timers: led.timers,
+      probe: led.probe,
+      upkeepMs: Math.min(UPKEEP_MS_MAX, settings().number('log.retention.check.interval.ms')),
+      settings: () => this.settingsOf(replica.topic),
+      readers: () =>
+        [...led.all()].flatMap((one) => (one.replica === replica ? one.key.groupId : [])),
+      onDoubt: () => {
+        partition.close()
+        this.open(replica)
+      },
+    })
+    this.#open.set(replica, partition)
+    return partition
+  }
+
+  /** Must be called after each change of the metadata. */
+  onMetadata(): void {
+    const { image } = this.#deps.partitions
+    for (const [replica, { isOpen }] of [...this.#open]) if (!isOpen) this.open(replica)
+    if (image.configs === this.#applied?.configs && image.features === this.#applied.features)
+      return
+    this.#applied = { configs: image.configs, features: image.features }
+    for (const replica of [...this.#open.keys()]) this.open(replica)
+    for (const { name, partitions } of image.topics.values()) {
+      for (const { index } of this.#isQueue(name) ? partitions : []) {
+        const replica = this.#deps.partitions.find(name, index)
+        if (replica !== undefined) this.open(replica)
+      }
+    }
+  }
+
+  holdOf(topic: string, index: number): RetentionHold | undefined {
+    if (!this.#isQueue(topic)) return undefined
+    const replica = this.#deps.partitions.find(topic, index)
+    return (replica && this.open(replica)?.hold) ?? FOLLOWING
+  }
+
+  settingsOf(topic: string): QueueSettings {
+    const { partitions, settings } = this.#deps
+    const overrides = overridesOf(partitions.image, RESOURCE.topic, topic)
+    const number = (name: string) =>
+      Number(effectiveValue(topicSetting(name)!, overrides, settings()))
+    return {
+      isEnabled: this.#isEnabled(topic),
+      indexedJobsMax: number('queue.max.indexed.jobs'),
+      holdBytesMax: number('queue.retention.hold.bytes'),
+      groups: this.#groupsOf(topic),
+    }
+  }
+
+  async perform(request: QueueJobsRequest): Promise<QueueJobsResponse | Failure> {
+    const { topic, operations, countedGroup } = request
+    const replica = this.#deps.partitions.find(topic, request.partition)
+    const errorCode = replica?.reads.checkReader(-1) ?? NOT_LEADER_OR_FOLLOWER
+    if (replica === undefined || errorCode !== NONE)
+      return { errorCode, message: errorName(errorCode) }
+    const isAdding = operations.some(({ kind }) => kind === ADD || kind === SCHEDULE)
+    const failure = isAdding ? await this.#enable(replica) : undefined
+    const partition = this.open(replica)
+    // Without the lease, another leader may have newer jobs.
+    if (failure === undefined && (!replica.lease.isHeld || (isAdding && !partition))) {
+      return { errorCode: NOT_LEADER_OR_FOLLOWER, message: errorName(NOT_LEADER_OR_FOLLOWER) }
+    }
+    const absent = operations.map(() => ({ errorCode: NONE, existed: false, offset: -1 }))
+    const results =
+      failure ?? partition?.whyUnloaded ?? (await partition?.perform(operations)) ?? absent
+    if (!Array.isArray(results)) return results
+    const jobs = partition?.jobs ?? new Jobs()
+    const counts = countedGroup === null ? {} : await this.#count(replica, jobs, countedGroup)
+    if (counts === undefined) return NO_PROGRESS
+    const listed = request.listsSchedules ? [...jobs.schedules] : []
+    const schedules = listed.map(([name, schedule]) => ({ name, ...schedule }))
+    return { errorCode: NONE, results, schedules, ...counts }
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const partition of this.#open.values()) partition.close()
+    this.#open.clear()
+  }
+
+  async #count(replica: Partition, jobs: Jobs, groupId: string) {
+    const { clock, states } = this.#deps
+    const key = { groupId, topicId: replica.topicId, partition: replica.index }
+    const progress = await Progress.read(states, [key], true)
+    if (progress === undefined) return undefined
+    // A job that has just become due must be counted before it is replicated.
+    const range = [replica.earliestOffset, replica.logEndOffset] as const
+    return {
+      queued: progress.countUnfinished(...range) - jobs.countControls(progress, ...range),
+      delayed: jobs.index.delayedCount,
+      ...progress.countInFlight(clock.nowMs()),
+    }
+  }
+
+  /** Makes sure that every later leader of the partition will look for its delayed jobs. */
+  async #enable({ topic, log }: Partition): Promise<Failure | undefined> {
+    const { partitions, controller } = this.#deps
+    if (isInternalTopic(topic) || log.config.isCompacted) {
+      const message = `Topic ${topic} is internal or compacted, so it cannot be a job queue.`
+      return { errorCode: INVALID_TOPIC_EXCEPTION, message }
+    }
+    if ((partitions.image.features.get(RECORDS_FEATURE) ?? 0) < QUEUE_LEVEL) {
+      const update = {
+        feature: RECORDS_FEATURE,
+        maxVersionLevel: QUEUE_LEVEL,
+        upgradeType: UPGRADE,
+      }
+      const featureUpdates = [{ ...update, allowDowngrade: false }]
+      const request = { featureUpdates, timeoutMs: CONTROLLER_TIMEOUT_MS, validateOnly: false }
+      const { errorCode, errorMessage } = await controller.ask(updateFeatures, request)
+      if (errorCode === INVALID_UPDATE_VERSION) {
+        const message = `Delays, IDs and schedules need all nodes to be upgraded. ${errorMessage}`
+        return { errorCode: UNSUPPORTED_VERSION, message }
+      }
+    } else if (this.#isEnabled(topic)) return undefined
+    else {
+      const configs = [{ name: ENABLE, configOperation: 0, value: 'true' }]
+      const resources = [{ resourceType: RESOURCE.topic, resourceName: topic, configs }]
+      await controller.ask(incrementalAlterConfigs, { resources, validateOnly: false })
+    }
+    return {
+      errorCode: COORDINATOR_LOAD_IN_PROGRESS,
+      message: `Topic ${topic} is becoming a queue.`,
+    }
+  }
+
+  #isQueue(topic: string): boolean {
+    const hasShares = (this.#deps.partitions.image.features.get('share.version') ?? 0) > 0
+    return hasShares && (this.#isEnabled(topic) || this.#groupsOf(topic).length > 0)
+  }
+
+  #isEnabled(topic: string): boolean {
+    const overrides = overridesOf(this.#deps.partitions.image, RESOURCE.topic, topic)
+    return overrides.get(ENABLE)?.trim().toLowerCase() === 'true'
+  }
+
+  #groupsOf(topic: string): readonly string[] {
+    const { image } = this.#deps.partitions
+    if (image.configs !== this.#grouped) this.#groups = groupsByQueue(image)
+    this.#grouped = image.configs
+    return isInternalTopic(topic) ? [] : (this.#groups.get(topic) ?? [])
+  }
+}
