@@ -31,7 +31,9 @@ export async function loadState(deps: LoadDeps): Promise<StateResult> {
   if (replica.hold.check()) return emptyResult(OFFSET_NOT_AVAILABLE)
   const summary = await states.perform(operation(SUMMARIZE, key))
   if (summary.errorCode !== NONE) return summary
-  if (replica.reads.checkReader(leaderEpoch) !== NONE || !replica.reads.isSureOfEnd) {
+  // The first leader of an empty partition need not wait for longer logs, if nobody has loaded it.
+  const isNew = leaderEpoch === 0 && replica.logEndOffset === 0 && summary.leaderEpoch < 0
+  if (replica.reads.checkReader(leaderEpoch) !== NONE || !(isNew || replica.reads.isSureOfEnd)) {
     return emptyResult(OFFSET_NOT_AVAILABLE)
   }
   const epochs = { stateEpoch: summary.stateEpoch, leaderEpoch }
