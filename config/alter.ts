@@ -2,12 +2,14 @@
  * Dynamic configuration changes (KIP-226, KIP-339): computes the new values or rejects the change.
  * These functions have no side effects.
  */
+
 import { SHARE_TOPICS, shareTopicsOf } from '../base/share-topics.ts'
 import { INVALID_CONFIG, INVALID_REQUEST } from '../wire/errors.ts'
 import { CLIENT_METRICS_SETTINGS, checkSubscription } from './client-metrics-settings.ts'
 import type { Setting } from './definition.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
 import { boundOf, DELIVERY_LIMIT } from './group-values.ts'
+import { storeConfigOf } from './object-store.ts'
 import { isReadAtStartup, whyNotDynamic } from './security.ts'
 import { brokerSetting, complaintOf, type Settings } from './settings.ts'
 import { effectiveValue, enablesTier } from './topic-log-config.ts'
@@ -267,7 +269,9 @@ function checkTopic(
       'remote.log.delete.on.disable=true, or keep them with remote.log.copy.disable=true'
     )
   }
-  if (!enablesTier(current) && !settings.boolean('remote.log.storage.system.enable')) {
+  const isAvailable =
+    settings.boolean('remote.log.storage.system.enable') && storeConfigOf(settings) !== undefined
+  if (!enablesTier(current) && !isAvailable) {
     return (
       'remote.storage.enable needs remote.log.storage.system.enable=true and an object store ' +
       'on every node'

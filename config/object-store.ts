@@ -36,9 +36,6 @@ export function storeConfigOf(settings: TextSettings): StoreConfig | undefined {
   const prefix = parts.map((part) => `${part}/`).join('')
   if (root !== undefined) return { location: { kind: 'directory', root }, prefix }
   if (bucket !== undefined) return { location: s3Location(bucket, get), prefix }
-  if (get('remote.log.storage.system.enable') === 'true') {
-    throw new UserError(`remote.log.storage.system.enable is true, but ${NO_STORE}`)
-  }
   return undefined
 }
 

@@ -1,6 +1,7 @@
 /**
  * Compares docs/reference/metrics.md with the metrics that three running nodes export under load.
  */
+
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -10,6 +11,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { planNodes } from '../../cli/dev/dev-node.ts'
+import { remoteRequests } from '../../client/admin/requests.ts'
+import { createTopic } from '../../client/admin/topics.ts'
 import { Cluster } from '../../client/cluster.ts'
 import { Consumer } from '../../client/consumer.ts'
 import { GroupMember } from '../../client/group-member.ts'
@@ -27,6 +30,8 @@ const SENDS = 80
 const OF_CERTIFICATES = 'odradek_certificate_'
 /** Exported only while a node has a finding; see chaos-tests/sim/scenarios/health.test.ts. */
 const OF_FINDINGS = 'odradek_health_finding_seconds gauge'
+/** Exported only while the object store is unavailable. */
+const OF_OUTAGES = 'odradek_store_outage_disk_seconds gauge'
 const TOO_LARGE_BYTES = 2_000_000
 
 /** Returns the name and type of each metric family in docs/reference/metrics.md. */
@@ -96,7 +101,7 @@ describe('tools/deploy/live-metrics', () => {
   before(async () => {
     const first = await freeDevPort(NODES)
     plans = planNodes('', NODES, first)
-    const args = ['dev', '--ephemeral', '--port', String(first)]
+    const args = ['dev', '--ephemeral', '--tiered', '--port', String(first)]
     dev = spawn(process.execPath, [join(ROOT, 'dist/node/odradek.cjs'), ...args], {
       stdio: ['ignore', 'pipe', 'ignore'],
     })
@@ -121,6 +126,8 @@ describe('tools/deploy/live-metrics', () => {
 
   it('nodes under load export exactly the families in docs/reference/metrics.md', async () => {
     const client = cluster!
+    const configs = { 'remote.storage.enable': true }
+    await createTopic(remoteRequests(client), { name: TOPIC, configs })
     const producer = new Producer(client)
     for (let i = 0; i < SENDS; i++) {
       await producer.send(TOPIC, [{ key: Buffer.from('k'), value: Buffer.from(`${i}`) }])
@@ -147,7 +154,7 @@ describe('tools/deploy/live-metrics', () => {
     process.kill(lastPid, 'SIGKILL')
     const wanted = listed().filter((family) => !family.startsWith(OF_CERTIFICATES))
     assert.ok(wanted.length > 100)
-    const lasting = wanted.filter((family) => family !== OF_FINDINGS)
+    const lasting = wanted.filter((family) => ![OF_FINDINGS, OF_OUTAGES].includes(family))
     const missing = () => lasting.filter((family) => !families.has(family))
     await eventually('all families', LIMIT_MS, async () => {
       for (const family of await shown(ports.slice(0, -1))) families.add(family)
