@@ -15,8 +15,8 @@ type EncodedNotes = Notes & { readonly tie?: string }
 export function metadataOf(transactionalId: string, progress: Progress): string {
   const { timeMs = -1, reachedMs = -1, processed, delayMs = -1 } = progress
   const { toOffset = -1, last, hasNoTie } = processed ?? {}
-  const { isLogged, loops, reports } = progress
-  const json = JSON.stringify({ isLogged, loops, reports, tie: hasNoTie ? undefined : last?.tie })
+  const { loggedAs, loops, reports } = progress
+  const json = JSON.stringify({ loggedAs, loops, reports, tie: hasNoTie ? undefined : last?.tie })
   const notes = json === '{}' ? -1 : BigInt(`0x${Buffer.from(json).toString('hex')}`)
   const sorted = [toOffset, last?.ms ?? -1, last?.offset ?? -1]
   const numbers = [timeMs, reachedMs, ...sorted, delayMs, notes]

@@ -25,8 +25,8 @@ export interface Processed {
 
 /** What an instance records with an offset, beyond the fields that version 0.1 knows. */
 export interface Notes {
-  /** Whether the changelog of the topic's table has the rows as of the offset. */
-  readonly isLogged?: true
+  /** The name of the table whose changelog has the topic's rows as of the offset. */
+  readonly loggedAs?: string
   /** The handlers that are known to write to input topics, as `HANDLER TOPIC`. */
   readonly loops?: readonly string[]
   /** The task's encoded reports for the input topics that it writes to, by topic. */

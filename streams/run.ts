@@ -581,8 +581,9 @@ export class Run implements Holder {
   async #load({ topic, partition, offset, metadata }: CommittedPosition) {
     // Another instance discovered this new partition first.
     if (!this.#topics.knows({ topic, partition })) await this.#topics.check()
-    const from =
-      offset ?? (await this.#fetcher.startOf({ topic, partition }, startAtOf(this.#app, topic)))
+    const isAdded = this.#topics.isAdded({ topic, partition })
+    const startAt = isAdded ? 'earliest' : startAtOf(this.#app, topic)
+    const from = offset ?? (await this.#fetcher.startOf({ topic, partition }, startAt))
     const position = { topic, partition, offset: from, ...progressIn(metadata) }
     const { facts } = this.#topics
     const access: StoreAccess = {

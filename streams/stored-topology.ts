@@ -8,7 +8,7 @@ import { hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import { Producer } from '../client/producer.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../wire/errors.ts'
-import { type Definition, inputsOf } from './definition.ts'
+import { changelogOf, type Definition, inputsOf } from './definition.ts'
 import { RecordQueue } from './flow/record-queue.ts'
 import { isWatermark } from './flow/time/reports.ts'
 import { stampOf } from './flow/time/stamp-headers.ts'
@@ -20,8 +20,10 @@ import { partitionsOfMade } from './topic-setup.ts'
 import {
   compareTopology,
   newNamesOf,
+  removedWorkOf,
   stateTopicsOf,
   strandedRecords,
+  strandedState,
   type Topology,
   topologyTopicOf,
 } from './topology.ts'
@@ -65,6 +67,9 @@ export class StoredTopology {
     const stored = JSON.parse(text ?? '{}') as Topology
     const exists = (topic: string) => !hasRun || existing[topics.indexOf(topic)] === true
     const next = compareTopology(app, { stored: hasRun ? stored : {}, exists, log: this.#log })
+    for (const name of removedWorkOf(stored, next)) {
+      if (await this.#hasEntries(name)) throw strandedState(app.name, name)
+    }
     this.topology = next
     this.#text = text
     // Once its topics exist, nothing else tells that an operator is new.
@@ -90,16 +95,31 @@ export class StoredTopology {
   }
 
   /** Returns the committed records of the topic, by key. */
-  async read(): Promise<Map<string, string | undefined>> {
-    const source = { name: KEY, changelog: this.#topic }
-    const changelog = await TopicChangelog.open(this.#cluster, source, 0, async () => {})
-    const found = new Map<string, string | undefined>()
+  read(): Promise<Map<string, string>> {
+    return this.#read(this.#topic, 0)
+  }
+
+  async #hasEntries(name: string): Promise<boolean> {
+    const topic = changelogOf(this.#app.name, name)
+    if (!(await this.#exists(topic))) return false
+    for (const partition of (await this.#cluster.refresh(topic)).partitions.keys()) {
+      if ((await this.#read(topic, partition)).size > 0) return true
+    }
+    return false
+  }
+
+  async #read(topic: string, partition: number): Promise<Map<string, string>> {
+    const source = { name: KEY, changelog: topic }
+    const changelog = await TopicChangelog.open(this.#cluster, source, partition, async () => {})
+    const found = new Map<string, string>()
     for await (const { changes } of changelog.read(
       await changelog.start(),
       await changelog.end(),
     )) {
-      for (const [key, kept] of changes)
-        found.set(key, kept ? String(bytesOf(kept.value)) : undefined)
+      for (const [key, kept] of changes) {
+        if (kept === null) found.delete(key)
+        else found.set(key, String(bytesOf(kept.value)))
+      }
     }
     return found
   }

@@ -74,16 +74,18 @@ async function backfillOf(
 
 /** Restores a table as of its committed offset, from its changelog or else from its topic. */
 async function loadTable(access: StoreAccess, store: Store, position: Position) {
-  const { topic, partition, offset, isLogged } = position
+  const { topic, partition, offset, loggedAs } = position
   const changelog = access.backupOf(store)
   const fromTopic = () => access.open(sourceOf(store), partition, offset)
   if (changelog === undefined) return { committed: await fromTopic() }
   const backup = { name: store.name, changelog }
   // Every release keeps the changelog of a table whose topic is not compacted up to date.
   const isCurrent =
-    isLogged === true ||
+    loggedAs === store.name ||
     offset === 0 ||
-    (!access.isCompacted(topic) && !(await access.isEmpty(backup, partition)))
+    (loggedAs === undefined &&
+      !access.isCompacted(topic) &&
+      !(await access.isEmpty(backup, partition)))
   if (isCurrent) return { committed: await access.open(backup, partition) }
   const rows = new Map<string, Kept | null>()
   const copy = await fromTopic()

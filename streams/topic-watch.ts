@@ -12,6 +12,7 @@ export class TopicWatch {
   readonly #app: Definition
   readonly #log: Log
   readonly #counts = new Map<string, number>()
+  #firstCounts: ReadonlyMap<string, number> = new Map()
 
   constructor(cluster: Cluster, app: Definition, log: Log) {
     this.#cluster = cluster
@@ -24,6 +25,7 @@ export class TopicWatch {
   async prepare(): Promise<void> {
     await this.facts.readRetention()
     await this.#setUp()
+    this.#firstCounts = new Map(this.#counts)
     await this.#readFacts()
   }
 
@@ -41,6 +43,11 @@ export class TopicWatch {
 
   knows({ topic, partition }: Place): boolean {
     return partition < (this.#counts.get(topic) ?? 0)
+  }
+
+  /** Whether a partition was added while the application was running. */
+  isAdded({ topic, partition }: Place): boolean {
+    return partition >= (this.#firstCounts.get(topic) ?? Number.POSITIVE_INFINITY)
   }
 
   async #setUp(): Promise<void> {

@@ -1,90 +1,92 @@
-/**
- * Tests releases that change the operators. `chaos-tests/streams/releases.suite.ts` uses a cluster.
- */
+/** Tests that a change between releases either gives right results or stops the start. */
 import assert from 'node:assert/strict'
-import { app, type Builder, hopping, json, string, type Table, topic } from './app.ts'
+import { app, type Builder, json, session, string, topic, tumbling } from './app.ts'
 import { driver } from './testing/driver.ts'
 
-const people = topic('people', { key: string, value: string })
-const cities = topic('cities', { key: string, value: string })
-const release = <R>(build: (rows: Table<string, string>, t: Builder) => R) => {
-  return app('census', (t) => build(t.table('people', people), t))
+const [a, b, out] = ['a', 'b', 'out'].map((name) => {
+  return topic(name, { key: string, value: json<number>() })
+}) as [Numbers, Numbers, Numbers]
+type Numbers = ReturnType<typeof topic<string, number>>
+type Release = (t: Builder, isNext: boolean) => unknown
+
+const SUM = {
+  init: () => 0,
+  add(sum: number, value: number) {
+    if (value < 0) throw new Error('negative')
+    return sum + value
+  },
+  subtract: (sum: number, value: number) => sum - value,
 }
-const counting = (groups: string, counts: string) => {
-  return release((rows) => ({ counts: rows.groupBy(groups, String, string).count(counts) }))
+const INCOMPATIBLE: Record<string, Release> = {
+  'the topic of a table': (t, isNext) => t.table('rows', isNext ? b : a),
+  'the table that a groupBy follows': (t, isNext) =>
+    t
+      .table('rows', a)
+      .map(isNext ? 'new' : 'old', Math.abs)
+      .groupBy('g', String, string)
+      .count('n'),
+  'the right table of a joinBy': (t, isNext) =>
+    t.table('a', a).joinBy('j', t.table(isNext ? 'new' : 'old', b), String, () => 1),
+  'the kind of a table join': (t, isNext) => {
+    const [left, right] = [t.table('a', a), t.table('b', b)]
+    return isNext ? left.outerJoin('j', right, () => 1) : left.join('j', right, () => 1)
+  },
+  'the kind of a joinBy': (t, isNext) => {
+    const [left, right] = [t.table('a', a), t.table('b', b)]
+    if (isNext) return left.leftJoinBy('j', right, String, () => 1)
+    return left.joinBy('j', right, String, () => 1)
+  },
+  'the gap of a session': (t, isNext) =>
+    t
+      .stream(a)
+      .window(session(isNext ? '5m' : '1m', { grace: 0 }))
+      .count('n'),
+  'count to countDistinct': (t, isNext) =>
+    isNext ? t.stream(a).countDistinct('n', String) : t.stream(a).count('n'),
+  'the grace of a countDistinct': (t, isNext) =>
+    t
+      .stream(a)
+      .window(tumbling('1h', { grace: isNext ? 20 : 10 }))
+      .countDistinct('n', String),
+  'the deadLetter of a table with skipped rows': (t, isNext) =>
+    t
+      .table('rows', a, isNext ? {} : { deadLetter: 'dead' })
+      .groupBy('g', () => 'all', string)
+      .aggregate('sum', SUM),
 }
 
-async function withRows<R>(first: ReturnType<typeof release<R>>) {
-  const d = driver(first)
-  for (const [at, city] of ['Brno', 'Brno', 'Oslo'].entries()) await d.send(people, `p${at}`, city)
-  await d.send(cities, 'Brno', 'CZ')
-  return d
-}
+describe('streams/topology', () => {
+  for (const [change, release] of Object.entries(INCOMPATIBLE)) {
+    it(`stops a release that changes ${change}`, async () => {
+      const version = (isNext: boolean) => app('shop', (t) => void release(t, isNext))
+      const d = driver(version(false))
+      await d.send(a, 'k', -1)
+      await d.upgrade(version(false))
+      await assert.rejects(d.upgrade(version(true)), /new name/)
+    })
+  }
 
-describe('a release', () => {
-  it('builds the operators that it adds to a table from its rows, once', async () => {
-    const first = await withRows(release(() => {}))
-    const d = await first.upgrade(
-      release((rows, t) => {
-        const countries = rows.joinBy(
-          'countries',
-          t.table('cities', cities),
-          String,
-          (_, row) => row,
-        )
-        return {
-          byCity: rows.groupBy('by-city', String, string).count('per-city'),
-          byCountry: countries.groupBy('by-country', String, string).count('per-country'),
-          lengths: rows.map('lengths', ({ length }) => length),
-        }
-      }),
-    )
-    await d.crash()
-    await d.send(people, 'p2', 'Brno')
-    const { byCity, byCountry, lengths } = d.stores
-    const found = [byCity.get('Brno'), byCity.get('Oslo'), byCountry.get('CZ'), lengths.get('p0')]
-    assert.deepEqual(await Promise.all(found), [3, 0, 3, 4])
-  })
-
-  it('cannot combine old and new parts of a grouping', async () => {
-    const d = await withRows(counting('groups', 'counts'))
-    await assert.rejects(d.upgrade(counting('groups', 'other')), /other is new, but groups has/)
-    await assert.rejects(d.upgrade(counting('other', 'counts')), /would add all rows to counts/)
-    const next = await d.upgrade(counting('groups-2', 'counts-2'))
-    assert.equal(await next.stores.counts.get('Brno'), 2)
-    await assert.rejects(d.upgrade(counting('groups', 'counts')), /groups has missed the changes/)
-  })
-
-  it('cannot change the interval of hopping windows under the same name', async () => {
-    const hops = (every: number) => {
-      return app('hops', (t) =>
+  it('keeps the rows of a table that is renamed, and renamed back', async () => {
+    const version = (name: string) =>
+      app('shop', (t) =>
         t
-          .stream(people)
-          .window(hopping(10, { every, grace: 0 }))
-          .count('n'),
+          .stream(b)
+          .leftLookup(t.table(name, a), (_, row) => row ?? 0)
+          .to(out),
       )
+    const d = driver(version('old'))
+    await d.send(a, 'k', 1)
+    for (const [value, name] of [
+      [2, 'new'],
+      [3, 'old'],
+    ] as const) {
+      await d.upgrade(version(name))
+      await d.send(b, 'k', 0)
+      await d.send(a, 'k', value)
     }
-    await assert.rejects(driver(hops(5)).upgrade(hops(2)), /every 5 ms but is now declared/)
-  })
-
-  it('reports state that now receives other keys, or that has missed records', async () => {
-    const counts = (by: 'key' | 'value' | 'nothing') => {
-      return app('counts', (t) => {
-        const stream = t.stream(people)
-        if (by !== 'nothing')
-          (by === 'key' ? stream : stream.keyBy('by', String, string)).count('n')
-      })
-    }
-    const d = driver(counts('value'))
-    for (const by of ['key', 'key', 'nothing', 'key'] as const) await d.upgrade(counts(by))
-    const reused = { event: 'streams.state_reused', operator: 'n' }
-    assert.deepEqual(d.logFields, [reused, reused])
-  })
-
-  it('cannot change the codec of keys to JSON', async () => {
-    const counts = (key: typeof string) => {
-      return app('counts', (t) => t.stream(people).keyBy('by', String, key).count('n'))
-    }
-    await assert.rejects(driver(counts(string)).upgrade(counts(json())), /with JSON keys/)
+    assert.deepEqual(
+      d.read(out).map(({ value }) => value),
+      [1, 2],
+    )
   })
 })

@@ -8,6 +8,7 @@ import { changelogOf, type Definition } from './definition.ts'
 import { Dataflow, reachable } from './flow/dataflow.ts'
 import type { Node } from './flow/graph.ts'
 import { formOf } from './flow/store-form.ts'
+import { ROW_CHANGES } from './flow/table.ts'
 
 export interface OperatorState {
   /** What the entries of its store mean. A release must not change this. */
@@ -15,6 +16,8 @@ export interface OperatorState {
   /** The topics whose keys it has. */
   readonly keys: string
   readonly isRemoved?: true
+  /** Set if other state is wrong without the entries of this store. */
+  readonly holdsWork?: true
   /** For an operator that was added to a table with rows, how often that has happened. */
   readonly addedCount?: number
 }
@@ -45,7 +48,7 @@ export function newNamesOf({ parts }: Definition, exists: Comparison['exists']):
 }
 
 function topicOf({ follows, store }: Node): string | undefined {
-  return follows?.topic ?? (store?.isCopy === false ? store.changelog : undefined)
+  return follows?.topic ?? (store?.isGlobal === true ? undefined : store?.changelog)
 }
 
 export interface Comparison {
@@ -69,14 +72,29 @@ export function compareTopology(app: Definition, { stored, exists, log }: Compar
     const own = { form: describeForm(node), keys: keysOf(flow, node) }
     const before = stored[id]
     const { addedCount = 0, isRemoved } = before ?? {}
-    const isNew = !exists(topic)
+    const isNew = node.store?.isCopy !== true && !exists(topic)
     if (!isNew && before !== undefined) checkSame(app.name, name, node, before, own, log)
     if (node.follows !== undefined) checkFollowers(flow, node, exists, stored)
     const isAdded = node.follows !== undefined && isNew && (before === undefined || isRemoved)
     const count = addedCount + Number(isAdded === true)
-    next[id] = { ...own, ...(count > 0 && { addedCount: count }) }
+    const holdsWork = node.pending?.edge !== undefined || node.kind === 'skipped rows'
+    next[id] = { ...own, ...(count > 0 && { addedCount: count }), ...(holdsWork && { holdsWork }) }
   }
   return next
+}
+
+/** Returns the stores that a release removes, and that must be empty for that. */
+export function removedWorkOf(stored: Topology, next: Topology): string[] {
+  return Object.entries(stored)
+    .flatMap(([name, { holdsWork, isRemoved }]) =>
+      holdsWork && !isRemoved && next[name]?.isRemoved ? [name] : [],
+    )
+    .filter((name) => {
+      // The rows that a groupBy has skipped do not matter once it is gone too.
+      return (
+        next[name.replace(/-skipped$/, ' input')]?.isRemoved !== true || !name.endsWith('-skipped')
+      )
+    })
 }
 
 /** Returns the state of an operator that follows a table. */
@@ -107,6 +125,7 @@ function checkSame(
         'give it and its aggregations new names, so that they are built from the current rows',
     )
   }
+  if (node.store?.isCopy === true || node.pending !== undefined) return
   const fields = { event: 'streams.state_reused', operator: name }
   const advice = 'give it a new name unless you want to keep that state'
   if (before.isRemoved) {
@@ -147,12 +166,23 @@ function checkFollowers(
   )
 }
 
-function describeForm({ store, kind }: Node): string {
-  if (store === undefined) return 'the changes of a table'
-  const { advanceMs = store.sizeMs, sizeMs, key } = store
-  const every = advanceMs === sizeMs ? '' : ` every ${advanceMs} ms`
-  const form = kind === 'distinct' || kind === 'expiry' ? `the keys of ${kind}` : formOf(store)
-  return `${form}${every}${key.name === 'json' ? ' with JSON keys' : ''}`
+/** Describes everything that the entries of a store depend on, apart from the user's functions. */
+function describeForm({ store, kind, inputs }: Node): string {
+  const tables = inputs.flatMap(({ node, port }) => (port === ROW_CHANGES ? [node.name] : []))
+  const from = tables.length === 0 ? '' : ` from ${tables.join(' and ')}`
+  if (store === undefined) return `the changes of a table${from}`
+  if (store.isCopy) return `a copy of ${store.changelog}`
+  const { advanceMs = store.sizeMs, sizeMs, key, detail } = store
+  const isJoin = store.kind === 'table' && /join/i.test(kind)
+  return [
+    kind === 'distinct' || kind === 'expiry' ? `the keys of ${kind}` : formOf(store),
+    advanceMs === sizeMs ? '' : ` every ${advanceMs} ms`,
+    store.kind === 'session' ? ` with a gap of ${store.reachMs / 2} ms` : '',
+    detail === undefined ? '' : ` ${detail}`,
+    isJoin ? ` of ${kind}` : '',
+    from,
+    key.name === 'json' ? ' with JSON keys' : '',
+  ].join('')
 }
 
 function keysOf(flow: Dataflow, node: Node): string {
@@ -167,5 +197,16 @@ export function strandedRecords(app: string, topic: string): UserError {
     `${app} no longer reads ${topic}, which has records that were never processed. Run the ` +
       'previous program in one process with start({ drain: true }) until it finishes, or discard ' +
       `the records with: npx odradek topic delete ${topic}`,
+  )
+}
+
+/** The error for a store that `removedWorkOf` has returned, and that has entries. */
+export function strandedState(app: string, name: string): UserError {
+  const remedy = name.endsWith('-skipped')
+    ? 'Keep deadLetter on its table, or give the groupBy and its aggregations new names'
+    : 'Run the previous program in one process with start({ drain: true }) until it finishes'
+  return new UserError(
+    `${app} no longer has the store ${name}, whose entries its results depend on. ${remedy}. ` +
+      `To discard the entries, run: npx odradek topic delete ${changelogOf(app, name)}`,
   )
 }

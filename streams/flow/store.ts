@@ -29,6 +29,8 @@ export interface Store {
   readonly reachMs: number
   /** How long windows are retained. Undefined means forever. */
   readonly retentionMs: number | undefined
+  /** Anything else that the meaning of the entries depends on, for comparing releases. */
+  readonly detail?: string
   /** The name of the changelog topic. */
   readonly changelog: string
   /** Whether an entry's partition can be computed from its key. False if the keys are windows. */

@@ -618,16 +618,17 @@ export class Flow {
 
   /** Builds the operators that keep state for each key. */
   #byKey(from: Edge) {
-    const sumsOf = (input: Edge) => {
+    const sumsOf = (input: Edge, detail: Detail = {}) => {
       return this.#sums((name, fold, codec) => {
-        const store = this.#store('table', name, keyOf(from, name), codec)
+        const store = { ...this.#store('table', name, keyOf(from, name), codec), ...detail }
         return this.#tableOf(this.#add(aggregate(input, store, fold)), store.key, codec)
       }, from.value)
     }
     return {
       ...sumsOf(from),
       countDistinct: (name: string, by: Change) => {
-        return sumsOf(this.#distinct(from, `${name}-seen`, { by, untilMs: undefined })).count(name)
+        const first = this.#distinct(from, `${name}-seen`, { by, untilMs: undefined })
+        return sumsOf(first, { detail: 'of distinct counts' }).count(name)
       },
       distinct: (name: string, options: DistinctOptions<unknown, unknown> = {}) => {
         noteOptions(name, options, { by: true, within: true })
@@ -649,7 +650,9 @@ export class Flow {
           const span = spanOf(windows)
           const untilMs = (ms: number) => closesAtMs(span, firstStartMs(windows, ms))
           const first = this.#distinct(from, `${name}-seen`, { by, untilMs, isByDeadline: true })
-          return this.#windowed(first, windows).count(name)
+          // The values that have been seen are stored under the time at which their window closes.
+          const detail = `of distinct counts with a grace of ${windows.graceMs} ms`
+          return this.#windowed(first, windows, { detail }).count(name)
         },
       }),
     }
@@ -662,9 +665,10 @@ export class Flow {
     return { node, port: 'results', key: from.key, value: from.value }
   }
 
-  #windowed(from: Edge, windows: AnyWindows) {
+  #windowed(from: Edge, windows: AnyWindows, detail: Detail = {}) {
     return this.#sums((name, fold, codec): object => {
-      const store = { ...this.#store('table', name, keyOf(from, name), codec), ...spanOf(windows) }
+      const own = this.#store('table', name, keyOf(from, name), codec)
+      const store = { ...own, ...spanOf(windows), ...detail }
       const made =
         windows.kind === 'time'
           ? aggregateTimeWindows(from, store, windows, fold)
@@ -788,6 +792,7 @@ export class Flow {
 }
 
 type Row = { readonly key: unknown; readonly value: unknown }
+type Detail = Pick<Store, 'detail'>
 type Test = RecordFunction<boolean>
 type Change = RecordFunction<unknown>
 type Join = (a: unknown, b: unknown, key: unknown) => unknown

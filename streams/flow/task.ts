@@ -360,7 +360,7 @@ export class Task implements StepsOwner, Worker {
       const position = this.#positionOf(input)
       const table = input.nodes[0]!.store
       const isLogged = table !== undefined && this.#deps.backupOf(table) !== undefined
-      input.committed = { ...position, ...notes, ...(isLogged && { isLogged }) }
+      input.committed = { ...position, ...notes, ...(isLogged && { loggedAs: table.name }) }
       input.doneCount = input.nextOffset - position.offset
     }
     return { outputs: this.#steps.results.take(), stores, reports }

@@ -31,8 +31,10 @@ import { MemoryStore } from '../state/memory-store.ts'
 import { loadStores } from '../task-stores.ts'
 import {
   compareTopology,
+  removedWorkOf,
   stateTopicsOf,
   strandedRecords,
+  strandedState,
   type Topology,
   topologyTopicOf,
 } from '../topology.ts'
@@ -223,7 +225,16 @@ export class Driver<R = unknown> {
           })
     if (stranded !== undefined) throw strandedRecords(app.name, stranded.topic)
     const exists = (topic: string) => this.#created.size === 0 || this.#created.has(topic)
-    this.#topology = compareTopology(app, { stored: this.#topology, exists, log: this.#log })
+    const next = compareTopology(app, { stored: this.#topology, exists, log: this.#log })
+    const unfinished = removedWorkOf(this.#topology, next).find((name) => {
+      return this.#tasks.partitions.some(({ index }) => {
+        const written = this.#written(changelogOf(app.name, name), index)
+        const entries = new Map(written.map(({ key, value }) => [textOf(key!), value]))
+        return [...entries.values()].some((value) => value !== null)
+      })
+    })
+    if (unfinished !== undefined) throw strandedState(app.name, unfinished)
+    this.#topology = next
     for (const topic of [...inputs, ...stateTopicsOf(app)]) this.#created.add(topic)
   }
 
