@@ -116,7 +116,8 @@ export class BatchWriter {
       const isTransactional = transaction !== undefined
       const bytes = encodeBatch(records, { compression, isTransactional, ...producer })
       sent.sizeBytes = bytes.length
-      return persist(this.#cluster, deadlineMs, () => this.#attempt(batch, bytes))
+      const onRetry = () => this.#cluster.onWriteRetried()
+      return persist(this.#cluster, deadlineMs, () => this.#attempt(batch, bytes), onRetry)
     }
     if (acks === 1) return send(NOT_IDEMPOTENT)
     const name = `${topic}/${partition}`

@@ -53,6 +53,7 @@ export class Cluster {
   readonly #pins = new Map<string, string>()
   readonly #pauses = new Map<Timer, () => void>()
   #controllerId = -1
+  #writeFailedMs = Number.NEGATIVE_INFINITY
   #isClosed = false
 
   constructor(deps: ClientDeps, options: ClusterOptions) {
@@ -88,9 +89,14 @@ export class Cluster {
     return this.#nodes.knowsAny
   }
 
-  /** The monotonic time at which a connection or a request to a node last failed. */
+  /** The monotonic time at which a connection, a request or an attempt to write last failed. */
   get failedMs(): number {
-    return this.#nodes.failedMs
+    return Math.max(this.#nodes.failedMs, this.#writeFailedMs)
+  }
+
+  /** Records that a write is being retried after a temporary error. */
+  onWriteRetried(): void {
+    this.#writeFailedMs = this.clock.monotonicMs()
   }
 
   /** The monotonic time at which the oldest request without a response was sent. */

@@ -53,6 +53,33 @@ describe('odradek/client', function () {
     assert.deepEqual(await f.readAll(deadLetter), [])
   })
 
+  it('dead-letters no record whose send waits for enough replicas', async () => {
+    await using f = await fixture(brokers())
+    const [output, deadLetter] = [f.another(), f.another()]
+    await f.client.admin.createTopics([output, deadLetter], { partitions: 1 })
+    const require = (count: number) =>
+      f.client.admin.alterConfigs({ topic: output.name }, { 'min.insync.replicas': count })
+    await require(3)
+    await cluster.nodes[2]!.kill()
+    await using g = await fixture(brokers(), 1)
+    await g.fill(0, 1)
+    const options = { group: g.group, timeout: 400, deadLetter: deadLetter.name, commitEvery: 50 }
+    await g.client.consume(g.numbers, options, async (_, { signal }) => {
+      signal.addEventListener('abort', () => void require(2))
+      await g.client.send(output, { value: 0 })
+    })
+    await eventually('it has committed', async () => (await g.committed()) === 1)
+    await cluster.nodes[2]!.start()
+    assert.deepEqual(await g.readAll(deadLetter), [])
+  })
+
+  it('rejects options for an admin method that takes none', async () => {
+    await using f = await fixture(brokers())
+    const grow = f.client.admin.createPartitions as (...given: unknown[]) => Promise<void>
+    await assert.rejects(grow(f.numbers, 2, { validateOnly: true }), /takes no more options/)
+    assert.equal((await f.client.admin.describeTopic(f.numbers)).partitions.length, 1)
+  })
+
   it('gives up after connectTimeout on a server that closes every connection', async () => {
     const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
     await once(server, 'listening')

@@ -78,11 +78,20 @@ const HANGING_FIELDS: OptionNames<HangingFilter> = {
   producerId: true,
   startOffset: true,
 }
+/** `Function.length` does not count an argument that has a default. */
+const WITH_DEFAULT_ARGUMENT: readonly (keyof Admin)[] = [
+  'createTopics',
+  'deleteTopics',
+  'listAcls',
+  'findHangingTransactions',
+  'abortHangingTransactions',
+  'replayDeadLetters',
+]
 const INT16_MAX = 0x7fff
 
 export function adminOf(cluster: Cluster, random: Random): Admin {
   const requests = remoteRequests(cluster)
-  return {
+  return withoutExtraOptions({
     ...topicMethods(requests),
     ...groupMethods(requests),
     ...settingMethods(requests),
@@ -90,7 +99,22 @@ export function adminOf(cluster: Cluster, random: Random): Admin {
     ...userMethods(requests, random),
     replayDeadLetters: async (queue, options = {}) =>
       replayDeadLetters(cluster, nameOf(queue), options),
-  }
+  })
+}
+
+/** Rejects options for a method that takes none, because one such as `dryRun` would be ignored. */
+function withoutExtraOptions(admin: Admin): Admin {
+  const methods = Object.entries(admin) as [keyof Admin, (...given: unknown[]) => unknown][]
+  const checkedMethods = methods.map(([name, method]) => {
+    const count = method.length + Number(WITH_DEFAULT_ARGUMENT.includes(name))
+    const isOptions = (one: unknown) => typeof one === 'object' && !Array.isArray(one)
+    const call = async (...given: unknown[]) => {
+      if (given.slice(count).some(isOptions)) throw new UserError(`${name}() takes no more options`)
+      return method(...given)
+    }
+    return [name, call]
+  })
+  return Object.fromEntries(checkedMethods) as Admin
 }
 
 function topicMethods(requests: AdminRequests) {
@@ -248,6 +272,7 @@ async function resetOffsets(
     throw new UserError('partitions requires topic')
   for (const partition of list('partitions', partitions ?? [])) between('a partition', partition, 0)
   const isShift = typeof to === 'object' && to !== null && 'shift' in to
+  if (isShift) checkOptionNames('to', to, { shift: true })
   const limit = Number.MAX_SAFE_INTEGER
   const target = isShift ? { shift: between('shift', to.shift, -limit, limit) } : placeOf('to', to)
   const group = await groupOf(requests, name)

@@ -7,6 +7,7 @@ import {
   INVALID_PARTITIONS,
   LEADER_NOT_AVAILABLE,
   TOPIC_ALREADY_EXISTS,
+  UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
@@ -60,16 +61,25 @@ export function createTopic(requests: AdminRequests, topic: NewTopic, validateOn
   )
 }
 
-export function deleteTopic(requests: AdminRequests, name: string): Promise<void> {
+/** A retry names the topic by its ID, because another topic may have taken the name by then. */
+export async function deleteTopic(requests: AdminRequests, name: string): Promise<void> {
   const { timeoutMs } = requests
+  const topicId = await readMetadata(requests, [name]).then(
+    ({ topics }) => topics[0]?.topicId ?? ZERO_UUID,
+    () => ZERO_UUID,
+  )
+  let attempts = 0
   const body = (version: number) => {
     if (version < TOPICS_SINCE) return { topicNames: [name], timeoutMs }
-    return { topics: [{ name, topicId: ZERO_UUID }], timeoutMs }
+    const isById = ++attempts > 1 && topicId !== ZERO_UUID
+    return { topics: [isById ? { name: null, topicId } : { name, topicId: ZERO_UUID }], timeoutMs }
   }
-  return askOnce(
+  await askOnce(
     requests,
     { to: 'controller', api: deleteTopics, body },
-    ({ responses }) => void found(responses[0], name),
+    ({ responses: [one] }) => {
+      if (one?.errorCode !== UNKNOWN_TOPIC_ID) found(one, name)
+    },
     ifMissing(UNKNOWN_TOPIC_OR_PARTITION),
   )
 }

@@ -44,7 +44,7 @@ export class Transactions {
   readonly #timeoutMs: number
   /** Tells a nested call, which would wait for itself, from a concurrent one. */
   readonly #enclosing = new AsyncLocalStorage<Calls>()
-  #last: Promise<unknown> = Promise.resolve()
+  #last: Promise<unknown>
   #lastAttempt: Attempt | undefined
   /** Set when a commit has an unknown outcome. Repeating that work could write it twice. */
   #inDoubt: Error | undefined
@@ -61,6 +61,9 @@ export class Transactions {
       transactionalId: id,
       transactionTimeoutMs,
     })
+    // A predecessor's open transaction blocks the consumer that would start the first one here.
+    // If this fails, the first transaction tries again and reports the error.
+    this.#last = this.#reset().catch(() => {})
   }
 
   async run<T>(work: Work<T>): Promise<T> {

@@ -29,7 +29,7 @@ function sleepyCluster(brokers: string): Cluster {
 }
 
 /** Loses the response to the first change. */
-function lossy(requests: AdminRequests): AdminRequests {
+function lossy(requests: AdminRequests, meanwhile = async () => {}): AdminRequests {
   let isLost = false
   return {
     ...requests,
@@ -37,6 +37,7 @@ function lossy(requests: AdminRequests): AdminRequests {
       const response = await requests.send(request)
       if (isLost || !request.isChange) return response
       isLost = true
+      await meanwhile()
       throw new ClientError('closed', 'the response was lost')
     },
   }
@@ -60,8 +61,23 @@ export function lostResponseTests(brokers: () => string): void {
     await deleteGroup(requests(), f.group)
     await f.client.admin.setPassword(name, 'secret')
     await eventually('the user is known', () => deleteUser(requests(), name).then(() => true))
+    const recreate = async () => void (await f.client.admin.createTopics([name]))
+    await deleteTopic(lossy(remoteRequests(cluster), recreate), name)
+    await f.client.admin.describeTopic(name)
     await deleteTopic(requests(), name)
     await assert.rejects(f.client.admin.deleteTopics([name]), /does not exist/)
+  })
+
+  it("aborts a predecessor's transaction before its own first one", async () => {
+    await using f = await fixture(brokers())
+    const old = f.client.transactional(f.group).transaction(async (tx) => {
+      await tx.send(f.numbers, { value: 1 })
+      f.client.transactional(f.group)
+      await eventually('it is aborted', async () => {
+        return (await f.client.admin.describeTransaction(f.group)).state === 'Empty'
+      })
+    })
+    await assert.rejects(old, { codeName: 'PRODUCER_FENCED' })
   })
 
   for (const hasSuccessor of [false, true]) {

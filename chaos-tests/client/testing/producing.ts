@@ -153,8 +153,9 @@ export function transactionTests(brokers: () => string): void {
 
   it('is fenced by a newer producer with the same ID', async () => {
     await using f = await fixture(brokers())
-    const [older, newer] = [f.client.transactional(f.group), f.client.transactional(f.group)]
+    const older = f.client.transactional(f.group)
     await older.transaction((tx) => tx.send(f.numbers, { value: 1 }))
+    const newer = f.client.transactional(f.group)
     await newer.transaction((tx) => tx.send(f.numbers, { value: 2 }))
     for (const value of [3, 4])
       await assert.rejects(older.transaction((tx) => tx.send(f.numbers, { value })))
