@@ -9,6 +9,7 @@ import {
   NOT_LEADER_OR_FOLLOWER,
   OUT_OF_ORDER_SEQUENCE_NUMBER,
   UNKNOWN_PRODUCER_ID,
+  UNKNOWN_TOPIC_ID,
 } from '../wire/errors.ts'
 import type { Cluster, TopicOptions } from './cluster.ts'
 import { check, hasCode, KafkaError } from './errors.ts'
@@ -44,6 +45,8 @@ type UnfinishedRecord = Omit<NewRecord, 'key' | 'timestampMs'> & Partial<NewReco
 
 export interface OutgoingBatch {
   readonly topic: string
+  /** The ID of the topic whose partition count has placed the records. */
+  readonly topicId: string
   readonly partition: number
   readonly records: readonly UnfinishedRecord[]
   readonly deadlineMs: number
@@ -81,7 +84,8 @@ export class BatchWriter {
 
   /**
    * Returns the offset of the first record, or -1 if it was not reported. A partition may have only
-   * one batch in progress. Throws KafkaError or ClientError.
+   * one batch in progress. Throws ClientError or KafkaError, with UNKNOWN_TOPIC_ID if the topic has
+   * been recreated.
    */
   async write(batch: OutgoingBatch): Promise<number> {
     const { clock, options } = this.#cluster
@@ -145,15 +149,25 @@ export class BatchWriter {
 
   /** Sends a batch to the leader, following leader hints in the response. */
   async #attempt(batch: OutgoingBatch, records: Buffer): Promise<number> {
-    const { topic, partition } = batch
+    const { topic, topicId, partition } = batch
     try {
       for (let hops = 1; ; hops++) {
+        if ((await this.#cluster.topic(topic, this.#topicOptions)).id !== topicId) {
+          const text = `topic ${topic} was deleted and created again`
+          throw new KafkaError(UNKNOWN_TOPIC_ID, text, true)
+        }
         const { leaderId } = await this.#cluster.leader(topic, partition, this.#topicOptions)
         const { isInDoubt } = batch
         const onSent = () => {
           batch.isInDoubt = true
         }
-        const response = await this.#requests.send(leaderId, { topic, partition, records, onSent })
+        const response = await this.#requests.send(leaderId, {
+          topic,
+          topicId,
+          partition,
+          records,
+          onSent,
+        })
         const { errorCode, errorMessage, baseOffset, currentLeader } = response.result
         if (errorCode === 0) return baseOffset
         if (isBeforeAppend(errorCode)) batch.isInDoubt = isInDoubt

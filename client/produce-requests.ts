@@ -1,12 +1,14 @@
 /** Sends the batches that become ready in one turn of the event loop in one request per broker. */
 
 import { produce } from '../kafka/api/00-produce.ts'
-import type { Infer } from '../wire/schema.ts'
+import { type Infer, ZERO_UUID } from '../wire/schema.ts'
 import type { Cluster } from './cluster.ts'
 import { ClientError } from './errors.ts'
 
 export interface EncodedBatch {
   readonly topic: string
+  /** The zero UUID if the broker does not report topic IDs. */
+  readonly topicId: string
   readonly partition: number
   readonly records: Buffer
   /** Called once the batch may reach the broker. */
@@ -28,7 +30,7 @@ export interface ProduceSettings {
 interface Request {
   readonly batches: EncodedBatch[]
   sizeBytes: number
-  /** Keyed by `topic/partition`. */
+  /** Keyed by `topic/partition`, with the topic's name or ID. */
   readonly results: Promise<ReadonlyMap<string, ProduceResult>>
 }
 
@@ -36,6 +38,7 @@ interface Request {
 const FIRST_CHECK_MS = 250
 /** The last Produce version that uses topic names rather than IDs. */
 const BY_NAME = 12
+const BY_ID = 13
 /** The last Produce version that does not implicitly add partitions to a transaction (KIP-890). */
 const TRANSACTIONAL_VERSION = 11
 /** The Java client's default `max.request.size`, which every broker is configured to accept. */
@@ -64,7 +67,8 @@ export class ProduceRequests {
     request.batches.push(batch)
     request.sizeBytes += batch.records.length
     const name = `${batch.topic}/${batch.partition}`
-    const result = (await request.results).get(name)
+    const results = await request.results
+    const result = results.get(`${batch.topicId}/${batch.partition}`) ?? results.get(name)
     if (result !== undefined) return result
     throw new ClientError('malformed', `the Produce response has no result for ${name}`)
   }
@@ -86,11 +90,13 @@ export class ProduceRequests {
   ): Promise<Map<string, ProduceResult>> {
     const connection = await this.#cluster.leaderNode(leaderId, batches)
     const { timeoutMs } = this.#cluster.options
-    const newest = this.#settings.transactionalId === null ? BY_NAME : TRANSACTIONAL_VERSION
+    const plain = batches.some(({ topicId }) => topicId === ZERO_UUID) ? BY_NAME : BY_ID
+    const newest = this.#settings.transactionalId === null ? plain : TRANSACTIONAL_VERSION
+    const topicData = topicDataOf(batches)
     for (const { onSent } of batches) onSent()
     const asked = connection.request(
       produce,
-      { ...this.#settings, timeoutMs, topicData: topicDataOf(batches) },
+      { ...this.#settings, timeoutMs, topicData },
       timeoutMs * 2,
       Math.min(connection.version(produce as never), newest),
     )
@@ -100,9 +106,9 @@ export class ProduceRequests {
       isElsewhere: () => this.#cluster.isLedElsewhere(leaderId, batches),
     })
     const results = new Map<string, ProduceResult>()
-    for (const { name, partitionResponses } of responses) {
+    for (const { name, topicId, partitionResponses } of responses) {
       for (const result of partitionResponses) {
-        results.set(`${name}/${result.index}`, { result, nodeEndpoints })
+        results.set(`${name || topicId}/${result.index}`, { result, nodeEndpoints })
       }
     }
     return results
@@ -110,10 +116,12 @@ export class ProduceRequests {
 }
 
 function topicDataOf(batches: readonly EncodedBatch[]) {
-  const topics = new Map<string, { index: number; records: Buffer }[]>()
-  for (const { topic, partition, records } of batches) {
-    if (!topics.has(topic)) topics.set(topic, [])
-    topics.get(topic)!.push({ index: partition, records })
+  type Data = { name: string; topicId: string; partitionData: { index: number; records: Buffer }[] }
+  const topics = new Map<string, Data>()
+  for (const { topic: name, topicId, partition, records } of batches) {
+    const key = topicId === ZERO_UUID ? name : topicId
+    if (!topics.has(key)) topics.set(key, { name, topicId, partitionData: [] })
+    topics.get(key)!.partitionData.push({ index: partition, records })
   }
-  return [...topics].map(([name, partitionData]) => ({ name, partitionData }))
+  return [...topics.values()]
 }

@@ -8,6 +8,7 @@
 import {
   MESSAGE_TOO_LARGE,
   RECORD_LIST_TOO_LARGE,
+  UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../wire/errors.ts'
 import { BatchWriter, type BatchWriterOptions, type OutgoingBatch } from './batch-writer.ts'
@@ -55,6 +56,8 @@ interface Call {
   readonly resolve: (result: never) => void
   readonly reject: (error: unknown) => void
   unsettled: number
+  /** The positions of the records that wait to be placed again, in a recreated topic. */
+  displaced: number[] | undefined
   mayHaveBeenWritten: boolean
   error: Error | undefined
 }
@@ -72,6 +75,10 @@ interface TopicQueue {
   readonly unplaced: Call[]
   /** The unsent batches of each partition that is being written. */
   readonly batches: Map<number, Batch[]>
+  /** The topic ID for which all of `batches` were placed. */
+  id: string | undefined
+  /** Called when `batches` becomes empty. */
+  onDrained: (() => void) | undefined
 }
 
 /** The size is half of the default `max.message.bytes`. */
@@ -84,7 +91,7 @@ const RECORD_OBJECT_BYTES = 128
 export const BUFFER_BYTES = 32 * 1024 * 1024
 /**
  * The partition count that places a record is at most twice this old. Nothing in a Produce response
- * reveals that partitions were added, or that the topic was recreated with more of them.
+ * reveals that partitions were added.
  */
 const PLACEMENT_REFRESH_MS = 5000
 /** A batch expires with its first call, so it takes no call that is much younger. */
@@ -164,6 +171,7 @@ export class Producer {
         resolve,
         reject,
         unsettled: records.length,
+        displaced: undefined,
         mayHaveBeenWritten: false,
         error: undefined,
       }
@@ -174,7 +182,7 @@ export class Producer {
       else {
         const text = `sends with ${bufferedBytes} bytes are waiting for the brokers`
         const advice = 'await each send, or client.ready() before it'
-        this.#failWhole(call, new ClientError('overloaded', `${text}; ${advice}`))
+        this.#failUnplaced(call, new ClientError('overloaded', `${text}; ${advice}`))
       }
     })
   }
@@ -182,18 +190,23 @@ export class Producer {
   #enqueue(call: Call): void {
     let queue = this.#topics.get(call.topic)
     if (queue === undefined) {
-      queue = { unplaced: [], batches: new Map() }
+      queue = { unplaced: [], batches: new Map(), id: undefined, onDrained: undefined }
       this.#topics.set(call.topic, queue)
     }
     // Stale leaders do no harm here, because they are looked up again when a batch is sent.
     const view = this.#cluster.known(call.topic)
     const ageMs = this.#cluster.clock.monotonicMs() - (view?.learnedMs ?? -Infinity)
-    const isUsable = view !== undefined && ageMs < 2 * PLACEMENT_REFRESH_MS
+    const isUsable =
+      view !== undefined && ageMs < 2 * PLACEMENT_REFRESH_MS && !holdsOther(queue, view)
     if (queue.unplaced.length === 0 && isUsable && missingPartition(call, view) === undefined) {
       // A failure here is reported by the lookup of a later call.
       if (ageMs > PLACEMENT_REFRESH_MS) this.#writer.refresh(call.topic).catch(() => {})
       this.#place(call, view, queue)
-    } else if (queue.unplaced.push(call) === 1) void this.#placeAfterLookup(call.topic, queue)
+    } else this.#placeLater(call, queue)
+  }
+
+  #placeLater(call: Call, queue: TopicQueue): void {
+    if (queue.unplaced.push(call) === 1) void this.#placeAfterLookup(call.topic, queue)
   }
 
   async #placeAfterLookup(topic: string, queue: TopicQueue): Promise<void> {
@@ -203,18 +216,25 @@ export class Producer {
         const view = await this.#withTopic(topic, () => {
           return persist(this.#cluster, deadlineMs, () => this.#writer.refresh(topic))
         })
-        for (const call of queue.unplaced.splice(0)) {
+        // The batches for a deleted topic of this name come back first, which keeps their order.
+        if (holdsOther(queue, view)) {
+          await new Promise<void>((resolve) => {
+            queue.onDrained = resolve
+          })
+          continue
+        }
+        for (const call of queue.unplaced.splice(0).sort((a, b) => a.serial - b.serial)) {
           const missing = missingPartition(call, view)
           if (missing === undefined) this.#place(call, view, queue)
           else {
             const text = `partition ${topic}-${missing} does not exist`
-            this.#failWhole(call, new KafkaError(UNKNOWN_TOPIC_OR_PARTITION, text, true))
+            this.#failUnplaced(call, new KafkaError(UNKNOWN_TOPIC_OR_PARTITION, text, true))
           }
         }
       } catch (error) {
         const lastMs = this.#mayPass(error) ? this.#lastDeadlineMs(deadlineMs) : Infinity
         for (const call of queue.unplaced.splice(0)) {
-          if (call.deadlineMs <= lastMs) this.#failWhole(call, error as Error)
+          if (call.deadlineMs <= lastMs) this.#failUnplaced(call, error as Error)
           else queue.unplaced.push(call)
         }
       }
@@ -247,7 +267,11 @@ export class Producer {
   #place(call: Call, view: TopicView, queue: TopicQueue): void {
     const { records, deadlineMs } = call
     const limits = this.#options.batch ?? BATCH_LIMITS
-    for (let index = 0; index < records.length; index++) {
+    const displaced = call.displaced?.sort((a, b) => a - b)
+    call.displaced = undefined
+    queue.id = view.id
+    for (let at = 0; at < (displaced ?? records).length; at++) {
+      const index = displaced?.[at] ?? at
       const record = records[index]!
       const partition = record.partition ?? this.#choose(record, view)
       let batches = queue.batches.get(partition)
@@ -303,18 +327,32 @@ export class Producer {
       }
     }
     queue.batches.delete(partition)
-    if (queue.batches.size === 0 && queue.unplaced.length === 0) this.#topics.delete(topic)
+    if (queue.batches.size > 0) return
+    queue.onDrained?.()
+    if (queue.unplaced.length === 0) this.#topics.delete(topic)
   }
 
   /** Settles the records of a batch, and returns the error if the last of them failed. */
   async #deliver(topic: string, partition: number, batch: Batch): Promise<Error | undefined> {
     const { records, calls } = batch
     const { deadlineMs } = calls[0]!
-    const outgoing: OutgoingBatch = { topic, partition, records, deadlineMs, isInDoubt: false }
+    const queue = this.#topics.get(topic)!
+    const outgoing: OutgoingBatch = {
+      topic,
+      topicId: queue.id!,
+      partition,
+      records,
+      deadlineMs,
+      isInDoubt: false,
+    }
     let baseOffset: number
     try {
       baseOffset = await this.#withTopic(topic, () => this.#writer.write(outgoing))
     } catch (error) {
+      if (!outgoing.isInDoubt && hasCode(error, [UNKNOWN_TOPIC_ID]) && error.isFinal) {
+        this.#displace(batch, queue)
+        return undefined
+      }
       const at = outgoing.isInDoubt ? 0 : splitPoint(batch, error)
       if (at === 0) {
         this.#fail(batch, error as Error, outgoing.isInDoubt)
@@ -335,6 +373,14 @@ export class Producer {
     return undefined
   }
 
+  #displace({ calls, indexes }: Batch, queue: TopicQueue): void {
+    for (const [at, call] of calls.entries()) {
+      if (call.displaced?.push(indexes[at]!) !== undefined) continue
+      call.displaced = [indexes[at]!]
+      this.#placeLater(call, queue)
+    }
+  }
+
   #fail({ calls }: Batch, error: Error, mayHaveBeenWritten: boolean): void {
     for (const call of calls) {
       call.error ??= error
@@ -343,9 +389,11 @@ export class Producer {
     }
   }
 
-  #failWhole(call: Call, error: Error): void {
-    call.error = error
-    this.#settle(call)
+  #failUnplaced(call: Call, error: Error): void {
+    call.error ??= error
+    call.unsettled -= (call.displaced ?? call.records).length
+    call.displaced = undefined
+    if (call.unsettled === 0) this.#settle(call)
   }
 
   #settle(call: Call): void {
@@ -363,6 +411,10 @@ export class Producer {
       flush.resolve()
     }
   }
+}
+
+function holdsOther({ batches, id }: TopicQueue, view: TopicView): boolean {
+  return batches.size > 0 && id !== view.id
 }
 
 function missingPartition({ records }: Call, { partitions }: TopicView): number | undefined {

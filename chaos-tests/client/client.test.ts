@@ -73,6 +73,53 @@ describe('odradek/client', function () {
     assert.deepEqual(await g.readAll(deadLetter), [])
   })
 
+  it('dead-letters a record whose handler hangs while other sends wait', async () => {
+    await using f = await fixture(brokers(), 1, { deliveryTimeout: '3s' })
+    const [blocked, deadLetter] = [f.another(), f.another()]
+    await f.client.admin.createTopics([blocked, deadLetter], { partitions: 1 })
+    await f.client.admin.alterConfigs({ topic: blocked.name }, { 'min.insync.replicas': 3 })
+    await f.fill(0, 1)
+    await cluster.nodes[2]!.kill()
+    let isOver = false
+    const sending = (async () => {
+      while (!isOver) await f.client.send(blocked, { value: 0 }).catch(() => {})
+    })()
+    try {
+      const options = { group: f.group, timeout: 300, attempts: 1, deadLetter: deadLetter.name }
+      await f.client.consume(f.numbers, options, (_, { signal }) => once(signal, 'abort'))
+      await eventually('it is dead-lettered', async () => (await f.readAll(deadLetter)).length > 0)
+    } finally {
+      isOver = true
+      await cluster.nodes[2]!.start()
+      await sending
+    }
+  })
+
+  for (const [before, after] of [
+    [6, 2],
+    [2, 5],
+  ] as const) {
+    it(`keeps keys in place when ${before} partitions are recreated as ${after}`, async () => {
+      await using f = await fixture(brokers(), before)
+      await using other = await fixture(brokers(), after)
+      await f.fill(0, 20)
+      await other.client.admin.deleteTopics([f.numbers])
+      await other.client.admin.createTopics([f.numbers], { partitions: after })
+      const sends = []
+      for (const call of range(0, 20)) {
+        sends.push(f.fill(call * 10, call * 10 + 10))
+        await new Promise(setImmediate)
+      }
+      await Promise.all([...sends, other.fill(0, 200)])
+      const placesOf = async (one: typeof f) => {
+        const records = await other.readAll(one.numbers)
+        records.sort((a, b) => a.key!.localeCompare(b.key!))
+        return records.map(({ key, partition, value }) => [key, partition, value])
+      }
+      assert.deepEqual(await placesOf(f), await placesOf(other))
+    })
+  }
+
   it('rejects options for an admin method that takes none', async () => {
     await using f = await fixture(brokers())
     const grow = f.client.admin.createPartitions as (...given: unknown[]) => Promise<void>

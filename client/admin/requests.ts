@@ -7,6 +7,7 @@ import { UNKNOWN_SERVER_ERROR, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/err
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import type { Cluster } from '../cluster.ts'
 import type { BrokerConnection } from '../connection.ts'
+import { ofAttempt } from '../consume/attempt.ts'
 import { CoordinatorLink, GROUP_KEY, TRANSACTION_KEY } from '../coordinator.ts'
 import { check, KafkaError } from '../errors.ts'
 import { isTransient, persist } from '../retry.ts'
@@ -57,9 +58,9 @@ export function ask<Q extends Struct, S extends Struct, T>(
 }
 
 /**
- * Like `ask`, for a change that fails when it is made twice. If an attempt that may have taken
- * effect is followed by a rejection, `ifApplied` looks at the cluster, and returns the result if
- * the cluster is as requested. Otherwise it throws the rejection.
+ * Like `ask`, for a change that fails when it is made twice. If a retry is rejected, an earlier
+ * attempt may have taken effect. `ifApplied` then looks at the cluster, and returns the result if
+ * the change has been made. Otherwise it throws the rejection.
  */
 export async function askOnce<Q extends Struct, S extends Struct, T>(
   requests: AdminRequests,
@@ -152,9 +153,10 @@ export function remoteRequests(cluster: Cluster): AdminRequests {
         if (isStale) await cluster.metadata([])
         return attempt()
       }
-      return persist(cluster, cluster.clock.monotonicMs() + timeoutMs, again, () => {
+      const call = persist(cluster, cluster.clock.monotonicMs() + timeoutMs, again, () => {
         isStale = true
       })
+      return ofAttempt(cluster.clock, call)
     },
   }
 }

@@ -29,7 +29,7 @@ const BROKER_DEFAULT = -1
 const TOPICS_SINCE = 6
 
 /** Returns the topic's counts and settings, which are -1 and empty without DescribeConfigs. */
-export function createTopic(requests: AdminRequests, topic: NewTopic, validateOnly = false) {
+export async function createTopic(requests: AdminRequests, topic: NewTopic, validateOnly = false) {
   const { name, partitions = BROKER_DEFAULT, replicationFactor = BROKER_DEFAULT } = topic
   const configs = Object.entries(topic.configs ?? {}).map(([key, value]) => ({
     name: key,
@@ -37,6 +37,7 @@ export function createTopic(requests: AdminRequests, topic: NewTopic, validateOn
   }))
   const topics = [{ name, numPartitions: partitions, replicationFactor, assignments: [], configs }]
   const body = { topics, timeoutMs: requests.timeoutMs, validateOnly }
+  const existed = ((await topicBefore(requests, name))?.partitions.length ?? 0) > 0
   return askOnce(
     requests,
     { to: 'controller', api: createTopics, body },
@@ -46,7 +47,7 @@ export function createTopic(requests: AdminRequests, topic: NewTopic, validateOn
       return { partitions: numPartitions, replicationFactor, configs: configs ?? [] }
     },
     async (rejection) => {
-      if (validateOnly || rejection.code !== TOPIC_ALREADY_EXISTS) throw rejection
+      if (validateOnly || existed || rejection.code !== TOPIC_ALREADY_EXISTS) throw rejection
       await untilLed(requests, name)
       const found = (await describeTopic(requests, name)).partitions
       const shape = { partitions: found.length, replicationFactor: found[0]!.replicas.length }
@@ -64,10 +65,7 @@ export function createTopic(requests: AdminRequests, topic: NewTopic, validateOn
 /** A retry names the topic by its ID, because another topic may have taken the name by then. */
 export async function deleteTopic(requests: AdminRequests, name: string): Promise<void> {
   const { timeoutMs } = requests
-  const topicId = await readMetadata(requests, [name]).then(
-    ({ topics }) => topics[0]?.topicId ?? ZERO_UUID,
-    () => ZERO_UUID,
-  )
+  const topicId = (await topicBefore(requests, name))?.topicId ?? ZERO_UUID
   let attempts = 0
   const body = (version: number) => {
     if (version < TOPICS_SINCE) return { topicNames: [name], timeoutMs }
@@ -85,7 +83,7 @@ export async function deleteTopic(requests: AdminRequests, name: string): Promis
 }
 
 /** Raises the number of partitions to `count`. */
-export function growTopic(
+export async function growTopic(
   requests: AdminRequests,
   name: string,
   count: number,
@@ -93,15 +91,24 @@ export function growTopic(
 ): Promise<void> {
   const topics = [{ name, count, assignments: null }]
   const body = { topics, timeoutMs: requests.timeoutMs, validateOnly }
+  const wasGrown = ((await topicBefore(requests, name))?.partitions.length ?? 0) >= count
   return askOnce(
     requests,
     { to: 'controller', api: createPartitions, body },
     ({ results }) => void found(results[0], name),
     async (rejection) => {
-      if (validateOnly || rejection.code !== INVALID_PARTITIONS) throw rejection
+      if (validateOnly || wasGrown || rejection.code !== INVALID_PARTITIONS) throw rejection
       await untilLed(requests, name, count)
       if ((await describeTopic(requests, name)).partitions.length !== count) throw rejection
     },
+  )
+}
+
+/** Looks at a topic before a change, so that a retry can tell its own effect from an older one. */
+function topicBefore(requests: AdminRequests, name: string) {
+  return readMetadata(requests, [name]).then(
+    ({ topics }) => topics[0],
+    () => undefined,
   )
 }
 

@@ -1,10 +1,14 @@
 /** One call of a handler, which receives this object as its context. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
+import type { Clock } from '../../base/clock.ts'
 import { isPromise } from '../observe/observed.ts'
 import type { HandlerContext } from '../types.ts'
 
-/** Before Node.js 24 this slows down every promise, so only programs with transactions use it. */
+/**
+ * Before Node.js 24 this slows down every promise, so it is used only by programs with
+ * transactions, and after a handler has timed out while the client was waiting for the brokers.
+ */
 let storage: AsyncLocalStorage<Attempt> | undefined
 
 /** Makes `runningAttempt` work in the attempts that start from now on. */
@@ -18,6 +22,12 @@ export function runningAttempt(): Attempt | undefined {
   return attempt?.hasEnded === false ? attempt : undefined
 }
 
+/** Times a call to the brokers for the attempt that has made it. */
+export function ofAttempt<T>(clock: Clock, call: Promise<T>): Promise<T> {
+  runningAttempt()?.time(clock, call)
+  return call
+}
+
 export class Attempt implements HandlerContext {
   readonly attempt: number
   /** The commit of a transaction that has the offsets of this attempt's records. */
@@ -26,6 +36,10 @@ export class Attempt implements HandlerContext {
   /** The time that the handler's transactions have waited for those of others, and since when. */
   queuedMs = 0
   queuedSinceMs: number | undefined
+  /** Whether the calls that the handler makes are known to be its own. */
+  readonly isTracked = storage !== undefined
+  #calls: Set<{ readonly sinceMs: number }> | undefined
+  #longestCallMs = 0
   /** Set once the records may be passed to another attempt. */
   #abandoned: { readonly reason: unknown } | undefined
   /** The signal is costly, so it is created only if the handler uses it. */
@@ -53,6 +67,22 @@ export class Attempt implements HandlerContext {
       else end()
     }
     return result
+  }
+
+  time(clock: Clock, call: Promise<unknown>): void {
+    const entry = { sinceMs: clock.monotonicMs() }
+    this.#calls ??= new Set()
+    this.#calls.add(entry)
+    const end = () => {
+      this.#calls!.delete(entry)
+      this.#longestCallMs = Math.max(this.#longestCallMs, clock.monotonicMs() - entry.sinceMs)
+    }
+    call.then(end, end)
+  }
+
+  longestCallMs(nowMs: number): number {
+    const [oldest] = this.#calls ?? []
+    return Math.max(this.#longestCallMs, nowMs - (oldest?.sinceMs ?? nowMs))
   }
 
   /** Prevents the attempt's transactions from committing. */

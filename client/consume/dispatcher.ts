@@ -14,7 +14,7 @@ import { isObserved, isPromise, type Observer, observed } from '../observe/obser
 import { attemptDelayMs, faultOf } from '../retry.ts'
 import { NotReadyError, whenReady } from '../topics/codec.ts'
 import type { Topic } from '../topics/topic.ts'
-import { Attempt } from './attempt.ts'
+import { Attempt, trackAttempts } from './attempt.ts'
 import type { Claim, Ticket } from './claim.ts'
 import { type Item, itemOf, itemOfRaw } from './decode.ts'
 import { BATCH_BYTES_MAX } from './record-batches.ts'
@@ -59,8 +59,8 @@ interface Job {
   context: Attempt | undefined
   /** Set when the running attempt has timed out. */
   timeout: Error | undefined
-  /** The timed-out attempt spent most of its time waiting for other transactions or a broker. */
-  hasWaited: boolean
+  /** The attempt has timed out because it waited for other transactions or a broker. */
+  wasDelayed: boolean
   sinceMs: number
   backoff: Timer | undefined
 }
@@ -79,6 +79,8 @@ const AHEAD_PER_HANDLER = 16
 /** After starting handlers for this long, yield to the event loop for heartbeats and fetches. */
 const TURN_MS_MAX = 20
 const SWEEP_MS_MAX = 1000
+/** An outage concerns an attempt if one of its calls takes this part of its timeout. */
+const OWN_DELAY = 0.1
 
 export class Dispatcher {
   readonly #subscription: Subscription
@@ -252,7 +254,7 @@ export class Dispatcher {
     }
     const context = new Attempt(++job.attempts)
     job.timeout = undefined
-    job.hasWaited = false
+    job.wasDelayed = false
     job.context = context
     job.sinceMs = nowMs
     let result: unknown
@@ -328,20 +330,22 @@ export class Dispatcher {
   #timeOut(job: Job): void {
     const text = `the handler did not end in ${this.#options.timeoutMs} ms`
     job.timeout = new DOMException(text, 'TimeoutError')
-    const nowMs = this.#clock.monotonicMs()
-    const { queuedMs, queuedSinceMs = nowMs } = job.context!
-    const waitedMs = Math.max(
-      queuedMs + nowMs - queuedSinceMs,
-      nowMs - this.#options.waitingSinceMs(),
-    )
-    job.hasWaited = waitedMs > this.#options.timeoutMs / 2
+    job.wasDelayed = this.#wasDelayed(job.context!, job.sinceMs)
     job.context!.abort(job.timeout)
-    if (!this.#canContinue(job) && !this.#wasDelayed(job)) this.#onFailure(job, job.timeout)
+    if (!this.#canContinue(job) && !job.wasDelayed) this.#onFailure(job, job.timeout)
   }
 
   /** Whether the client, and not the record, is to blame for a timeout. */
-  #wasDelayed(job: Job): boolean {
-    return job.hasWaited || this.#options.hadOutage(job.sinceMs)
+  #wasDelayed(attempt: Attempt, sinceMs: number): boolean {
+    const { timeoutMs, hadOutage, waitingSinceMs } = this.#options
+    const nowMs = this.#clock.monotonicMs()
+    const { queuedMs, queuedSinceMs = nowMs } = attempt
+    if (queuedMs + nowMs - queuedSinceMs > timeoutMs / 2) return true
+    if (!hadOutage(sinceMs) && nowMs - waitingSinceMs() <= timeoutMs / 2) return false
+    if (attempt.isTracked) return attempt.longestCallMs(nowMs) > timeoutMs * OWN_DELAY
+    // The delayed calls may be those of another handler. The next attempt will tell.
+    trackAttempts()
+    return true
   }
 
   #canContinue(job: Job): boolean {
@@ -366,6 +370,9 @@ export class Dispatcher {
     job.context = undefined
     const cause = faultOf(thrown) === 'record' ? (job.timeout ?? thrown) : thrown
     context.abandon(cause)
+    // A transaction has a timeout of its own.
+    if (job.timeout === undefined && isTimeout(cause))
+      job.wasDelayed = this.#wasDelayed(context, job.sinceMs)
     if (context.commit === undefined) this.#recover(job, cause, false)
     else {
       context.commit
@@ -393,8 +400,7 @@ export class Dispatcher {
     const where = `${topic}-${partition} ${offsets}`
     const often = job.attempts === 1 || job.rest ? '' : ` ${job.attempts} times`
     const text = `the handler failed${often} at ${where}: ${messageOf(cause)}`
-    const isLate = (cause as Error | undefined)?.name === 'TimeoutError' && this.#wasDelayed(job)
-    const fault = isLate ? 'outage' : faultOf(cause)
+    const fault = job.wasDelayed && isTimeout(cause) ? 'outage' : faultOf(cause)
     const fields = { event: 'client.handler_failed', ...at, error: cause }
     if (fault === 'outage') job.outages++
     if (isCommitted && this.#canContinue(job)) {
@@ -476,6 +482,10 @@ export class Dispatcher {
   }
 }
 
+function isTimeout(error: unknown): boolean {
+  return (error as Error | undefined)?.name === 'TimeoutError'
+}
+
 function newJob(claim: Claim, queue: Queue, item: Item, lane: string | undefined): Job {
   return {
     claim,
@@ -488,7 +498,7 @@ function newJob(claim: Claim, queue: Queue, item: Item, lane: string | undefined
     outages: 0,
     context: undefined,
     timeout: undefined,
-    hasWaited: false,
+    wasDelayed: false,
     sinceMs: 0,
     backoff: undefined,
   }

@@ -13,12 +13,14 @@ import { Consumer, type Truncation } from '../consumer.ts'
 import type { Assigned } from '../consumer-protocol.ts'
 import { KafkaError } from '../errors.ts'
 import { type Holder, isAmong, type Membership } from '../group/membership.ts'
+import type { Commit, CommittedPosition } from '../group/offsets.ts'
 import { publishCommits } from '../observe/channels.ts'
 import type { Log } from '../observe/log.ts'
 import type { Place } from '../options/values.ts'
 import { isTransient, persist } from '../retry.ts'
 import { within } from '../within.ts'
 import { Claim } from './claim.ts'
+import { FirstCounts } from './first-counts.ts'
 
 export interface SubscriptionOptions {
   readonly topics: readonly string[]
@@ -87,6 +89,7 @@ export class Subscription {
   #mustReassign = false
   /** The partition counts, and where `from` and `until` were, when the subscription started. */
   readonly #counts = new Map<string, number>()
+  readonly #firstCounts = new FirstCounts()
   readonly #starts = new Map<string, Promise<number>>()
   readonly #ends = new Map<string, Promise<number>>()
   readonly #openings = new Set<Promise<void>>()
@@ -214,6 +217,11 @@ export class Subscription {
     await Promise.all([this.#committing, this.#checkTopics([topic])])
   }
 
+  commitOf({ topic, partition, fetchOffset, epoch }: Claim, offset: number): Required<Commit> {
+    const metadata = this.#firstCounts.metadataOf(topic)
+    return { topic, partition, offset, epoch: offset === fetchOffset ? epoch : -1, metadata }
+  }
+
   /** Commits name their topics, so an offset would otherwise apply to a recreated topic. */
   async #checkTopics(topics: readonly string[]): Promise<void> {
     const deadlineMs = this.#cluster.clock.monotonicMs() + this.#cluster.options.timeoutMs
@@ -229,6 +237,7 @@ export class Subscription {
       const view = await persist(this.#cluster, deadlineMs, () => this.#cluster.refresh(topic))
       this.#cluster.pin(view)
       this.#counts.set(topic, view.partitions.length)
+      if (from === 'latest') this.#firstCounts.note(topic, view.partitions.length)
       for (const partition of partitions ?? view.partitions.keys()) {
         if (partition < view.partitions.length) places.push({ topic, partition })
         else
@@ -331,15 +340,13 @@ export class Subscription {
 
   async #position(claims: readonly Claim[]): Promise<void> {
     const serials = claims.map(({ serial }) => serial)
-    const { membership } = this
-    const committed = membership ? await this.#retried(() => membership.committed(claims)) : []
-    const found = new Map(committed.map((one) => [nameOf(one), one]))
+    const found = new Map((await this.#committed(claims)).map((one) => [nameOf(one), one]))
     await Promise.all(
       claims.map(async (claim, at) => {
         const name = nameOf(claim)
         const { offset, epoch } = found.get(name) ?? {}
-        const start =
-          offset ?? (await (this.#starts.get(name) ?? this.#offsetOf(claim, 'earliest')))
+        const first = this.#firstCounts.wasAdded(claim) ? undefined : this.#starts.get(name)
+        const start = offset ?? (await (first ?? this.#offsetOf(claim, 'earliest')))
         if (this.#options.until !== undefined) claim.untilOffset = (await this.#ends.get(name)) ?? 0
         if (claim.serial !== serials[at]) return
         claim.committedOffset = offset
@@ -349,6 +356,18 @@ export class Subscription {
     )
     // Otherwise the next owner would start at a later end of the partition, and skip records.
     if (this.#options.from === 'latest') await this.#retried(() => this.#commit(claims))
+  }
+
+  /** If a claim has no offset, those of the other partitions tell whether it was added later. */
+  async #committed(claims: readonly Claim[]): Promise<CommittedPosition[]> {
+    const { membership } = this
+    if (membership === undefined) return []
+    const own = await this.#retried(() => membership.committed(claims))
+    if (this.#options.from !== 'latest') return own
+    const others = this.#firstCounts.placesOf(own.filter(({ offset }) => offset === undefined))
+    const more = others.length === 0 ? [] : await this.#retried(() => membership.committed(others))
+    this.#firstCounts.learn([...own, ...more])
+    return own
   }
 
   async #release(claims: readonly Claim[], reason?: 'revoked'): Promise<void> {
@@ -464,12 +483,10 @@ export class Subscription {
   #uncommitted(claims: readonly Claim[]) {
     if (this.membership === undefined) return []
     return claims.flatMap((claim) => {
-      const { topic, partition, position: offset } = claim
+      const { position: offset } = claim
       if (offset === undefined || offset === claim.committedOffset || offset < claim.floorOffset)
         return []
-      return [
-        { claim, topic, partition, offset, epoch: offset === claim.fetchOffset ? claim.epoch : -1 },
-      ]
+      return [{ claim, ...this.commitOf(claim, offset) }]
     })
   }
 

@@ -2,6 +2,7 @@
 import type { Clock } from '../../base/clock.ts'
 import { UserError } from '../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
+import { ofAttempt } from '../consume/attempt.ts'
 import type { Tracer } from '../observe/tracing.ts'
 import { between } from '../options/values.ts'
 import type { Delivered, ProducerRecord as Encoded } from '../producer.ts'
@@ -46,6 +47,7 @@ export function senderOf(
         tracer === undefined
           ? send(topic.name, records)
           : tracer.send(topic.name, records, (traced) => send(topic.name, traced))
+      void ofAttempt(clock, sent)
       return isMany ? sent : sent.then(first)
     } catch (error) {
       return Promise.reject(error)

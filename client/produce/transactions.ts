@@ -10,7 +10,7 @@ import { messageOf, UserError } from '../../base/errors.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
 import { ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID } from '../../wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
-import { type Attempt, runningAttempt, trackAttempts } from '../consume/attempt.ts'
+import { type Attempt, ofAttempt, runningAttempt, trackAttempts } from '../consume/attempt.ts'
 import { type BatchOrigin, originOf } from '../consume/group-consumer.ts'
 import { ClientError, hasCode, KafkaError } from '../errors.ts'
 import type { Tracer } from '../observe/tracing.ts'
@@ -100,9 +100,9 @@ export class Transactions {
 
   async #run<T>(work: Work<T>, calls: Calls): Promise<T> {
     if (calls.isOver) return calls.interrupted
-    await this.#begin()
-    const attempts: Attempt[] = []
     const { cluster, tracer } = this.#deps
+    await ofAttempt(cluster.clock, this.#begin())
+    const attempts: Attempt[] = []
     const send = senderOf(cluster.clock, tracer, (topic, records) =>
       this.#producer.send(topic, records),
     )
@@ -113,7 +113,7 @@ export class Transactions {
       commitOffsets: (batch) => {
         return calls.add(() => {
           offsets = offsets.then(() => this.#commitOffsets(batch, attempts))
-          return offsets
+          return ofAttempt(cluster.clock, offsets)
         })
       },
     }
@@ -129,7 +129,7 @@ export class Transactions {
       const failure = await calls.end()
       if (failure !== undefined) throw failure.error
       for (const attempt of [calls.attempt, ...attempts]) attempt?.throwIfAbandoned()
-      const committed = this.#commit()
+      const committed = ofAttempt(cluster.clock, this.#commit())
       for (const attempt of attempts) attempt.commit = committed
       await committed
       return result
@@ -190,7 +190,7 @@ export class Transactions {
     const deadlineMs = cluster.clock.monotonicMs() + cluster.options.timeoutMs
     for (let failures = 1; ; failures++) {
       try {
-        const position = { topic: claim.topic, partition: claim.partition, offset, epoch: -1 }
+        const position = subscription.commitOf(claim, offset)
         return await this.#producer.sendOffsets(memberOf(origin), [position])
       } catch (error) {
         // A rebalance that leaves the partition with this member has changed the generation.

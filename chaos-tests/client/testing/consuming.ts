@@ -195,6 +195,25 @@ export function groupTests(brokers: () => string, protocol: 'classic' | 'consume
     assert.deepEqual(sorted(seen as number[]), [3, 4])
   })
 
+  it("reads a partition that was added after the group started at 'latest'", async () => {
+    await using f = await fixture(brokers())
+    await f.fill(0, 3)
+    const seen: unknown[] = []
+    const options = { group: f.group, protocol, from: 'latest' } as const
+    const start = () => f.client.consume(f.numbers, options, ({ value }) => seen.push(value))
+    await (await start()).close()
+    for (const partition of [1, 2]) {
+      await f.client.admin.createPartitions(f.numbers, partition + 1)
+      await f.client.send(f.numbers, [
+        { value: partition * 10, partition: 0 },
+        { value: partition * 10 + 1, partition },
+      ])
+      await using _ = await start()
+      await eventually('both arrive', () => seen.length === partition * 2)
+    }
+    assert.deepEqual(sorted(seen as number[]), [10, 11, 20, 21])
+  })
+
   it('rejects done when its topic is deleted', async () => {
     await using f = await fixture(brokers())
     const consumer = await f.client.consume(f.numbers, { group: f.group, protocol }, () => {})

@@ -51,12 +51,13 @@ export function lostResponseTests(brokers: () => string): void {
     const requests = () => lossy(remoteRequests(cluster))
     const { name } = f.another()
     await createTopic(requests(), { name, partitions: 2, configs: { 'retention.ms': 5000 } })
-    for (const other of [{ partitions: 3 }, { configs: { 'retention.ms': 1 } }]) {
+    for (const other of [{}, { partitions: 3 }, { configs: { 'retention.ms': 1 } }]) {
       const again = createTopic(requests(), { name, ...other })
       await assert.rejects(again, { codeName: 'TOPIC_ALREADY_EXISTS' })
     }
     await growTopic(requests(), name, 4)
-    await assert.rejects(growTopic(requests(), name, 3), { codeName: 'INVALID_PARTITIONS' })
+    for (const count of [3, 4])
+      await assert.rejects(growTopic(requests(), name, count), { codeName: 'INVALID_PARTITIONS' })
     await f.client.admin.resetOffsets(f.group, { to: 'earliest', topic: f.numbers })
     await deleteGroup(requests(), f.group)
     await f.client.admin.setPassword(name, 'secret')
