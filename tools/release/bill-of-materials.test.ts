@@ -14,13 +14,13 @@ const bill = (...components: ReturnType<typeof component>[]) => ({
 })
 
 describe('tools/release/bill-of-materials', () => {
-  it('keeps runtime dependencies that development also uses', () => {
+  it('keeps bundled packages, and runtime dependencies that development also uses', () => {
     const at = (name: string) => ({
       ...component(name, '1.0.0'),
       'bom-ref': name,
     })
     const all = {
-      ...bill(at('a'), at('tool')),
+      ...bill(at('a'), at('tool'), at('bundled')),
       metadata: { component: { ...component('odradek', '1.0.0'), 'bom-ref': 'us' } },
       dependencies: [
         { ref: 'us', dependsOn: ['a', 'tool'] },
@@ -31,10 +31,10 @@ describe('tools/release/bill-of-materials', () => {
       'node_modules/a': { version: '1.0.0' },
       'node_modules/tool': { version: '1.0.0', dev: true },
     }
-    keepWhatRuns(all, { packages })
+    keepWhatRuns(all, { packages }, ['bundled@1.0.0'])
     assert.deepEqual(
       all.components.map(({ name }) => name),
-      ['a'],
+      ['a', 'bundled'],
     )
     assert.deepEqual(all.dependencies, [{ ref: 'us', dependsOn: ['a'] }])
   })

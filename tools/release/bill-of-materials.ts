@@ -1,10 +1,11 @@
 /**
  * Builds the CycloneDX software bill of materials for this package and its runtime dependencies,
- * from the lock file. `npm run sbom` prints it.
+ * whether installed or bundled. `npm run sbom` prints it.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { must, ROOT } from '../deploy/tools.ts'
+import { bundledPackages } from './program.ts'
 
 interface Component {
   'bom-ref'?: string
@@ -39,7 +40,7 @@ export async function billOfMaterials(): Promise<string> {
   const flags = ['--sbom-format=cyclonedx', '--package-lock-only']
   const bill = JSON.parse(await must('npm', ['sbom', ...flags])) as Bill
   const lock = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')) as Lock
-  keepWhatRuns(bill, lock)
+  keepWhatRuns(bill, lock, bundledPackages(ROOT))
   const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Manifest
   // npm names the component after the checkout's directory.
   bill.metadata.component.name = manifest.name
@@ -49,8 +50,8 @@ export async function billOfMaterials(): Promise<string> {
   return `${JSON.stringify(bill, null, 2)}\n`
 }
 
-export function keepWhatRuns(bill: Bill, lock: Lock): void {
-  const runs = new Set<string>()
+export function keepWhatRuns(bill: Bill, lock: Lock, bundled: readonly string[]): void {
+  const runs = new Set(bundled)
   for (const [path, { version, dev }] of Object.entries(lock.packages)) {
     if (dev !== true) runs.add(`${path.split('node_modules/').at(-1)}@${version}`)
   }

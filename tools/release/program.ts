@@ -108,6 +108,13 @@ function compiled(program: string): Buffer {
   return script.createCachedData()
 }
 
+/** Returns `name@version` of each package that the built bundles contain. */
+export function bundledPackages(root: string): string[] {
+  return ['dist/node/program.licences.txt', 'dist/node/console/licences.txt']
+    .flatMap((path) => readFileSync(join(root, path), 'utf8').split(RULE))
+    .map((text) => text.slice(0, text.indexOf(':')).replace(' ', '@'))
+}
+
 function licences(root: string, files: readonly string[]): string {
   const folders = new Set(files.flatMap((file) => PACKAGE.exec(file)?.[0] ?? []))
   const texts = [...folders].sort().map((folder) => {
