@@ -12,7 +12,7 @@ import { realClock } from '../base/real/clock.ts'
 import { type Codec, NotReadyError } from '../client/topics/codec.ts'
 import { Catalog, serialize } from './catalog.ts'
 import type { ParsedSchema } from './formats.ts'
-import { type Header, type SchemaKey, unframe } from './framing.ts'
+import { HEADER_NAMES, type Header, type SchemaKey, unframe } from './framing.ts'
 import { httpTransport } from './http-transport.ts'
 import { RestClient } from './rest-client.ts'
 import { hasRules } from './rest-types.ts'
@@ -109,6 +109,10 @@ async function codecOf<T>(
     if (writer.format !== format) throw new Error(`schema ${framed.key} is ${writer.format}`)
     return schema.decode(framed.payload, writer, values) as T
   }
+  const prepare = (bytes: Buffer, headers: readonly Header[]): void => {
+    const key = unframe(bytes, part, headers)?.key
+    if (key !== undefined && key !== id) writers.load(key)
+  }
   return {
     name: format === 'JSON' ? 'jsonSchema' : format.toLowerCase(),
     encode: (value) => {
@@ -117,6 +121,7 @@ async function codecOf<T>(
     },
     decode: (bytes) => decodeWithHeaders(bytes, []),
     decodeWithHeaders,
+    framing: { id, header: HEADER_NAMES[part], prepare },
   }
 }
 
@@ -163,9 +168,20 @@ class Writers {
       throw new Error(lookup.problem)
     }
     if (this.#lookups.size >= KNOWN_MAX) this.#lookups.delete(this.#lookups.keys().next().value!)
-    const notReady = new NotReadyError(`schema ${key} is being loaded`, this.#load(key))
+    const notReady = new NotReadyError(`schema ${key} is being loaded`, this.#load(key), () =>
+      this.load(key),
+    )
     this.#lookups.set(key, { notReady })
     throw notReady
+  }
+
+  /** Works like `get`, but does not throw for a schema that cannot be used. */
+  load(key: SchemaKey): void {
+    try {
+      this.get(key)
+    } catch (error) {
+      if (error instanceof NotReadyError) throw error
+    }
   }
 
   /** Resolves with the reason if the registry did not tell. */

@@ -66,6 +66,8 @@ export class Fetcher {
     const fetched = await this.#consumer.pollBatches()
     const prepared = this.#options.prepare(fetched)
     if (prepared !== undefined) await prepared
+    const loading = this.#tasks.prepare(fetched)
+    if (loading !== undefined) await loading
     for (const batches of fetched) {
       const input = this.#inputOf(batches)
       if (input === undefined) continue

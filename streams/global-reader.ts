@@ -48,7 +48,7 @@ export class GlobalReader {
 
   async #read(): Promise<boolean> {
     const records = await this.#consumer.poll()
-    for (const record of records) this.#tables.apply(record)
+    await this.#tables.apply(records)
     return records.length > 0
   }
 

@@ -6,18 +6,23 @@
  *     ID timeMs reachedMs processed.toOffset processed.last.ms processed.last.offset delayMs notes
  *
  * Version 0.1 accepts only numbers, so `notes` is JSON whose bytes are written as one integer.
+ * Long JSON is compressed, and then begins with the byte 1, because metadata is limited to 4 KiB.
  */
+import { deflateRawSync, inflateRawSync } from 'node:zlib'
 import type { Notes, Place, Position } from './partition.ts'
 
 type Progress = Omit<Position, keyof Place | 'offset'>
 type EncodedNotes = Notes & { readonly tie?: string }
 
+const COMPRESSED = 1
+const PLAIN_BYTES_MAX = 512
+
 export function metadataOf(transactionalId: string, progress: Progress): string {
   const { timeMs = -1, reachedMs = -1, processed, delayMs = -1 } = progress
   const { toOffset = -1, last, hasNoTie } = processed ?? {}
-  const { loggedAs, loops, reports } = progress
-  const json = JSON.stringify({ loggedAs, loops, reports, tie: hasNoTie ? undefined : last?.tie })
-  const notes = json === '{}' ? -1 : BigInt(`0x${Buffer.from(json).toString('hex')}`)
+  const { loggedAs, loops, reports, ahead } = progress
+  const tie = hasNoTie ? undefined : last?.tie
+  const notes = numberOf(JSON.stringify({ loggedAs, loops, reports, ahead, tie }))
   const sorted = [toOffset, last?.ms ?? -1, last?.offset ?? -1]
   const numbers = [timeMs, reachedMs, ...sorted, delayMs, notes]
   while (numbers.at(-1) === -1) numbers.pop()
@@ -47,10 +52,21 @@ export function progressIn(metadata = ''): Progress {
   }
 }
 
+function numberOf(json: string): bigint | -1 {
+  if (json === '{}') return -1
+  const plain = Buffer.from(json)
+  const isLong = plain.length > PLAIN_BYTES_MAX
+  const bytes = isLong ? Buffer.concat([Buffer.of(COMPRESSED), deflateRawSync(plain)]) : plain
+  return BigInt(`0x${bytes.toString('hex')}`)
+}
+
 function notesIn(field: string | undefined): EncodedNotes {
   if (field === undefined) return {}
   try {
-    return JSON.parse(Buffer.from(BigInt(field).toString(16), 'hex').toString()) as EncodedNotes
+    const hex = BigInt(field).toString(16)
+    const bytes = Buffer.from(hex.length % 2 === 0 ? hex : `0${hex}`, 'hex')
+    const plain = bytes[0] === COMPRESSED ? inflateRawSync(bytes.subarray(1)) : bytes
+    return JSON.parse(plain.toString()) as EncodedNotes
   } catch {
     // Another program wrote these numbers.
     return {}

@@ -1,5 +1,6 @@
 /** Partitions, positions in them and output records. */
 import type { ProducerRecord } from '../client/producer-record.ts'
+import type { Highest } from './flow/time/feed.ts'
 import type { ProgressMs, Stamp } from './flow/time/stamp.ts'
 
 export interface Place {
@@ -29,8 +30,10 @@ export interface Notes {
   readonly loggedAs?: string
   /** The handlers that are known to write to input topics, as `HANDLER TOPIC`. */
   readonly loops?: readonly string[]
-  /** The task's encoded reports for the input topics that it writes to, by topic. */
-  readonly reports?: Readonly<Record<string, string>>
+  /** The task's encoded reports for the input topics that it writes to, one for each lane. */
+  readonly reports?: string
+  /** While the partition's next record waits, the time of a later record that it already has. */
+  readonly ahead?: Highest
 }
 
 export interface Position extends Place, Notes {

@@ -23,6 +23,7 @@ import { type Definition, startAtOf } from './definition.ts'
 import { outageMessage, slowCommitMessage, withExplanation } from './error-messages.ts'
 import { Fetcher } from './fetcher.ts'
 import type { Queries, Remote } from './flow/queries.ts'
+import { rewriterOf } from './flow/schema-codecs.ts'
 import { sourceOf } from './flow/store-form.ts'
 import { Tasks } from './flow/task-manager.ts'
 import { Spill } from './flow/time/spill.ts'
@@ -123,10 +124,7 @@ export class Run implements Holder {
   readonly #committer: Committer
   readonly #purge: Purge
   readonly #opener: StoreOpener
-  readonly #copies = new StoreCopies({
-    changelog: (source, partition) => this.#changelog(source, partition),
-    open: (source, partition, end) => this.#opener.open(source, partition, end),
-  })
+  readonly #copies: StoreCopies
   readonly #stats = new AppMetrics()
   #metrics: PrometheusMetrics | undefined
   readonly #outageLine = new RepeatedLine()
@@ -193,6 +191,11 @@ export class Run implements Holder {
     )
     const { member } = this.#membership
     this.#opener = this.#makeOpener()
+    this.#copies = new StoreCopies({
+      clock: cluster.clock,
+      changelog: (source, partition) => this.#changelog(source, partition),
+      open: (source, partition, end) => this.#opener.open(source, partition, end),
+    })
     this.#committer =
       options.guarantee === 'exactly-once'
         ? new ExactlyOnce(cluster, member, ids, options.log)
@@ -261,8 +264,10 @@ export class Run implements Holder {
 
   readonly remote: Remote = (store, partition) => {
     const changelog = store.isCopy ? this.#topics.facts.backupOf(store) : undefined
-    const source = changelog === undefined ? sourceOf(store) : { name: store.name, changelog }
-    return this.#copies.rowsOf(source, partition)
+    if (changelog !== undefined)
+      return this.#copies.rowsOf({ name: store.name, changelog }, partition)
+    const rewrite = store.isCopy ? rewriterOf(store, this.#tasks.waiter) : undefined
+    return this.#copies.rowsOf({ ...sourceOf(store), rewrite }, partition)
   }
 
   get queries(): Queries {
@@ -406,6 +411,7 @@ export class Run implements Holder {
   async #close(): Promise<void> {
     this.#isClosed = true
     this.#onOpened?.()
+    this.#tasks.waiter.close()
     this.#membership.stop()
     await this.#atMost(DRAIN_MS, Promise.all([this.#reader, this.#drain(this.#openPlaces)]))
     // Do not wait long for unreachable brokers: uncommitted records are processed again.
@@ -477,7 +483,7 @@ export class Run implements Holder {
           else await this.#cluster.pause(FULL_PAUSE_MS)
         })
       } catch (error) {
-        this.fail(error)
+        if (!this.#isClosed) this.fail(error)
         return
       }
     }
@@ -590,6 +596,8 @@ export class Run implements Holder {
       open: (source, at, end) => this.#opener.open(source, at, end),
       backupOf: (store) => facts.backupOf(store),
       topology: this.#topology.topology,
+      log: this.#options.log,
+      waiter: this.#tasks.waiter,
       topologyKeys: () => this.#topology.read(),
       isCompacted: (name) => facts.isCompacted(name),
       isEmpty: async (source, at) => isEmpty(await this.#changelog(source, at)),

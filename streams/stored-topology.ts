@@ -8,7 +8,7 @@ import { hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import { Producer } from '../client/producer.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../wire/errors.ts'
-import { changelogOf, type Definition, inputsOf } from './definition.ts'
+import { type Definition, inputsOf } from './definition.ts'
 import { RecordQueue } from './flow/record-queue.ts'
 import { isWatermark } from './flow/time/reports.ts'
 import { stampOf } from './flow/time/stamp-headers.ts'
@@ -18,12 +18,10 @@ import { committedPositions } from './predecessors.ts'
 import { TopicChangelog } from './state/changelog.ts'
 import { partitionsOfMade } from './topic-setup.ts'
 import {
+  checkLeftovers,
   compareTopology,
   newNamesOf,
-  removedWorkOf,
   stateTopicsOf,
-  strandedRecords,
-  strandedState,
   type Topology,
   topologyTopicOf,
 } from './topology.ts'
@@ -55,11 +53,8 @@ export class StoredTopology {
     const [cluster, app] = [this.#cluster, this.#app]
     for (const topic of inputsOf(app)) if (!this.#isOwn(topic)) await cluster.refresh(topic)
     const positions = await committedPositions(cluster, app)
-    const stranded = await this.#withRecords(positions, (topic) => !inputsOf(app).includes(topic))
-    if (stranded !== undefined) throw strandedRecords(app.name, stranded)
     const topics = stateTopicsOf(app)
     const hasTopic = await this.#exists(this.#topic)
-    if (topics.length === 0 && !hasTopic) return
     const text = hasTopic ? (await this.read()).get(KEY) : undefined
     const existing = await Promise.all(topics.map((topic) => this.#exists(topic)))
     // Without offsets there is no state yet, whichever topics an administrator has created.
@@ -67,9 +62,10 @@ export class StoredTopology {
     const stored = JSON.parse(text ?? '{}') as Topology
     const exists = (topic: string) => !hasRun || existing[topics.indexOf(topic)] === true
     const next = compareTopology(app, { stored: hasRun ? stored : {}, exists, log: this.#log })
-    for (const name of removedWorkOf(stored, next)) {
-      if (await this.#hasEntries(name)) throw strandedState(app.name, name)
-    }
+    await checkLeftovers(app, stored, next, {
+      withRecords: (isChosen) => this.#withRecords(positions, isChosen),
+      hasEntries: (changelog) => this.#hasEntries(changelog),
+    })
     this.topology = next
     this.#text = text
     // Once its topics exist, nothing else tells that an operator is new.
@@ -99,8 +95,7 @@ export class StoredTopology {
     return this.#read(this.#topic, 0)
   }
 
-  async #hasEntries(name: string): Promise<boolean> {
-    const topic = changelogOf(this.#app.name, name)
+  async #hasEntries(topic: string): Promise<boolean> {
     if (!(await this.#exists(topic))) return false
     for (const partition of (await this.#cluster.refresh(topic)).partitions.keys()) {
       if ((await this.#read(topic, partition)).size > 0) return true

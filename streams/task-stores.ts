@@ -1,7 +1,9 @@
 /** Restores the state stores of a task. */
+import type { Log } from '../client/observe/log.ts'
 import type { Definition } from './definition.ts'
 import type { Backfill, LoadedStore } from './flow/graph.ts'
 import { loadStore } from './flow/load.ts'
+import { rewriterOf, type SchemaWaiter } from './flow/schema-codecs.ts'
 import type { Store } from './flow/store.ts'
 import { sourceOf } from './flow/store-form.ts'
 import type { Position } from './partition.ts'
@@ -16,6 +18,8 @@ export interface StoreAccess {
   isCompacted(topic: string): boolean
   isEmpty(source: StoreSource, partition: number): Promise<boolean>
   readonly topology: Topology
+  readonly log: Log
+  readonly waiter: SchemaWaiter
   /** Returns the keys of the committed records in the topic of the topology. */
   topologyKeys(): Promise<{ has(key: string): boolean }>
 }
@@ -37,7 +41,7 @@ export async function loadStores(
   })
   const loaded = brought.map(async ({ store }) => {
     const own = store!.isCopy
-      ? await loadTable(access, store!, position)
+      ? await loadTable(access, app, store!, position)
       : await loadStore(store!, await access.open(sourceOf(store!), position.partition))
     const backfill = await backfillOf(access, app, store!, own.committed, position.partition)
     return [store!.name, backfill === undefined ? own : { ...own, backfill }] as const
@@ -73,11 +77,11 @@ async function backfillOf(
 }
 
 /** Restores a table as of its committed offset, from its changelog or else from its topic. */
-async function loadTable(access: StoreAccess, store: Store, position: Position) {
+async function loadTable(access: StoreAccess, app: Definition, store: Store, position: Position) {
   const { topic, partition, offset, loggedAs } = position
   const changelog = access.backupOf(store)
-  const fromTopic = () => access.open(sourceOf(store), partition, offset)
-  if (changelog === undefined) return { committed: await fromTopic() }
+  const source = { ...sourceOf(store), rewrite: rewriterOf(store, access.waiter) }
+  if (changelog === undefined) return { committed: await access.open(source, partition, offset) }
   const backup = { name: store.name, changelog }
   // Every release keeps the changelog of a table whose topic is not compacted up to date.
   const isCurrent =
@@ -88,7 +92,8 @@ async function loadTable(access: StoreAccess, store: Store, position: Position) 
       !(await access.isEmpty(backup, partition)))
   if (isCurrent) return { committed: await access.open(backup, partition) }
   const rows = new Map<string, Kept | null>()
-  const copy = await fromTopic()
+  const onGap = () => warnOfLostRows(access, app, store, position)
+  const copy = await access.open({ ...source, onGap }, partition, offset)
   for await (const [key, kept] of copy.entries()) rows.set(key, kept)
   await copy.close()
   const committed = await access.open(backup, partition)
@@ -98,4 +103,23 @@ async function loadTable(access: StoreAccess, store: Store, position: Position) 
     return { storeKey, kept, timestampMs: kept?.timestampMs ?? 0 }
   })
   return { committed, seed }
+}
+
+/**
+ * Version 0.1 kept no changelog for a compacted table. Without its local state, the rows that other
+ * operators have last seen can be lost, and an operator then cannot retract them.
+ */
+function warnOfLostRows(access: StoreAccess, app: Definition, store: Store, position: Position) {
+  const { topic, partition } = position
+  for (const node of app.parts.flatMap(({ nodes }) => nodes)) {
+    if (node.follows === undefined || followerIn(access.topology, node)?.addedCount) continue
+    if (!node.inputs.some((edge) => edge.node.store === store)) continue
+    const operator = node.follows.name
+    access.log(
+      `table ${store.name} has neither local state nor a changelog for ${topic}-${partition}, ` +
+        `and compaction may have removed rows that ${operator} has yet to retract; give it and ` +
+        'its aggregations new names, so that they are built from the current rows',
+      { event: 'streams.rows_lost', store: store.name, operator, topic, partition },
+    )
+  }
 }

@@ -2,17 +2,15 @@
 
 import { bytesOf, textOf } from '../base/byte-text.ts'
 import { UserError } from '../base/errors.ts'
-import { readConfigs } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { Consumer } from '../client/consumer.ts'
-import { KafkaError } from '../client/errors.ts'
-import { TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
 import { changelogOf, type Definition, hasDependents } from './definition.ts'
 import { type Part, topicsOf } from './flow/graph.ts'
 import { KeyRules, type Partitioner } from './flow/key-rules.ts'
 import { CLOCK_KEY, PREFIX, storeKey } from './flow/layout.ts'
 import type { Store } from './flow/store.ts'
 import type { TopicFacts } from './flow/task-manager.ts'
+import { topicSetting } from './topic-setting.ts'
 
 /** Kafka's default `max.message.bytes`. */
 const DEFAULT_MAX_BYTES = 1_048_588
@@ -91,12 +89,12 @@ export class ClusterTopics implements TopicFacts {
   /** Finds the tables that can lose rows. Call this once, before the topics are created. */
   async readRetention(): Promise<void> {
     for (const { changelog } of this.#app.globals) {
-      const policy = await this.#setting(changelog, 'cleanup.policy')
+      const policy = await topicSetting(this.#cluster, changelog, 'cleanup.policy')
       if (policy === 'compact') this.#compacted.add(changelog)
     }
     for (const { store } of this.#app.parts.flatMap(({ stores }) => stores)) {
       if (!store!.isCopy) continue
-      const policy = await this.#setting(store!.changelog, 'cleanup.policy')
+      const policy = await topicSetting(this.#cluster, store!.changelog, 'cleanup.policy')
       if (policy === 'compact') this.#compacted.add(store!.changelog)
       const backup = this.backupOf(store!)
       if (backup !== undefined) this.#maxBytes.set(backup, undefined)
@@ -106,24 +104,12 @@ export class ClusterTopics implements TopicFacts {
   async readLimits(): Promise<void> {
     await Promise.all(
       [...this.#maxBytes.keys()].map(async (topic) => {
-        const limit = await this.#setting(topic, 'max.message.bytes')
+        const limit = await topicSetting(this.#cluster, topic, 'max.message.bytes')
         // Without the DescribeConfigs ACL, only the broker can tell that a record is too large.
         if (limit !== undefined)
           this.#maxBytes.set(topic, limit === null ? Infinity : Number(limit))
       }),
     )
-  }
-
-  /** Returns undefined if the topic does not exist, and null if it may not be described. */
-  async #setting(name: string, setting: string): Promise<string | null | undefined> {
-    try {
-      return (await readConfigs(this.#cluster, { type: 'topic', name })).get(setting)?.value ?? null
-    } catch (error) {
-      if (!(error instanceof KafkaError)) throw error
-      if (error.code === TOPIC_AUTHORIZATION_FAILED) return null
-      if (error.code === UNKNOWN_TOPIC_OR_PARTITION) return undefined
-      throw error
-    }
   }
 
   /**

@@ -66,6 +66,25 @@ describe('streams/topology', () => {
     })
   }
 
+  it('builds an added groupBy from a table whose changes are still waiting', async () => {
+    const version = (isNext: boolean) =>
+      app('shop', (t) => {
+        const rows = t.table('rows', a, { time: (value) => value })
+        t.stream(b, { strict: true, quiet: '1m' }).lookup(rows.map('copy', Number), Number)
+        if (isNext)
+          rows
+            .groupBy('g', () => 'all', string)
+            .aggregate('sum', SUM)
+            .updates()
+            .to(out)
+      })
+    const d = driver(version(false), { partitions: 1 })
+    for (const value of [10, 30, 20]) await d.send(a, 'k', value)
+    await d.upgrade(version(true))
+    await d.advance('2m')
+    assert.equal(d.read(out).at(-1)?.value, 20)
+  })
+
   it('keeps the rows of a table that is renamed, and renamed back', async () => {
     const version = (name: string) =>
       app('shop', (t) =>

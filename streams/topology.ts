@@ -4,9 +4,9 @@
  */
 import { UserError } from '../base/errors.ts'
 import type { Log } from '../client/observe/log.ts'
-import { changelogOf, type Definition } from './definition.ts'
+import { changelogOf, type Definition, inputsOf } from './definition.ts'
 import { Dataflow, reachable } from './flow/dataflow.ts'
-import type { Node } from './flow/graph.ts'
+import type { HeldWork, Node } from './flow/graph.ts'
 import { formOf } from './flow/store-form.ts'
 import { ROW_CHANGES } from './flow/table.ts'
 
@@ -17,7 +17,7 @@ export interface OperatorState {
   readonly keys: string
   readonly isRemoved?: true
   /** Set if other state is wrong without the entries of this store. */
-  readonly holdsWork?: true
+  readonly holdsWork?: HeldWork
   /** For an operator that was added to a table with rows, how often that has happened. */
   readonly addedCount?: number
 }
@@ -68,7 +68,7 @@ export function compareTopology(app: Definition, { stored, exists, log }: Compar
     if (topic === undefined) continue
     const name = node.follows?.name ?? node.store!.name
     // A foreign-key join follows its table in one node, and keeps its result in another.
-    const id = node.store === undefined ? `${name} input` : name
+    const id = node.store === undefined ? inputIdOf(name) : name
     const own = { form: describeForm(node), keys: keysOf(flow, node) }
     const before = stored[id]
     const { addedCount = 0, isRemoved } = before ?? {}
@@ -77,32 +77,55 @@ export function compareTopology(app: Definition, { stored, exists, log }: Compar
     if (node.follows !== undefined) checkFollowers(flow, node, exists, stored)
     const isAdded = node.follows !== undefined && isNew && (before === undefined || isRemoved)
     const count = addedCount + Number(isAdded === true)
-    const holdsWork = node.pending?.edge !== undefined || node.kind === 'skipped rows'
+    const { holdsWork } = node
     next[id] = { ...own, ...(count > 0 && { addedCount: count }), ...(holdsWork && { holdsWork }) }
   }
   return next
 }
 
-/** Returns the stores that a release removes, and that must be empty for that. */
-export function removedWorkOf(stored: Topology, next: Topology): string[] {
-  return Object.entries(stored)
-    .flatMap(([name, { holdsWork, isRemoved }]) =>
-      holdsWork && !isRemoved && next[name]?.isRemoved ? [name] : [],
-    )
-    .filter((name) => {
-      // The rows that a groupBy has skipped do not matter once it is gone too.
-      return (
-        next[name.replace(/-skipped$/, ' input')]?.isRemoved !== true || !name.endsWith('-skipped')
-      )
-    })
+/** What the earlier releases have left, in a cluster or in the test driver. */
+export interface Leftovers {
+  /** Returns one of the chosen repartition topics that has an unprocessed record. */
+  withRecords(isChosen: (topic: string) => boolean): Promise<string | undefined>
+  hasEntries(changelog: string): Promise<boolean>
 }
+
+/** Throws UserError if a release would drop records or entries that its results depend on. */
+export async function checkLeftovers(
+  app: Definition,
+  stored: Topology,
+  next: Topology,
+  left: Leftovers,
+): Promise<void> {
+  const topic = await left.withRecords((one) => !inputsOf(app).includes(one))
+  if (topic !== undefined) {
+    throw new UserError(
+      `${app.name} no longer reads ${topic}, which has records that were never processed. ` +
+        'Run the previous program in one process with start({ drain: true }) until it finishes, ' +
+        `or discard the records with: npx odradek topic delete ${topic}`,
+    )
+  }
+  for (const [name, { holdsWork, isRemoved }] of Object.entries(stored)) {
+    if (holdsWork === undefined || isRemoved || !next[name]?.isRemoved) continue
+    if (holdsWork.follower !== undefined && next[inputIdOf(holdsWork.follower)]?.isRemoved) continue
+    const changelog = changelogOf(app.name, name)
+    if (!(await left.hasEntries(changelog))) continue
+    throw new UserError(
+      `${app.name} no longer has the store ${name}, whose entries its results depend on. ` +
+        `${holdsWork.remedy}. To discard the entries, run: npx odradek topic delete ${changelog}`,
+    )
+  }
+}
+
+/** Identifies an operator that follows a table and has no store of its own. */
+const inputIdOf = (name: string): string => `${name} input`
 
 /** Returns the state of an operator that follows a table. */
 export function followerIn(
   topology: Topology,
   { follows, store }: Node,
 ): OperatorState | undefined {
-  return follows && topology[store === undefined ? `${follows.name} input` : follows.name]
+  return follows && topology[store === undefined ? inputIdOf(follows.name) : follows.name]
 }
 
 function checkSame(
@@ -167,21 +190,21 @@ function checkFollowers(
 }
 
 /** Describes everything that the entries of a store depend on, apart from the user's functions. */
-function describeForm({ store, kind, inputs }: Node): string {
+function describeForm({ store, inputs }: Node): string {
   const tables = inputs.flatMap(({ node, port }) => (port === ROW_CHANGES ? [node.name] : []))
   const from = tables.length === 0 ? '' : ` from ${tables.join(' and ')}`
   if (store === undefined) return `the changes of a table${from}`
-  if (store.isCopy) return `a copy of ${store.changelog}`
+  // The entries are stored under the encoded keys, which begin with the ID of their schema.
+  const keySchema = store.key.framing ? ` with keys of schema ${store.key.framing.id}` : ''
+  if (store.isCopy) return `a copy of ${store.changelog}${keySchema}`
   const { advanceMs = store.sizeMs, sizeMs, key, detail } = store
-  const isJoin = store.kind === 'table' && /join/i.test(kind)
   return [
-    kind === 'distinct' || kind === 'expiry' ? `the keys of ${kind}` : formOf(store),
+    store.form ?? formOf(store),
     advanceMs === sizeMs ? '' : ` every ${advanceMs} ms`,
     store.kind === 'session' ? ` with a gap of ${store.reachMs / 2} ms` : '',
     detail === undefined ? '' : ` ${detail}`,
-    isJoin ? ` of ${kind}` : '',
     from,
-    key.name === 'json' ? ' with JSON keys' : '',
+    key.name === 'json' ? ' with JSON keys' : keySchema,
   ].join('')
 }
 
@@ -189,24 +212,4 @@ function keysOf(flow: Dataflow, node: Node): string {
   const upstream = reachable([node], ({ inputs }) => inputs.map((edge) => edge.node))
   const topics = flow.partOf(node).sources.filter((one) => upstream.has(one))
   return [...new Set(topics.map(({ source }) => source!.topic.name))].sort().join(', ')
-}
-
-/** The error for records that an earlier release has left in a topic which is no longer read. */
-export function strandedRecords(app: string, topic: string): UserError {
-  return new UserError(
-    `${app} no longer reads ${topic}, which has records that were never processed. Run the ` +
-      'previous program in one process with start({ drain: true }) until it finishes, or discard ' +
-      `the records with: npx odradek topic delete ${topic}`,
-  )
-}
-
-/** The error for a store that `removedWorkOf` has returned, and that has entries. */
-export function strandedState(app: string, name: string): UserError {
-  const remedy = name.endsWith('-skipped')
-    ? 'Keep deadLetter on its table, or give the groupBy and its aggregations new names'
-    : 'Run the previous program in one process with start({ drain: true }) until it finishes'
-  return new UserError(
-    `${app} no longer has the store ${name}, whose entries its results depend on. ${remedy}. ` +
-      `To discard the entries, run: npx odradek topic delete ${changelogOf(app, name)}`,
-  )
 }

@@ -1,7 +1,7 @@
 /** A few random programs, compared with the reference interpreter. `model.suite.ts` runs more. */
 import { playModel } from './model/play.ts'
 
-const SEEDS = [3, 47, 136, 195, 243, 420, 555, 666, 777, 888, 999, 1132]
+const SEEDS = [3, 47, 136, 195, 243, 420, 555, 666, 777, 888, 999, 1132, 1382]
 
 describe('a random stream program', () => {
   for (const seed of SEEDS) {

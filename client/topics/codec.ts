@@ -12,17 +12,31 @@ export interface Codec<T> {
   /** Throws if the bytes are not a valid encoding. */
   decode(bytes: Buffer): T
   /** Replaces `decode` in the codecs of `odradek/schemas`, and may throw NotReadyError. */
-  decodeWithHeaders?(bytes: Buffer, headers: readonly { key: string; value: Buffer | null }[]): T
+  decodeWithHeaders?(bytes: Buffer, headers: readonly CodecHeader[]): T
+  /** Set in the codecs of `odradek/schemas`. */
+  readonly framing?: {
+    /** The schema ID that `encode` writes. */
+    readonly id: number | undefined
+    /** The name of the header that can name a record's schema instead. */
+    readonly header: string
+    /** Throws NotReadyError if decoding would, and is much faster. */
+    prepare(bytes: Buffer, headers: readonly CodecHeader[]): void
+  }
 }
+
+type CodecHeader = { readonly key: string; readonly value: Buffer | null }
 
 /** A codec must load something first. The record is not at fault, and must be decoded again. */
 export class NotReadyError extends Error {
   override readonly name = 'NotReadyError'
   /** Resolves when it is time to try again, with the reason if the loading failed. */
   readonly attempt: Promise<string | undefined>
+  /** Throws again unless the loading has finished. */
+  readonly retry: () => void
 
-  constructor(message: string, attempt: Promise<string | undefined>) {
+  constructor(message: string, attempt: Promise<string | undefined>, retry = () => {}) {
     super(message)
+    this.retry = retry
     this.attempt = attempt
   }
 }
@@ -188,14 +202,7 @@ const validators = new WeakMap<object, (value: unknown) => unknown>()
  * Returns the codec with which a topic's values are kept in stores and repartition topics. Reading
  * them back applies a schema again, so `encode` throws UserError if that would change a value.
  */
-export function keptValueOf<T>(topic: {
-  name: string
-  key?: Codec<unknown> | undefined
-  value: Codec<T>
-}): Codec<T> {
-  if (topic.key?.decodeWithHeaders ?? topic.value.decodeWithHeaders) {
-    throw new UserError(`streams cannot read ${topic.name} with a codec of odradek/schemas`)
-  }
+export function keptValueOf<T>(topic: { name: string; value: Codec<T> }): Codec<T> {
   const validate = validators.get(topic.value)
   if (validate === undefined) return topic.value
   return {

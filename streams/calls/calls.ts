@@ -4,6 +4,7 @@ import type { Log } from '../../client/observe/log.ts'
 import { isObserved, isPromise, type Observer, observed } from '../../client/observe/observed.ts'
 import { attemptDelayMs } from '../../client/retry.ts'
 import type { RecordHeader } from '../../wire/batch/records.ts'
+import { notReadyIn } from '../flow/schema-codecs.ts'
 import { Unreadable, UnreadableState } from '../record-error.ts'
 import type { Activity } from '../watchdog/activity.ts'
 import type { CallPolicy, Job } from './call.ts'
@@ -318,5 +319,9 @@ export class Calls {
 
 /** A retry would read the same bytes. */
 function isPermanent(cause: unknown): boolean {
-  return cause instanceof Unreadable || cause instanceof UnreadableState
+  return (
+    cause instanceof Unreadable ||
+    cause instanceof UnreadableState ||
+    notReadyIn(cause) !== undefined
+  )
 }

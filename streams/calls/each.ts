@@ -12,6 +12,7 @@ import type { Topic } from '../../client/topics/topic.ts'
 import type { Change } from '../flow/cells.ts'
 import type { Edge, Forward, Keeper, Node, TaskContext } from '../flow/graph.ts'
 import { dueText } from '../flow/layout.ts'
+import { rewritten } from '../flow/schema-codecs.ts'
 import type { Store } from '../flow/store.ts'
 import { isBefore, type Moment } from '../flow/time/stamp.ts'
 import { RESULTS_PER_STEP } from '../flow/window-clock.ts'
@@ -107,6 +108,12 @@ class Keys implements Handler, Keeper {
     return this.#state?.find(id)?.value
   }
 
+  /** Throws NotReadyError here, where the handler cannot catch it. */
+  prepareState(id: string): void {
+    const text = this.codec?.framing && this.stateOf(id)
+    if (text !== undefined) this.codec!.framing!.prepare(bytesOf(text), [])
+  }
+
   dueMsOf(id: string): number | undefined {
     const kept = this.#timers?.find(id)
     return kept === undefined ? undefined : Number(kept.value)
@@ -191,7 +198,9 @@ class KeyJob implements Job {
   #attempt: Attempt | undefined
   /** The decoded key, once a function has been called with it. */
   #key: unknown
+  /** Whether the current attempt is for the record, and whether the record is done. */
   #isForRecord = false
+  #isHandled = false
 
   constructor(
     keys: Keys,
@@ -210,6 +219,7 @@ class KeyJob implements Job {
 
   run(): unknown {
     this.#attempt = undefined
+    this.#keys.prepareState(this.#id)
     if (this.#keys.isTimed) {
       const dueMs = this.#keys.dueMsOf(this.#id) ?? Infinity
       const expiryMs = this.#keys.expiryMsOf(this.#id) ?? Infinity
@@ -220,7 +230,7 @@ class KeyJob implements Job {
         return undefined
       }
     }
-    return this.#arrival === undefined ? undefined : this.#handle(this.#arrival)
+    return this.#arrival === undefined || this.#isHandled ? undefined : this.#handle(this.#arrival)
   }
 
   end(): void {
@@ -245,7 +255,13 @@ class KeyJob implements Job {
   }
 
   #goOn(): boolean {
-    if (this.#arrival !== undefined && !this.#isForRecord) return true
+    this.#isHandled ||= this.#isForRecord
+    this.#isForRecord = false
+    if (this.#arrival !== undefined) {
+      // The stamp of a timer in the past is not stored, so no commit may come before it has fired.
+      const isOverdue = (this.#keys.dueMsOf(this.#id) ?? Infinity) <= this.#timeMs
+      if (!this.#isHandled || isOverdue) return true
+    }
     if (this.#keys.isTimed) this.#keys.schedule(this.#id)
     this.#ticket.done()
     return false
@@ -256,7 +272,7 @@ class KeyJob implements Job {
     if (!this.#isForRecord) {
       const state = this.#keys.stateOf(this.#id)
       const [key, value] = [bytesOf(this.#id), state === undefined ? null : bytesOf(state)]
-      const record = { key, value, timestampMs: this.#attempt!.timestampMs, headers: [] }
+      const record = { key, value, timestampMs: this.#attempt?.timestampMs ?? -1, headers: [] }
       return { operator: name, what: `the timer of key ${key.toString()}`, record }
     }
     if (spec.isUndecoded) return failedRecord(name, (this.#arrival!.value as Undecoded).record)
@@ -308,16 +324,27 @@ function senderOf(attempt: Attempt): TimerContext<unknown, unknown>['send'] {
   }
 }
 
+function keyBytesOf({ record: { key, headers }, topic }: Undecoded): Buffer | null {
+  return key === null || topic.key === undefined ? key : rewritten(topic.key, key, headers)
+}
+
 function decodedRecord({ record, topic, from }: Undecoded): { key: unknown; value: unknown } {
-  const key = topic.key === undefined ? null : decodedPart(record.key, topic.key, 'key')
-  const value = decodedPart(record.value, topic.value, 'value')
+  const key =
+    topic.key === undefined ? null : decodedPart(record.key, topic.key, 'key', record.headers)
+  const value = decodedPart(record.value, topic.value, 'value', record.headers)
   return { key, value: from === undefined ? value : { from, value } }
 }
 
 /** Decodes a key or value. Throws Unreadable if it is missing or invalid. */
-function decodedPart(bytes: Buffer | null, codec: Codec<unknown>, what: string): unknown {
+function decodedPart(
+  bytes: Buffer | null,
+  codec: Codec<unknown>,
+  what: string,
+  headers: ConsumedRecord['headers'] = [],
+): unknown {
   if (bytes === null) throw unreadable(what)
   try {
+    if (codec.decodeWithHeaders !== undefined) return codec.decodeWithHeaders(bytes, headers)
     return decodeAt(codec, bytes, 0, bytes.length)
   } catch (error) {
     throw unreadable(what, codec.name, error)
@@ -336,6 +363,7 @@ export function each(inputs: readonly Edge[], spec: EachSpec): Node {
     name: policy.name,
     inputs,
     calls: policy,
+    isStrictWithQuiet: (state ?? timers) !== undefined,
     ...((timers ?? ttlMs) !== undefined && {
       timing: { outputs: timers === undefined ? {} : { results: (eventMs) => eventMs } },
     }),
@@ -348,7 +376,7 @@ export function each(inputs: readonly Edge[], spec: EachSpec): Node {
         if ((record === undefined ? value : record.value) === null) {
           return task.drop(node, 'null_value')
         }
-        const bytes = record === undefined ? spec.key?.encode(key) : record.key
+        const bytes = record === undefined ? spec.key?.encode(key) : keyBytesOf(value as Undecoded)
         const id = bytes === undefined || bytes === null ? undefined : textOf(bytes)
         const timeMs = keys.isTimed ? Math.max(keys.timeMs, task.eventMs()) : -1
         const arrival = { key, value, timestampMs }

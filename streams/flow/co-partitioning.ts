@@ -7,6 +7,7 @@ import type { Input } from './input.ts'
 export function checkCoPartitioning(input: Input, all: readonly Input[], count: number): void {
   const key = input.keyBytes
   if (key === null) return
+  if (count > 1) checkWindows(input)
   if (count > 1 || input.nodes[0]!.source!.handler !== undefined) checkCodecs(input, key)
   input.rules.sample(key, input.index, count)
   if (input.isOwn) return
@@ -21,9 +22,19 @@ export function checkCoPartitioning(input: Input, all: readonly Input[], count: 
   )
 }
 
+function checkWindows({ plan, topic }: Input): void {
+  const other = plan.sameKeys.find(({ hasOtherWindows }) => hasOtherWindows)
+  if (other === undefined) return
+  throw new UserError(
+    `topics ${topic} and ${other.name} are not co-partitioned, because the results of a window ` +
+      'stay in the partition of their key without the window; repartition them with keyBy',
+  )
+}
+
 function checkCodecs({ plan, topic }: Input, bytes: Buffer): void {
   const own = plan.nodes[0]!.source!.topic.key!
-  const other = plan.sameKeys.find(({ key: codec }) => {
+  const other = plan.sameKeys.find(({ key: codec, hasOtherWindows }) => {
+    if (hasOtherWindows) return false
     try {
       const key = own.decode(bytes)
       return encodeText(codec, key) !== encodeText(own, key)

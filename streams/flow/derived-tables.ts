@@ -55,7 +55,7 @@ export function derivedTables(wiring: Wiring, table: Node) {
   const joined = (kind: 'join' | 'leftJoin' | 'outerJoin') => {
     return (name: string, given: object, combine: Combine, codec = wiring.json) => {
       const other = wiring.typed(given).edge.node
-      const store = storeOf(name, codec)
+      const store = { ...storeOf(name, codec), detail: `of table ${kind}` }
       const check = checkOf(wiring, store)
       const compute: Compute = (_, key, task) => {
         const [left, right] = [task.rowOf(table, key).value, task.rowOf(other, key).value]
@@ -80,7 +80,10 @@ export function derivedTables(wiring: Wiring, table: Node) {
     map: (name: string, change: Change, codec = wiring.json) =>
       mapped('table map', name, change, codec),
     expire: (name: string, ttl: Duration) => {
-      const deadlines = withDeadlines(storeOf(`${name}-expiry`, wiring.json))
+      const deadlines = withDeadlines({
+        ...storeOf(`${name}-expiry`, wiring.json),
+        form: 'the keys of expiry',
+      })
       const changes = changesOf(table)
       const node = add(expiry(changes, deadlines, Math.ceil(durationMs(ttl))))
       const inputs = ['results', 'expired'].map((port) => ({ ...changes, node, port }))

@@ -6,14 +6,17 @@ import { MemoryStore } from '../state/memory-store.ts'
 import { type Change, decoded } from './cells.ts'
 import type { Drops } from './drops.ts'
 import type { Queries } from './queries.ts'
+import { rewriterOf, type SchemaWaiter } from './schema-codecs.ts'
 import type { Store } from './store.ts'
 
 export class GlobalTables {
   readonly #rows: ReadonlyMap<Store, MemoryStore>
   readonly #queries: Queries
   readonly #drops: Drops
+  readonly #waiter: SchemaWaiter
 
-  constructor(stores: readonly Store[], queries: Queries, drops: Drops) {
+  constructor(stores: readonly Store[], queries: Queries, drops: Drops, waiter: SchemaWaiter) {
+    this.#waiter = waiter
     this.#rows = new Map(stores.map((store) => [store, new MemoryStore()]))
     this.#queries = queries
     this.#drops = drops
@@ -28,29 +31,38 @@ export class GlobalTables {
     return this.#rows.get(store)
   }
 
-  apply({ topic, key, value, timestampMs }: ConsumedRecord): void {
-    for (const [store, rows] of this.#rows) {
-      if (store.changelog !== topic) continue
-      if (key === null) {
-        this.#drops.add(store.name, 'null_key')
-        continue
+  /** Applies records in order. Without schema codecs, it has done so when it returns. */
+  async apply(records: readonly ConsumedRecord[]): Promise<void> {
+    for (const store of this.#rows.keys()) {
+      const rewrite = rewriterOf(store, this.#waiter)
+      for (const record of records) {
+        if (record.topic === store.changelog)
+          this.#write(store, rewrite ? await rewrite(record) : record)
       }
-      const storeKey = textOf(key)
-      const kept = value === null ? null : { value: textOf(value), timestampMs }
-      rows.write(new Map([[storeKey, kept]]))
-      // Rows are decoded only if they are watched or looked up.
-      const change: Change = {
-        get key() {
-          return store.key.decode(key)
-        },
-        get value() {
-          return kept === null ? undefined : decoded(store, kept.value)
-        },
-        timestampMs,
-        storeKey,
-        kept,
-      }
-      this.#queries.onChange(store, [change])
     }
+  }
+
+  #write(store: Store, { key, value, timestampMs }: ConsumedRecord): void {
+    const rows = this.#rows.get(store)!
+    if (key === null) {
+      this.#drops.add(store.name, 'null_key')
+      return
+    }
+    const storeKey = textOf(key)
+    const kept = value === null ? null : { value: textOf(value), timestampMs }
+    rows.write(new Map([[storeKey, kept]]))
+    // Rows are decoded only if they are watched or looked up.
+    const change: Change = {
+      get key() {
+        return store.key.decode(key)
+      },
+      get value() {
+        return kept === null ? undefined : decoded(store, kept.value)
+      },
+      timestampMs,
+      storeKey,
+      kept,
+    }
+    this.#queries.onChange(store, [change])
   }
 }

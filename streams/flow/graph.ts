@@ -64,10 +64,29 @@ export interface Node {
    * added. The topic exists once the operator has been part of a release.
    */
   readonly follows?: { readonly name: string; readonly topic: string }
+  /**
+   * Returns how many windows an output adds to the keys, without moving them to other partitions.
+   */
+  readonly windowsInKeys?: (port: string) => number
+  /**
+   * Whether version 0.1 sorted the operator's input, so that `quiet` before a `keyBy` is strict.
+   */
+  readonly isStrictWithQuiet?: boolean
+  /**
+   * Set if other state is wrong without the entries of the store, so a release must not drop them.
+   */
+  readonly holdsWork?: HeldWork
   /** Set if the node only owns a store for a later lane. */
   readonly pending?: Pending
   /** Instantiates the operator in a task and returns the function that receives its input. */
   open(task: TaskContext, out: Outputs): Forward
+}
+
+export interface HeldWork {
+  /** Tells the user how to make the change that would drop the entries. */
+  readonly remedy: string
+  /** The name of the operator that follows a table, without which the entries do not matter. */
+  readonly follower?: string
 }
 
 /** What a store of kind 'pending' holds for a later lane. */
@@ -96,6 +115,8 @@ export interface Source {
   readonly topic: Topic<unknown, unknown>
   /** Whether this is an internal repartition topic, written by `keyBy`. */
   readonly isOwn: boolean
+  /** Whether its writer sends each record to the partition that already has its key. */
+  readonly isAddressed?: true
   /** The dead-letter topic. If undefined, a record that fails stops the application. */
   readonly dead: string | undefined
   /**

@@ -17,7 +17,8 @@ import type { Node, Source } from './graph.ts'
 import { KeyRules } from './key-rules.ts'
 import type { InputPlan } from './plan.ts'
 import { RecordQueue } from './record-queue.ts'
-import { Feed } from './time/feed.ts'
+import { hasSchemas, notReadyIn, withoutFraming } from './schema-codecs.ts'
+import { Feed, type Highest } from './time/feed.ts'
 import { isWatermark, type Reports } from './time/reports.ts'
 import { SortBuffer } from './time/sort-buffer.ts'
 import type { Spill } from './time/spill.ts'
@@ -63,6 +64,8 @@ export class Input {
   readonly isOwn: boolean
   /** The index of this input's reader in `Activity`. */
   readonly reader: number
+  /** The declarations of the topic whose codecs load schemas. */
+  readonly framed: readonly Topic<unknown, unknown>[]
   readonly rules = new KeyRules()
   /** Set if the application writes the topic, whose records are then sorted by their stamps. */
   readonly buffer: SortBuffer | undefined
@@ -84,6 +87,11 @@ export class Input {
   waitMs = 0
   /** Whether the current record has begun to wait for a row. */
   isWaiting = false
+  /** The result of the last `lookAhead`. */
+  ahead: Highest | undefined
+  /** The current record at the last `lookAhead`, and `readTo` when `ahead` was last computed. */
+  #lookedAt: Moment | undefined
+  #aheadOffset = -1
   readonly #deps: InputDeps
   /** The time of the records that other programs write. Undefined until there is one. */
   #feed: Feed | undefined
@@ -125,6 +133,7 @@ export class Input {
     this.reader = reader
     this.#deps = deps
     this.isOwn = sources[0]!.isOwn
+    this.framed = sources.map(({ topic }) => topic).filter(hasSchemas)
     this.#time = timed?.time
     this.#decoding = timed ?? sources.find(({ handler }) => handler === undefined)
     this.#delayMs = position.delayMs ?? -1
@@ -224,7 +233,7 @@ export class Input {
   }
 
   /** Called periodically, to account for a partition that has no records. */
-  tick(highestMs: ProgressMs): void {
+  tick(highest: Highest): void {
     const feed = this.#feed
     if (feed === undefined) return
     const nowMs = this.#deps.wallClock.nowMs()
@@ -238,8 +247,37 @@ export class Input {
     // An open transaction hides the newest records, which prolongs the wait by its age.
     const hiddenMs = Math.ceil(Math.max(0, fetchedMs - this.#stableMs))
     const { idleMs } = this.plan
-    if (idleMs === undefined) feed.onQuiet(atMs, this.#quietMsMax + hiddenMs, highestMs)
+    if (idleMs === undefined) feed.onQuiet(atMs, this.#quietMsMax + hiddenMs, highest)
     else if (this.#silentMs >= idleMs) feed.onActive(atMs - hiddenMs - idleMs)
+  }
+
+  /**
+   * Finds the time of the last fetched record, for quiet partitions to follow. The current record
+   * may be waiting for such a partition, and each record after it would otherwise wait again.
+   */
+  lookAhead(): void {
+    const isStalled = this.moment !== undefined && this.moment === this.#lookedAt
+    this.#lookedAt = this.moment
+    if (!isStalled || this.buffer !== undefined || this.#aheadOffset === this.readTo) return
+    this.#aheadOffset = this.readTo
+    const { clock, wallClock } = this.#deps
+    const last = this.#queue.last((reader) => this.#trustedMsOf(reader) !== -1)
+    if (last === undefined) return
+    const ms = Math.max(this.moment!.ms, this.#trustedMsOf(last.reader))
+    const isKnown = last.reader.offset < this.#known.toOffset
+    const seenMs = isKnown ? Math.min(this.#known.atMs, last.arrivedMs) : last.arrivedMs
+    this.ahead = { ms, sinceMs: Math.ceil(clock.nowMs() - (wallClock.nowMs() - seenMs)) }
+  }
+
+  /** Returns the time to which a later record is going to advance the clock, or else -1. */
+  #trustedMsOf(reader: BatchReader): EventMs {
+    const current = [this.#reader, this.#headers, this.#key, this.#value, this.#timeError] as const
+    const times = [this.timestampMs, this.#delayMs] as const
+    this.#read(reader)
+    const timeMs = this.#isTrusted() ? this.timestampMs : -1
+    ;[this.#reader, this.#headers, this.#key, this.#value, this.#timeError] = current
+    ;[this.timestampMs, this.#delayMs] = times
+    return timeMs
   }
 
   /** The number of fetched records whose results have not yet been taken for a commit. */
@@ -332,6 +370,7 @@ export class Input {
     this.buffer?.clear()
     this.#queue.rewind(offset)
     this.#known = { toOffset: -1, atMs: 0 }
+    this.#aheadOffset = -1
     this.#next()
   }
 
@@ -365,7 +404,9 @@ export class Input {
   }
 
   get headers(): readonly RecordHeader[] {
-    this.#headers ??= withoutStamp(this.#reader!.headers())
+    if (this.#headers !== undefined) return this.#headers
+    const headers = withoutStamp(this.#reader!.headers())
+    this.#headers = this.framed.length === 0 ? headers : withoutFraming(headers, this.framed)
     return this.#headers
   }
 
@@ -378,14 +419,18 @@ export class Input {
   key(topic: Topic<unknown, unknown>): unknown {
     if (this.#key !== NOT_DECODED && topic === this.#decoding!.topic) return this.#key
     const { bytes, keyStart, keyLength } = this.#reader!
-    return topic.key === undefined ? null : decoded(topic.key, 'key', bytes, keyStart, keyLength)
+    return topic.key === undefined
+      ? null
+      : this.#decoded(topic.key, 'key', bytes, keyStart, keyLength)
   }
 
   /** Decodes the current record's value, which may be null. Throws Unreadable. */
   value(topic: Topic<unknown, unknown>): unknown {
     if (this.#value !== NOT_DECODED && topic === this.#decoding!.topic) return this.#value
     const { bytes, valueStart, valueLength } = this.#reader!
-    return valueLength === -1 ? null : decoded(topic.value, 'value', bytes, valueStart, valueLength)
+    return valueLength === -1
+      ? null
+      : this.#decoded(topic.value, 'value', bytes, valueStart, valueLength)
   }
 
   /** Throws the error, if any, that occurred while the time was taken from the record's value. */
@@ -412,23 +457,34 @@ export class Input {
     const reader = buffer === undefined ? this.#queue.reader : buffer.next()
     this.waitMs = 0
     this.isWaiting = false
-    this.#headers = this.#timeError = undefined
-    this.#key = this.#value = NOT_DECODED
-    this.#reader = reader
+    this.#read(reader)
     this.offset = reader?.offset ?? -1
     this.moment = reader && buffer?.moment
     if (reader === undefined) return
     this.arrivedMs = this.moment?.seenMs ?? this.#queue.arrivedMs
-    this.timestampMs = reader.timestampMs
-    const isValid = this.isOwn || this.#findTime()
-    if (this.moment !== undefined) return
+    if (this.moment !== undefined) {
+      if (!this.isOwn) this.#findTime()
+      return
+    }
+    const isTrusted = this.#isTrusted()
     if (this.plan.mayLoop) this.#checkLoop(reader)
-    // A record that is going to fail for its time or its encoding does not advance the clock.
-    const isTrusted = isValid && this.aheadMs(this.timestampMs, this.plan.maxAheadMs) === 0
     const ms = Math.max(0, this.#reachedMs, isTrusted ? this.timestampMs : 0)
     this.moment = new Moment(ms, this.#tieAt(this.offset), this.#seenMs())
     this.#feed ??= new Feed(-1)
     this.#feed.onActive(this.#deps.hasKafkaTime ? -1 : ms)
+  }
+
+  #read(reader: BatchReader | undefined): void {
+    this.#headers = this.#timeError = undefined
+    this.#key = this.#value = NOT_DECODED
+    this.#reader = reader
+    if (reader !== undefined) this.timestampMs = reader.timestampMs
+  }
+
+  /** A record that is going to fail for its time or its encoding does not advance the clock. */
+  #isTrusted(): boolean {
+    const isValid = this.isOwn || this.#findTime()
+    return isValid && this.aheadMs(this.timestampMs, this.plan.maxAheadMs) === 0
   }
 
   #tieAt(offset: number): string {
@@ -471,19 +527,21 @@ export class Input {
       if (this.plan.isTable) this.#delayMs = Math.max(0, this.writtenMs - this.timestampMs)
       return true
     } catch (error) {
-      if (time === undefined) return false
+      if (time === undefined && notReadyIn(error) === undefined) return false
       this.timestampMs = -1
       this.#timeError = error ?? new BadTime('time failed')
       return false
     }
   }
-}
 
-function decoded(codec: Codec<unknown>, what: string, bytes: Buffer, at: number, length: number) {
-  if (length === -1) throw unreadable(what)
-  try {
-    return decodeAt(codec, bytes, at, at + length)
-  } catch (error) {
-    throw unreadable(what, codec.name, error)
+  #decoded(codec: Codec<unknown>, what: string, bytes: Buffer, at: number, length: number) {
+    if (length === -1) throw unreadable(what)
+    try {
+      if (codec.decodeWithHeaders === undefined || this.isOwn)
+        return decodeAt(codec, bytes, at, at + length)
+      return codec.decodeWithHeaders(bytes.subarray(at, at + length), this.#reader!.headers())
+    } catch (error) {
+      throw unreadable(what, codec.name, error)
+    }
   }
 }

@@ -147,11 +147,15 @@ export function tableOperators(wiring: Wiring, table: Node) {
     wiring.claim(name)
     const topic = { name: `${wiring.app}-${name}-repartition`, key, value: changeCodec(value) }
     const follows = { name, topic: topic.name }
-    const changes = wiring.add({ ...regroup(changesOf(table), keyOf, key), follows })
+    const hasDeadLetter = wiring.hasDeadLetter(table)
+    const changes = wiring.add({ ...regroup(changesOf(table), keyOf, key, hasDeadLetter), follows })
     let from = resultsOf(wiring.repartition(resultsOf(changes), topic))
-    if (wiring.hasDeadLetter(table)) {
+    if (hasDeadLetter) {
       const store = { ...wiring.store(`${name}-skipped`, key, wiring.json), isPlaced: false }
-      from = resultsOf(wiring.add(skipFailedRows(from, store, value)))
+      const remedy =
+        'Keep deadLetter on its table, or give the groupBy and its aggregations new names'
+      const holdsWork = { remedy, follower: name }
+      from = resultsOf(wiring.add(Object.assign(skipFailedRows(from, store, value), { holdsWork })))
     }
     const sum = (storeName: string, fold: GroupFold, codec = wiring.json) => {
       const store = wiring.store(storeName, key, codec)
@@ -196,6 +200,10 @@ function foreignKeyJoin(wiring: Wiring, name: string, spec: ForeignKeyJoin, code
   const responses = [resultsOf(wiring.feedback(topic)), { node: subscriber, port: NO_FOREIGN_KEY }]
   const check = checkOf(wiring, store)
   const join: Combine = (value, row, key) => check(spec.join(value, row, key), key)
-  const result = resolve({ ...spec, join }, responses, { ...store, isPlaced: left.isPlaced })
+  const result = resolve({ ...spec, join }, responses, {
+    ...store,
+    isPlaced: left.isPlaced,
+    detail: `of ${spec.isLeft ? 'leftJoinBy' : 'joinBy'}`,
+  })
   return wiring.table(wiring.add(result))
 }

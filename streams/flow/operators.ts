@@ -87,7 +87,7 @@ export function merge(inputs: readonly Edge[]): Node {
 }
 
 export function ordered(input: Edge): Node {
-  return plain('ordered', input, (forward) => forward)
+  return { ...plain('ordered', input, (forward) => forward), isStrictWithQuiet: true }
 }
 
 function plain(

@@ -33,18 +33,22 @@ export interface InputPlan {
   readonly isTable: boolean
   /** Whether later lanes wait until the topic has been read to its end. */
   readonly isUnordered: boolean
-  /** Whether such a table is only looked up, so that its rows tell nothing about progress. */
+  /**
+   * Whether only later lanes depend on such a table, so that its rows tell nothing about progress.
+   */
   readonly isReadAhead: boolean
   /** Whether the application writes the topic, and whether a handler may turn out to do so. */
   readonly isSorted: boolean
   readonly mayLoop: boolean
   /** Whether its records reach windows or timers, so that time has to wait for it. */
   readonly isTimed: boolean
+  /** Whether the quiet partitions of some operator with windows or timers follow its time. */
+  readonly isFollowed: boolean
   readonly eventMsAt: TimeMapping
   /** The lowest `maxAhead` among the nodes, and that of a handler which does not set one. */
   readonly maxAheadMs: number
   readonly lenientAheadMs: number
-  /** The topics with another key codec whose keys must meet those of this one. */
+  /** The topics whose keys must meet those of this one, and may be placed differently. */
   readonly sameKeys: readonly KeyedTopic[]
   readonly idleMs: number | undefined
   readonly quietMs: number | undefined
@@ -57,7 +61,7 @@ export interface Plan {
   readonly flow: Dataflow
   readonly inputs: ReadonlyMap<string, InputPlan>
   readonly clocks: readonly ClockPlan[]
-  /** The topics of other programs that are connected with the part, whose time it may follow. */
+  /** The topics of other programs whose time the part's quiet partitions follow. */
   readonly peers: readonly string[]
   readonly stageOf: (node: Node) => Stage
   readonly timeOf: (node: Node) => TimeMapping
@@ -76,6 +80,8 @@ export interface Plan {
 export interface KeyedTopic {
   readonly name: string
   readonly key: Codec<unknown>
+  /** Whether only one side has windows in its keys, which do not determine their partition. */
+  readonly hasOtherWindows: boolean
 }
 
 export interface PlanOptions {
@@ -95,7 +101,8 @@ export function plansOf(parts: readonly Part[], options: PlanOptions): Plan[] {
   const stageOf = options.hasKafkaTime ? () => ({ lane: 0, depth: 0 }) : staged
   const timeOf = timeMappingsOf(flow)
   const clocks = clocksOf(flow, new Dataflow(parts), timeOf)
-  const inputOf = inputPlanner(flow, options, stageOf, timeOf)
+  const peers = new Map(parts.map((part) => [part, peersOf(flow, part, clocks)]))
+  const inputOf = inputPlanner(flow, options, stageOf, timeOf, [...peers.values()].flat())
   return parts.map((part) => {
     const deadLetters = new Map(part.nodes.map((node) => [node, deadLetterOf(flow, node)]))
     const hasCalls = part.nodes.some(({ calls }) => calls !== undefined)
@@ -110,7 +117,7 @@ export function plansOf(parts: readonly Part[], options: PlanOptions): Plan[] {
       flow,
       inputs: new Map(topicsOf(part).map((topic) => [topic, inputOf(topic)])),
       clocks: clocks.filter(({ node }) => flow.partOf(node) === part),
-      peers: peersOf(flow, part).filter((topic) => inputOf(topic).maxAheadMs !== Infinity),
+      peers: peers.get(part)!,
       stageOf,
       timeOf,
       deadLetters,
@@ -185,6 +192,7 @@ function inputPlanner(
   options: PlanOptions,
   stageOf: (node: Node) => Stage,
   timeOf: (node: Node) => TimeMapping,
+  followed: readonly string[],
 ): (topic: string) => InputPlan {
   const upstreamOf = (nodes: readonly Node[]) => reachable(nodes, (one) => flow.feeding(one))
   const beforeTimed = upstreamOf(flow.nodes.filter(({ timing }) => timing !== undefined))
@@ -203,17 +211,19 @@ function inputPlanner(
     const quietMs = sources.find((one) => one.quietMs !== undefined)?.quietMs
     const isSorted = flow.writers.has(topic) && !options.hasKafkaTime
     const hasOwnQuiet = (quietMs ?? options.quietMs) !== options.quietMs
-    const lenientAheadMs = isTimed ? MAX_AHEAD_MS : Infinity
+    const isFollowed = followed.includes(topic)
+    const lenientAheadMs = isTimed || isFollowed ? MAX_AHEAD_MS : Infinity
     return {
       nodes,
       lane: stageOf(first).lane,
       rank: Math.min(ranked.indexOf(topic), 0xff),
       isTable: first.store !== undefined,
       isUnordered: isUnordered(first),
-      isReadAhead: isUnordered(first) && nodes.every((node) => flow.takers(node).length === 0),
+      isReadAhead: isUnordered(first) && nodes.length === 1,
       isSorted,
       mayLoop: !isSorted && flow.nodes.some((node) => flow.canLoop(node, topic)),
       isTimed,
+      isFollowed,
       eventMsAt: timeOf(first),
       maxAheadMs: Math.min(...sources.map(({ maxAheadMs = lenientAheadMs }) => maxAheadMs)),
       lenientAheadMs,
@@ -232,40 +242,55 @@ function inputPlanner(
  * programs written for it set `quiet` on these inputs for the same purpose.
  */
 function strictByDefaultIn(flow: Dataflow): Set<Node> {
-  const sorting = flow.nodes.filter(({ kind, store, reads = [] }) => {
-    const isHandler = kind === 'each' && (store !== undefined || reads.length > 0)
-    return isHandler || kind === 'ordered' || (/lookup$/i.test(kind) && reads.length > 0)
-  })
+  const sorting = flow.nodes.filter(({ isStrictWithQuiet }) => isStrictWithQuiet)
   const dependencies = (node: Node) => flow.dependencies(node)
   const sinks = [...reachable(sorting, dependencies)].filter(({ kind }) => kind === 'keyBy')
   return reachable(sinks, (node) => flow.feeding(node))
 }
 
-function peersOf(flow: Dataflow, part: Part): string[] {
+/**
+ * A quiet partition follows all the partitions that feed the same windows and timers. If other work
+ * waits for their results, it also follows every topic that this work can come from.
+ */
+function peersOf(flow: Dataflow, part: Part, all: readonly ClockPlan[]): string[] {
+  const clocks = all.filter(({ node }) => flow.partOf(node) === part)
   const isFeeding = (from: Part, to: Part) => {
     return to.sources.some((node) => flow.writersOf(node).some((one) => flow.partOf(one) === from))
   }
   const connected = reachable([part], (one) => {
     return flow.parts.filter((other) => isFeeding(one, other) || isFeeding(other, one))
   })
-  return [...connected]
-    .flatMap(topicsOf)
-    .filter((topic) => !flow.sourcesOf(topic)[0]!.source!.isOwn)
+  const nodes = clocks.some(({ isOrdered }) => isOrdered)
+    ? [...connected].flatMap(({ sources }) => sources)
+    : reachable(
+        clocks.map(({ node }) => node),
+        (node) => flow.feeding(node),
+      )
+  return [...nodes].flatMap(({ source }) => (source?.isOwn === false ? [source.topic.name] : []))
 }
 
 function sameKeysOf({ nodes }: Part, own: Topic<unknown, unknown>): KeyedTopic[] {
-  // The results of a window have other keys than its records.
-  const withSameKeys = ({ inputs }: Node) => {
-    return inputs.flatMap(({ node }) => (node.timing?.outputs['final'] ? [] : [node]))
-  }
+  /** Returns the topics that have placed a node's records, and the windows added to their keys. */
+  const placesOf: (node: Node) => Placement[] = memoized((node) => {
+    const { name, key } = node.source?.topic ?? {}
+    const isPlacing = key !== undefined && node.source!.isAddressed !== true
+    const places = node.inputs.flatMap(({ node: from, port }) => {
+      const added = from.windowsInKeys?.(port) ?? 0
+      return placesOf(from).map((one) => ({ ...one, windowCount: one.windowCount + added }))
+    })
+    if (isPlacing) places.push({ name: name!, key, windowCount: 0 })
+    return [...new Map(places.map((one) => [`${one.name} ${one.windowCount}`, one])).values()]
+  })
   return nodes.flatMap((node) => {
     if (node.store === undefined && (node.reads ?? []).length === 0) return []
-    const topics = [...reachable([node, ...tablesOf(node)], withSameKeys)].flatMap(({ source }) => {
-      const { name, key } = source?.topic ?? {}
-      return key === undefined ? [] : [{ name: name!, key }]
+    const places = [node, ...tablesOf(node)].flatMap(placesOf)
+    const counts = places.flatMap((one) => (one.name === own.name ? [one.windowCount] : []))
+    return places.flatMap(({ name, key, windowCount }) => {
+      const hasOtherWindows = !counts.includes(windowCount)
+      const isOther = counts.length > 0 && name !== own.name && (hasOtherWindows || key !== own.key)
+      return isOther ? [{ name, key, hasOtherWindows }] : []
     })
-    return topics.some(({ name }) => name === own.name)
-      ? topics.filter(({ name, key }) => key !== own.key && name !== own.name)
-      : []
   })
 }
+
+type Placement = Omit<KeyedTopic, 'hasOtherWindows'> & { readonly windowCount: number }

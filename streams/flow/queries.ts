@@ -7,7 +7,8 @@ import type { CommittedStore, Kept } from '../state/committed-store.ts'
 import { type Change, decoded } from './cells.ts'
 import type { Partitioner } from './key-rules.ts'
 import { CLOCK_KEY, PREFIX, timeText } from './layout.ts'
-import type { Store } from './store.ts'
+import type { SchemaWaiter } from './schema-codecs.ts'
+import { placingBytes, type Store } from './store.ts'
 import {
   type GlobalTable,
   type HandlerState,
@@ -75,6 +76,7 @@ type RowsOf<T> =
 
 /** Locates the partitions of a store. */
 export interface StoreLocator {
+  readonly waiter: SchemaWaiter
   /** Returns the committed state of the partitions assigned to this instance. */
   committed(store: Store): readonly { readonly partition: number; readonly rows: CommittedStore }[]
   partitionCount(store: Store): number
@@ -146,9 +148,9 @@ export class Queries {
 
   async #get(store: Store, key: unknown, prefix: string, remote?: Remote): Promise<unknown> {
     const text = textOf(store.key.encode(key))
-    for (const rows of await this.#homesOf(store, text, remote)) {
+    for (const rows of await this.#homesOf(store, key, remote)) {
       const kept = rows.get(prefix + text)
-      if (kept !== undefined) return decoded(store, kept.value)
+      if (kept !== undefined) return this.#places.waiter.run(() => decoded(store, kept.value))
     }
     return undefined
   }
@@ -156,21 +158,27 @@ export class Queries {
   async #sessions(store: Store, key: unknown, remote?: Remote): Promise<Row<unknown, unknown>[]> {
     const text = textOf(store.key.encode(key))
     const found: Row<unknown, unknown>[] = []
-    for (const rows of await this.#homesOf(store, text, remote)) {
+    for (const rows of await this.#homesOf(store, key, remote)) {
       for await (const [storeKey, kept] of rows.entries(WINDOWS)) {
-        if (storeKey.slice(PREFIX.session) === text) found.push(rowOf(store, storeKey, kept))
+        if (storeKey.slice(PREFIX.session) === text)
+          found.push(await this.#rowOf(store, storeKey, kept))
       }
     }
     return found
   }
 
-  /** Returns the stores that may hold a key: one if its partition is known, otherwise all. */
-  async #homesOf(store: Store, key: string, remote?: Remote): Promise<CommittedStore[]> {
+  #rowOf(store: Store, storeKey: string, kept: Kept): Promise<Row<unknown, unknown>> {
+    return this.#places.waiter.run(() => rowOf(store, storeKey, kept))
+  }
+
+  /** Returns the stores that may hold a key. Throws UserError if that needs `remote`. */
+  async #homesOf(store: Store, key: unknown, remote?: Remote): Promise<CommittedStore[]> {
     const here = this.#places.committed(store)
     const count = this.#places.partitionCount(store)
     // With every partition at hand, it does not matter which partitioner placed the key.
-    if (!store.isPlaced || here.length === count) return this.#all(store, remote)
-    const partition = (this.#places.partitionerOf(store) ?? partitionForKey)(bytesOf(key), count)
+    if (store.isGlobal || here.length === count) return this.#all(store, remote)
+    const partitioner = this.#places.partitionerOf(store) ?? partitionForKey
+    const partition = partitioner(placingBytes(store.key, key), count)
     const home = here.find((one) => one.partition === partition)
     if (home !== undefined) return [home.rows]
     if (remote !== undefined) return [await remote(store, partition)]
@@ -192,7 +200,8 @@ export class Queries {
   async *#entries(store: Store, remote?: Remote): AsyncGenerator<Row<unknown, unknown>> {
     for (const rows of await this.#all(store, remote)) {
       const range = store.kind === 'table' ? {} : WINDOWS
-      for await (const [storeKey, kept] of rows.entries(range)) yield rowOf(store, storeKey, kept)
+      for await (const [storeKey, kept] of rows.entries(range))
+        yield this.#rowOf(store, storeKey, kept)
     }
   }
 

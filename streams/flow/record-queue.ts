@@ -8,6 +8,7 @@ import { isBefore, type Moment, type WallMs } from './time/stamp.ts'
 export type StampReader = (reader: BatchReader, arrivedMs: WallMs) => Moment | undefined
 
 interface Fetched {
+  readonly batches: FetchedBatches
   readonly reader: BatchReader
   readonly sizeBytes: number
   readonly arrivedMs: WallMs
@@ -65,7 +66,7 @@ export class RecordQueue {
     const sizeBytes = batches.end - batches.start
     this.readTo = Math.max(this.readTo, reader.toOffset)
     this.sizeBytes += sizeBytes
-    this.#waiting.push({ reader, sizeBytes, arrivedMs, writtenAfterMs })
+    this.#waiting.push({ batches, reader, sizeBytes, arrivedMs, writtenAfterMs })
     if (this.reader === undefined) this.shift()
     return count
   }
@@ -75,6 +76,20 @@ export class RecordQueue {
     do {
       while (this.reader?.next() !== true) if (!this.#nextFetched()) return
     } while (this.#processed !== undefined && this.#isProcessed(this.reader, this.#processed))
+  }
+
+  /** Returns a new reader at the last record, or at a recent one if that is not accepted. */
+  last(accepts: (reader: BatchReader) => boolean) {
+    for (const { batches, arrivedMs } of [this.#fetched ?? [], this.#waiting].flat().reverse()) {
+      const count = new BatchReader(batches).left
+      for (let back = 0; back < count; back = 2 * back + 1) {
+        const reader = new BatchReader(batches)
+        let isFound = reader.next()
+        while (isFound && reader.left > back) isFound = reader.next()
+        if (isFound && accepts(reader)) return { reader, arrivedMs }
+      }
+    }
+    return undefined
   }
 
   rewind(offset: number): void {

@@ -22,12 +22,17 @@ export function isUnordered({ source, store }: Node): boolean {
 }
 
 export function stagesOf(flow: Dataflow): (node: Node) => Stage {
+  // The changes of such a table are sorted by their time on their way to the next lane.
+  const declared = new Dataflow(flow.parts)
+  const isSorted = (from: Node, to: Node) => isUnordered(from) && declared.needsOrder(to)
   // The number of lanes that must follow an operator.
   const heightOf: (node: Node) => number = memoized((node) => {
     const readers = flow.nodes.filter((one) => tablesOf(one).includes(node))
     return Math.max(
       0,
-      ...flow.takers(node).map((taker) => heightOf(taker.node)),
+      ...flow
+        .takers(node)
+        .map((taker) => heightOf(taker.node) + Number(isSorted(node, taker.node))),
       ...readers.map((reader) => heightOf(reader) + Number(isUnordered(node))),
       ...flow
         .writtenBy(node)
@@ -41,6 +46,7 @@ export function stagesOf(flow: Dataflow): (node: Node) => Stage {
       return { lane: 0 - topicHeight(node.source.topic.name), depth: 0 }
     const needed = node.inputs.map(({ node: from }): Stage => {
       const { lane, depth } = stageOf(from)
+      if (isSorted(from, node)) return { lane: lane + 1, depth: 0 }
       return { lane, depth: depth + Number(from.calls !== undefined && flow.needsOrder(node)) }
     })
     for (const table of tablesOf(node)) {
@@ -50,6 +56,15 @@ export function stagesOf(flow: Dataflow): (node: Node) => Stage {
     return needed.sort((a, b) => b.lane - a.lane || b.depth - a.depth)[0] ?? { lane: 0, depth: 0 }
   })
   return stageOf
+}
+
+/** Returns the tables whose earlier rows are kept if the operator is in a later stage. */
+export function historiesOf(node: Node): Node[] {
+  return [...tablesOf(node), ...node.inputs.map((edge) => edge.node).filter(isUnordered)]
+}
+
+const WAITING = {
+  remedy: 'Run the previous program in one process with start({ drain: true }) until it finishes',
 }
 
 /** Adds the stores that hold what a later lane has yet to process. */
@@ -64,11 +79,19 @@ export function withPendingStores(
     const add = (kind: string, wanted: string, pending: Pending) => {
       const { length } = added.filter(({ name }) => name!.startsWith(wanted))
       const store = storeOf(length === 0 ? wanted : `${wanted}-${length + 1}`, pending)
-      added.push({ kind, name: store.name, inputs: [], store, pending, open: () => () => {} })
+      added.push({
+        kind,
+        name: store.name,
+        inputs: [],
+        store,
+        pending,
+        open: () => () => {},
+        ...(pending.edge && { holdsWork: WAITING }),
+      })
     }
     for (const node of part.nodes) {
       const { lane } = stageOf(node)
-      for (const table of tablesOf(node)) {
+      for (const table of historiesOf(node)) {
         if (stageOf(table).lane === lane || pendingFor(added, lane, table)) continue
         add('history', `${table.name}-history`, { lane, table })
       }

@@ -27,6 +27,7 @@ import type { DropReason, Forward, Node } from './graph.ts'
 import type { Input } from './input.ts'
 import type { Plan } from './plan.ts'
 import { NO_HEADERS, type Origin, Results, type Unit } from './results.ts'
+import { notReadyIn } from './schema-codecs.ts'
 import type { OperatorClock } from './time/clock.ts'
 import type { Stage } from './time/lane.ts'
 import { Moment } from './time/stamp.ts'
@@ -215,6 +216,8 @@ export class Steps {
     if (cause instanceof ResultFailed) return this.giveUp(cause.node, cause.failed, cause.cause)
     const { app, log, maxBytes, onDrop } = this.#deps
     if (cause instanceof UnreadableState) return cause
+    const notReady = notReadyIn(cause)
+    if (notReady !== undefined) return notReady
     if (cause instanceof UserError && node.calls === undefined) {
       return new UserError(`${app}: ${cause.message}`, 1, { cause })
     }
@@ -239,16 +242,25 @@ export class Steps {
   /** Wraps an output of a stateful or asynchronous operator, so that its results fail alone. */
   isolated(node: Node, port: string, forward: Forward, clock: OperatorClock | undefined): Forward {
     const isOwn = node.isIsolated !== true && node.timing?.outputs[port] === undefined
+    const alone = this.alone(node, forward, undefined, clock)
+    if (!isOwn) return alone
+    return (key, value, timestampMs, id) => {
+      if (this.#mode === 'outside') alone(key, value, timestampMs, id)
+      else forward(key, value, timestampMs)
+    }
+  }
+
+  /** Makes each result of a node fail alone. `recover` receives those that are dead-lettered. */
+  alone(node: Node, forward: Forward, recover?: Forward, clock?: OperatorClock): Forward {
     return (key, value, timestampMs, id) => {
       const isOutside = this.#mode === 'outside'
-      if (isOwn && !isOutside) return forward(key, value, timestampMs)
       const isTimed = id !== undefined && isOutside
       const moment = isTimed ? clock!.instant.of(id) : this.#moment
       const headers = id === undefined ? this.headers : NO_HEADERS
       const unit = this.#unit
       const emit = () => {
         this.#within(unit, headers, moment, () =>
-          this.#emit(node, forward, key, value, timestampMs),
+          this.#emit(node, forward, key, value, timestampMs, recover),
         )
       }
       if (isOutside) return emit()
@@ -263,9 +275,17 @@ export class Steps {
     }
   }
 
-  #emit(node: Node, forward: Forward, key: unknown, value: unknown, timestampMs: number): void {
+  #emit(
+    node: Node,
+    forward: Forward,
+    key: unknown,
+    value: unknown,
+    timestampMs: number,
+    recover?: Forward,
+  ): void {
     const failure = this.attempt(() => forward(key, value, timestampMs))
     if (failure === undefined) return
+    if (recover !== undefined) this.#recoveries = [() => recover(key, value, timestampMs)]
     const failed = failedResult(node.name!, { key, value, timestampMs }, this.#headers)
     const { cause } = failure
     const error =

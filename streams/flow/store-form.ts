@@ -36,7 +36,7 @@ export function formHeaders(store: StoreForm): ConsumedRecord['headers'] {
   return store.kind === 'table' ? [] : [{ key: HEADER, value: bytesOf(formOf(store)) }]
 }
 
-export function sourceOf(store: StoreForm): Required<StoreSource> {
+export function sourceOf(store: StoreForm): StoreSource & Required<Pick<StoreSource, 'storeKey'>> {
   const { name, changelog, kind, isCopy, accepts = () => true } = store
   const form = formOf(store)
   return {

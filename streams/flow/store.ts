@@ -1,5 +1,5 @@
 /** The definition of an operator's state store. */
-import type { Codec } from '../../client/topics/codec.ts'
+import { type Codec, json } from '../../client/topics/codec.ts'
 import type { Kept } from '../state/committed-store.ts'
 import type { Calendar } from './calendar.ts'
 
@@ -29,11 +29,13 @@ export interface Store {
   readonly reachMs: number
   /** How long windows are retained. Undefined means forever. */
   readonly retentionMs: number | undefined
+  /** Describes the entries for comparing releases, if `kind` does not. */
+  readonly form?: string
   /** Anything else that the meaning of the entries depends on, for comparing releases. */
   readonly detail?: string
   /** The name of the changelog topic. */
   readonly changelog: string
-  /** Whether an entry's partition can be computed from its key. False if the keys are windows. */
+  /** Whether an entry's key is the one that has determined its partition. */
   readonly isPlaced: boolean
   /** Whether the changelog is an input topic, which this application reads but does not write. */
   readonly isCopy: boolean
@@ -43,4 +45,19 @@ export interface Store {
   readonly dueMsOf?: (kept: Kept) => number
   /** For a copy, whether a record of its topic became a row instead of being dead-lettered. */
   readonly accepts?: (key: Buffer, value: Buffer | null) => boolean
+}
+
+/** The codec of keys that have a window. They stay in the partition of their inner key. */
+interface WindowedKeys extends Codec<unknown> {
+  readonly inner: Codec<unknown>
+}
+
+export function windowedKeys(inner: Codec<unknown>): WindowedKeys {
+  return { ...json<unknown>(), inner }
+}
+
+/** Returns the bytes that determine the partition of a key. */
+export function placingBytes(codec: Codec<unknown> | WindowedKeys, key: unknown): Uint8Array {
+  if (!('inner' in codec)) return codec.encode(key)
+  return placingBytes(codec.inner, (key as { readonly key: unknown }).key)
 }

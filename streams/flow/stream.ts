@@ -61,7 +61,7 @@ import {
   type TableOptions,
 } from './source-options.ts'
 import { withPendingStores } from './stages.ts'
-import type { Store, StoreKind } from './store.ts'
+import { type Store, type StoreKind, windowedKeys } from './store.ts'
 import { aggregate, tableOf } from './table.ts'
 import { entryCodec } from './time/pending.ts'
 import { aggregateTimeWindows } from './time-windows.ts'
@@ -473,7 +473,7 @@ export class Flow {
       claim: (name) => this.#claim(name),
       store: (name, key, value) => this.#store('table', name, key, value),
       repartition: (from, topic) => this.#repartition(from, topic),
-      feedback: (topic) => this.#add(source(sourceOf(topic, true, {}))),
+      feedback: (topic) => this.#add(source({ ...sourceOf(topic, true, {}), isAddressed: true })),
       hasDeadLetter: (node) => {
         const flow = new Dataflow(partsOf(this.nodes))
         return deadLetterOf(flow, node) !== undefined
@@ -659,7 +659,11 @@ export class Flow {
   }
 
   #distinct(from: Edge, name: string, options: Distinct): Edge {
-    const own = { ...this.#store('table', name, keyOf(from, name), plainJson), isPlaced: false }
+    const own = {
+      ...this.#store('table', name, keyOf(from, name), plainJson),
+      isPlaced: false,
+      form: 'the keys of distinct',
+    }
     const store = options.untilMs === undefined ? own : withDeadlines(own)
     const node = this.#add(distinct(from, store, options))
     return { node, port: 'results', key: from.key, value: from.value }
@@ -745,11 +749,11 @@ export class Flow {
   }
 
   #windowsOf(node: Node, key: AnyCodec, value: AnyCodec) {
+    const windowed = windowedKeys(key)
     const windows = {
       name: node.store!.name,
-      updates: (options?: UpdatesOptions) =>
-        this.#streamOf(node, plainJson, value, portOf(options)),
-      final: () => this.#streamOf(node, plainJson, value, 'final'),
+      updates: (options?: UpdatesOptions) => this.#streamOf(node, windowed, value, portOf(options)),
+      final: () => this.#streamOf(node, windowed, value, 'final'),
       late: () => this.#streamOf(node, key, undefined, 'late'),
       top: (name: string, count: number, score: Score) => {
         const rows = this.#add(byWindow({ node, port: 'final' }))
@@ -780,7 +784,7 @@ export class Flow {
   #store(kind: StoreKind, name: string, key: AnyCodec, value: AnyCodec): Store {
     this.#claim(name)
     const changelog = changelogOf(this.#app, name)
-    const isPlaced = key !== plainJson
+    const isPlaced = !('inner' in key)
     return { kind, name, key, value, changelog, isPlaced, isCopy: false, ...FOR_EVER }
   }
 

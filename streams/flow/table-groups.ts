@@ -3,6 +3,7 @@
  * subtracts the old value, and to its new group, which adds the new value.
  */
 import { varintBytes, writeVarint } from '../../base/bytes.ts'
+import { UserError } from '../../base/errors.ts'
 import { type Codec, encodeText } from '../../client/topics/codec.ts'
 import { Cells, type Fold } from './cells.ts'
 import type { Edge, Node } from './graph.ts'
@@ -34,11 +35,15 @@ export function changesOf(table: Node): Edge {
 
 const NO_CHANGE: RowChange = { before: undefined, after: undefined }
 
-/** Creates a node that keys the changes of a table by group. A null key means no group. */
+/**
+ * Creates a node that keys the changes of a table by group. A null key means no group. If failures
+ * are dead-lettered, an old value that fails has also failed when it was new, and is in no group.
+ */
 export function regroup(
   changes: Edge,
   keyOf: (value: unknown, key: unknown) => unknown,
   keyCodec: Codec<unknown>,
+  hasDeadLetter: boolean,
 ): Node {
   const groupOf = (value: unknown, key: unknown) => {
     return value === undefined ? undefined : (keyOf(value, key) ?? undefined)
@@ -51,13 +56,26 @@ export function regroup(
     inputs: [changes],
     open(_, out) {
       const forward = out('results')!
+      const fits = (group: unknown, change: unknown, timestampMs: number) => {
+        try {
+          forward(group, change, timestampMs)
+          return true
+        } catch {
+          // The two values are then sent separately, which shows the one at fault, if any.
+          return false
+        }
+      }
       return (key, change, timestampMs) => {
         const { before, after } = change as RowChange
-        const from = groupOf(before, key)
         const to = groupOf(after, key)
-        // One record for an unchanged group hides the state between the two steps (KIP-904).
-        if (from !== undefined && isSame(from, to)) return forward(from, change, timestampMs)
-        if (from !== undefined) forward(from, { before, after: undefined }, timestampMs)
+        try {
+          const from = groupOf(before, key)
+          // One record for an unchanged group hides the state between the two steps (KIP-904).
+          if (from !== undefined && isSame(from, to) && fits(from, change, timestampMs)) return
+          if (from !== undefined) forward(from, { before, after: undefined }, timestampMs)
+        } catch (error) {
+          if (!hasDeadLetter || error instanceof UserError) throw error
+        }
         if (to !== undefined) forward(to, { before: undefined, after }, timestampMs)
       }
     },

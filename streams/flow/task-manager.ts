@@ -8,6 +8,7 @@ import { messageOf } from '../../base/errors.ts'
 import type { FetchedBatches } from '../../client/fetched-batches.ts'
 import type { Log } from '../../client/observe/log.ts'
 import type { Observer } from '../../client/observe/observed.ts'
+import type { NotReadyError } from '../../client/topics/codec.ts'
 import type { RecordHeader } from '../../wire/batch/records.ts'
 import { Calls, type SlowFunction } from '../calls/calls.ts'
 import { allReadersOf, type Definition } from '../definition.ts'
@@ -22,13 +23,15 @@ import { Input, type InputDeps, QUIET_MS } from './input.ts'
 import type { Partitioner } from './key-rules.ts'
 import { type Plan, plansOf } from './plan.ts'
 import { Queries } from './queries.ts'
+import { SchemaWaiter } from './schema-codecs.ts'
 import type { Store } from './store.ts'
 import { type TakenStore, Task, type TaskDeps } from './task.ts'
-import { decodeReports, type Report, watermarkRecords } from './time/reports.ts'
+import { type Highest, higher, NO_TIME } from './time/feed.ts'
+import { type Report, watermarkRecords } from './time/reports.ts'
 import { Spill } from './time/spill.ts'
 import type { ProgressMs, WallMs } from './time/stamp.ts'
 import { withoutStamp } from './time/stamp-headers.ts'
-import type { GroupReports } from './time/task-time.ts'
+import { type GroupReports, notedReports } from './time/task-time.ts'
 import { type WallClock, wallClockOf } from './time/wall-clock.ts'
 
 /** What the tasks need to know about the topics of a cluster. */
@@ -103,6 +106,9 @@ export class Tasks {
   readonly queries: Queries
   readonly globals: GlobalTables
   readonly drops: Drops
+  readonly waiter: SchemaWaiter
+  /** Set while a task waits for a schema. Resolves when the partitions can be reopened. */
+  loading: Promise<void> | undefined
   /** Increases whenever a record has been processed or a call has ended. */
   progressCount = 0
   /** The time at which the tasks stop reading their input, in order to drain. */
@@ -113,7 +119,7 @@ export class Tasks {
   readonly #taskDeps: TaskDeps & InputDeps
   readonly #calls: Calls
   /** The highest time that any partition of each input topic is known to have reached. */
-  readonly #highestMs = new Map<string, ProgressMs>()
+  readonly #highest = new Map<string, Highest>()
   /** The last reports that were taken from the offsets of each partition. */
   readonly #noted = new PartitionMap<string>()
   /** The topics for which a record that came out of order has been logged. */
@@ -139,23 +145,25 @@ export class Tasks {
     this.#app = app
     this.#deps = deps
     this.#plans = this.#plan()
+    this.waiter = new SchemaWaiter(log)
     this.activity = new Activity(allReadersOf(app))
     this.drops = new Drops(app.name, clock, log)
     const policies = app.parts.flatMap(({ nodes }) => nodes.flatMap(({ calls }) => calls ?? []))
     this.#calls = new Calls(policies, { ...deps, activity: this.activity })
     this.queries = new Queries({
+      waiter: this.waiter,
       committed: (store) => this.committed(store),
       partitionCount: (store) => topics.partitionCount(store.changelog),
       partitionerOf: (store) => topics.partitionerOf(store.changelog),
     })
-    this.globals = new GlobalTables(app.globals, this.queries, this.drops)
+    this.globals = new GlobalTables(app.globals, this.queries, this.drops, this.waiter)
     this.#taskDeps = {
       ...deps,
       app: app.name,
       spill: deps.spill ?? new Spill(),
       wallClock: deps.wallClock ?? wallClockOf(clock),
       hasKafkaTime: deps.hasKafkaTime === true,
-      highestMsOf: (topic) => this.#highestMs.get(topic) ?? -1,
+      highestOf: (topic) => this.#highest.get(topic) ?? NO_TIME,
       onBehind: (topic, behindMs) => this.#logBehind(topic, behindMs),
       untilMs: () => this.untilMs,
       wantedMs: () => this.#wantedMs,
@@ -174,6 +182,7 @@ export class Tasks {
       global: (store) => this.globals.rowsOf(store)!,
       onDrop: (node, reason) => this.drops.add(node.name ?? node.kind, reason),
       onProgress: (task) => this.#onProgress(task),
+      onNotReady: (error) => this.#onNotReady(error),
       onUnwritable: (store) => this.#onUnwritable(store),
     }
   }
@@ -227,9 +236,9 @@ export class Tasks {
   get watches(): 'reports' | 'time' | undefined {
     const inputs = this.partitions
     if (inputs.some(({ buffer, isOwn }) => buffer !== undefined && !isOwn)) return 'reports'
-    const isDependent = this.#plans.some(({ clocks, inputs, loops }) => {
+    const isDependent = this.#plans.some(({ peers, inputs, loops }) => {
       const mayLoop = loops.length > 0 || [...inputs.values()].some((one) => one.mayLoop)
-      return mayLoop || clocks.some(({ isOrdered }) => isOrdered)
+      return mayLoop || peers.length > 0
     })
     return isDependent ? 'time' : undefined
   }
@@ -237,22 +246,23 @@ export class Tasks {
   /** Learns how far other tasks have come from the positions that they have committed. */
   observe(positions: readonly Position[]): void {
     for (const position of positions) {
-      const { topic, partition, reachedMs = -1, reports } = position
+      const { topic, partition, reachedMs = -1, reports, ahead = NO_TIME } = position
       this.learn(position)
-      this.#onTime(topic, reachedMs)
-      const text = JSON.stringify(reports)
-      if (reports === undefined || this.#noted.get(topic, partition) === text) continue
-      this.#noted.set(topic, partition, text)
+      this.#onTime(topic, higher({ ms: reachedMs }, ahead))
+      const plan = this.#plans.find(({ inputs }) => inputs.has(topic))
+      if (!plan || reports === undefined || this.#noted.get(topic, partition) === reports) continue
+      this.#noted.set(topic, partition, reports)
       for (const input of this.partitions) {
-        const encoded = input.buffer && reports[input.topic]
-        if (encoded !== undefined) input.addReports(decodeReports(encoded))
+        if (input.buffer === undefined || input.isOwn) continue
+        const own = notedReports(plan, position, input.topic)
+        if (own.tasks.length > 0) input.addReports(own)
       }
       this.wake()
     }
   }
 
-  #onTime(topic: string, timeMs: ProgressMs): void {
-    if (timeMs > (this.#highestMs.get(topic) ?? -1)) this.#highestMs.set(topic, timeMs)
+  #onTime(topic: string, time: Highest): void {
+    this.#highest.set(topic, higher(this.#highest.get(topic) ?? NO_TIME, time))
   }
 
   get partitions(): readonly Input[] {
@@ -400,6 +410,27 @@ export class Tasks {
     return true
   }
 
+  #onNotReady({ retry }: NotReadyError): void {
+    this.loading ??= this.waiter.run(retry).then(
+      () => {
+        this.loading = undefined
+        this.#mustReset = true
+        this.wake()
+      },
+      // The application has been closed.
+      () => {},
+    )
+  }
+
+  /** Loads the schemas of fetched records. Returns undefined if their codecs have none. */
+  prepare(fetched: readonly FetchedBatches[]): Promise<unknown> | undefined {
+    const loading = fetched.flatMap((batches) => {
+      const framed = this.partition(batches)?.framed ?? []
+      return framed.map((topic) => this.waiter.prepare(batches, topic))
+    })
+    return loading.length === 0 ? undefined : Promise.all(loading)
+  }
+
   /** Stops starting new work. Running calls continue. */
   pause(): void {
     this.#isPaused = true
@@ -453,6 +484,7 @@ export class Tasks {
       if (this.partition(place) !== undefined) this.drop(place)
     }
     this.#calls.close()
+    this.waiter.close()
     this.drops.close()
     this.queries.close()
   }
@@ -470,7 +502,10 @@ export class Tasks {
   /** Lets each task account for its inputs without records, and report its time downstream. */
   tick(): void {
     if (this.#isPaused) return
-    for (const { topic, highestMs } of this.partitions) this.#onTime(topic, highestMs)
+    for (const input of this.partitions) {
+      if (input.plan.isFollowed) input.lookAhead()
+      this.#onTime(input.topic, higher({ ms: input.highestMs }, input.ahead ?? NO_TIME))
+    }
     for (const { task } of this.#slots.values()) {
       if (task?.state === 'running') this.#guarded(task, () => task.tick())
     }

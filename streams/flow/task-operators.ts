@@ -2,18 +2,19 @@
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import type { CommittedStore } from '../state/committed-store.ts'
 import { MemoryStore } from '../state/memory-store.ts'
-import { isDeclared, tablesOf } from './dataflow.ts'
+import { isDeclared } from './dataflow.ts'
 import type { Forward, Keeper, LoadedStore, Node, Row, TaskContext } from './graph.ts'
 import type { Partitioner } from './key-rules.ts'
 import type { Plan } from './plan.ts'
 import { SortedKeys } from './sorted-keys.ts'
-import { isUnordered, pendingFor } from './stages.ts'
+import { historiesOf, isUnordered, pendingFor } from './stages.ts'
 import type { Steps } from './steps.ts'
 import type { Store } from './store.ts'
+import { ROW_CHANGES, type RowChange } from './table.ts'
 import { OperatorClock } from './time/clock.ts'
 import type { Lane } from './time/lane.ts'
-import { entryCodec, History, Waiting } from './time/pending.ts'
-import { beforePhases, Moment, type WallMs } from './time/stamp.ts'
+import { type Entry, entryCodec, History, Waiting } from './time/pending.ts'
+import { beforePhases, END, earlier, Moment, type ProgressMs, type WallMs } from './time/stamp.ts'
 import { withLoopStamp, withStamp } from './time/stamp-headers.ts'
 import type { WallClock } from './time/wall-clock.ts'
 
@@ -52,6 +53,8 @@ export class Operators {
   readonly #opened = new Map<Node, Forward>()
   /** The tables that an operator in a later stage reads. */
   readonly #histories = new Map<Node, { readonly history: History; readonly readers: Node[] }>()
+  /** When the current change of a table with `time` takes effect. */
+  #changeMs: ProgressMs = -1
 
   constructor(host: Host, deps: OperatorsDeps) {
     this.#host = host
@@ -63,7 +66,7 @@ export class Operators {
       this.keepers.set(node, new Kind(node.store!, host.loaded.get(node.name!)!, host.steps.undo))
     }
     for (const reader of part.nodes) {
-      for (const table of tablesOf(reader)) {
+      for (const table of historiesOf(reader)) {
         const [own, other] = [stageOf(reader), stageOf(table)]
         if (own.lane !== other.lane || own.depth !== other.depth) this.#follow(table, reader)
       }
@@ -79,7 +82,7 @@ export class Operators {
     const clock = plan && new OperatorClock(plan)
     const forward = node.open(this.#contextOf(node, clock), (port) => {
       const all = this.#connect(node, port)
-      const emitsLater = node.store !== undefined || node.calls !== undefined
+      const emitsLater = port !== ROW_CHANGES && (node.store ?? node.calls) !== undefined
       return all && emitsLater ? this.#host.steps.isolated(node, port, all, clock) : all
     })
     if (clock !== undefined && (!this.#deps.hasKafkaTime || node.calls !== undefined)) {
@@ -102,9 +105,33 @@ export class Operators {
       else {
         // Such a table is read ahead of the stream, whose records may not even be written yet.
         const keptFromMs = this.#deps.wallClock.nowMs() - UNREAD_HISTORY_MS
-        history.trim((seenMs) => (seenMs < keptFromMs ? lane.bound(seenMs) : lane.done))
+        // The next change of a key must also find those that are still waiting.
+        const waiting = [...lanes.values()].flatMap((one) => one.waiting)
+        const first = waiting.map(({ moment }) => moment ?? END).reduce(earlier, END)
+        history.trim((seenMs) =>
+          earlier(first, seenMs < keptFromMs ? lane.bound(seenMs) : lane.done),
+        )
       }
     }
+  }
+
+  /** Returns the changes of a table that an operator is still going to receive. */
+  waitingFor(table: Node, taker: Node): Iterable<Entry> {
+    const { part, stageOf } = this.#host.plan
+    const store = pendingFor(part.nodes, stageOf(taker).lane, { node: table, port: ROW_CHANGES })
+    return store === undefined ? [] : (this.keepers.get(store) as Waiting).entries()
+  }
+
+  /**
+   * Passes a table's changes to an operator, when a failure can no longer undo them. The operator
+   * then fails alone, so that the others miss no change, and the row counts as absent for it.
+   */
+  follower(table: Node, taker: Node): Forward {
+    const forward = this.entranceOf(taker)
+    return this.#host.steps.alone(table, forward, (key, change, timestampMs) => {
+      const { before } = change as RowChange
+      forward(key, { before, after: undefined } satisfies RowChange, timestampMs)
+    })
   }
 
   #stageOf(node: Node) {
@@ -137,7 +164,10 @@ export class Operators {
     for (const { node: taker } of takers) {
       const { lane, depth } = stageOf(taker)
       const depths = lanes.get(lane) ?? new Map<number, Forward[]>()
-      lanes.set(lane, depths.set(depth, [...(depths.get(depth) ?? []), this.entranceOf(taker)]))
+      const isFinal = node.isIsolated === true || lane !== own.lane || depth !== own.depth
+      const entrance =
+        port === ROW_CHANGES && isFinal ? this.follower(node, taker) : this.entranceOf(taker)
+      lanes.set(lane, depths.set(depth, [...(depths.get(depth) ?? []), entrance]))
     }
     // A record takes the direct way to a later lane before any way through a topic.
     for (const [lane, depths] of [...lanes].sort(([a], [b]) => b - a)) {
@@ -171,15 +201,20 @@ export class Operators {
     ) as Waiting
     waiting.onRecord = (entry) => steps.deliver(from, forward, entry, undefined)
     lanes.get(lane)!.waiting.push(waiting)
+    // The output 'results' has the updates that a commit causes.
+    const hasOwnTime = isUnordered(from) && port !== 'results'
     return (key, value, timestampMs) => {
       const moment = steps.moment.continued()
-      waiting.add(moment, {
-        key,
-        value,
-        timestampMs,
-        headers: steps.headers,
-        seenMs: moment.seenMs,
-      })
+      waiting.add(
+        { ms: hasOwnTime ? this.#changeMs : moment.ms, tie: moment.tie },
+        {
+          key,
+          value,
+          timestampMs,
+          headers: steps.headers,
+          seenMs: moment.seenMs,
+        },
+      )
     }
   }
 
@@ -223,7 +258,8 @@ export class Operators {
         history &&
         ((key, row, timestampMs) => {
           const { ms, tie, seenMs } = steps.moment
-          history.add({ ms: isUnordered(node) ? Number(timestampMs) : ms, tie }, seenMs, key, row)
+          if (!isUnordered(node)) history.add({ ms, tie }, seenMs, key, row)
+          else this.#changeMs = history.add({ ms: Number(timestampMs), tie }, seenMs, key, row)
         }),
       drop: (owner, reason) => steps.drop(owner, reason),
       awaitRow: (waitMs) => this.#host.awaitRow(waitMs),

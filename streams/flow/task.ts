@@ -7,16 +7,18 @@ import { assert } from '../../base/assert.ts'
 import { bytesOf } from '../../base/byte-text.ts'
 import type { Clock } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
+import type { NotReadyError } from '../../client/topics/codec.ts'
 import { isSamePosition, type Output, type Position } from '../partition.ts'
 import { BadTime, failedRecord } from '../record-error.ts'
 import type { Activity } from '../watchdog/activity.ts'
-import { type Change, decoded } from './cells.ts'
+import { type Change, decoded, keyTextOf } from './cells.ts'
 import { checkCoPartitioning } from './co-partitioning.ts'
 import type { Backfill, Forward, LoadedStore, Node } from './graph.ts'
 import type { Input } from './input.ts'
 import { changelogKey, uint32Text } from './layout.ts'
 import type { Plan } from './plan.ts'
 import { NO_HEADERS } from './results.ts'
+import { notReadyIn } from './schema-codecs.ts'
 import { Steps, type StepsDeps, type StepsOwner } from './steps.ts'
 import type { Store } from './store.ts'
 import { formHeaders } from './store-form.ts'
@@ -47,6 +49,8 @@ export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
   /** Called when asynchronous work has finished. */
   readonly onProgress: (task: Task) => void
   readonly onFailure: (error: Error) => void
+  /** Called when the task must be redone, because it has met a schema that is not loaded. */
+  readonly onNotReady: (error: NotReadyError) => void
   /** Called when a store's changes cannot be written. Returns true if the task will be redone. */
   readonly onUnwritable: (store: Store) => boolean
 }
@@ -170,8 +174,10 @@ export class Task implements StepsOwner, Worker {
 
   stop(error: Error, isConsistent: boolean): void {
     if (this.state === 'broken') return
-    this.state = isConsistent ? 'stopped' : 'broken'
-    this.#deps.onFailure(error)
+    const notReady = notReadyIn(error)
+    this.state = isConsistent && notReady === undefined ? 'stopped' : 'broken'
+    if (notReady === undefined) this.#deps.onFailure(error)
+    else this.#deps.onNotReady(notReady)
   }
 
   /** Stops before the partitions are dropped. */
@@ -199,19 +205,26 @@ export class Task implements StepsOwner, Worker {
     const start = new Moment(0, `\0${uint32Text(this.partition)}`, wallClock.nowMs())
     for (const [table, { rows, takers }] of this.#backfills.splice(0)) {
       const store = table.store!
-      for (const [storeKey, { value, timestampMs }] of rows.splice(0)) {
-        const change: RowChange = { before: undefined, after: decoded(store, value) }
-        const row = {
-          key: store.key.decode(bytesOf(storeKey)),
-          value: change,
-          timestampMs,
-          headers: NO_HEADERS,
+      for (const { node } of takers) {
+        const forward = this.#operators.follower(table, node)
+        const add = (key: unknown, after: unknown, timestampMs: number) => {
+          const change: RowChange = { before: undefined, after }
+          if (after !== undefined)
+            this.run(start.deferred(), () => forward(key, change, timestampMs))
         }
-        for (const { node } of takers) {
-          const forward = this.#operators.entranceOf(node)
-          this.run(start.deferred(), () => this.#steps.deliver(table, forward, row, undefined))
+        // A row whose changes are still on their way is given as it was before them.
+        const changing = new Set<string>()
+        for (const { key, value, timestampMs } of this.#operators.waitingFor(table, node)) {
+          const storeKey = keyTextOf(store.key, key)
+          if (!changing.has(storeKey)) add(key, (value as RowChange).before, timestampMs)
+          changing.add(storeKey)
+        }
+        for (const [storeKey, { value, timestampMs }] of rows) {
+          if (changing.has(storeKey)) continue
+          add(store.key.decode(bytesOf(storeKey)), decoded(store, value), timestampMs)
         }
       }
+      rows.length = 0
       for (const { note } of takers) this.#steps.results.released.push(note)
     }
   }
@@ -360,7 +373,13 @@ export class Task implements StepsOwner, Worker {
       const position = this.#positionOf(input)
       const table = input.nodes[0]!.store
       const isLogged = table !== undefined && this.#deps.backupOf(table) !== undefined
-      input.committed = { ...position, ...notes, ...(isLogged && { loggedAs: table.name }) }
+      const { reports: _, ...common } = notes
+      input.committed = {
+        ...position,
+        ...(input === this.inputs[0] ? notes : common),
+        ...(isLogged && { loggedAs: table.name }),
+        ...(input.ahead !== undefined && { ahead: input.ahead }),
+      }
       input.doneCount = input.nextOffset - position.offset
     }
     return { outputs: this.#steps.results.take(), stores, reports }
@@ -375,7 +394,10 @@ export class Task implements StepsOwner, Worker {
     const { results } = this.#steps
     if (this.#hasTimePassed || this.uncommittedBytes > 0 || results.hasFinished) return true
     if (this.state === 'running' && this.#time.hasNews) return true
-    return this.inputs.some((input) => !isSamePosition(this.#positionOf(input), input.committed))
+    return this.inputs.some((input) => {
+      if (input.ahead !== undefined && input.ahead !== input.committed.ahead) return true
+      return !isSamePosition(this.#positionOf(input), input.committed)
+    })
   }
 
   #takeStore(node: Node, stores: TakenStore[]): void {

@@ -81,9 +81,10 @@ export function byWindow(results: Edge): Node {
 
 /** Creates a node that removes the window of one millisecond from the keys again. */
 export function ofWindow(results: Edge): Node {
-  return rekeyed('of window', results, (given, value, timestampMs) => {
+  const node = rekeyed('of window', results, (given, value, timestampMs) => {
     return [(given as Windowed<unknown>).key, value, timestampMs]
   })
+  return { ...node, windowsInKeys: () => -1 }
 }
 
 type Rekey = (key: unknown, value: unknown, timestampMs: number) => [unknown, unknown, number]

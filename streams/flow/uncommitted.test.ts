@@ -6,6 +6,7 @@ import { app, hopping, json, session, sliding, string, topic, tumbling } from '.
 import { MemoryStore } from '../state/memory-store.ts'
 import { loadStores } from '../task-stores.ts'
 import { VirtualClock } from '../testing/virtual-clock.ts'
+import { SchemaWaiter } from './schema-codecs.ts'
 import { type Batch, Tasks } from './task-manager.ts'
 
 type Build = Parameters<typeof app>[1]
@@ -52,6 +53,8 @@ class Bench {
       isCompacted: () => true,
       isEmpty: async () => true,
       topology: {},
+      log: () => {},
+      waiter: new SchemaWaiter(() => {}),
       topologyKeys: async () => new Set<string>(),
     }
     this.#tasks.open(place, await loadStores(access, this.#app, place))

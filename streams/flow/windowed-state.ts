@@ -134,6 +134,7 @@ export function windowedNode(
     name: store.name,
     inputs: [input],
     store,
+    windowsInKeys: (port) => Number(port !== 'late'),
     timing: { outputs: { final: (eventMs) => firstWindowFrom(closedBeforeMs(store, eventMs)) } },
     open(task, out) {
       const state = open(task, out)

@@ -4,6 +4,7 @@ import { textOf } from '../../base/byte-text.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { Consumer } from '../../client/consumer.ts'
 import { check } from '../../client/errors.ts'
+import { topicSetting } from '../topic-setting.ts'
 import type { Kept, StoreSource } from './committed-store.ts'
 
 export interface Changes {
@@ -20,12 +21,17 @@ export interface Changelog {
   start(): Promise<number>
   /** Returns the end offset, including transactions whose commit markers may still be missing. */
   end(): Promise<number>
+  /** Returns the age after which a copy of the store may need tombstones that are gone. */
+  copyAgeMsMax(): Promise<number>
   /** Reads the committed changes between two offsets. */
   read(from: number, to: number): AsyncIterable<Changes>
 }
 
 /** The fetch wait is short, because only transaction markers are still expected. */
 const WAIT_MS = 50
+/** Kafka's default `delete.retention.ms`, and the part of it that leaves time to catch up. */
+const TOMBSTONE_MS = 86_400_000
+const USABLE_FRACTION = 23 / 24
 
 export class TopicChangelog implements Changelog {
   readonly name: string
@@ -76,8 +82,13 @@ export class TopicChangelog implements Changelog {
     return this.#all.offset(this.name, this.#partition, 'latest')
   }
 
+  async copyAgeMsMax(): Promise<number> {
+    const setting = await topicSetting(this.#cluster, this.name, 'delete.retention.ms')
+    return USABLE_FRACTION * Number(setting ?? TOMBSTONE_MS)
+  }
+
   async *read(from: number, to: number): AsyncGenerator<Changes> {
-    const { storeKey = (key: string) => key, accepts } = this.#source
+    const { storeKey = (key: string) => key, accepts, rewrite, onGap } = this.#source
     const consumer = new Consumer(this.#cluster, {
       startAt: 'earliest',
       isolation: 'committed',
@@ -85,10 +96,14 @@ export class TopicChangelog implements Changelog {
       lane: 'state',
     })
     await consumer.assign([{ topic: this.name, partition: this.#partition, offset: from }])
+    let count = 0
     for (let offset = from; offset < to; ) {
       const changes = new Map<string, Kept | null>()
-      for (const { key, value, timestampMs, headers, offset: at } of await consumer.poll()) {
-        if (key === null || at >= to || accepts?.(key, value) === false) continue
+      for (const record of await consumer.poll()) {
+        if (record.offset >= to) continue
+        count++
+        const { key, value, timestampMs, headers } = rewrite ? await rewrite(record) : record
+        if (key === null || accepts?.(key, value) === false) continue
         const own = storeKey(textOf(key), headers)
         changes.set(own, value === null ? null : { value: textOf(value), timestampMs })
       }
@@ -97,6 +112,7 @@ export class TopicChangelog implements Changelog {
       offset = next
       yield { changes, offset }
     }
+    if (onGap !== undefined && count < to - from && (await this.end()) > to) onGap()
   }
 }
 

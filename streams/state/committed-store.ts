@@ -51,4 +51,10 @@ export interface StoreSource {
   readonly storeKey?: (changelogKey: string, headers: ConsumedRecord['headers']) => string
   /** Returns false for a changelog record that is not part of the store. */
   readonly accepts?: (key: Buffer, value: Buffer | null) => boolean
+  /** Converts a record that another program has written to the store's own encoding. */
+  readonly rewrite?: ((record: ConsumedRecord) => Promise<ConsumedRecord>) | undefined
+  /** Called if records of a restored range may have been replaced by later ones and compacted. */
+  readonly onGap?: () => void
+  /** Whether local state must not be used, because it is not known how recent it is. */
+  readonly isRebuilt?: boolean
 }

@@ -2,10 +2,12 @@
  * Read-only copies of the stores that other instances own, for queries. A copy is restored from its
  * changelog when it is first queried, and catches up before each query.
  */
+import type { Clock } from '../../base/clock.ts'
 import type { Changelog } from './changelog.ts'
 import type { CommittedStore, StoreSource } from './committed-store.ts'
 
 export interface CopiesDeps {
+  readonly clock: Clock
   readonly changelog: (source: StoreSource, partition: number) => Promise<Changelog>
   readonly open: (source: StoreSource, partition: number, end: number) => Promise<CommittedStore>
 }
@@ -15,6 +17,8 @@ interface Copy {
   readonly changelog: Changelog
   /** The copy has every change before this offset. */
   readonly offset: number
+  /** When that was the end of the changelog. */
+  readonly atMs: number
 }
 
 export class StoreCopies {
@@ -32,8 +36,8 @@ export class StoreCopies {
   async rowsOf(source: StoreSource, partition: number): Promise<CommittedStore> {
     const name = `${source.name} ${partition}`
     const before = this.#copies.get(name)?.catch(() => undefined)
-    const updated = Promise.resolve(before).then((copy) => {
-      return copy === undefined ? this.#restore(source, partition) : catchUp(copy)
+    const updated = Promise.resolve(before).then(async (copy) => {
+      return (copy && (await this.#catchUp(copy))) ?? this.#restore(source, partition)
     })
     this.#copies.set(name, updated)
     return (await updated).rows
@@ -46,19 +50,26 @@ export class StoreCopies {
 
   async #restore(own: StoreSource, partition: number): Promise<Copy> {
     // The instance may be assigned the store itself meanwhile, so the copy has another name.
-    const source = { ...own, name: `${own.name}+copy` }
+    const source = { ...own, name: `${own.name}+copy`, isRebuilt: true }
     const changelog = await this.#deps.changelog(source, partition)
+    const atMs = this.#deps.clock.nowMs()
     const offset = await changelog.end()
     const rows = await this.#deps.open(source, partition, offset)
-    return { rows, changelog, offset }
+    return { rows, changelog, offset, atMs }
   }
-}
 
-async function catchUp(copy: Copy): Promise<Copy> {
-  const end = await copy.changelog.end()
-  for await (const { changes, offset } of copy.changelog.read(copy.offset, end)) {
-    copy.rows.write(changes, offset)
-    await copy.rows.whenWritable()
+  /** Returns undefined if the changelog may no longer have all the changes that the copy lacks. */
+  async #catchUp(copy: Copy): Promise<Copy | undefined> {
+    const { changelog, rows } = copy
+    const atMs = this.#deps.clock.nowMs()
+    const end = await changelog.end()
+    if (end === copy.offset) return { ...copy, atMs }
+    const [start, ageMsMax] = await Promise.all([changelog.start(), changelog.copyAgeMsMax()])
+    if (copy.offset < start || copy.offset > end || atMs - copy.atMs >= ageMsMax) return undefined
+    for await (const { changes, offset } of changelog.read(copy.offset, end)) {
+      rows.write(changes, offset)
+      await rows.whenWritable()
+    }
+    return { ...copy, offset: end, atMs }
   }
-  return { ...copy, offset: end }
 }

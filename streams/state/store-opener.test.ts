@@ -41,6 +41,10 @@ class FakeChangelog implements Changelog {
     return this.records.length
   }
 
+  async copyAgeMsMax(): Promise<number> {
+    return 23 * HOUR_MS
+  }
+
   async *read(from: number, to: number): AsyncGenerator<Changes> {
     this.reads.push(from)
     for (let at = from; at < to; at++) {
@@ -143,7 +147,13 @@ describe('streams/state/store-opener', () => {
           log.first = log.records.length - 20
         },
       ],
-      [/is a day old/, () => void clock.step(24 * HOUR_MS)],
+      [
+        /delete.retention.ms/,
+        () => {
+          clock.step(24 * HOUR_MS)
+          log.add('gone', null)
+        },
+      ],
     ]
     for (const [message, happen] of cases) {
       const before = real()
@@ -167,6 +177,7 @@ describe('streams/state/store-opener', () => {
       await new Promise((resolve) => setImmediate(resolve))
     }
     await first.stores.close()
+    log.add('gone', null)
     const second = real()
     await second.open()
     await second.stores.close()

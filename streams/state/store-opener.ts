@@ -31,8 +31,6 @@ export interface StoreOpenerDeps {
 const MEMORY_BYTES = 32 * 1024 * 1024
 /** A store that has been lost this many times is kept in memory instead. */
 const LOSSES_MAX = 2
-/** Older local state is discarded, because a changelog retains tombstones for only one day. */
-const AGE_MS_MAX = 23 * 3_600_000
 const IN_MEMORY = 'State is restored from the changelog and kept in memory until the next start'
 
 interface Opening {
@@ -169,13 +167,15 @@ export class StoreOpener {
   /** Opens existing local state. Returns undefined if there is none or it cannot be trusted. */
   async #find(place: Place, opening: Opening): Promise<Found | undefined> {
     if (place.found === undefined || this.#lossesOf(opening) > 0) return undefined
+    if (opening.source.isRebuilt === true) return undefined
+    const ageMsMax = await opening.changelog.copyAgeMsMax()
     let kv: Kv | undefined
     let why: string | undefined
     try {
       kv = await this.#deps.kv.open(place.found, { isChecked: true })
       const position = await readPosition(kv)
       if (position !== undefined) {
-        why = this.#whyNot(position, opening)
+        why = this.#whyNot(position, opening, ageMsMax)
         if (why === undefined) return { kv, position }
       }
     } catch (error) {
@@ -200,14 +200,15 @@ export class StoreOpener {
   #whyNot(
     { changelog: id, offset, atMs }: DiskPosition,
     { changelog, start, end }: Opening,
+    ageMsMax: number,
   ): string | undefined {
     if (id !== changelog.id) return 'belongs to an earlier changelog topic or kind of store'
     // Without topic IDs, a changelog that was deleted and written again looks the same.
     if (id.includes(`/${ZERO_UUID}`)) return 'cannot be verified, as the brokers have no topic IDs'
     if (offset > end) return 'is ahead of its changelog, which has lost records'
     if (offset < start) return 'is older than the start of its changelog'
-    if (this.#deps.clock.nowMs() - atMs < AGE_MS_MAX) return undefined
-    return 'is a day old, so its changelog may no longer have the tombstones that it needs'
+    if (offset === end || this.#deps.clock.nowMs() - atMs < ageMsMax) return undefined
+    return "is about as old as its changelog's delete.retention.ms, so tombstones may be missing"
   }
 
   async #make(place: Place, { changelog, start: offset }: Opening): Promise<Found> {

@@ -30,11 +30,9 @@ import type { StoreSource } from '../state/committed-store.ts'
 import { MemoryStore } from '../state/memory-store.ts'
 import { loadStores } from '../task-stores.ts'
 import {
+  checkLeftovers,
   compareTopology,
-  removedWorkOf,
   stateTopicsOf,
-  strandedRecords,
-  strandedState,
   type Topology,
   topologyTopicOf,
 } from '../topology.ts'
@@ -96,6 +94,8 @@ export class Driver<R = unknown> {
   #ready: Promise<void>
   #failure: Error | undefined
   #mustReopen = false
+  /** The records that the global tables have yet to receive. */
+  readonly #globalRows: ConsumedRecord[] = []
   #topology: Topology = {}
   /** The internal topics that the releases so far would have created. */
   readonly #created = new Set<string>()
@@ -107,7 +107,7 @@ export class Driver<R = unknown> {
     this.#hasKafkaTime = options.hasKafkaTime ?? false
     this.#partitions = options.partitions ?? PARTITIONS
     this.#clock = new VirtualClock(options.startMs ?? 0)
-    this.#compare(app)
+    this.#adopt(app, this.#compare(app))
     this.#tasks = this.#makeTasks()
     this.#ready = this.#open()
   }
@@ -200,7 +200,17 @@ export class Driver<R = unknown> {
     await this.#ready
     await this.#settle()
     const upgraded = this as unknown as Driver<N>
-    this.#compare(app)
+    const next = this.#compare(app)
+    await checkLeftovers(app, this.#topology, next, {
+      withRecords: async (isChosen) =>
+        this.#tasks.partitions.find((one) => one.isOwn && !one.isCaughtUp && isChosen(one.topic))
+          ?.topic,
+      hasEntries: async (changelog) =>
+        this.#tasks.partitions.some(
+          ({ index }) => this.#rowsOf({ name: changelog, changelog }, index).rows.size > 0,
+        ),
+    })
+    this.#adopt(app, next)
     upgraded.#app = app
     await upgraded.crash()
     return upgraded
@@ -214,28 +224,14 @@ export class Driver<R = unknown> {
     await this.#settle()
   }
 
-  /** Checks a release as `start` does. Throws UserError. */
-  #compare(app: Definition): void {
-    const inputs = inputsOf(app)
-    const stranded =
-      this.#created.size === 0
-        ? undefined
-        : this.#tasks.partitions.find((input) => {
-            return input.isOwn && !input.isCaughtUp && !inputs.includes(input.topic)
-          })
-    if (stranded !== undefined) throw strandedRecords(app.name, stranded.topic)
+  #compare(app: Definition): Topology {
     const exists = (topic: string) => this.#created.size === 0 || this.#created.has(topic)
-    const next = compareTopology(app, { stored: this.#topology, exists, log: this.#log })
-    const unfinished = removedWorkOf(this.#topology, next).find((name) => {
-      return this.#tasks.partitions.some(({ index }) => {
-        const written = this.#written(changelogOf(app.name, name), index)
-        const entries = new Map(written.map(({ key, value }) => [textOf(key!), value]))
-        return [...entries.values()].some((value) => value !== null)
-      })
-    })
-    if (unfinished !== undefined) throw strandedState(app.name, unfinished)
-    this.#topology = next
-    for (const topic of [...inputs, ...stateTopicsOf(app)]) this.#created.add(topic)
+    return compareTopology(app, { stored: this.#topology, exists, log: this.#log })
+  }
+
+  #adopt(app: Definition, topology: Topology): void {
+    this.#topology = topology
+    for (const topic of [...inputsOf(app), ...stateTopicsOf(app)]) this.#created.add(topic)
   }
 
   readonly #log: Log = (line, fields) => {
@@ -304,13 +300,15 @@ export class Driver<R = unknown> {
       isCompacted: () => true,
       isEmpty: async () => false,
       topology: this.#topology,
+      log: this.#log,
+      waiter: tasks.waiter,
       topologyKeys: async () => {
         const records = this.#topics.get(topologyTopicOf(this.#app.name)) ?? []
         return new Set(records.map(({ key }) => String(key)))
       },
     }
     for (const topic of tasks.globals.topics) {
-      for (const record of this.#topics.get(topic) ?? []) tasks.globals.apply(record)
+      await tasks.globals.apply(this.#topics.get(topic) ?? [])
     }
     const opened = inputsOf(this.#app).flatMap((topic) => {
       return Array.from({ length: this.#partitions }, async (_, partition) => {
@@ -373,7 +371,7 @@ export class Driver<R = unknown> {
       headers: headers?.map((one) => ({ key: one.key, value: bufferOf(one.value) })) ?? NO_HEADERS,
     }
     records.push(record)
-    this.#tasks.globals.apply(record)
+    if (this.#tasks.globals.topics.includes(topic)) this.#globalRows.push(record)
     if (this.#tasks.partition(record) !== undefined) this.#tasks.add(batchOf(record))
   }
 
@@ -393,6 +391,8 @@ export class Driver<R = unknown> {
     for (;;) {
       if (this.#mustReopen) await this.#reopen()
       const tasks = this.#tasks
+      if (this.#globalRows.length > 0) await tasks.globals.apply(this.#globalRows.splice(0))
+      if (tasks.loading !== undefined) await tasks.loading
       const { progressCount } = tasks
       tasks.processAll()
       for (let i = 0; i < MICROTASKS_MAX && tasks.hasCalls; i++) await undefined
@@ -402,7 +402,7 @@ export class Driver<R = unknown> {
       const batch = tasks.take()
       if (batch === undefined) {
         const hasChanged = tasks.progressCount !== progressCount || tasks.hasCalls !== hadCalls
-        if (hasChanged || this.#mustReopen) continue
+        if (hasChanged || this.#mustReopen || tasks.loading !== undefined) continue
         return
       }
       for (const position of batch.positions) {

@@ -3,6 +3,7 @@
  * calls, commits, ticks and crashes of several instances interleave in any order. It has no
  * brokers, so it is fast enough for thousands of programs.
  */
+import assert from 'node:assert/strict'
 import { textOf } from '../../../base/byte-text.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
 import type { ConsumedRecord } from '../../../client/fetched-batches.ts'
@@ -23,6 +24,8 @@ import { encodeBatch } from '../../../wire/batch/records.ts'
 
 /** Far after the timestamps of the records. */
 const START_MS = 10_000_000
+/** Half of a broker's default limit, which leaves room for longer names and keys. */
+const METADATA_BYTES_MAX = 2048
 
 class ManualClock extends VirtualClock {
   override soon(): void {}
@@ -182,7 +185,9 @@ export class Bench {
       if (isWatermark !== true) this.activityCount++
     }
     for (const { topic, partition, offset, ...rest } of batch.positions) {
-      const position = { topic, partition, offset, ...progressIn(metadataOf('', rest)) }
+      const metadata = metadataOf('', rest)
+      assert.ok(metadata.length <= METADATA_BYTES_MAX, `${topic} has too much offset metadata`)
+      const position = { topic, partition, offset, ...progressIn(metadata) }
       this.#committed.set(`${topic} ${partition}`, position)
     }
     batch.committed((place) => this.#logOf(place).length)
@@ -239,6 +244,8 @@ export class Bench {
       isCompacted: () => true,
       isEmpty: async () => false,
       topology: {},
+      log: () => {},
+      waiter: tasks.waiter,
       topologyKeys: async () => new Set<string>(),
     }
     for (const position of positions) tasks.open(position, await loadStores(access, app, position))

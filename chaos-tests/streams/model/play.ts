@@ -4,14 +4,16 @@ import { SimRandom } from '../../../base/sim/random.ts'
 import { partitionForKey } from '../../../client/partitioner.ts'
 import { app } from '../../../streams/app.ts'
 import { Bench } from './bench.ts'
-import { DEAD, KEYS, Program, results, type Setting } from './programs.ts'
+import { AFTER_SNAPSHOT, DEAD, KEYS, Program, results, type Setting } from './programs.ts'
 import { type InputRecord, Interpreter } from './reference.ts'
 
 /** Far enough from 1970 that no window is cut off there. */
 const FIRST_MS = 80
 const END_MS = 500
 /** Rounds without activity after which nothing more is expected. */
-const CALM_ROUNDS = 8
+const CALM_ROUNDS = 14
+/** Rounds without activity after which only passing time is expected to help. */
+const PROMPT_ROUNDS = 6
 const ROUNDS_MAX = 2000
 
 /**
@@ -22,11 +24,18 @@ const ROUNDS_MAX = 2000
 export type Mode = 'backlog' | 'live' | 'skewed' | 'too late'
 
 /** Returns records in bursts, with equal times, disorder, late records and idle partitions. */
-export function inputOf(program: Program, random: SimRandom, partitions: number): InputRecord[] {
+export function inputOf(
+  program: Program,
+  random: SimRandom,
+  partitions: number,
+  mayBeQuiet: boolean,
+): InputRecord[] {
   const placeOf = (key: string) => partitionForKey(Buffer.from(key), partitions)
   const lastKeys = Array.from({ length: partitions }, (_, partition) => {
     for (let n = 0; ; n++) if (placeOf(`end-${n}`) === partition) return `end-${n}`
   })
+  // If most partitions fall quiet, time has to follow one partition of each stream.
+  const isQuiet = mayBeQuiet && random.chance(0.5)
   return [...program.topics].flatMap(([topic, kind]) => {
     const keys = KEYS.slice(0, random.pick([2, 6, 6]))
     let nowMs = FIRST_MS
@@ -37,7 +46,12 @@ export function inputOf(program: Program, random: SimRandom, partitions: number)
       const value = kind === 'table' && random.chance(0.15) ? null : random.below(1000)
       return { key: random.pick(keys), value, timestampMs }
     })
-    const last = lastKeys.map((key) => ({ key, value: 1, timestampMs: END_MS }))
+    const quietKeys = kind === 'stream' ? [random.pick(lastKeys)] : []
+    const last = (isQuiet ? quietKeys : lastKeys).map((key) => ({
+      key,
+      value: 1,
+      timestampMs: END_MS,
+    }))
     return [...records, ...last].map((one) => ({ ...one, topic, partition: placeOf(one.key) }))
   })
 }
@@ -63,10 +77,15 @@ export interface Expected {
   readonly failureCount: number
 }
 
-export function expectedOf(random: SimRandom, seed: number, partitions: number): Expected {
+export function expectedOf(
+  random: SimRandom,
+  seed: number,
+  partitions: number,
+  mayBeQuiet = false,
+): Expected {
   const program = new Program(random.split('program'), seed)
   const reference = new Interpreter((t) => program.build(t, { options: {}, later: (run) => run() }))
-  const input = inputOf(program, random.split('input'), partitions)
+  const input = inputOf(program, random.split('input'), partitions, mayBeQuiet)
   reference.run(input)
   const own = reference.results.filter(({ topic }) => topic === results.name)
   const lines = linesOf(program, own)
@@ -93,10 +112,10 @@ export function linesOf(
 export async function playModel(seed: number): Promise<Program> {
   const random = new SimRandom(`streams model ${seed}`)
   const [partitions, instances] = [random.between(1, 3), random.between(1, 3)]
-  const expected = expectedOf(random, seed, partitions)
+  const expected = expectedOf(random, seed, partitions, true)
   const { program, input } = expected
   // The rows of a table with `time` take effect before they are written, unless they are a backlog.
-  const mode = random.pick<Mode>([
+  const picked = random.pick<Mode>([
     'backlog',
     'live',
     'skewed',
@@ -105,6 +124,7 @@ export async function playModel(seed: number): Promise<Program> {
     'skewed',
     'too late',
   ])
+  const mode = picked === 'live' && program.operators.includes(AFTER_SNAPSHOT) ? 'skewed' : picked
   const isEarly = ({ topic }: InputRecord) =>
     mode === 'backlog' || program.topics.get(topic) === 'timed table'
   const options: Setting['options'] = mode === 'skewed' ? { strict: true, quiet: '1h' } : {}
@@ -132,13 +152,20 @@ export async function playModel(seed: number): Promise<Program> {
     for (const [topic, kind] of program.topics) if (kind !== 'stream') bench.compact(topic)
   }
   const what = `seed ${seed}: ${program}; ${mode}, ${partitions} partitions, ${instances} instances`
+  let pauseCount = 0
   for (let [rounds, calm] = [0, 0]; calm < CALM_ROUNDS + 3 * program.operators.length; rounds++) {
     assert.ok(rounds < ROUNDS_MAX, `${what} does not come to rest`)
     const { activityCount } = bench
     await bench.round()
-    bench.advance(mode === 'skewed' ? 1_900_000 : 16_000)
+    if (calm > PROMPT_ROUNDS && bench.activityCount !== activityCount) pauseCount++
     calm = bench.activityCount === activityCount ? calm + 1 : 0
+    bench.advance(calm <= PROMPT_ROUNDS ? 10 : mode === 'skewed' ? 1_900_000 : 16_000)
   }
+  // Each sub-topology may wait for `quiet`, but not once for each of its results.
+  assert.ok(
+    pauseCount <= 2 + 2 * program.operators.length,
+    `${what} has paused ${pauseCount} times`,
+  )
   const { unprocessed } = bench
   bench.crash()
   if (bench.failure !== undefined)

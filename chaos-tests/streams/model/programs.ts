@@ -19,6 +19,8 @@ type Numbers = Stream<string, number>
 
 export const KEYS = ['a', 'b', 'c', 'd', 'e', 'f']
 export const DEAD = 'dead'
+/** The operator whose table has all its rows early, and passes them on without waiting. */
+export const AFTER_SNAPSHOT = 'timed table followed'
 export const numbersIn = (name: string) => topic(name, { key: string, value: json<number>() })
 export const results = numbersIn('results')
 
@@ -55,6 +57,29 @@ const updatesOf = (table: Table<string, number>) => present(table.updates({ ever
 function picky(value: number): number {
   if (value % 7 === 3) throw new RangeError(`${value} is not accepted`)
   return value
+}
+
+const PICKY_SUM = {
+  init: () => 0,
+  add: (a: number, b: number) => a + picky(b),
+  subtract: (a: number, b: number) => a - b,
+}
+
+/** Adds an operator that follows the changes of a table. Some fail for some rows. */
+function follower(rows: Table<string, number>, { name, n, table }: Context): Table<string, number> {
+  const own = `${name}-follower`
+  const grouped = (by: typeof keyOf) =>
+    rows.groupBy(`${own}-groups`, by, string).aggregate(own, PICKY_SUM)
+  const kinds = [
+    () => rows.filter(own, (value) => value % 4 > 0),
+    () => rows.map(own, picky),
+    () => grouped(keyOf),
+    () => grouped((value) => keyOf(picky(value! + 1))),
+    () => rows.expire(own, 5 + (n % 30)),
+    () => rows.outerJoin(own, table('right'), mix),
+    () => rows.leftJoinBy(own, table('right'), keyOf, mix),
+  ]
+  return kinds[n % kinds.length]!()
 }
 
 function unwindowed(stream: Stream<Windowed<string>, number>, name: string): Numbers {
@@ -114,6 +139,14 @@ export const OPERATORS: Readonly<Record<string, (stream: Numbers, context: Conte
     stream.to(numbersIn(`${name}-loop`))
     return t.stream(numbersIn(`${name}-loop`), { deadLetter: DEAD })
   },
+  'many topics': (stream, { t, name }) => {
+    const branches = Array.from({ length: 12 }, (_, at) => {
+      const loop = numbersIn(`${name}-orders-of-region-${at}`)
+      stream.filter((value) => value % 12 === at).to(loop)
+      return t.stream(loop, { deadLetter: DEAD })
+    })
+    return branches.reduce((all, one) => all.merge(one))
+  },
   merge: (stream, context) => stream.merge(context.stream('other')),
   mapAsync: (stream, { name, later }) => stream.mapAsync(name, (value) => later(() => value + 3)),
   aggregate: (stream, { name }) => updatesOf(stream.aggregate(name, MIX)),
@@ -135,24 +168,22 @@ export const OPERATORS: Readonly<Record<string, (stream: Numbers, context: Conte
   'merge with itself': (stream, { name }) => stream.merge(stream.keyBy(name, keyOf, string)),
   groupBy: (stream, { name }) => {
     const groups = stream.aggregate(`${name}-rows`, MIX).groupBy(`${name}-groups`, keyOf, string)
-    const sum = {
-      init: () => 0,
-      add: (a: number, b: number) => a + picky(b),
-      subtract: (a: number, b: number) => a - b,
-    }
-    return updatesOf(groups.aggregate(name, sum))
+    return updatesOf(groups.aggregate(name, PICKY_SUM))
   },
   'grouped table': (stream, { name, table }) => {
-    const sum = {
-      init: () => 0,
-      add: (a: number, b: number) => a + picky(b),
-      subtract: (a: number, b: number) => a - b,
-    }
     return stream.leftLookup(
-      table('rows').groupBy(`${name}-groups`, keyOf, string).aggregate(name, sum),
+      table('rows').groupBy(`${name}-groups`, keyOf, string).aggregate(name, PICKY_SUM),
       mix,
     )
   },
+  'readers of a sum': (stream, context) => {
+    const { name, table } = context
+    const sums = table('rows').groupBy(`${name}-groups`, keyOf, string).aggregate(name, PICKY_SUM)
+    const checked = sums.map(`${name}-checked`, (value) => picky(value + 2))
+    return stream.leftLookup(checked, mix).leftLookup(follower(sums, context), mix)
+  },
+  [AFTER_SNAPSHOT]: (stream, context) =>
+    stream.leftLookup(follower(context.table('rows', 'timed table'), context), mix),
   joinBy: (stream, { name, n, table }) => {
     const rows = stream.aggregate(`${name}-rows`, MIX)
     return updatesOf(rows[n % 2 === 0 ? 'joinBy' : 'leftJoinBy'](name, table('right'), keyOf, mix))
@@ -165,6 +196,11 @@ export const OPERATORS: Readonly<Record<string, (stream: Numbers, context: Conte
       mix,
     )
     return stream.leftLookup(joined, mix)
+  },
+  'last window': (stream, { name, n }) => {
+    const totals = stream.window(tumbling(10, { grace: n % 4 })).aggregate(name, MIX)
+    totals.final().to(results, (_, { key }) => `${name} ${key}`)
+    return stream
   },
   tumbling: (stream, { name, n }) => {
     const windows = stream.window(tumbling(4 + (n % 9), { grace: n % 4 }))
@@ -248,6 +284,7 @@ export class Program {
   /** The topics that other programs write. They are known once the program has been built. */
   readonly topics = new Map<string, TopicKind>()
   readonly #numbers: readonly number[]
+  readonly #isFromHandler: boolean
   /** Whether a last aggregation makes the results depend on the order of all that came before. */
   readonly hasDigest: boolean
 
@@ -262,6 +299,7 @@ export class Program {
     this.operators = [...some(1), first!, second!, ...some(1)]
     this.#numbers = this.operators.map(() => random.below(1000))
     this.hasDigest = random.chance(0.7)
+    this.#isFromHandler = random.chance(0.2)
   }
 
   /** With `isExtended`, builds a later release, which has more operators beside the same ones. */
@@ -271,7 +309,14 @@ export class Program {
       return { ...options, deadLetter: DEAD }
     }
     const streamOf = (name: string) => t.stream(numbersIn(name), read(name, 'stream'))
-    const input = streamOf('input')
+    const input = this.#isFromHandler
+      ? t.each(
+          'first',
+          numbersIn('input'),
+          { ...read('input', 'stream'), emits: json<number>() },
+          (value, { emit }) => emit(value),
+        )
+      : streamOf('input')
     let stream = input
     for (const [at, operator] of this.operators.entries()) {
       const name = `${'zbyc'[at]}${at}`
@@ -295,6 +340,10 @@ export class Program {
 
   toString(): string {
     const parts = this.operators.map((name, at) => `${name} (${this.#numbers[at]})`)
-    return [...parts, ...(this.hasDigest ? ['digest'] : [])].join(', ')
+    return [
+      ...(this.#isFromHandler ? ['t.each'] : []),
+      ...parts,
+      ...(this.hasDigest ? ['digest'] : []),
+    ].join(', ')
   }
 }

@@ -16,10 +16,12 @@ export interface Flow {
   readonly readTables: Vertex[]
   /** Runs a step. If it throws RangeError, undoes it and runs the recovery instead. */
   step(run: () => void, recover?: () => void): void
-  /** Runs a part of the current step that fails alone. */
-  isolated(run: () => void): void
+  /** Runs a part of the current step that fails alone. Returns false if it has failed. */
+  isolated(run: () => void, isRecovery?: boolean): boolean
   /** Runs a function after the current step, unless that fails. */
   defer(run: () => void): void
+  /** Works like `defer`, but runs before all that the step passes to `defer`. */
+  proceed(run: () => void): void
   /** Changes a map as part of the current step. Undefined deletes the key. */
   set<K, V>(map: Map<K, V>, key: K, value: V | undefined): void
   writerOf(topic: string, writer: Vertex): Push

@@ -57,7 +57,8 @@ export class Stream extends Vertex {
     const merged = new Stream(this.flow, [{ from: this }, { from: other }])
     // A record that reaches an operator both directly and through a topic takes the direct way
     // first, in a step of its own.
-    const alone: Push = (...record) => this.flow.isolated(() => merged.push(...record))
+    const alone: Push = (...record) =>
+      this.flow.proceed(() => this.flow.step(() => merged.push(...record)))
     this.take(other.isFedBy(this) ? alone : merged.push, true)
     other.take(merged.push)
     return merged
@@ -75,8 +76,9 @@ export class Stream extends Vertex {
     return this.keyBy(name, (_, key) => key).map(change)
   }
 
-  to({ name }: { name: string }): void {
-    this.take(this.flow.writerOf(name, this))
+  to({ name }: { name: string }, keyOf: Change = (_, key) => key): void {
+    const write = this.flow.writerOf(name, this)
+    this.take((key, value, timestampMs) => write(call(keyOf, value, key), value, timestampMs))
   }
 
   leftLookup(table: Table, join: Combine): Stream {
@@ -256,7 +258,23 @@ export class Stream extends Vertex {
 /** A table passes on its changes as `[before, after]`. */
 export class Table extends Vertex {
   readonly #rows = new Map<string, Row & { readonly key: unknown }>()
-  rowOf: (key: unknown) => Row | undefined = (key) => this.#rows.get(idOf(key))
+  /**
+   * Whether a change stands even if an operator fails for it. The row is then absent for that one.
+   */
+  isFinal = false
+
+  rowOf(key: unknown): Row | undefined {
+    return this.#rows.get(idOf(key))
+  }
+
+  override take(taker: Push): void {
+    super.take((key, change, timestampMs) => {
+      const run = (values: unknown) => () => taker(key, values, timestampMs)
+      if (!this.isFinal) run(change)()
+      else if (!this.flow.isolated(run(change)))
+        this.flow.isolated(run([(change as unknown[])[0], undefined]), true)
+    })
+  }
 
   static of(stream: Stream): Table {
     const table = new Table(stream.flow, [{ from: stream }])
@@ -281,7 +299,13 @@ export class Table extends Vertex {
   }
 
   updates(): Stream {
-    return this.#changes().map(([, after]: unknown[]) => after ?? null)
+    const updates = new Stream(this.flow, [{ from: this }])
+    super.take((key, change, timestampMs) => {
+      const push = () => updates.push(key, (change as unknown[])[1] ?? null, timestampMs)
+      if (this.isFinal) this.flow.isolated(push)
+      else push()
+    })
+    return updates
   }
 
   /** Sets a row, unless there is none before or after. */
@@ -355,6 +379,7 @@ export class Table extends Vertex {
     const { flow } = this
     const aggregate = (__: string, fold: Fold & { subtract: Combine }) => {
       const sums = new Table(flow, [{ from: this }])
+      sums.isFinal = true
       const skipped = new Map<string, true>()
       const apply = (group: unknown, before: unknown, after: unknown, timestampMs: number) => {
         if (before === undefined && after === undefined) return
@@ -363,11 +388,14 @@ export class Table extends Vertex {
         if (after !== undefined) sum = fold.add(sum ?? fold.init(), after, group)
         const atMs = Math.max(timestampMs, row?.timestampMs ?? 0)
         flow.set(sums.#rows, idOf(group), { key: group, value: sum, timestampMs: atMs })
-        flow.isolated(() => sums.push(group, [row?.value, sum], atMs))
+        sums.push(group, [row?.value, sum], atMs)
       }
       this.take((key, change, timestampMs) => {
         const values = change as unknown[]
-        const [from, to] = values.map((one) => (one === undefined ? one : call(keyOf, one)))
+        const groupOf = (value: unknown) => (value === undefined ? value : call(keyOf, value))
+        const to = groupOf(values[1])
+        let from: unknown
+        flow.isolated(() => (from = groupOf(values[0])), true)
         for (const group of new Set([from, to].filter((one) => one !== undefined))) {
           flow.defer(() => {
             const before = group === from && !skipped.delete(idOf(key)) ? values[0] : undefined

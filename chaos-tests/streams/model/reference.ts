@@ -2,8 +2,9 @@
  * The semantics of `odradek/streams`, as an interpreter that sorts all input and runs a program in
  * one thread. The library must give the same results, however its tasks are scheduled.
  *
- * 1. A record's place is the highest timestamp so far in its partition. Among equal places, topics
- *    that feed a table which is read come first, then lower topic names, partitions and offsets.
+ * 1. A record's place is the highest timestamp so far in its partition, or for its key in a table
+ *    with `time`. Among equal places, topics that feed a table which is read come first, then lower
+ *    topic names, partitions and offsets.
  * 2. The clock passes each millisecond before the records of that millisecond. Upstream operators
  *    see it first, and then those with lower names.
  * 3. An operator's event time is the clock, less what the windows and joins upstream of it may
@@ -34,6 +35,11 @@ export interface Placed extends InputRecord {
   readonly placeMs: number
 }
 
+interface Deferred {
+  readonly rank: number
+  readonly run: () => void
+}
+
 interface Source {
   readonly stream: Stream
 }
@@ -44,25 +50,27 @@ export class Interpreter implements Flow {
   readonly readTables: Vertex[] = []
   failureCount = 0
   readonly #sources = new Map<string, Source>()
-  #sorted: readonly Placed[] = []
-  /** The record that is being processed, or the next one while the clock passes. */
-  #at = 0
+  /** The topics of the tables with `time`. */
+  readonly #unordered = new Set<string>()
   #nowMs = -1
   #undo: (() => void)[] = []
-  #deferred: (() => void)[] = []
+  #deferred: Deferred[] = []
 
   constructor(build: (t: Builder) => unknown) {
     const builder = {
-      stream: ({ name }: { name: string }) => {
+      stream: ({ name }: { name: string }): Stream => {
         const source = this.#sourceOf(name)
         return source.stream.filter((value) => value !== null)
       },
       table: (_: string, { name }: { name: string }, options: { time?: unknown } = {}) => {
         const { stream } = this.#sourceOf(name)
         const table = Table.of(stream)
-        if (options.time !== undefined) table.rowOf = (key) => this.#rowAtOwnTime(name, key)
+        if (options.time !== undefined) this.#unordered.add(name)
+        table.isFinal = options.time !== undefined
         return table
       },
+      each: (name: string, topic: { name: string }, options: never, run: never) =>
+        builder.stream(topic).each(name, options, run),
     }
     build(builder as unknown as Builder)
   }
@@ -76,61 +84,47 @@ export class Interpreter implements Flow {
   sort(input: readonly InputRecord[]): Placed[] {
     const reachedMs = new Map<string, number>()
     const placed = input.map((record) => {
-      const name = `${record.topic} ${record.partition}`
+      const { topic, partition, key } = record
+      const name = `${topic} ${this.#unordered.has(topic) ? key : partition}`
       reachedMs.set(name, Math.max(record.timestampMs, reachedMs.get(name) ?? 0))
       return { ...record, placeMs: reachedMs.get(name)! }
     })
-    return placed.sort((a, b) => this.#compare(a, a.placeMs, b))
+    return placed.sort((a, b) => this.#compare(a, b))
   }
 
-  #compare(a: InputRecord, placeMs: number, b: Placed): number {
+  #compare(a: Placed, b: Placed): number {
     const isRow = ({ topic }: InputRecord) => {
       return Number(this.readTables.some((one) => one.isFedBy(this.#sourceOf(topic).stream)))
     }
     const byName = Number(a.topic > b.topic) - Number(a.topic < b.topic)
-    return placeMs - b.placeMs || isRow(b) - isRow(a) || byName || a.partition - b.partition
+    return a.placeMs - b.placeMs || isRow(b) - isRow(a) || byName || a.partition - b.partition
   }
 
   run(input: readonly InputRecord[]): void {
-    this.#sorted = this.sort(input)
     const timed = this.timed.toSorted((a, b) => {
       return a.vertex.timedBefore - b.vertex.timedBefore || (a.name < b.name ? -1 : 1)
     })
-    for (const [at, { topic, key, value, timestampMs, placeMs }] of this.#sorted.entries()) {
-      this.#at = -1
+    for (const { topic, key, value, timestampMs, placeMs } of this.sort(input)) {
       while (this.#nowMs < placeMs) {
         this.#nowMs++
         for (const one of timed) one.pass(one.vertex.eventMsAt(this.#nowMs))
       }
-      this.#at = at
       this.step(() => this.#sourceOf(topic).stream.push(key, value, timestampMs))
     }
   }
 
-  /** A table with `time` has each row from its own time, or from that of the key's last row. */
-  #rowAtOwnTime(topic: string, key: unknown): { value: unknown; timestampMs: number } | undefined {
-    const current = this.#sorted[this.#at]
-    const rows = this.#sorted.filter((one) => one.topic === topic && one.key === key)
-    const isLater = (row: Placed) => {
-      if (current === undefined) return row.timestampMs >= this.#nowMs
-      return this.#compare(row, row.timestampMs, current) > 0
-    }
-    const end = rows.findIndex(isLater)
-    return (end === -1 ? rows : rows.slice(0, end)).at(-1)
-  }
-
   step(run: () => void, recover?: () => void): void {
     const outer = [this.#undo, this.#deferred] as const
-    const deferred: (() => void)[] = []
+    const deferred: Deferred[] = []
     this.#undo = []
     this.#deferred = deferred
     if (!this.isolated(run)) recover?.()
     ;[this.#undo, this.#deferred] = outer
-    for (const one of deferred) one()
+    for (const { run } of deferred.sort((a, b) => a.rank - b.rank)) run()
   }
 
   /** Returns false if the function has failed. */
-  isolated(run: () => void): boolean {
+  isolated(run: () => void, isRecovery = false): boolean {
     const [undoCount, deferredCount] = [this.#undo.length, this.#deferred.length]
     try {
       run()
@@ -139,13 +133,17 @@ export class Interpreter implements Flow {
       if (!(error instanceof RangeError)) throw error
       for (const one of this.#undo.splice(undoCount).reverse()) one()
       this.#deferred.length = deferredCount
-      this.failureCount++
+      if (!isRecovery) this.failureCount++
       return false
     }
   }
 
   defer(run: () => void): void {
-    this.#deferred.push(run)
+    this.#deferred.push({ rank: 1, run })
+  }
+
+  proceed(run: () => void): void {
+    this.#deferred.push({ rank: 0, run })
   }
 
   set<K, V>(map: Map<K, V>, key: K, value: V | undefined): void {

@@ -8,12 +8,26 @@
  */
 import type { ProgressMs, WallMs } from './stamp.ts'
 
+/** A time that an input has reached, or is going to reach. */
+export interface Highest {
+  readonly ms: ProgressMs
+  /** When a record with this time was known to exist, if that was before now. */
+  readonly sinceMs?: WallMs
+}
+
+export const NO_TIME: Highest = { ms: -1 }
+
+export function higher(a: Highest, b: Highest): Highest {
+  return b.ms > a.ms || (b.ms === a.ms && (b.sinceMs ?? Infinity) < (a.sinceMs ?? Infinity)) ? b : a
+}
+
 export class Feed {
   /** The time that the feed has reached by itself. */
   ownMs: ProgressMs
   /** While the feed has no records, how long it waits before it follows the others. */
   quietMs: number | undefined
   #followedMs: ProgressMs = -1
+  #quietSinceMs: WallMs = 0
   /** The highest time among all feeds at each confirmation of the current wait, oldest first. */
   readonly #waits: { readonly atMs: WallMs; readonly highestMs: ProgressMs }[] = []
 
@@ -33,10 +47,16 @@ export class Feed {
   }
 
   /** Called when the feed confirms that it had no records at `atMs`. */
-  onQuiet(atMs: WallMs, quietMs: number, highestMs: ProgressMs): void {
+  onQuiet(atMs: WallMs, quietMs: number, { ms: highestMs, sinceMs = atMs }: Highest): void {
     const waits = this.#waits
+    if (this.quietMs === undefined) this.#quietSinceMs = atMs
     this.quietMs = quietMs
-    if (highestMs > (waits.at(-1)?.highestMs ?? this.#followedMs)) waits.push({ atMs, highestMs })
+    const fromMs = Math.max(this.#quietSinceMs, Math.min(sinceMs, atMs))
+    const isSuperseded = (last = waits.at(-1)) =>
+      last !== undefined && last.atMs >= fromMs && last.highestMs <= highestMs
+    while (isSuperseded()) waits.pop()
+    if (highestMs > (waits.at(-1)?.highestMs ?? this.#followedMs))
+      waits.push({ atMs: fromMs, highestMs })
     while (waits.length > 0 && atMs - waits[0]!.atMs >= quietMs) {
       this.#followedMs = waits.shift()!.highestMs
     }

@@ -20,6 +20,7 @@ import {
   isBefore,
   LAST_TIE,
   Moment,
+  type ProgressMs,
   type Stamp,
   stampText,
   type WallMs,
@@ -136,6 +137,11 @@ export class Waiting extends PendingStore {
     for (let at = stamp; !this.put(stampText(at), entry); ) at = after(at)
   }
 
+  /** Returns the records in the order in which they will be delivered. */
+  *entries(): Generator<Entry> {
+    for (const storeKey of this.index.keys.between('', LAST_TIE)) yield this.read(storeKey)
+  }
+
   deliver(): void {
     const storeKey = this.index.keys.first()!
     const entry = this.read(storeKey)
@@ -158,14 +164,19 @@ export class History extends PendingStore {
     this.#byTime = new KeyIndex(undo, byTime)
   }
 
-  /** Records a change. It takes effect at `stamp`, but not before the key's earlier changes. */
-  add(stamp: Stamp, seenMs: WallMs, key: unknown, { value, timestampMs }: Row): void {
+  /**
+   * Records a change. It takes effect at `stamp`, but not before the key's earlier changes. Returns
+   * the millisecond in which it does.
+   */
+  add(stamp: Stamp, seenMs: WallMs, key: unknown, { value, timestampMs }: Row): ProgressMs {
     const prefix = indexPrefix(keyTextOf(this.#key, key))
     const last = this.index.keys.before(prefix + LAST_TIE)
-    const own = prefix + stampText(stamp)
-    if (last?.startsWith(prefix) && last > own) return
-    if (!this.put(own, { key: undefined, value, timestampMs, headers: [], seenMs })) return
-    this.#byTime.add(timeKeyOf(own))
+    const ms = Math.max(stamp.ms, last?.startsWith(prefix) ? timeAt(last, prefix.length) : -1)
+    const own = prefix + stampText({ ms, tie: stamp.tie })
+    if (last?.startsWith(prefix) && last > own) return ms
+    if (this.put(own, { key: undefined, value, timestampMs, headers: [], seenMs }))
+      this.#byTime.add(timeKeyOf(own))
+    return ms
   }
 
   /** Returns the row as of a stamp, or undefined if it has not changed since. */

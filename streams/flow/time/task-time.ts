@@ -1,12 +1,19 @@
 /** Connects the lanes of a task with the other tasks: whom they wait for, and what they report. */
 import type { Clock } from '../../../base/clock.ts'
-import type { Notes } from '../../partition.ts'
+import type { Notes, Position } from '../../partition.ts'
 import { isDeclared } from '../dataflow.ts'
 import type { Input } from '../input.ts'
 import { type Plan, writerName, writerNamesOf } from '../plan.ts'
+import { type Highest, higher, NO_TIME } from './feed.ts'
 import { Lane, type Worker } from './lane.ts'
-import { encodeReports, type Progress, type Report } from './reports.ts'
-import { beforePhases, isBefore, type ProgressMs, type WallMs } from './stamp.ts'
+import {
+  decodeReports,
+  encodeReports,
+  type Progress,
+  type Report,
+  type Reports,
+} from './reports.ts'
+import { beforePhases, isBefore, type WallMs } from './stamp.ts'
 import type { Listener } from './upstream.ts'
 import type { WallClock } from './wall-clock.ts'
 
@@ -20,7 +27,7 @@ export interface TimeDeps {
   readonly partitionCount: (topic: string) => number
   readonly groupReports: () => GroupReports
   /** Returns the highest time that any partition of a topic is known to have reached. */
-  readonly highestMsOf: (topic: string) => ProgressMs
+  readonly highestOf: (topic: string) => Highest
   /** Returns the latest time as of which some task waits for reports. */
   readonly wantedMs: () => WallMs
   readonly onWanted: (seenMs: WallMs) => void
@@ -75,15 +82,9 @@ export class TaskTime implements Listener {
     return this.#order.some((lane) => lane.finishStep())
   }
 
-  /** Results that other operators wait for must not depend on traffic in this one partition. */
-  highestMs(): ProgressMs {
-    const { clocks, peers } = this.#plan
-    const followed = clocks.some(({ isOrdered }) => isOrdered) ? peers : []
-    return Math.max(
-      -1,
-      ...followed.map(this.#deps.highestMsOf),
-      ...this.#inputs.map(({ plan, highestMs }) => (plan.isTimed ? highestMs : -1)),
-    )
+  highest(): Highest {
+    const own = this.#inputs.flatMap(({ plan, highestMs: ms }) => (plan.isTimed ? [{ ms }] : []))
+    return [...own, ...this.#plan.peers.map(this.#deps.highestOf)].reduce(higher, NO_TIME)
   }
 
   onWanted(wantedMs: WallMs): void {
@@ -101,8 +102,8 @@ export class TaskTime implements Listener {
       input.buffer.upstream.expect(names, groupReports() === 'all' || isPatient, this)
       input.refresh()
     }
-    const highestMs = this.highestMs()
-    for (const input of this.#inputs) if (input.plan.isTimed) input.tick(highestMs)
+    const highest = this.highest()
+    for (const input of this.#inputs) if (input.plan.isTimed) input.tick(highest)
     for (const node of part.nodes) {
       if (hasKafkaTime || flow.writtenBy(node).length === 0) continue
       this.#reported.set(this.lanes.get(stageOf(node).lane)!, undefined)
@@ -131,31 +132,46 @@ export class TaskTime implements Listener {
     const { hasNews } = this
     if (hasNews) for (const lane of this.#reported.keys()) this.#reported.set(lane, lane.progress())
     const reports: TopicReport[] = []
-    const noted = new Map<string, Report[]>()
+    const noted = new Map<string, Report>()
     for (const node of this.#reported.size === 0 ? [] : part.nodes) {
+      const { lane } = stageOf(node)
       for (const topic of flow.writtenBy(node)) {
-        const progress = this.#reported.get(this.lanes.get(stageOf(node).lane)!)!
-        const writer = writerName(flow, topic, node, this.#inputs[0]!.index)
-        const { done, next } = progress
-        const moved = !isDeclared(node, topic) && {
-          done: beforePhases(done),
-          next: beforePhases(next),
+        const progress = this.#reported.get(this.lanes.get(lane)!)!
+        if (node.sink?.isOwn !== true) {
+          noted.set(String(lane), { ...progress, writer: String(lane), eventMs: -1 })
+        } else if (hasNews) {
+          const writer = writerName(flow, topic, node, this.#inputs[0]!.index)
+          const eventMs = timeOf(node)(progress.timeMs)
+          reports.push({ topic, report: { ...progress, writer, eventMs } })
         }
-        const report = { ...progress, ...moved, writer, eventMs: timeOf(node)(progress.timeMs) }
-        if (node.sink?.isOwn !== true) noted.set(topic, [...(noted.get(topic) ?? []), report])
-        else if (hasNews) reports.push({ topic, report })
       }
     }
     if (hasNews)
       this.#reportedAt = { atMs: this.#deps.clock.nowMs(), wantedMs: this.#deps.wantedMs() }
-    const encoded = [...noted].map(([topic, tasks]) => [
-      topic,
-      encodeReports({ ...this.#reportedAt, tasks }),
-    ])
+    const tasks = [...noted.values()]
     const notes = {
-      ...(encoded.length > 0 && { reports: Object.fromEntries(encoded) as Record<string, string> }),
+      ...(tasks.length > 0 && { reports: encodeReports({ ...this.#reportedAt, tasks }) }),
       ...(this.#plan.loops.length > 0 && { loops: this.#plan.loops }),
     }
     return { reports, notes }
   }
+}
+
+/**
+ * Returns the reports for a topic from the notes of a task that has this plan. The notes have one
+ * report for each lane, so that their size does not depend on the number of topics.
+ */
+export function notedReports(plan: Plan, position: Position, topic: string): Reports {
+  const { flow, part, stageOf } = plan
+  const noted = decodeReports(position.reports!)
+  const tasks = flow.writers.get(topic)!.flatMap((node) => {
+    const report = noted.tasks.find(({ writer }) => writer === String(stageOf(node).lane))
+    if (report === undefined || flow.partOf(node) !== part) return []
+    const own = { ...report, writer: writerName(flow, topic, node, position.partition) }
+    if (isDeclared(node, topic)) return [own]
+    // A task that has not learned of the loop yet does not account for the handler's calls.
+    if (!position.loops?.includes(`${node.name} ${topic}`)) return []
+    return [{ ...own, done: beforePhases(own.done), next: beforePhases(own.next) }]
+  })
+  return { ...noted, tasks }
 }

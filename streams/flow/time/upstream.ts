@@ -1,5 +1,5 @@
 /** What the reader of a sorted partition knows about the tasks that write to it. */
-import { Feed } from './feed.ts'
+import { Feed, type Highest } from './feed.ts'
 import type { Reports } from './reports.ts'
 import { END, earlier, later, type ProgressMs, START, type Stamp, type WallMs } from './stamp.ts'
 
@@ -15,7 +15,7 @@ interface Writer {
 /** The task that reads the partition. */
 export interface Listener {
   /** Returns the time that a quiet feed of the task follows. */
-  highestMs(): ProgressMs
+  highest(): Highest
   onWanted(wantedMs: WallMs): void
 }
 
@@ -85,8 +85,8 @@ export class Upstream {
       if (quietMs !== undefined) quiet.push([writer.feed, quietMs])
       this.highestMs = Math.max(this.highestMs, timeMs)
     }
-    const highestMs = this.#listener!.highestMs()
-    for (const [feed, quietMs] of quiet) feed.onQuiet(atMs, quietMs, highestMs)
+    const highest = this.#listener!.highest()
+    for (const [feed, quietMs] of quiet) feed.onQuiet(atMs, quietMs, highest)
     this.#listener!.onWanted(wantedMs)
     this.#update()
   }

@@ -1,0 +1,67 @@
+/** Tests that keys which are placed in different ways either meet or stop the application. */
+import assert from 'node:assert/strict'
+import { app, type Builder, json, type Stream, string, topic, tumbling } from '../app.ts'
+import { driver } from '../testing/driver.ts'
+
+type Side = (t: Builder, name: string) => Stream<unknown, number>
+
+const KEYS = Array.from({ length: 6 }, (_, at) => `key ${at}`)
+const out = topic('out', { key: json<unknown>(), value: json<number>() })
+const withKeys = (name: string, key: typeof string) => topic(name, { key, value: json<number>() })
+const windowed = (name: string) => topic(name, { key: json<unknown>(), value: json<number>() })
+const finals =
+  (key: typeof string): Side =>
+  (t, name) =>
+    t
+      .stream(withKeys(name, key))
+      .window(tumbling(10, { grace: 0 }))
+      .count(name)
+      .final() as unknown as Stream<unknown, number>
+
+/** Each has the records `{ key, startMs: 0, endMs: 10 }`, and the codec of its topic's keys. */
+const SIDES: Record<string, readonly [Side, typeof string | undefined]> = {
+  'a topic': [(t, name) => t.stream(windowed(name)), undefined],
+  'windows of strings': [finals(string), string],
+  'windows of JSON': [finals(json()), json()],
+  'repartitioned windows': [
+    (t, name) =>
+      finals(string)(t, name).keyBy(`${name}-keys`, (_, key): unknown => key, json<unknown>()),
+    string,
+  ],
+}
+const MEETING = ['a topic', 'repartitioned windows']
+
+describe('keys with windows', () => {
+  for (const [one, [left, leftKey]] of Object.entries(SIDES)) {
+    for (const [other, [right, rightKey]] of Object.entries(SIDES)) {
+      const isPlacedAlike = one === other || (MEETING.includes(one) && MEETING.includes(other))
+      it(`${isPlacedAlike ? 'meet' : 'are rejected'} between ${one} and ${other}`, async () => {
+        const bounds = { before: 100, after: 100, grace: 100 }
+        const d = driver(
+          app('shop', (t) =>
+            left(t, 'a')
+              .join('j', right(t, 'b'), bounds, () => 1)
+              .to(out),
+          ),
+        )
+        const write = async () => {
+          for (const startMs of [0, 50]) {
+            for (const [name, codec] of [
+              ['a', leftKey],
+              ['b', rightKey],
+            ] as const) {
+              for (const key of startMs === 0 ? KEYS : [name]) {
+                const options = { timestampMs: startMs }
+                if (codec !== undefined) await d.send(withKeys(name, codec), key, 1, options)
+                else await d.send(windowed(name), { key, startMs, endMs: startMs + 10 }, 1, options)
+              }
+            }
+          }
+        }
+        if (!isPlacedAlike) return assert.rejects(write(), /not co-partitioned/)
+        await write()
+        assert.equal(d.read(out).length, KEYS.length)
+      })
+    }
+  }
+})
