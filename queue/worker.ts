@@ -16,7 +16,7 @@ import type { Tracer } from '../client/observe/tracing.ts'
 import { INT_MAX } from '../client/options/values.ts'
 import { ShareConsumer } from '../client/share/consumer.ts'
 import type { Delivery, Lock, Outcome, Release } from '../client/share/locks.ts'
-import { type Codec, whenReady } from '../client/topics/codec.ts'
+import { type Codec, NotReadyError, whenReady } from '../client/topics/codec.ts'
 import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from '../wire/errors.ts'
 import { Context, headerOf, TIMEOUT_HEADER } from './context.ts'
 import { CrashGuard } from './crash-guard.ts'
@@ -79,6 +79,9 @@ export class QueueWorker<T> {
   readonly #backoffs = new Map<Lock, Timer>()
   readonly #outageLine = new RepeatedLine()
   readonly #missingLine = new RepeatedLine()
+  readonly #codecLine = new RepeatedLine()
+  /** The number of jobs whose schema is being loaded. Nothing is fetched meanwhile. */
+  #codecWaits = 0
   #outage = { sinceMs: 0, lastMs: Number.NEGATIVE_INFINITY }
   /** The number of acknowledgements that the broker has yet to confirm. */
   #unconfirmed = 0
@@ -129,6 +132,7 @@ export class QueueWorker<T> {
   }
 
   get #capacity(): number {
+    if (this.#codecWaits > 0) return 0
     if (this.#isExclusive || this.#waiting.some((one) => this.#mustRunAlone(one))) return 0
     return Math.min(this.#plan.concurrency - this.#jobCount, this.#guard.limit)
   }
@@ -299,20 +303,9 @@ export class QueueWorker<T> {
     }
     let job: T
     try {
-      const { value, headers } = delivery.record
-      const { codec, log } = this.#deps
-      if (value === null) throw new Error('the record has no value')
-      const decoded =
-        codec.decodeWithHeaders === undefined
-          ? { value: codec.decode(value) }
-          : await whenReady(
-              () => codec.decodeWithHeaders!(value, headers),
-              () => !delivery.lock.isLost && !this.#isAbandoned,
-              (reason) => log(reason, { event: 'queue.codec_waiting' }),
-            )
-      if (decoded === undefined) return { isCompleted: false, outcome: undefined }
-      job = decoded.value
+      job = this.#decode(delivery)
     } catch (error) {
+      if (error instanceof NotReadyError) return this.#awaitCodec(delivery, context)
       return this.#giveUp(delivery, `cannot decode the job: ${messageOf(error)}`)
     }
     try {
@@ -333,6 +326,36 @@ export class QueueWorker<T> {
       if (context.attempt >= attempts) return this.#giveUp(delivery, messageOf(error))
       return this.#retry(delivery.lock, context, error)
     }
+  }
+
+  #decode({ record: { value, headers } }: Delivery): T {
+    const { codec } = this.#deps
+    if (value === null) throw new Error('the record has no value')
+    return codec.decodeWithHeaders ? codec.decodeWithHeaders(value, headers) : codec.decode(value)
+  }
+
+  /**
+   * Stops fetching until the codec has loaded the job's schema. The job is given back, because a
+   * crash during the wait would use its attempt. On Kafka a release would too, so there it is held.
+   */
+  async #awaitCodec(delivery: Delivery, context: Context): Promise<Result<T>> {
+    const { cluster, log } = this.#deps
+    const report = (reason: string) =>
+      this.#codecLine.write(cluster.clock, () => log(reason, { event: 'queue.codec_waiting' }))
+    const resume = () => {
+      this.#codecWaits--
+      this.#consumer.wake()
+    }
+    this.#codecWaits++
+    // The next attempt reports a job that turns out to be undecodable.
+    const waited = whenReady(
+      () => this.#decode(delivery),
+      () => !this.#isAbandoned,
+      report,
+    ).then(resume, resume)
+    if (delivery.lock.isKept) return { isCompleted: false, outcome: 'release', release: UNSTARTED }
+    await waited
+    return delivery.lock.isLost || this.#isAbandoned ? UNSETTLED : this.#attempt(delivery, context)
   }
 
   /** Rejects after the timeout even if the handler ignores its signal, which frees the slot. */

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { until } from '../../base/testing/until.ts'
 import { bytes, connect, topic } from '../../client/client.ts'
+import type { Codec } from '../../client/topics/codec.ts'
 import { startCluster } from '../../http/testing/start-cluster.ts'
 import { queue } from '../../queue/queue.ts'
 import { idFrame } from '../../schemas/framing.ts'
@@ -32,16 +33,29 @@ describe('odradek/schemas', () => {
       const [seen, jobs]: [unknown[], unknown[]] = [[], []]
       const options = { group: 'g', from: 'earliest', deadLetter: 'dead' } as const
       await client.consume(topic('t', { value }), options, (record) => void seen.push(record.value))
-      await queue('q', value, client).work({ attempts: 2 }, (job) => void jobs.push(job))
+      const work = (codec: Codec<object>) =>
+        queue('q', codec, client).work({ attempts: 1 }, (job, { attempt }) => {
+          jobs.push({ ...job, attempt })
+        })
+      await work(value)
       await queue('q', old, client).add({ n: 3 })
       const isWaiting = (name: string) => events.includes(`${name}.codec_waiting`)
       await until('both to report the outage', () => isWaiting('client') && isWaiting('queue'))
+      // A waiting worker holds no job, so its crash cannot use an attempt.
+      const healthy = await work(old)
+      await until('another worker to get the job', () => jobs.length === 1)
+      await healthy.close()
+      await queue('q', old, client).add({ n: 4 })
       await other.nodes[0]!.start()
-      await until('the records', () => seen.length === 2 && jobs.length === 1)
+      await until('the records', () => seen.length === 2 && jobs.length === 2)
       assert.deepEqual(
-        [...seen, ...jobs],
-        [1, 2, 3].map((n) => ({ n, s: '' })),
+        seen,
+        [1, 2].map((n) => ({ n, s: '' })),
       )
+      assert.deepEqual(jobs, [
+        { n: 3, attempt: 1 },
+        { n: 4, s: '', attempt: 1 },
+      ])
       const dead = []
       for await (const one of client.read(topic('dead', { value: bytes }), { until: 'latest' })) {
         dead.push(one.value)
