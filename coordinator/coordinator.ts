@@ -30,6 +30,8 @@ export interface InternalTopic {
   readonly isPruned?: boolean
   /** If true, a load always reads the log, because few of its records supersede others. */
   readonly hasNoTable?: boolean
+  /** Further settings with which the topic is created. */
+  readonly configs?: readonly { readonly name: string; readonly value: string }[]
   /** Normalizes a record key, so that different encodings of the same key compare equal. */
   keyOf(recordKey: Buffer): Buffer
 }

@@ -17,6 +17,9 @@ export const REGISTRY_TOPIC: InternalTopic = {
   },
   maxMessageBytes: 4 * 1024 * 1024,
   hasNoTable: true,
+  // A controller that does not know the registry would create the topic without checking that all
+  // nodes support it. Such a controller does not know this setting either, and rejects the request.
+  configs: [{ name: 'confluent.value.schema.validation', value: 'false' }],
   keyOf: (key) => key,
 }
 
@@ -51,12 +54,12 @@ export interface Schema {
   readonly metadata: Metadata | undefined
   /** Covers the format, the canonical text and the references, so that replay parses nothing. */
   readonly hash: string
-  /** The same for the normalized schema. */
+  /** The hash of the normalized schema. */
   readonly normalHash: string
   readonly guid: string
 }
 
-/** What remains of a schema after hard deletion, so that its ID is never given to another. */
+/** The record of a permanently deleted schema, which keeps its ID from being reused. */
 export type Retired = Pick<Schema, 'hash'>
 
 export interface VersionValue {

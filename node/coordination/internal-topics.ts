@@ -56,6 +56,7 @@ function configsOf(
     { name: 'compression.type', value: 'producer' },
     { name: 'segment.bytes', value: String(settings.number(topic.settings.segmentBytes)) },
     { name: 'max.message.bytes', value: String(topic.maxMessageBytes) },
+    ...(topic.configs ?? []),
   ]
   // With three replicas and a minimum ISR of two, committed records survive the loss of any one
   // node, even while another is offline.

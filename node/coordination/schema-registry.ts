@@ -8,12 +8,12 @@ import { leaderOf } from '../../metadata/image/image.ts'
 import { REGISTRY_TOPIC } from '../../registry/records.ts'
 import { SchemaRegistry } from '../../registry/registry.ts'
 import { schemaFilter } from '../../registry/validation.ts'
-import { errorName, NONE, UNSUPPORTED_VERSION } from '../../wire/errors.ts'
+import { errorName, INVALID_CONFIG, NONE, UNSUPPORTED_VERSION } from '../../wire/errors.ts'
 import type { NodeTopics } from '../adapters/topics.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Relay } from '../relay/relay.ts'
 
-/** Its calls carry no user, because the node that received a request has authorized it. */
+/** Calls to this service carry no user, because the calling node has authorized the request. */
 export const REGISTRY_SERVICE = 'schema-registry'
 const NO_USER = { principal: ANONYMOUS, host: '' }
 
@@ -41,7 +41,8 @@ export function schemaRegistryOf(deps: {
       deps.relay().call({ nodeId, user: NO_USER, service: REGISTRY_SERVICE, body, timeoutMs }),
     createTopic: async () => {
       const errorCode = (await topics.create(undefined, [name])).get(name) ?? NONE
-      if (errorCode === UNSUPPORTED_VERSION) return 'all nodes must be upgraded first'
+      if ([UNSUPPORTED_VERSION, INVALID_CONFIG].includes(errorCode))
+        return 'all nodes must be upgraded first'
       return errorCode === NONE ? undefined : `${name} was not created (${errorName(errorCode)})`
     },
   })
