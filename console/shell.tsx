@@ -12,6 +12,7 @@ import { GroupsPage } from './pages/groups.tsx'
 import { NodePage, NodesPage } from './pages/nodes.tsx'
 import { OverviewPage } from './pages/overview.tsx'
 import { QueuesPage } from './pages/queues.tsx'
+import { SubjectPage, SubjectsPage } from './pages/schemas.tsx'
 import { TimelinePage } from './pages/timeline.tsx'
 import { TopicPage } from './pages/topic.tsx'
 import { TopicsPage } from './pages/topics.tsx'
@@ -146,6 +147,8 @@ function CurrentPage({ section, name }: { section: string; name: string | undefi
       return name === undefined ? <GroupsPage /> : <GroupPage name={name} />
     case 'queues':
       return <QueuesPage />
+    case 'schemas':
+      return name ? <SubjectPage name={name} /> : <SubjectsPage />
     case 'transactions':
       return <TransactionsPage />
     case 'nodes':

@@ -43,6 +43,7 @@ import { storyHandler } from './records/story.ts'
 import { tailHandler } from './records/tail.ts'
 import { registryApiOf } from './registry/access.ts'
 import type { RegistryApi } from './registry/site.ts'
+import { describeSubject, listSubjects } from './registry/subjects.ts'
 import { Authenticator } from './server/authenticator.ts'
 import type { DrainToken } from './server/drain-token.ts'
 import { Gatekeeper } from './server/gatekeeper.ts'
@@ -97,6 +98,8 @@ export function clusterApi(
     ...topicHandlers(rates),
     ...nodeHandlers(rates, nodeStatus),
     ...ACCESS_HANDLERS,
+    subjects: listSubjects,
+    subject: describeSubject,
     groups: listGroups,
     group: describeGroup,
     resetOffsets,

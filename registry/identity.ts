@@ -35,7 +35,7 @@ export function guidOf(schema: Pick<Schema, 'text' | 'references' | 'metadata'>)
   return guidText(md5.digest())
 }
 
-/** The GUID of a schema whose own belongs to another, such as the same text in another format. */
+/** The fallback for a GUID that is taken, for example by the same text in another format. */
 export function spareGuidOf({ hash, metadata }: Schema): string {
   return guidText(
     createHash('sha256')

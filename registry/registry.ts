@@ -3,6 +3,7 @@ import type { Clock, Timer } from '../base/clock.ts'
 import { RegistryError, TIMED_OUT, UNAVAILABLE } from '../schemas/rest-types.ts'
 import type { Command, Outcome } from './commands.ts'
 import { RegistryCopy } from './copy.ts'
+import { RegistryProbe } from './probe.ts'
 import type { RegistryState } from './state.ts'
 import {
   RegistryWriter,
@@ -38,6 +39,7 @@ export interface RegistryDeps extends WriterDeps {
 export class SchemaRegistry {
   readonly writer: RegistryWriter
   readonly clock: Clock
+  readonly probe = new RegistryProbe()
   readonly #deps: RegistryDeps
   readonly #copy: RegistryCopy
   readonly #pauses = new Map<Timer, () => void>()
@@ -53,12 +55,17 @@ export class SchemaRegistry {
     })
   }
 
-  /** Whether anything has ever been written. */
+  /** Whether the registry's topic exists, which the first change creates. */
   get exists(): boolean {
     return this.#deps.topicId() !== undefined
   }
 
-  /** The copy as it is, which may lack the latest changes. */
+  /** Whether this node keeps a copy. */
+  get isFollowing(): boolean {
+    return this.#phase === 'following'
+  }
+
+  /** The local copy, which may lack the latest changes. */
   get state(): RegistryState {
     return this.#copy.state
   }
@@ -76,7 +83,7 @@ export class SchemaRegistry {
     for (const resume of this.#pauses.values()) resume()
   }
 
-  /** One attempt of `current`. */
+  /** Tries once to bring the copy up to date. Resolves to false if the leader is unreachable. */
   catchUp(): Promise<boolean> {
     this.follow()
     return this.#copy.catchUp()
@@ -131,6 +138,7 @@ export class SchemaRegistry {
   async #follow(): Promise<void> {
     while (this.#phase === 'following') {
       const isCurrent = this.exists && (await this.#copy.catchUp())
+      this.probe.isCurrent = isCurrent || !this.exists
       const response = isCurrent && (await this.#ask({ type: 'watch', from: this.#copy.position }))
       if (response === false || response.type !== 'woken') await this.#pause(FOLLOW_RETRY_MS)
     }

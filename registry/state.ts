@@ -59,6 +59,9 @@ const targetOf = ({ subject, version }: Omit<Reference, 'name'>) => `${version} 
 export class RegistryState {
   highestId = 0
   sizeBytes = 0
+  schemaCount = 0
+  /** Includes the soft-deleted versions. */
+  versionCount = 0
   /** Increases with each record. */
   revision = 0
   readonly configs = new Map<string, Config>()
@@ -111,6 +114,7 @@ export class RegistryState {
     if (schema === undefined) return
     const { id } = schema
     this.sizeBytes += change === 'add' ? schema.sizeBytes : -schema.sizeBytes
+    this.schemaCount += change === 'add' ? 1 : -1
     if (this.#role === 'writer') this.#byHash[change](schema.hash, id)
     this.#byGuid[change](schema.guid, id)
     for (const target of new Set(schema.references.map(targetOf)))
@@ -126,6 +130,7 @@ export class RegistryState {
       const [old] = versions.splice(at, 1)
       this.#users.remove(old!.id, old!)
       this.sizeBytes -= OVERHEAD_BYTES
+      this.versionCount--
     }
     if (value !== null) {
       const { id, isDeleted, timeMs } = value
@@ -133,6 +138,7 @@ export class RegistryState {
       versions.splice(at, 0, added)
       this.#users.add(id, added)
       this.sizeBytes += OVERHEAD_BYTES
+      this.versionCount++
     }
     if (versions.length === 0) this.#subjects.delete(subject)
     else this.#subjects.set(subject, versions)
@@ -164,6 +170,10 @@ export class RegistryState {
   /** The IDs of the schemas that refer to a version. */
   referrersOf(version: Version): readonly number[] {
     return this.#referrers.get(targetOf(version))
+  }
+
+  get subjectCount(): number {
+    return this.#subjects.size
   }
 
   subjects(): IterableIterator<string> {

@@ -24,7 +24,7 @@ import type { SchemaRegistry } from './registry.ts'
 const CONFIRMED_MS = 60_000
 const MISSES_MAX = 1000
 
-type Registry = Pick<SchemaRegistry, 'state' | 'catchUp' | 'clock'>
+type Registry = Pick<SchemaRegistry, 'state' | 'catchUp' | 'clock' | 'probe'>
 
 /** Returns undefined if no part of a record is validated. */
 export function schemaFilter(
@@ -51,7 +51,7 @@ class PartFilter implements RecordFilter {
   readonly #header: Buffer
   /** The schema of the previous record in this batch, which was accepted. */
   #accepted: SchemaKey | undefined
-  /** For each unknown schema, until when it is confirmed as unknown. Zero while that is pending. */
+  /** When the confirmation that each schema is unknown expires, or 0 while it is pending. */
   readonly #misses = new Map<SchemaKey, number>()
 
   constructor(registry: Registry, topic: string, part: Part) {
@@ -98,7 +98,7 @@ class PartFilter implements RecordFilter {
     const subject = this.#subject
     if (key === undefined) {
       const message = `The ${this.#part} has no schema ID; serialize it with a schema of ${subject}`
-      return { error: INVALID_RECORD, message }
+      return this.#reject(message)
     }
     const { state, clock } = this.#registry
     const ids = typeof key === 'number' ? [key] : state.idsWithGuid(key)
@@ -112,11 +112,16 @@ class PartFilter implements RecordFilter {
       // Each confirmation is used once, since the producer may register the schema next.
       this.#misses.delete(key)
       const message = `Schema ${key} of the ${this.#part} is not a version of subject ${subject}`
-      return { error: INVALID_RECORD, message }
+      return this.#reject(message)
     }
     if (untilMs !== 0) void this.#confirm(key)
     const message = `Schema ${key} is being looked up in subject ${subject}; try again`
     return { error: NOT_ENOUGH_REPLICAS, message }
+  }
+
+  #reject(message: string): RecordRejection {
+    this.#registry.probe.rejectedBatches++
+    return { error: INVALID_RECORD, message }
   }
 
   async #confirm(key: SchemaKey): Promise<void> {

@@ -7,7 +7,7 @@ import { hasRules, type SchemaBody } from './rest-types.ts'
 import { InvalidSchemaError } from './schema.ts'
 
 const CACHED_BYTES_MAX = 16 * 1024 * 1024
-/** Roughly what a small parsed schema takes. */
+/** The approximate memory of a small parsed schema. */
 const OVERHEAD_BYTES = 2048
 
 /** A schema with which records are written. */
@@ -24,7 +24,7 @@ export function serialize({ id, schema }: WriterSchema, value: unknown, options:
   return output.finish()
 }
 
-/** Its methods reject with RegistryError or InvalidSchemaError. */
+/** A cache of parsed schemas. Its methods reject with RegistryError or InvalidSchemaError. */
 export class Catalog {
   readonly client: RestClient
   /** An ID never changes its meaning, so nothing here expires. */

@@ -148,7 +148,7 @@ class Json implements ParsedSchema {
   /** A value for display is not validated, because it should be visible even if it is wrong. */
   decode(payload: Buffer, _writer: ParsedSchema, { style }: ValueOptions): unknown {
     const text = UTF8.decode(payload)
-    if (style === 'json') return parseJson(text)
+    if (style !== 'native') return parseJson(text)
     const value: unknown = JSON.parse(text)
     this.#schema.check(value)
     return value

@@ -27,6 +27,9 @@ export interface Framed {
 
 export const subjectOf = (topic: string, part: Part): string => `${topic}-${part}`
 
+/** `T-key` and `T-value` have the ACLs of topic `T`, and any other subject those of its name. */
+export const topicOf = (subject: string): string => subject.replace(/(?<=.)-(key|value)$/, '')
+
 export const guidText = (bytes: Buffer): string =>
   bytes.toString('hex', 0, 16).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
 

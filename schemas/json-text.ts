@@ -55,7 +55,7 @@ export function numberOf(value: unknown): number | undefined {
   return value instanceof LosslessNumber ? Number(value.value) : undefined
 }
 
-/** Returns undefined unless the value is exactly an integer. */
+/** Returns undefined for any value that is not exactly an integer. */
 export function integerOf(value: unknown): number | bigint | undefined {
   if (typeof value === 'bigint') return value
   if (value instanceof LosslessNumber && /^-?\d{1,40}$/.test(value.value)) {

@@ -37,7 +37,7 @@ export class RestClient {
     return this.#transport({ method, path, body }) as Promise<T>
   }
 
-  /** Resolves to undefined if the registry states that there is no such thing. */
+  /** Resolves to undefined if the registry reports that the resource does not exist. */
   async find<T>(path: string, body?: unknown): Promise<T | undefined> {
     try {
       return await this.call<T>(body === undefined ? 'GET' : 'POST', path, body)
@@ -87,7 +87,7 @@ export class RestClient {
     return (await this.find<Verdict>(path, schema)) ?? { is_compatible: true }
   }
 
-  /** Fetches what a schema refers to. Also rejects with InvalidSchemaError. */
+  /** Fetches a schema's references. Also rejects with InvalidSchemaError. */
   async sourceOf(root: SchemaBody): Promise<SchemaSource> {
     const imports: Import[] = []
     const seen = new Set<string>()

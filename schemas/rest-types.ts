@@ -35,7 +35,7 @@ export const hasRules = (ruleSet: unknown): boolean =>
 
 export interface RestRequest {
   readonly method: string
-  /** With its query. */
+  /** The path, including the query string. */
   readonly path: string
   readonly body?: unknown
 }

@@ -73,10 +73,17 @@ export interface Roles {
 
 /**
  * How values are represented. `native` uses Buffer, Date and bigint. `json` is for people and
- * command lines: bytes are in base64, times in ISO 8601, and numbers are exact. `stored` is only
- * for decoding, and is like `json` except that times stay numbers.
+ * command lines: bytes are in base64, times in ISO 8601, and numbers are exact.
+ *
+ * `stored` and `dated` are the forms of the HTTP API, on which programs rely, and are only for
+ * decoding. They add to `json` whatever a filter may look for, such as the defaults of proto2. In
+ * `stored`, times stay numbers.
  */
-export type Style = 'native' | 'json' | 'stored'
+export type Style = 'native' | 'json' | 'stored' | 'dated'
+
+export const hasIsoTimes = (style: Style): boolean => style === 'json' || style === 'dated'
+
+export const isForApi = (style: Style): boolean => style === 'stored' || style === 'dated'
 
 /** Describes a value in an error message without quoting much of it. */
 export function shown(value: unknown): string {

@@ -39,7 +39,7 @@ export interface CodecOptions {
   /** The schema of the program's values. Default: the subject's latest version at this time. */
   readonly schema?: string | object
   readonly references?: readonly Reference[]
-  /** Whether to register `schema`. Without this, it can encode only if it is registered. */
+  /** Whether to register `schema`. A codec with an unregistered schema can only decode. */
   readonly register?: boolean
 }
 
@@ -67,7 +67,7 @@ export function schemaRegistry(options: RegistryOptions): SchemaRegistry {
   return registry
 }
 
-// Each of these rejects with RegistryError if the registry is down or refuses the schema.
+// These three functions reject with RegistryError if the registry is down or rejects the schema.
 
 export const avro = <T>(registry: SchemaRegistry, options: CodecOptions): Promise<Codec<T>> =>
   codecOf('AVRO', registry, options)
@@ -159,7 +159,7 @@ class Writers {
     this.#catalog = catalog
   }
 
-  /** Throws NotReadyError until the registry has said whether it has the schema. */
+  /** Throws NotReadyError until the registry has returned the schema or reported it missing. */
   get(key: SchemaKey): ParsedSchema {
     const lookup = this.#lookups.get(key)
     if (lookup !== undefined && 'schema' in lookup) return lookup.schema
@@ -184,7 +184,7 @@ class Writers {
     }
   }
 
-  /** Resolves with the reason if the registry did not tell. */
+  /** Resolves with the reason if the registry gave no definite response. */
   async #load(key: SchemaKey): Promise<string | undefined> {
     const unusable = (problem: string) => ({
       problem,

@@ -84,7 +84,8 @@ function columnsOf(topic: string): Column<FailedJob>[] {
 
 function FailedJobs({ group, topic }: { group: string; topic: string }) {
   const [cursor, setCursor] = useState<string | undefined>(undefined)
-  const resource = useResource('failedJobs', { topic, group, cursor, limit: PAGE_SIZE }, 5000)
+  const request = { topic, group, cursor, limit: PAGE_SIZE, times: 'iso' } as const
+  const resource = useResource('failedJobs', request, 5000)
   return (
     <Loaded resource={resource}>
       {({ jobs, end }) => (

@@ -1,7 +1,9 @@
 /** The dialogs that produce a new record, or resend the original bytes of an existing one. */
 import { type Signal, signal, useSignal } from '@preact/signals'
+import { useEffect } from 'preact/hooks'
 import type { NewPayload, Payload, TopicRecord } from '../../http/api/records.ts'
 import type { ResponseOf } from '../../http/api/routes.ts'
+import { useResource } from '../api/hooks.ts'
 import { ChangeDialog } from '../ui/change.tsx'
 import { toast } from '../ui/dialog.tsx'
 import { Choice, Field, type Options, pairsOf } from '../ui/form.tsx'
@@ -12,7 +14,7 @@ type Encoding = NewPayload['encoding'] | 'null'
 const ENCODINGS: Options<Encoding> = [
   ['text', 'Text'],
   ['json', 'JSON'],
-  ['schema', "JSON, encoded with the topic's schema"],
+  ['schema', "Topic's schema"],
   ['base64', 'Base64'],
   ['hex', 'Hex'],
 ]
@@ -30,11 +32,22 @@ function payloadOf({ value: encoding }: Signal<Encoding>, data: string): NewPayl
   return encoding === 'null' ? null : { encoding, data }
 }
 
+/** Starts with the schema of the subject if it has one, until the user chooses another encoding. */
+function useEncoding(subject: string): Signal<Encoding> {
+  const encoding = useSignal<Encoding>('text')
+  const found = useResource('subjects', { search: subject }, 0).data?.items
+  const hasSchema = found?.some((one) => one.subject === subject)
+  useEffect(() => {
+    if (hasSchema && encoding.value === 'text') encoding.value = 'schema'
+  }, [hasSchema])
+  return encoding
+}
+
 export function ProduceDialog({ topic }: { topic: string }) {
   const key = useSignal('')
-  const keyEncoding = useSignal<Encoding>('text')
+  const keyEncoding = useEncoding(`${topic}-key`)
   const value = useSignal('')
-  const valueEncoding = useSignal<Encoding>('text')
+  const valueEncoding = useEncoding(`${topic}-value`)
   const headers = useSignal('')
   const partition = useSignal('')
   const record = {

@@ -42,7 +42,7 @@ export function RecordDrawer(props: { topic: string; partition: number; offset: 
   const { query } = route.value
   const keyDecoder = query['keyDecoder'] as Decoder | undefined
   const valueDecoder = query['valueDecoder'] as Decoder | undefined
-  const request = { topic, partition, offset, keyDecoder, valueDecoder }
+  const request = { topic, partition, offset, keyDecoder, valueDecoder, times: 'iso' } as const
   const story = useResource(
     'recordStory',
     { ...request, payloadBytesMax: PAYLOAD_BYTES_MAX },

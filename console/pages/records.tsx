@@ -41,6 +41,7 @@ function requestsOf(topic: string) {
     isolation: isolation as 'read_uncommitted' | undefined,
     keyDecoder: keyDecoder as Decoder | undefined,
     valueDecoder: valueDecoder as Decoder | undefined,
+    times: 'iso',
   }
   const search: RequestOf<'search'> = {
     ...tail,

@@ -63,7 +63,11 @@ export const TopicRecord = named('TopicRecord', {
 })
 export type TopicRecord = Infer<typeof TopicRecord>
 
-export const DECODERS = { keyDecoder: optional(Decoder), valueDecoder: optional(Decoder) }
+export const times = optional(
+  oneOf(['stored', 'iso'], 'The form of Avro and Protobuf times. The default is stored numbers.'),
+)
+
+export const DECODERS = { keyDecoder: optional(Decoder), valueDecoder: optional(Decoder), times }
 
 /** The request fields that select records, wherever reading starts. */
 export const SELECTION = {

@@ -66,6 +66,7 @@ import {
   SELECTION,
   START,
   TopicRecord,
+  times,
 } from './records.ts'
 import {
   anything,
@@ -84,6 +85,7 @@ import {
   text,
 } from './schema.ts'
 import { Session } from './session.ts'
+import { SubjectDetail, SubjectSummary } from './subjects.ts'
 
 export const API_PREFIX = '/api/v1/'
 
@@ -523,6 +525,7 @@ const GROUP_ROUTES = {
       group: optional(groupId),
       from: optional(oneOf(['newest', 'oldest'])),
       cursor: START.cursor,
+      times,
       limit: RECORD_LIMIT,
     }),
     response: object({ jobs: list(FailedJob), end: ScanEnd }),
@@ -539,6 +542,30 @@ const GROUP_ROUTES = {
       dryRun,
     }),
     response: Replay,
+  },
+} as const
+
+const SCHEMA_ROUTES = {
+  subjects: {
+    method: 'GET',
+    path: 'cluster/subjects',
+    summary: 'List the subjects of the schema registry',
+    request: object({
+      ...PAGING,
+      limit: optional(between(1, 100, 'The maximum number of items. The default is 100.')),
+    }),
+    response: object({ items: list(SubjectSummary), total }),
+  },
+  subject: {
+    method: 'GET',
+    path: 'cluster/subject',
+    summary: 'Describe a subject, with one version and another to compare it with',
+    request: object({
+      subject: text('The name of the subject.', 1024),
+      version: optional(between(1, 2 ** 31 - 1, 'The default is the latest version.')),
+      base: optional(between(1, 2 ** 31 - 1, 'The default is the version before `version`.')),
+    }),
+    response: SubjectDetail,
   },
 } as const
 
@@ -634,6 +661,7 @@ export const ROUTES = {
   ...TOPIC_ROUTES,
   ...RECORD_ROUTES,
   ...GROUP_ROUTES,
+  ...SCHEMA_ROUTES,
   ...ACCESS_ROUTES,
   ...DIAGNOSIS_ROUTES,
 } as const satisfies Readonly<Record<string, Route>>

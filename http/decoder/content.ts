@@ -2,8 +2,10 @@
 import { isUtf8 } from 'node:buffer'
 import { parse, stringify } from 'lossless-json'
 import { fieldsOf } from '../../schemas/protobuf/decode.ts'
+import type { Style } from '../../schemas/schema.ts'
 import type { Decoder, Payload, Reading } from '../api/records.ts'
 import { exactNumber } from './filter-syntax.ts'
+import type { View } from './jobs.ts'
 import { type Schema, unframed } from './schemas.ts'
 
 /** Larger payloads are shown as text or hex, because parsing them could exhaust the heap. */
@@ -51,6 +53,7 @@ export class Content {
   readonly #bytes: Buffer
   readonly #decoder: Decoder
   readonly #schema: Schema | undefined
+  readonly #style: Style
   /** Null if no schema applies or decoding failed. */
   #structured: Structured | null | undefined
   #json: { readonly data: unknown } | undefined
@@ -59,10 +62,11 @@ export class Content {
   #parseFailure: string | undefined
   #error: string | undefined
 
-  constructor(bytes: Buffer, decoder: Decoder, schema?: Schema) {
+  constructor(bytes: Buffer, decoder: Decoder, schema?: Schema, times?: View['times']) {
     this.#bytes = bytes
     this.#decoder = decoder
     this.#schema = schema
+    this.#style = times === 'iso' ? 'dated' : 'stored'
   }
 
   /** The decoded data, or undefined if the bytes have no structure. */
@@ -73,10 +77,10 @@ export class Content {
     return this.#json.data
   }
 
-  /** The data with each time as it is stored, or undefined if no schema could have changed it. */
+  /** The data with each time as it is stored, or undefined if that is the same as `data`. */
   get storedData(): unknown {
     const { format, schema } = this.#decode() ?? {}
-    if (schema === undefined || format === 'json') return undefined
+    if (schema === undefined || format === 'json' || this.#style === 'stored') return undefined
     return this.#schema!.decode(this.#bytes, 'stored')
   }
 
@@ -188,7 +192,7 @@ export class Content {
     try {
       if (fits) {
         this.#expectSmall()
-        const data = schema.decode(this.#bytes, 'json')
+        const data = schema.decode(this.#bytes, this.#style)
         this.#structured = { format: schema.format, data, schema: schema.name }
       } else if (decoder === 'protobuf') {
         this.#expectSmall()

@@ -43,6 +43,7 @@ export interface View {
   readonly filter: string
   readonly keyDecoder: Decoder
   readonly valueDecoder: Decoder
+  readonly times?: 'stored' | 'iso' | undefined
   /**
    * `list` truncates, `full` adds the original bytes, and `raw` has only those. `line` is a line of
    * an export, and `line-size` only its size.

@@ -218,8 +218,7 @@ describe('http/decoder: formats', () => {
     hex('82 80 80 80 80 80 80 20'),
     avsc.Type.forSchema(JSON.parse(AVRO)).toBuffer(order).subarray(1),
   ])
-  const AVRO_TEXT =
-    '{"at":"1970-04-15T05:59:59.254740993Z","price":-1.23,"blob":"AA==","tags":{"a":1.5}}'
+  const AVRO_TEXT = '{"at":9007199254740993,"price":-1.23,"blob":"AA==","tags":{"a":1.5}}'
   const PROTO =
     'syntax = "proto3"; package shop; import "google/protobuf/timestamp.proto"; message Order ' +
     '{ int64 id = 1; string user_name = 2; int32 n = 3; google.protobuf.Timestamp at = 4; }'
@@ -243,13 +242,35 @@ describe('http/decoder: formats', () => {
       writeFileSync(join(directory, 'a-value.avsc'), AVRO)
       writeFileSync(join(directory, 'p-value.proto'), PROTO)
       writeFileSync(join(directory, 'nulls-value.avsc'), '{"type":"array","items":"null"}')
-      const filter = 'value.price < -1 and value.at = 9007199254740993 and value.at > "1970-04"'
+      const filter = 'value.price < -1 and value.at = 9007199254740993'
+      const iso = { filter: `${filter} and value.at > "1970-04"`, times: 'iso' } as const
+      const dated = await shown(AVRO_BYTES, { sources, topic: 'a', ...iso })
+      assert.match(dated!.text, /"at":"1970-04-15T05:59:59.254740993Z"/)
       assert.equal((await shown(AVRO_BYTES, { sources, topic: 'a', filter }))?.text, AVRO_TEXT)
       assert.equal((await shown(PROTO_BYTES, { sources, topic: 'p' }))?.text, PROTO_TEXT)
       writeFileSync(join(directory, 'af-value.avsc'), '"float"')
       writeFileSync(join(directory, 'pf-value.proto'), 'message F { optional float f = 1; }')
       assert.equal((await shown(hex('cdcccc3d'), { sources, topic: 'af' }))?.text, '0.1')
       assert.ok(await shown(hex('0d cdcccc3d'), { sources, topic: 'pf', filter: 'value.f = 0.1' }))
+      // Programs that use the API rely on these forms, which differ from those of the codecs.
+      const proto = (text: string) => ['proto', `import "google/protobuf/struct.proto"; ${text}`]
+      const defaults =
+        'enum E { A = 1; } message M { optional int32 a = 1; optional E e = 2; extensions 3; ' +
+        'optional string s = 4 [default = "x"]; } extend M { optional int32 more = 3; }'
+      const forms = [
+        [proto(defaults), '1805', '{"a":0,"e":"A","s":"x",".more":5}'],
+        [proto('message M { map<bool, M> m = 1; }'), '0a020801', '{"m":{"true":null}}'],
+        [
+          proto('message M { optional google.protobuf.Value v = 1; }'),
+          '0a022001',
+          '{"v":{"boolValue":true}}',
+        ],
+        [['avsc', '{"type":"bytes","logicalType":"decimal","scale":2}'], '02d2', '-0.46'],
+      ] as const
+      for (const [at, [[extension, text], bytes, expected]] of forms.entries()) {
+        writeFileSync(join(directory, `f${at}-value.${extension}`), text!)
+        assert.equal((await shown(hex(bytes), { sources, topic: `f${at}` }))?.text, expected)
+      }
       const huge = await shown(hex('fe ff ff ff 0f 00'), { sources, topic: 'nulls' })
       assert.deepEqual([huge?.format, typeof huge?.error], ['hex', 'string'])
     } finally {

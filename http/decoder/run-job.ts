@@ -83,8 +83,8 @@ function contentReader(job: Job, schemas: Schemas, part: 'key' | 'value', decode
     const bytes = record[part]
     if (bytes === null) return null
     const schema = find?.(bytes, record.headers)
-    if (!(schema instanceof Promise)) return new Content(bytes, decoder, schema)
-    return schema.then((loaded) => new Content(bytes, decoder, loaded))
+    if (!(schema instanceof Promise)) return new Content(bytes, decoder, schema, job.times)
+    return schema.then((loaded) => new Content(bytes, decoder, loaded, job.times))
   }
 }
 

@@ -61,7 +61,7 @@ export class Schemas {
   #catalog:
     | { readonly catalog: Catalog; readonly scope: string; readonly endsMs: number }
     | undefined
-  /** What was found in the current period. Undefined stands for a missing file or ID. */
+  /** The lookups of the current period. Undefined stands for a missing file or ID. */
   readonly #files = new Map<string, Schema | undefined>()
   readonly #registered = new Map<SchemaKey, Loaded | undefined>()
   #misses = 0

@@ -43,7 +43,7 @@ const COUNTED = new RegExp(
   [
     '^odradek_(health_(findings|warnings)|raft_voters|controller_(nodes|topics|partitions|',
     'offline_partitions)|connections|client_software_connections|requests_in_flight|replicas|',
-    'replicas_in_doubt|',
+    'replicas_in_doubt|schema_registry_(subjects|versions|schemas)|',
     'replicas_without_room|logs_moved_away|leaders|groups|group_members|transactions|',
     'share_sessions|transaction_stalled_markers|producer_states|log_(segments|failed|open_files)|',
     'compaction_uncleanable_logs|disk_readonly|partition_(leader|replicas)|',

@@ -11,6 +11,7 @@ import { LOG_FAMILIES } from './log.ts'
 import { NODE_FAMILIES } from './node.ts'
 import { PARTITION_FAMILIES } from './partitions.ts'
 import { RAFT_FAMILIES } from './raft.ts'
+import { REGISTRY_FAMILIES } from './registry.ts'
 import { REPLICATION_FAMILIES } from './replication.ts'
 import { SERVER_FAMILIES } from './server.ts'
 import { SHARE_GROUP_FAMILIES } from './share-groups.ts'
@@ -31,6 +32,7 @@ export const FAMILIES: readonly Family[] = [
   ...GROUP_FAMILIES,
   ...SHARE_GROUP_FAMILIES,
   ...TRANSACTION_FAMILIES,
+  ...REGISTRY_FAMILIES,
 ]
 
 /** Creates the source from which the families read this node's state. */

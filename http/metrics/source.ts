@@ -27,6 +27,7 @@ import type { ClusterLags } from '../../node/monitoring/cluster-lags.ts'
 import type { RpcProbe } from '../../node/peers/rpc-probe.ts'
 import type { RaftRole } from '../../raft/driver.ts'
 import type { RaftProbe } from '../../raft/probe.ts'
+import type { SchemaRegistry } from '../../registry/registry.ts'
 import type { RemoteReplica } from '../../replication/leader/remote-replica.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { ReplicationProbe } from '../../replication/probe.ts'
@@ -109,6 +110,7 @@ export interface ScrapedNode {
       readonly results: Readonly<Record<string, number>>
     }
   }
+  readonly schemas?: Pick<SchemaRegistry, 'isFollowing' | 'probe' | 'state'>
   readonly server: { readonly probe: ServerProbe }
   readonly groups: {
     readonly probe: CoordinatorProbe

@@ -45,7 +45,8 @@ export interface Reading extends ScanLimits {
   deliver(matches: Match[], progress: () => ScanProgress): Promise<void>
 }
 
-export interface RecordAddress extends Pick<Selection, 'topic' | 'keyDecoder' | 'valueDecoder'> {
+export interface RecordAddress
+  extends Pick<Selection, 'topic' | 'keyDecoder' | 'valueDecoder' | 'times'> {
   readonly partition: number
   readonly offset: string
   readonly payloadBytesMax?: number | undefined
@@ -83,6 +84,7 @@ export class RecordReader {
       filter,
       keyDecoder,
       valueDecoder,
+      times: selection.times,
       form,
       payloadBytesMax: selection.payloadBytesMax,
     }

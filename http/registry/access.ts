@@ -40,6 +40,7 @@ export function registryApiOf(
 ): RegistryApi {
   return {
     admit: (request) => gatekeeper.admitClient(request),
+    countResponse: (status) => node.schemas.probe.countResponse(status),
     transportFor: ({ user, account }, signal) =>
       builtInRegistry(
         node,

@@ -11,6 +11,7 @@ const clientOf = (url: string) => new RestClient(httpTransport({ urls: [url], ti
 const record = (name: string, ...fields: object[]) => ({
   schema: JSON.stringify({ type: 'record', name, fields }),
 })
+const CLOSE = { connection: 'close' }
 const DAY = { name: 'day', type: { type: 'int', logicalType: 'date' } }
 
 describe('http/registry: the REST API', function () {
@@ -110,22 +111,29 @@ describe('http/registry: a real node', function () {
   after(() => cluster.stop())
 
   it('encodes and decodes the records of the console, and rejects web pages', async () => {
-    const { api, registryUrl } = cluster.nodes[0]!
+    const { api, url, registryUrl } = cluster.nodes[0]!
     const name = 'days'
     await api.call('createTopic', { topic: name, partitionCount: 1 })
     await clientOf(registryUrl).register('days-value', record('R', DAY))
     const produce = (encoding: 'schema' | 'json', data: string) =>
       api.call('produce', { topic: name, record: { value: { encoding, data } } })
     await produce('schema', '{"day":"2026-01-31"}')
-    const { record: shown } = await api.call('recordStory', {
-      topic: name,
-      partition: 0,
-      offset: '0',
-    })
-    assert.deepEqual([shown.value?.format, shown.value?.text], ['avro', '{"day":"2026-01-31"}'])
+    const found = async (filter: string, times?: 'iso') => {
+      const { records } = await api.call('records', { topic: name, filter, times })
+      return records.map(({ value }) => value?.text)
+    }
+    for (const filter of ['', '20484', 'value.day = 20484']) {
+      assert.deepEqual(await found(filter), ['{"day":20484}'])
+    }
+    for (const filter of ['', 'value.day = "2026-01-31"', 'value.day = 20484']) {
+      assert.deepEqual(await found(filter, 'iso'), ['{"day":"2026-01-31"}'])
+    }
+    const metrics = await (await fetch(`${url}/metrics`, { headers: CLOSE })).text()
+    assert.match(metrics, /^odradek_schema_registry_versions 1$/m)
+    assert.match(metrics, /^odradek_schema_registry_responses_total\{status="200"\} 1$/m)
     await assert.rejects(produce('schema', '{"day":"2026-02-30"}'), /day must be a date/)
     assert.match((await produce('json', '{}')).summary, /not encoded with the schema/)
-    const headers = { origin: 'http://example.test', connection: 'close' }
+    const headers = { origin: 'http://example.test', ...CLOSE }
     const response = await fetch(`${registryUrl}/subjects`, { headers })
     assert.equal(((await response.json()) as { error_code: number }).error_code, 403)
   })

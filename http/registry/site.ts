@@ -18,6 +18,7 @@ export interface RegistryApi {
   /** Throws HttpError. */
   admit(request: IncomingMessage): Promise<Pick<Caller, 'account' | 'user'>>
   transportFor(caller: Pick<Caller, 'account' | 'user'>, signal: AbortSignal): Transport
+  countResponse(status: number): void
 }
 
 const JSON_TYPES = /^application\/(json|octet-stream|vnd\.schemaregistry(\.v1)?\+json)\s*(;|$)/i
@@ -42,7 +43,7 @@ export class RegistrySite implements Site {
     this.#api = api
   }
 
-  /** Refuses all further requests. */
+  /** Rejects all further requests. */
   close(): void {
     this.#api = undefined
   }
@@ -53,6 +54,7 @@ export class RegistrySite implements Site {
 
   reject(response: ServerResponse, error: HttpError, headers = {}): void {
     const body = { error_code: error.status, message: error.message }
+    this.#api?.countResponse(error.status)
     sendError(response, error, headers, documentOf(body))
   }
 
@@ -82,10 +84,12 @@ export class RegistrySite implements Site {
         : transport({ method, path }))
       const document = documentOf(result)
       if (method === 'GET') limits.hold(exchange, caller.account, document.pieces[0]!.length)
+      api.countResponse(200)
       sendDocument(response, 200, document)
     } catch (error) {
       if (!(error instanceof RegistryError)) throw error
       const body = { error_code: error.code, message: error.message }
+      api.countResponse(error.status)
       sendDocument(response, error.status, documentOf(body))
     }
   }

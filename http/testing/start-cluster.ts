@@ -35,6 +35,7 @@ const listenForRegistry: RegistryListener = async ({ settings, logger, port, run
       expectNoBrowser(request)
       return { account: '', user }
     },
+    countResponse() {},
     transportFor: () => (request) =>
       run((node, resume) => {
         const inside: Analyzer = (job) => analyzer(job).finally(resume)

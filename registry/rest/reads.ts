@@ -1,4 +1,5 @@
 /** The requests that read schemas, subjects and versions. */
+import { topicOf } from '../../schemas/framing.ts'
 import {
   FORBIDDEN,
   RegistryError,
@@ -9,15 +10,7 @@ import {
 import { LATEST, versionIn, versionsIn } from '../lookups.ts'
 import type { RegistryState, StoredSchema, Version } from '../state.ts'
 import { type Input, subjectIn } from './input.ts'
-import {
-  authorize,
-  formatted,
-  maySee,
-  type Session,
-  schemaBody,
-  topicOf,
-  versionBody,
-} from './session.ts'
+import { authorize, formatted, maySee, type Session, schemaBody, versionBody } from './session.ts'
 
 /** The default of Confluent's registry. */
 const LISTED_SCHEMAS = 1000

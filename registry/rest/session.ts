@@ -1,5 +1,6 @@
-/** What the handlers of one request share: the registry, the permissions and the analyzer. */
+/** The context of one request: the registry, the user's permissions and the analyzer. */
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
+import { topicOf } from '../../schemas/framing.ts'
 import {
   FORBIDDEN,
   INVALID_SCHEMA,
@@ -27,9 +28,6 @@ export interface Session {
   /** The release of this node. */
   readonly version: string
 }
-
-/** `T-key` and `T-value` have the ACLs of topic `T`, and any other subject those of its name. */
-export const topicOf = (subject: string): string => subject.replace(/(?<=.)-(key|value)$/, '')
 
 export const maySee = ({ permissions }: Pick<Session, 'permissions'>, subject: string): boolean =>
   permissions.allows('describe', 'topic', topicOf(subject))
@@ -80,7 +78,7 @@ export async function analyzed<A extends Analysis>({ analyzer }: Session, job: A
   return result as Results[A['type']]
 }
 
-/** Collects the texts of all that a schema refers to. Throws RegistryError. */
+/** Collects the texts of a schema's references, transitively. Throws RegistryError. */
 export function sourceOf(
   state: RegistryState,
   { format, text, references }: Pick<Schema, 'format' | 'text' | 'references'>,

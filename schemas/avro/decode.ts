@@ -73,7 +73,12 @@ function choose<T>(choices: readonly T[], index: number | bigint): T {
 }
 
 /** Represents an underlying value as its type requires. */
-function presented(type: AvroType, value: unknown, style: Style, logical = logicalTypeOf(type)) {
+function presented(
+  type: AvroType,
+  value: unknown,
+  style: Style,
+  logical = logicalTypeOf(type, style),
+) {
   const converted = logical?.decode(value as never, style)
   if (converted !== undefined) return converted
   if (type.kind === 'float' || type.kind === 'double') return floatIn(style, Number(value))

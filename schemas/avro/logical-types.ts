@@ -1,7 +1,7 @@
 /** Converts between Avro's logical types and the types that they annotate. */
 import { narrowed } from '../bytes.ts'
 import { exactNumber, integerOf, numberOf } from '../json-text.ts'
-import { mismatch, type Style } from '../schema.ts'
+import { hasIsoTimes, isForApi, mismatch, type Style } from '../schema.ts'
 import { dateOf, isDate, isoTime, timeCount } from '../times.ts'
 import type { AvroType } from './types.ts'
 
@@ -15,20 +15,25 @@ export interface LogicalType {
 const DAY_SECONDS = 86_400n
 const DATE_MS_MAX = 8.64e15
 const DECIMAL_BYTES_MAX = 512
+const DECIMAL_DIGITS_MAX = 2 * DECIMAL_BYTES_MAX
 const DIGITS: Readonly<Record<string, number>> = { millis: 3, micros: 6, nanos: 9 }
 const known = new WeakMap<AvroType, LogicalType | undefined>()
 
-/** As the specification requires, an unknown or invalid logical type is ignored. */
-export function logicalTypeOf(type: AvroType): LogicalType | undefined {
+/**
+ * As the specification requires, an unknown or invalid logical type is ignored. The HTTP API shows
+ * a decimal as a number even if its precision is missing or too small.
+ */
+export function logicalTypeOf(type: AvroType, style: Style = 'native'): LogicalType | undefined {
   const name = type.properties['logicalType']
   if (name === undefined) return undefined
   if (!known.has(type)) known.set(type, create(type, String(name)))
-  return known.get(type)
+  const isShown = name === 'decimal' && isForApi(style)
+  return known.get(type) ?? (isShown ? decimal(type, DECIMAL_DIGITS_MAX) : undefined)
 }
 
 function create(type: AvroType, name: string): LogicalType | undefined {
   const { kind } = type
-  if (name === 'decimal' && (kind === 'bytes' || kind === 'fixed')) return decimal(type)
+  if (name === 'decimal') return decimal(type, numberOf(type.properties['precision']) ?? 0)
   if (name === 'date' && kind === 'int') return DATE
   const [, what, unit] = /^(time|timestamp|local-timestamp)-(millis|micros|nanos)$/.exec(name) ?? []
   if (what === undefined || kind !== (name === 'time-millis' ? 'int' : 'long')) return undefined
@@ -41,7 +46,7 @@ const DATE: LogicalType = {
   decode: (days: number, style) => {
     const text = style === 'stored' ? undefined : isoTime(BigInt(days) * DAY_SECONDS, 0)
     return (
-      text && (style === 'json' ? text.split('T')[0] : dateOf(Number(DAY_SECONDS) * 1000 * days))
+      text && (hasIsoTimes(style) ? text.split('T')[0] : dateOf(Number(DAY_SECONDS) * 1000 * days))
     )
   },
   encode: (value) => {
@@ -56,7 +61,7 @@ function timestamp(digits: number, name: string): LogicalType {
   const isLocal = name === 'local-timestamp'
   return {
     decode: (count: number | bigint, style) => {
-      if (style === 'json') return isoTime(count, digits)?.slice(0, isLocal ? -1 : undefined)
+      if (hasIsoTimes(style)) return isoTime(count, digits)?.slice(0, isLocal ? -1 : undefined)
       // A Date is an instant, and has only milliseconds.
       const fits =
         style === 'native' && digits === 3 && !isLocal && Math.abs(Number(count)) <= DATE_MS_MAX
@@ -73,7 +78,7 @@ function timestamp(digits: number, name: string): LogicalType {
 function timeOfDay(digits: number): LogicalType {
   return {
     decode: (count: number | bigint, style) => {
-      const text = style === 'json' ? isoTime(count, digits) : undefined
+      const text = hasIsoTimes(style) ? isoTime(count, digits) : undefined
       return text?.startsWith('1970-01-01T') ? text.slice('1970-01-01T'.length, -1) : undefined
     },
     encode: (value) => {
@@ -84,11 +89,11 @@ function timeOfDay(digits: number): LogicalType {
   }
 }
 
-function decimal(type: AvroType): LogicalType | undefined {
-  const precision = numberOf(type.properties['precision']) ?? 0
+function decimal(type: AvroType, precision: number): LogicalType | undefined {
+  if (type.kind !== 'bytes' && type.kind !== 'fixed') return undefined
   const scale = numberOf(type.properties['scale'] ?? 0) ?? -1
   const isValid = Number.isInteger(scale) && scale >= 0 && scale <= precision
-  if (!isValid || precision < 1 || precision > 2 * DECIMAL_BYTES_MAX) return undefined
+  if (!isValid || precision < 1 || precision > DECIMAL_DIGITS_MAX) return undefined
   return {
     decode: (bytes: Buffer, style) => {
       if (bytes.length > DECIMAL_BYTES_MAX) return undefined

@@ -1,8 +1,9 @@
 /** Decodes Protobuf, with a schema or by field numbers. */
 import { ByteReader, bytesIn, floatIn, narrowed } from '../bytes.ts'
-import { put, type Style } from '../schema.ts'
+import { hasIsoTimes, isForApi, put, type Style } from '../schema.ts'
 import { isoTime } from '../times.ts'
 import {
+  camelCase,
   FIELD_NUMBER_MAX,
   FIXED_32,
   FIXED_64,
@@ -10,14 +11,18 @@ import {
   GROUP_END,
   GROUP_START,
   hasPresence,
+  integerToken,
   type Message,
+  optionOf,
   SCALARS,
   SIZED,
+  unquoted,
   VARINT,
 } from './types.ts'
 
 /** The limit of Google's libraries. */
 export const DEPTH_MAX = 100
+const JSON_VALUE = 'google.protobuf.Value'
 const UNKNOWN_DEPTH_MAX = 32
 export const TIMESTAMP = 'google.protobuf.Timestamp'
 
@@ -101,6 +106,7 @@ export function scalarOf(field: Field, value: WireField['value'], style: Style):
   return target.values.find(({ number }) => number === integer)?.name ?? integer
 }
 
+const NO_FIELDS: readonly Field[] = []
 const ZEROS = Buffer.alloc(8)
 
 function zeroOf(field: Field, style: Style, depth: number): unknown {
@@ -112,6 +118,19 @@ function zeroOf(field: Field, style: Style, depth: number): unknown {
     wireType === VARINT ? 0 : ZEROS.subarray(wireType === SIZED ? 8 : 0),
     style,
   )
+}
+
+/** The value that a program reads from an absent field that is not a message. */
+function defaultOf(field: Field, style: Style): unknown {
+  const { type, target } = field
+  const token = optionOf(field.options, 'default')
+  if (target?.kind === 'enum') return token ?? target.values[0]!.name
+  if (typeof token !== 'string') return zeroOf(field, style, 0)
+  if (type === 'string' || type === 'bytes') return scalarOf(field, unquoted(token), style)
+  if (type === 'bool') return token === 'true'
+  const integer = integerToken(token)
+  if (integer !== undefined) return narrowed(integer)
+  return floatIn(style, Number(token.replace(/inf$/, 'Infinity')))
 }
 
 const fieldsByNumber = new WeakMap<Message, ReadonlyMap<number, Field>>()
@@ -128,18 +147,21 @@ export function fieldOf(message: Message, number: number): Field | undefined {
 /** Skips unknown fields. An absent field is left out if it has presence, and is zero otherwise. */
 export function decodeProtobuf(bytes: Buffer, message: Message, style: Style, depth = 0): unknown {
   if (depth > DEPTH_MAX) throw new Error(`the data has more than ${DEPTH_MAX} levels`)
+  const isApi = isForApi(style)
+  const added = (isApi && message.added) || NO_FIELDS
   const found = new Map<Field, WireField['value'][]>()
   const chosen = new Map<string | undefined, Field>()
   for (const wire of wireFieldsOf(bytes)) {
-    const field = fieldOf(message, wire.number)
+    const field = fieldOf(message, wire.number) ?? added.find((one) => one.number === wire.number)
     if (field === undefined) continue
     if (field.oneof !== undefined) chosen.set(field.oneof, field)
     const values = found.get(field) ?? found.set(field, []).get(field)!
     for (const value of valuesIn(field, wire)) values.push(value)
   }
   const data: Record<string, unknown> = {}
-  for (const field of message.fields) {
-    const { name, target } = field
+  for (const field of added === NO_FIELDS ? message.fields : [...message.fields, ...added]) {
+    const { target } = field
+    const name = isApi && message.fullName === JSON_VALUE ? camelCase(field.name) : field.name
     const values = (chosen.get(field.oneof) ?? field) === field ? found.get(field) : undefined
     const convert = (value: WireField['value']) =>
       target?.kind === 'message'
@@ -154,10 +176,14 @@ export function decodeProtobuf(bytes: Buffer, message: Message, style: Style, de
       const isSplit = target?.kind === 'message' && values.length > 1
       put(data, name, convert(isSplit ? Buffer.concat(values as Buffer[]) : values.at(-1)!))
     } else if (message.isMapEntry || !hasPresence(field, message)) {
-      put(data, name, zeroOf(field, style, depth + 1))
+      const isNull = isApi && target?.kind === 'message'
+      put(data, name, isNull ? null : zeroOf(field, style, depth + 1))
+    } else if (isApi && message.file!.syntax !== 'proto3' && field.oneof === undefined) {
+      const hasDefault = target?.kind !== 'message' && field.label !== 'required'
+      if (hasDefault) put(data, name, defaultOf(field, style))
     }
   }
-  return style === 'json' && message.fullName === TIMESTAMP ? (timeOf(data) ?? data) : data
+  return hasIsoTimes(style) && message.fullName === TIMESTAMP ? (timeOf(data) ?? data) : data
 }
 
 function timeOf({ seconds = 0, nanos = 0 }: Record<string, unknown>): string | undefined {

@@ -91,6 +91,10 @@ export class Symbols {
     if (field.extendee === undefined) return
     const extended = this.message(field.extendee, scope, fullName)
     this.extensions.set(fullName, { field, fullName, extended })
+    // The well-known files are shared by all schemas, so they must stay as they are.
+    if (extended.extensionRanges.length === 0 || extended.fullName.startsWith('google.')) return
+    extended.added ??= []
+    extended.added.push({ ...field, name: `.${fullName}` })
   }
 }
 

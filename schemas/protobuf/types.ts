@@ -48,6 +48,8 @@ export interface Message extends Scope, Reserving {
   readonly fields: Field[]
   readonly oneofs: Map<string, Option[]>
   readonly extensionRanges: Range[]
+  /** The fields that extensions add, each named `.FULL.NAME`. */
+  added?: Field[]
   /** The file that declares it. */
   file?: ProtoFile
 }

@@ -91,6 +91,7 @@ describe('tools/deploy/live-metrics', () => {
   let cluster: Cluster | undefined
   let member: GroupMember | undefined
   let lastPid: number
+  let registryUrl: string
 
   function connect(): Cluster {
     const bootstrap = plans.map(({ kafka }) => kafka)
@@ -112,9 +113,10 @@ describe('tools/deploy/live-metrics', () => {
     await eventually(
       'three nodes are ready',
       LIMIT_MS,
-      async () => /ready in/.test(output) || undefined,
+      async () => /schema registry: .*\n/.test(output) || undefined,
     )
     lastPid = Number(new RegExp(`^ +${NODES} +(\\d+) `, 'm').exec(output)![1])
+    registryUrl = /schema registry: ([^,\s]+)/.exec(output)![1]!
     cluster = connect()
   })
   after(async () => {
@@ -128,6 +130,10 @@ describe('tools/deploy/live-metrics', () => {
     const client = cluster!
     const configs = { 'remote.storage.enable': true }
     await createTopic(remoteRequests(client), { name: TOPIC, configs })
+    const body = JSON.stringify({ schema: '"int"' })
+    const headers = { 'content-type': 'application/json' }
+    const subject = `${registryUrl}/subjects/numbers/versions`
+    assert.match(await (await fetch(subject, { method: 'POST', headers, body })).text(), /"id":1/)
     const producer = new Producer(client)
     for (let i = 0; i < SENDS; i++) {
       await producer.send(TOPIC, [{ key: Buffer.from('k'), value: Buffer.from(`${i}`) }])
