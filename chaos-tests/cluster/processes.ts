@@ -30,6 +30,8 @@ export interface ServerOptions {
   properties?: Record<string, string>
   /** The Node.js binary that runs Odradek. Defaults to that of this process. */
   node?: string
+  /** The `odradek.cjs` of another build to run instead of this one. */
+  program?: string | undefined
   /** Flags for the node process (`--max-semi-space-size=16`), or for the JVM. */
   runtimeArguments?: readonly string[]
   /** Environment variables to add to those of this process. */
@@ -242,6 +244,7 @@ export class ServerProcess {
    * unbundled modules, not with the bundle.
    */
   #main(): string {
+    if (this.options.program !== undefined) return this.options.program
     const useBundle = this.options.runtimeArguments === undefined
     return join(REPOSITORY, useBundle ? 'dist/node/odradek.cjs' : 'dist/cli/main.js')
   }

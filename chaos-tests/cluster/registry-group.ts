@@ -1,0 +1,35 @@
+/** A cluster of server processes that serve the schema registry. */
+import { freePorts, type ServerProcess } from './processes.ts'
+import { type GroupOptions, ServerGroup } from './server-group.ts'
+
+export interface RegistryGroup {
+  readonly group: ServerGroup
+  /** The registry's URL on each node. */
+  readonly urls: readonly string[]
+}
+
+/** Applies from the next start. Another build gets no address, since it may reject the setting. */
+export function configure({ options }: ServerProcess, url: string): void {
+  const { 'schema.registry.address': _, ...others } = options.properties ?? {}
+  const address = { 'schema.registry.address': new URL(url).host }
+  options.properties = { ...others, ...(options.program === undefined && address) }
+}
+
+export async function startRegistryGroup(options: GroupOptions): Promise<RegistryGroup> {
+  const group = await ServerGroup.prepare(options)
+  const taken = group.nodes.flatMap(({ ports }) => Object.values(ports))
+  const free = (await freePorts(taken.length + options.count)).filter((one) => !taken.includes(one))
+  const scheme = options.properties?.['http.tls'] === 'node' ? 'https' : 'http'
+  const urls = group.nodes.map((node, at) => {
+    const url = `${scheme}://127.0.0.1:${free[at]}`
+    configure(node, url)
+    return url
+  })
+  try {
+    await group.start()
+  } catch (error) {
+    await group.remove()
+    throw error
+  }
+  return { group, urls }
+}
