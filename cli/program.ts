@@ -26,6 +26,7 @@ const COMMANDS: Readonly<Record<string, () => Promise<(program: Command) => void
   cluster: async () => (await import('./commands/cluster.ts')).addClusterCommands,
   node: async () => (await import('./commands/node.ts')).addNodeCommands,
   partition: async () => (await import('./commands/partition.ts')).addPartitionCommands,
+  backup: async () => (await import('./commands/backup.ts')).addBackupCommands,
   top: async () => (await import('./commands/top.ts')).addTopCommand,
   doctor: async () => (await import('./commands/doctor.ts')).addDoctorCommand,
   debug: async () => (await import('./commands/debug.ts')).addDebugCommands,

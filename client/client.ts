@@ -8,6 +8,7 @@
  */
 import type { Client, ClientOptions } from './types.ts'
 
+export type * from './admin/backup-types.ts'
 export type * from './admin/types.ts'
 export { ClientError, KafkaError, ProcessingError, SendError } from './errors.ts'
 export type { DiagnosticEvents } from './observe/channels.ts'

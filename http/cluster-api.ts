@@ -1,8 +1,10 @@
 /** Assembles the HTTP API of a node from its handlers and queries. */
+
 import type { PrometheusMetrics } from '../base/real/exposition.ts'
 import type { World } from '../base/world.ts'
 import { httpTokensOf } from '../node/security/oauth-verifier.ts'
 import { ACCESS_HANDLERS } from './cluster/access.ts'
+import { BACKUP_HANDLERS } from './cluster/backups.ts'
 import {
   COMMITTED_OFFSETS,
   GROUP_DETAIL,
@@ -90,6 +92,7 @@ export function clusterApi(
     ...browseHandlers(reader),
     ...queueHandlers(reader),
     ...REBALANCE_HANDLERS,
+    ...BACKUP_HANDLERS,
     exportRecords: exportHandler(reader),
     tail: tailHandler(reader),
     recordStory: storyHandler(reader),

@@ -3,7 +3,9 @@
  * plane, which is called for every Produce and Fetch. It allocates no promise, closure or object
  * per request: results are written into objects that the caller owns and reuses.
  */
+
 import type { AppendOutcome, ReadPlan } from '../log/partition-log.ts'
+import type { BackupsPort } from './api/messages/backups.ts'
 import type {
   AuthorizerPort,
   ClusterPort,
@@ -199,6 +201,8 @@ export interface Broker {
   readonly shareFetches: ShareFetchesPort
   /** Undefined if QueueJobs is not served. */
   readonly queues?: QueuesPort | undefined
+  /** Undefined if the backup APIs are not served. */
+  readonly backups?: BackupsPort | undefined
   readonly transactions: TransactionsPort
   readonly producers: ProducersPort
   readonly controller: ControllerPort

@@ -61,6 +61,7 @@ export type LogUpkeep = Pick<
   | 'followTier'
   | 'expiredOffset'
   | 'activeBaseOffset'
+  | 'pauseCompaction'
 >
 
 export class PartitionLog implements CleanableLog {

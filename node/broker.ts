@@ -1,7 +1,9 @@
 /** Implements the Broker port for this node by combining the adapters in node/adapters. */
+
 import type { Clock } from '../base/clock.ts'
 import type { Disk } from '../base/disk.ts'
 import type { Settings } from '../config/settings.ts'
+import type { BackupsPort } from '../kafka/api/messages/backups.ts'
 import type { Broker, DataPort } from '../kafka/broker.ts'
 import type {
   AuthorizerPort,
@@ -32,6 +34,7 @@ export class NodeBroker implements Broker {
   readonly shareGroups: ShareGroupsPort
   readonly shareFetches: ShareFetchesPort
   readonly queues: QueuesPort
+  readonly backups: BackupsPort
   readonly transactions: TransactionsPort
   readonly producers: NodeProducers
   readonly controller: ControllerPort
@@ -52,6 +55,7 @@ export class NodeBroker implements Broker {
     shareGroups: ShareGroupsPort
     shareFetches: ShareFetchesPort
     queues: QueuesPort
+    backups: BackupsPort
     transactions: TransactionsPort
     producerIds: ProducerIds
     store: LogStore
@@ -71,6 +75,7 @@ export class NodeBroker implements Broker {
     this.shareGroups = deps.shareGroups
     this.shareFetches = deps.shareFetches
     this.queues = deps.queues
+    this.backups = deps.backups
     this.transactions = deps.transactions
     this.controller = deps.controller
     this.quotas = new NodeQuotas(deps.quorum)

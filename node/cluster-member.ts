@@ -90,7 +90,8 @@ export class ClusterMember {
   /** The client listeners. Set before the session starts. */
   endpoints: readonly Endpoint[] = []
   readonly #deps: ClusterMemberDeps
-  readonly #vault: (() => Vault) | undefined
+  /** Undefined unless `secrets.key.file` is set. */
+  readonly vault: (() => Vault) | undefined
   #partitions: Partitions | undefined
   /** The port for traffic between nodes; undefined if there is no controller listener. */
   #port: number | undefined
@@ -126,7 +127,7 @@ export class ClusterMember {
     const keyFile = settings.optionalText('secrets.key.file')
     const keys = keyFile === null ? undefined : new KeyFile(keyFile, { ...world, logger })
     const vault = keys && (() => keys.current())
-    this.#vault = vault
+    this.vault = vault
     this.users = new NodeUsers(this.quorum, vault, settings)
     const aclOptions = authorizerOptionsOf(settings)
     this.authorizer = aclOptions && new ImageAuthorizer(this.quorum, aclOptions)
@@ -184,7 +185,7 @@ export class ClusterMember {
     const { configs } = image
     if (this.#settings?.configs !== configs) {
       const overrides = (name: string) =>
-        openOverrides(overridesOf(image, RESOURCE.broker, name), this.#vault?.())
+        openOverrides(overridesOf(image, RESOURCE.broker, name), this.vault?.())
       const current = settings.withDynamic(overrides(''), overrides(String(this.self.nodeId)))
       this.#settings = { configs, current }
     }
@@ -343,7 +344,7 @@ export class ClusterMember {
       endpoints: [...this.#advertised(), ...this.#ownAddress()],
       directoryIds: claim.logDirectoryIds,
       previousEpoch: -1,
-      keyIds: this.#vault?.().keyIds,
+      keyIds: this.vault?.().keyIds,
     })
   }
 

@@ -62,6 +62,8 @@ import { ReplicationProbe } from '../replication/probe.ts'
 import { QuotaTable } from '../security/quotas.ts'
 import { NodeController } from './adapters/controller.ts'
 import { NodeTopics } from './adapters/topics.ts'
+import { BACKUP_SERVICE } from './backup/calls.ts'
+import { NodeBackups } from './backup/node-backups.ts'
 import { NodeBroker } from './broker.ts'
 import { ClusterMember, type Endpoint } from './cluster-member.ts'
 import { Coordinators } from './coordination/coordinators.ts'
@@ -130,6 +132,7 @@ export class Node {
   readonly health: HealthMonitor
   /** Undefined if the node has no object store. */
   readonly tier: NodeTier | undefined
+  readonly backups: NodeBackups
   readonly #meter: ThroughputMeter
   #justStartedUntilMs = Number.NEGATIVE_INFINITY
   readonly #telemetry: ClientTelemetry | undefined
@@ -232,6 +235,10 @@ export class Node {
       ...{ settings, store, partitions, member, tier },
       isRejectingClients: () => this.server.counts.isOutOfDescriptors,
     })
+    this.backups = new NodeBackups({
+      ...{ ...common, tier, coordinators: this.coordinators, ignoresCase: store.ignoresCase },
+      relay: () => this.relay,
+    })
     this.#telemetry = telemetryOf(deps)
     const broker = new NodeBroker({
       telemetry: this.#telemetry,
@@ -249,6 +256,7 @@ export class Node {
       shareGroups: this.groups.share,
       shareFetches: this.coordinators.shares.fetches,
       queues: this.coordinators.shares.queues,
+      backups: this.backups,
       transactions: this.coordinators.transactions,
       producerIds,
       store,
@@ -269,6 +277,7 @@ export class Node {
       peer: (id) => member.mesh.peer(id),
     })
     this.relay.serve(REGISTRY_SERVICE, (_user, request) => this.schemas.serve(request))
+    this.relay.serve(BACKUP_SERVICE, (_user, request) => this.backups.serve(request))
   }
 
   /**
@@ -354,6 +363,7 @@ export class Node {
       await node?.server.close()
       if (node !== undefined) await node.#telemetry?.close()
       node?.schemas.close()
+      node?.backups.close()
       node?.tier?.close()
       await node?.coordinators.close()
       await node?.partitions.close()
@@ -523,6 +533,7 @@ export class Node {
     await this.server.close()
     await this.#telemetry?.close()
     this.schemas.close()
+    this.backups.close()
     this.tier?.close()
     await this.coordinators.close()
     await this.partitions.close()

@@ -1,5 +1,6 @@
 /**
- * What a replica knows of the object store: the pointer to its tier, and its reader.
+ * What a replica knows of the object store: the pointer to its tier, its reader, and whether it is
+ * being restored from a backup.
  *
  * Invariants: the local log deletes no record past the tier's end, unless retention has expired it.
  * A leader's log continues the tier, so that an offset means the same record in both.
@@ -8,7 +9,7 @@ import { delay } from '../base/clock.ts'
 import { StorageError } from '../base/errors.ts'
 import type { ReadPlan } from '../log/partition-log.ts'
 import { agreedOffset, continues, earliestOffsetOf } from '../tier/agreement.ts'
-import type { TierPointer } from '../tier/format.ts'
+import type { PartitionCopy, TierPointer } from '../tier/format.ts'
 import { TierReader } from '../tier/reader.ts'
 import { KAFKA_STORAGE_ERROR, OFFSET_OUT_OF_RANGE } from '../wire/errors.ts'
 import type { Replica, ReplicaDeps } from './role.ts'
@@ -21,6 +22,7 @@ export class ReplicaTier {
   readonly #deps: ReplicaDeps
   readonly #wakeReaders: () => void
   #pointer: TierPointer | undefined
+  #restoring: PartitionCopy | undefined
   #reader: TierReader | undefined
 
   constructor(replica: Replica, deps: ReplicaDeps, wakeReaders: () => void) {
@@ -40,6 +42,11 @@ export class ReplicaTier {
     return this.#pointer
   }
 
+  /** The backup that is being copied into the partition. Clients are rejected meanwhile. */
+  get restoring(): PartitionCopy | undefined {
+    return this.#restoring
+  }
+
   /** The first offset that clients can read. */
   get earliestOffset(): number {
     return earliestOffsetOf(this.#pointer, this.#replica.log)
@@ -56,9 +63,10 @@ export class ReplicaTier {
   }
 
   /** Applies the metadata. It must precede any change of role from the same image. */
-  update(pointer: TierPointer | undefined): void {
+  update(pointer: TierPointer | undefined, restoring?: PartitionCopy): void {
     if (pointer?.recoveryId !== this.#pointer?.recoveryId) this.close()
     this.#pointer = pointer
+    this.#restoring = restoring
   }
 
   /** Whether clients read `offset` from the tier. */
@@ -88,7 +96,8 @@ export class ReplicaTier {
     const { log } = this.#replica
     const range = this.#pointer?.range
     if (range !== undefined && !continues(log, range)) return range.endOffset
-    return undefined
+    const startOffset = this.#restoring?.startOffset ?? 0
+    return log.logEndOffset < startOffset ? startOffset : undefined
   }
 
   /**

@@ -73,6 +73,11 @@ export class ReplicaWrites {
   }
 
   #replicaError(acks: number): number {
+    const isRestoring = this.#replica.tier.restoring !== undefined
+    return isRestoring ? NOT_LEADER_OR_FOLLOWER : this.#leaderError(acks)
+  }
+
+  #leaderError(acks: number): number {
     if (this.#replica.leader === undefined) return NOT_LEADER_OR_FOLLOWER
     if (this.#replica.state === 'failed' || this.#replica.log.integrity.rejectsWrites)
       return KAFKA_STORAGE_ERROR
@@ -134,6 +139,26 @@ export class ReplicaWrites {
     context.allowsZstd = true
     context.origin = 'coordinator'
     this.#append(batch, 0, batch.length, outcome)
+  }
+
+  /**
+   * Appends the batches of a backup with their offsets, under the conditions of an acks=all append.
+   * Returns an error code. Throws CorruptionError for invalid batches.
+   */
+  appendRestored(batches: Buffer): number {
+    const { log, tier } = this.#replica
+    const rejection = tier.restoring ? this.#leaderError(-1) : NOT_LEADER_OR_FOLLOWER
+    if (rejection !== 0) return rejection
+    try {
+      log.appendAsFollower(batches, 0, batches.length)
+      return 0
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      if (log.isFailed) this.#replica.onStorageFailed(error)
+      return KAFKA_STORAGE_ERROR
+    } finally {
+      this.#replica.wake()
+    }
   }
 
   #append(source: Buffer, start: number, end: number, outcome: AppendOutcome): void {

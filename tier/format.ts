@@ -69,6 +69,20 @@ export interface TierPointer {
   readonly recoveryId: string
 }
 
+/** The records of one partition in a backup. */
+export interface PartitionCopy {
+  /** The parts begin here, which may be before `earliestOffset`. */
+  readonly startOffset: number
+  readonly earliestOffset: number
+  /** The parts may reach further. */
+  readonly endOffset: number
+  readonly sizeBytes: number
+  /** The largest timestamp in the first object, or -1. */
+  readonly oldestTimestampMs: number
+  /** Manifests whose ranges follow each other. */
+  readonly parts: readonly { readonly directory: string; readonly manifest: string }[]
+}
+
 export function emptyRange(offset: number): StoredRange {
   const extent = { startOffset: offset, endOffset: offset, sizeBytes: 0, maxTimestampMs: -1 }
   return { ...extent, manifest: '', oldest: extent, epochs: [] }
@@ -87,7 +101,14 @@ export function extentOf(extents: readonly Extent[]): Extent {
 export const tierDirectory = (clusterId: string, topicId: string, index: number): string =>
   `${clusterId}/${topicId}/${index}/`
 
-/** Who wrote an object. The sweep can tell from this whether it may still become referenced. */
+/** The directory for the records of a partition that only backups have. */
+export const copyDirectory = (clusterId: string, topicId: string, index: number): string =>
+  `${clusterId}/copies/${topicId}/${index}/`
+
+/**
+ * The leader that wrote an object. These fields are part of the object's name, so that the sweep
+ * can tell whether the controller could still accept a manifest that lists it.
+ */
 export interface Writer {
   readonly leaderEpoch: number
   /** The version of the pointer that the object is meant to extend. */

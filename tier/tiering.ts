@@ -160,27 +160,30 @@ export class Tiering {
     return Math.max(expired, log.upkeep.activeBaseOffset) > endOffset
   }
 
-  /** Uploads at most one object, and drops the expired ones. Returns false if nothing changed. */
-  step(): Promise<boolean> {
+  /**
+   * Uploads at most one object, and drops the expired ones. With `upTo`, it uploads even if few
+   * records are waiting. Returns false if nothing changed.
+   */
+  step(upTo?: number): Promise<boolean> {
     return this.#lock.run(async () => {
       await this.#deps.checkMarker()
       checkCurrent(this.term)
       const pointer = this.term.pointer()
       if (this.#mustAdopt) await this.#adopt(pointer)
       else if (pointer === undefined) await this.retain()
-      else return this.#advance(pointer)
+      else return this.#advance(pointer, upTo)
       return true
     })
   }
 
-  async #advance(pointer: TierPointer): Promise<boolean> {
+  async #advance(pointer: TierPointer, upTo: number | undefined): Promise<boolean> {
     const { term } = this
     const { bucket, maybe } = this.#deps
     const { range } = pointer
     const writer = this.#writer(pointer)
     const stored = new StoredLog(bucket, this.#directory, range.manifest)
     const expires = this.#retention(range)
-    const isWanted = this.#isUploadDue(pointer)
+    const isWanted = upTo === undefined ? this.#isUploadDue(pointer) : range.endOffset < upTo
     let earliestOffset = earliestOffsetOf(pointer, term.log)
     let goneBytes = 0
     // This reads the manifest, so nothing is uploaded that could not be added to it.

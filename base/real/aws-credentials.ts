@@ -27,6 +27,8 @@ export class CredentialSource {
     if (this.#loaded === undefined || performance.now() - this.#loadedAtMs > RELOAD_MS) {
       this.#loadedAtMs = performance.now()
       this.#loaded = this.#load()
+      // The file may have been read while it was being replaced.
+      this.#loaded.catch(() => this.forget())
     }
     return this.#loaded
   }

@@ -46,8 +46,37 @@ const JOURNAL = 'log/journal/journal.test.js'
 const OBJECTION = 'replication/follower/objection.test.js'
 
 const TIER = 'chaos-tests/sim/scenarios/tier.test.js'
+const BACKUP = 'chaos-tests/sim/scenarios/backup.test.js'
 
 export const BUGS: readonly Bug[] = [
+  {
+    id: 'sweep-backup-object',
+    name: 'the sweep deletes objects that a backup needs',
+    file: 'node/tier/sweeper.js',
+    mutation: value('[]'),
+    test: BACKUP,
+  },
+  {
+    id: 'extend-past-tombstones',
+    name: 'a backup extends a copy that lacks removed tombstones',
+    file: 'tier/backup/copy.js',
+    mutation: never,
+    test: BACKUP,
+  },
+  {
+    id: 'restore-producer-ids',
+    name: 'restored batches keep their producer IDs',
+    file: 'tier/backup/restore.js',
+    mutation: always,
+    test: BACKUP,
+  },
+  {
+    id: 'backup-without-commit-hold',
+    name: 'transactions commit while a backup chooses its ends',
+    file: 'coordinator/transaction/transaction-coordinator.js',
+    mutation: never,
+    test: 'chaos-tests/sim/scenarios/backup.suite.js',
+  },
   {
     id: 'delete-before-upload',
     name: 'local retention deletes records that the tier lacks',

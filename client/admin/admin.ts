@@ -19,6 +19,7 @@ import type { Cluster } from '../cluster.ts'
 import { hasCode } from '../errors.ts'
 import { between, list, oneOf, placeOf, text } from '../options/values.ts'
 import { addAcls, findAcls, removeAcls } from './acls.ts'
+import { createBackup, listBackups, restoreBackup, verifyBackup } from './backups.ts'
 import { alterConfigs, readConfigs } from './configs.ts'
 import { replayDeadLetters } from './dead-letters.ts'
 import { deleteGroup, describeGroup, findShareGroup, groupsOfNode } from './groups.ts'
@@ -86,6 +87,9 @@ const WITH_DEFAULT_ARGUMENT: readonly (keyof Admin)[] = [
   'findHangingTransactions',
   'abortHangingTransactions',
   'replayDeadLetters',
+  'createBackup',
+  'restoreBackup',
+  'verifyBackup',
 ]
 const INT16_MAX = 0x7fff
 
@@ -97,6 +101,7 @@ export function adminOf(cluster: Cluster, random: Random): Admin {
     ...settingMethods(requests),
     ...transactionMethods(requests),
     ...userMethods(requests, random),
+    ...backupMethods(requests),
     replayDeadLetters: async (queue, options = {}) =>
       replayDeadLetters(cluster, nameOf(queue), options),
   })
@@ -210,6 +215,28 @@ function userMethods(requests: AdminRequests, random: Random) {
         throw new UserError(`${name} must be a number or null, not ${String(value)}`)
       }
       await alterQuotas(requests, entity, changes)
+    },
+  } satisfies Partial<Admin>
+}
+
+function backupMethods(requests: AdminRequests) {
+  return {
+    listBackups: () => listBackups(requests),
+    async createBackup(options = {}) {
+      checkOptionNames('createBackup()', options, { full: true, onProgress: true })
+      return createBackup(requests, options)
+    },
+    async restoreBackup(options = {}) {
+      const names = { id: true, topics: true, dryRun: true, onProgress: true } as const
+      checkOptionNames('restoreBackup()', options, names)
+      if (options.id !== undefined) text('id', options.id)
+      const topics = options.topics === undefined ? undefined : list('topics', options.topics)
+      return restoreBackup(requests, { ...options, topics: topics?.map(nameOf) })
+    },
+    async verifyBackup(options = {}) {
+      checkOptionNames('verifyBackup()', options, { id: true, onProgress: true })
+      if (options.id !== undefined) text('id', options.id)
+      return verifyBackup(requests, options)
     },
   } satisfies Partial<Admin>
 }

@@ -1,5 +1,15 @@
 /** The public types of `client.admin`. */
+
 import type { Operation, Resource } from '../../security/acls.ts'
+import type {
+  BackupList,
+  BackupVerification,
+  CreateBackupOptions,
+  CreatedBackup,
+  RestoreBackupOptions,
+  RestorePlan,
+  VerifyBackupOptions,
+} from './backup-types.ts'
 
 /** A topic's name, or the result of `topic()`. */
 export type TopicName = string | { readonly name: string }
@@ -64,6 +74,14 @@ export interface Admin {
 
   /** Adds a queue's dead letters to it again, once each. */
   replayDeadLetters(queue: TopicName, options?: ReplayOptions): Promise<ReplayResult>
+
+  listBackups(): Promise<BackupList>
+  /** Resolves when everything that was committed before the call is in the object store. */
+  createBackup(options?: CreateBackupOptions): Promise<CreatedBackup>
+  /** Resolves when clients can use the topics. Calling it again resumes an interrupted restore. */
+  restoreBackup(options?: RestoreBackupOptions): Promise<RestorePlan>
+  /** Reads a whole backup. Missing and corrupt objects are in the result, and are not thrown. */
+  verifyBackup(options?: VerifyBackupOptions): Promise<BackupVerification>
 }
 
 export type Configs = Readonly<Record<string, string | number | boolean>>

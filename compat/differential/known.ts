@@ -13,9 +13,9 @@ export interface Known {
 export const KNOWN: readonly Known[] = [
   {
     request: /ApiVersions/,
-    path: /^apiKeys\.1000$/,
+    path: /^apiKeys\.100[0-2]$/,
     kafka: /^absent$/,
-    reason: 'QueueJobs is our own API',
+    reason: 'QueueJobs, DescribeBackups and StartBackupJob are our own APIs',
   },
   {
     request: /ApiVersions/,

@@ -1,4 +1,4 @@
-/** Broker settings for the object store and tiered storage. */
+/** Broker settings for the object store, tiered storage and backups. */
 import {
   bool,
   CLUSTER,
@@ -55,6 +55,12 @@ const STORE_SETTINGS: readonly Setting[] = [
 
 export const TIERED_SETTINGS: readonly Setting[] = [
   ...STORE_SETTINGS,
+  long('backup.interval.ms', -1, between(1000, undefined, -1), HIGH, CLUSTER).is(
+    'How often the cluster takes a backup. -1 means only on request.',
+  ),
+  long('backup.retention.ms', 7 * DAY_MS, atLeast(-1), MEDIUM, CLUSTER).is(
+    'How long a backup is kept. The newest one is always kept. -1 means no limit.',
+  ),
   long('log.local.retention.bytes', -2, atLeast(-2), MEDIUM, CLUSTER).is(
     'The default of the topic setting `local.retention.bytes`.',
   ),
@@ -65,13 +71,13 @@ export const TIERED_SETTINGS: readonly Setting[] = [
     'The memory for records that were read from the object store.',
   ),
   long('remote.log.delete.delay.ms', DAY_MS, atLeast(1000), LOW, CLUSTER).is(
-    'How long an object is kept once no topic refers to it.',
+    'How long an object is kept once neither a topic nor a backup refers to it.',
   ),
   long('remote.log.manager.copy.max.bytes.per.second', LONG_MAX, atLeast(1), MEDIUM, CLUSTER).is(
-    'The rate at which each node may upload records.',
+    'The rate at which each node may upload records, for tiered storage and for backups.',
   ),
   long('remote.log.manager.fetch.max.bytes.per.second', LONG_MAX, atLeast(1), MEDIUM, CLUSTER).is(
-    'The rate at which each node may download records.',
+    'The rate at which each node may download records, for consumers and for a restore.',
   ),
   long('remote.log.manager.task.interval.ms', 30_000, atLeast(1), LOW, FIXED).is(
     'How often a leader checks an idle tiered partition, and a node checks the object store. A ' +

@@ -1,4 +1,5 @@
 /** Can I restart this node? The nodes, their disks and latency, the quorum and reassignments. */
+
 import type { NodeDetail, Nodes, RestartCheck } from '../../http/api/cluster.ts'
 import { useResource } from '../api/hooks.ts'
 import { byteRate, bytes, count, duration, plural, rate, UNKNOWN } from '../format.ts'
@@ -10,6 +11,7 @@ import { Card, Empty, Facts, Meter, Notice, Page, Stat, Stats } from '../ui/layo
 import { Freshness, Loaded } from '../ui/resource.tsx'
 import { PagedTable, Table } from '../ui/table.tsx'
 import { Ago, NodeLink, Text, TopicLink } from '../ui/text.tsx'
+import { Backups } from './backups.tsx'
 import { FaultButtons, LostRecords, useFaults } from './faults.tsx'
 import { RebalanceDialog, RebalanceProgress } from './rebalance.tsx'
 
@@ -65,6 +67,7 @@ export function NodesPage() {
               <Quorum quorum={quorum} nodes={nodes} />
               <Reassignments reassignments={reassignments} />
             </div>
+            <Backups />
           </>
         )}
       </Loaded>

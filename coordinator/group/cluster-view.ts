@@ -7,6 +7,8 @@ export interface TopicInfo {
   readonly name: string
   readonly id: string
   readonly partitionCount: number
+  /** True while a restore has yet to give the groups their positions in the topic. */
+  readonly awaitsPositions?: boolean
 }
 
 /** The features (KIP-584) that gate the records of consumer groups and share groups. */

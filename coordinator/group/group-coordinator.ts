@@ -6,6 +6,7 @@
  * Invariant: each request gets exactly one response, and responses about durable state remain valid
  * after a failover.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
@@ -65,7 +66,7 @@ import { visitInSlices } from '../slices.ts'
 import type { ClusterChange, ClusterView } from './cluster-view.ts'
 import { ConsumerApis } from './consumer/consumer-apis.ts'
 import { Patterns } from './consumer/patterns.ts'
-import type { Group } from './group.ts'
+import type { CommitTopic, Group } from './group.ts'
 import {
   describe,
   describeError,
@@ -80,6 +81,7 @@ import {
 import { Groups } from './groups.ts'
 import { type FetchedGroup, fetchOffsets } from './offset-fetch.ts'
 import type { PartitionError } from './offset-rules.ts'
+import type { GroupPosition } from './offsets.ts'
 import { clientOf, type GroupOptions } from './options.ts'
 import { joinError, syncError } from './rebalance.ts'
 import { RebalanceHistory } from './rebalance-history.ts'
@@ -204,6 +206,19 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       if (groups === undefined) continue
       for (const group of groups.all()) yield stats(groups, group)
     }
+  }
+
+  /** Returns the replicated offsets in one partition of the offsets topic, or an error code. */
+  async positions(partition: number): Promise<GroupPosition[] | number> {
+    const shard = this.#runtime.shard(partition)
+    if (shard === undefined) return NOT_COORDINATOR
+    return shard.read<GroupPosition[] | number>((groups) => groups.positions(), Number)
+  }
+
+  /** Commits offsets from a backup, even if the group has members. Returns an error code. */
+  async restoreOffsets(groupId: string, topic: CommitTopic): Promise<number> {
+    const shard = this.#shardOf(groupId)
+    return shard?.perform((groups) => groups.restore(groupId, topic), Number) ?? NOT_COORDINATOR
   }
 
   /** Returns undefined if the group is not loaded on this node. */
@@ -442,6 +457,10 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     return shard.read((groups) => {
       const error = groups.checkOffsetFetch(groupId, group.memberId, group.memberEpoch)
       if (error !== NONE) return reject(error)
+      // A consumer that found no offset in a restored topic would reset its position.
+      if (group.topics?.some(({ name }) => groups.cluster.topic(name)?.awaitsPositions)) {
+        return reject(COORDINATOR_LOAD_IN_PROGRESS)
+      }
       const isUnstable = (topic: string, partition: number) =>
         requireStable && groups.pending.has({ group: groupId, topic, partition })
       return fetchOffsets(group, groups.committed(groupId), groups.cluster, isUnstable)

@@ -5,6 +5,7 @@
  * Invariant: in an active shard, every committed offset belongs to a group. Offsets committed
  * without membership belong to an empty classic group with no protocol.
  */
+
 import { assert } from '../../base/assert.ts'
 import type { JoinGroupRequest } from '../../kafka/api/11-join-group.ts'
 import type { HeartbeatRequest } from '../../kafka/api/12-heartbeat.ts'
@@ -40,7 +41,7 @@ import type {
 } from './group.ts'
 import type { JoinReply } from './join.ts'
 import { OffsetRules, type PartitionError } from './offset-rules.ts'
-import { type GroupOffsets, Offsets } from './offsets.ts'
+import { type GroupOffsets, type GroupPosition, hasStaleTopicId, Offsets } from './offsets.ts'
 import type { Client, GroupDeps } from './options.ts'
 import { PendingOffsets } from './pending-offsets.ts'
 import { joinError } from './rebalance.ts'
@@ -222,6 +223,29 @@ export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
     const error = this.#checkCommit(request, topics, apiVersion)
     if (error !== NONE) return response(error)
     return this.#offsetRules.commit(request.groupId, topics, request.retentionTimeMs)
+  }
+
+  /** Returns the offsets in all existing topics. */
+  positions(): GroupPosition[] {
+    const positions: GroupPosition[] = []
+    for (const groupId of this.offsets.groupIds()) {
+      for (const [topic, partitions] of this.offsets.of(groupId)) {
+        const topicId = this.cluster.topic(topic)?.id
+        for (const [partition, committed] of partitions) {
+          if (topicId === undefined || hasStaleTopicId(committed, topicId)) continue
+          const { offset, metadata } = committed
+          positions.push({ groupId, topicId, partition, offset, metadata })
+        }
+      }
+    }
+    return positions
+  }
+
+  /** A share group that now has the name keeps no committed offsets. */
+  restore(groupId: string, topic: CommitTopic): Decision<number, GroupRecord> {
+    if (this.get(groupId)?.kind === 'share') return response(NONE)
+    const decision = this.#offsetRules.commit(groupId, [topic], -1, Number.POSITIVE_INFINITY)
+    return { records: decision.records, response: NONE }
   }
 
   /** Commits offsets that take effect when the producer's transaction commits. */

@@ -33,9 +33,9 @@ export class OffsetRules {
     group: string,
     topics: readonly CommitTopic[],
     retentionTimeMs: number,
+    offsetMetadataMax = this.#deps.options.offsetMetadataMax,
   ): Decision<PartitionError[][], GroupRecord> {
     const nowMs = this.#deps.clock.nowMs()
-    const { offsetMetadataMax } = this.#deps.options
     const expireTimestamp = retentionTimeMs < 0 ? -1 : nowMs + retentionTimeMs
     const records: GroupRecord[] = []
     const response = topics.map(({ name, topicId, partitions }) =>

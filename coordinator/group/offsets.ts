@@ -19,6 +19,12 @@ export interface CommittedOffset {
   readonly topicId: string
 }
 
+/** A committed offset, as a backup saves it. */
+export interface GroupPosition extends Pick<CommittedOffset, 'offset' | 'metadata' | 'topicId'> {
+  readonly groupId: string
+  readonly partition: number
+}
+
 export type TopicOffsets = ReadonlyMap<number, CommittedOffset>
 export type GroupOffsets = ReadonlyMap<string, TopicOffsets>
 

@@ -12,7 +12,7 @@ import { CoordinatorProbe } from '../probe.ts'
 import { CoordinatorRuntime } from '../runtime.ts'
 import { emptyResult, type StateOperation, type StateResult } from './operations.ts'
 import { keyText, SHARE_STATE_TOPIC, type ShareStateRecord, shareStateRecords } from './records.ts'
-import { ShareStates, type ShareStatesDeps } from './share-states.ts'
+import { ShareStates, type ShareStatesDeps, type StoredProgress } from './share-states.ts'
 
 export interface ShareCoordinatorDeps extends ShareStatesDeps {
   readonly turn: Turn
@@ -62,6 +62,13 @@ export class ShareCoordinator implements Coordinator {
 
   close(): void {
     this.#runtime.close()
+  }
+
+  /** Returns the replicated states in one partition of the state topic, or an error code. */
+  async positions(partition: number): Promise<StoredProgress[] | number> {
+    const shard = this.#runtime.shard(partition)
+    if (shard === undefined) return NOT_COORDINATOR
+    return shard.read<StoredProgress[] | number>((states) => states.positions(), Number)
   }
 
   /** Responds once the state that the result depends on is replicated. */

@@ -65,6 +65,11 @@ interface Stored {
   updates: number
 }
 
+export interface StoredProgress extends ShareKey {
+  readonly startOffset: number
+  readonly batches: readonly StateBatch[]
+}
+
 type StateDecision = Decision<StateResult, ShareStateRecord>
 
 const INT32_MAX = 0x7fffffff
@@ -123,6 +128,17 @@ export class ShareStates implements StateMachine<ShareStateRecord> {
       ({ key }) => !this.#deps.hasTopic(key.topicId),
     )
     return { records: orphans.map(({ key }) => tombstone(key)), response: undefined }
+  }
+
+  /** Returns a copy of the progress of every share-partition. */
+  positions(): StoredProgress[] {
+    return [...this.#stored.values()]
+      .filter(({ key }) => key.partition !== WHOLE_TOPIC)
+      .map(({ key, value }) => ({
+        ...key,
+        startOffset: value.startOffset,
+        batches: [...value.stateBatches],
+      }))
   }
 
   decide(operation: StateOperation): StateDecision {

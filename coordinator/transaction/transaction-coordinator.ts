@@ -137,6 +137,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   readonly lateRequests: LateRequestGuard
   readonly #deps: TransactionCoordinatorDeps
   readonly #runtime: CoordinatorRuntime<Transactions, TransactionRecord>
+  #commitHold: Promise<void> | undefined
 
   constructor(deps: TransactionCoordinatorDeps) {
     const { clock, turn, logger, options, markers } = deps
@@ -259,8 +260,10 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     const version = apiVersion >= BUMP_SINCE ? 2 : 0
     const producer = { transactionalId, producerId, producerEpoch }
     const claim = version === 2 ? producer : this.#guarded(producer, context)
-    const response = await this.#withProducerId(transactionalId, (transactions, freshId) =>
-      transactions.end(claim, committed, version, freshId),
+    const response = await this.#withProducerId(
+      transactionalId,
+      (transactions, freshId) => transactions.end(claim, committed, version, freshId),
+      committed,
     )
     return {
       ...response,
@@ -341,6 +344,22 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
     }
   }
 
+  /**
+   * Delays the decision of every commit until the returned function is called. A backup uses this
+   * to find a moment at which no commit has only some of its markers.
+   */
+  holdCommits(): () => void {
+    let release = () => {}
+    const hold = new Promise<void>((resolve) => {
+      release = resolve
+    })
+    this.#commitHold = hold
+    return () => {
+      if (this.#commitHold === hold) this.#commitHold = undefined
+      release()
+    }
+  }
+
   #guarded(claim: ProducerClaim, origin: RequestOrigin): ProducerClaim {
     const { transactionalId } = claim
     const isLate = () => {
@@ -389,8 +408,11 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
       transactions: Transactions,
       freshId: number | undefined,
     ) => Decision<MaybeProducer, TransactionRecord>,
+    isCommit = false,
   ): Promise<ProducerResult> {
     const ask = (freshId: number | undefined): MaybeProducer | Promise<MaybeProducer> => {
+      // Mutation test: backup-without-commit-hold
+      if (isCommit && this.#commitHold) return this.#commitHold.then(() => ask(freshId))
       const shard = this.#shardOf(transactionalId)
       if (shard === undefined) return errorResult(NOT_COORDINATOR)
       return shard.perform((transactions) => decide(transactions, freshId), errorResult)

@@ -119,6 +119,46 @@ tests:
       - expr: count(ALERTS{alertname="ObjectStoreUnavailable", alertstate="firing"}) > bool 0
         eval_time: 200s
         exp_samples: []
+  - name: BackupOverdue fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_backup_interval_seconds{job="odradek",instance="n1"}'
+        values: '3600x120'
+      - series: 'odradek_backup_age_seconds{job="odradek",instance="n1"}'
+        values: '7200+10x120'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="BackupOverdue", alertstate="firing"}) > bool 0
+        eval_time: 1100s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: BackupOverdue stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_backup_interval_seconds{job="odradek",instance="n1"}'
+        values: '3600x120'
+      - series: 'odradek_backup_age_seconds{job="odradek",instance="n1"}'
+        values: '3000+10x120'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="BackupOverdue", alertstate="firing"}) > bool 0
+        eval_time: 1100s
+        exp_samples: []
+  - name: RestoreStalled fires
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="restore-stalled",resource="ledger-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RestoreStalled", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RestoreStalled stays quiet
+    interval: 10s
+    input_series:
+      - series: 'odradek_health_finding_seconds{job="odradek",instance="n1",kind="tier-damaged",resource="ledger-0"}'
+        values: '0+10x30'
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RestoreStalled", alertstate="firing"}) > bool 0
+        eval_time: 200s
+        exp_samples: []
   - name: TierDamaged fires
     interval: 10s
     input_series:

@@ -138,6 +138,22 @@ groups:
           summary: 'The tiered offsets {{ $labels.offsets }} of {{ $labels.resource }} cannot be read.'
           description: 'An object is missing or corrupt, so consumers stop at these offsets.'
           runbook_url: docs/operate/runbooks.md#tierdamaged
+      - alert: BackupOverdue
+        expr: 'odradek_backup_interval_seconds unless odradek_backup_age_seconds < 2 * odradek_backup_interval_seconds'
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The cluster has no backup from the last two intervals of {{ $value | humanizeDuration }}.'
+          description: 'A restore would lose everything since the last backup. `odradek backup list` shows why backups fail.'
+          runbook_url: docs/operate/runbooks.md#backupoverdue
+      - alert: RestoreStalled
+        expr: 'odradek_health_finding_seconds{kind="restore-stalled"}'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The restore of {{ $labels.resource }} from a backup is stalled.'
+          description: 'Clients cannot use the partition until it is restored.'
+          runbook_url: docs/operate/runbooks.md#restorestalled
       - alert: PartitionNotWritable
         expr: 'odradek_health_finding_seconds{kind="partition-not-writable"}'
         for: 30s

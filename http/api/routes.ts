@@ -9,7 +9,9 @@
  * A route with `events` responds with server-sent events, each with JSON data. Any stream may also
  * send `heartbeat`, and may end with a `failure` event that holds an ApiError.
  */
+
 import { AccessDecision, Acl, AclOperation, AclResource, Quota, User } from './access.ts'
+import { Backups } from './backups.ts'
 import {
   ClusterRebalance,
   Nodes,
@@ -270,6 +272,21 @@ const CLUSTER_ROUTES = {
     method: 'DELETE',
     path: 'cluster/rebalance',
     summary: 'Cancel the rebalance in progress',
+    needs: ['changes'],
+    request: object({ dryRun }),
+    response: Change,
+  },
+  backups: {
+    method: 'GET',
+    path: 'cluster/backups',
+    summary: 'List the backups of this cluster',
+    request: object({}),
+    response: Backups,
+  },
+  startBackup: {
+    method: 'POST',
+    path: 'cluster/backups',
+    summary: 'Start a backup, without waiting for it',
     needs: ['changes'],
     request: object({ dryRun }),
     response: Change,

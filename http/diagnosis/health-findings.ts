@@ -15,6 +15,7 @@ const TITLES: Readonly<Record<FindingKind, (resource: string, node: number) => s
   'partition-not-writable': (resource) => `Partition ${resource} is not writable`,
   'last-stable-offset-stuck': (resource) => `A hanging transaction blocks ${resource}`,
   'object-store-unavailable': (_, node) => `Node ${node} cannot use the object store`,
+  'restore-stalled': (resource) => `The restore of ${resource} is stalled`,
   'tier-damaged': (resource) => `Tiered records of ${resource} cannot be read`,
 }
 

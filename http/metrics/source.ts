@@ -91,6 +91,7 @@ export interface ScrapedNode {
     warnings(): readonly Warning[]
     readonly tier?: { readonly diskSecondsLeft: number | undefined }
   }
+  readonly backups?: { readonly ageMs: number | undefined; readonly intervalMs: number | undefined }
   readonly tier?:
     | {
         readonly bucket: { readonly probe: TierProbe }

@@ -1,4 +1,4 @@
-/** Metrics for the object store and tiered storage. A node without a store has no series. */
+/** Metrics for the object store, tiers and backups. A node without a store has no series. */
 import type { MetricType } from '../../base/metrics.ts'
 import type { TierPointer } from '../../tier/format.ts'
 import type { Family, ScrapedNode } from './source.ts'
@@ -46,6 +46,8 @@ function byTopic(
   return { name, type: 'gauge', help, collect }
 }
 
+const secondsOf = (ms: number | undefined) => (ms === undefined ? undefined : Math.floor(ms / 1000))
+
 export const TIER_FAMILIES: readonly Family[] = [
   byOperation('odradek_store_requests_total', 'Requests to the object store.', 'requests'),
   byOperation(
@@ -77,6 +79,21 @@ export const TIER_FAMILIES: readonly Family[] = [
     'Memory in use for records that were read from the object store.',
     ({ cache }) => cache.usedBytes,
   ),
+  ofStore(
+    'odradek_backup_age_seconds',
+    'gauge',
+    "Age of the cluster's newest backup. Only the controller reports it, once there is a backup.",
+    (_, { backups }) => secondsOf(backups?.ageMs),
+  ),
+  {
+    name: 'odradek_backup_interval_seconds',
+    type: 'gauge',
+    help: 'The value of backup.interval.ms, from the controller, while backups are scheduled.',
+    collect({ node }, emit) {
+      const seconds = secondsOf(node.backups?.intervalMs)
+      if (seconds !== undefined) emit({}, seconds)
+    },
+  },
   byTopic(
     'odradek_tier_size_bytes',
     'Size of the tiers of the partitions that this node leads.',

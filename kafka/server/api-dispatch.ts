@@ -9,6 +9,8 @@ import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
 import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../wire/frame.ts'
 import { Writer } from '../../wire/writer.ts'
 import { queueJobs } from '../api/1000-queue-jobs.ts'
+import { describeBackups } from '../api/1001-describe-backups.ts'
+import { startBackupJob } from '../api/1002-start-backup-job.ts'
 import type { Api, FetchQuota, HandlerContext, RequestConnection } from '../api/define.ts'
 import type { Reauthentication } from '../api/reauthentication.ts'
 import { registry } from '../api/registry.ts'
@@ -149,8 +151,12 @@ export class SlowRequests {
   }
 }
 
-function apisOf({ telemetry, queues }: Broker): readonly Api[] {
-  const optional = [...(telemetry ? telemetryApis : []), ...(queues ? [queueJobs] : [])]
+function apisOf({ telemetry, queues, backups }: Broker): readonly Api[] {
+  const optional = [
+    ...(telemetry ? telemetryApis : []),
+    ...(queues ? [queueJobs] : []),
+    ...(backups ? [describeBackups, startBackupJob] : []),
+  ]
   return [...registry, ...optional].sort((a, b) => a.key - b.key)
 }
 

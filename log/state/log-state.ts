@@ -109,6 +109,8 @@ export class LogState {
   cuts = 0
   /** Number of times that compacted segments have replaced others. */
   compactions = 0
+  /** No compacted segment replaces another while this is above 0. */
+  compactionPauses = 0
   /** The offset below which a tiered log may delete records, because its tier has them. */
   tieredOffset: () => number = () => 0
   /** Offset of the newest snapshot file. */

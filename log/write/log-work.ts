@@ -161,6 +161,19 @@ export class LogWork {
     return this.#state.active.baseOffset
   }
 
+  /**
+   * Keeps compaction from removing records that a backup has yet to copy, until the returned
+   * function is called. Further calls of that function do nothing.
+   */
+  pauseCompaction(): () => void {
+    this.#state.compactionPauses++
+    let isPaused = true
+    return () => {
+      if (isPaused) this.#state.compactionPauses--
+      isPaused = false
+    }
+  }
+
   /** Removes the state of producers that have been idle for `expirationMs`. */
   expireProducers(nowMs: number, expirationMs: number): void {
     if (this.isClosed || this.#failure !== undefined) return
@@ -511,7 +524,8 @@ export class LogWork {
         if (isUsable) await this.#syncLock.run(() => this.#leaveJournal())
         // Compaction must wait for repairs, because it would make records lost to corruption look
         // like a normal compaction gap.
-        const mayReplace = isRepair || !this.#state.integrity.needsRepair
+        const { integrity, compactionPauses } = this.#state
+        const mayReplace = isRepair || (!integrity.needsRepair && compactionPauses === 0)
         // Mutation test: compact-truncated-log
         const isAsRead = this.#state.cuts === cuts && mayReplace
         const isOpen = !this.#isClosed && this.#failure === undefined

@@ -109,7 +109,12 @@ import {
 } from '../security/delegation-tokens.ts'
 import { nodesAwaitingKey, sealIfReady, staleSecrets } from '../security/secrets.ts'
 import { alterUsers, firstUserRecords, type NewUser } from '../security/users.ts'
-import { changeTier, decideTierChange } from '../tier/tier-changes.ts'
+import {
+  changeTier,
+  decideFinishRestore,
+  decideTierChange,
+  finishRestore,
+} from '../tier/tier-changes.ts'
 import {
   decideCreatePartitions,
   decideCreateTopics,
@@ -270,6 +275,11 @@ export class Controller implements ControllerPort {
     return this.#decisions.waiting
   }
 
+  /** Makes a decision for a job that runs next to the controller. Rejects like `Decisions.add`. */
+  decide<T>(decision: (view: View) => Decision<T>): Promise<T> {
+    return this.#decisions.add(decision)
+  }
+
   /** Reports that a node's process has exited (connection refused, or a newer incarnation). */
   nodeIsDead(nodeId: number): void {
     this.#sessions.nodeIsDead(nodeId)
@@ -369,6 +379,7 @@ export class Controller implements ControllerPort {
     this.#registerReport(reportFailedReplica, decideFailedReplica)
     this.#registerReport(reportReplicas, decideReplicaReport, () => this.#recovered.begin())
     this.#registerReport(changeTier, decideTierChange)
+    this.#registerReport(finishRestore, decideFinishRestore)
     this.#registerReport(yieldLeadership, decideYield)
     this.#registerReport(noteDiskGeneration, decideDiskGeneration)
     this.#registerReport(objectToLeader, decideObjection, (request) =>

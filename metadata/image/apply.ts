@@ -110,7 +110,8 @@ export class ImageBuilder {
         this.#changePartition(record)
         break
       case 'TierRecord':
-        this.#setTier(record)
+      case 'RestoreRecord':
+        this.#setStored(record)
         break
       case 'RemoveTopicRecord':
         this.#removeTopic(record.topicId)
@@ -146,11 +147,9 @@ export class ImageBuilder {
       case 'UserScramCredentialRecord':
         this.#setUser(record)
         break
-      case 'DelegationTokenRecord': {
-        const { type: _, tokenId, ...token } = record
-        this.#tokens.set(tokenId, token)
+      case 'DelegationTokenRecord':
+        this.#setToken(record)
         break
-      }
       case 'RemoveDelegationTokenRecord':
         this.#tokens.delete(record.tokenId)
         break
@@ -265,13 +264,13 @@ export class ImageBuilder {
     this.#noteChange(record.topicId, record.partitionId)
   }
 
-  /** A pointer changes neither of the partition's epochs. */
-  #setTier(record: RecordOf<'TierRecord'>): void {
-    const { type: _, topicId, partitionId, ...tier } = record
+  /** These records change neither of the partition's epochs. */
+  #setStored(record: RecordOf<'TierRecord'> | RecordOf<'RestoreRecord'>): void {
+    const { type, topicId, partitionId, ...fields } = record
     const partitions = this.#partitionsToChange(topicId)
     const before = partitions[partitionId]
     assert(before !== undefined, 'cannot change an unknown partition')
-    partitions[partitionId] = { ...before, tier }
+    partitions[partitionId] = { ...before, [type === 'TierRecord' ? 'tier' : 'restore']: fields }
     this.#noteChange(topicId, partitionId)
   }
 
@@ -341,6 +340,10 @@ export class ImageBuilder {
       iterations: record.iterations,
       ...(successor && { successor }),
     })
+  }
+
+  #setToken({ type: _, tokenId, ...token }: RecordOf<'DelegationTokenRecord'>): void {
+    this.#tokens.set(tokenId, token)
   }
 
   #setQuota(record: RecordOf<'ClientQuotaRecord'>): void {

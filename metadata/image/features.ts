@@ -50,6 +50,7 @@ const RECORD_LEVELS: Partial<Record<RecordName, number>> = {
   DelegationTokenRecord: 2,
   RemoveDelegationTokenRecord: 2,
   TierRecord: 4,
+  RestoreRecord: 4,
 }
 /** The level required for encrypted secrets. */
 const SEALED_LEVEL = 2

@@ -56,7 +56,7 @@ function isSamePartition(one: PartitionImage, other: PartitionImage): boolean {
   return (
     one.partitionEpoch === other.partitionEpoch &&
     one.leaderEpoch === other.leaderEpoch &&
-    JSON.stringify(one.tier) === JSON.stringify(other.tier)
+    JSON.stringify([one.tier, one.restore]) === JSON.stringify([other.tier, other.restore])
   )
 }
 

@@ -7,7 +7,7 @@ import { enablesTier } from '../../config/topic-log-config.ts'
 import type { Acl } from '../../security/acls.ts'
 import type { Limits } from '../../security/quotas.ts'
 import type { ScramCredential } from '../../security/scram.ts'
-import type { TierPointer } from '../../tier/format.ts'
+import type { PartitionCopy, TierPointer } from '../../tier/format.ts'
 import type { BrokerEndpoint, BrokerFeature, RecordOf } from './records.ts'
 import { SharedMap } from './shared-map.ts'
 
@@ -28,6 +28,17 @@ export interface PartitionImage {
   readonly lastKnownElr: readonly number[]
   /** Set by the leader of a tiered partition. */
   readonly tier?: TierPointer
+  /** Set if the partition was created from a backup. */
+  readonly restore?: RestoreImage
+}
+
+export interface RestoreImage {
+  /** The cluster that took the backup. */
+  readonly clusterId: string
+  readonly backupId: string
+  /** The leader starts copying once the positions of the groups have been restored. */
+  readonly stage: 'positions' | 'copying' | 'done'
+  readonly source: PartitionCopy
 }
 
 export interface TopicImage {

@@ -27,7 +27,7 @@ import {
   uint16,
   uuid,
 } from '../../wire/schema.ts'
-import { tierRecord } from '../tier/tier-records.ts'
+import { restoreRecord, tierRecord } from '../tier/tier-records.ts'
 
 /** The `leader` value of a PartitionChangeRecord that does not change the leader. */
 const NO_LEADER_CHANGE = -2
@@ -220,8 +220,9 @@ export const DEFINITIONS = {
   NoOpRecord: define(20, 0, noOp),
   RemoveDelegationTokenRecord: define(26, 0, struct({ tokenId: string() })),
   RemoveUserScramCredentialRecord: define(22, 0, struct({ name: string(), mechanism: int8() })),
-  // Kafka does not have this type.
+  // Kafka does not have these types.
   TierRecord: define(10_020, 0, tierRecord),
+  RestoreRecord: define(10_021, 0, restoreRecord),
 } as const
 
 export type RecordName = keyof typeof DEFINITIONS

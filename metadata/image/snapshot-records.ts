@@ -49,8 +49,9 @@ export function* snapshotRecords(image: MetadataImage): Generator<MetadataRecord
   for (const [name, topic] of sorted(image.topics.entries())) {
     yield { type: 'TopicRecord', name, topicId: topic.id }
     for (const partition of topic.partitions) yield partitionRecord(topic.id, partition)
-    for (const { index: partitionId, tier } of topic.partitions) {
+    for (const { index: partitionId, tier, restore } of topic.partitions) {
       if (tier) yield { type: 'TierRecord', topicId: topic.id, partitionId, ...tier }
+      if (restore) yield { type: 'RestoreRecord', topicId: topic.id, partitionId, ...restore }
     }
   }
   for (const [key, overrides] of sorted(image.configs.entries())) {

@@ -174,6 +174,7 @@ export function changedPartition(before: PartitionImage, change: Change): Partit
     eligibleLeaderReplicas: change.eligibleLeaderReplicas ?? before.eligibleLeaderReplicas,
     lastKnownElr: change.lastKnownElr ?? before.lastKnownElr,
     ...(before.tier && { tier: before.tier }),
+    ...(before.restore && { restore: before.restore }),
   }
 }
 

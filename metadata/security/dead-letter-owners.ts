@@ -9,7 +9,8 @@ import type { Subject } from '../../security/authorizer.ts'
 import { type MetadataImage, overridesOf } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 
-const RESOURCE_TYPE = 101
+/** The config resource type. */
+export const DEAD_LETTER_OWNERS = 101
 const NAME = 'owner'
 
 export const DEAD_LETTER_TOPIC = 'errors.deadletterqueue.topic.name'
@@ -18,7 +19,7 @@ export const OWNED_SETTINGS = [DEAD_LETTER_TOPIC, 'errors.deadletterqueue.copy.r
 
 /** Returns undefined if the group was configured without authorization. */
 export function deadLetterOwner(image: MetadataImage, group: string): Subject | undefined {
-  const stored = overridesOf(image, RESOURCE_TYPE, group).get(NAME)
+  const stored = overridesOf(image, DEAD_LETTER_OWNERS, group).get(NAME)
   return stored === undefined ? undefined : (JSON.parse(stored) as Subject)
 }
 
@@ -28,7 +29,7 @@ export function ownerRecords(
   owner: Subject | undefined,
 ): MetadataRecord[] {
   const value = owner === undefined ? null : JSON.stringify(owner)
-  if (value === (overridesOf(image, RESOURCE_TYPE, group).get(NAME) ?? null)) return []
-  const resource = { resourceType: RESOURCE_TYPE, resourceName: group }
+  if (value === (overridesOf(image, DEAD_LETTER_OWNERS, group).get(NAME) ?? null)) return []
+  const resource = { resourceType: DEAD_LETTER_OWNERS, resourceName: group }
   return [{ type: 'ConfigRecord', ...resource, name: NAME, value }]
 }

@@ -260,7 +260,7 @@ function userRecord({
 }
 
 /** Generates the secret for SCRAM responses to unknown users, once, with the first user. */
-function secretRecords(image: MetadataImage, random: Random): MetadataRecord[] {
+export function secretRecords(image: MetadataImage, random: Random): MetadataRecord[] {
   if (image.loginSecret !== undefined) return []
   return [noOpRecord({ loginSecret: random.bytes(SECRET_BYTES).toString('base64url') })]
 }

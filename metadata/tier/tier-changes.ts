@@ -2,6 +2,7 @@
  * The controller's decisions about tiers. It fences uploads: it accepts a change only from the
  * current leader, and a new range only as the successor of the current one.
  */
+
 import { defineApi } from '../../kafka/api/define.ts'
 import { emptyRange, type TierPointer } from '../../tier/format.ts'
 import {
@@ -16,6 +17,7 @@ import { array, type Infer, int16, int32, int64, string, struct, uuid } from '..
 import type { Decision, View } from '../controller/decision.ts'
 import { isTiered, type MetadataImage, type PartitionImage, topicById } from '../image/image.ts'
 import { type MetadataRecord, partitionChangeRecord } from '../image/records.ts'
+import { restoreRecord } from './restores.ts'
 import { storedRange } from './tier-records.ts'
 
 const leader = {
@@ -46,7 +48,15 @@ export const changeTier = defineApi({
   }),
 })
 
-type FromLeader = Infer<typeof changeTier.request>
+/** Sent by a leader once all records of a backup are committed in its partition. */
+export const finishRestore = defineApi({
+  ...betweenNodes,
+  key: 10_021,
+  name: 'FinishRestore',
+  request: struct(leader),
+})
+
+type FromLeader = Infer<typeof finishRestore.request>
 
 const rejected = (errorCode: number): Decision<number> => ({ records: [], result: errorCode })
 
@@ -92,4 +102,16 @@ export function decideTierChange(
     records.push(newEpoch(topicId, partition))
   }
   return { records, result: NONE }
+}
+
+/** The new epoch makes the leader open the partition for its coordinator or its queue. */
+export function decideFinishRestore({ image }: View, request: FromLeader): Decision<number> {
+  const { topicId, partitionIndex } = request
+  const partition = ledPartition(image, request)
+  if (typeof partition === 'number') return rejected(partition)
+  const { restore } = partition
+  if (restore?.stage !== 'copying') return rejected(INVALID_UPDATE_VERSION)
+  const source = { ...restore.source, parts: [] }
+  const done = restoreRecord(topicId, partitionIndex, { ...restore, stage: 'done', source })
+  return { records: [done, newEpoch(topicId, partition)], result: NONE }
 }

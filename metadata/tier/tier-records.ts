@@ -1,4 +1,4 @@
-/** The layout of a tier's pointer, in metadata records and in requests. */
+/** The layouts of a tier's pointer and of a restore, in metadata records and in requests. */
 import { array, int32, int64, string, struct, uuid } from '../../wire/schema.ts'
 
 const extent = {
@@ -24,4 +24,22 @@ export const tierRecord = struct({
   earliestOffset: int64(),
   range: storedRange,
   recoveryId: string(),
+})
+
+/** Sets a partition's `RestoreImage`. */
+export const restoreRecord = struct({
+  topicId: uuid(),
+  partitionId: int32(),
+  clusterId: string(),
+  backupId: string(),
+  stage: string(),
+  /** See `PartitionCopy` in tier/format.ts. */
+  source: struct({
+    startOffset: int64(),
+    earliestOffset: int64(),
+    endOffset: int64(),
+    sizeBytes: int64(),
+    oldestTimestampMs: int64(),
+    parts: array({ directory: string(), manifest: string() }),
+  }),
 })

@@ -1,4 +1,5 @@
 /** Presents the metadata image and the broker's settings to the group coordinator. */
+
 import { groupSettingValue } from '../../config/group-values.ts'
 import type { Settings } from '../../config/settings.ts'
 import type {
@@ -15,6 +16,7 @@ import {
   type TopicImage,
   topicById,
 } from '../../metadata/image/image.ts'
+import { awaitsPositions } from '../../metadata/tier/restores.ts'
 
 export class ImageClusterView implements ClusterView {
   readonly #image: () => MetadataImage
@@ -68,5 +70,7 @@ export class ImageClusterView implements ClusterView {
 }
 
 function infoOf(topic: TopicImage | undefined): TopicInfo | undefined {
-  return topic && { name: topic.name, id: topic.id, partitionCount: topic.partitions.length }
+  if (topic === undefined) return undefined
+  const info = { name: topic.name, id: topic.id, partitionCount: topic.partitions.length }
+  return awaitsPositions(topic) ? { ...info, awaitsPositions: true } : info
 }

@@ -87,6 +87,7 @@ export class Coordinators {
   readonly tables: Tables
   readonly shares: Shares
   readonly cluster: ImageClusterView
+  readonly groupPlaces: PlacesOfTopic
   readonly #byTopic: ReadonlyMap<string, Coordinator>
 
   constructor(deps: CoordinatorsDeps) {
@@ -99,6 +100,7 @@ export class Coordinators {
     const common = { clock, expiryMs, turn, random, logger, maybe }
     const places = ({ name }: InternalTopic) => new PlacesOfTopic(name, partitions, topics)
     const groupPlaces = places(OFFSETS_TOPIC)
+    this.groupPlaces = groupPlaces
     const markers = new TransactionMarkers(clock, logger, partitions, (name) =>
       this.#byTopic.get(name),
     )
@@ -172,7 +174,8 @@ export class Coordinators {
       onLeading: (partition) => {
         this.shares.queues.open(partition)
         const coordinator = this.#byTopic.get(partition.topic)
-        if (coordinator === undefined) return
+        // A restore ends with a new leader epoch, in which the coordinator loads the records.
+        if (coordinator === undefined || partition.tier.restoring !== undefined) return
         const { topic } = coordinator
         const table = topic.hasNoTable ? undefined : this.tables.of(tableLog(partition, topic))
         coordinator.onLeadership(partition.index, new PartitionCoordinatorLog(partition, table))

@@ -15,6 +15,7 @@ export const FINDING_KINDS = [
   'last-stable-offset-stuck',
   'object-store-unavailable',
   'tier-damaged',
+  'restore-stalled',
 ] as const
 
 export type FindingKind = (typeof FINDING_KINDS)[number]

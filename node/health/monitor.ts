@@ -109,7 +109,8 @@ export class HealthMonitor {
     yield* this.#shortages.symptoms()
     yield* metadataSymptoms(nodeId, member.quorum)
     yield* replicaSymptoms({ nodeId, store, partitions, coordinators })
-    yield* this.openTransactions.symptoms(partitions.all())
+    const open = [...partitions.all()].filter(({ tier }) => tier.restoring === undefined)
+    yield* this.openTransactions.symptoms(open)
     yield* this.tier.symptoms(partitions.all())
   }
 }

@@ -1,4 +1,4 @@
-/** Detects a failing object store, and tiered records that cannot be read. */
+/** Detects a failing object store, tiered records that cannot be read, and stalled restores. */
 import type { Clock } from '../../base/clock.ts'
 import { isDamage } from '../../base/object-store.ts'
 import { NO_STORE } from '../../config/object-store.ts'
@@ -42,7 +42,7 @@ export class TierHealth {
     const { nodeId, clock, tier, appendedBytes } = this.#deps
     let message = tier?.bucket.failure?.message
     for (const partition of partitions) {
-      if (partition.log.config.tier === undefined) continue
+      if ((partition.log.config.tier ?? partition.tier.restoring) === undefined) continue
       if (tier === undefined) message = `Topic ${partition.topic} needs the store, but ${NO_STORE}`
       else yield* partitionSymptoms(partition, tier)
     }
@@ -80,7 +80,18 @@ export class TierHealth {
 
 function* partitionSymptoms(partition: Partition, tier: NodeTier): Generator<Symptom> {
   const resource = `${partition.topic}-${partition.index}`
-  const errors = tier.ledOf(partition)?.errors
+  const { errors, restoreError } = tier.ledOf(partition) ?? {}
+  if (restoreError !== undefined && tier.bucket.failure === undefined) {
+    yield {
+      kind: 'restore-stalled',
+      resource,
+      graceMs: STORE_GRACE_MS,
+      explain: () => ({
+        evidence: `The restore stays at offset ${partition.logEndOffset}: ${restoreError.message}.`,
+        action: 'Remove the cause, or delete the topic and restore another backup.',
+      }),
+    }
+  }
   const damages = [...(partition.tier.reader?.damages ?? [])]
   const { gap, pointer } = partition.tier
   if (gap !== undefined && partition.isLeader) {

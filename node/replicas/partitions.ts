@@ -730,8 +730,8 @@ export class Partitions implements DataPort {
 
   #lead(partition: Partition, image: PartitionImage): void {
     const { leader, leaderEpoch, partitionEpoch, replicas, isr } = image
-    const { eligibleLeaderReplicas: eligible, tier } = image
-    partition.tier.update(tier)
+    const { eligibleLeaderReplicas: eligible, tier, restore } = image
+    partition.tier.update(tier, restore?.stage === 'done' ? undefined : restore?.source)
     if (leader === this.#deps.nodeId && !this.#mayLead(partition, image)) {
       partition.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
       return

@@ -5,6 +5,7 @@ import { type Admin, Kafka, logLevel, Partitioners } from 'kafkajs'
 import { delay } from '../../base/clock.ts'
 import { realClock as clock } from '../../base/real/clock.ts'
 import { realNetwork as network } from '../../base/real/network.ts'
+import { connect, string, topic } from '../../client/client.ts'
 import { BrokerConnection } from '../../client/connection.ts'
 import { metadata } from '../../kafka/api/03-metadata.ts'
 import { startCluster, type TestCluster, type TestNode } from './cluster.ts'
@@ -131,6 +132,31 @@ describe('node/testing in a directory', () => {
       for (const offset of [2, 3]) {
         await using cluster = await startCluster({ directory })
         assert.equal(await sendTo(cluster, 'later'), offset)
+      }
+    } finally {
+      rmSync(directory, { recursive: true })
+    }
+  })
+})
+
+describe('node/testing with a store', () => {
+  it('restores a tiered topic, and keeps its backups in the directory', async () => {
+    const directory = mkdtempSync(fileURLToPath(new URL('data-', import.meta.url)))
+    const history = topic('history', { value: string })
+    const configs = { 'remote.storage.enable': 'true', 'local.retention.ms': '1' }
+    try {
+      for (const expected of [['0'], ['0', '1']]) {
+        await using cluster = await startCluster({ nodes: 1, tiered: true, directory })
+        await using client = await connect({ brokers: cluster.brokers })
+        await client.admin.createTopics([history], { partitions: 1, configs, ifNotExists: true })
+        await client.send(history, { value: expected.at(-1)! })
+        await client.admin.createBackup()
+        await client.admin.deleteTopics([history])
+        await client.admin.restoreBackup()
+        const values: (string | null)[] = []
+        for await (const { value } of client.read(history, { until: 'latest' })) values.push(value)
+        assert.deepEqual(values, expected)
+        assert.equal((await client.admin.listBackups()).backups.length, expected.length)
       }
     } finally {
       rmSync(directory, { recursive: true })

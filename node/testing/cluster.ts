@@ -45,7 +45,7 @@ export interface TestClusterOptions {
   /** Whether each node serves the schema registry's REST API. */
   readonly schemaRegistry?: boolean
   /**
-   * Gives the cluster an object store, for tiered topics. It is in memory, or below
+   * Gives the cluster an object store, for tiered topics and backups. It is in memory, or below
    * `directory`. Retention is checked every second.
    */
   readonly tiered?: boolean

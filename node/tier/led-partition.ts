@@ -1,10 +1,12 @@
 /** The background work for the object store in one partition, during one term as its leader. */
+
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { ObjectStoreError } from '../../base/object-store.ts'
 import type { Slots } from '../../log/concurrency.ts'
-import type { TierPointer } from '../../tier/format.ts'
+import { restorePartition } from '../../tier/backup/restore.ts'
+import type { PartitionCopy, TierPointer } from '../../tier/format.ts'
 import { Tiering, type TieringDeps } from '../../tier/tiering.ts'
 import { Superseded } from '../../tier/upload.ts'
 import type { LeaderTerm } from './terms.ts'
@@ -17,13 +19,15 @@ export interface LedPartitionDeps extends TieringDeps {
   readonly logger: Logger
   /** Limits the objects that the node builds at the same time. */
   readonly uploads: Slots
+  /** Limits the partitions that the node restores at the same time. */
+  readonly restores: Slots
   readonly checkIntervalMs: number
 }
 
-type Task = 'retain' | 'upload'
+type Task = 'retain' | 'upload' | 'restore'
 
 /** The errors after which a task is simply tried again. Anything else is a bug. */
-function isTaskError(error: unknown): error is Error {
+export function isTaskError(error: unknown): error is Error {
   return [Superseded, ObjectStoreError, CorruptionError, StorageError].some(
     (type) => error instanceof type,
   )
@@ -36,6 +40,8 @@ export class LedPartition {
   readonly errors = new Map<Task, Error>()
   readonly #deps: LedPartitionDeps
   readonly #running = new Set<Task>()
+  /** The log end offset when an attempt to restore last ended. */
+  #failedAtOffset = -1
   #checked: { atMs: number; sizeBytes: number; pointer: TierPointer | undefined } | undefined
 
   constructor(deps: LedPartitionDeps, term: LeaderTerm) {
@@ -44,7 +50,26 @@ export class LedPartition {
     this.tiering = new Tiering(deps, term)
   }
 
-  /** Starts the tasks that are due. */
+  /** Starts to copy the records of a backup into the log, unless that is in progress. */
+  restore(source: PartitionCopy): void {
+    const { bucket, restores } = this.#deps
+    const { term } = this
+    this.#run('restore', async () => {
+      try {
+        await restores.run(() => restorePartition(bucket, term, source))
+      } finally {
+        this.#failedAtOffset = term.log.logEndOffset
+      }
+    })
+  }
+
+  /** The error at which the restore is stuck, if any. */
+  get restoreError(): Error | undefined {
+    const isStuck = this.#failedAtOffset === this.term.log.logEndOffset
+    return isStuck ? this.errors.get('restore') : undefined
+  }
+
+  /** Starts the tasks of a tiered partition that are due. */
   check(): void {
     const { clock, checkIntervalMs } = this.#deps
     const { term } = this

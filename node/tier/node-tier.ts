@@ -8,7 +8,7 @@ import { ObjectStoreError } from '../../base/object-store.ts'
 import type { World } from '../../base/world.ts'
 import { storeConfigOf } from '../../config/object-store.ts'
 import { Slices, Slots } from '../../log/concurrency.ts'
-import type { MetadataImage } from '../../metadata/image/image.ts'
+import { type MetadataImage, topicById } from '../../metadata/image/image.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { BlockCache } from '../../tier/block-cache.ts'
 import { Bucket } from '../../tier/bucket.ts'
@@ -16,12 +16,13 @@ import type { TierAccess } from '../../tier/reader.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import { LedPartition, type LedPartitionDeps } from './led-partition.ts'
-import { Sweeper } from './sweeper.ts'
 import { LeaderTerm } from './terms.ts'
 
 const TICK_MS = 1000
 /** Each upload holds an object of up to 16 MiB in memory. */
 const CONCURRENT_UPLOADS = 4
+/** Each restored partition holds a few blocks of 1 MiB in memory. */
+const CONCURRENT_RESTORES = 8
 /** How often a failing store is tested again. */
 const RETEST_MS = 2000
 
@@ -43,11 +44,12 @@ export class NodeTier implements TierAccess {
   readonly tickMs: number
   /** Set by the node, whose queues are created after the tier. */
   heldOffset: LedPartitionDeps['heldOffset']
+  /** Starts the controller's periodic work. */
+  onTick: (() => void) | undefined
   readonly #deps: NodeTierDeps
   readonly #ledDeps: LedPartitionDeps
   readonly #led = new Map<Partition, LedPartition>()
   #partitions: Partitions | undefined
-  readonly #sweeper: Sweeper
   #timer: Timer | undefined
   #testedAtMs = Number.NEGATIVE_INFINITY
   #isTesting = false
@@ -82,15 +84,10 @@ export class NodeTier implements TierAccess {
       settings.number('log.retention.check.interval.ms'),
     )
     this.tickMs = Math.max(50, Math.min(TICK_MS, checkIntervalMs))
-    this.#sweeper = new Sweeper({
-      ...{ clusterId, bucket, logger, clock: this.clock },
-      image: () => this.#image,
-      expiryTimeMs: () => member.mesh.time.nowMs(),
-      delayMs: () => member.settings().number('remote.log.delete.delay.ms'),
-    })
     this.#ledDeps = {
       ...{ clusterId, bucket, logger, checkIntervalMs, clock: this.clock, maybe: world.maybe },
       uploads: this.uploads,
+      restores: new Slots(CONCURRENT_RESTORES),
       heldOffset: (...partition) => this.heldOffset?.(...partition),
       recoveryId: () => this.#image.recoveryId ?? '',
       expiryTimeMs: () => member.mesh.time.nowMs(),
@@ -147,16 +144,21 @@ export class NodeTier implements TierAccess {
     for (const [partition, { term }] of this.#led)
       if (!term.isCurrent()) this.#led.delete(partition)
     void this.#watchStore()
-    const { quorum } = this.#deps.member
-    if (quorum.leaderId === this.#deps.member.settings().nodeId) void this.#sweeper.check()
+    this.onTick?.()
     const slices = new Slices(this.clock)
     for (const partition of this.#partitions!.all()) {
       if (this.bucket.isClosed) return
+      if (partition.tier.restoring !== undefined) this.#restore(partition)
       if (partition.log.config.tier === undefined) continue
       this.ledOf(partition)?.check()
       if (slices.isOver()) await slices.rest()
     }
     if (!this.bucket.isClosed) this.#timer = this.clock.after(this.tickMs, () => void this.#tick())
+  }
+
+  #restore(partition: Partition): void {
+    const { restore } = topicById(this.#image, partition.topicId)?.partitions[partition.index] ?? {}
+    if (restore?.stage === 'copying') this.ledOf(partition)?.restore(restore.source)
   }
 
   /** Finds a wrong or failing store, and objects that a lifecycle rule has removed. */

@@ -1,7 +1,8 @@
 /**
- * Deletes the objects that no pointer refers to (docs/internals/tier-format.md#deletion). It runs
- * on the controller, but is safe with any outdated image, because an object is garbage only if its
- * name shows that no later pointer can refer to it.
+ * Deletes the objects that neither a pointer nor a backup refers to
+ * (docs/internals/tier-format.md#deletion). It runs on the controller, but is safe with any
+ * outdated image, because an object is garbage only if its name shows that no later pointer can
+ * refer to it.
  */
 import { isDamage, ObjectStoreError } from '../../base/object-store.ts'
 import { isTiered, type MetadataImage, topicById } from '../../metadata/image/image.ts'
@@ -15,10 +16,23 @@ const FIRST_MS_MAX = 600_000
 /** Says since when each object in its directory has been garbage. */
 const MARKS = 'garbage'
 
+export interface BackupReferences {
+  /**
+   * Every backup that began before this time is included or has failed. A later one uses no object
+   * that was already garbage then.
+   */
+  readonly completeUntilMs: number
+  /** The names of manifests, by directory. */
+  readonly manifests: ReadonlyMap<string, ReadonlySet<string>>
+  readonly catalogs: { readonly directory: string; readonly names: ReadonlySet<string> }
+}
+
 export interface SweeperDeps extends Omit<TierAccess, 'cache'> {
   image(): MetadataImage
   expiryTimeMs(): number | undefined
   delayMs(): number
+  /** Rejects with ObjectStoreError. */
+  references(): Promise<BackupReferences>
 }
 
 export class Sweeper {
@@ -46,7 +60,11 @@ export class Sweeper {
       this.#isComplete = true
     } catch (error) {
       if (!(error instanceof ObjectStoreError)) throw error
-      logger.debug('A sweep was interrupted', { event: 'tier.sweep_failed', error: error.message })
+      // Nothing can be deleted while the catalog of a backup is unreadable.
+      logger[isDamage(error) ? 'warn' : 'debug']('A sweep of the object store was interrupted', {
+        event: 'tier.sweep_failed',
+        error: error.message,
+      })
     } finally {
       this.#isRunning = false
       this.#sinceMs = clock.monotonicMs()
@@ -55,23 +73,28 @@ export class Sweeper {
 
   async #sweep(): Promise<void> {
     const { bucket, clusterId } = this.#deps
+    const backups = await this.#deps.references()
     let directory = ''
     let names: string[] = []
     for await (const key of bucket.list(`${clusterId}/`)) {
       const nameAt = key.lastIndexOf('/') + 1
       if (key.slice(0, nameAt) !== directory) {
-        await this.#sweepDirectory(directory, names)
+        await this.#sweepDirectory(directory, names, backups)
         directory = key.slice(0, nameAt)
         names = []
       }
       names.push(key.slice(nameAt))
     }
-    await this.#sweepDirectory(directory, names)
+    await this.#sweepDirectory(directory, names, backups)
   }
 
-  async #sweepDirectory(directory: string, names: readonly string[]): Promise<void> {
+  async #sweepDirectory(
+    directory: string,
+    names: readonly string[],
+    backups: BackupReferences,
+  ): Promise<void> {
     const { bucket, expiryTimeMs, delayMs } = this.#deps
-    const garbage = await this.#garbage(directory, names).catch(ifDamaged(undefined))
+    const garbage = await this.#garbage(directory, names, backups).catch(ifDamaged(undefined))
     const nowMs = expiryTimeMs()
     if (garbage === undefined || nowMs === undefined) return
     const hasMarks = names.includes(MARKS)
@@ -82,7 +105,8 @@ export class Sweeper {
     const marks: [string, number][] = []
     for (const name of garbage) {
       const markedMs = sinceMs.get(name) ?? nowMs
-      if (nowMs - markedMs >= delayMs()) await bucket.delete(directory + name)
+      const isDue = nowMs - markedMs >= delayMs() && markedMs < backups.completeUntilMs
+      if (isDue) await bucket.delete(directory + name)
       else marks.push([name, markedMs])
     }
     if (marks.length > 0) await bucket.putDocument(directory + MARKS, marks)
@@ -90,7 +114,28 @@ export class Sweeper {
   }
 
   /** Returns undefined if the metadata cannot tell what is still needed. */
-  async #garbage(directory: string, names: readonly string[]): Promise<string[] | undefined> {
+  async #garbage(directory: string, names: readonly string[], backups: BackupReferences) {
+    const { catalogs } = backups
+    if (directory === catalogs.directory) {
+      return names.filter((name) => name !== MARKS && !catalogs.names.has(name))
+    }
+    const isOfBackups = /^[^/]+\/copies\//.test(directory)
+    const unused = isOfBackups ? names.filter(parseName) : await this.#untiered(directory, names)
+    if (unused === undefined) return undefined
+    const garbage = new Set(unused)
+    // Mutation test: sweep-backup-object
+    const manifests = [...(backups.manifests.get(directory) ?? [])]
+    for (const manifest of manifests) garbage.delete(`${manifest}.manifest`)
+    for (const manifest of manifests) {
+      if (garbage.size === 0) break
+      const stored = new StoredLog(this.#deps.bucket, directory, manifest)
+      for (const name of await stored.names()) garbage.delete(name)
+    }
+    return [...garbage]
+  }
+
+  /** Returns the objects in a partition's directory that its tier can no longer use. */
+  async #untiered(directory: string, names: readonly string[]): Promise<string[] | undefined> {
     const [, topicId, index] = /^[^/]+\/([\w-]{22})\/(\d+)\/$/.exec(directory) ?? []
     if (topicId === undefined) return undefined
     const image = this.#deps.image()

@@ -1,15 +1,19 @@
 /** Presents a leading replica to the code in `tier/`, and sends its proposals to the controller. */
+
 import { messageOf, StorageError } from '../../base/errors.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { MetadataImage } from '../../metadata/image/image.ts'
 import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
-import { changeTier } from '../../metadata/tier/tier-changes.ts'
+import { changeTier, finishRestore } from '../../metadata/tier/tier-changes.ts'
 import type { Partition } from '../../replication/partition.ts'
-import type { TierChange, TieredTerm } from '../../tier/tiering.ts'
+import type { RestoredTerm } from '../../tier/backup/restore.ts'
+import type { TierChange } from '../../tier/tiering.ts'
 import { checkCurrent, Superseded } from '../../tier/upload.ts'
 import { errorName, NONE } from '../../wire/errors.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
+
+const COMMIT_TIMEOUT_MS = 30_000
 
 export interface TermDeps {
   readonly nodeId: number
@@ -18,7 +22,7 @@ export interface TermDeps {
   brokerEpoch(): number
 }
 
-export class LeaderTerm implements TieredTerm {
+export class LeaderTerm implements RestoredTerm {
   readonly topic: string
   readonly topicId: string
   readonly index: number
@@ -60,7 +64,7 @@ export class LeaderTerm implements TieredTerm {
   }
 
   /** DeleteRecords for the tier and the local log. Resolves with an error code. */
-  async deleteBefore(offset: number, timeoutMs: number): Promise<number> {
+  async deleteBefore(offset: number, timeoutMs = COMMIT_TIMEOUT_MS): Promise<number> {
     if (offset > (this.pointer()?.earliestOffset ?? offset)) {
       await this.propose({ earliestOffset: offset })
     }
@@ -76,6 +80,18 @@ export class LeaderTerm implements TieredTerm {
     const replacements = replacement === undefined ? [] : [replacement]
     const request = { ...this.#sender, recoveryId, earliestOffset, replacements }
     return accepted(this.#deps.controller.ask(changeTier, request))
+  }
+
+  append(batches: Buffer): number {
+    return this.#partition.writes.appendRestored(batches)
+  }
+
+  committed(offset: number): Promise<void> {
+    return this.#partition.writes.committed(offset, COMMIT_TIMEOUT_MS)
+  }
+
+  finishRestore(): Promise<void> {
+    return accepted(this.#deps.controller.ask(finishRestore, this.#sender))
   }
 
   get #sender() {

@@ -2,6 +2,7 @@
  * Tiered storage with a faulty store. Two checks apply: every committed record within retention
  * stays readable, and no object is deleted while a pointer refers to it.
  */
+
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { string, topic } from '../../../client/client.ts'
@@ -9,6 +10,7 @@ import { clientOn } from '../../../client/connected-client.ts'
 import { localStoreSettings } from '../../../config/object-store.ts'
 import { listOffsets } from '../../../kafka/api/02-list-offsets.ts'
 import { deleteRecords } from '../../../kafka/api/21-delete-records.ts'
+import { alterReplicaLogDirs } from '../../../kafka/api/34-alter-replica-log-dirs.ts'
 import { decodeDocument, type Manifest, tierDirectory } from '../../../tier/format.ts'
 import { Operated } from './operated-cluster.ts'
 
@@ -43,7 +45,7 @@ class Tiered {
     }
   }
 
-  static play(seed: string, scenario: (tiered: Tiered) => Promise<void>): Promise<void> {
+  static play(seed: string, scenario: (tiered: Tiered) => Promise<void>, settings = {}) {
     const run = async (all: Operated) => {
       const tiered = new Tiered(all)
       await all.make(NAME, [1, 2, 3])
@@ -51,7 +53,7 @@ class Tiered {
       await scenario(tiered)
       assert.deepEqual(tiered.wronglyDeleted, [], 'a referenced object was deleted')
     }
-    return Operated.play(seed, run, { nodes: 3, settingsOf: () => SETTINGS })
+    return Operated.play(seed, run, { nodes: 3, settingsOf: () => ({ ...SETTINGS, ...settings }) })
   }
 
   #isReferenced(key: string): boolean {
@@ -92,6 +94,24 @@ class Tiered {
       return values
     }
     assert.deepEqual(await this.all.ask(read()), this.committed)
+  }
+
+  /** Writes records, and returns while the store has their object but the pointer does not. */
+  async beginUpload(): Promise<void> {
+    const { length } = this.logKeys
+    this.bucket.latencyMsMax = 1500
+    await this.write(5)
+    await this.all.until('an upload is in progress', () => this.logKeys.length > length)
+    assert.ok(this.all.partition(NAME)!.tier!.range.endOffset < this.committed.length)
+  }
+
+  /** Checks the records once they are only in the store, and the sweep has run. */
+  async expectTiered(): Promise<void> {
+    this.bucket.latencyMsMax = 2
+    await this.write(5)
+    await this.untilOnlyTiered()
+    await this.all.cluster.sim.runFor(3000)
+    await this.expectReadable()
   }
 
   offsetAt(timestamp: number): Promise<number> {
@@ -214,5 +234,96 @@ describe('chaos-tests/sim/scenarios/tier', () => {
       await all.says(2, /replica.restarted_at_tier/)
       await tiered.write(5)
       await tiered.expectReadable()
+    }))
+
+  it('quarantines the records of an elected replica that differ from the tier', () =>
+    Tiered.play('diverged', async (tiered) => {
+      const { all, bucket } = tiered
+      const configs = { 'unclean.leader.election.enable': 'true' }
+      await all.ask(tiered.client.admin.alterConfigs({ topic: NAME }, configs))
+      await all.moved(NAME, [1, 2])
+      const takeOver = async (from: number, to: number) => {
+        all.kill(from)
+        await all.start(to)
+        await all.until(`node ${to} leads`, () => all.partition(NAME)?.leader === to)
+      }
+      bucket.outage = 'unavailable'
+      await tiered.write(5)
+      all.kill(2)
+      await all.write(NAME, 5)
+      await takeOver(1, 2)
+      bucket.outage = undefined
+      await tiered.write(3)
+      await tiered.untilOnlyTiered()
+      await takeOver(2, 1)
+      await all.says(1, /replica.records_quarantined.*"offset":5/)
+      assert.ok(all.logs(1).includes(`${NAME}-0-stray`))
+      await tiered.expectTiered()
+    }))
+
+  it('applies retention.bytes to the tier, and counts a record that is also local once', () =>
+    Tiered.play('size', async (tiered) => {
+      const { all, client } = tiered
+      const alter = (configs: Record<string, string>) =>
+        all.ask(client.admin.alterConfigs({ topic: NAME }, configs))
+      const range = () => all.partition(NAME)!.tier?.range
+      await alter({ 'local.retention.ms': '-2', 'segment.ms': '500' })
+      for (let round = 1; round <= 4; round++) {
+        await tiered.write(10)
+        await all.until('the records are tiered', () => range()?.endOffset === 10 * round)
+      }
+      const { sizeBytes, oldest } = range()!
+      await alter({ 'retention.bytes': String(sizeBytes - oldest.sizeBytes) })
+      await all.cluster.sim.runFor(5000)
+      assert.equal(await tiered.offsetAt(-2), 10)
+      tiered.committed.splice(0, 10)
+      await tiered.expectReadable()
+    }))
+
+  it('survives a reassignment during an upload, and copies only the local records', () =>
+    Tiered.play('reassignment', async (tiered) => {
+      const { all } = tiered
+      await all.moved(NAME, [1])
+      await tiered.write(5)
+      await tiered.untilOnlyTiered()
+      await tiered.beginUpload()
+      await all.moved(NAME, [2, 3])
+      assert.ok(all.node(3).running!.partitions.find(NAME, 0)!.logStartOffset >= 5)
+      await tiered.expectTiered()
+    }))
+
+  it('survives a move to another directory during an upload', () =>
+    Tiered.play(
+      'directories',
+      async (tiered) => {
+        const { all } = tiered
+        await tiered.beginUpload()
+        const directory = () => tiered.replica?.log.directory ?? ''
+        const path = directory().startsWith('/more') ? '/data' : '/more'
+        const dirs = [{ path, topics: [{ name: NAME, partitions: [0] }] }]
+        await all.withClient(async (client) => {
+          await client.metadata([NAME])
+          await client.request(tiered.replica!.leaderId, alterReplicaLogDirs, { dirs })
+        })
+        await all.until('the log has moved', () => directory().startsWith(path))
+        await tiered.expectTiered()
+      },
+      { 'log.dirs': '/data,/more' },
+    ))
+
+  it('finds the uploads that the metadata of a recovered cluster does not know', () =>
+    Tiered.play('recover', async (tiered) => {
+      const { all } = tiered
+      await tiered.write(5)
+      await tiered.untilOnlyTiered()
+      all.kill(1)
+      await tiered.write(5)
+      await tiered.untilOnlyTiered()
+      all.wipe(2, 3)
+      await all.recover(1, [2, 3])
+      await all.start(1)
+      await all.start(2, 3)
+      await all.until('the pointer is adopted', () => all.partition(NAME)!.tier!.recoveryId !== '')
+      await tiered.expectTiered()
     }))
 })

@@ -1,4 +1,5 @@
 /** The group coordinator's interface to the request handlers of share groups. */
+
 import type {
   ShareGroupHeartbeatRequest,
   ShareGroupHeartbeatResponse,
@@ -13,10 +14,11 @@ import type {
   ShareOffsetsQuery,
 } from '../../../kafka/share-ports.ts'
 import { INVALID_GROUP_ID, NON_EMPTY_GROUP, NONE, NOT_COORDINATOR } from '../../../wire/errors.ts'
+import { confirm } from '../../decision.ts'
 import type { ClusterView } from '../cluster-view.ts'
 import { ASSIGNOR_NAME } from './assignor.ts'
 import { coordinatorFailure } from './failures.ts'
-import { ShareGroup } from './share-group.ts'
+import { ShareGroup, withTopics } from './share-group.ts'
 import { ShareOffsets, type ShareOffsetsDeps, type SharePosition } from './share-offsets.ts'
 import { type GroupShard, StateSync } from './state-sync.ts'
 
@@ -73,6 +75,24 @@ export class ShareGroups implements ShareGroupsPort {
 
   deleteOffsets(request: DeleteShareGroupOffsetsRequest) {
     return this.#on(request.groupId, (shard) => this.#offsets.delete(shard, request))
+  }
+
+  /**
+   * Adds a restored topic to a group, which is created unless a group of another kind has its name.
+   * Returns an error code.
+   */
+  async adoptTopic(groupId: string, topic: string): Promise<number> {
+    const shard = this.#deps.shardOf(groupId)
+    if (shard === undefined) return NOT_COORDINATOR
+    const error = await shard.perform<number>(({ share }) => {
+      const group = share.findOrNew(groupId)
+      const topics = group instanceof ShareGroup && withTopics(group, [topic], this.#deps.cluster)
+      if (!topics) return confirm(NONE)
+      const records = [group.epochRecord(group.epoch + 1), group.topicsRecord(topics)]
+      return { records, response: NONE, isAtomic: true }
+    }, Number)
+    const group = shard.state?.share.get(groupId)
+    return error !== NONE || group === undefined ? error : this.#sync.finish(shard, group)
   }
 
   /** Returns nothing unless the group is a share group that this node coordinates. */

@@ -54,7 +54,7 @@ export interface QueuePartitionDeps {
 }
 
 /** The checkpoint is the start offset of a share group that no client can name. */
-const CHECKPOINT_GROUP = ''
+export const CHECKPOINT_GROUP = ''
 const RETRY_MS = 50
 const POSTPONE_MS = 10_000
 const STEPS_PER_TURN = 500

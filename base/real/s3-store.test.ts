@@ -1,0 +1,163 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { inspect } from 'node:util'
+import type { ObjectStoreError, S3Location } from '../object-store.ts'
+import type { Environment } from './aws-credentials.ts'
+import { encodeQuery, signedHeaders } from './aws-signature.ts'
+import { S3Store } from './s3-store.ts'
+
+const NO_KEYS = { accessKeyId: undefined, secretAccessKey: undefined }
+
+describe('base/real/s3-store', () => {
+  let server: Server
+  let directory: string
+  let respond: (request: IncomingMessage, response: ServerResponse) => void
+  const requests: IncomingMessage[] = []
+  const stores: S3Store[] = []
+
+  const open = (location: Partial<S3Location> = {}, environment: Environment = {}) => {
+    const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+    const keys = { accessKeyId: 'SETTING', secretAccessKey: 'hush', credentialsFile: undefined }
+    const place = { bucket: 'logs', region: 'eu-west-1', endpoint, isPathStyle: true }
+    stores.push(new S3Store({ kind: 's3', ...place, ...keys, ...location }, environment))
+    return stores.at(-1)!
+  }
+  const failWith = (status: number, code: string, details = '') => {
+    respond = (_, response) =>
+      response.writeHead(status).end(`<Error><Code>${code}</Code>${details}</Error>`)
+  }
+  const failureOf = (promise: Promise<unknown>): Promise<ObjectStoreError> =>
+    promise.then(
+      () => assert.fail('the request succeeded'),
+      (error) => error,
+    )
+  const lastCredentials = () => {
+    const { authorization, 'x-amz-security-token': token } = requests.at(-1)!.headers
+    return [/Credential=(\w+)/.exec(authorization!)![1], token]
+  }
+
+  beforeEach(async () => {
+    directory = mkdtempSync(join(tmpdir(), 'odradek-s3-'))
+    respond = (_, response) => response.end()
+    server = createServer((request, response) => {
+      requests.push(request)
+      request.resume().on('end', () => respond(request, response))
+    })
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+  })
+
+  afterEach(async () => {
+    for (const store of stores.splice(0)) store.close()
+    server.closeAllConnections()
+    await once(server.close(), 'close')
+    rmSync(directory, { recursive: true })
+  })
+
+  it("signs the examples of S3's documentation", () => {
+    const secretAccessKey = 'wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY'
+    const keys = { accessKeyId: 'AKIAIOSFODNN7EXAMPLE', secretAccessKey, sessionToken: undefined }
+    const sign = (path: string, query: string, more = {}) => {
+      const headers = {
+        ...{ host: 'examplebucket.s3.amazonaws.com', ...more },
+        'x-amz-content-sha256': 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855',
+      }
+      const request = { method: 'GET', path, query, headers }
+      return signedHeaders(request, keys, 'us-east-1', Date.UTC(2013, 4, 24))['authorization']!
+    }
+    assert.equal(
+      sign('/test.txt', '', { range: 'bytes=0-9' }).slice(-64),
+      'f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41',
+    )
+    assert.equal(
+      sign('/', encodeQuery({ prefix: 'J', 'max-keys': '2' })).slice(-64),
+      '34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7',
+    )
+  })
+
+  it('takes credentials from the settings, a file or the environment, in that order', async () => {
+    const environment = {
+      ...{ AWS_ACCESS_KEY_ID: 'VARIABLE', AWS_SECRET_ACCESS_KEY: 'hush' },
+      AWS_SESSION_TOKEN: 'a/token+=',
+    }
+    const credentialsFile = join(directory, 'credentials')
+    const section = (name: string, id: string) =>
+      `[${name}]\r\naws_access_key_id = ${id}\r\naws_secret_access_key = hush\r\n`
+    writeFileSync(credentialsFile, section('default', 'FILE') + section('other', 'PROFILE'))
+    const used = async (location: Partial<S3Location>, more = {}) => {
+      await open(location, { ...environment, ...more }).get('key')
+      return lastCredentials()
+    }
+    const fromFile = { ...NO_KEYS, credentialsFile }
+    assert.deepEqual(await used({}), ['SETTING', undefined])
+    assert.deepEqual(await used(fromFile), ['FILE', undefined])
+    assert.deepEqual(await used(fromFile, { AWS_PROFILE: 'other' }), ['PROFILE', undefined])
+    assert.deepEqual(await used(NO_KEYS), ['VARIABLE', 'a/token+='])
+    assert.match(requests.at(-1)!.headers.authorization!, /SignedHeaders=.*x-amz-security-token/)
+    assert.match((await failureOf(open(NO_KEYS).get('key'))).message, /No S3 credentials/)
+  })
+
+  it('reloads an expired token, and never quotes a credential', async () => {
+    const credentialsFile = join(directory, 'credentials')
+    const renew = (token: string) => {
+      const keys = 'aws_access_key_id=HUSHID\naws_secret_access_key=hush'
+      writeFileSync(credentialsFile, `${keys}\naws_session_token=${token}\n`)
+    }
+    renew('hush-old')
+    const store = open({ ...NO_KEYS, credentialsFile })
+    failWith(400, 'ExpiredToken', '<Message>HUSHID</Message><Token-0>hush-old</Token-0>')
+    const expired = await failureOf(store.get('key'))
+    assert.match(expired.message, /have expired/)
+    renew('hush\u0001broken')
+    const malformed = await failureOf(store.get('key'))
+    assert.doesNotMatch(inspect([expired, malformed], { depth: 10 }), /hush/i)
+    renew('hush-new')
+    respond = (_, response) => response.end()
+    await store.get('key')
+    assert.deepEqual(lastCredentials(), ['HUSHID', 'hush-new'])
+  })
+
+  it('concludes that an object is gone only from NoSuchKey', async () => {
+    const store = open()
+    for (const [status, code, expected] of [
+      [404, 'NoSuchKey', 'missing'],
+      [404, 'NoSuchBucket', 'rejected'],
+      [404, '', 'rejected'],
+      [403, 'AccessDenied', 'rejected'],
+      [307, 'TemporaryRedirect', 'rejected'],
+      [400, 'RequestTimeout', 'unavailable'],
+      [429, '', 'unavailable'],
+      [503, 'SlowDown', 'unavailable'],
+    ] as const) {
+      failWith(status, code)
+      assert.equal((await failureOf(store.get('key'))).code, expected, `${status} ${code}`)
+    }
+    respond = (_, response) =>
+      response.writeHead(200, { 'content-length': 9 }).write('half', () => response.destroy())
+    assert.equal((await failureOf(store.get('key'))).code, 'unavailable')
+  })
+
+  it("names the bucket's region", async () => {
+    failWith(400, 'AuthorizationHeaderMalformed', '<Region>eu-central-1</Region>')
+    assert.match((await failureOf(open().get('key'))).message, /eu-central-1, not eu-west-1/)
+  })
+
+  it('checksums a put, follows a list, and cuts out a range that was ignored', async () => {
+    const store = open()
+    await store.put('a=b/c', Buffer.from('abc'))
+    assert.equal(requests.at(-1)!.url, '/logs/a%3Db/c')
+    assert.equal(requests.at(-1)!.headers['content-md5'], 'kAFQmDzST7DWlj99KOF/cg==')
+    assert.equal((await failureOf(store.list('a/'))).code, 'rejected')
+    const page =
+      '<ListBucketResult><IsTruncated>true</IsTruncated><Key>a/b</Key><Key>a/c/</Key>' +
+      '<NextContinuationToken>x&amp;y</NextContinuationToken></ListBucketResult>'
+    respond = (_, response) => response.end(page)
+    assert.deepEqual(await store.list('a/', 'p+q'), { keys: ['a/b'], next: 'x&y' })
+    assert.match(requests.at(-1)!.url!, /continuation-token=p%2Bq/)
+    assert.equal(String(await store.get('key', { position: 1, sizeBytes: 4 })), 'List')
+  })
+})

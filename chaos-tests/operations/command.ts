@@ -1,0 +1,17 @@
+/** Runs a command of the CLI as a process, and returns what it printed. */
+import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+
+const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
+
+export function runCommand(
+  words: readonly string[],
+  environment: Readonly<Record<string, string>> = {},
+): Promise<{ code: number; output: string }> {
+  const options = { env: { ...process.env, ...environment } }
+  return new Promise((resolve) => {
+    execFile(process.execPath, [PROGRAM, ...words], options, (error, stdout, stderr) =>
+      resolve({ code: error === null ? 0 : Number(error.code ?? 1), output: stderr + stdout }),
+    )
+  })
+}

@@ -1,0 +1,111 @@
+/** Restores of single topics, the expiry of backups, and missing objects. */
+import assert from 'node:assert/strict'
+import { BackedUp, topicOf } from './backed-up-cluster.ts'
+
+describe('chaos-tests/sim/scenarios/backup', () => {
+  it('restores a deleted topic with its offsets, and loses no record of a new producer', () =>
+    BackedUp.play('topic', async (one) => {
+      const { all } = one
+      await one.create('plain')
+      await one.wait(one.client.send(topicOf('plain'), { key: 'a', value: 'old' }))
+      await all.commit('billing', 'plain', 1)
+      await one.wait(one.admin.createBackup())
+      assert.equal((await one.wait(one.admin.createBackup())).uploadedBytes, 0)
+      const restore = () => one.wait(one.admin.restoreBackup({ topics: ['plain'] }))
+      await assert.rejects(restore(), /never overwrites/)
+      await assert.rejects(one.wait(one.admin.restoreBackup()), /not empty/)
+      await one.wait(one.admin.deleteTopics(['plain']))
+      await one.wait(one.admin.createBackup())
+      await restore()
+      assert.equal(await all.committed('billing'), 1)
+      await one.loseEverything()
+      await restore()
+      await one.wait(one.client.send(topicOf('plain'), { key: 'a', value: 'new' }))
+      assert.deepEqual(await one.read('plain'), [
+        [0, 'a', 'old'],
+        [1, 'a', 'new'],
+      ])
+    }))
+
+  it('does not revive a key whose tombstone was removed between two backups', () =>
+    BackedUp.play('tombstones', async (one) => {
+      const send = (key: string, value: string | null) =>
+        one.wait(one.client.send(topicOf('compacted'), { key, value: value as string }))
+      await one.create('compacted')
+      await send('gone', 'x')
+      await send('kept', 'y'.repeat(2000))
+      await one.wait(one.admin.createBackup())
+      await send('gone', null)
+      for (
+        let round = 0;
+        (await one.read('compacted')).some(([, key]) => key === 'gone');
+        round++
+      ) {
+        assert.ok(round < 100, 'compaction removes the tombstone')
+        await send('other', 'z')
+        await one.all.cluster.sim.runFor(1000)
+      }
+      await one.wait(one.admin.createBackup())
+      await one.wait(one.admin.deleteTopics(['compacted']))
+      await one.wait(one.admin.restoreBackup())
+      const keys = new Set((await one.read('compacted')).map(([, key]) => key))
+      assert.deepEqual([...keys], ['kept', 'other'])
+    }))
+
+  it('keeps the objects of a deleted tiered topic exactly as long as a backup has it', () =>
+    BackedUp.play(
+      'expiry',
+      async (one) => {
+        const { all } = one
+        await one.create('tiered')
+        await one.create('plain')
+        await all.write('tiered', 5)
+        const { id } = await one.wait(one.admin.createBackup())
+        await one.wait(one.admin.deleteTopics(['tiered']))
+        await all.cluster.sim.runFor(6000)
+        assert.equal((await one.wait(one.admin.verifyBackup({ id }))).problemCount, 0)
+        assert.equal(one.keys(/\.log$/).length, 1)
+        await all.until('the backup has expired', () => one.keys(/\.log$/).length === 0)
+        const { backups } = await one.wait(one.admin.listBackups())
+        assert.ok(backups.length > 0 && backups.every((backup) => backup.topicCount === 1))
+        assert.ok(all.cluster.controller()!.running!.backups.ageMs! < 6000)
+      },
+      { 'backup.interval.ms': '4000', 'backup.retention.ms': '10000' },
+    ))
+
+  it('names a corrupt summary, instead of silently restoring an older backup', () =>
+    BackedUp.play('summary', async (one) => {
+      await one.create('plain')
+      const older = await one.wait(one.admin.createBackup())
+      const { id, createdMs } = await one.wait(one.admin.createBackup())
+      one.bucket.objects.set(one.keys(new RegExp(`^backups/.*${id}`))[0]!, Buffer.from('x'))
+      await one.loseEverything()
+      const [newest] = (await one.wait(one.admin.listBackups())).backups
+      assert.equal(newest!.createdMs, createdMs - (createdMs % 1000))
+      await assert.rejects(one.wait(one.admin.restoreBackup()), /checksum; name another backup/)
+      await one.wait(one.admin.restoreBackup({ id: older.id }))
+    }))
+
+  it('names a missing object, and finishes the restore once it is back', () =>
+    BackedUp.play('missing', async (one) => {
+      const { all, bucket } = one
+      await one.create('plain')
+      const values = await all.write('plain', 5)
+      await one.wait(one.admin.createBackup())
+      await one.wait(one.admin.deleteTopics(['plain']))
+      const key = one.keys(/\.log$/)[0]!
+      const bytes = bucket.objects.get(key)!
+      bucket.objects.delete(key)
+      const { problems } = await one.wait(one.admin.verifyBackup())
+      assert.ok(problems[0]!.message.includes(key))
+      const isNamed = (error: Error) => error.message.includes(key)
+      await assert.rejects(one.wait(one.admin.restoreBackup()), isNamed)
+      const leader = all.node(all.partition('plain')!.leader).running!
+      const kinds = () => leader.health.report().findings.map(({ kind }) => kind)
+      await all.until('health reports it', () => kinds().length > 0)
+      assert.deepEqual(kinds(), ['restore-stalled'])
+      bucket.objects.set(key, bytes)
+      await all.until('it is restored', () => all.partition('plain')?.restore?.stage === 'done')
+      assert.deepEqual(await all.read('plain'), values)
+    }))
+})

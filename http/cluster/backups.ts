@@ -1,0 +1,42 @@
+/** Lists the cluster's backups, and starts one. */
+import { UserError } from '../../base/errors.ts'
+import * as admin from '../../client/admin/backups.ts'
+import { storeConfigOf } from '../../config/object-store.ts'
+import { expectPermission, HttpError } from '../server/errors.ts'
+import type { Handlers } from '../server/handlers.ts'
+import { adminRequests } from './admin-requests.ts'
+
+const NO_STORE = { hasStore: false, items: [], intervalMs: null, isRunning: false, lastError: null }
+
+function asConflict(error: unknown): never {
+  if (!(error instanceof UserError)) throw error
+  throw new HttpError(409, 'BACKUPS_UNAVAILABLE', error.message)
+}
+
+export const BACKUP_HANDLERS: Handlers = {
+  async backups(_request, { cluster }) {
+    if (storeConfigOf(cluster.node.settings) === undefined) return NO_STORE
+    expectPermission(cluster.permissions, 'describe', 'cluster')
+    const list = await admin.listBackups(adminRequests(cluster)).catch(asConflict)
+    const { clusterId, intervalMs, isRunning, lastError } = list
+    const items = list.backups
+      .filter((backup) => backup.clusterId === clusterId && backup.error === undefined)
+      .map(({ id, createdMs, topicCount, groupCount, sizeBytes, uploadedBytes }) => ({
+        ...{ id, createdMs: Math.floor(createdMs), topicCount, groupCount },
+        ...{ sizeBytes: String(sizeBytes), uploadedBytes: String(uploadedBytes) },
+      }))
+    const interval = intervalMs < 0 ? null : intervalMs
+    return { hasStore: true, items, intervalMs: interval, isRunning, lastError }
+  },
+
+  async startBackup({ dryRun = false }, { cluster }) {
+    expectPermission(cluster.permissions, 'alter', 'cluster')
+    if (!dryRun) await admin.startBackup(adminRequests(cluster)).catch(asConflict)
+    return {
+      isApplied: !dryRun,
+      summary:
+        'Copy the records that the object store lacks, and the current offsets and settings.',
+      command: cluster.command('backup create', [], []),
+    }
+  },
+}

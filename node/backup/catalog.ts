@@ -1,0 +1,121 @@
+/**
+ * The documents that describe a backup (docs/internals/tier-format.md#backups). The summary is
+ * written last and deleted first, so a backup exists exactly as long as its summary does.
+ */
+import { isDamage, isMissing } from '../../base/object-store.ts'
+import type { Random } from '../../base/random.ts'
+import type { StateBatch } from '../../coordinator/share/state-batches.ts'
+import type { Backup } from '../../kafka/api/messages/backup-results.ts'
+import type { BackupName, TopicCopy } from '../../metadata/tier/restores.ts'
+import type { Bucket } from '../../tier/bucket.ts'
+import type { PartitionCopy, StoredRange } from '../../tier/format.ts'
+
+export interface SavedOffset {
+  readonly groupId: string
+  readonly partition: number
+  readonly offset: number
+  readonly metadata: string
+}
+
+/** The progress of a share group, or the checkpoint of a queue's timers. */
+export interface SavedShare {
+  readonly groupId: string
+  readonly partition: number
+  readonly startOffset: number
+  readonly batches: readonly StateBatch[]
+}
+
+export interface SavedPartition {
+  readonly copy: PartitionCopy
+  /** The part of the copy that the next backup can extend. */
+  readonly own: StoredRange
+}
+
+export interface SavedTopic extends TopicCopy {
+  readonly id: string
+  readonly partitions: readonly SavedPartition[]
+  readonly offsets: readonly SavedOffset[]
+  readonly shares: readonly SavedShare[]
+}
+
+export interface Catalog {
+  readonly topics: readonly SavedTopic[]
+  /** Metadata records in base64; see metadata/tier/restored-metadata.ts. */
+  readonly records: readonly string[]
+  /** What the backup leaves out. */
+  readonly warnings: readonly string[]
+}
+
+/** All clusters list their backups here, so that a new cluster can find them. */
+const SUMMARIES = 'backups/'
+const DAYS_BEFORE_1970 = 719_468
+const SUMMARY_KEY = /^backups\/([\w-]+)\/(\d{8}-\d{6}-[0-9a-f]{6})$/
+
+export const summaryKey = ({ clusterId, id }: Pick<Backup, 'clusterId' | 'id'>): string =>
+  `${SUMMARIES}${clusterId}/${id}`
+
+/** Holds the catalogs, and the reports of nodes for backups in progress. */
+export const catalogDirectory = (clusterId: string): string => `${clusterId}/catalogs/`
+
+export const catalogKey = ({ clusterId, backupId }: BackupName): string =>
+  catalogDirectory(clusterId) + backupId
+
+export const nameOf = ({ clusterId, id }: Backup): BackupName => ({ clusterId, backupId: id })
+
+export const readCatalog = (bucket: Bucket, name: BackupName): Promise<Catalog> =>
+  bucket.getDocument(catalogKey(name))
+
+/** IDs sort by time: the UTC date and time, and then the milliseconds and a random part in hex. */
+export function newBackupId(nowMs: number, random: Random): string {
+  // The Swedish format is that of ISO 8601.
+  const style = { timeZone: 'UTC', dateStyle: 'short', timeStyle: 'medium' } as const
+  const text = new Intl.DateTimeFormat('sv-SE', style).format(nowMs)
+  const time = text.replace(/\D/g, '').replace(/^\d{8}/, '$&-')
+  const unique = (Math.floor(nowMs) % 1000) * 0x1000 + random.below(0x1000)
+  return `${time}-${unique.toString(16).padStart(6, '0')}`
+}
+
+/** The time in an ID, to the second. Counting years from March puts the leap day last. */
+function timeOf(id: string): number {
+  const field = (at: number, length = 2) => Number(id.slice(at, at + length))
+  const year = field(0, 4) - Number(field(4) <= 2)
+  const leapDays = Math.floor(year / 4) - Math.floor(year / 100) + Math.floor(year / 400)
+  const dayOfYear = Math.floor((153 * ((field(4) + 9) % 12) + 2) / 5) + field(6) - 1
+  const days = 365 * year + leapDays + dayOfYear - DAYS_BEFORE_1970
+  return (((days * 24 + field(9)) * 60 + field(11)) * 60 + field(13)) * 1000
+}
+
+const CONCURRENT_READS = 16
+
+/** Returns the backups of one cluster or of all, newest first. Rejects with ObjectStoreError. */
+export async function listBackups(bucket: Bucket, ofCluster?: string): Promise<Backup[]> {
+  const keys: string[] = []
+  for await (const key of bucket.list(ofCluster ? `${SUMMARIES}${ofCluster}/` : SUMMARIES)) {
+    if (SUMMARY_KEY.test(key)) keys.push(key)
+  }
+  const read = async (key: string): Promise<Backup[]> => {
+    try {
+      return [await bucket.cachedDocument<Backup>(key)]
+    } catch (error) {
+      if (isMissing(error)) return []
+      if (!isDamage(error)) throw error
+      const [, clusterId = '', id = ''] = SUMMARY_KEY.exec(key)!
+      const counts = { topicCount: 0, groupCount: 0, sizeBytes: 0, uploadedBytes: 0 }
+      return [{ id, clusterId, createdMs: timeOf(id), ...counts, error: error.message }]
+    }
+  }
+  const backups: Backup[] = []
+  for (let at = 0; at < keys.length; at += CONCURRENT_READS) {
+    backups.push(...(await Promise.all(keys.slice(at, at + CONCURRENT_READS).map(read))).flat())
+  }
+  return backups.sort((one, other) => (one.id < other.id ? 1 : -1))
+}
+
+export const sizeOf = ({ partitions }: TopicCopy): number =>
+  partitions.reduce((sum, { copy }) => sum + copy.sizeBytes, 0)
+
+/** The checkpoint of a queue's timers has an empty group ID, and is not counted. */
+export function countGroups(topics: readonly SavedTopic[]): number {
+  const positions = topics.flatMap(({ offsets, shares }) => [...offsets, ...shares])
+  return new Set(positions.flatMap(({ groupId }) => groupId || [])).size
+}

@@ -1,0 +1,267 @@
+/**
+ * One node's part in a backup. The controller takes all nodes through each step before the next:
+ *
+ * 1. `holdCommits` delays new commits, and waits for the markers of those that are decided.
+ * 2. `savePositions` notes the positions of the groups that this node coordinates.
+ * 3. `saveEnds` notes the high watermark of each partition that this node leads.
+ * 4. `copy` lets commits continue, uploads the records up to those ends, and stores a report.
+ *
+ * The result is a consistent cut: it has all of a transaction or none of it, and whatever a
+ * consumer produced before it committed an offset. The first three steps do not use the store.
+ */
+import type { Timer } from '../../base/clock.ts'
+import { isDamage } from '../../base/object-store.ts'
+import type { GroupPosition } from '../../coordinator/group/offsets.ts'
+import { OFFSETS_TOPIC } from '../../coordinator/group/records.ts'
+import { SHARE_STATE_TOPIC } from '../../coordinator/share/records.ts'
+import type { StoredProgress } from '../../coordinator/share/share-states.ts'
+import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
+import type { Unavailable } from '../../kafka/unavailable.ts'
+import { allOf, Slots } from '../../log/concurrency.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { canExtend, copyPartition } from '../../tier/backup/copy.ts'
+import type { StoredRange } from '../../tier/format.ts'
+import type { Tiering } from '../../tier/tiering.ts'
+import { localBytesFrom, Superseded } from '../../tier/upload.ts'
+import {
+  type BackupDeps,
+  type CopyRequest,
+  type CopyStatus,
+  failed,
+  failureOf,
+  partitionKey,
+} from './calls.ts'
+import { catalogDirectory, readCatalog, type SavedPartition } from './catalog.ts'
+
+/** The longest that a backup delays a commit. */
+export const HOLD_MS_MAX = 2000
+/** A copy ends if the controller has not asked about it for this long. */
+const IDLE_MS_MAX = 30_000
+const POLL_MS = 5
+const CONCURRENT_COPIES = 16
+
+/** The state in these topics is saved as positions, or not at all. */
+export const COORDINATOR_TOPICS: readonly string[] = [
+  OFFSETS_TOPIC.name,
+  SHARE_STATE_TOPIC.name,
+  TRANSACTIONS_TOPIC.name,
+]
+
+export interface NodeReport {
+  /** By `partitionKey`. */
+  readonly partitions: [string, SavedPartition][]
+  readonly offsets: GroupPosition[]
+  readonly shares: StoredProgress[]
+  readonly openTransactions: { producerId: number; partition: string }[]
+  readonly transactionalIds: [producerId: number, transactionalId: string][]
+}
+
+export const reportKey = (clusterId: string, cutId: string, nodeId: number): string =>
+  `${catalogDirectory(clusterId)}${cutId}.${nodeId}`
+
+interface End {
+  readonly key: string
+  readonly tiering: Tiering
+  readonly earliestOffset: number
+  readonly endOffset: number
+  resumeCompaction(): void
+}
+
+/** What the earlier attempts of one backup have stored, by `partitionKey`. */
+export interface Stored {
+  readonly backupId: string
+  readonly ranges: Map<string, StoredRange>
+}
+
+export class Cut {
+  readonly id: string
+  readonly #deps: BackupDeps
+  readonly #releaseCommits: () => void
+  readonly #ends: End[] = []
+  readonly #covered: string[] = []
+  /** The partitions of the transaction coordinator, with their epochs, when commits had drained. */
+  #coordinated: (readonly [Partition, number])[] = []
+  #report: NodeReport = {
+    ...{ partitions: [], offsets: [], shares: [] },
+    ...{ openTransactions: [], transactionalIds: [] },
+  }
+  #phase: 'holding' | 'copying' | 'stored' | 'closed' = 'holding'
+  #failure: Unavailable | undefined
+  #progress = { doneBytes: 0, totalBytes: 0 }
+  #timer: Timer
+
+  constructor(deps: BackupDeps, id: string) {
+    this.#deps = deps
+    this.id = id
+    this.#releaseCommits = deps.coordinators.transactions.holdCommits()
+    this.#timer = deps.clock.after(HOLD_MS_MAX, () => this.close())
+  }
+
+  close(): void {
+    this.#phase = 'closed'
+    this.#timer.cancel()
+    this.#releaseCommits()
+    for (const end of this.#ends.splice(0)) end.resumeCompaction()
+  }
+
+  async drainCommits(): Promise<void> {
+    const { coordinators, tier } = this.#deps
+    for (;;) {
+      const all = [...coordinators.transactions.snapshot()]
+      const [committing] = all.find(([, { state }]) => state === 'PrepareCommit') ?? []
+      if (committing === undefined) {
+        const open = all.filter(([, { state }]) => state === 'Ongoing')
+        for (const [id, one] of open) this.#report.transactionalIds.push([one.producerId, id])
+        break
+      }
+      if (this.#phase !== 'holding') throw failed(`Transaction ${committing} is still committing`)
+      await tier.bucket.sleep(POLL_MS)
+    }
+    this.#coordinated = this.#led(TRANSACTIONS_TOPIC.name)
+      .filter(({ topic, index }) => coordinators.phase(topic, index) === 'active')
+      .map((partition) => [partition, partition.leaderEpoch])
+  }
+
+  async savePositions(): Promise<void> {
+    const { groups, shares } = this.#deps.coordinators
+    const read = async <T>(topic: string, of: { positions(at: number): Promise<T[] | number> }) => {
+      const found = this.#led(topic).map(async ({ topicId, index }) => {
+        const positions = await of.positions(index)
+        if (typeof positions === 'number') return []
+        this.#covered.push(partitionKey(topicId, index))
+        return positions
+      })
+      return (await Promise.all(found)).flat()
+    }
+    const [offsets, states] = await Promise.all([
+      read(OFFSETS_TOPIC.name, groups),
+      read(SHARE_STATE_TOPIC.name, shares.coordinator),
+    ])
+    this.#report = { ...this.#report, offsets, shares: states }
+  }
+
+  saveEnds(): string[] {
+    this.#checkHeld()
+    for (const partition of this.#deps.partitions.all()) {
+      const { topic, topicId, index, log, highWatermark: endOffset } = partition
+      if (!isCurrentLeader(partition) || COORDINATOR_TOPICS.includes(topic)) continue
+      if (partition.tier.restoring !== undefined) continue
+      const tiering = this.#deps.tier.ledOf(partition)?.tiering
+      if (tiering === undefined) continue
+      const key = partitionKey(topicId, index)
+      const { earliestOffset } = partition
+      const resumeCompaction = log.upkeep.pauseCompaction()
+      this.#ends.push({ key, tiering, earliestOffset, endOffset, resumeCompaction })
+      this.#covered.push(key)
+      const producers = partition.lastStableOffset < endOffset ? log.producers.describe() : []
+      for (const { producerId, currentTransactionStartOffset: offset } of producers) {
+        if (offset < 0 || offset >= endOffset) continue
+        this.#report.openTransactions.push({ producerId, partition: `${topic}-${index}` })
+      }
+    }
+    const coordinated = this.#coordinated.map(([one]) => partitionKey(one.topicId, one.index))
+    return [...this.#covered, ...coordinated]
+  }
+
+  /** The first call starts the copy. Each call returns its status. */
+  copy(request: CopyRequest, stored: Stored): CopyStatus {
+    if (this.#failure !== undefined) throw this.#failure
+    if (this.#phase === 'holding' || this.#phase === 'closed') {
+      this.#checkHeld()
+      this.#phase = 'copying'
+      this.#releaseCommits()
+      this.#copyAll(request, stored).catch((error: unknown) => {
+        this.#failure = failureOf(error)
+        this.close()
+      })
+    }
+    this.#timer.cancel()
+    this.#timer = this.#deps.clock.after(IDLE_MS_MAX, () => this.close())
+    return { ...this.#progress, isDone: this.#phase === 'stored' }
+  }
+
+  #checkHeld(): void {
+    if (this.#phase !== 'holding') {
+      throw failed(`The nodes did not agree on a point in time within ${HOLD_MS_MAX} ms`)
+    }
+    if (
+      this.#coordinated.some(([one, epoch]) => !isCurrentLeader(one) || one.leaderEpoch > epoch)
+    ) {
+      throw failed('A transaction coordinator has moved')
+    }
+  }
+
+  #led(name: string): Partition[] {
+    const { partitions } = this.#deps
+    const indexes = partitions.image.topics.get(name)?.partitions ?? []
+    return indexes
+      .flatMap(({ index }) => partitions.find(name, index) ?? [])
+      .filter(isCurrentLeader)
+  }
+
+  async #copyAll(request: CopyRequest, { ranges }: Stored): Promise<void> {
+    const { tier, member } = this.#deps
+    const { bucket, clusterId } = tier
+    await tier.checkMarker()
+    await this.#loadPrevious(request.previousId, ranges)
+    // Compaction waits for the copy, so compacted partitions go first.
+    const rank = (end: End) => Number(!end.tiering.term.log.config.isCompacted)
+    const ends = this.#ends.toSorted((one, other) => rank(one) - rank(other))
+    for (const end of ends) this.#progress.totalBytes += pendingBytes(end, ranges.get(end.key))
+    const slots = new Slots(CONCURRENT_COPIES)
+    // The other copies continue after a failure, so that the next attempt has less to do.
+    await allOf(ends.map((end) => slots.run(() => this.#copyOne(end, request, ranges))))
+    await bucket.putDocument(reportKey(clusterId, this.id, member.self.nodeId), this.#report)
+    if (this.#phase === 'copying') this.#phase = 'stored'
+  }
+
+  async #loadPrevious(backupId: string | null, ranges: Stored['ranges']): Promise<void> {
+    const { bucket, clusterId } = this.#deps.tier
+    if (backupId === null) return
+    const catalog = await readCatalog(bucket, { clusterId, backupId }).catch((error: unknown) => {
+      if (!isDamage(error)) throw error
+    })
+    for (const { id, partitions } of catalog?.topics ?? []) {
+      for (const [index, { own }] of partitions.entries()) {
+        if (!ranges.has(partitionKey(id, index))) ranges.set(partitionKey(id, index), own)
+      }
+    }
+  }
+
+  async #copyOne(end: End, { isLenient }: CopyRequest, ranges: Stored['ranges']): Promise<void> {
+    const { clusterId, bucket, uploads, clock } = this.#deps.tier
+    const { key, tiering } = end
+    try {
+      const copy = await copyPartition({
+        ...{ ...end, clusterId, bucket, uploads, previous: ranges.get(key), nowMs: clock.nowMs() },
+        onStored: (range) => ranges.set(key, range),
+        onProgress: (sizeBytes) => {
+          this.#progress.doneBytes += sizeBytes
+          if (this.#phase !== 'copying') throw new Superseded('the backup was abandoned')
+        },
+      })
+      // A group's saved position may still need those records.
+      if (copy.earliestOffset > end.earliestOffset && !isLenient) {
+        throw new Superseded('records were deleted during the copy')
+      }
+      this.#report.partitions.push([key, { copy, own: ranges.get(key)! }])
+    } catch (error) {
+      const { topic, index } = tiering.term
+      throw failed(`Cannot copy partition ${topic}-${index}: ${failureOf(error).message}`)
+    } finally {
+      end.resumeCompaction()
+    }
+  }
+}
+
+/** Whether no other leader can have committed records past the replica's high watermark. */
+const isCurrentLeader = (partition: Partition): boolean =>
+  partition.state === 'leading' && partition.lease.isHeld && partition.reads.isWatermarkKnown
+
+function pendingBytes(end: End, previous: StoredRange | undefined): number {
+  const { term } = end.tiering
+  if (!term.isCurrent()) return 0
+  const base = term.pointer()?.range ?? (canExtend({ ...end, previous }) ? previous : undefined)
+  const from = (offset: number) => localBytesFrom(term.log, offset)
+  return Math.max(0, from(base?.endOffset ?? 0) - from(end.endOffset))
+}

@@ -1,0 +1,96 @@
+/**
+ * Gives the groups their saved positions in a restored topic, before any client can read it. The
+ * controller sends each group's positions to its coordinator, and repeats that until it succeeds.
+ */
+import { OFFSETS_TOPIC } from '../../coordinator/group/records.ts'
+import { INITIALIZE, operation, RESET, WRITE } from '../../coordinator/share/operations.ts'
+import { CHECKPOINT_GROUP } from '../../coordinator/share/queue/queue-partition.ts'
+import { truncateBatches } from '../../coordinator/share/state-batches.ts'
+import { partitionOf } from '../../kafka/coordinator-partition.ts'
+import { allOf, Slots } from '../../log/concurrency.ts'
+import { leaderOf, type TopicImage, topicById } from '../../metadata/image/image.ts'
+import { awaitsPositions } from '../../metadata/tier/restores.ts'
+import { errorName, NONE } from '../../wire/errors.ts'
+import { type BackupDeps, failed, type RestoredPositions } from './calls.ts'
+import type { SavedOffset, SavedShare, SavedTopic } from './catalog.ts'
+
+/** Keeps a call far below the size limit, even with long metadata and many batches. */
+const POSITIONS_PER_CALL = 64
+const CONCURRENT_CALLS = 8
+
+/** Runs on the controller. Rejects with Unavailable. */
+export async function sendPositions(deps: BackupDeps, topicId: string, saved: SavedTopic) {
+  const { member, coordinators, calls } = deps
+  const groups = new Map<string, { offsets: SavedOffset[]; shares: SavedShare[] }>()
+  const of = ({ groupId }: { groupId: string }) => {
+    if (!groups.has(groupId)) groups.set(groupId, { offsets: [], shares: [] })
+    return groups.get(groupId)!
+  }
+  for (const offset of saved.offsets) of(offset).offsets.push(offset)
+  for (const share of saved.shares) of(share).shares.push(share)
+  if (groups.size === 0) return
+  if (!member.quorum.image.topics.has(OFFSETS_TOPIC.name)) await coordinators.groupPlaces.create()
+  const send = async (groupId: string, { offsets, shares }: Omit<RestoredPositions, 'topicId'>) => {
+    const { image } = member.quorum
+    const partitions = image.topics.get(OFFSETS_TOPIC.name)?.partitions
+    const nodeId =
+      partitions && leaderOf(image, partitions[partitionOf(groupId, partitions.length)]!)
+    if (nodeId === undefined || nodeId < 0) throw failed(`Group ${groupId} has no coordinator`)
+    for (let at = 0; at < Math.max(offsets.length, shares.length); at += POSITIONS_PER_CALL) {
+      const some = <T>(all: readonly T[]) => all.slice(at, at + POSITIONS_PER_CALL)
+      const request = { topicId, offsets: some(offsets), shares: some(shares) }
+      await calls.call(nodeId, 'restorePositions', request)
+    }
+  }
+  const slots = new Slots(CONCURRENT_CALLS)
+  await allOf([...groups].map((group) => slots.run(() => send(...group))))
+}
+
+/** Runs on the coordinator of the one group that the positions belong to. */
+export async function restorePositions(deps: BackupDeps, request: RestoredPositions) {
+  const { groups, shares } = deps.coordinators
+  const { topicId } = request
+  const { groupId } = (request.offsets[0] ?? request.shares[0])!
+  // A late call must not move a group that has begun to read the topic.
+  const waitingTopic = (): TopicImage => {
+    const topic = topicById(deps.partitions.image, topicId)
+    if (awaitsPositions(topic)) return topic!
+    throw failed(`The coordinator of group ${groupId} does not know the restored topic yet`)
+  }
+  const check = (errorCode: number) => {
+    if (errorCode === NONE) return
+    throw failed(`Cannot restore the position of group ${groupId}: ${errorName(errorCode)}`)
+  }
+  const { name, partitions } = waitingTopic()
+  const endOf = (partition: number) => partitions[partition]!.restore!.source.endOffset
+  const committed = request.offsets.map(({ partition, offset, metadata }) => ({
+    partitionIndex: partition,
+    committedOffset: Math.min(offset, endOf(partition)),
+    // Java's consumer waits without an error if this is above the partition's epoch.
+    committedLeaderEpoch: -1,
+    committedMetadata: metadata,
+  }))
+  if (committed.length > 0) {
+    check(await groups.restoreOffsets(groupId, { name, topicId, partitions: committed }))
+  }
+  const restoreShare = async ({ partition, ...saved }: SavedShare) => {
+    const perform = async (kind: number, fields: Parameters<typeof operation>[2]) => {
+      waitingTopic()
+      const key = { groupId, topicId, partition }
+      const { errorCode, stateEpoch } = await shares.calls.perform(operation(kind, key, fields))
+      check(errorCode)
+      return stateEpoch
+    }
+    const startOffset = Math.min(saved.startOffset, endOf(partition))
+    const batches = truncateBatches(saved.batches, endOf(partition))
+    // A member that has joined since the topic was created may already have a state.
+    const initial = await perform(INITIALIZE, { startOffset })
+    const stateEpoch = await perform(RESET, { stateEpoch: initial, startOffset })
+    const unlocked = batches.map((batch) => ({ ...batch, holder: '' }))
+    await perform(WRITE, { stateEpoch, startOffset, batches: unlocked })
+  }
+  await allOf(request.shares.map(restoreShare))
+  if (request.shares.length > 0 && groupId !== CHECKPOINT_GROUP) {
+    check(await groups.share.adoptTopic(groupId, name))
+  }
+}
