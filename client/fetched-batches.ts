@@ -234,6 +234,11 @@ export class BatchReader {
     return true
   }
 
+  /** The current record, for reading its headers in `bytes` without decoding them. */
+  get cursor(): RecordCursor {
+    return this.#cursor
+  }
+
   /** Decodes the current record's headers. */
   headers(): LogRecord['headers'] {
     const cursor = this.#cursor

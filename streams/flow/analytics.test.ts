@@ -57,6 +57,26 @@ describe('top', () => {
   })
 })
 
+describe('a count after keyBy', () => {
+  it('still has the values of its late records', async () => {
+    const [input, late] = ['in', 'late'].map((name) =>
+      topic(name, { key: string, value: json<unknown>() }),
+    )
+    const shop = app('shop', (t) => {
+      const all = t.stream(input!).keyBy('all', () => 'all', string)
+      all
+        .window(tumbling(10, { grace: 0 }))
+        .count('n')
+        .late()
+        .map(({ value }) => value)
+        .to(late!)
+    })
+    const d = driver(shop, { partitions: 1 })
+    for (const timestampMs of [50, 1]) await d.send(input!, 'k', { timestampMs }, { timestampMs })
+    assert.deepEqual(d.read(late!), [{ key: 'all', value: { timestampMs: 1 } }])
+  })
+})
+
 describe('distinct', () => {
   it('hides equal records for a time, also across a crash', async () => {
     const d = driver(app('once', (t) => t.stream(numbers).distinct('seen', { within: 10 }).to(out)))

@@ -76,6 +76,8 @@ export interface Node {
    * Set if other state is wrong without the entries of the store, so a release must not drop them.
    */
   readonly holdsWork?: HeldWork
+  /** Whether the operator only tells null from other values, unless its output 'late' is used. */
+  readonly ignoresValues?: boolean
   /** Set if the node only owns a store for a later lane. */
   readonly pending?: Pending
   /** Instantiates the operator in a task and returns the function that receives its input. */
@@ -218,6 +220,8 @@ export interface TaskContext {
   readonly calls: CallContext
   /** Returns the headers of the current record. Results that time or a commit causes have none. */
   headers(): readonly RecordHeader[]
+  /** Returns the encoded value of the current record, if the step began with an input record. */
+  valueBytes(): Buffer | null | undefined
   /**
    * Called by a lookup that has found no row. Unless the current record has already waited this
    * long, this throws, and the task undoes the record and tries it again later.

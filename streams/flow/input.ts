@@ -42,6 +42,8 @@ const FRESH_MS = 2000
 export const QUIET_MS = 30_000
 const QUIET_IF_EMPTY_MS = 5000
 const NOT_DECODED = Symbol('not decoded')
+/** Stands for a value that no operator uses. */
+const UNUSED = Symbol('unused')
 const NEVER = Number.NEGATIVE_INFINITY
 
 export interface InputDeps {
@@ -394,6 +396,11 @@ export class Input {
     return keyLength === -1 ? null : bytes.subarray(keyStart, keyStart + keyLength)
   }
 
+  get valueBytes(): Buffer | null {
+    const { bytes, valueStart, valueLength } = this.#reader!
+    return valueLength === -1 ? null : bytes.subarray(valueStart, valueStart + valueLength)
+  }
+
   get sizeBytes(): number {
     return this.#reader!.sizeBytes
   }
@@ -428,6 +435,7 @@ export class Input {
   value(topic: Topic<unknown, unknown>): unknown {
     if (this.#value !== NOT_DECODED && topic === this.#decoding!.topic) return this.#value
     const { bytes, valueStart, valueLength } = this.#reader!
+    if (this.plan.skipsValues) return valueLength === -1 ? null : UNUSED
     return valueLength === -1
       ? null
       : this.#decoded(topic.value, 'value', bytes, valueStart, valueLength)

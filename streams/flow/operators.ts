@@ -106,6 +106,9 @@ export function sink(
   keyOf?: RecordFunction<unknown>,
 ): Node {
   const { name: topic, key: keyCodec, value: valueCodec } = to
+  // A value that comes straight from a topic is repartitioned without encoding it again.
+  const { source: from, store } = input.node
+  const isVerbatim = isOwn && !store && from?.topic.value === valueCodec && !valueCodec.framing
   const node: Node = {
     kind: isOwn ? 'keyBy' : 'to',
     name: topic,
@@ -120,7 +123,7 @@ export function sink(
       if (isOwn && (newKey === null || newKey === undefined)) return task.drop(node, 'null_key')
       task.send(topic, {
         key: encoded(keyCodec, newKey),
-        value: encoded(valueCodec, value),
+        value: (isVerbatim ? task.valueBytes() : undefined) ?? encoded(valueCodec, value),
         timestampMs,
         headers,
       })

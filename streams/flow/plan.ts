@@ -31,6 +31,8 @@ export interface InputPlan {
   /** The topic's place among the records of one millisecond. */
   readonly rank: number
   readonly isTable: boolean
+  /** Whether values need no decoding, because the application wrote them and does not use them. */
+  readonly skipsValues: boolean
   /** Whether later lanes wait until the topic has been read to its end. */
   readonly isUnordered: boolean
   /**
@@ -218,6 +220,11 @@ function inputPlanner(
       lane: stageOf(first).lane,
       rank: Math.min(ranked.indexOf(topic), 0xff),
       isTable: first.store !== undefined,
+      skipsValues:
+        first.source!.isOwn &&
+        flow.takers(first).every(({ node }) => {
+          return node.ignoresValues && flow.takers(node).every(({ edge }) => edge.port !== 'late')
+        }),
       isUnordered: isUnordered(first),
       isReadAhead: isUnordered(first) && nodes.length === 1,
       isSorted,

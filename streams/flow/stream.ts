@@ -559,6 +559,10 @@ export class Flow {
     return node
   }
 
+  #addSum(node: Node, fold: Fold): Node {
+    return this.#add(Object.assign(node, { ignoresValues: fold === COUNT }))
+  }
+
   /** Writes to a repartition topic and returns the node that reads it. */
   #repartition(from: Edge, topic: Topic<unknown, unknown>, keyOf?: Change): Node {
     this.#add(sink(from, topic, true, keyOf))
@@ -621,7 +625,7 @@ export class Flow {
     const sumsOf = (input: Edge, detail: Detail = {}) => {
       return this.#sums((name, fold, codec) => {
         const store = { ...this.#store('table', name, keyOf(from, name), codec), ...detail }
-        return this.#tableOf(this.#add(aggregate(input, store, fold)), store.key, codec)
+        return this.#tableOf(this.#addSum(aggregate(input, store, fold), fold), store.key, codec)
       }, from.value)
     }
     return {
@@ -679,7 +683,7 @@ export class Flow {
           : windows.kind === 'sliding'
             ? aggregateSlidingWindows(from, store, fold)
             : aggregateSessions(from, store, windows, fold as SessionFold)
-      return this.#windowsOf(this.#add(made), store.key, codec)
+      return this.#windowsOf(this.#addSum(made, fold), store.key, codec)
     }, from.value)
   }
 

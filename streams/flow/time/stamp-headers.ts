@@ -12,6 +12,7 @@ import { Moment, type WallMs } from './stamp.ts'
 
 const ORDER = 'odradek.order'
 const LOOP = 'odradek.loop'
+const ORDER_BYTES = Buffer.from(ORDER)
 const MARK = 0x23
 const SEEN_AT = 1
 const MS_AT = 9
@@ -29,16 +30,22 @@ function encoded(prefix: string, { ms, tie, seenMs }: Moment): Buffer {
 }
 
 /** The clock of another machine can be ahead, so a record is never seen later than it arrived. */
-function decoded(bytes: Buffer, at: number, arrivedMs: WallMs): Moment | undefined {
-  if (bytes[at] !== MARK || bytes.length < at + TIE_AT) return undefined
+function decoded(bytes: Buffer, at: number, end: number, arrivedMs: WallMs): Moment | undefined {
+  if (end < at + TIE_AT || bytes[at] !== MARK) return undefined
   const seenMs = Math.min(arrivedMs, bytes.readDoubleBE(at + SEEN_AT))
-  return new Moment(bytes.readDoubleBE(at + MS_AT), bytes.toString('latin1', at + TIE_AT), seenMs)
+  return new Moment(
+    bytes.readDoubleBE(at + MS_AT),
+    bytes.toString('latin1', at + TIE_AT, end),
+    seenMs,
+  )
 }
 
 /** Stamps a record for a repartition topic. */
 export function withStamp(record: ProducerRecord, moment: Moment): ProducerRecord {
-  const headers = [...(record.headers ?? []), { key: ORDER, value: encoded('', moment) }]
-  if (moment.ms !== record.timestampMs) {
+  const { timestampMs, headers: own = [] } = record
+  const stamp = { key: ORDER, value: encoded('', moment) }
+  const headers = own.length === 0 ? [stamp] : [...own, stamp]
+  if (moment.ms !== timestampMs) {
     headers.push({ key: ORDER, value: Buffer.from(String(moment.ms)) })
   }
   return { ...record, headers }
@@ -46,16 +53,26 @@ export function withStamp(record: ProducerRecord, moment: Moment): ProducerRecor
 
 /** Returns the stamp of a repartitioned record. Its tie is empty if version 0.1 wrote it. */
 export function stampOf(reader: BatchReader, arrivedMs: WallMs): Moment {
-  const headers = reader.headers()
-  let ms: number | undefined
-  for (let at = headers.length - 1; at >= 0 && headers[at]!.key === ORDER; at--) {
-    const value = headers[at]!.value ?? Buffer.alloc(0)
-    const moment = decoded(value, 0, arrivedMs)
-    // Version 0.1 removes only the last header, so a stamp with another time was passed on by it.
-    if (moment !== undefined && moment.ms === (ms ?? reader.timestampMs)) return moment
-    ms ??= Number(value) || reader.timestampMs
+  const { bytes, cursor, timestampMs } = reader
+  // Version 0.1 removes only the last header, so a stamp with another time was passed on by it.
+  let stamp: Moment | undefined
+  let ms = timestampMs
+  cursor.firstHeader()
+  for (let left = cursor.headerCount; left > 0; left--) {
+    cursor.nextHeader()
+    const { headerValueStart: at, headerValueLength: length } = cursor
+    ms = timestampMs
+    if (!isOrder(bytes, cursor.headerKeyStart, cursor.headerKeyLength)) stamp = undefined
+    else if (length > 0 && bytes[at] === MARK) stamp = decoded(bytes, at, at + length, arrivedMs)
+    else if (length > 0) ms = Number(bytes.toString('latin1', at, at + length)) || timestampMs
   }
-  return new Moment(ms ?? reader.timestampMs, '', arrivedMs)
+  return stamp?.ms === ms ? stamp : new Moment(ms, '', arrivedMs)
+}
+
+function isOrder(bytes: Buffer, at: number, length: number): boolean {
+  if (length !== ORDER_BYTES.length) return false
+  for (let i = 0; i < length; i++) if (bytes[at + i] !== ORDER_BYTES[i]) return false
+  return true
 }
 
 /** Identifies a topic that an application both writes and reads. */
@@ -85,7 +102,7 @@ export function loopStampOf(
   if (last?.key !== LOOP || last.value === null) return undefined
   const at = last.value.indexOf(MARK)
   const [text, own] = [last.value.toString('latin1', 0, at), `${app},${topic},`]
-  const moment = decoded(last.value, at, arrivedMs)
+  const moment = decoded(last.value, at, last.value.length, arrivedMs)
   return text.startsWith(own) && moment ? { loops: text.slice(own.length), moment } : undefined
 }
 
