@@ -206,6 +206,19 @@ export async function prepareNode(major: number): Promise<string> {
   return join(directory, 'node_modules', name, 'bin/node')
 }
 
+/** Builds a commit of this repository, and returns the path of its `odradek` command. */
+export async function prepareRelease(commit: string): Promise<string> {
+  requireCommands('git', 'tar')
+  const directory = await cached(`release-${commit}`, [], async (cwd) => {
+    const archive = join(cwd, 'sources.tar')
+    await mustRun('git', ['archive', '--output', archive, commit], { cwd: dirname(COMPAT_SOURCES) })
+    await mustRun('tar', ['xf', archive], { cwd })
+    await mustRun('npm', ['ci', '--no-audit', '--no-fund'], { cwd })
+    await mustRun('npm', ['run', 'build'], { cwd })
+  })
+  return join(directory, 'dist/node/odradek.cjs')
+}
+
 /** Returns a Node binary of at least 22.22 and the directory that has @platformatic/kafka. */
 export async function prepareNode22(): Promise<{ node: string; directory: string }> {
   const names = ['package.json', 'package-lock.json', 'driver.mjs', 'mechanisms.mjs']

@@ -27,6 +27,9 @@ export interface Exchange {
 
 export interface Fixture {
   readonly release: string
+  readonly format: number
+  /** The result of `contentsOf`. */
+  readonly contents: unknown
   readonly clean: Files
   readonly killed: Files
   /** In the order in which they were sent. */

@@ -1,11 +1,9 @@
 /**
- * Creates the upgrade fixture for the current code. The release script runs it.
+ * Creates the upgrade fixture for the current code, or for one of `RELEASES`. The release script
+ * runs it.
  *
- *   node dist/chaos-tests/upgrade/make.js FILE
+ *   node dist/chaos-tests/upgrade/make.js FILE [RELEASE]
  */
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { Cluster } from '../../client/cluster.ts'
 import { Consumer } from '../../client/consumer.ts'
 import { check } from '../../client/errors.ts'
@@ -13,9 +11,13 @@ import { GroupMember } from '../../client/group-member.ts'
 import { Producer } from '../../client/producer.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { VERSION } from '../../node/version.ts'
+import { prepareServer } from '../cluster/processes.ts'
+import { prepareRelease } from '../cluster/toolchains.ts'
+import { contentsOf, fill, firstUserFor, settingsFor } from './contents.ts'
 import { Tap } from './exchange.ts'
-import { type Files, readFiles, writeFixture } from './fixture.ts'
-import { clientOf, startNode } from './node.ts'
+import { type Fixture, readFiles, writeFixture } from './fixture.ts'
+import { clientOf } from './node.ts'
+import { PREVIOUS_RELEASE, RELEASES, type Release } from './releases.ts'
 
 const TIMEOUT_MS = 10_000
 const PARTITIONS = 2
@@ -74,13 +76,23 @@ async function read(cluster: Cluster): Promise<void> {
   await member.close()
 }
 
-async function make(directory: string) {
+async function make(release: Release | undefined): Promise<Fixture> {
+  const { format } = release ?? PREVIOUS_RELEASE
   const tap = new Tap()
   await tap.listen()
-  const node = await startNode(directory, tap.port)
-  tap.targetPort = node.endpoints[0]!.port
-  let killed: Files
+  const node = await prepareServer({
+    peer: 'odradek',
+    program: release && (await prepareRelease(release.commit)),
+    properties: {
+      ...settingsFor(format),
+      ...firstUserFor(format),
+      'advertised.listeners': `PLAINTEXT://127.0.0.1:${tap.port}`,
+    },
+  })
+  tap.targetPort = node.ports.kafka
   try {
+    await node.start()
+    await fill(node.bootstrap, format)
     const writer = clientOf(tap.port)
     await makeTopics(writer)
     tap.isKeeping = true
@@ -92,22 +104,26 @@ async function make(directory: string) {
     const reader = clientOf(tap.port)
     await read(reader)
     await reader.close()
-    killed = readFiles(directory)
-  } finally {
+    tap.isKeeping = false
+    const contents = await contentsOf(node.bootstrap, format)
+    await node.kill()
+    const killed = readFiles(node.dataDirectory)
+    await node.start()
     await node.stop()
+    const clean = readFiles(node.dataDirectory)
+    const { exchanges } = tap
+    return { release: release?.name ?? VERSION, format, clean, killed, exchanges, contents }
+  } finally {
+    await node.remove()
     await tap.close()
   }
-  return { release: VERSION, clean: readFiles(directory), killed, exchanges: tap.exchanges }
 }
 
-const [file] = process.argv.slice(2)
-if (file === undefined) {
-  process.stderr.write('usage: node dist/chaos-tests/upgrade/make.js FILE\n')
+const [file, name] = process.argv.slice(2)
+const release = RELEASES.find((one) => one.name === name)
+if (file === undefined || (name !== undefined && release === undefined)) {
+  const names = RELEASES.map((one) => one.name).join('|')
+  process.stderr.write(`usage: node dist/chaos-tests/upgrade/make.js FILE [${names}]\n`)
   process.exit(2)
 }
-const directory = mkdtempSync(join(tmpdir(), 'odradek-fixture-'))
-try {
-  writeFixture(await make(directory), file)
-} finally {
-  rmSync(directory, { recursive: true, force: true })
-}
+writeFixture(await make(release), file)

@@ -7,6 +7,7 @@ import { Cluster } from '../../client/cluster.ts'
 import { nodeSettings } from '../../config/testing/node-settings.ts'
 import { Node } from '../../node/node.ts'
 import { GrpcRpc } from '../../proto/rpc.ts'
+import { settingsFor } from './contents.ts'
 
 export const CLIENT_ID = 'upgrade'
 
@@ -16,14 +17,8 @@ const world = realWorld({
   rpc: new GrpcRpc({ clock: realClock }),
 })
 
-/** `advertisedPort` defaults to the port on which the node listens. */
-export function startNode(directory: string, advertisedPort?: number): Promise<Node> {
-  const settings = nodeSettings({
-    'log.dirs': directory,
-    ...(advertisedPort !== undefined && {
-      'advertised.listeners': `PLAINTEXT://127.0.0.1:${advertisedPort}`,
-    }),
-  })
+export function startNode(directory: string, format: number): Promise<Node> {
+  const settings = nodeSettings({ 'log.dirs': directory, ...settingsFor(format) })
   return Node.start(world, settings, (error) => {
     throw error
   })

@@ -6,9 +6,11 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Producer } from '../../client/producer.ts'
+import { contentsOf, expectFirstUser, runJobs } from './contents.ts'
 import { keyOf, meaningOf, requestOf, sendAgain } from './exchange.ts'
 import { FIXTURES, type Fixture, readFixture, writeFiles } from './fixture.ts'
 import { clientOf, startNode } from './node.ts'
+import { RELEASES } from './releases.ts'
 
 const PRODUCE = 0
 const FETCH = 1
@@ -43,6 +45,10 @@ async function assertSameResponses(port: number, frames: readonly Frames[]): Pro
 }
 
 describe('chaos-tests/upgrade', () => {
+  it('has a fixture of every release', () => {
+    for (const { name } of RELEASES) assert.ok(readdirSync(FIXTURES).includes(`${name}.json.gz`))
+  })
+
   for (const file of readdirSync(FIXTURES)) {
     for (const how of ['clean', 'killed'] as const) {
       it(`takes over from ${file.replace('.json.gz', '')}, ${how}`, async () => {
@@ -51,7 +57,7 @@ describe('chaos-tests/upgrade', () => {
         assert.ok(frames.length >= EXCHANGES_MIN, `${frames.length} exchanges`)
         const directory = mkdtempSync(join(tmpdir(), 'odradek-upgrade-'))
         writeFiles(fixture[how], directory)
-        const node = await startNode(directory)
+        const node = await startNode(directory, fixture.format)
         const { port } = node.endpoints[0]!
         const client = clientOf(port)
         try {
@@ -68,6 +74,11 @@ describe('chaos-tests/upgrade', () => {
             { value: Buffer.from('more'), partition: 0 },
           ])
           assert.equal(more?.offset, 40)
+          const brokers = `127.0.0.1:${port}`
+          assert.deepEqual(await contentsOf(brokers, fixture.format), fixture.contents)
+          await expectFirstUser(brokers, fixture.format)
+          if (fixture.format >= 3)
+            assert.deepEqual(await runJobs(brokers, ['new']), ['waiting', 'new'])
         } finally {
           await client.close()
           await node.stop()

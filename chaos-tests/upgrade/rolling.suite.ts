@@ -1,0 +1,125 @@
+/** Upgrades and rolls back real processes one at a time, while clients keep working. */
+import assert from 'node:assert/strict'
+import { skip } from '../../base/testing/skip.ts'
+import { until } from '../../base/testing/until.ts'
+import { connect, json, string, topic } from '../../client/client.ts'
+import { sleep } from '../cluster/processes.ts'
+import { ServerGroup, waitUntilInSync } from '../cluster/server-group.ts'
+import { prepareRelease, Unavailable } from '../cluster/toolchains.ts'
+import {
+  contentsOf,
+  expectFirstUser,
+  fill,
+  firstUserFor,
+  runJobs,
+  settingsFor,
+} from './contents.ts'
+import { clientOf } from './node.ts'
+import { PREVIOUS_RELEASE, RELEASES, type Release } from './releases.ts'
+
+const numbers = topic('numbers', { key: string, value: json<number>() })
+const copies = topic('copies', { key: string, value: json<number>() })
+const LIMIT_MS = 90_000
+
+/** Sends numbers, and copies them in transactions, until `check` is called. */
+async function startTraffic(brokers: string) {
+  const client = await connect({ brokers, handleSignals: false, log: () => {} })
+  await client.admin.createTopics([numbers, copies], { partitions: 3 })
+  const producer = client.transactional('copier')
+  const copier = await client.consumeBatches(numbers, { group: 'copier' }, (batch) => {
+    return producer.transaction(async (tx) => {
+      await tx.send(
+        copies,
+        batch.records.map(({ key, value }) => ({ key, value })),
+      )
+      await tx.commitOffsets(batch)
+    })
+  })
+  const seen: number[] = []
+  const reader = await client.consume(copies, { group: 'reader' }, ({ value }) => seen.push(value!))
+  let [count, isOver] = [0, false]
+  const sending = (async () => {
+    for (; !isOver; count++) {
+      await client.send(numbers, { key: `k${count % 9}`, value: count })
+      await sleep(10)
+    }
+  })()
+  const failed = Promise.race([sending, copier.done, reader.done])
+  failed.catch(() => {})
+  return {
+    async expectProgress() {
+      const goal = count + 20
+      const isMet = () => seen.includes(goal)
+      await Promise.race([failed, until('records flow', isMet, { timeoutMs: LIMIT_MS })])
+    },
+    async check() {
+      isOver = true
+      await sending
+      await until('all are copied', () => new Set(seen).size === count, { timeoutMs: LIMIT_MS })
+      const values = []
+      for await (const { value } of client.read(copies, { until: 'latest' })) values.push(value!)
+      assert.deepEqual(
+        values.sort((a, b) => a - b),
+        [...Array(count).keys()],
+      )
+    },
+    [Symbol.asyncDispose]() {
+      isOver = true
+      return client.close()
+    },
+  }
+}
+
+async function untilInSync(group: ServerGroup): Promise<void> {
+  const cluster = clientOf(group.nodes[0]!.ports.kafka)
+  await waitUntilInSync(cluster, null, LIMIT_MS).finally(() => cluster.close())
+}
+
+describe('chaos-tests/upgrade: real processes', function () {
+  this.timeout('15m')
+  let group: ServerGroup | undefined
+  afterEach(() => group?.remove())
+
+  const start = async (test: Mocha.Context, { commit, format }: Release) => {
+    const program = await prepareRelease(commit).catch((error) => {
+      return error instanceof Unavailable ? skip(test, error.message) : Promise.reject(error)
+    })
+    const properties = { ...settingsFor(format), ...firstUserFor(format) }
+    group = await ServerGroup.start({ peer: 'odradek', count: 3, program, properties })
+    await fill(group.bootstrap, format)
+    for (const { options } of group.nodes) delete options.properties!['sasl.first.users']
+    return { group, program, contents: await contentsOf(group.bootstrap, format) }
+  }
+
+  it(`upgrades from ${PREVIOUS_RELEASE.name}, rolls back and upgrades again`, async function () {
+    const { group, program, contents } = await start(this, PREVIOUS_RELEASE)
+    const { bootstrap, nodes } = group
+    await using traffic = await startTraffic(bootstrap)
+    for (const [round, next] of [undefined, program, undefined].entries()) {
+      for (const [at, node] of nodes.entries()) {
+        await node.stop()
+        node.options.program = next
+        await node.start()
+        await untilInSync(group)
+        await traffic.expectProgress()
+        assert.deepEqual(await contentsOf(bootstrap, PREVIOUS_RELEASE.format), contents)
+        const job = `${round} ${at}`
+        assert.deepEqual(await runJobs(bootstrap, [job], ['waiting']), ['waiting', job])
+      }
+    }
+    await traffic.check()
+    await expectFirstUser(bootstrap, PREVIOUS_RELEASE.format)
+  })
+
+  for (const release of RELEASES.slice(0, -1)) {
+    it(`upgrades from ${release.name} with a full stop`, async function () {
+      const { group, contents } = await start(this, release)
+      await group.stop()
+      for (const node of group.nodes) node.options.program = undefined
+      await group.start()
+      await untilInSync(group)
+      assert.deepEqual(await contentsOf(group.bootstrap, release.format), contents)
+      await expectFirstUser(group.bootstrap, release.format)
+    })
+  }
+})

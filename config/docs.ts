@@ -1,4 +1,0 @@
-/** `node dist/config/docs.js`: prints the page that documents all settings. */
-import { configurationPage } from './page.ts'
-
-process.stdout.write(configurationPage())
