@@ -1,6 +1,6 @@
 /** Builds the command-line program from its commands. */
 import { Command } from 'commander'
-import { VERSION } from '../node/version.ts'
+import { REVISION, VERSION } from '../node/version.ts'
 import { EXIT } from './client/session.ts'
 import { addOptionChecks } from './option-checks.ts'
 
@@ -49,7 +49,11 @@ Exit codes: 0 ok, 1 failure, 2 usage, 3 cannot connect, 4 not found, 5 timeout, 
 export async function makeProgram(name = ''): Promise<Command> {
   const program = new Command('odradek')
     .description('A Kafka-compatible event streaming platform that needs only Node.js')
-    .version(VERSION, '-V, --version', 'Print the version number')
+    .version(
+      REVISION === '' ? VERSION : `${VERSION} (${REVISION})`,
+      '-V, --version',
+      'Print the version and the revision',
+    )
     .helpOption('-h, --help', 'Show this help')
     .helpCommand('help [command]', 'Show help for a command')
     .addHelpText('after', EXAMPLES)

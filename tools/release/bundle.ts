@@ -1,5 +1,6 @@
 /** The bundling step of `npm run build`, which runs after the compiler. */
-import { chmodSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { chmodSync, existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { isUpToDate } from './up-to-date.ts'
@@ -14,5 +15,9 @@ if (!isUpToDate(ROOT)) {
   await writeLibraries(ROOT)
   await writeProgram(ROOT) // must be last: its mtime marks the build as up to date
 }
-// Container images, and links that npm made for earlier versions, run this file directly.
+if (existsSync(join(ROOT, '.git'))) {
+  const { status, stdout } = spawnSync('git', ['rev-parse', '--short=12', 'HEAD'], { cwd: ROOT })
+  if (status === 0) writeFileSync(join(ROOT, 'dist/node/revision'), stdout)
+}
+// Container images run this file directly.
 chmodSync(join(ROOT, 'dist/node/odradek.cjs'), 0o755)

@@ -15,7 +15,6 @@ import { problemsWith } from './changelog.ts'
 
 const TARGET = join(ROOT, 'dist/release')
 /** Read by node/version.ts. It exists only in the package, because a clone's revision changes. */
-const REVISION_FILE = 'dist/node/revision'
 const FIXTURES = 'chaos-tests/upgrade/fixtures'
 const say = (line: string) => process.stdout.write(`${line}\n`)
 
@@ -37,14 +36,12 @@ async function problems(version: string): Promise<string[]> {
 async function make(version: string): Promise<void> {
   rmSync(TARGET, { recursive: true, force: true })
   mkdirSync(TARGET, { recursive: true })
-  writeFileSync(join(ROOT, REVISION_FILE), await must('git', ['rev-parse', 'HEAD']))
   const packed = await must('npm', [
     'pack',
     '--ignore-scripts',
     '--json',
     `--pack-destination=${TARGET}`,
   ])
-  rmSync(join(ROOT, REVISION_FILE))
   const [{ filename }] = JSON.parse(packed) as [{ filename: string }]
   const bill = `odradek-${version}.cdx.json`
   writeFileSync(join(TARGET, bill), await billOfMaterials())
