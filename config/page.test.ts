@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { UserError } from '../base/errors.ts'
 import { BROKER_SETTINGS } from './broker-settings.ts'
 import { loadSettings } from './load.ts'
@@ -7,17 +6,6 @@ import { configurationPage, REJECTED } from './page.ts'
 import { complaintOf } from './settings.ts'
 
 describe('config/page', () => {
-  it('matches the committed docs/reference/configuration.md', () => {
-    const committed = readFileSync(
-      new URL('../../docs/reference/configuration.md', import.meta.url),
-      'utf8',
-    )
-    assert.ok(
-      committed === configurationPage(),
-      'run node dist/config/docs.js > docs/reference/configuration.md',
-    )
-  })
-
   it('names every setting of a node', () => {
     const page = configurationPage()
     for (const { name } of BROKER_SETTINGS) assert.ok(page.includes(`\`${name}\``), name)

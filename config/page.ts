@@ -34,7 +34,7 @@ Some of Kafka's settings [have no effect](#broker-settings-that-have-no-effect),
 [rejected](#broker-settings-that-are-rejected).
 
 This page is generated from the tables in \`config/\`. After you change them, run
-\`npm run build && node dist/config/docs.js > docs/reference/configuration.md\`.
+\`npm run docs:write\`.
 `
 
 const DYNAMIC = `The "Dynamic" column says whether a setting can be changed at runtime: *no*, for

@@ -118,7 +118,6 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['streams/watchdog/watchdog.ts', 'node:worker_threads setInterval', 'threads are not simulated'],
   ['streams/watchdog/watchdog-thread.ts', '*', 'the entry point of a thread'],
   ['streams/state/', 'node:os', 'tests of real stores: temporary directories'],
-  ['config/docs.ts', '*', 'the entry point that generates the settings page'],
   ['docs/examples/', 'process.argv', 'programs that take the brokers as an argument'],
   ['bench/', '*', 'measures real processes'],
   ['tools/', '*', 'programs that build, test and check the repository'],

@@ -12,6 +12,7 @@ const OTHER_SCRIPTS: Readonly<Record<string, string>> = {
   format: 'changes the sources',
   coverage: 'repeats `npm test`, and has no threshold',
   sbom: 'prints a file',
+  'docs:write': 'changes the manual',
   release: 'writes a release',
   bench: 'measures, and has no threshold',
   clean: 'deletes the build',

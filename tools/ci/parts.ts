@@ -105,8 +105,9 @@ export const PARTS: readonly Part[] = [
   { name: 'queue', description: 'Job queues', suites: /^chaos-tests\/queue\// },
   {
     name: 'examples',
-    description: 'The printed examples, in a new project on each supported Node.js version',
+    description: "The printed examples on each supported Node.js version, and the manual's site",
     suites: /^tools\/docs\//,
+    commands: ['npm run docs:site'],
   },
   {
     name: 'suites',

@@ -4,15 +4,14 @@
  * the broker is replaced. The runtimes come from npm, so the suite needs Linux on x64.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
-import { until } from '../../base/testing/until.ts'
 import { startCluster } from '../../node/testing/cluster.ts'
 import { must, ROOT, run } from '../deploy/tools.ts'
 import { commandFor, type Example, printedExamples } from './examples.ts'
+import { PRINTED_BROKER, Program, type Project } from './program.ts'
+import { followTutorial, TUTORIAL } from './tutorial.ts'
 
 /** What the page promises of an example that talks to a running cluster. */
 interface Scenario {
@@ -29,6 +28,8 @@ const ORDER = 'produce orders -k ann {"user":"ann","amount":1200}'
 /** An example that is not listed here must exit with code 0. */
 const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'hello.mts': { output: /^ann: hello$/m },
+  'count.mts': { input: ['produce greetings hello -k ann'], topic: 'totals', output: /^1$/m },
+  'jobs.mts': { output: /^mailing ann@example\.com$/m },
   'billing.mts': { topic: 'invoices', output: /"total":144/, afterInterrupt: /^$/ },
   'shout.mts': { input: ['produce words hello'], topic: 'shouts', output: /^HELLO$/m },
   'nest.mts': { output: /^billing 120$/m, afterInterrupt: /^stopped$/m },
@@ -49,7 +50,6 @@ const SCENARIOS: Readonly<Record<string, Scenario>> = {
     output: /^7$/m,
   },
 }
-const PRINTED_BROKER = 'localhost:9092'
 const NODE_MAJORS = [20, 22, 24]
 const OTHER_RUNTIMES = [
   ['Bun', '@oven/bun-linux-x64', 'bin/bun'],
@@ -100,9 +100,10 @@ describe('tools/docs/examples', function () {
         assert.ok(version.startsWith(`${major}.`), version)
         project = { cwd: await newProject(`node-${major}`, env), env, version }
       })
-      for (const example of printedExamples()) {
+      for (const example of printedExamples().filter(({ page }) => page !== TUTORIAL)) {
         it(`${example.page}: ${example.file}`, () => check(example, project))
       }
+      it(TUTORIAL, () => followTutorial(project))
     })
   }
 
@@ -121,12 +122,6 @@ describe('tools/docs/examples', function () {
   }
 })
 
-interface Project {
-  readonly cwd: string
-  readonly env: NodeJS.ProcessEnv
-  readonly version: string
-}
-
 async function check(example: Example, project: Project): Promise<void> {
   const { file, code, packages } = example
   if (packages.length > 0) await must('npm', ['install', ...packages], project)
@@ -140,38 +135,13 @@ async function check(example: Example, project: Project): Promise<void> {
   }
   const odradek = (line: string) => ['odradek', ...line.split(' '), '-b', cluster!.bootstrap]
   for (const line of scenario.input ?? []) await must('npx', odradek(line), project)
-  // The example gets its own process group, because npx does not pass signals on.
-  const env = {
-    ...process.env,
-    ...project.env,
-    XDG_CACHE_HOME: mkdtempSync(join(project.cwd, 'cache-')),
-  }
-  const child = spawn(command!, args, { cwd: project.cwd, env, detached: true })
-  const closed = once(child, 'close')
-  let [stdout, stderr] = ['', '']
-  child.stdout.on('data', (chunk: Buffer) => {
-    stdout += chunk
-  })
-  child.stderr.on('data', (chunk: Buffer) => {
-    stderr += chunk
-  })
+  await using program = new Program(project, [command!, ...args])
   const consume = odradek(`consume ${scenario.topic} --from-beginning --exit`)
-  try {
-    await until(
-      () => `${file} gives ${scenario.output}:\n${stdout}${stderr}`,
-      async () => {
-        assert.ok(!child.exitCode, stderr)
-        const output = scenario.topic ? (await run('npx', consume, project)).stdout : stdout
-        return scenario.output.test(output)
-      },
-    )
-    if (scenario.afterInterrupt === undefined) return
-    process.kill(-child.pid!, 'SIGINT')
-    await closed
-    assert.match(stdout, scenario.afterInterrupt)
-    assert.doesNotMatch(stderr, /Error/)
-  } finally {
-    if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid!, 'SIGKILL')
-    await closed
-  }
+  await program.until(scenario.output, async () => {
+    return scenario.topic ? (await run('npx', consume, project)).stdout : program.stdout
+  })
+  if (scenario.afterInterrupt === undefined) return
+  await program.interrupt()
+  assert.match(program.stdout, scenario.afterInterrupt)
+  assert.doesNotMatch(program.stderr, /Error/)
 }

@@ -16,6 +16,7 @@ export interface Example {
 }
 
 const BLOCK = /^```(\w*)\n([\s\S]*?)^```$/gm
+const DECLARATIONS = /^reference.types./
 const LANGUAGES = ['ts', 'js', 'typescript', 'javascript']
 const INSTRUCTION =
   /as `([\w.-]+\.m[jt]s)` and run `([^`]+)`(?: \(before Node\.js ([\d.]+), .*?`(npx [^`]+)`\))?/
@@ -23,7 +24,9 @@ const INSTRUCTION =
 /** Throws if the text before an example does not say how to save and run it. */
 export function printedExamples(): Example[] {
   const docs = readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
-  const pages = docs.filter((name) => name.endsWith('.md')).map((name) => `docs/${name}`)
+  const pages = docs
+    .filter((name) => name.endsWith('.md') && !DECLARATIONS.test(name))
+    .map((name) => `docs/${name}`)
   return ['README.md', ...pages.sort()].flatMap(examplesOf)
 }
 

@@ -24,7 +24,7 @@ metrics for replica fetch requests, because a leader streams records to its foll
 \`odradek_replica_lag_seconds\` to monitor replication.
 
 This page is generated from the definitions in \`http/metrics/\`. After changing them, run
-\`npm run build && node dist/tools/docs/write.js\`.
+\`npm run docs:write\`.
 
 | Family | Type | Meaning |
 | --- | --- | --- |

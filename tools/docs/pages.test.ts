@@ -1,14 +1,14 @@
 /** Checks the links in the docs, and that generated pages and files are up to date. */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { planNodes } from '../../cli/dev/dev-node.ts'
 import { loadSettings } from '../../config/load.ts'
 import { registry } from '../../kafka/api/registry.ts'
 import { chartFiles } from '../deploy/chart-files.ts'
 import { chartSum } from '../deploy/chart-sum.ts'
-import { metricsPage } from './metrics-page.ts'
-import { protocolPage } from './protocol-page.ts'
+import { generatedPages } from './generated-pages.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const read = (path: string) => readFileSync(`${ROOT}${path}`, 'utf8')
@@ -69,11 +69,19 @@ describe('tools/docs/pages', () => {
     }
   })
 
-  it('docs/reference/protocol.md lists the APIs that are served', () => {
-    assert.equal(
-      read('docs/reference/protocol.md'),
-      protocolPage(),
-      'run node dist/tools/docs/write.js',
+  it('generated pages match the code', async () => {
+    for (const [path, text] of await generatedPages())
+      assert.equal(read(path), text, `${path}: run npm run docs:write`)
+  })
+
+  it('every page is linked from an index', () => {
+    const linked = PAGES.filter((page) => page.endsWith('/README.md')).flatMap((index) =>
+      [...read(index).matchAll(/\]\(([^)#]+)/g)].map(([, to]) => posix.join(index, '..', to!)),
+    )
+    const pages = pagesBelow('docs').filter((page) => page !== 'docs/README.md')
+    assert.deepEqual(
+      pages.filter((page) => !linked.includes(page)),
+      [],
     )
   })
 
@@ -82,14 +90,6 @@ describe('tools/docs/pages', () => {
     assert.ok(
       page.includes(`[${registry.length} APIs](../reference/protocol.md)`),
       `${registry.length} APIs`,
-    )
-  })
-
-  it('docs/reference/metrics.md lists the families of /metrics', () => {
-    assert.equal(
-      read('docs/reference/metrics.md'),
-      metricsPage(),
-      'run node dist/tools/docs/write.js',
     )
   })
 

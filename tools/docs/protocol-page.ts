@@ -15,7 +15,7 @@ This page lists the Kafka APIs and versions that Odradek supports, the ACLs that
 and the cases in which Odradek deliberately behaves differently from Kafka.
 
 It is generated from \`kafka/api/registry.ts\`. After you change an API, run
-\`npm run build && node dist/tools/docs/write.js\`.
+\`npm run docs:write\`.
 
 ## Supported APIs
 

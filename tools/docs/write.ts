@@ -1,12 +1,10 @@
-/**
- * Writes docs/reference/protocol.md and docs/reference/metrics.md: run `node
- * dist/tools/docs/write.js`.
- */
-import { writeFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
-import { metricsPage } from './metrics-page.ts'
-import { protocolPage } from './protocol-page.ts'
+/** `npm run docs:write`: writes the generated pages of the manual. */
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { ROOT } from '../test/files.ts'
+import { generatedPages } from './generated-pages.ts'
 
-const DOCS = fileURLToPath(new URL('../../../docs/reference/', import.meta.url))
-writeFileSync(`${DOCS}protocol.md`, protocolPage())
-writeFileSync(`${DOCS}metrics.md`, metricsPage())
+for (const [path, text] of await generatedPages()) {
+  mkdirSync(dirname(join(ROOT, path)), { recursive: true })
+  writeFileSync(join(ROOT, path), text)
+}

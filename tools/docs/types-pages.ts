@@ -1,0 +1,61 @@
+/** Generates a page for each library from the type declarations that the package ships. */
+import { readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { ROOT } from '../test/files.ts'
+import { generatedFrom } from './markdown.ts'
+
+/** The entry point and the guide of each library. */
+const LIBRARIES = {
+  client: ['client/client', 'client'],
+  queue: ['queue/queue', 'queue'],
+  schemas: ['schemas/schemas', 'schemas'],
+  streams: ['streams/app', 'streams'],
+  'streams/testing': ['streams/testing/driver', 'streams'],
+  testing: ['http/testing/start-cluster', 'embedding'],
+} as const
+/** The compiler starts each top-level statement in the first column, after its comment. */
+const STATEMENT = /^(?:\/\*\*(?:(?!\*\/)[\s\S])*\*\/\n)?(\w.*(?:\n[ }\])>].*)*)/gm
+const DECLARED = /^export (?:declare )?(?:abstract )?(?:interface|type|function|class|const) (\w+)/
+const FORWARDED = /^export (?:type )?(?:\*|\{([^}]*)\}) from '(.*)\.ts'/
+
+/** Returns the pages by their paths below docs/reference. */
+export function typesPages(): [path: string, text: string][] {
+  return Object.entries(LIBRARIES).map(([name, [entry, guide]]) => {
+    const sections = [...exportsOf(entry)]
+      .sort(([a], [b]) => a.localeCompare(b, 'en'))
+      .map(([symbol, text]) => `## ${symbol}\n\n\`\`\`ts\n${text}\n\`\`\`\n`)
+    const head = `# Types of odradek/${name}
+
+This page lists what \`odradek/${name}\` exports.
+The [guide](../../build/${guide}.md) explains how to use it.
+${generatedFrom(`${entry}.ts`)}
+`
+    return [`types/${name.replace('/', '-')}.md`, [head, ...sections].join('\n')]
+  })
+}
+
+/** Returns the declaration of each name that a module exports. */
+function exportsOf(module: string): Map<string, string> {
+  const found = new Map<string, string>()
+  const source = readFileSync(join(ROOT, 'dist', `${module}.d.ts`), 'utf8').replaceAll('\r', '')
+  for (const [whole, statement] of source.matchAll(STATEMENT)) {
+    const name = DECLARED.exec(statement!)?.[1]
+    const [, names, path] = FORWARDED.exec(statement!) ?? []
+    if (name !== undefined) {
+      const text = whole.replace(/^export (declare )?/m, '').replace(/^ +#private;\n/m, '')
+      found.set(name, found.has(name) ? `${found.get(name)}\n${text}` : text)
+    }
+    if (path === undefined) continue
+    const other = exportsOf(join(dirname(module), path))
+    for (const one of names?.match(/\w[\w ]*/g) ?? other.keys()) {
+      const [inner, outer = inner] = one
+        .trim()
+        .replace(/^type /, '')
+        .split(' as ')
+      const text = other.get(inner!)
+      if (text === undefined) throw new Error(`${path} does not declare ${inner}`)
+      found.set(outer!, text.replace(new RegExp(`\\b${inner}\\b`), outer!))
+    }
+  }
+  return found
+}
