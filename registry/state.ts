@@ -96,12 +96,19 @@ export class RegistryState {
   deactivate(): void {}
 
   #setSchema(id: number, value: Schema | Retired): void {
+    // Mutation test: registry-forgets-deleted-id
     this.highestId = Math.max(this.highestId, id)
     this.#index(this.schema(id), 'remove')
     if ('text' in value) {
       const { format, hash, guid, metadata } = value
+      // A spread here would make each object much larger, and slower to build.
       this.#schemas.set(id, {
-        ...{ id, format, hash, guid, metadata, sizeBytes: sizeOf(value) },
+        id,
+        format,
+        hash,
+        guid,
+        metadata,
+        sizeBytes: sizeOf(value),
         text: this.#role === 'copy' ? value.text : '',
         references: value.references.length === 0 ? NONE : value.references,
         normalHash: value.normalHash === hash ? hash : value.normalHash,

@@ -119,7 +119,7 @@ describe('operations/schema-registry: three nodes', function () {
   before(async () => {
     cluster = await startRegistryGroup({ peer: 'odradek', count: 3 })
   })
-  after(() => cluster.group.remove())
+  after(() => cluster?.group.remove())
 
   const nested = (open: string, middle: string, close: string) =>
     open.repeat(20_000) + middle + close.repeat(20_000)

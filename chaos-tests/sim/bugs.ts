@@ -78,6 +78,13 @@ export const BUGS: readonly Bug[] = [
     test: 'chaos-tests/sim/scenarios/backup.suite.js',
   },
   {
+    id: 'registry-forgets-deleted-id',
+    name: 'the ID of a deleted schema is reused after compaction',
+    file: 'registry/state.js',
+    mutation: replaceWith("if ('text' in value) $&"),
+    test: 'chaos-tests/sim/registry/simulation.suite.js',
+  },
+  {
     id: 'delete-before-upload',
     name: 'local retention deletes records that the tier lacks',
     file: 'replication/tier.js',

@@ -78,7 +78,11 @@ class RegistryRun {
     await this.#checkAll()
     // The highest ID is now deleted, and only the compacted log remembers it.
     await all.ask(this.#useSubject(true))
-    await all.cluster.sim.runFor(5000)
+    for (let i = 0; i < 4; i++) {
+      // A segment is compacted only after a later write has closed it.
+      await all.cluster.sim.runFor(1500)
+      await all.ask(this.#clientOf().call('PUT', '/config', { compatibility: 'BACKWARD' }))
+    }
     await this.#restartAll()
     await all.ask(this.#useSubject(false))
     await this.#checkAll()
