@@ -103,9 +103,8 @@ async function makeOnce(
 }
 
 /** Returns the path of a Python interpreter that has the clients installed. */
-export async function preparePython(): Promise<string> {
+export async function preparePython(lock = 'python/requirements.txt'): Promise<string> {
   requireCommands('python3')
-  const lock = 'python/requirements.txt'
   const directory = await cached('python', [lock], async (target) => {
     await mustRun('python3', ['-m', 'venv', join(target, 'venv')])
     const options = ['--quiet', '--require-hashes', '--only-binary', ':all:']
@@ -115,24 +114,29 @@ export async function preparePython(): Promise<string> {
   return join(directory, 'venv/bin/python')
 }
 
+const GO_SOURCES = ['main.go', 'checks.go', 'sarama.go', 'kafka_go.go', 'mechanisms.go', 'load.go']
+
 /** Returns the path of the compiled Go driver. */
-export async function prepareGo(): Promise<string> {
+export async function prepareGo(folder = 'go', sources = GO_SOURCES): Promise<string> {
   requireCommands('go')
-  const sources = ['main.go', 'checks.go', 'sarama.go', 'kafka_go.go', 'mechanisms.go', 'load.go']
-  const files = ['go.mod', 'go.sum', ...sources].map((name) => `go/${name}`)
+  const files = ['go.mod', 'go.sum', ...sources].map((name) => `${folder}/${name}`)
   const directory = await cached('go', files, async (target) => {
-    const cwd = join(COMPAT_SOURCES, 'go')
+    const cwd = join(COMPAT_SOURCES, folder)
     await mustRun('go', ['build', '-mod=readonly', '-o', join(target, 'driver'), '.'], { cwd })
   })
   return join(directory, 'driver')
 }
 
 /** Returns the directory of Apache Kafka's jars: broker, tools and clients. */
-export async function prepareKafkaLibs(): Promise<string> {
+export function prepareKafkaLibs(): Promise<string> {
+  return prepareJars('java/pom.xml')
+}
+
+async function prepareJars(pom: string): Promise<string> {
   requireCommands('java', 'mvn')
-  const directory = await cached('java', ['java/pom.xml'], async (target) => {
+  const directory = await cached('java', [pom], async (target) => {
     // Maven writes next to the POM, so give it a copy.
-    copyFileSync(join(COMPAT_SOURCES, 'java/pom.xml'), join(target, 'pom.xml'))
+    copyFileSync(join(COMPAT_SOURCES, pom), join(target, 'pom.xml'))
     const output = `-DoutputDirectory=${join(target, 'libs')}`
     const goal = ['dependency:copy-dependencies', '-DincludeScope=runtime', output]
     await mustRun('mvn', ['-q', '-B', ...goal], { cwd: target })
@@ -277,6 +281,27 @@ export async function prepareBullMq(): Promise<string> {
   requireCommands('redis-server')
   const files = ['bullmq/package.json', 'bullmq/package-lock.json']
   return await cached('bullmq', files, (target) => installPackages(files, target))
+}
+
+/** Returns the command of each driver in compat/registry. */
+export const REGISTRY_DRIVERS = {
+  async js(): Promise<string[]> {
+    const names = ['package.json', 'package-lock.json', 'driver.cjs']
+    const files = names.map((name) => `registry/js/${name}`)
+    const directory = await cached('registry-js', files, (target) => installPackages(files, target))
+    return [process.execPath, join(directory, 'driver.cjs')]
+  },
+  async python(): Promise<string[]> {
+    const python = await preparePython('registry/python/requirements.txt')
+    return [python, join(COMPAT_SOURCES, 'registry/python/driver.py')]
+  },
+  async go(): Promise<string[]> {
+    return [await prepareGo('registry/go', ['main.go'])]
+  },
+  async java(): Promise<string[]> {
+    const libs = await prepareJars('registry/java/pom.xml')
+    return ['java', '-cp', join(libs, '*'), join(COMPAT_SOURCES, 'registry/java/Verdicts.java')]
+  },
 }
 
 /** Copies the files, which include a lock file, and runs `npm ci`. */

@@ -1,0 +1,5 @@
+module odradek/registry-interop
+
+go 1.26.0
+
+require github.com/twmb/franz-go/pkg/sr v1.9.0
