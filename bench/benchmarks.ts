@@ -21,6 +21,7 @@ import { countingBenchmark } from './broker/counting.ts'
 import { deletionsBenchmark } from './broker/deletions.ts'
 import { manyGroupsBenchmark } from './broker/many-groups.ts'
 import { recordSearch } from './broker/record-search.ts'
+import { registryBenchmarks } from './broker/schema-registry.ts'
 import { scrapeBenchmark } from './broker/scrape.ts'
 import type { LoadJob } from './clients/load-job.ts'
 import { nodeClientsBenchmark } from './clients/node-clients.ts'
@@ -624,6 +625,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
   { name: 'record-search', startsOwnServers: true, runs: 1, inShort: false, run: recordSearch },
   { name: 'console-10000', startsOwnServers: true, runs: 1, inShort: false, run: consoleBenchmark },
   { name: 'scrape-2000', startsOwnServers: true, runs: 1, inShort: false, run: scrapeBenchmark },
+  ...registryBenchmarks({ ...LOAD, partitions: 6, connections: 6 }),
   manyBenchmark('topics-1000', thousand, false),
   manyBenchmark('partitions-10000', tenThousand, false),
   {

@@ -18,6 +18,8 @@ export interface LoadJob {
   valueBytes: number
   /** Send JSON documents of about 200 bytes instead of values of `valueBytes`. */
   isJson?: boolean
+  /** Each value starts with this schema ID, in Confluent's wire format. */
+  schemaId?: number
   codec: Codec
   acks: number
   /** The per-partition fetch size for `consume`. */

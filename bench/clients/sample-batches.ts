@@ -1,6 +1,7 @@
 /** The record batch that a produce benchmark sends. */
 import { execFileSync } from 'node:child_process'
 import { recordBatch, sampleValues } from '../../chaos-tests/cluster/frames.ts'
+import { idFrame } from '../../schemas/framing.ts'
 import { CODECS, type Codec, canCompress, compress } from '../../wire/batch/compression.ts'
 import type { LoadJob } from './load-job.ts'
 
@@ -8,6 +9,7 @@ export function sampleBatch(job: LoadJob): Buffer {
   const { codec, recordCount, valueBytes } = job
   const values =
     job.isJson === true ? jsonValues(recordCount) : sampleValues(recordCount, valueBytes)
+  for (const value of job.schemaId === undefined ? [] : values) idFrame(job.schemaId!).copy(value)
   if (codec === 'none') return recordBatch({ values })
   const apply = (records: Buffer) => compressed(codec, records)
   return recordBatch({ values, compress: { codec: CODECS.indexOf(codec), apply } })
