@@ -33,7 +33,7 @@ const VERSIONS = 50_000
 const SUBJECTS = 5000
 const STARTS = 5
 const IDLE_MS = 1500
-const VALIDATION_ROUNDS = 6
+const VALIDATION_ROUNDS = 3
 
 const clientOf = (url: string) => new RestClient(httpTransport({ urls: [url], timeoutMs: 30_000 }))
 const median = (values: readonly number[]) => spread(values).median
@@ -188,7 +188,14 @@ function validation({ target }: BenchmarkContext, load: Load): Promise<Results> 
       }
       const ratios = []
       while (ratios.length <= VALIDATION_ROUNDS) {
-        ratios.push((await cost('checked')) / (await cost('plain')))
+        // This order cancels out any drift, and any cost that a run leaves to the next.
+        const [first, plain, again, last] = [
+          await cost('checked'),
+          await cost('plain'),
+          await cost('plain'),
+          await cost('checked'),
+        ]
+        ratios.push((first + last) / (plain + again))
       }
       results[`more CPU % at ${valueBytes} B (target 5)`] = 100 * (median(ratios.slice(1)) - 1)
     }
