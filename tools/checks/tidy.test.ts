@@ -170,7 +170,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node-forge': ['security/key-store.ts'],
   jose: ['security/tokens.ts', 'security/issuer-keys.ts', 'security/tokens.test.ts', 'compat/'],
   odradek: ['docs/examples/'],
-  commander: ['cli/'],
+  commander: ['cli/', 'tools/docs/commands-page.ts'],
   picocolors: ['cli/'],
   'fast-check': ['.test.ts', 'testing/', 'chaos-tests/streams/compared/'],
   valibot: ['.test.ts', '.suite.ts'],
