@@ -23,16 +23,16 @@ const cells = (line: string) =>
     .slice(1, -1)
     .map((cell) => cell.trim())
 
-/** The table of docs/build/clients.md whose first cell is 'Check'. */
+/** The table of docs/internals/client-tests.md whose first cell is 'Check'. */
 function matrix(): { clients: readonly string[]; rows: readonly (readonly string[])[] } {
-  const lines = read('docs/build/clients.md').split('\n')
+  const lines = read('docs/internals/client-tests.md').split('\n')
   const head = lines.findIndex((line) => line.startsWith('| Check |'))
-  assert.ok(head !== -1, 'docs/build/clients.md has the matrix')
+  assert.ok(head !== -1, 'docs/internals/client-tests.md has the matrix')
   const end = lines.findIndex((line, at) => at > head && !line.startsWith('|'))
   return { clients: cells(lines[head]!).slice(1), rows: lines.slice(head + 2, end).map(cells) }
 }
 
-describe('the matrix of docs/build/clients.md', () => {
+describe('the matrix of docs/internals/client-tests.md', () => {
   it('lists exactly the checks that each driver has', () => {
     const { clients, rows } = matrix()
     assert.deepEqual(clients, Object.keys(DRIVERS))

@@ -103,6 +103,7 @@ describe('tools/deploy/live-metrics', () => {
     const first = await freeDevPort(NODES)
     plans = planNodes('', NODES, first)
     const args = ['dev', '--ephemeral', '--tiered', '--port', String(first)]
+    args.push('--set', 'backup.interval.ms=3600000')
     dev = spawn(process.execPath, [join(ROOT, 'dist/node/odradek.cjs'), ...args], {
       stdio: ['ignore', 'pipe', 'ignore'],
     })
