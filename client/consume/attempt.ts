@@ -24,8 +24,7 @@ export function runningAttempt(): Attempt | undefined {
 
 /** Times a call to the brokers for the attempt that has made it. */
 export function ofAttempt<T>(clock: Clock, call: Promise<T>): Promise<T> {
-  runningAttempt()?.time(clock, call)
-  return call
+  return runningAttempt()?.time(clock, call) ?? call
 }
 
 export class Attempt implements HandlerContext {
@@ -69,7 +68,8 @@ export class Attempt implements HandlerContext {
     return result
   }
 
-  time(clock: Clock, call: Promise<unknown>): void {
+  /** Returns a new promise, so that a failure that nobody handles is still reported. */
+  time<T>(clock: Clock, call: Promise<T>): Promise<T> {
     const entry = { sinceMs: clock.monotonicMs() }
     this.#calls ??= new Set()
     this.#calls.add(entry)
@@ -77,7 +77,7 @@ export class Attempt implements HandlerContext {
       this.#calls!.delete(entry)
       this.#longestCallMs = Math.max(this.#longestCallMs, clock.monotonicMs() - entry.sinceMs)
     }
-    call.then(end, end)
+    return call.finally(end)
   }
 
   longestCallMs(nowMs: number): number {

@@ -47,8 +47,8 @@ export function senderOf(
         tracer === undefined
           ? send(topic.name, records)
           : tracer.send(topic.name, records, (traced) => send(topic.name, traced))
-      void ofAttempt(clock, sent)
-      return isMany ? sent : sent.then(first)
+      const timed = ofAttempt(clock, sent)
+      return isMany ? timed : timed.then(first)
     } catch (error) {
       return Promise.reject(error)
     }
