@@ -77,7 +77,7 @@ export interface ConsumerRecord<K, V> extends TopicPartition {
   readonly key: K | null
   /** Null is a tombstone. */
   readonly value: V | null
-  /** Of several headers with the same name, the last one. */
+  /** If several headers have the same name, this has the last one. */
   readonly headers: Readonly<Record<string, Buffer | null>>
 }
 
