@@ -27,6 +27,7 @@ import { rewriterOf } from './flow/schema-codecs.ts'
 import { sourceOf } from './flow/store-form.ts'
 import { Tasks } from './flow/task-manager.ts'
 import { Spill } from './flow/time/spill.ts'
+import { expireCopy } from './flow/windowed-state.ts'
 import { GlobalReader } from './global-reader.ts'
 import { Identity } from './identity.ts'
 import { Membership } from './membership.ts'
@@ -262,12 +263,14 @@ export class Run implements Holder {
     })
   }
 
-  readonly remote: Remote = (store, partition) => {
+  readonly remote: Remote = async (store, partition) => {
     const changelog = store.isCopy ? this.#topics.facts.backupOf(store) : undefined
     if (changelog !== undefined)
       return this.#copies.rowsOf({ name: store.name, changelog }, partition)
     const rewrite = store.isCopy ? rewriterOf(store, this.#tasks.waiter) : undefined
-    return this.#copies.rowsOf({ ...sourceOf(store), rewrite }, partition)
+    const rows = await this.#copies.rowsOf({ ...sourceOf(store), rewrite }, partition)
+    expireCopy(store, rows)
+    return rows
   }
 
   get queries(): Queries {

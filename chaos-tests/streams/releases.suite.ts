@@ -1,6 +1,6 @@
 /** Tests releases that change a program, and the reference programs, on a simulated cluster. */
 import assert from 'node:assert/strict'
-import { app, json, string, topic } from '../../streams/app.ts'
+import { app, json, string, topic, tumbling } from '../../streams/app.ts'
 import { Site } from './backlog/site.ts'
 import { expectedOf, linesOf } from './model/play.ts'
 import { DEAD, results } from './model/programs.ts'
@@ -123,6 +123,44 @@ describe('a query', () => {
           for (const { key, value } of rowsOf(12)) {
             const found = await site.all.ask(Promise.all([last.get(key), counts.get(key)]))
             assert.deepEqual(found, [value * count, count])
+          }
+        }
+      }
+    })
+  })
+
+  it('finds the owner of a key with a window, and forgets expired windows', async () => {
+    await Site.play('windows', async (site) => {
+      const shop = app('shop', (t) => {
+        const windows = t
+          .stream(orders)
+          .window(tumbling(10, { grace: 0, retention: 100 }))
+          .count('windows')
+        return { windows, finals: windows.final().count('finals') }
+      })
+      await site.create('orders', 4)
+      const runs = [await site.start('a', () => shop), await site.start('b', () => shop)]
+      for (const timestampMs of [0, 20, 1000]) {
+        await site.write(
+          'orders',
+          rowsOf(12).map((row) => ({ ...row, timestampMs })),
+        )
+        await site.runFor(1000)
+        for (const run of timestampMs === 0 ? [] : runs) {
+          const { windows, finals } = run.queries.storesOf(shop.made, run.remote)
+          const local = run.queries.storesOf(shop.made).finals
+          for (const { key } of rowsOf(12)) {
+            const windowed = { key, startMs: 0, endMs: 10 }
+            const queries = [
+              windows.get(key, 0),
+              finals.get(windowed),
+              local.get(windowed).catch(() => 1),
+            ]
+            assert.deepEqual(await site.all.ask(Promise.all(queries)), [
+              timestampMs === 20 ? 1 : undefined,
+              1,
+              1,
+            ])
           }
         }
       }

@@ -1,10 +1,11 @@
 /** The state that the aggregations over time windows, sliding windows and sessions share. */
+import type { CommittedStore } from '../state/committed-store.ts'
 import { Cells, type Change, type Fold } from './cells.ts'
 import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from './graph.ts'
-import { PREFIX, TIME_BYTES, timeAt } from './layout.ts'
+import { CLOCK_KEY, PREFIX, TIME_BYTES, timeAt, timeText } from './layout.ts'
 import type { Store } from './store.ts'
 import { Updates } from './updates.ts'
-import { Expiry, WindowClock } from './window-clock.ts'
+import { decodeClock, Expiry, WindowClock } from './window-clock.ts'
 import { closedBeforeMs, endMsOf, type Windowed } from './windows.ts'
 
 /** Expired windows are deleted in steps of this fraction of the retention period. */
@@ -20,6 +21,21 @@ export function windowedKey(store: Store, storeKey: string, key: unknown): Windo
     return { key, startMs: timeAt(storeKey, TIME_BYTES), endMs: firstMs }
   }
   return { key, startMs: firstMs, endMs: endMsOf(store, firstMs) }
+}
+
+/** Returns the time before which a store's windows are neither retained nor needed. */
+function expiredMsOf(store: Store, nowMs: number, emittedToMs: number): number {
+  const neededMs = store.kind === 'sliding' ? emittedToMs - store.reachMs : emittedToMs
+  return Math.min(nowMs - store.retentionMs! - store.sizeMs, neededMs)
+}
+
+/** Deletes the expired windows from a copy of another instance's store, as its owner does. */
+export function expireCopy(store: Store, rows: CommittedStore): void {
+  const clock = store.retentionMs === undefined ? undefined : decodeClock(rows.get(CLOCK_KEY))
+  if (clock === undefined) return
+  const expiredMs = expiredMsOf(store, clock.timeMs, timeAt(clock.emittedTo, 0))
+  const droppedMs = rows.droppedTo === undefined ? 0 : timeAt(rows.droppedTo, 0)
+  if (expiredMs - droppedMs >= store.retentionMs! * DROP_STEP) rows.dropBefore(timeText(expiredMs))
 }
 
 export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
@@ -107,10 +123,7 @@ export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
     const changes = this.cells.take(({ storeKey, key }) => windowedKey(this.store, storeKey, key))
     this.updates.flush(changes)
     // The clock moves on during the commit, and a crash would undo that.
-    const { retentionMs, sizeMs, reachMs } = this.store
-    const { nowMs, emittedToMs } = this.clock
-    const neededMs = this.store.kind === 'sliding' ? emittedToMs - reachMs : emittedToMs
-    this.#expiredMs = Math.min(nowMs - retentionMs! - sizeMs, neededMs)
+    this.#expiredMs = expiredMsOf(this.store, this.clock.nowMs, this.clock.emittedToMs)
     return this.clock.take(changes)
   }
 
