@@ -39,6 +39,7 @@ function deliverySettings(cluster: ClusterView, groupId: string, topic: string):
   return {
     lockDurationMs: number('share.record.lock.duration.ms'),
     deliveryLimit: number('share.delivery.count.limit'),
+    groupDeliveryLimit: Number(cluster.groupSetting(groupId, 'share.delivery.count.limit')),
     spareDeliveries: number('share.spare.delivery.count'),
     inFlightMax: number('share.partition.max.record.locks'),
     isRenewalEnabled: isOn('share.renew.acknowledge.enable'),

@@ -41,6 +41,7 @@ export class InFlight {
   readonly #ranges: Range[] = []
   /** The number of records in each unfinished state. */
   readonly #counts = [0, 0, 0, 0, 0, 0]
+  #retrying = 0
   readonly #onFinished: (firstOffset: number, lastOffset: number) => void
 
   constructor(
@@ -84,13 +85,18 @@ export class InFlight {
     return this.#ranges
   }
 
-  /** The number of unfinished records that are not withheld. */
+  /** The number of available records that were given a wait when their last delivery ended. */
+  get retrying(): number {
+    return this.#retrying
+  }
+
+  /** The number of unfinished records that are neither withheld nor retrying. */
   get active(): number {
-    return this.count(AVAILABLE) + this.count(ACQUIRED) + this.count(ARCHIVING)
+    return this.count(AVAILABLE) - this.#retrying + this.count(ACQUIRED) + this.count(ARCHIVING)
   }
 
   get unfinished(): number {
-    return this.active + this.count(WITHHELD)
+    return this.active + this.#retrying + this.count(WITHHELD)
   }
 
   /** Returns the number of records in an unfinished state. */
@@ -179,7 +185,11 @@ export class InFlight {
   }
 
   #tally(range: Range, sign: 1 | -1): void {
-    if (!isFinished(range.deliveryState)) this.#counts[range.deliveryState]! += sign * sizeOf(range)
+    const { deliveryState, cause, dueMs } = range
+    if (isFinished(deliveryState)) return
+    const change = sign * sizeOf(range)
+    this.#counts[deliveryState]! += change
+    if (deliveryState === AVAILABLE && cause !== NO_CAUSE && dueMs > 0) this.#retrying += change
   }
 
   /** Ensures that no range crosses `offset`, and returns the index of the first one after it. */

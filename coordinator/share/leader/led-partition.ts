@@ -9,6 +9,7 @@
 import { Backoff } from '../../../base/backoff.ts'
 import type { Clock } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'
+import { RepeatedLine } from '../../../base/repeated-line.ts'
 import type { Flushable, Turn } from '../../../base/turn.ts'
 import type { Failure } from '../../../kafka/api/spec.ts'
 import type { DataWaiter } from '../../../kafka/broker.ts'
@@ -98,6 +99,7 @@ export class LedPartition implements Flushable, DataWaiter {
   readonly #deadLetterPause = new ScheduledTask(() => this.#requireWrite())
   readonly #lockWrite = new ScheduledTask(() => this.#state?.hasNewLocks && this.#requireWrite())
   readonly #permits: Permits
+  readonly #waitingLine = new RepeatedLine()
   readonly #loadBackoff = new Backoff(RETRY_FIRST_MS, RETRY_MAX_MS)
   readonly #deadLetterBackoff = new Backoff(RETRY_FIRST_MS, DEAD_LETTER_RETRY_MAX_MS)
   #state: SharePartition | undefined
@@ -192,7 +194,7 @@ export class LedPartition implements Flushable, DataWaiter {
 
   /** Estimates the bytes that could be acquired. Records that await a redelivery are enough. */
   availableBytes(): number {
-    if (this.#state === undefined) this.#load()
+    this.load()
     const flight = this.#state?.inFlight
     if (flight === undefined) return 0
     if (flight.count(AVAILABLE) > 0) return Number.POSITIVE_INFINITY
@@ -203,7 +205,7 @@ export class LedPartition implements Flushable, DataWaiter {
   acquire(budget: FetchBudget): Delivery | undefined {
     this.#reader.begin(this.#settings().isolation)
     const state = this.#state
-    if (state === undefined) this.#load()
+    if (state === undefined) this.load()
     // Without the lease, another leader may exist, and records may have been accepted there.
     if (state === undefined || this.#isInDoubt || !this.replica.lease.isHeld) return undefined
     if (this.#settings().isPaused) return undefined
@@ -213,6 +215,7 @@ export class LedPartition implements Flushable, DataWaiter {
     this.#permits.use(delivery.count, delivery.isLimited ? state.inFlight.count(AVAILABLE) : 0)
     if (state.hasNewLocks && !this.#lockWrite.isSet) timers.set(this.#lockWrite, STORE_LOCKS_MS)
     if (probe.deleted > deleted) this.#logDeleted(probe.deleted - deleted)
+    if (state.isWaitingFull) this.#logWaitingFull()
     this.#arm(state)
     if (state.hasChanges) this.#deps.turn.stores(this)
     if (delivery.acquired.length > 0 || !this.#idle.isSet) {
@@ -224,7 +227,7 @@ export class LedPartition implements Flushable, DataWaiter {
   /** Calls `reply`, possibly synchronously, once the acknowledgements are replicated or fail. */
   acknowledge(member: Member, all: readonly Acknowledgement[], reply: Reply): void {
     const state = this.#state
-    if (state === undefined && member.keepsLocks) this.#load()
+    if (member.keepsLocks) this.load()
     const unloaded = member.keepsLocks ? LOADING : LOCKS_LOST
     const failure = state === undefined ? unloaded : state.acknowledge(member.memberId, all)
     if (state !== undefined) this.#arm(state)
@@ -253,7 +256,7 @@ export class LedPartition implements Flushable, DataWaiter {
     const state = this.#state
     if (this.#isWriting || this.#isClosed) return
     if (state !== undefined && (state.hasChanges || this.#needsWrite)) void this.#write(state)
-    else if (this.#sessions === 0) {
+    else if (this.#sessions === 0 && !this.#isLoading) {
       const isLeading = this.replica.reads.checkReader(-1) === NONE
       const isBusy = [ACQUIRED, ARCHIVING].some((one) => (state?.inFlight.count(one) ?? 0) > 0)
       if (!isLeading || !isBusy) this.close()
@@ -304,9 +307,10 @@ export class LedPartition implements Flushable, DataWaiter {
     this.#wake()
   }
 
-  /** Starts one attempt. A waiting request starts the next one after a failure. */
-  #load(): void {
-    if (this.#isLoading || this.#isClosed || this.#loadPause.isSet) return
+  /** Starts one attempt to load a missing state. After a failure, a request starts the next one. */
+  load(): void {
+    if (this.#state !== undefined || this.#isLoading || this.#isClosed || this.#loadPause.isSet)
+      return
     this.#isLoading = true
     const { clock, states, probe, timers } = this.#deps
     const { key, replica } = this
@@ -410,6 +414,18 @@ export class LedPartition implements Flushable, DataWaiter {
       event: 'share.records_deleted',
       ...this.#logFields(),
       records,
+    })
+  }
+
+  #logWaitingFull(): void {
+    this.#waitingLine.write(this.#deps.clock, () => {
+      this.#deps.logger.warn(
+        'Too many records wait for a retry or their key; later ones wait too',
+        {
+          event: 'share.waiting_limit_reached',
+          ...this.#logFields(),
+        },
+      )
     })
   }
 

@@ -72,13 +72,18 @@ export class ShareSession {
     return entry
   }
 
-  /** Stops fetching a partition. Returns it if the member still holds records of it. */
+  /**
+   * Stops fetching a partition. Returns it if the member still holds records of it, or may hold
+   * some from the previous leader, which is known only once the state is loaded.
+   */
   forget({ topicId, partition }: Omit<ShareKey, 'groupId'>): LedPartition | undefined {
     const name = `${topicId}:${partition}`
     const entry = this.partitions.get(name)
     if (entry === undefined) return undefined
     entry.isFetched = false
-    if (entry.led?.inFlight?.ranges.some(({ holder }) => holder === this.memberId)) return entry.led
+    const isUnknown = this.keepsLocks && entry.led?.isClosed === false
+    const holds = entry.led?.inFlight?.ranges.some(({ holder }) => holder === this.memberId)
+    if (holds ?? isUnknown) return entry.led
     entry.led?.release()
     entry.led = undefined
     this.partitions.delete(name)

@@ -3,9 +3,11 @@
 export interface DeliverySettings {
   readonly lockDurationMs: number
   readonly deliveryLimit: number
+  /** The limit without the topic's entry in `share.topics`. */
+  readonly groupDeliveryLimit: number
   /** The deliveries beyond the limit for a record that may have been interrupted by another. */
   readonly spareDeliveries: number
-  /** The maximum number of unfinished records per share-partition, apart from withheld ones. */
+  /** The maximum number of unfinished records per share-partition, apart from waiting ones. */
   readonly inFlightMax: number
   readonly isRenewalEnabled: boolean
   readonly isolation: 'uncommitted' | 'committed'

@@ -114,6 +114,13 @@ export class ShareFetches implements ShareFetchesPort {
     if (session?.keepsLocks) session.extendLocks(extraMs)
   }
 
+  /** A blocked member cannot reconnect, so its locks may be in partitions outside any session. */
+  #extendAllLocks({ groupId, memberId }: Member, { mayRead }: ShareReader): void {
+    for (const led of this.partitions.all()) {
+      if (led.key.groupId === groupId && mayRead(led.key.topicId)) led.extendLocks(memberId!, 0)
+    }
+  }
+
   /** A response has one lock duration, so it is the shortest among the session's topics. */
   #lockDurationMs({ groupId, partitions }: ShareSession): number {
     let shortestMs = Number.POSITIVE_INFINITY
@@ -131,7 +138,7 @@ export class ShareFetches implements ShareFetchesPort {
     reader: ShareReader,
   ): Promise<ShareAcknowledgeResponse | Failure> {
     if (request.extendsLocks) {
-      this.extendLocks(request, 0)
+      this.#extendAllLocks(request, reader)
       return { errorCode: NONE, responses: [], nodeEndpoints: [] }
     }
     if (request.shareSessionEpoch === OPEN_EPOCH) {

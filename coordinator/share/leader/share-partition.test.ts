@@ -10,6 +10,7 @@ import { SharePartition, type StoredState } from './share-partition.ts'
 const DEFAULTS: DeliverySettings = {
   lockDurationMs: 30_000,
   deliveryLimit: 5,
+  groupDeliveryLimit: 0,
   spareDeliveries: 0,
   inFlightMax: 2000,
   isRenewalEnabled: true,

@@ -6,8 +6,8 @@
  *
  * A record is first scanned, which admits it to the in-flight window, and then acquired. The window
  * is limited by the number of unfinished records, not by the distance between their offsets, so a
- * record that takes long does not hold up the ones after it. Records that are withheld for the
- * order of their key have a separate, much higher limit.
+ * record that takes long does not hold up the ones after it. Records that wait for a retry, or
+ * are withheld for the order of their key, have a separate, much higher limit.
  *
  * Invariants: a record has at most one holder, and a finished record stays finished.
  */
@@ -55,8 +55,8 @@ export interface StoredState {
   readonly batches: readonly StateBatch[]
 }
 
-/** Limits memory, because each withheld record can add two ranges and one stored batch. */
-const WITHHELD_MAX = 50_000
+/** Limits memory, because each waiting record can add two ranges and two stored batches. */
+const WAITING_MAX = 50_000
 /** Limits the time for which one acquisition blocks the event loop while it withholds records. */
 const KEYS_PER_ACQUISITION = 4000
 /** How long a member that keeps its locks has to reconnect and renew them. */
@@ -108,6 +108,15 @@ export class SharePartition {
   /** True if locks should be stored. That can wait, because most jobs end first. */
   get hasNewLocks(): boolean {
     return this.#hasNewLocks
+  }
+
+  /** True if waiting records keep later ones from being delivered. */
+  get isWaitingFull(): boolean {
+    return this.#waitingRoom <= 0
+  }
+
+  get #waitingRoom(): number {
+    return WAITING_MAX - this.#keys.waiting - this.#flight.retrying
   }
 
   /** Returns the changes since the last call, for the share coordinator. */
@@ -221,7 +230,7 @@ export class SharePartition {
       return budget.isStrict ? Math.min(count, budget.records) : count
     }
     if (!budget.isUnused) return 0
-    if (range.deliveryCount + 1 >= this.#settings.deliveryLimit) return 1
+    if (range.deliveryCount + 1 >= this.#limitFor(budget.keepsLocks)) return 1
     return Math.min(Math.ceil(count / 2), budget.records)
   }
 
@@ -230,7 +239,13 @@ export class SharePartition {
     if (keepsLocks && cause !== ABANDONED && deliveryCount < this.#settings.deliveryLimit) {
       return false
     }
-    return deliveryCount >= Math.ceil(this.#settings.deliveryLimit / 2)
+    return deliveryCount >= Math.ceil(this.#limitFor(keepsLocks) / 2)
+  }
+
+  /** A member that keeps no locks can set only its group's limit, so it gets at least that. */
+  #limitFor(keepsLocks: boolean): number {
+    const { deliveryLimit, groupDeliveryLimit } = this.#settings
+    return keepsLocks ? deliveryLimit : Math.max(deliveryLimit, groupDeliveryLimit)
   }
 
   #isSuspect({ cause }: Range, attempt: number): boolean {
@@ -259,7 +274,7 @@ export class SharePartition {
     const firstOffset = Math.max(this.#nextToScan(), log.startOffset)
     const { inFlightMax } = this.#settings
     const active = flight.active + this.#keys.storing
-    const room = Math.min(inFlightMax - active, WITHHELD_MAX - this.#keys.waiting)
+    const room = Math.min(inFlightMax - active, this.#waitingRoom)
     const isNew = firstOffset >= flight.endOffset
     if (isNew && room <= 0) return false
     if (this.#keysRead >= KEYS_PER_ACQUISITION) {
@@ -393,7 +408,7 @@ export class SharePartition {
 
   /** Renews all locks of a member, and adds `extraMs` in which it cannot send requests. */
   extendAll(memberId: string, extraMs: number): void {
-    if (!this.#settings.isRenewalEnabled) return
+    if (!this.#settings.isRenewalEnabled || !this.#keepers.has(memberId)) return
     const untilMs = this.#deps.clock.monotonicMs() + this.#settings.lockDurationMs + extraMs
     this.#updateHeld((range) => {
       if (range.holder === memberId) range.lockedUntilMs = Math.max(range.lockedUntilMs, untilMs)
@@ -413,7 +428,8 @@ export class SharePartition {
   onForgotten(memberId: string): void {
     const [held, other] = this.#flight.ranges.filter(({ holder }) => holder === memberId)
     if (held === undefined || other !== undefined || sizeOf(held) > 1) return
-    if (held.deliveryCount > this.#settings.deliveryLimit) this.#alone.add(held.firstOffset)
+    const deliveryLimit = this.#limitFor(this.#keepers.has(memberId))
+    if (held.deliveryCount > deliveryLimit) this.#alone.add(held.firstOffset)
   }
 
   /** Releases the records whose locks have expired. */
@@ -450,7 +466,8 @@ export class SharePartition {
   /** A delivery is interrupted if it ends without an acknowledgement. */
   #retry(range: Range, cause: number, isInterrupted: boolean, delayMs?: number): void {
     const { probe, clock } = this.#deps
-    const { deliveryLimit, spareDeliveries } = this.#settings
+    const { spareDeliveries } = this.#settings
+    const deliveryLimit = this.#limitFor(this.#keepers.has(range.holder))
     const spare = isInterrupted && !this.#alone.has(range.firstOffset) ? spareDeliveries : 0
     if (cause === ABANDONED) probe.abandoned += sizeOf(range)
     if (range.deliveryCount >= deliveryLimit + spare) {
