@@ -108,6 +108,8 @@ export function alterWhole(
     return { error: INVALID_REQUEST, message: `Null value not supported for: ${names}` }
   }
   const next = new Map(values.map(({ name, value }) => [name, value ?? '']))
+  // Tools that replace all values do not know the one that `odradek/queue` has added.
+  if (isQueue(current) && !next.has(QUEUE_ENABLE)) next.set(QUEUE_ENABLE, 'true')
   return checkEffective(kind, values, settings) ?? checked(kind, current, next, settings)
 }
 
@@ -247,6 +249,11 @@ function checkOne(kind: ResourceKind, name: string, value: string | null): Refus
   return message === undefined ? undefined : { error: errorFor(kind), message }
 }
 
+const QUEUE_ENABLE = 'queue.enable'
+
+const isQueue = (overrides: Overrides) =>
+  overrides.get(QUEUE_ENABLE)?.trim().toLowerCase() === 'true'
+
 /** Checks the constraints between a topic's settings. */
 function checkTopic(
   current: Overrides,
@@ -262,6 +269,16 @@ function checkTopic(
   }
   const text = (name: string) => effectiveValue(tables.topic.get(name)!, overrides, settings) ?? ''
   const isTrue = (name: string) => text(name).trim().toLowerCase() === 'true'
+  const isCompacted = elements(text('cleanup.policy')).includes('compact')
+  if (isQueue(overrides) && isCompacted) {
+    return `A job queue (${QUEUE_ENABLE}=true) cannot be compacted; set cleanup.policy=delete`
+  }
+  if (isQueue(current) && !isQueue(overrides) && number('queue.retention.hold.bytes') > 0n) {
+    return (
+      `Turning ${QUEUE_ENABLE} off drops the delayed jobs and schedules, and lets retention ` +
+      'delete unfinished jobs. Confirm that with queue.retention.hold.bytes=0'
+    )
+  }
   if (!enablesTier(overrides)) {
     if (!enablesTier(current) || isTrue('remote.log.delete.on.disable')) return undefined
     return (
@@ -277,7 +294,7 @@ function checkTopic(
       'on every node'
     )
   }
-  if (elements(text('cleanup.policy')).includes('compact')) {
+  if (isCompacted) {
     return 'A compacted topic cannot be tiered; set cleanup.policy=delete'
   }
   for (const name of ['retention.ms', 'retention.bytes']) {

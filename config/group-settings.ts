@@ -60,7 +60,7 @@ export const GROUP_SETTINGS: readonly Setting[] = [
   ),
   int('share.partition.max.record.locks', 2000, atLeast(100), MEDIUM, CLUSTER).is(
     'The maximum number of unfinished records that a share group has in flight per partition. ' +
-      'Records that `share.ordering` withholds do not count.',
+      'Records that wait for a retry, or that `share.ordering` withholds, do not count.',
     { synonyms: ['group.share.partition.max.record.locks'] },
   ),
   bool('share.paused', false, null, MEDIUM, CLUSTER).is(
@@ -98,7 +98,8 @@ export const GROUP_SETTINGS: readonly Setting[] = [
   list('share.topics', '', shareTopics, MEDIUM, CLUSTER).is(
     'The topics in which retention keeps the records that the group has not finished. An entry ' +
       '`TOPIC:NAME=VALUE` also overrides a setting for that topic, where ' +
-      '`share.delivery.count.limit` can be from 1 to 25. `odradek/queue` sets this.',
+      '`share.delivery.count.limit` can be from 1 to 25. `odradek/queue` sets this, and other ' +
+      "consumers get at least the group's own delivery limit.",
   ),
   int('streams.assignment.interval.ms', 1000, atLeast(0), MEDIUM, CLUSTER).hasNoEffect(
     'streams groups are not supported.',

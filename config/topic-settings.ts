@@ -206,7 +206,8 @@ export const TOPIC_SETTINGS: readonly Setting[] = [
   ),
   bool('queue.enable', false, null, MEDIUM, CLUSTER).is(
     'Whether the topic is a job queue, so that retention keeps its records until a share group ' +
-      'has started, and its leaders run delayed jobs. `odradek/queue` sets this.',
+      'has started, and its leaders run delayed jobs. `odradek/queue` sets this unless it is ' +
+      'false. Turning it off needs `queue.retention.hold.bytes=0`.',
   ),
   int('queue.max.indexed.jobs', 2_000_000, between(1, 50_000_000), MEDIUM, CLUSTER).is(
     'The most unfinished jobs with a delay or an ID in one partition. Further ones are rejected.',

@@ -3,7 +3,13 @@ import { UserError } from '../base/errors.ts'
 import { checkOptionNames } from '../base/option-names.ts'
 import { DeadLetters, replayDeadLetters } from '../client/admin/dead-letters.ts'
 import { type QueueGroup, untilApplied } from '../client/admin/queue-settings.ts'
-import { countJobs, describeJobs, isQueuePaused, pauseQueue } from '../client/admin/queues.ts'
+import {
+  countJobs,
+  describeJobs,
+  expectDefaultGroup,
+  isQueuePaused,
+  pauseQueue,
+} from '../client/admin/queues.ts'
 import { type AdminRequests, remoteRequests } from '../client/admin/requests.ts'
 import type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
 import type { Cluster } from '../client/cluster.ts'
@@ -53,6 +59,7 @@ export class Inspection {
 
   async setPaused(isPaused: boolean, options: GroupOptions): Promise<void> {
     checkOptionNames(isPaused ? 'pause()' : 'resume()', options, { group: true })
+    if (options.group === undefined) await expectDefaultGroup(this.#requests, this.#source.queue)
     const settings = await pauseQueue(this.#requests, this.#source, isPaused)
     await untilApplied(this.#cluster, this.#source, settings)
   }

@@ -138,7 +138,10 @@ export function timingOf(options: ScheduleOptions) {
     return { cron: text('cron', cron), timeZone: text('timeZone', timeZone ?? 'UTC'), everyMs: 0 }
   }
   if (timeZone !== undefined) throw new UserError('timeZone applies only to cron, not to every')
-  const everyMs = between('every, in ms,', Math.ceil(durationMs(every!)), 100, DELAY_MS_MAX)
+  const everyMs = Math.ceil(durationMs(every!))
+  if (everyMs < 100 || everyMs > DELAY_MS_MAX) {
+    throw new UserError(`every must be from 100 ms to 366 days, not ${every}`)
+  }
   return { cron: '', timeZone: '', everyMs }
 }
 

@@ -39,6 +39,7 @@ import type {
   Worker,
   WorkOptions,
 } from './job.ts'
+import { keepLocks, onJobEnded } from './lock-keeper.ts'
 import {
   checkObject,
   checkQueueOptions,
@@ -224,7 +225,7 @@ class TopicQueue<T> implements Queue<T> {
     const { log, tracer, onSignals } = this.#host
     const prepare = (one: Cluster) => prepareGroup(one, asked, log)
     const [cluster, { plan, support }] = await this.#connect(prepare, asked.group)
-    const deps = { cluster, random: realRandom, log, tracer, codec: this.#codec }
+    const deps = { cluster, random: realRandom, log, tracer, codec: this.#codec, onJobEnded }
     const worker = new QueueWorker(deps, plan, support)
     try {
       await worker.start()
@@ -232,7 +233,16 @@ class TopicQueue<T> implements Queue<T> {
       await worker.close()
       throw explained(error, cluster, this.name, plan.group)
     }
-    const close = () => worker.close()
+    const { extendableLockMs: lockMs } = support
+    const holder = {
+      access: this.#access,
+      topic: this.name,
+      groupId: plan.group,
+      memberId: worker.memberId,
+    }
+    const stopKeeping = lockMs === undefined ? undefined : keepLocks({ ...holder, lockMs }, log)
+    const ended = worker.finished.catch(() => {}).then(stopKeeping)
+    const close = () => worker.close().then(() => ended)
     const forget = onSignals(close)
     // If the caller ignores this promise, a rejection ends the process and prints the error.
     const finished = worker.finished.finally(() => {
@@ -247,7 +257,7 @@ class TopicQueue<T> implements Queue<T> {
     this.#connection ??= this.#connect(async () => {}).then(
       ([cluster]) => {
         const create = () => prepareQueue(cluster, this.name, this.#partitions)
-        return { cluster, adder: new Adder(cluster, this.name, realRandom, create) }
+        return { cluster, adder: new Adder(cluster, this.name, realRandom, create, this.#host.log) }
       },
       (error: unknown) => {
         this.#connection = undefined

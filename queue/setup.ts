@@ -1,14 +1,15 @@
 /** Creates a queue's topics, and applies a worker's options as the settings of its share group. */
 import { UserError } from '../base/errors.ts'
-import { SHARE_TOPICS } from '../base/share-topics.ts'
+import { SHARE_TOPICS, topicOverridesOf } from '../base/share-topics.ts'
 import * as configs from '../client/admin/configs.ts'
 import {
+  brokerDefaultOf,
   DEAD_LETTER_TOPIC,
   DELIVERY_LIMIT,
   declareQueue,
-  isSharedGroup,
   type QueueSettings,
   readQueueSettings,
+  sharingOf,
   untilApplied,
   writeQueueSettings,
 } from '../client/admin/queue-settings.ts'
@@ -50,6 +51,8 @@ export interface BrokerSupport {
   readonly mayWriteDeadLetters: boolean
   /** True if a delivery count above `attempts` asks the worker to run the job alone. */
   readonly hasSpareDeliveries: boolean
+  /** The duration of a lock, if any connection can extend it. */
+  readonly extendableLockMs: number | undefined
 }
 
 /** A share group as a worker finds it. */
@@ -58,11 +61,14 @@ interface Found {
   readonly current: QueueSettings
   /** Whether the group has other queues, whose settings must not change. */
   readonly isShared: boolean
+  /** Whether the group's settings were made for another queue, and this one can have its own. */
+  readonly isJoining: boolean
   readonly hasDeadLetters: boolean
 }
 
 const BACKOFF = 'share.retry.backoff.ms'
 const SPARE = 'share.spare.delivery.count'
+const LOCK = 'share.record.lock.duration.ms'
 const RATE = 'share.rate.limit.records'
 /** A job uses one up whenever its worker dies while the job waits to run alone. */
 const SPARE_DELIVERIES = 20
@@ -134,22 +140,42 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
   const attempts = found.current.has(DELIVERY_LIMIT)
     ? asked.attempts
     : await fit(cluster, asked, log)
+  // The settings of the whole group are those of its first queue.
+  const { topic, group } = asked
+  const own = topicOverridesOf(found.current.get(SHARE_TOPICS), topic)
+  const isForeign = (name: string) => found.isJoining && !own.has(name)
+  const hasForeignLock = asked.lockMs === undefined && isForeign(LOCK)
+  const lock = hasForeignLock && (await brokerDefaultOf(remoteRequests(cluster), group, LOCK))
   const plan = { ...asked, attempts }
-  if (plan.isDefault.deadLetter) {
-    const deadLetter = found.current.get(DEAD_LETTER_TOPIC) || `dlq.${plan.topic}`
+  const plans = (deadLetter: string | undefined) =>
+    lock
+      ? [
+          { ...plan, deadLetter, lockMs: Number(lock) },
+          { ...plan, deadLetter },
+        ]
+      : [{ ...plan, deadLetter }]
+  const stored = found.current.get(DEAD_LETTER_TOPIC) || `dlq.${topic}`
+  const defaults = isForeign(DEAD_LETTER_TOPIC) ? [`dlq.${topic}`, stored] : [stored]
+  const deadLetters = plan.isDefault.deadLetter
+    ? [...new Set(defaults), undefined]
+    : [plan.deadLetter]
+  // The ACLs may not allow a default, in which case the next one applies.
+  const failures: unknown[] = []
+  for (const candidate of deadLetters.flatMap(plans)) {
     try {
-      return await configure(found, { ...plan, deadLetter })
-    } catch (error) {
-      if (!(error instanceof UserError || hasCode(error, INVALID))) throw error
-      const configured = await configure(found, plan)
-      log(`the worker cannot use the dead-letter topic ${deadLetter}: ${messageOf(error)}`, {
+      const configured = await configure(found, candidate)
+      if (candidate.deadLetter !== undefined || !plan.isDefault.deadLetter) return configured
+      log(`the worker cannot use the dead-letter topic ${defaults[0]}: ${messageOf(failures[0])}`, {
         event: 'queue.no_dead_letter_topic',
-        queue: plan.topic,
+        queue: topic,
       })
       return configured
+    } catch (error) {
+      if (!(error instanceof UserError || hasCode(error, INVALID))) throw error
+      failures.push(error)
     }
   }
-  return configure(found, plan)
+  throw failures.at(-1)
 }
 
 async function findGroup(cluster: Cluster, { topic, group }: GroupPlan, log: Log): Promise<Found> {
@@ -170,12 +196,9 @@ async function findGroup(cluster: Cluster, { topic, group }: GroupPlan, log: Log
   // Kafka 4.4 has the setting too, but archives a job whose dead letter it cannot write.
   const isOdradek = current.has(BACKOFF)
   const hasDeadLetters = isOdradek && (await shareVersion(cluster)) >= DEAD_LETTERS_LEVEL
-  return {
-    cluster,
-    current,
-    hasDeadLetters,
-    isShared: await isSharedGroup(requests, source, current),
-  }
+  const sharing = await sharingOf(requests, source, current)
+  const isJoining = sharing === 'joining' && current.has(SHARE_TOPICS)
+  return { cluster, current, hasDeadLetters, isShared: sharing !== 'alone', isJoining }
 }
 
 /** Returns the attempts on Kafka 4.2, where all groups have the broker's delivery limit. */
@@ -204,6 +227,9 @@ async function configure<T>(found: Found, plan: Plan<T>) {
     mayWriteDeadLetters: hasDeadLetters || Boolean(current.get(DEAD_LETTER_TOPIC)),
     // Without the broker's dead letters, a delivery beyond `attempts` is for writing one.
     hasSpareDeliveries: current.has(SPARE) && (hasDeadLetters || plan.deadLetter === undefined),
+    extendableLockMs: current.has(SHARE_TOPICS)
+      ? (plan.lockMs ?? Number(current.get(LOCK)))
+      : undefined,
   }
   const settings = await withLimit(found, plan, support, settingsOf(plan, support, current))
   if (plan.deadLetter !== undefined) await prepareDeadLetters(cluster, plan.deadLetter, support)
@@ -259,7 +285,7 @@ function settingsOf<T>(plan: Plan<T>, support: BrokerSupport, current: QueueSett
   }
   if (current.has('share.renew.acknowledge.enable'))
     settings['share.renew.acknowledge.enable'] = 'true'
-  if (plan.lockMs !== undefined) settings['share.record.lock.duration.ms'] = `${plan.lockMs}`
+  if (plan.lockMs !== undefined) settings[LOCK] = `${plan.lockMs}`
   if (support.hasSpareDeliveries) settings[SPARE] = `${SPARE_DELIVERIES}`
   if (support.hasBackoff) {
     settings[BACKOFF] = `${plan.backoffMs}`

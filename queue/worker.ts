@@ -32,6 +32,7 @@ export interface WorkerDeps<T> {
   readonly log: Log
   readonly tracer?: Tracer | undefined
   readonly codec: Codec<T>
+  readonly onJobEnded?: () => void
 }
 
 /** The end of an attempt. `outcome` is undefined if there is nothing to acknowledge now. */
@@ -51,12 +52,11 @@ const OUTAGE_GAP_MS = 20_000
 const SETTLE_MS = 5000
 /** After starting jobs for this long, the worker lets the event loop turn, which renews locks. */
 const SLICE_MS = 50
+/** A handler that runs for this long after its timeout is reported. */
+const OVERDUE_MS = 1000
 /** Gives a job back without using its attempt. */
 const UNSTARTED: Release = { delayMs: 0, isPostponed: true }
 const UNSETTLED = { isCompleted: false, outcome: undefined } as const
-
-/** The workers of a process share its event loop, so the progress of one keeps the locks of all. */
-const consumers = new Set<ShareConsumer>()
 
 export class QueueWorker<T> {
   /** Resolves when the worker is closed, and rejects if it stops because of an error. */
@@ -68,6 +68,8 @@ export class QueueWorker<T> {
   readonly #guard: CrashGuard
   readonly #deadLetters: DeadLetterWriter
   readonly #running = new Map<Context, Lock>()
+  /** The number of running jobs that have timed out, and only keep their key. */
+  #overdue = 0
   /** Jobs that a broker delivered beyond the number asked for, or that must wait for others. */
   #waiting: Delivery[] = []
   #guardTimer: Timer | undefined
@@ -116,8 +118,11 @@ export class QueueWorker<T> {
     })
   }
 
+  get memberId(): string {
+    return this.#consumer.memberId
+  }
+
   start(): Promise<void> {
-    consumers.add(this.#consumer)
     return this.#consumer.start()
   }
 
@@ -134,7 +139,7 @@ export class QueueWorker<T> {
   get #capacity(): number {
     if (this.#codecWaits > 0) return 0
     if (this.#isExclusive || this.#waiting.some((one) => this.#mustRunAlone(one))) return 0
-    return Math.min(this.#plan.concurrency - this.#jobCount, this.#guard.limit)
+    return Math.min(this.#plan.concurrency - this.#jobCount + this.#overdue, this.#guard.limit)
   }
 
   #mustRunAlone({ lock }: Delivery): boolean {
@@ -152,7 +157,6 @@ export class QueueWorker<T> {
     await this.#until(() => !isFetching && this.#jobCount === 0, this.#plan.closeTimeoutMs)
     this.#abandon()
     await this.#until(() => this.#unconfirmed === 0, SETTLE_MS + this.#consumer.throttleMs)
-    consumers.delete(this.#consumer)
     await this.#consumer.close()
     await this.#deps.cluster.close()
     await this.#until(() => this.#completing === 0, SETTLE_MS)
@@ -173,11 +177,17 @@ export class QueueWorker<T> {
     if (this.#running.size === 0) return
     const { topic, closeTimeoutMs } = this.#plan
     const jobs = this.#running.size
-    this.#deps.log(`aborting ${jobs} jobs of ${topic} that did not end in ${closeTimeoutMs} ms`, {
-      event: 'queue.jobs_aborted',
-      queue: topic,
-      jobs,
-    })
+    const usesAttempt = [...this.#running.values()].some(({ isKept }) => !isKept)
+    const cost = usesAttempt ? '; on this broker, that uses one of their attempts' : ''
+    this.#deps.log(
+      `aborting ${jobs} jobs of ${topic} that did not end in ${closeTimeoutMs} ms${cost}`,
+      {
+        event: 'queue.jobs_aborted',
+        queue: topic,
+        jobs,
+        usesAttempt,
+      },
+    )
     for (const context of this.#running.keys()) context.abort('the worker is closed')
   }
 
@@ -210,7 +220,7 @@ export class QueueWorker<T> {
       if (delivery.lock.isLost) continue
       const waitMs = this.#guard.waitMs(delivery.lock)
       pauseMs ||= waitMs
-      const isFull = isOver || this.#running.size >= this.#plan.concurrency
+      const isFull = isOver || this.#running.size - this.#overdue >= this.#plan.concurrency
       if (waitMs > 0 || isFull || this.#mustRunAlone(delivery)) this.#waiting.push(delivery)
       else {
         this.#run(delivery).catch((error) => this.#fail(error))
@@ -233,7 +243,8 @@ export class QueueWorker<T> {
 
   /** The job to run alone, once all jobs that need not run alone have been run and confirmed. */
   get #nextAlone(): Delivery | undefined {
-    if (this.#isAbandoned || this.#running.size > 0 || this.#unconfirmed > 0) return undefined
+    if (this.#isAbandoned || this.#running.size > this.#overdue || this.#unconfirmed > 0)
+      return undefined
     return this.#waiting.every((one) => this.#mustRunAlone(one)) ? this.#waiting[0] : undefined
   }
 
@@ -266,7 +277,7 @@ export class QueueWorker<T> {
       result = await this.#attempt(delivery, context)
       const release = result.isCompleted ? undefined : result.release
       if (result.outcome !== undefined) confirmed = this.#acknowledge(lock, result.outcome, release)
-      for (const consumer of consumers) consumer.onProgress()
+      this.#deps.onJobEnded?.()
     } finally {
       this.#running.delete(context)
       this.#startJobs()
@@ -299,7 +310,7 @@ export class QueueWorker<T> {
   async #attempt(delivery: Delivery, context: Context): Promise<Result<T>> {
     const { attempts, group, handler } = this.#plan
     if (delivery.lock.deliveryCount > attempts && !this.#support.hasSpareDeliveries) {
-      return this.#giveUp(delivery, 'the last attempt was interrupted, possibly by a crash')
+      return this.#giveUp(delivery, 'the last attempt was interrupted by a crash or a deploy')
     }
     let job: T
     try {
@@ -358,21 +369,42 @@ export class QueueWorker<T> {
     return delivery.lock.isLost || this.#isAbandoned ? UNSETTLED : this.#attempt(delivery, context)
   }
 
-  /** Rejects after the timeout even if the handler ignores its signal, which frees the slot. */
+  /**
+   * Rejects after the timeout even if the handler ignores its signal, which frees the slot. A job
+   * that is ordered by key stays locked until its handler ends, so that the next one waits.
+   */
   async #within(timeoutMs: number, context: Context, run: () => unknown): Promise<void> {
     let timer: Timer | undefined
-    try {
-      await new Promise((resolve, reject) => {
-        timer = this.#deps.cluster.clock.after(timeoutMs, () => {
-          context.abort(`the job timed out after ${timeoutMs} ms`, 'TimeoutError')
-          reject(new Error(`the job timed out after ${timeoutMs} ms`))
-        })
-        context.signal.addEventListener('abort', () => this.#isAbandoned && timer?.cancel())
-        Promise.resolve(run()).then(resolve, reject)
-      })
-    } finally {
-      timer?.cancel()
+    const timedOut = new Promise<true>((resolve) => {
+      timer = this.#deps.cluster.clock.after(timeoutMs, () => resolve(true))
+    })
+    context.signal.addEventListener('abort', () => this.#isAbandoned && timer?.cancel())
+    const handled = (async () => void (await run()))()
+    if (!(await Promise.race([handled, timedOut]).finally(() => timer?.cancel()))) return
+    const text = `the job timed out after ${timeoutMs} ms`
+    context.abort(text, 'TimeoutError')
+    const isOrdered = this.#plan.ordering === 'key' && context.key !== null
+    const ended = this.#watchOverdue(context, handled, isOrdered)
+    if (!isOrdered) throw new Error(text)
+    this.#overdue++
+    this.#startJobs()
+    this.#consumer.wake()
+    await ended
+    this.#overdue--
+    throw new Error(text)
+  }
+
+  async #watchOverdue(context: Context, handled: Promise<void>, isOrdered: boolean): Promise<void> {
+    let hasEnded = false
+    const report = () => {
+      if (hasEnded || this.#isAbandoned) return
+      const effect = isOrdered ? '; later jobs with its key wait for it' : ''
+      const text = `${this.#nameOf(context)} has timed out, but its handler ignores the signal`
+      this.#deps.log(text + effect, { event: 'queue.job_overdue', ...this.#fieldsOf(context) })
     }
+    void this.#deps.cluster.pause(OVERDUE_MS).then(report, () => {})
+    await handled.catch(() => {})
+    hasEnded = true
   }
 
   #postpone(delivery: Delivery, delayMs: number): Result<T> {

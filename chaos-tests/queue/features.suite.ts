@@ -1,6 +1,7 @@
 /** Runs delays, IDs, schedules, limits, deploys and retention on three node processes. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { join } from 'node:path'
 import { lookUpRanges } from '../../client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../client/admin/requests.ts'
 import { createTopic } from '../../client/admin/setup.ts'
@@ -29,6 +30,29 @@ describe('odradek/queue features', function () {
   describe('adding', () => addingTests(fixture))
   describe('working', () => workingTests(fixture))
   describe('settings', () => settingsTests(fixture))
+
+  it('restores the delayed jobs and schedules of a partition directory', async () => {
+    await using q = fixture(1)
+    await using restored = fixture(1)
+    const runAt = Date.now() + 10_000
+    await q.add('plain')
+    for (const id of ['later', 'cancelled']) await q.jobs.add(id, { id, runAt })
+    await q.jobs.add('due', { delay: 100 })
+    await q.jobs.cancel('cancelled')
+    for (const name of ['kept', 'newer']) await q.jobs.schedule(name, { cron: '0 0 29 2 *' }, name)
+    await restored.jobs.schedule('newer', { cron: '0 1 29 2 *' }, 'newer')
+    await q.until('the job is due', async () => (await q.jobs.counts()).waiting === 2)
+    const folder = join(nodes.nodes[0]!.dataDirectory, `${q.name}-0`)
+    await q.odradek('topic', 'restore', folder, '--to', `${restored.name}:0`)
+    const crons = (await restored.jobs.schedules()).map(({ cron }) => cron)
+    assert.deepEqual(crons, ['0 0 29 2 *', '0 1 29 2 *'])
+    await restored.jobs.work({ onCompleted: restored.onCompleted }, (job) =>
+      assert.ok(job !== 'later' || Date.now() >= runAt),
+    )
+    await restored.untilCompleted(3)
+    await restored.jobs.drained()
+    assert.deepEqual([restored.completed, restored.logged], [['plain', 'due', 'later'], []])
+  })
 
   it('keeps long jobs, delays and ticks through a rolling restart and a kill', async () => {
     await using q = fixture()
@@ -143,21 +167,39 @@ function workingTests(fixture: Fixture): void {
     assert.deepEqual([await q.jobs.discard(), (await q.jobs.counts()).failed], [1, 0])
   })
 
-  it('keeps its locks while jobs block the event loop one after another', async () => {
-    await using q = fixture()
-    await q.add(...numbered(21))
-    let runs = 0
-    await q.jobs.work({ concurrency: 20, lockDuration: '2s' }, async (_, { offset }) => {
-      runs++
-      if (offset % 4 > 0) await sleep(10)
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200)
+  const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
+  for (const shape of ['block', 'await block', 'await block await', 'block await block await']) {
+    it(`keeps its locks while jobs ${shape}`, async () => {
+      await using q = fixture()
+      await q.add(...numbered(21))
+      let runs = 0
+      await q.jobs.work({ concurrency: 20, lockDuration: '2s' }, async () => {
+        runs++
+        for (const step of shape.split(' ')) step === 'block' ? block(250) : await sleep(10)
+      })
+      await q.jobs.drained()
+      assert.deepEqual([runs, q.logged], [21, []])
     })
-    await q.jobs.drained()
-    assert.deepEqual([runs, q.logged], [21, []])
-  })
+  }
 }
 
 function settingsTests(fixture: Fixture): void {
+  it('pauses, resumes and discards from the command line', async () => {
+    await using q = fixture()
+    await q.jobs.work({}, () => Promise.reject(new Reject('no')))
+    await q.add('first')
+    await q.jobs.drained()
+    await q.cli('pause')
+    await q.add('second', 'third')
+    await sleep(1500)
+    assert.deepEqual(await q.jobs.counts(), { waiting: 2, delayed: 0, running: 0, failed: 1 })
+    assert.equal(JSON.parse(await q.cli('describe', '-o', 'json')).isPaused, true)
+    await q.cli('resume')
+    await q.jobs.drained()
+    await q.cli('discard', '--limit', '2')
+    assert.equal((await q.dead()).length, 1)
+  })
+
   it('makes 25 attempts, and replays from code', async () => {
     await using q = fixture(1)
     await q.add('job')

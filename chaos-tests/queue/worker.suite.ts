@@ -257,13 +257,13 @@ function lockTests(): void {
     assert.deepEqual(attempts, [1])
   })
 
-  it('aborts a job whose lock expired while the event loop was blocked', async () => {
+  it('aborts a job whose worker is stuck for ten lock durations', async () => {
     await using q = fixture()
     await q.add('blocking')
     const options = { backoff: 0, lockDuration: '1s', onCompleted: q.onCompleted } as const
     await q.jobs.work(options, async (_, { attempt, signal }) => {
       if (attempt > 1) return
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 13_000)
       await once(signal, 'abort')
     })
     await q.untilCompleted(1)

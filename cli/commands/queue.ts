@@ -5,7 +5,12 @@ import { UserError } from '../../base/errors.ts'
 import { type ConsumedLetter, DeadLetters } from '../../client/admin/dead-letters.ts'
 import { groupsOfNode, readShareGroup } from '../../client/admin/groups.ts'
 import { startOffsetsOf, untilApplied } from '../../client/admin/queue-settings.ts'
-import { countJobs, isQueuePaused, pauseQueue } from '../../client/admin/queues.ts'
+import {
+  countJobs,
+  expectDefaultGroup,
+  isQueuePaused,
+  pauseQueue,
+} from '../../client/admin/queues.ts'
 import { remoteRequests } from '../../client/admin/requests.ts'
 import { topicExists } from '../../client/admin/setup.ts'
 import type { Cluster } from '../../client/cluster.ts'
@@ -223,8 +228,10 @@ async function discard(cluster: Cluster, queue: string, options: QueueOptions): 
 }
 
 function pause(isPaused: boolean) {
-  return async (cluster: Cluster, queue: string, { group = queue }: QueueOptions) => {
+  return async (cluster: Cluster, queue: string, options: QueueOptions) => {
+    const { group = queue } = options
     await requireQueue(cluster, queue)
+    if (options.group === undefined) await expectDefaultGroup(remoteRequests(cluster), queue)
     const settings = await pauseQueue(remoteRequests(cluster), { queue, group }, isPaused)
     await untilApplied(cluster, { queue, group }, settings)
     printStatus(`${isPaused ? 'paused' : 'resumed'} queue ${queue} for group ${group}`)

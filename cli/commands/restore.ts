@@ -8,7 +8,9 @@ import { UserError } from '../../base/errors.ts'
 import { lookUpRange } from '../../client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../client/admin/requests.ts'
 import type { Cluster } from '../../client/cluster.ts'
+import { ClientError, KafkaError } from '../../client/errors.ts'
 import { Producer, type ProducerRecord, sizeOf } from '../../client/producer.ts'
+import { StoredTimers } from '../../node/share/stored-timers.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../client/session.ts'
 import { print, printStatus } from '../output.ts'
 import { dateOf, expiryMsOf, type Obstacle, Survey } from '../restore/obstacles.ts'
@@ -78,6 +80,8 @@ export function summaryOf(folder: string, target: Target, options: RestoreOption
   const times = oldestMs <= newestMs ? `, ${dateOf(oldestMs)} to ${dateOf(newestMs)}` : ''
   const records = `${count} records, offsets ${firstOffset} to ${lastOffset}${times}`
   const lines = [`${nameOf(target)}: ${count === 0 ? 'no records' : records}`, ...log.notes()]
+  const { summary } = new StoredTimers(log)
+  if (summary !== undefined) lines.push(`The job queue also has ${summary}`)
   if (original.stored !== undefined) {
     const { partitionCount, replicationFactor, overrides } = original.stored
     const shape = `--partitions ${partitionCount} --replicas ${replicationFactor}`
@@ -109,6 +113,7 @@ export async function restore(
     )
   }
   const lines = [`sent ${count} records to ${nameOf(target)}`, ...log.notes()]
+  lines.push(...(await sendTimers(cluster, log, target, count)))
   for (const { reason } of obstacles) lines.push(`Warning: ${reason}`)
   const expiryMs = expiryMsOf(survey, settings)
   if (obstacles.length === 0 && Number.isFinite(expiryMs)) {
@@ -122,6 +127,21 @@ export async function restore(
     )
   }
   printStatus(lines.join('\n'))
+}
+
+async function sendTimers(cluster: Cluster, log: StoredLog, target: Target, sentRecords: number) {
+  const timers = new StoredTimers(log)
+  if (timers.summary === undefined) return []
+  try {
+    const existing = await timers.send(remoteRequests(cluster), target)
+    const skipped = `Skipped ${existing} of them, because the queue already has their ID or name`
+    return [`Restored ${timers.summary}`, ...(existing > 0 ? [skipped] : [])]
+  } catch (cause) {
+    if (!(cause instanceof KafkaError || cause instanceof ClientError)) throw cause
+    const sent = `sent ${sentRecords} records to ${nameOf(target)}`
+    const text = `${sent}, but not all of its ${timers.summary}`
+    throw new UserError(`${text}: ${cause.message}`, EXIT.failure, { cause })
+  }
 }
 
 function rejectionOf(target: Target, obstacles: readonly Obstacle[], canForce: boolean): string {

@@ -107,6 +107,13 @@ export class StoredLog {
     }
   }
 
+  /** Yields the intact batches that are not deleted, including control batches. */
+  *batches(): Generator<Buffer> {
+    for (const { bytes } of this.#batches()) {
+      if (lastOffsetAt(bytes, 0) >= this.#startOffset) yield bytes
+    }
+  }
+
   /** Describes what the last complete pass over the records has left out. */
   notes(): string[] {
     const { deleted, aborted, undecided } = this.#skipped

@@ -7,16 +7,17 @@ import type { Cluster } from '../cluster.ts'
 import { type ConsumedRecord, Consumer } from '../consumer.ts'
 import { between, text } from '../options/values.ts'
 import { Producer } from '../producer.ts'
-import { originOf } from '../share/dead-letters.ts'
+import { isLetterOf, originOf } from '../share/dead-letters.ts'
 import { ReplayProgress } from '../share/replay-progress.ts'
 import { DEAD_LETTER_TOPIC, readQueueSettings } from './queue-settings.ts'
 import {
+  addAgain,
   type DeadLetter,
-  type Job,
   type Plan,
   type QueueAccess,
   ReplayMarks,
   ReplayPlanner,
+  type Revived,
 } from './replay.ts'
 import { remoteRequests } from './requests.ts'
 import { topicExists } from './setup.ts'
@@ -35,10 +36,14 @@ interface Page {
 interface Replay {
   readonly limit?: number | undefined
   readonly allowsUnverified: boolean
-  /** Called for each letter that is not verified, before its job is produced, if it is. */
+  /** Called for each letter that is not verified, or whose job the queue has ignored. */
   onDoubt(plan: Plan, letter: ConsumedLetter): void
 }
 
+const DUPLICATE = {
+  kind: 'duplicate',
+  doubt: 'has been replayed already, or an unfinished job has its ID',
+} as const
 const WAIT_MS = 100
 const READ_BYTES = 64 * 1024
 /** The default of `offset.metadata.max.bytes`. */
@@ -86,12 +91,14 @@ export class DeadLetters {
       const marks = new ReplayMarks(remoteRequests(this.#cluster), { topic, partition }, source)
       const stored = await marks.read()
       // Progress past the end belongs to records that have been truncated.
-      const progress = stored.offset <= end ? stored : ReplayProgress.of()
+      const isStale = stored.offset > (await consumer.offset(topic, partition, 'latest'))
+      let progress = isStale ? ReplayProgress.of() : stored
       await consumer.assign([{ topic, partition, offset: progress.offset || undefined }])
       while (left > 0 && consumer.positions()[0]!.offset < end) {
-        const records = (await consumer.poll()).filter(
-          ({ offset }) => offset < end && !progress.has(offset),
-        )
+        const polled = await consumer.poll()
+        // Another replay may be ahead of this one.
+        if (!isStale) progress = await marks.read()
+        const records = polled.filter(({ offset }) => offset < end && !progress.has(offset))
         const letters = records.flatMap((record) => this.#letterOf(record) ?? []).slice(0, left)
         left -= letters.length
         const polledTo = Math.min(end, consumer.positions()[0]!.offset)
@@ -121,7 +128,8 @@ export class DeadLetters {
   async replay({ limit, allowsUnverified, onDoubt }: Replay): Promise<number> {
     const name = this.#source.queue
     const queue = await queueAccess(this.#cluster, name)
-    const planner = new ReplayPlanner(remoteRequests(this.#cluster), queue, allowsUnverified)
+    const requests = remoteRequests(this.#cluster)
+    const planner = new ReplayPlanner(requests, queue, allowsUnverified)
     const producer = new Producer(this.#cluster, { createsTopics: false })
     const kept = new Map<ReplayMarks, number[]>()
     let count = 0
@@ -130,7 +138,8 @@ export class DeadLetters {
       if (kept.size === 0) await marks.write(progress)
       const except = kept.get(marks) ?? []
       kept.set(marks, except)
-      const jobs: Job[] = []
+      const jobs: Revived[] = []
+      const planned: ConsumedLetter[] = []
       let end = nextOffset
       for (const letter of letters) {
         if (count + jobs.length === limit) {
@@ -139,16 +148,23 @@ export class DeadLetters {
         }
         const plan = await planner.plan(letter)
         if (plan.kind !== 'verified') onDoubt(plan, letter)
-        if (plan.job !== undefined) jobs.push(plan.job)
-        else if (plan.kind !== 'gone') except.push(letter.record.offset)
+        if (plan.job !== undefined) {
+          jobs.push({ job: plan.job, letter: letter.record })
+          planned.push(letter)
+        } else if (plan.kind !== 'gone') except.push(letter.record.offset)
       }
       const next = progress.withAllBelow(end, except)
       if (next.toCommit().committedMetadata.length > PROGRESS_LENGTH_MAX) {
         throw new UserError(`too many dead letters in ${this.topic} cannot be verified to continue`)
       }
-      await producer.send(name, jobs)
-      await marks.write(next)
-      count += jobs.length
+      const outcomes = await addAgain(requests, name, jobs, {
+        produce: async (plain) => (await producer.send(name, plain)).map(({ offset }) => offset),
+        mark: () => marks.write(next).then(() => true),
+      })
+      for (const [at, { existed }] of outcomes.entries()) {
+        if (existed) onDoubt(DUPLICATE, planned[at]!)
+        else count++
+      }
       if (count === limit) break
     }
     return count
@@ -156,8 +172,7 @@ export class DeadLetters {
 
   #letterOf(record: ConsumedRecord): ConsumedLetter | undefined {
     const origin = originOf(record)
-    const { queue, group } = this.#source
-    return origin?.topic === queue && origin.group === group ? { record, origin } : undefined
+    return isLetterOf(origin, this.#source) ? { record, origin } : undefined
   }
 }
 
@@ -199,14 +214,19 @@ export async function replayDeadLetters(cluster: Cluster, queue: string, options
   if (deadLetter !== undefined) text('deadLetter', deadLetter)
   if (limit !== undefined) between('limit', limit, 1)
   const letters = await DeadLetters.of(cluster, queue, options)
-  if (letters === undefined) throw new UserError(`found no dead-letter topic for queue ${queue}`)
-  const counts = { verified: 0, unverified: 0, held: 0, rejected: 0, gone: 0 }
+  if (letters === undefined && deadLetter !== undefined) {
+    throw new UserError(`dead-letter topic ${deadLetter} does not exist`)
+  }
+  if (letters === undefined && !(await topicExists(cluster, queue))) {
+    throw new UserError(`queue ${queue} does not exist`)
+  }
+  const counts = { verified: 0, unverified: 0, held: 0, rejected: 0, gone: 0, duplicate: 0 }
   const allowsUnverified = options.allowUnverified === true
-  const replayed = await letters.replay({
+  const replayed = await letters?.replay({
     limit,
     allowsUnverified,
     onDoubt: ({ kind }) => counts[kind]++,
   })
-  const { gone, rejected, held, unverified } = counts
-  return { replayed, gone, rejected, unverified: held + unverified }
+  const { gone, rejected, held, unverified, duplicate: duplicates } = counts
+  return { replayed: replayed ?? 0, duplicates, gone, rejected, unverified: held + unverified }
 }

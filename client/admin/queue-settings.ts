@@ -3,13 +3,14 @@
  * own, unless it has other queues or the value needs an entry in `share.topics`.
  */
 import { SHARE_TOPICS, shareTopicsOf, topicOverridesOf } from '../../base/share-topics.ts'
+import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
 import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
 import { hasCode } from '../errors.ts'
 import { isTransient } from '../retry.ts'
 import { alterConfigs, type ListChange, readConfigs } from './configs.ts'
 import { type ShareOffset, shareOffsets } from './offsets.ts'
-import { type AdminRequests, once, remoteRequests } from './requests.ts'
+import { type AdminRequests, ask, once, remoteRequests, succeeded } from './requests.ts'
 
 export interface QueueGroup {
   readonly queue: string
@@ -26,6 +27,8 @@ export const PAUSED = 'share.paused'
 /** The delivery limits that a whole group can have by default. */
 const LIMIT_MIN = 2
 const LIMIT_MAX = 10
+const GROUP_RESOURCE = 32
+const GROUP_SOURCE = 8
 const POLL_MS = 20
 const SPREAD_MS_MAX = 5000
 
@@ -54,14 +57,28 @@ function isDeclared(queue: string, settings: QueueSettings): boolean {
   return shareTopicsOf(settings.get(SHARE_TOPICS)).some(({ topic }) => topic === queue)
 }
 
-export async function isSharedGroup(
+/** A queue is `joining` if the group has other queues, and has never read this one. */
+export async function sharingOf(
   requests: AdminRequests,
   { queue, group }: QueueGroup,
   current: QueueSettings,
-): Promise<boolean> {
-  const isOther = ({ topic }: { topic: string }) => topic !== queue
-  if (shareTopicsOf(current.get(SHARE_TOPICS)).some(isOther)) return true
-  return (await startOffsetsOf(requests, group)).some(isOther)
+): Promise<'alone' | 'shared' | 'joining'> {
+  const started = await startOffsetsOf(requests, group)
+  const all = [...shareTopicsOf(current.get(SHARE_TOPICS)), ...started]
+  if (all.every(({ topic }) => topic === queue)) return 'alone'
+  return started.some(({ topic }) => topic === queue) ? 'shared' : 'joining'
+}
+
+/** Returns the value that a group would have without a setting of its own. */
+export function brokerDefaultOf(requests: AdminRequests, group: string, name: string) {
+  const resources = [
+    { resourceType: GROUP_RESOURCE, resourceName: group, configurationKeys: [name] },
+  ]
+  const body = { resources, includeSynonyms: true }
+  return ask(requests, { to: 'any', api: describeConfigs, body }, ({ results }) => {
+    const [config] = succeeded(results[0], `group ${group}`).configs
+    return config?.synonyms.find(({ source }) => source !== GROUP_SOURCE)?.value ?? undefined
+  })
 }
 
 /** Returns no offsets for a group that does not exist. */

@@ -1,19 +1,14 @@
 /** Counts and pauses the jobs of a queue, for the library, the command line and the HTTP API. */
 import { UserError } from '../../base/errors.ts'
+import { SHARE_TOPICS } from '../../base/share-topics.ts'
 import { queueJobs } from '../../kafka/api/1000-queue-jobs.ts'
 import type { request, response } from '../../kafka/api/messages/1000-queue-jobs.ts'
 import { LEADER_NOT_AVAILABLE } from '../../wire/errors.ts'
 import type { Infer, Written } from '../../wire/schema.ts'
 import { ClientError, check } from '../errors.ts'
+import { alterConfigs, type ListChange, readConfigs } from './configs.ts'
 import { lookUpRanges } from './offset-lookup.ts'
-import {
-  isSharedGroup,
-  PAUSED,
-  type QueueGroup,
-  readQueueSettings,
-  startOffsetsOf,
-  writeQueueSettings,
-} from './queue-settings.ts'
+import { PAUSED, type QueueGroup, readQueueSettings, startOffsetsOf } from './queue-settings.ts'
 import { type AdminRequests, succeeded } from './requests.ts'
 
 export interface PartitionProgress {
@@ -69,6 +64,7 @@ export function describeJobs(
   requests: AdminRequests,
   topic: string,
   asked: Pick<Written<typeof request>, 'countedGroup' | 'listsSchedules'>,
+  partitionsMax?: number,
 ): Promise<(Infer<typeof response> | undefined)[]> {
   const describe = async (nodeId: number, partition: number) => {
     const what = `jobs of ${topic}-${partition}`
@@ -81,7 +77,18 @@ export function describeJobs(
       throw error
     }
   }
-  return requests.retried(async () => Promise.all((await requests.leaders(topic)).map(describe)))
+  return requests.retried(async () =>
+    Promise.all((await requests.leaders(topic)).slice(0, partitionsMax).map(describe)),
+  )
+}
+
+/** Throws UserError unless the workers may be in the default group, which has the queue's name. */
+export async function expectDefaultGroup(requests: AdminRequests, queue: string): Promise<void> {
+  const [first] = await describeJobs(requests, queue, { countedGroup: queue }, 1)
+  if (first?.hasOtherGroup !== true) return
+  throw new UserError(
+    `the workers of queue ${queue} are in another group than ${queue}; name that group`,
+  )
 }
 
 export async function isQueuePaused(requests: AdminRequests, source: QueueGroup): Promise<boolean> {
@@ -95,12 +102,15 @@ export async function pauseQueue(
   isPaused: boolean,
   validateOnly = false,
 ): Promise<Record<string, string>> {
-  const known = await readQueueSettings(requests, source)
-  if (!known.has(PAUSED)) throw new UserError(`pausing needs Odradek; this broker has no ${PAUSED}`)
-  // The node that was asked may not have the last change yet.
-  const current = new Map([...known, [PAUSED, '']])
-  const isShared = await isSharedGroup(requests, source, current)
-  const settings = { [PAUSED]: `${isPaused}` }
-  await writeQueueSettings(requests, source, settings, { current, isShared, validateOnly })
-  return settings
+  const { queue, group } = source
+  const ofGroup = (await readConfigs(requests, { group })).get(PAUSED)?.value?.toLowerCase()
+  if (ofGroup === undefined)
+    throw new UserError(`pausing needs Odradek; this broker has no ${PAUSED}`)
+  // An entry applies to this queue alone, also if another one joins the group later.
+  const entry = (value: boolean) => `${queue}:${PAUSED}=${value}`
+  const alter = (list: ListChange['list'], item: string) =>
+    alterConfigs(requests, { group }, { [SHARE_TOPICS]: { list, item } }, validateOnly)
+  if (isPaused || ofGroup === 'true') await alter('append', `${queue},${entry(isPaused)}`)
+  await alter('subtract', entry(!isPaused))
+  return { [PAUSED]: `${isPaused}` }
 }

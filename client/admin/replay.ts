@@ -2,27 +2,39 @@
  * Replays dead letters, for the command line, the HTTP API and `client.admin`. The offsets of the
  * consumer group `GROUP.replay.QUEUE` record which have been replayed.
  */
+import { crc32c } from '../../base/crc32c.ts'
+import { replayGroupOf } from '../../base/replay-groups.ts'
 import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
 import { offsetFetch } from '../../kafka/api/09-offset-fetch.ts'
+import {
+  CONFIRM,
+  ID_HEADER,
+  ID_LENGTH_MAX,
+  REPLAY,
+} from '../../kafka/api/messages/1000-queue-jobs.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../security/acls.ts'
 import type { LogRecord } from '../../wire/batch/records.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   GROUP_ID_NOT_FOUND,
+  MESSAGE_TOO_LARGE,
+  POLICY_VIOLATION,
   SECURITY_DISABLED,
+  UNSUPPORTED_VERSION,
 } from '../../wire/errors.ts'
-import { hasCode } from '../errors.ts'
+import { ClientError, hasCode } from '../errors.ts'
 import { type Origin, replayOf, verify } from '../share/dead-letters.ts'
-import { ReplayProgress, replayGroupOf } from '../share/replay-progress.ts'
+import { ReplayProgress } from '../share/replay-progress.ts'
 import { findAcls } from './acls.ts'
+import { BLANK, contentsOf, type JobOutcome, performAll } from './job-operations.ts'
 import { lookUpRange } from './offset-lookup.ts'
-import { type AdminRequests, ask, succeeded } from './requests.ts'
+import { type AdminRequests, ask, once, succeeded } from './requests.ts'
 
 /** The last version of OffsetFetch that takes a single group. */
 const FETCH_ONE_GROUP = 7
 /** The last version of OffsetCommit that has a retention time. */
 const COMMIT_WITH_RETENTION = 4
-/** Progress must outlive every letter that it covers. It is deleted with the dead-letter topic. */
+/** Progress must outlive every letter that it covers. Kafka would expire it like other offsets. */
 const PROGRESS_RETENTION_MS = 100 * 365 * 86_400_000
 
 /** The replays of one queue and share group, in one partition of their dead-letter topic. */
@@ -75,6 +87,68 @@ export interface DeadLetter<R extends LogRecord = LogRecord> {
 
 export type Job = ReturnType<typeof replayOf>
 
+/** A job with the position and the time of its dead letter. */
+export interface Revived {
+  readonly job: Job
+  readonly letter: {
+    readonly topic: string
+    readonly partition: number
+    readonly offset: number
+    readonly timestampMs: number
+  }
+}
+
+export interface ReplayWriter {
+  /** True if a leader may lack QueueJobs, and the requests would not report that. */
+  readonly mustProduce?: boolean
+  /** Appends jobs as ordinary records, and returns their offsets. */
+  produce(jobs: readonly Job[]): Promise<readonly number[]>
+  /** Records the letters as replayed, and returns false if that has failed. */
+  mark(): Promise<boolean>
+}
+
+/** After these errors the job is not in the queue, and it may fit as an ordinary record. */
+const NOT_INDEXED = [UNSUPPORTED_VERSION, POLICY_VIOLATION, MESSAGE_TOO_LARGE]
+
+/**
+ * Adds jobs to their queue again, and then marks their letters. An outcome has `existed` if the
+ * leader ignored the job, because another replay has added it or an unfinished job has its ID.
+ * Where the leader cannot tell, as on Kafka, an interruption can repeat jobs, but cannot skip any.
+ */
+export async function addAgain(
+  requests: AdminRequests,
+  queue: string,
+  revived: readonly Revived[],
+  writer: ReplayWriter,
+): Promise<JobOutcome[]> {
+  const calls = revived.map(({ job, letter: { topic, partition, offset, timestampMs } }) => {
+    const checksum = (text: string) => crc32c(Buffer.from(text), 0, text.length) | 0
+    const name = `letter ${checksum(topic)} ${partition} ${offset} ${timestampMs}`
+    const id = job.headers.findLast(({ key }) => key === ID_HEADER)?.value?.toString() ?? ''
+    const mayExist = id !== '' && id.length <= ID_LENGTH_MAX
+    const identity = { id: mayExist ? id : name, token: checksum(name), home: job.partition }
+    return { operation: { ...BLANK, kind: REPLAY, ...identity, ...contentsOf(job) }, mayExist }
+  })
+  const isNotIndexed = (error: Error) =>
+    error instanceof ClientError ? error.code === 'unsupported' : hasCode(error, NOT_INDEXED)
+  const indexed = writer.mustProduce ? [] : await performAll(requests, queue, calls, isNotIndexed)
+  const others = revived.flatMap(({ job }, at) => (indexed[at] === undefined ? job : []))
+  const offsets = others.length === 0 ? [] : await writer.produce(others)
+  if (await writer.mark()) {
+    const confirmations = calls.flatMap(({ operation: { id, token } }, at) => {
+      const home = indexed[at]?.partition
+      const operation = { ...BLANK, kind: CONFIRM, id, token, home: home! }
+      return home === undefined ? [] : { operation, mayExist: false }
+    })
+    await performAll(once(requests), queue, confirmations, () => true)
+  }
+  let next = 0
+  return revived.map(
+    ({ job: { partition } }, at) =>
+      indexed[at] ?? { partition, offset: offsets[next++]!, existed: false },
+  )
+}
+
 /** Reads the queue, which a node and a remote client do in different ways. */
 export interface QueueAccess {
   readonly partitionCount: number
@@ -86,7 +160,7 @@ export type Plan =
   | { readonly kind: 'verified'; readonly job: Job; readonly doubt?: undefined }
   | { readonly kind: 'unverified'; readonly job: Job; readonly doubt: string }
   | {
-      readonly kind: 'held' | 'rejected' | 'gone'
+      readonly kind: 'held' | 'rejected' | 'gone' | 'duplicate'
       readonly job?: undefined
       readonly doubt: string
     }
@@ -107,8 +181,7 @@ export class ReplayPlanner {
 
   /**
    * Verifies a letter against the queue. One that can be neither confirmed nor refuted is `held`,
-   * unless the caller allows it. Produce the job before marking the letter as replayed, so that an
-   * interruption can repeat jobs, but cannot skip any.
+   * unless the caller allows it.
    */
   async plan({ record, origin }: DeadLetter): Promise<Plan> {
     const queue = this.#queue

@@ -270,6 +270,8 @@ export interface ReplayOptions {
 
 export interface ReplayResult {
   readonly replayed: number
+  /** The jobs that another replay has added, or whose ID an unfinished job has. */
+  readonly duplicates: number
   /** The dead letters without a copy of their job, if the queue no longer has that either. */
   readonly gone: number
   /** The dead letters that differ from their job, or whose job is not committed. */

@@ -19,7 +19,7 @@ import { KafkaError } from '../errors.ts'
 import { delayMs, isTransient } from '../retry.ts'
 import { type Delivery, PartitionLocks } from './locks.ts'
 import { type ShareAssignment, ShareMember } from './member.ts'
-import { type SessionResult, type SharePlace, ShareSession } from './session.ts'
+import { type LedPlace, type SessionResult, type SharePlace, ShareSession } from './session.ts'
 
 export interface ShareConsumerOptions {
   readonly group: string
@@ -63,9 +63,9 @@ const FATAL = [
 ]
 
 export class ShareConsumer {
+  readonly memberId: string
   readonly #cluster: Cluster
   readonly #options: ShareConsumerOptions
-  readonly #memberId: string
   readonly #member: ShareMember
   /** Keyed by node ID. */
   readonly #sources = new Map<number, Source>()
@@ -85,11 +85,11 @@ export class ShareConsumer {
   constructor(cluster: Cluster, options: ShareConsumerOptions) {
     this.#cluster = cluster
     this.#options = options
-    this.#memberId = options.random.bytes(16).toString('base64url')
+    this.memberId = options.random.bytes(16).toString('base64url')
     this.#member = new ShareMember(cluster, {
       group: options.group,
       topic: options.topic,
-      memberId: this.#memberId,
+      memberId: this.memberId,
       onAssignment: (assignment) => {
         this.#assignment = assignment
         void this.#locate()
@@ -108,12 +108,6 @@ export class ShareConsumer {
   /** How long a quota will still delay acknowledgements. */
   get throttleMs(): number {
     return Math.max(0, ...Array.from(this.#sources.values(), ({ session }) => session.throttleMs))
-  }
-
-  /** Keeps the locks if work goes on without returning to the event loop. Cheap to call often. */
-  onProgress(): void {
-    if (this.#cluster.clock.monotonicMs() - this.#tickedAtMs < 2 * TICK_MS) return
-    for (const { session } of this.#sources.values()) session.extendLocks()
   }
 
   /** Sends requests after this turn of the event loop, so that acknowledgements are batched. */
@@ -174,7 +168,7 @@ export class ShareConsumer {
     this.wake()
   }
 
-  /** Gives each assigned partition to the session of its leader. */
+  /** Gives each partition that is assigned, or has locks, to the session of its leader. */
   async #locate(): Promise<void> {
     this.#areLeadersStale = true
     if (this.#isLocating) return
@@ -183,18 +177,24 @@ export class ShareConsumer {
     const { topic } = this.#options
     try {
       const { id, partitions } = await this.#cluster.refresh(topic)
-      const byLeader = new Map<number, SharePlace[]>()
+      const byLeader = new Map<number, LedPlace[]>()
+      const assigned = new Set<number>()
       for (const { topicId, partitions: indexes } of this.#assignment) {
-        for (const partition of indexes) {
-          const leaderId = topicId === id ? (partitions[partition]?.leaderId ?? -1) : -1
-          if (leaderId < 0) this.#areLeadersStale = true
-          else if (byLeader.has(leaderId))
-            byLeader.get(leaderId)!.push({ topic, topicId, partition })
-          else byLeader.set(leaderId, [{ topic, topicId, partition }])
+        for (const index of indexes) {
+          if (topicId === id && index < partitions.length) assigned.add(index)
+          else this.#areLeadersStale = true
         }
       }
+      for (const [partition, { leaderId }] of partitions.entries()) {
+        const isAssigned = assigned.has(partition)
+        if (!isAssigned && this.#locks.get(`${id}/${partition}`)?.isEmpty !== false) continue
+        const place = { topic, topicId: id, partition, isAssigned }
+        if (leaderId < 0) this.#areLeadersStale = true
+        else if (byLeader.has(leaderId)) byLeader.get(leaderId)!.push(place)
+        else byLeader.set(leaderId, [place])
+      }
       for (const nodeId of byLeader.keys()) this.#addSource(nodeId)
-      for (const [nodeId, { session }] of this.#sources) session.want(byLeader.get(nodeId) ?? [])
+      for (const [nodeId, { session }] of this.#sources) session.lead(byLeader.get(nodeId) ?? [])
       this.wake()
     } catch (error) {
       this.#areLeadersStale ||= this.#assignment.length > 0
@@ -212,7 +212,7 @@ export class ShareConsumer {
       if (!this.#locks.has(key)) this.#locks.set(key, new PartitionLocks(() => this.wake()))
       return this.#locks.get(key)!
     }
-    const options = { group, memberId: this.#memberId, nodeId, locksOf }
+    const options = { group, memberId: this.memberId, nodeId, locksOf }
     this.#sources.set(nodeId, {
       session: new ShareSession(this.#cluster, options),
       request: undefined,

@@ -53,6 +53,14 @@ export function originOf({ headers }: LogRecord): Origin | undefined {
   }
 }
 
+/** Several queues and groups can have the same dead-letter topic. */
+export function isLetterOf(
+  origin: Origin | undefined,
+  { queue, group }: { readonly queue: string; readonly group: string },
+): origin is Origin {
+  return origin?.topic === queue && origin.group === group
+}
+
 /** The record at a job's offset. It is `uncommitted` if its transaction is aborted or open. */
 export type Original = LogRecord | 'uncommitted' | undefined
 
@@ -114,7 +122,6 @@ export function replayOf(job: LogRecord, origin: Origin, partitionCount: number)
   return {
     key,
     value,
-    // A receipt would make the broker take the job for one that it has queued itself.
     headers: headers.filter((header) => header.key !== RECEIPT_HEADER),
     partition: origin.partition < partitionCount ? origin.partition : fallback,
   }

@@ -6,17 +6,6 @@
 
 type Range = readonly [first: number, last: number]
 
-/** Returns the consumer group whose offsets hold the progress for a queue and its share group. */
-export function replayGroupOf({ topic, group }: { topic: string; group: string }): string {
-  return `${group}.replay.${topic}`
-}
-
-/** Returns the topics for which `replayGroupOf` could have returned this group ID. */
-export function replayedTopicsOf(groupId: string): string[] {
-  const end = groupId.slice(-300)
-  return Array.from(end.matchAll(/\.replay(?=\.(.+))/g), ([, topic]) => topic!)
-}
-
 export class ReplayProgress {
   readonly offset: number
   /** In ascending order, and neither adjacent to each other nor to `offset`. */

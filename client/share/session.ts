@@ -29,6 +29,10 @@ export interface SharePlace {
   readonly partition: number
 }
 
+export interface LedPlace extends SharePlace {
+  readonly isAssigned: boolean
+}
+
 export interface SessionOptions {
   readonly group: string
   readonly memberId: string
@@ -79,7 +83,6 @@ export class ShareSession {
   #lockMs = Number.POSITIVE_INFINITY
   #keepsLocks = false
   #throttledUntilMs = 0
-  #extendedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(cluster: Cluster, options: SessionOptions) {
     this.#cluster = cluster
@@ -117,12 +120,12 @@ export class ShareSession {
     return this.#some(({ partition, locks }) => partition === index && !locks.isEmpty)
   }
 
-  /** Replaces the partitions to fetch. Records that are held can still be acknowledged. */
-  want(places: readonly SharePlace[]): void {
+  /** Takes over the locks of the partitions that the node leads, and fetches the assigned ones. */
+  lead(places: readonly LedPlace[]): void {
     for (const partition of this.#partitions.values()) partition.isWanted = false
-    for (const place of places) {
+    for (const { isAssigned, ...place } of places) {
       const partition = this.#partitionAt(place)
-      partition.isWanted = true
+      partition.isWanted = isAssigned
       if (!this.#owns(partition)) partition.locks.interrupt()
       partition.locks.nodeId = this.#options.nodeId
     }
@@ -134,18 +137,6 @@ export class ShareSession {
     const nowMs = this.#cluster.clock.monotonicMs()
     const excusedMs = this.throttleMs > 0 ? elapsedMs : blockedMs
     for (const { locks } of this.#owned()) locks.check(nowMs, excusedMs)
-  }
-
-  /**
-   * Renews all locks while the event loop is blocked. The request is written immediately, behind
-   * the one in flight, and needs no response.
-   */
-  extendLocks(): void {
-    const nowMs = this.#cluster.clock.monotonicMs()
-    if (!this.#keepsLocks || nowMs - this.#extendedAtMs < this.#lockMs / 10) return
-    this.#extendedAtMs = nowMs
-    const body = { ...this.#header(), isRenewAck: false, extendsLocks: true, topics: [] }
-    this.#connection?.request(shareAcknowledge, body, this.#timeoutMs).catch(() => {})
   }
 
   /** Sends the acknowledgements and acquires up to `maxRecords` records. Never rejects. */
@@ -281,8 +272,7 @@ export class ShareSession {
     if (this.#connection?.isOpen === true) return this.#connection
     this.end()
     const { nodeId, memberId } = this.#options
-    const wanted = [...this.#partitions.values()].filter(({ isWanted }) => isWanted)
-    const connection = await this.#cluster.leaderNode(nodeId, wanted, `share ${memberId}`)
+    const connection = await this.#cluster.leaderNode(nodeId, this.#owned(), `share ${memberId}`)
     this.#connection = connection
     if (connection.version(shareFetch as never) >= VERSION_MIN) return connection
     throw new ClientError('unsupported', `the broker does not support ShareFetch v${VERSION_MIN}`)

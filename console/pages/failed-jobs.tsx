@@ -22,8 +22,15 @@ const keyOf = ({ record }: FailedJob) => `${record.partition} ${record.offset}`
 const unreplayed = (jobs: readonly FailedJob[]) => jobs.filter(({ isReplayed }) => !isReplayed)
 
 export function FailedJobsTab({ group }: { group: GroupDetail }) {
-  if (group.deadLetterTopic !== null) {
-    return <FailedJobs group={group.group} topic={group.deadLetterTopic} />
+  const topics = group.deadLetterTopics ?? (group.deadLetterTopic ? [group.deadLetterTopic] : [])
+  if (topics.length > 0) {
+    return (
+      <>
+        {topics.map((topic) => (
+          <FailedJobs key={topic} group={group.group} topic={topic} />
+        ))}
+      </>
+    )
   }
   return (
     <Card isFlush>

@@ -3,6 +3,7 @@
  * of each other, so they may be split across batches.
  */
 import { assert } from '../../base/assert.ts'
+import { isReplayGroup } from '../../base/replay-groups.ts'
 import { GROUP_SUBSCRIBED_TO_TOPIC, NONE, OFFSET_METADATA_TOO_LARGE } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import type { Decision } from '../decision.ts'
@@ -133,7 +134,7 @@ export class OffsetRules {
     if (this.#pending.hasAny(group.groupId)) return { records: [], isAll: false }
     const basis = group.expiryBasis()
     if (offsets.size === 0) return { records: [], isAll: true }
-    if (basis === undefined) return { records: [], isAll: false }
+    if (basis === undefined || this.#recordsReplays(group)) return { records: [], isAll: false }
     const nowMs = expiryMs()
     assert(options.offsetsRetentionMs > 0, 'the offset retention must be positive')
     const records: GroupRecord[] = []
@@ -152,5 +153,12 @@ export class OffsetRules {
     }
     probe.offsetsExpired += records.length
     return { records, isAll }
+  }
+
+  /** Completed jobs would be replayed again if these offsets ended before their dead letters. */
+  #recordsReplays({ groupId, protocolType = '' }: Group): boolean {
+    const hasOffsetsOf = (topic: string) => this.#offsets.of(groupId).has(topic)
+    const topicExists = (name: string) => this.#deps.cluster.topic(name) !== undefined
+    return isReplayGroup({ groupId, protocolType, hasOffsetsOf }, topicExists)
   }
 }

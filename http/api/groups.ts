@@ -82,6 +82,7 @@ export const GroupDetail = named('GroupDetail', {
   rebalances: list(Rebalance, 'Newest first. A coordinator knows only those that it ran.'),
   areOffsetsUnknown: optional(bool('True if the start offsets of a share group cannot be read.')),
   deadLetterTopic: nullable(text()),
+  deadLetterTopics: optional(list(text(), 'Those of all its queues, which can differ.')),
   allowed: object({ reset: bool(), delete: bool() }),
   unreachableNodes,
 })

@@ -2,7 +2,7 @@
  * The queries that a group coordinator answers. As in Kafka's protocol, a group needs Describe, and
  * its offsets and assignments also need Describe on their topics.
  */
-import { replayedTopicsOf } from '../../client/share/replay-progress.ts'
+import { isReplayGroup } from '../../base/replay-groups.ts'
 import { groupSettingValue } from '../../config/group-values.ts'
 import type { GroupSnapshot } from '../../coordinator/group/group-reads.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
@@ -57,7 +57,7 @@ export const GROUP_SUMMARIES: NodeQuery<SummariesRequest, Summaries> = {
     const ids = groups ?? (topic === null ? undefined : possibleReadersOf(node, topic))
     const named = ids?.flatMap((id) => node.groups.groupSnapshot(id) ?? [])
     const snapshots = (named ?? [...node.groups.snapshot()]).filter(
-      (one) => !isReplayGroup(one, node),
+      (one) => !recordsReplays(one, node),
     )
     const loadedPartitions = (node.quorum.image.topics.get(OFFSETS_TOPIC)?.partitions ?? [])
       .map(({ index }) => index)
@@ -69,15 +69,13 @@ export const GROUP_SUMMARIES: NodeQuery<SummariesRequest, Summaries> = {
   },
 }
 
-/** Such a group only records the replays of a queue's dead letters, and consumes nothing. */
-export function isReplayGroup(
-  { groupId, members, protocolType, offsets }: GroupSnapshot,
+export function recordsReplays(
+  { groupId, protocolType, offsets }: GroupSnapshot,
   { quorum }: Pick<NodeView, 'quorum'>,
 ): boolean {
-  const hasNeverJoined = members.length === 0 && protocolType === ''
-  const isQueue = (name: string) =>
-    quorum.image.topics.has(name) && !offsets.some(({ topic }) => topic === name)
-  return hasNeverJoined && replayedTopicsOf(groupId).some(isQueue)
+  const hasOffsetsOf = (name: string) => offsets.some(({ topic }) => topic === name)
+  const group = { groupId, protocolType, hasOffsetsOf }
+  return isReplayGroup(group, (name) => quorum.image.topics.has(name))
 }
 
 /** Leaves out the groups that have neither members nor an offset in the topic. */
@@ -108,8 +106,9 @@ export const GROUP_DETAIL: NodeQuery<
     const [view] = viewsOf(snapshots, shared, cluster, null)
     if (view === undefined) return 'missing'
     await measureLags(node, [view])
+    const summary = summaryOf(view, node)
     return {
-      ...summaryOf(view, node),
+      ...summary,
       protocolType: view.snapshot.protocolType,
       assignor: view.snapshot.protocol,
       generation: view.snapshot.generation,
@@ -118,6 +117,7 @@ export const GROUP_DETAIL: NodeQuery<
       areOffsetsUnknown: view.snapshot.kind === 'share' && !shared.has(group),
       rebalances: rebalancesOf(view.snapshot),
       deadLetterTopic: deadLetterTopicOf(node, group, permissions),
+      deadLetterTopics: deadLetterTopicsOf(node, summary, permissions),
     }
   },
 }
@@ -186,9 +186,9 @@ export const WAITING_GROUPS: NodeQuery<
   },
 }
 
-function groupValue(node: NodeView, group: string, setting: string): string {
+function groupValue(node: NodeView, group: string, setting: string, topic?: string): string {
   const overrides = overridesOf(node.quorum.image, RESOURCE.group, group)
-  return groupSettingValue(setting, overrides, node.member.settings())
+  return groupSettingValue(setting, overrides, node.member.settings(), topic)
 }
 
 /** Returns null if the group has none, or if the user may not describe that topic. */
@@ -196,9 +196,22 @@ export function deadLetterTopicOf(
   node: NodeView,
   group: string,
   permissions: ClientPermissions,
+  queue?: string,
 ): string | null {
-  const topic = groupValue(node, group, 'errors.deadletterqueue.topic.name')
+  const topic = groupValue(node, group, 'errors.deadletterqueue.topic.name', queue)
   return topic !== '' && permissions.allows('describe', 'topic', topic) ? topic : null
+}
+
+/** Returns those of the group's topics, each of which can have its own. */
+export function deadLetterTopicsOf(
+  node: NodeView,
+  { group, topics }: Pick<GroupSummary, 'group' | 'topics'>,
+  permissions: ClientPermissions,
+): string[] {
+  const queues = topics.length > 0 ? topics : [undefined]
+  return [
+    ...new Set(queues.flatMap((one) => deadLetterTopicOf(node, group, permissions, one) ?? [])),
+  ]
 }
 
 /** Returns false unless the user may read the group's settings. */

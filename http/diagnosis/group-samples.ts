@@ -4,7 +4,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { GroupSnapshot, RebalanceEntry } from '../../coordinator/group/group-reads.ts'
 import { NONE } from '../../wire/errors.ts'
 import type { Finding, LagTrend } from '../api/diagnosis.ts'
-import { isReplayGroup } from '../cluster/group-queries.ts'
+import { recordsReplays } from '../cluster/group-queries.ts'
 import { groupBy } from '../cluster/lists.ts'
 import type { NodeView } from '../node-view.ts'
 import { lagTrendOf, NO_TREND, type Progress } from './lag-trend.ts'
@@ -258,7 +258,7 @@ export class GroupSamples {
     const groups: GroupSnapshot[] = []
     for (let budget = OFFSETS_PER_SAMPLE; budget > 0 && this.#due.length > 0; ) {
       const group = this.#node.groups.groupSnapshot(this.#due.pop()!)
-      if (group === undefined || isReplayGroup(group, this.#node)) continue
+      if (group === undefined || recordsReplays(group, this.#node)) continue
       groups.push({ ...group, offsets: group.offsets.filter(({ offset }) => offset >= 0) })
       budget -= group.kind === 'share' ? SHARE_GROUP_COST : Math.max(1, partitionCountOf(group))
     }

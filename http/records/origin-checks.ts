@@ -3,7 +3,7 @@
  * can set its headers, and a replay must not carry their records into a topic of their choice.
  */
 import type { Origin } from '../../client/share/dead-letters.ts'
-import type { CoordinatedGroup } from '../cluster/group-queries.ts'
+import { type CoordinatedGroup, deadLetterTopicOf } from '../cluster/group-queries.ts'
 import { findGroup } from '../cluster/groups.ts'
 import { settled } from '../cluster/retries.ts'
 import { HttpError } from '../server/errors.ts'
@@ -38,7 +38,7 @@ export class OriginChecks {
       if (found.status === 404) return `group ${group} does not exist`
       throw found
     }
-    if (found.deadLetterTopic !== this.#topic) {
+    if (deadLetterTopicOf(cluster.node, group, cluster.permissions, topic) !== this.#topic) {
       return `${this.#topic} is not the dead-letter topic of group ${group}`
     }
     return found.topics.includes(topic) ? undefined : `group ${group} does not read that topic`

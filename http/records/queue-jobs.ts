@@ -2,16 +2,23 @@
 import { lookUpRanges } from '../../client/admin/offset-lookup.ts'
 import { countJobs, isQueuePaused, pauseQueue } from '../../client/admin/queues.ts'
 import { ReplayMarks } from '../../client/admin/replay.ts'
+import { isLetterOf, originOf } from '../../client/share/dead-letters.ts'
+import type { ReplayProgress } from '../../client/share/replay-progress.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
+import { deadLetterTopicOf } from '../cluster/group-queries.ts'
 import { findGroup } from '../cluster/groups.ts'
 import { counted } from '../cluster/wording.ts'
 import { expectPermission } from '../server/errors.ts'
 import type { ApiContext, Handlers } from '../server/handlers.ts'
+import type { RecordReader } from './record-reader.ts'
 
-export const queueJobHandlers: Handlers = {
+/** Beyond these limits, every record of a dead-letter partition counts as a failed job. */
+const COUNTED = { matchesMax: 10_000, bytesMax: 16 * 1024 * 1024, durationMsMax: 30_000 }
+
+export const queueJobHandlers = (reader: RecordReader): Handlers => ({
   async queueJobs({ group }, context) {
     const requests = adminRequests(context.cluster)
-    const { topics, deadLetterTopic } = await findGroup(context.cluster, group)
+    const { topics } = await findGroup(context.cluster, group)
     const sums = { waiting: 0, delayed: 0, running: 0, isPaused: false }
     const mayReadSettings = context.cluster.permissions.allows('describeConfigs', 'group', group)
     for (const queue of topics) {
@@ -21,7 +28,7 @@ export const queueJobHandlers: Handlers = {
       sums.running += running ?? 0
       sums.isPaused ||= mayReadSettings && (await isQueuePaused(requests, { queue, group }))
     }
-    const pending = deadLetterTopic === null ? null : await pendingLetters(group, context)
+    const pending = await pendingLetters(reader, group, context)
     return { ...sums, failed: pending && countOf(pending) }
   },
 
@@ -39,7 +46,7 @@ export const queueJobHandlers: Handlers = {
   },
 
   async discardJobs({ group, dryRun = false }, context) {
-    const pending = await pendingLetters(group, context)
+    const pending = await pendingLetters(reader, group, context)
     for (const { marks } of pending ?? []) {
       expectPermission(context.cluster.permissions, 'read', 'group', marks.groupId)
     }
@@ -49,39 +56,60 @@ export const queueJobHandlers: Handlers = {
     const count = countOf(pending ?? [])
     return {
       isApplied: !dryRun && count > 0,
-      summary: `Discard up to ${counted(count, 'failed job')} of group ${group}.`,
+      summary: `Discard ${counted(count, 'failed job')} of group ${group}.`,
       command: '',
     }
   },
-}
+})
 
-/** Returns null if the user may not know the replay progress. */
-async function pendingLetters(group: string, { cluster }: ApiContext) {
+/** Returns null if the group has no dead-letter topic, or the user may not know the progress. */
+async function pendingLetters(reader: RecordReader, group: string, context: ApiContext) {
+  const { cluster } = context
   const requests = adminRequests(cluster)
-  const { topics, deadLetterTopic: topic } = await findGroup(cluster, group)
   const pending = []
-  const exists = topic !== null && cluster.image.topics.has(topic)
-  for (const range of exists ? await lookUpRanges(requests, topic) : []) {
-    for (const queue of topics) {
-      const marks = new ReplayMarks(requests, { ...range, topic: topic! }, { topic: queue, group })
+  let hasTopic = false
+  for (const queue of (await findGroup(cluster, group)).topics) {
+    const topic = deadLetterTopicOf(cluster.node, group, cluster.permissions, queue)
+    hasTopic ||= topic !== null
+    if (topic === null || !cluster.image.topics.has(topic)) continue
+    for (const { partition, earliest, latest } of await lookUpRanges(requests, topic)) {
+      const marks = new ReplayMarks(requests, { topic, partition }, { topic: queue, group })
       if (!cluster.permissions.allows('describe', 'group', marks.groupId)) return null
       const progress = await marks.read()
-      pending.push({
-        ...range,
-        marks,
-        progress,
-        count: progress.countOthers(range.earliest, range.latest),
-      })
+      const span = { topic, partition, from: Math.max(earliest, progress.offset), to: latest }
+      const count = await countLetters(reader, context, span, { queue, group }, progress)
+      pending.push({ latest, marks, progress, count })
     }
   }
-  return pending
+  return hasTopic ? pending : null
 }
 
-/** The queues of a group share their dead-letter topic, so each partition counts once. */
-function countOf(pending: readonly { partition: number; count: number }[]): number {
-  const counts = new Map<number, number>()
-  for (const { partition, count } of pending) {
-    counts.set(partition, Math.max(count, counts.get(partition) ?? 0))
-  }
-  return [...counts.values()].reduce((sum, count) => sum + count, 0)
+/** Other queues may use the same topic, so only a user who may read it gets an exact count. */
+async function countLetters(
+  reader: RecordReader,
+  context: ApiContext,
+  { topic, partition, from, to }: { topic: string; partition: number; from: number; to: number },
+  source: { readonly queue: string; readonly group: string },
+  progress: ReplayProgress,
+): Promise<number> {
+  if (from >= to) return 0
+  if (!context.cluster.permissions.allows('read', 'topic', topic))
+    return progress.countOthers(from, to)
+  let [count, next] = [0, from]
+  const request = { topic, partitions: [partition], from: 'offset', offset: `${from}` } as const
+  const { cursor } = await reader.read(request, context, {
+    ...COUNTED,
+    form: 'raw',
+    async deliver(matches) {
+      for (const { raw } of matches) {
+        next = raw!.offset + 1
+        if (!progress.has(raw!.offset) && isLetterOf(originOf(raw!), source)) count++
+      }
+    },
+  })
+  return count + (cursor === null || next >= to ? 0 : progress.countOthers(next, to))
+}
+
+function countOf(pending: readonly { count: number }[]): number {
+  return pending.reduce((sum, { count }) => sum + count, 0)
 }

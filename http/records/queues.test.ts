@@ -172,7 +172,7 @@ describe('http/records/queues: dead letters under ACLs', () => {
     const group = 'workers'
     await api.call('pauseQueue', { group, isPaused: true })
     const { isPaused, failed, delayed } = await api.call('queueJobs', { group })
-    assert.deepEqual({ isPaused, failed, delayed }, { isPaused: true, failed: 6, delayed: 0 })
+    assert.deepEqual({ isPaused, failed, delayed }, { isPaused: true, failed: 4, delayed: 0 })
   })
 
   it('applies the same rules for a client, and keeps the letters that it skips', async () => {

@@ -1,13 +1,24 @@
 /** Lists queues, and reads and replays the failed jobs in their dead-letter topics (KIP-1191). */
 
-import { type QueueAccess, ReplayMarks, ReplayPlanner } from '../../client/admin/replay.ts'
+import {
+  addAgain,
+  type QueueAccess,
+  ReplayMarks,
+  ReplayPlanner,
+  type ReplayWriter,
+} from '../../client/admin/replay.ts'
 import { originOf } from '../../client/share/dead-letters.ts'
 import type { ReplayProgress } from '../../client/share/replay-progress.ts'
+import { QUEUE_LEVEL, RECORDS_FEATURE, rangeOf } from '../../metadata/image/features.ts'
 import type { FailedJob, Replay } from '../api/groups.ts'
 import type { TopicRecord } from '../api/records.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
 import { adminRequests } from '../cluster/admin-requests.ts'
-import { deadLetterTopicOf, lacksDeadLetterTopic } from '../cluster/group-queries.ts'
+import {
+  deadLetterTopicOf,
+  deadLetterTopicsOf,
+  lacksDeadLetterTopic,
+} from '../cluster/group-queries.ts'
 import { listGroups } from '../cluster/groups.ts'
 import { groupBy, int64Of, sumOf } from '../cluster/lists.ts'
 import { logSizes } from '../cluster/log-sizes.ts'
@@ -28,7 +39,7 @@ type Outcome = Pick<Replay['jobs'][number], 'target' | 'isSkipped' | 'error' | '
 
 export function queueHandlers(reader: RecordReader): Handlers {
   return {
-    ...queueJobHandlers,
+    ...queueJobHandlers(reader),
     queues: listQueues,
 
     async failedJobs({ group, ...request }, context) {
@@ -67,7 +78,7 @@ export function queueHandlers(reader: RecordReader): Handlers {
           `Produce ${replayed} of ${counted(results.length, 'job')} from ${topic} to ` +
           `${targets.join(', ') || 'their topics'} again, for every group that reads there.` +
           (unverified === 0 ? '' : ` ${counted(unverified, 'job')} cannot be verified.`) +
-          (skipped === 0 ? '' : ` Skip ${counted(skipped, 'job')} already replayed.`),
+          (skipped === 0 ? '' : ` Skip ${counted(skipped, 'job')} already replayed or queued.`),
         command: '',
         jobs: results,
       }
@@ -86,12 +97,17 @@ async function listQueues(
   ])
   const items = groups.items.map((summary) => {
     const deadLetterTopic = deadLetterTopicOf(cluster.node, summary.group, cluster.permissions)
-    const logs = cluster.image.topics
-      .get(deadLetterTopic ?? '')
-      ?.partitions.map(({ index }) => sizes.of(deadLetterTopic!, index))
-    const count = logs && sumOf(logs.map((log) => log && log.endOffset - log.startOffset))
+    const logs = deadLetterTopicsOf(cluster.node, summary, cluster.permissions).flatMap(
+      (topic) =>
+        cluster.image.topics.get(topic)?.partitions.map(({ index }) => sizes.of(topic, index)) ??
+        [],
+    )
+    const count =
+      logs.length === 0 ? null : sumOf(logs.map((log) => log && log.endOffset - log.startOffset))
     const keepsDeadLetters =
-      deadLetterTopic !== null || (lacksDeadLetterTopic(cluster, summary.group) ? false : null)
+      deadLetterTopic !== null ||
+      logs.length > 0 ||
+      (lacksDeadLetterTopic(cluster, summary.group) ? false : null)
     return { ...summary, deadLetterTopic, keepsDeadLetters, deadLetters: int64Of(count) }
   })
   const unreachableNodes = nodeUnion(groups.unreachableNodes, sizes.unreachableNodes)
@@ -186,10 +202,25 @@ async function replay(
   }
   const { partition } = job
   context.cluster.leader(topic, partition)
-  const offset = dryRun ? null : await produceRecord(context.cluster, { topic, partition }, job)
-  const target = { topic, partition, offset: int64Of(offset) }
-  const mark = async () => marks.write((await marks.read()).with(letterOffset))
-  const failure = dryRun ? undefined : await settled(mark())
+  let failure: unknown
+  const brokers = [...context.cluster.image.brokers.values()]
+  const writer: ReplayWriter = {
+    mustProduce: brokers.some((one) => rangeOf(one, RECORDS_FEATURE)[1] < QUEUE_LEVEL),
+    produce: async () => [await produceRecord(context.cluster, { topic, partition }, job)],
+    async mark() {
+      failure = await settled(marks.read().then((now) => marks.write(now.with(letterOffset))))
+      return failure === undefined
+    },
+  }
+  const revived = {
+    job,
+    letter: { ...address, offset: letterOffset, timestampMs: letter.timestampMs },
+  }
+  const [added] = dryRun
+    ? []
+    : await addAgain(adminRequests(context.cluster), topic, [revived], writer)
+  if (added?.existed) return { target: null, isSkipped: true, error: null }
+  const target = { topic, partition, offset: int64Of(added?.offset ?? null) }
   const error =
     failure instanceof HttpError
       ? `The job was produced, but is not marked as replayed: ${failure.message}`

@@ -22,10 +22,13 @@ export const queueJobs = defineApi({
       },
       { to: 'describe', on: 'group', name: ({ countedGroup }) => countedGroup ?? undefined },
     ],
+    within: [{ to: 'alter', on: 'cluster' }],
   },
-  async handle({ broker, fetchQuota }, request) {
+  async handle({ broker, fetchQuota, permissions }, request) {
     if (!broker.shareGroups.isEnabled) return failed(SHARE_GROUPS_DISABLED)
-    const result = await broker.queues!.perform(request)
+    const result = await broker.queues!.perform(request, () =>
+      permissions.check('alter', 'cluster'),
+    )
     if (isFailure(result)) return failed(result)
     const bytes = request.operations.reduce((sum, one) => sum + sizeOf(one), 0)
     return { ...result, throttleTimeMs: fetchQuota?.produce(bytes) ?? 0 }
@@ -43,7 +46,10 @@ export function sizeOf({
   value,
   headers,
 }: Pick<JobOperation, 'id' | 'key' | 'value' | 'headers'>): number {
-  const headerBytes = headers.reduce((sum, one) => sum + one.key.length + one.value.length, 0)
+  const headerBytes = headers.reduce(
+    (sum, one) => sum + one.key.length + (one.value?.length ?? 0),
+    0,
+  )
   return id.length + (key?.length ?? 0) + (value?.length ?? 0) + headerBytes
 }
 

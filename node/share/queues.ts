@@ -16,8 +16,12 @@ import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-co
 import { UPGRADE, updateFeatures } from '../../kafka/api/57-update-features.ts'
 import {
   ADD,
+  DECLARE,
+  type JobOperation,
+  type JobResult,
   type QueueJobsRequest,
   type QueueJobsResponse,
+  REPLAY,
   SCHEDULE,
 } from '../../kafka/api/messages/1000-queue-jobs.ts'
 import type { Failure } from '../../kafka/api/spec.ts'
@@ -29,13 +33,21 @@ import { QUEUE_LEVEL, RECORDS_FEATURE } from '../../metadata/image/features.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../metadata/image/image.ts'
 import { groupsByQueue } from '../../metadata/image/queues.ts'
 import type { Partition } from '../../replication/partition.ts'
+import { RECORDS_AT } from '../../wire/batch/batch-layout.ts'
+import type { RecordFilter } from '../../wire/batch/batch-validation.ts'
+import { RecordCursor } from '../../wire/batch/record-cursor.ts'
+import { encodeBatch } from '../../wire/batch/records.ts'
 import {
+  CLUSTER_AUTHORIZATION_FAILED,
   COORDINATOR_LOAD_IN_PROGRESS,
   errorName,
+  INVALID_CONFIG,
   INVALID_TOPIC_EXCEPTION,
   INVALID_UPDATE_VERSION,
   NONE,
   NOT_LEADER_OR_FOLLOWER,
+  POLICY_VIOLATION,
+  REQUEST_TIMED_OUT,
   UNSUPPORTED_VERSION,
 } from '../../wire/errors.ts'
 import type { Partitions } from '../replicas/partitions.ts'
@@ -55,6 +67,12 @@ const UPKEEP_MS_MAX = 10_000
 const CONTROLLER_TIMEOUT_MS = 10_000
 /** A follower deletes only what its leader has deleted. */
 const FOLLOWING: RetentionHold = { offset: 0, firmOffset: 0, bytesMax: 0, onHeld() {} }
+const NEEDS_UPGRADE: Failure = {
+  errorCode: CLUSTER_AUTHORIZATION_FAILED,
+  message:
+    'Delays, IDs and schedules rule out a rollback of the nodes, so an administrator must first ' +
+    `run \`odradek cluster finalize ${RECORDS_FEATURE}=${QUEUE_LEVEL}\`.`,
+}
 
 export class Queues implements QueuesPort {
   readonly #deps: QueuesDeps
@@ -78,7 +96,8 @@ export class Queues implements QueuesPort {
     const known = this.#open.get(replica)
     const isWanted = this.#isQueue(replica.topic) && replica.reads.checkReader(-1) === NONE
     if (isWanted && known?.isOpen) return known
-    known?.close()
+    if (isWanted) known?.close()
+    else known?.abandon()
     this.#open.delete(replica)
     if (!isWanted || this.#isClosed) return undefined
     const { led, settings } = this.#deps
@@ -135,23 +154,36 @@ export class Queues implements QueuesPort {
     }
   }
 
-  async perform(request: QueueJobsRequest): Promise<QueueJobsResponse | Failure> {
+  async perform(
+    request: QueueJobsRequest,
+    mayUpgrade: () => boolean,
+  ): Promise<QueueJobsResponse | Failure> {
     const { topic, operations, countedGroup } = request
     const replica = this.#deps.partitions.find(topic, request.partition)
     const errorCode = replica?.reads.checkReader(-1) ?? NOT_LEADER_OR_FOLLOWER
     if (replica === undefined || errorCode !== NONE)
       return { errorCode, message: errorName(errorCode) }
+    const absent = operations.map(() => ({ errorCode: NONE, existed: false, offset: -1 }))
+    if (operations.length === 1 && operations[0]!.kind === DECLARE) {
+      return (await this.#declare(replica)) ?? { errorCode: NONE, results: absent, schedules: [] }
+    }
+    if (!this.#isQueue(topic) && operations.some(({ kind }) => kind === REPLAY)) {
+      return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} is not a job queue.` }
+    }
     const isAdding = operations.some(({ kind }) => kind === ADD || kind === SCHEDULE)
-    const failure = isAdding ? await this.#enable(replica) : undefined
+    const failure = isAdding ? await this.#enable(replica, mayUpgrade) : undefined
     const partition = this.open(replica)
     // Without the lease, another leader may have newer jobs.
     if (failure === undefined && (!replica.lease.isHeld || (isAdding && !partition))) {
       return { errorCode: NOT_LEADER_OR_FOLLOWER, message: errorName(NOT_LEADER_OR_FOLLOWER) }
     }
-    const absent = operations.map(() => ({ errorCode: NONE, existed: false, offset: -1 }))
-    const results =
-      failure ?? partition?.whyUnloaded ?? (await partition?.perform(operations)) ?? absent
-    if (!Array.isArray(results)) return results
+    const rejections = operations.map((one) => rejectionOf(one, replica.log.config.recordFilter))
+    const valid = operations.filter((_, at) => rejections[at] === undefined)
+    const performed =
+      failure ?? partition?.whyUnloaded ?? (await partition?.perform(valid)) ?? absent
+    if (!Array.isArray(performed)) return performed
+    let next = 0
+    const results = rejections.map((rejection) => rejection ?? performed[next++]!)
     const jobs = partition?.jobs ?? new Jobs()
     const counts = countedGroup === null ? {} : await this.#count(replica, jobs, countedGroup)
     if (counts === undefined) return NO_PROGRESS
@@ -170,24 +202,33 @@ export class Queues implements QueuesPort {
     const { clock, states } = this.#deps
     const key = { groupId, topicId: replica.topicId, partition: replica.index }
     const progress = await Progress.read(states, [key], true)
-    if (progress === undefined) return undefined
+    const otherKeys = this.#groupsOf(replica.topic).map((groupId) => ({ ...key, groupId }))
+    const others = await Progress.read(states, progress?.hasGroups ? [] : otherKeys, false)
+    if (progress === undefined || others === undefined) return undefined
+    const inFlight = progress.countInFlight(clock.nowMs())
+    // Stored locks expire only once a leader has loaded them, and their worker may be gone.
+    const led = inFlight.running > 0 && this.#deps.led.open(key)
+    if (typeof led === 'object') led.load()
     // A job that has just become due must be counted before it is replicated.
     const range = [replica.earliestOffset, replica.logEndOffset] as const
     return {
       queued: progress.countUnfinished(...range) - jobs.countControls(progress, ...range),
       delayed: jobs.index.delayedCount,
-      ...progress.countInFlight(clock.nowMs()),
+      hasOtherGroup: others.hasGroups,
+      ...inFlight,
     }
   }
 
   /** Makes sure that every later leader of the partition will look for its delayed jobs. */
-  async #enable({ topic, log }: Partition): Promise<Failure | undefined> {
+  async #enable(replica: Partition, mayUpgrade: () => boolean): Promise<Failure | undefined> {
     const { partitions, controller } = this.#deps
-    if (isInternalTopic(topic) || log.config.isCompacted) {
-      const message = `Topic ${topic} is internal or compacted, so it cannot be a job queue.`
-      return { errorCode: INVALID_TOPIC_EXCEPTION, message }
-    }
-    if ((partitions.image.features.get(RECORDS_FEATURE) ?? 0) < QUEUE_LEVEL) {
+    const { topic } = replica
+    const hasLevel = (partitions.image.features.get(RECORDS_FEATURE) ?? 0) >= QUEUE_LEVEL
+    const wasEnabled = this.#isEnabled(topic)
+    const failure = await this.#declare(replica)
+    if (failure !== undefined || (hasLevel && wasEnabled)) return failure
+    if (!hasLevel) {
+      if (!mayUpgrade()) return NEEDS_UPGRADE
       const update = {
         feature: RECORDS_FEATURE,
         maxVersionLevel: QUEUE_LEVEL,
@@ -200,16 +241,34 @@ export class Queues implements QueuesPort {
         const message = `Delays, IDs and schedules need all nodes to be upgraded. ${errorMessage}`
         return { errorCode: UNSUPPORTED_VERSION, message }
       }
-    } else if (this.#isEnabled(topic)) return undefined
-    else {
-      const configs = [{ name: ENABLE, configOperation: 0, value: 'true' }]
-      const resources = [{ resourceType: RESOURCE.topic, resourceName: topic, configs }]
-      await controller.ask(incrementalAlterConfigs, { resources, validateOnly: false })
     }
     return {
       errorCode: COORDINATOR_LOAD_IN_PROGRESS,
       message: `Topic ${topic} is becoming a queue.`,
     }
+  }
+
+  /** Sets `queue.enable`, unless an administrator has set it to false. */
+  async #declare({ topic, log }: Partition): Promise<Failure | undefined> {
+    const { partitions, controller } = this.#deps
+    if (isInternalTopic(topic) || log.config.isCompacted) {
+      const message = `Topic ${topic} is internal or compacted, so it cannot be a job queue.`
+      return { errorCode: INVALID_TOPIC_EXCEPTION, message }
+    }
+    if (this.#isEnabled(topic)) return undefined
+    if (overridesOf(partitions.image, RESOURCE.topic, topic).has(ENABLE)) {
+      return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} has ${ENABLE}=false.` }
+    }
+    const configs = [{ name: ENABLE, configOperation: 0, value: 'true' }]
+    const resources = [{ resourceType: RESOURCE.topic, resourceName: topic, configs }]
+    const request = { resources, validateOnly: false }
+    const [response] = (await controller.ask(incrementalAlterConfigs, request)).responses
+    const { errorCode = REQUEST_TIMED_OUT, errorMessage } = response ?? {}
+    if (errorCode === NONE) return undefined
+    const reason = errorMessage ?? errorName(errorCode)
+    const message = `Cannot set ${ENABLE} on topic ${topic}: ${reason}`
+    // A controller of an earlier release does not know the setting.
+    return { errorCode: errorCode === INVALID_CONFIG ? UNSUPPORTED_VERSION : errorCode, message }
   }
 
   #isQueue(topic: string): boolean {
@@ -228,4 +287,26 @@ export class Queues implements QueuesPort {
     this.#grouped = image.configs
     return isInternalTopic(topic) ? [] : (this.#groups.get(topic) ?? [])
   }
+}
+
+/** The leader appends jobs itself, so it must apply the topic's schema validation here. */
+function rejectionOf(
+  operation: JobOperation,
+  filter: RecordFilter | undefined,
+): JobResult | undefined {
+  if (filter === undefined || ![ADD, SCHEDULE, REPLAY].includes(operation.kind)) return undefined
+  const batch = encodeBatch([{ ...operation, timestampMs: 0 }])
+  const cursor = new RecordCursor()
+  cursor.reset(batch, RECORDS_AT, batch.length)
+  cursor.next()
+  filter.begin()
+  const rejection = filter.check(batch, cursor)
+  return (
+    rejection && {
+      errorCode: rejection.error,
+      errorMessage: rejection.message,
+      existed: false,
+      offset: -1,
+    }
+  )
 }

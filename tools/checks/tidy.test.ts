@@ -117,6 +117,8 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['client/admin/types.ts', 'Date', 'a time that is passed in'],
   ['streams/watchdog/watchdog.ts', 'node:worker_threads setInterval', 'threads are not simulated'],
   ['streams/watchdog/watchdog-thread.ts', '*', 'the entry point of a thread'],
+  ['queue/lock-keeper.ts', 'node:worker_threads setInterval', 'threads are not simulated'],
+  ['queue/lock-thread.ts', '*', 'the entry point of a thread'],
   ['streams/state/', 'node:os', 'tests of real stores: temporary directories'],
   ['docs/examples/', 'process.argv', 'programs that take the brokers as an argument'],
   ['bench/', '*', 'measures real processes'],

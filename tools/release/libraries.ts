@@ -36,8 +36,9 @@ async function writeEsModules(root: string): Promise<void> {
     ...ES_MODULES,
     entryPoints: {
       ...LIBRARIES,
-      // This must be next to the chunks, because one of them starts the thread by this name.
+      // These must be next to the chunks, which start the threads by these names.
       'watchdog-thread': 'dist/streams/watchdog/watchdog-thread.js',
+      'lock-thread': 'dist/queue/lock-thread.js',
     },
     absWorkingDir: root,
     outdir: FOLDER,
@@ -56,7 +57,7 @@ async function writeCommonJs(root: string): Promise<void> {
     ...COMMON_JS,
     stdin: lazyEntries(root, LIBRARIES),
     absWorkingDir: root,
-    // This must be next to the watchdog thread's file, which Node loads in any case.
+    // This must be next to the files of the threads, which Node loads in any case.
     outfile: `${FOLDER}/libraries.cjs`,
     packages: 'external',
     banner: { js: `'use strict';${COMMON_JS.banner.js}` },

@@ -10,6 +10,7 @@ const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
 const PACKAGE = 'odradek/streams'
 const ENTRIES = [
   'dist/client/client.js',
+  'dist/queue/lock-thread.js',
   'dist/queue/queue.js',
   'dist/streams/app.js',
   'dist/streams/testing/driver.js',

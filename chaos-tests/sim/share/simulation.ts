@@ -47,6 +47,32 @@ function ignoreFailure(error: unknown): undefined {
   if (!(error instanceof ClientError || error instanceof KafkaError)) throw error
 }
 
+/** Disturbs one of three nodes for a few seconds. */
+export async function injectFault(all: Operated, random: SimRandom): Promise<void> {
+  const { cluster } = all
+  const node = all.node(1 + random.below(3))
+  await cluster.sim.runFor(500 + random.below(1500))
+  const kind = random.below(5)
+  if (kind === 0) cluster.kill(node)
+  else if (kind === 1) cluster.powerLoss(node)
+  else if (kind === 2) node.host.freeze()
+  else if (kind === 3) {
+    for (const other of cluster.nodes.filter((one) => one !== node)) {
+      cluster.sim.links.cut(node.name, other.name)
+      cluster.sim.links.cut(other.name, node.name)
+    }
+  } else {
+    const request = { electionType: 0, topicPartitions: null, timeoutMs: 2000 }
+    await all.withClient((one) =>
+      one.request(undefined, electLeaders, request).catch(ignoreFailure),
+    )
+  }
+  await cluster.sim.runFor(200 + random.below(6000))
+  cluster.sim.links.healAll()
+  if (kind === 2) node.host.thaw()
+  if (kind <= 1) await all.start(node.id)
+}
+
 class ShareRun {
   readonly held: Held[] = []
   readonly #all: Operated
@@ -70,7 +96,7 @@ class ShareRun {
     for (const member of members) await all.ask(member.join(TOPIC))
     const consuming = members.flatMap((member) => NODE_IDS.map((id) => this.#consume(member, id)))
     const producing = this.#produce()
-    for (let i = 0; i < FAULTS; i++) await this.#injectFault()
+    for (let i = 0; i < FAULTS; i++) await injectFault(all, this.#random)
     this.#phase = 'settling'
     await all.ask(producing)
     let lags: number[] = [-1]
@@ -186,32 +212,6 @@ class ShareRun {
       const replica = running?.partitions.find(TOPIC, index)
       return replica && `${nodeId} ${boots} ${replica.leaderEpoch}`
     })
-  }
-
-  async #injectFault(): Promise<void> {
-    const all = this.#all
-    const { cluster } = all
-    const node = all.node(1 + this.#draw(3))
-    await cluster.sim.runFor(500 + this.#draw(1500))
-    const kind = this.#draw(5)
-    if (kind === 0) cluster.kill(node)
-    else if (kind === 1) cluster.powerLoss(node)
-    else if (kind === 2) node.host.freeze()
-    else if (kind === 3) {
-      for (const other of cluster.nodes.filter((one) => one !== node)) {
-        cluster.sim.links.cut(node.name, other.name)
-        cluster.sim.links.cut(other.name, node.name)
-      }
-    } else {
-      const request = { electionType: 0, topicPartitions: null, timeoutMs: 2000 }
-      await all.withClient((one) =>
-        one.request(undefined, electLeaders, request).catch(ignoreFailure),
-      )
-    }
-    await cluster.sim.runFor(200 + this.#draw(6000))
-    cluster.sim.links.healAll()
-    if (kind === 2) node.host.thaw()
-    if (kind <= 1) await all.start(node.id)
   }
 
   async #read(topic: string, partition: number) {

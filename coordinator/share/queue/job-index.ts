@@ -12,7 +12,7 @@ export interface IndexedJob {
   readonly offset: number
   readonly token: number
   readonly isDelayed: boolean
-  /** When a delayed job is due, or when any other job was queued. */
+  /** When a delayed job is due, or until when any other job is remembered at least. */
   readonly timeMs: number
 }
 
@@ -76,6 +76,13 @@ export class JobIndex {
     if (!job.isDelayed) return
     this.#delayed++
     this.#push(slot)
+  }
+
+  /** Shortens the time for which a queued job with this token is remembered. */
+  limitTime(id: string, token: number, timeMs: number): void {
+    const slot = this.#table[this.#cellOf(digestOf(id), 0)]! - 1
+    if (this.#states[slot] !== QUEUED || this.#words[slot * WORDS + 3] !== token) return
+    this.#times[slot] = Math.min(this.#times[slot]!, timeMs)
   }
 
   /** Returns the offsets of up to `countMax` jobs that are due, earliest first. */

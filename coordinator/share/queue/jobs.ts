@@ -1,10 +1,13 @@
 /**
  * The state machine of the delayed jobs, job IDs and schedules in one partition. It is synchronous
- * and does no I/O. Deciding changes nothing, and only `replay` adds to the state.
+ * and does no I/O. Only `replay` changes the jobs and schedules. Claims and confirmations are
+ * not stored.
  */
 import {
   ADD,
   CANCEL,
+  CLAIM,
+  CONFIRM,
   DELAY_MS_MAX,
   FIND,
   FIND_SCHEDULE,
@@ -12,10 +15,13 @@ import {
   ID_LENGTH_MAX,
   type JobOperation,
   type JobResult,
+  REPLAY,
   SCHEDULE,
+  UNCLAIM,
   UNSCHEDULE,
 } from '../../../kafka/api/messages/1000-queue-jobs.ts'
 import { INVALID_REQUEST, NONE, POLICY_VIOLATION } from '../../../wire/errors.ts'
+import { Claims } from './claims.ts'
 import { JobIndex } from './job-index.ts'
 import type { Progress } from './progress.ts'
 import {
@@ -23,6 +29,7 @@ import {
   DELAYED,
   isJob,
   QUEUED,
+  REPLAYED,
   SCHEDULED,
   type Step,
   stepOf,
@@ -51,15 +58,19 @@ interface Schedule extends Timing {
   readonly nextMs: number
 }
 
+const LOOKUPS = [ADD, FIND, REPLAY]
 const SCHEDULES_MAX = 1000
 /** A finished job is remembered for longer than a client retries the request that added it. */
 const RETRY_MS = 70_000
+/** The same for a job whose replay was interrupted, until somebody repeats that. */
+const UNCONFIRMED_MS = 86_400_000
 /** Ticks that an outage has delayed for longer than this are replaced by a single one. */
 const CATCH_UP_MS = 300_000
 const CONTROL_RUNS_MAX = 100_000
 
 export class Jobs {
   readonly index = new JobIndex()
+  readonly #claims = new Claims()
   readonly schedules = new Map<string, Schedule>()
   /** The offset ranges of the control records that a group has yet to pass, for exact counts. */
   #controlRuns: [fromOffset: number, toOffset: number][] = []
@@ -103,8 +114,10 @@ export class Jobs {
   replay(step: Step, offset: number, timestampMs: number): void {
     const { kind, id, token, dueMs, cron, timeZone, everyMs } = step
     if (kind === DELAYED) this.index.set(id, { offset, token, isDelayed: true, timeMs: dueMs })
-    if (kind === QUEUED)
-      this.index.set(id, { offset, token, isDelayed: false, timeMs: timestampMs })
+    if (kind === QUEUED || kind === REPLAYED) {
+      const timeMs = timestampMs + (kind === QUEUED ? RETRY_MS : UNCONFIRMED_MS)
+      this.index.set(id, { offset, token, isDelayed: false, timeMs })
+    }
     if (kind === CANCELLED) this.index.set(id, undefined)
     if (kind === SCHEDULED)
       this.schedules.set(id, { cron, timeZone, everyMs, offset, nextMs: dueMs })
@@ -120,7 +133,7 @@ export class Jobs {
 
   /** Whether deciding the operation depends on the progress of the groups. */
   needsProgress({ kind, id }: JobOperation): boolean {
-    return (kind === ADD || kind === FIND) && this.index.get(id)?.isDelayed === false
+    return LOOKUPS.includes(kind) && this.index.get(id)?.isDelayed === false
   }
 
   decide(operation: JobOperation, situation: Situation): Outcome {
@@ -128,7 +141,13 @@ export class Jobs {
     if (id === '' || id.length > ID_LENGTH_MAX) {
       return rejected(INVALID_REQUEST, `An ID or name must have 1 to ${ID_LENGTH_MAX} characters.`)
     }
-    if (kind === ADD || kind === FIND) return this.#add(operation, situation)
+    if (LOOKUPS.includes(kind)) return this.#add(operation, situation)
+    if (kind === CLAIM || kind === UNCLAIM)
+      return done(!this.#claims.apply(operation, situation.nowMs))
+    if (kind === CONFIRM) {
+      this.index.limitTime(id, operation.token, situation.nowMs + RETRY_MS)
+      return done(false)
+    }
     if (kind === SCHEDULE) return this.#schedule(operation, situation.nowMs)
     if (kind === CANCEL) {
       return this.index.get(id)?.isDelayed ? done(true, stepOf(CANCELLED, id)) : done(false)
@@ -144,8 +163,9 @@ export class Jobs {
     if (known !== undefined) {
       const { offset, isDelayed } = known
       const isOver = offset < earliestOffset || (!isDelayed && progress?.isFinished(offset))
-      const isRetry = kind === ADD && known.token === token
-      if (isRetry || !isOver) return { result: { errorCode: NONE, existed: !isRetry, offset } }
+      const isRetry = kind !== FIND && known.token === token
+      const existed = !isRetry || kind === REPLAY
+      if (isRetry || !isOver) return { result: { errorCode: NONE, existed, offset } }
     }
     if (kind === FIND) return done(false)
     const dueMs = Math.max(nowMs + delayMs, runAtMs)
@@ -157,7 +177,8 @@ export class Jobs {
       return rejected(POLICY_VIOLATION, message)
     }
     const contents = { token, dueMs, key, value, headers }
-    return done(false, stepOf(dueMs > nowMs ? DELAYED : QUEUED, id, contents))
+    const stepKind = kind === REPLAY ? REPLAYED : dueMs > nowMs ? DELAYED : QUEUED
+    return done(false, stepOf(stepKind, id, contents))
   }
 
   #schedule(operation: JobOperation, nowMs: number): Outcome {
@@ -208,9 +229,9 @@ export class Jobs {
   }
 
   forgetFinished(progress: Progress, earliestOffset: number, nowMs: number): void {
+    this.#claims.expire(nowMs)
     this.index.removeIf(
-      (offset, isDelayed, timeMs) =>
-        !isDelayed && nowMs - timeMs > RETRY_MS && progress.isFinished(offset),
+      (offset, isDelayed, timeMs) => !isDelayed && nowMs > timeMs && progress.isFinished(offset),
     )
     this.#controlRuns = this.#controlRuns.filter(
       ([, toOffset]) => toOffset > earliestOffset && !progress.isFinished(toOffset - 1),

@@ -8,6 +8,7 @@
  */
 import type { Clock } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'
+import { RepeatedLine } from '../../../base/repeated-line.ts'
 import type { JobOperation, JobResult } from '../../../kafka/api/messages/1000-queue-jobs.ts'
 import type { Failure } from '../../../kafka/api/spec.ts'
 import type { RetentionHold } from '../../../log/retention.ts'
@@ -16,8 +17,9 @@ import {
   COORDINATOR_NOT_AVAILABLE,
   errorName,
   GROUP_ID_NOT_FOUND,
-  MESSAGE_TOO_LARGE,
+  KAFKA_STORAGE_ERROR,
   NONE,
+  NOT_ENOUGH_REPLICAS,
 } from '../../../wire/errors.ts'
 import { ScheduledTask, type Timers } from '../../timers.ts'
 import { loadState } from '../leader/load-state.ts'
@@ -85,6 +87,7 @@ export class QueuePartition {
   readonly #loading = new ScheduledTask(() => void this.#load())
   readonly #upkeep = new ScheduledTask(() => void this.#keepUp())
   readonly #moving = new ScheduledTask(() => void this.#move())
+  readonly #blockedLine = new RepeatedLine()
   readonly #readers = new Set<string>()
   /** `unused` means that the partition has no steps and no checkpoint. */
   #phase: 'loading' | 'unused' | 'ready' | 'closed' = 'loading'
@@ -138,6 +141,12 @@ export class QueuePartition {
   close(): void {
     this.#phase = 'closed'
     for (const task of [this.#loading, this.#upkeep, this.#moving]) this.#deps.timers.cancel(task)
+  }
+
+  /** Called if the topic is no longer a queue. */
+  abandon(): void {
+    if (this.isOpen) this.#drop(() => true)
+    this.close()
   }
 
   async perform(operations: readonly JobOperation[]): Promise<JobResult[] | Failure> {
@@ -244,9 +253,11 @@ export class QueuePartition {
       if (due.length === 0) this.#carry.fromOffset = offset + 1
     }
     const results = this.#log.append(moved.map(({ step }) => step))
-    const tooLarge = moved.filter((_, at) => results[at]!.errorCode === MESSAGE_TOO_LARGE)
-    const unreadable = offsets.filter((offset) => found.get(offset) === 'unreadable')
-    if (due.length > 0) this.#postpone([...unreadable, ...tooLarge.map(({ offset }) => offset)])
+    const errors = new Map(moved.map(({ offset }, at) => [offset, results[at]!.errorCode]))
+    for (const [offset, stored] of found) {
+      if (stored === 'unreadable') errors.set(offset, KAFKA_STORAGE_ERROR)
+    }
+    if (due.length > 0) this.#onBlocked([...errors].filter(([, errorCode]) => errorCode !== NONE))
     if ([...found.values()].includes('gone')) this.#drop((offset) => found.get(offset) === 'gone')
     await this.#log.replicated
     this.#isMoving = false
@@ -264,13 +275,20 @@ export class QueuePartition {
     return offsets
   }
 
-  #postpone(offsets: readonly number[]): void {
-    if (offsets.length === 0) return
-    this.jobs.postpone(offsets, this.#deps.clock.nowMs() + POSTPONE_MS)
-    this.#deps.logger.warn('Delayed jobs are unreadable or exceed max.message.bytes; retrying', {
-      event: 'queue.delayed_jobs_blocked',
-      ...this.#logFields(),
-      records: offsets.length,
+  /** Reports the due records that could not be queued, each with its offset and its error. */
+  #onBlocked(failed: readonly (readonly [offset: number, errorCode: number])[]): void {
+    if (failed.length === 0 || !this.isOpen) return
+    const { clock, logger } = this.#deps
+    // Without enough replicas no other record can be appended either, and the order must stay.
+    const own = failed.flatMap(([offset, code]) => (code === NOT_ENOUGH_REPLICAS ? [] : offset))
+    if (own.length > 0) this.jobs.postpone(own, clock.nowMs() + POSTPONE_MS)
+    this.#blockedLine.write(clock, () => {
+      logger.warn('Failed to queue delayed jobs that are due; still retrying', {
+        event: 'queue.delayed_jobs_blocked',
+        ...this.#logFields(),
+        records: failed.length,
+        error: errorName(failed[0]![1]),
+      })
     })
   }
 

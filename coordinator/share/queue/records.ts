@@ -3,8 +3,15 @@
  * partition (decision 28). Everything that is not a job is a control record, which consumers skip.
  * A job has a receipt header that says which delay or tick it fulfils, so one append does both.
  */
+import { CorruptionError } from '../../../base/errors.ts'
 import { ID_HEADER, RECEIPT_HEADER, timing } from '../../../kafka/api/messages/1000-queue-jobs.ts'
-import type { LogRecord, NewRecord, RecordHeader } from '../../../wire/batch/records.ts'
+import { NO_PRODUCER_ID, producerIdAt } from '../../../wire/batch/batch-layout.ts'
+import {
+  decodeBatch,
+  type LogRecord,
+  type NewRecord,
+  type RecordHeader,
+} from '../../../wire/batch/records.ts'
 import { compile } from '../../../wire/compile.ts'
 import { WireError } from '../../../wire/reader.ts'
 import {
@@ -21,9 +28,10 @@ export const DELAYED = 0
 export const CANCELLED = 1
 export const SCHEDULED = 2
 export const UNSCHEDULED = 3
-/** These two are jobs. */
+/** The others are jobs. */
 export const QUEUED = 4
 export const TICKED = 5
+export const REPLAYED = 6
 
 const stepValue = struct({
   kind: int8(),
@@ -43,7 +51,8 @@ export type Step = Readonly<Infer<typeof stepValue>> & { readonly headers: reado
 
 /** Version 0 and the control record type 1000, which is far above Kafka's. */
 const CONTROL_KEY = Buffer.from([0, 0, 0x03, 0xe8])
-const RECEIPT = /^(job|tick) (-?\d{1,16})(?: (.*))?$/s
+/** The record's offset, the kind, the token or the next tick, and the ID. */
+const RECEIPT = /^(\d{1,16}) ([456]) (-?\d{1,16}) (.+)$/s
 
 export function stepOf(kind: number, id: string, fields: Partial<Step> = {}): Step {
   const { token = 0, dueMs = 0, cron = '', timeZone = '', everyMs = 0 } = fields
@@ -51,12 +60,13 @@ export function stepOf(kind: number, id: string, fields: Partial<Step> = {}): St
   return { kind, id, token, dueMs, cron, timeZone, everyMs, key, value, headers }
 }
 
-export const isJob = ({ kind }: Step): boolean => kind === QUEUED || kind === TICKED
+export const isJob = ({ kind }: Step): boolean => kind >= QUEUED
 
-export function recordOf(step: Step, timestampMs: number): NewRecord {
+/** A receipt names the offset of its record, so that a client's copy of a job is not a step. */
+export function recordOf(step: Step, offset: number, timestampMs: number): NewRecord {
   const { kind, id, token, dueMs, key, value, headers } = step
   if (!isJob(step)) return { timestampMs, key: CONTROL_KEY, value: values.encode(step), headers }
-  const receipt = Buffer.from(kind === QUEUED ? `job ${token}` : `tick ${dueMs} ${id}`)
+  const receipt = Buffer.from(`${offset} ${kind} ${kind === TICKED ? dueMs : token} ${id}`)
   const named = kind === QUEUED ? [{ key: ID_HEADER, value: Buffer.from(id) }] : []
   const added = [...named, { key: RECEIPT_HEADER, value: receipt }]
   return { timestampMs, key, value, headers: [...headers, ...added] }
@@ -64,7 +74,7 @@ export function recordOf(step: Step, timestampMs: number): NewRecord {
 
 /** Returns undefined for any other record. The step of a job has no contents. */
 export function decodeStep(
-  { key, value, headers }: LogRecord,
+  { offset, key, value, headers }: LogRecord,
   isControl: boolean,
 ): Step | undefined {
   if (isControl) {
@@ -76,10 +86,20 @@ export function decodeStep(
       return undefined
     }
   }
-  const [named, last] = [headers.at(-2), headers.at(-1)]
-  if (last?.key !== RECEIPT_HEADER || named?.key !== ID_HEADER) return undefined
-  const [, kind, number, name = ''] = RECEIPT.exec(String(last.value)) ?? []
-  if (kind === 'job') return stepOf(QUEUED, String(named.value), { token: Number(number) })
-  const dueMs = Number(number)
-  return Number.isSafeInteger(dueMs) ? stepOf(TICKED, name, { dueMs }) : undefined
+  const last = headers.at(-1)
+  if (last?.key !== RECEIPT_HEADER) return undefined
+  const [, at, kind, text, id = ''] = RECEIPT.exec(String(last.value)) ?? []
+  const number = Number(text)
+  if (Number(at) !== offset || !Number.isSafeInteger(number)) return undefined
+  return stepOf(Number(kind), id, Number(kind) === TICKED ? { dueMs: number } : { token: number })
+}
+
+/** Returns the records that can be steps. Unlike most clients, a leader has no producer ID. */
+export function candidatesIn(batch: Buffer): LogRecord[] {
+  try {
+    return producerIdAt(batch, 0) === NO_PRODUCER_ID ? decodeBatch(batch) : []
+  } catch (error) {
+    if (!(error instanceof CorruptionError)) throw error
+    return []
+  }
 }

@@ -1,19 +1,17 @@
 /** Reads and appends the steps of a queue's partition, during one leader epoch. */
+import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
-import { CorruptionError } from '../../../base/errors.ts'
 import { AppendOutcome } from '../../../log/partition-log.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
   isControlAt,
   lastOffsetAt,
-  NO_PRODUCER_ID,
-  producerIdAt,
 } from '../../../wire/batch/batch-layout.ts'
-import { decodeBatch, encodeBatch, type LogRecord } from '../../../wire/batch/records.ts'
+import { encodeBatch, type LogRecord } from '../../../wire/batch/records.ts'
 import { MESSAGE_TOO_LARGE, NONE, NOT_LEADER_OR_FOLLOWER } from '../../../wire/errors.ts'
 import { readBytes, type ShareReplica } from '../leader/log-reader.ts'
-import { decodeStep, isJob, recordOf, type Step } from './records.ts'
+import { candidatesIn, decodeStep, isJob, recordOf, type Step } from './records.ts'
 
 export interface QueueReplica extends ShareReplica {
   readonly writes: ShareReplica['writes'] & {
@@ -67,7 +65,7 @@ export class StepLog {
     if (bytes === 'gap') return upTo
     let next = from
     for (const batch of typeof bytes === 'number' ? [] : batchesIn(bytes)) {
-      for (const record of recordsOf(batch)) {
+      for (const record of candidatesIn(batch)) {
         const step = record.offset >= from && decodeStep(record, isControlAt(batch, 0))
         if (step) replay(step, record.offset, record.timestampMs)
       }
@@ -96,7 +94,7 @@ export class StepLog {
         const [batch] = bytes === 'gap' ? [] : batchesIn(bytes)
         readTotal += batch?.length ?? 0
         const isOwn = batch && isControlAt(batch, 0) && baseOffsetAt(batch, 0) <= offset
-        for (const record of isOwn ? recordsOf(batch) : []) decoded.set(record.offset, record)
+        for (const record of isOwn ? candidatesIn(batch) : []) decoded.set(record.offset, record)
       }
       const record = decoded.get(offset)
       found.set(offset, (record && decodeStep(record, true)) ?? 'gone')
@@ -121,7 +119,8 @@ export class StepLog {
     const { clock, replica, replay, onDoubt } = this.#deps
     const nowMs = clock.nowMs()
     const outcome = new AppendOutcome()
-    const records = steps.map((step) => recordOf(step, nowMs))
+    const firstOffset = replica.logEndOffset
+    const records = steps.map((step, at) => recordOf(step, firstOffset + at, nowMs))
     const batch = encodeBatch(records, { isControl: !isJob(steps[0]!) })
     if (this.isLeading) replica.writes.appendAsCoordinator(batch, outcome)
     else outcome.error = NOT_LEADER_OR_FOLLOWER
@@ -129,6 +128,7 @@ export class StepLog {
       return steps.flatMap((step) => this.#appendBatch([step]))
     }
     if (outcome.error !== NONE) return steps.map(() => ({ errorCode: outcome.error, offset: -1 }))
+    assert(outcome.firstOffset === firstOffset, 'receipts name the offsets of their records')
     this.replicated = new Promise((resolve) => {
       const onAck = (_slot: number, errorCode: number) => {
         if (errorCode !== NONE) onDoubt()
@@ -147,16 +147,6 @@ export class StepLog {
 function* batchesIn(bytes: Buffer): Generator<Buffer> {
   for (let at = 0; at < bytes.length; at += batchSizeAt(bytes, at)) {
     yield bytes.subarray(at, at + batchSizeAt(bytes, at))
-  }
-}
-
-/** Steps have no producer ID, which spares decoding the batches of most clients. */
-function recordsOf(batch: Buffer): LogRecord[] {
-  try {
-    return producerIdAt(batch, 0) === NO_PRODUCER_ID ? decodeBatch(batch) : []
-  } catch (error) {
-    if (!(error instanceof CorruptionError)) throw error
-    return []
   }
 }
 

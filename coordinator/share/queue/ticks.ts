@@ -34,6 +34,7 @@ export function whyInvalid(timing: Timing, nowMs: number): string | undefined {
   try {
     return nextTickMs(timing, nowMs) === NEVER ? `'${cron}' matches no future time.` : undefined
   } catch (error) {
-    return `The cron expression '${cron}' is invalid: ${(error as Error).message}`
+    const reason = (error as Error).message.replace(/^Cron\w*: /, '')
+    return `The cron expression '${cron}' is invalid: ${reason}`
   }
 }

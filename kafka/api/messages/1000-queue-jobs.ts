@@ -2,7 +2,6 @@
 import {
   array,
   bool,
-  bytes,
   type Infer,
   int8,
   int16,
@@ -25,6 +24,17 @@ export const CANCEL = 2
 export const SCHEDULE = 3
 export const UNSCHEDULE = 4
 export const FIND_SCHEDULE = 5
+/**
+ * Announces, in the partition that the ID hashes to, that a job is about to be added to `home`.
+ * The result has `existed` if another job with the ID is being added to a different partition.
+ */
+export const CLAIM = 6
+export const UNCLAIM = 7
+/** Like ADD, for a dead letter. Its token is remembered until a CONFIRM, or for a day. */
+export const REPLAY = 8
+export const CONFIRM = 9
+/** Sets `queue.enable`, unless the topic has a value for it. */
+export const DECLARE = 10
 
 /** The headers that the broker adds to a job. The receipt is not part of the job's contents. */
 export const ID_HEADER = 'odradek.id'
@@ -49,13 +59,14 @@ export const request = struct({
     id: string(),
     /** A random number, by which the broker recognizes the retry of an ADD. */
     token: int32({ default: 0 }),
+    home: int32({ default: -1 }),
     /** The job is due after the delay, and not before the time. */
     delayMs: int64({ default: 0 }),
     runAtMs: int64({ default: 0 }),
     ...timing,
     key: nullableBytes({ default: null }),
     value: nullableBytes({ default: null }),
-    headers: array({ key: string(), value: bytes() }),
+    headers: array({ key: string(), value: nullableBytes() }),
   }),
   /** The share group whose jobs the response counts. */
   countedGroup: nullableString({ default: null }),
@@ -78,6 +89,8 @@ export const response = struct({
   running: int64({ default: 0 }),
   retrying: int64({ default: 0 }),
   delayed: int64({ default: 0 }),
+  /** True if the counted group has never read the topic, and another group has. */
+  hasOtherGroup: bool({ default: false }),
   schedules: array({ name: string(), ...timing, nextMs: int64() }),
 })
 

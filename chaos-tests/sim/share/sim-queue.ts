@@ -1,0 +1,82 @@
+/** Runs the parts of `odradek/queue` on a simulated cluster, with jobs that are strings. */
+import { SimRandom } from '../../../base/sim/random.ts'
+import type { Cluster } from '../../../client/cluster.ts'
+import type { LogFields } from '../../../client/observe/log.ts'
+import { string } from '../../../client/topics/codec.ts'
+import { Adder } from '../../../queue/adder.ts'
+import { Inspection } from '../../../queue/inspection.ts'
+import type { AddOptions, Handler, WorkOptions } from '../../../queue/job.ts'
+import { planOf, recordOf, termsOf } from '../../../queue/options.ts'
+import { prepareGroup, prepareQueue } from '../../../queue/setup.ts'
+import { QueueWorker } from '../../../queue/worker.ts'
+import { Operated } from '../scenarios/operated-cluster.ts'
+
+const SETTINGS = {
+  'offsets.topic.num.partitions': '1',
+  'share.coordinator.state.topic.num.partitions': '1',
+  'log.retention.check.interval.ms': '1000',
+}
+
+export function playQueues(
+  seed: string,
+  play: (all: Operated) => Promise<void>,
+  { nodes = 1, settings = {} }: { nodes?: number; settings?: Record<string, string> } = {},
+): Promise<void> {
+  const voterIds = [1, 2, 3].slice(0, nodes)
+  const all = { ...SETTINGS, 'default.replication.factor': `${nodes}`, ...settings }
+  return Operated.play(seed, play, { nodes, voterIds, settingsOf: () => all })
+}
+
+export class SimQueue {
+  readonly name: string
+  readonly client: Cluster
+  readonly adder: Adder
+  readonly events: string[] = []
+  readonly #all: Operated
+  readonly #random: SimRandom
+  readonly #log = (_line: string, { event }: LogFields) => void this.events.push(event)
+
+  constructor(all: Operated, name: string, partitions = 1) {
+    const client = all.connect()
+    this.name = name
+    this.client = client
+    this.#all = all
+    this.#random = new SimRandom(`${client.options.clientId} ${all.cluster.nowMs}`)
+    const create = () => prepareQueue(client, name, partitions)
+    this.adder = new Adder(client, name, this.#random, create, this.#log)
+  }
+
+  static async open(all: Operated, name = 'jobs', partitions = 1): Promise<SimQueue> {
+    const queue = new SimQueue(all, name, partitions)
+    await all.ask(prepareQueue(queue.client, name, partitions))
+    return queue
+  }
+
+  add(job: string, options: AddOptions = {}) {
+    const terms = termsOf(options, this.client.clock.nowMs())
+    return this.adder.add(recordOf(Buffer.from(job), options), terms)
+  }
+
+  inspect(group?: string): Inspection {
+    return new Inspection(this.client, this.name, group)
+  }
+
+  counts(group?: string) {
+    return this.#all.ask(this.inspect(group).counts(group === undefined ? {} : { group }))
+  }
+
+  drained(): Promise<void> {
+    return this.#all.ask(this.inspect().drained({ timeout: '55s' }))
+  }
+
+  /** Starts a worker on a machine of its own. */
+  async work(options: WorkOptions<string>, handler: Handler<string>) {
+    const cluster = this.#all.connect()
+    const asked = planOf(this.name, options, handler)
+    const { plan, support } = await this.#all.ask(prepareGroup(cluster, asked, this.#log))
+    const deps = { cluster, random: this.#random, log: this.#log, codec: string }
+    const worker = new QueueWorker(deps, plan, support)
+    await this.#all.ask(worker.start())
+    return { cluster, close: () => this.#all.ask(worker.close()) }
+  }
+}
