@@ -29,7 +29,7 @@ const PROGRESS_MS = 5000
 
 const USAGE = `Usage: npm run chaos -- [OPTION]...
 
-Run a simulated cluster under faults and check its guarantees. See docs/internals/testing.md.
+Run a simulated cluster under faults and check its guarantees. See docs/internals/simulation.md.
 
 What to run:
   --seeds N             Run N seeds (default: ${DEFAULT_SEEDS})
