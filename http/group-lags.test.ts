@@ -12,7 +12,6 @@ import { simNodeSettings } from '../config/testing/node-settings.ts'
 import { createTopics } from '../kafka/api/19-create-topics.ts'
 import { ALLOW_ALL } from '../kafka/client-permissions.ts'
 import { Node } from '../node/node.ts'
-import { CLUSTER_LAG } from '../proto/methods.ts'
 import { scrapeHandlers } from './metrics/scrapes.ts'
 import { nodeStateHandlers } from './node-state.ts'
 
@@ -190,19 +189,6 @@ describe('http/group-lags', () => {
       stalled.thaw()
     })
   }
-
-  it('uses the high watermark of leaders that run an older version', async () => {
-    await start(1)
-    for (const { member } of nodes) {
-      const { server } = member.mesh
-      const onCall = server.onCall.bind(server)
-      server.onCall = (method, ...rest) =>
-        onCall(method === CLUSTER_LAG ? 'unknown' : method, ...rest)
-    }
-    await run(new Producer(client).send('t', everywhere(10)))
-    await commit(4)
-    await assertLag(24)
-  })
 
   it('counts each partition once in throughput and in the other totals', async () => {
     await start(3)

@@ -48,7 +48,7 @@ export type LogUpkeep = Pick<
   | 'recoveryPointSaved'
   | 'saveLogStart'
   | 'logStartSaved'
-  | 'isLasting'
+  | 'isDirectoryDurable'
   | 'hasUnsavedEpochs'
   | 'segmentFiles'
   | 'copyToQuarantine'

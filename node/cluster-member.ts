@@ -242,7 +242,7 @@ export class ClusterMember {
 
   /**
    * Registers the handler for range reads. This happens before the node has any replicas, because
-   * callers assume that a node without the handler runs an older release.
+   * callers stop repairing in place if a node lacks the handler.
    */
   #serveRangeReads(): RangeReads {
     const reads = new RangeReads({
@@ -260,7 +260,7 @@ export class ClusterMember {
     const { server } = this.mesh
     server.routeCall(CLUSTER_ENDS, this.logEnds.answer)
     server.routeStream(REPLICATION_FETCH, (remote, stream) =>
-      partitions.service.accept(stream, remote.nodeId, remote.protocolMax),
+      partitions.service.accept(stream, remote.nodeId),
     )
   }
 

@@ -72,7 +72,7 @@ export interface VoteMessage extends Addressed {
   readonly deadLeaderId: number
   /**
    * The directory ID under which the candidate lists the receiver (the voter key of KIP-853). Empty
-   * if the candidate accepts a vote from any directory of that node, or runs an older release.
+   * if the candidate accepts a vote from any directory of that node.
    */
   readonly voterDirectoryId: string
 }

@@ -16,8 +16,8 @@ import { Deletions } from './deletions.ts'
 import { FollowerRole } from './follower/follower-role.ts'
 import { LogEnd } from './follower/truncation.ts'
 import { type Admission, admit } from './leader/admission.ts'
-import { Hold } from './leader/former-leaders.ts'
-import { Yielding } from './leader/handover.ts'
+import { WatermarkHold } from './leader/former-leaders.ts'
+import { Handover } from './leader/handover.ts'
 import { Leader, type Led } from './leader/leader.ts'
 import { Lease } from './leader/lease.ts'
 import { LogTail } from './leader/tail.ts'
@@ -69,7 +69,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   readonly watermark: Watermark
   readonly lease: Lease
   /** Holds back the high watermark while a former leader may still be serving consumers. */
-  readonly hold: Hold
+  readonly hold: WatermarkHold
   /** A cache of the latest batches appended as the leader, for followers and delayed fetches. */
   readonly tail: LogTail
   minInsyncReplicas: number
@@ -77,7 +77,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
   queued = false
   readonly #deps: PartitionDeps
   readonly #syncs: SyncLoop
-  readonly #yielding: Yielding
+  readonly #handover: Handover
   #leadership: Leadership = NOBODY
   /** The leader state, while this replica leads. */
   #leader: Leader | undefined
@@ -93,7 +93,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     highWatermark: number
     minInsyncReplicas: number
     /** The hold of the replica that this one continues, after a move to another log directory. */
-    hold?: Hold | undefined
+    hold?: WatermarkHold | undefined
     deps: PartitionDeps
   }) {
     this.topic = options.topic
@@ -108,18 +108,18 @@ export class Partition implements ServingReplica, SyncOwner, Led {
       Math.min(Math.max(options.highWatermark, logStartOffset), logEndOffset),
     )
     const { deps } = options
-    const yielding = new Yielding(this, deps, () => deps.onRole(this, this.leaderEpoch))
+    const handover = new Handover(this, deps, () => deps.onRole(this, this.leaderEpoch))
     const onWaiting = () => deps.onWaiting(this)
-    this.#yielding = yielding
+    this.#handover = handover
     this.#syncs = new SyncLoop(this, deps.turn)
     this.tail = new LogTail(deps.tails)
     this.tier = new ReplicaTier(this, deps, () => this.reads.wake())
     this.lease = new Lease(this, deps)
     this.end = new LogEnd(this, deps)
-    this.hold = options.hold ?? new Hold(deps.nodeId, deps)
+    this.hold = options.hold ?? new WatermarkHold(deps.nodeId, deps)
     this.deletions = new Deletions(this, { clock: deps.clock, onWaiting })
-    this.following = new FollowerRole(this, yielding, this.deletions)
-    const parts = { following: this.following, yielding, warnings: new StorageWarnings(this, deps) }
+    this.following = new FollowerRole(this, handover, this.deletions)
+    const parts = { following: this.following, handover, warnings: new StorageWarnings(this, deps) }
     this.writes = new ReplicaWrites(this, deps, {
       ...parts,
       traffic: this.traffic,
@@ -275,7 +275,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     this.#leader = new Leader(term, this, this.#deps)
     this.remedies.onLeading()
     if (this.#deps.hasCrashed === true) {
-      this.#yielding.onLeadingAfterCrash(this.#leadership, this.minIsr)
+      this.#handover.onLeadingAfterCrash(this.#leadership, this.minIsr)
     }
     this.wake()
     if (this.hold.check()) this.#deps.onWatch(this)
@@ -298,7 +298,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     const { log, leader, leaderEpoch } = this
     const canServe = this.state === 'leading' && !log.integrity.rejectsWrites
     if (subscribe.leaderEpoch === this.leaderEpoch) {
-      this.#yielding.onEndReported(followerId)
+      this.#handover.onEndReported(followerId)
       if (this.hold.forget(followerId)) this.wake()
     }
     const isLeading = this.leaderId === this.#deps.nodeId
@@ -311,7 +311,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     const isFollower = hasParted && canServe && this.#leader?.remote(followerId) !== undefined
     if (!isFollower || subscribe.leaderEpoch !== this.leaderEpoch) return admission
     // Mutation test: never-hand-over
-    return this.#yielding.mustWait(followerId, subscribe) ? { kind: 'deferred' } : admission
+    return this.#handover.mustWait(followerId, subscribe) ? { kind: 'deferred' } : admission
   }
 
   onWatch(): void {

@@ -13,7 +13,7 @@ import {
 } from '../wire/errors.ts'
 import type { FollowerRole } from './follower/follower-role.ts'
 import { endOfEpoch } from './leader/admission.ts'
-import type { Yielding } from './leader/handover.ts'
+import type { Handover } from './leader/handover.ts'
 import type { LogTail } from './leader/tail.ts'
 import { type ListedOffset, offsetForListing } from './list-offsets.ts'
 import type { ReplicaDeps } from './role.ts'
@@ -29,7 +29,7 @@ export type Isolation = 'uncommitted' | 'committed'
 
 interface OtherParts {
   readonly following: FollowerRole
-  readonly yielding: Yielding
+  readonly handover: Handover
   readonly warnings: StorageWarnings
   readonly writes: ReplicaWrites
 }
@@ -88,7 +88,7 @@ export class ReplicaReads {
   /** Whether it is certain that no record past this log's end was ever committed. */
   get isSureOfEnd(): boolean {
     if (!this.#replica.lease.isHeld) return false
-    return this.#replica.replicas.length === 1 || this.#parts.yielding.isOver()
+    return this.#replica.replicas.length === 1 || this.#parts.handover.isOver()
   }
 
   readLimit(isolation: Isolation): number {

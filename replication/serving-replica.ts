@@ -1,5 +1,5 @@
 /** What the parts of a `Partition` that serve requests know of it. */
-import type { Hold } from './leader/former-leaders.ts'
+import type { WatermarkHold } from './leader/former-leaders.ts'
 import type { Leader } from './leader/leader.ts'
 import type { Lease } from './leader/lease.ts'
 import type { LogTail } from './leader/tail.ts'
@@ -12,7 +12,7 @@ export interface ServingReplica extends Replica {
   readonly minIsr: number
   readonly position: number
   readonly lease: Lease
-  readonly hold: Hold
+  readonly hold: WatermarkHold
   readonly tail: LogTail
   readonly tier: ReplicaTier
   wake(): void

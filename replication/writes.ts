@@ -23,7 +23,7 @@ import {
 } from '../wire/errors.ts'
 import type { FollowerRole } from './follower/follower-role.ts'
 import { type AckWaiter, AckWaiters } from './leader/delayed-produce.ts'
-import type { Yielding } from './leader/handover.ts'
+import type { Handover } from './leader/handover.ts'
 import type { Leader } from './leader/leader.ts'
 import type { ProduceOptions, ReplicaDeps } from './role.ts'
 import type { ServingReplica } from './serving-replica.ts'
@@ -32,7 +32,7 @@ import type { Traffic } from './traffic.ts'
 
 interface OtherParts {
   readonly following: FollowerRole
-  readonly yielding: Yielding
+  readonly handover: Handover
   readonly warnings: StorageWarnings
   readonly traffic: Traffic
   hasWaitingReaders(): boolean
@@ -81,7 +81,7 @@ export class ReplicaWrites {
     if (this.#replica.leader === undefined) return NOT_LEADER_OR_FOLLOWER
     if (this.#replica.state === 'failed' || this.#replica.log.integrity.rejectsWrites)
       return KAFKA_STORAGE_ERROR
-    if (this.#parts.yielding.holdsWrites()) return NOT_ENOUGH_REPLICAS
+    if (this.#parts.handover.holdsWrites()) return NOT_ENOUGH_REPLICAS
     if (acks === -1 && this.#replica.leader.isr.committed.length < this.#replica.minIsr) {
       this.#deps.probe.rejectedNotEnoughReplicas++
       return NOT_ENOUGH_REPLICAS

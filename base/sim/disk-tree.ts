@@ -26,7 +26,7 @@ interface Change {
 /** A set of changes that is applied atomically. */
 type Operation = readonly Change[]
 
-interface Place {
+interface DirectoryEntry {
   readonly directory: SimDirectory
   readonly name: string
 }
@@ -35,7 +35,7 @@ export class SimTree {
   readonly #root = new SimDirectory()
   #operations: Operation[] = []
   /** The durable location of each node. A node never has more than one. */
-  readonly #durableAt = new WeakMap<SimNode, Place>()
+  readonly #durableAt = new WeakMap<SimNode, DirectoryEntry>()
   readonly #ignoresCase: boolean
 
   /** `ignoresCase` makes names case-preserving but case-insensitive, as on macOS. */
@@ -211,7 +211,7 @@ export class SimTree {
     }
   }
 
-  #place(path: string, action: string): Place {
+  #place(path: string, action: string): DirectoryEntry {
     const parts = partsOf(path)
     const name = parts.pop()
     if (name === undefined) throw new StorageError('EEXIST', path, action)

@@ -42,7 +42,7 @@ const TOPICS = ['a', 'b']
 const OLD = { produce: 11, addPartitions: 3, end: 4 }
 const NEW = { produce: 12, end: 5 }
 
-interface Place {
+interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
@@ -108,7 +108,7 @@ class ThinProducer {
     this.#coordinator = connection
   }
 
-  async write({ topic, partition }: Place, values: readonly Buffer[]): Promise<void> {
+  async write({ topic, partition }: TopicPartition, values: readonly Buffer[]): Promise<void> {
     const name = `${topic}/${partition}`
     if (this.#id !== null && this.#isOld && !this.#added.has(name))
       await this.#add(topic, partition)

@@ -62,8 +62,8 @@ describe('operations/lost-records', () => {
     }
     const old = join(third!.directory, 'old')
     // The node is running, so its temporary files may disappear during the copy.
-    const isLasting = (path: string) => !path.endsWith('.tmp')
-    cpSync(third!.dataDirectory, old, { recursive: true, filter: isLasting })
+    const isPermanent = (path: string) => !path.endsWith('.tmp')
+    cpSync(third!.dataDirectory, old, { recursive: true, filter: isPermanent })
     for (const topic of TOPICS) run(['produce', topic], lines(5, 20))
     for (const node of group.nodes) await node.stop()
     loseRecords(third!.dataDirectory, old)

@@ -11,13 +11,13 @@ import { runPlan } from './runner/sim-run.ts'
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '../../..')
 const SEED_LIMIT_MS = 600_000
 
-interface Kept {
+interface RegressionSeed {
   readonly seed: number
   readonly options: PlanOptions
   readonly description: string
 }
 
-function kept(): Kept[] {
+function kept(): RegressionSeed[] {
   const text = readFileSync(join(ROOT, 'chaos-tests/sim/seeds.txt'), 'utf8')
   return text
     .split('\n')

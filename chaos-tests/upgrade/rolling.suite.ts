@@ -1,5 +1,6 @@
 /** Upgrades and rolls back real processes one at a time, while clients keep working. */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { connect, json, string, topic } from '../../client/client.ts'
@@ -112,6 +113,18 @@ describe('chaos-tests/upgrade: real processes', function () {
   })
 
   for (const release of RELEASES.slice(0, -1)) {
+    it(`reports a peer that runs ${release.name}`, async function () {
+      const node = (await start(this, release)).group.nodes[0]!
+      await node.stop()
+      node.options.program = undefined
+      // A node that its peers reject never becomes ready.
+      node.start().catch(() => {})
+      const advice = /upgrade the older node|node \d runs a version before 0\.1\.0/
+      await until('the node reports it', () => advice.test(readFileSync(node.logFile, 'utf8')), {
+        timeoutMs: LIMIT_MS,
+      })
+    })
+
     it(`upgrades from ${release.name} with a full stop`, async function () {
       const { group, contents } = await start(this, release)
       await group.stop()
@@ -120,6 +133,8 @@ describe('chaos-tests/upgrade: real processes', function () {
       await untilInSync(group)
       assert.deepEqual(await contentsOf(group.bootstrap, release.format), contents)
       await expectFirstUser(group.bootstrap, release.format)
+      for (const { logFile } of group.nodes)
+        assert.doesNotMatch(readFileSync(logFile, 'utf8'), /peer\.too_old/)
     })
   }
 })

@@ -19,10 +19,10 @@ interface Written {
   readonly offsets: Map<string, Pending>
 }
 
-type Place = Pick<OffsetCommitRecord, 'group' | 'topic' | 'partition'>
+type OffsetKey = Pick<OffsetCommitRecord, 'group' | 'topic' | 'partition'>
 
 /** Builds a map key. It is unambiguous because topic names cannot contain a slash. */
-const keyOf = ({ group, topic, partition }: Place) => `${partition}/${topic}/${group}`
+const keyOf = ({ group, topic, partition }: OffsetKey) => `${partition}/${topic}/${group}`
 
 export class PendingOffsets {
   readonly #byProducer = new Map<number, Written>()
@@ -41,7 +41,7 @@ export class PendingOffsets {
     return Array.from(offsets, ([key, { record }]) => `${key}=${record.value?.offset}`).join()
   }
 
-  has(place: Place): boolean {
+  has(place: OffsetKey): boolean {
     return this.#counts.size > 0 && this.#counts.has(keyOf(place))
   }
 
@@ -70,7 +70,7 @@ export class PendingOffsets {
   }
 
   /** Drops pending offsets that a newer committed record supersedes. */
-  outdate(place: Place, before: number = Number.POSITIVE_INFINITY): void {
+  outdate(place: OffsetKey, before: number = Number.POSITIVE_INFINITY): void {
     if (!this.has(place)) return
     const key = keyOf(place)
     for (const { offsets } of this.#byProducer.values()) {

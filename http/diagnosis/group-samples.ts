@@ -22,12 +22,12 @@ const REBALANCES_MAX = 200
 /** Without `--group`, Kafka's console consumer makes up such a name and never commits. */
 const THROWAWAY_GROUP = /^console-consumer-\d+$/
 
-interface Place {
+interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
 
-interface Position extends Place {
+interface Position extends TopicPartition {
   readonly offset: number
 }
 
@@ -130,8 +130,8 @@ const ended = (entry: RebalanceEntry) => ({ ...entry, durationMs: entry.duration
 const isRebalancing = ({ members, state }: GroupSnapshot) =>
   members.length > 0 && state !== 'Stable'
 
-function assignmentsOf({ members }: GroupSnapshot): Map<string, Place & { owner: Owner }> {
-  const assigned = new Map<string, Place & { owner: Owner }>()
+function assignmentsOf({ members }: GroupSnapshot): Map<string, TopicPartition & { owner: Owner }> {
+  const assigned = new Map<string, TopicPartition & { owner: Owner }>()
   for (const owner of members) {
     for (const { topic, partitions } of owner.assignment ?? []) {
       for (const partition of partitions) {
@@ -149,9 +149,9 @@ const partitionCountOf = (group: GroupSnapshot) =>
 function uncommittedOf(
   group: GroupSnapshot,
   before: GroupHistory['baselines'],
-): Map<string, Place> {
+): Map<string, TopicPartition> {
   if (group.kind === 'share' || THROWAWAY_GROUP.test(group.groupId)) return new Map()
-  const places = new Map<string, Place>([
+  const places = new Map<string, TopicPartition>([
     ...(isRebalancing(group) ? before : []),
     ...assignmentsOf(group),
   ])
@@ -204,7 +204,7 @@ export class GroupSamples {
    * the newest record. Only the records that arrive after the assignment are certainly its work.
    */
   async #updateBaselines(groups: readonly GroupSnapshot[], histories: readonly GroupHistory[]) {
-    const added: (Place & { key: string; history: GroupHistory })[] = []
+    const added: (TopicPartition & { key: string; history: GroupHistory })[] = []
     for (const [at, history] of histories.entries()) {
       const places = uncommittedOf(groups[at]!, history.baselines)
       history.baselines = new Map([...history.baselines].filter(([key]) => places.has(key)))

@@ -14,7 +14,7 @@ import { fetchBatches } from './fetching.ts'
 import type { RecordReader } from './record-reader.ts'
 import { recordJson } from './whole-records.ts'
 
-interface Place {
+interface RecordAddress {
   readonly topic: string
   readonly partition: number
   readonly offset: number
@@ -65,7 +65,7 @@ export function storyHandler(reader: RecordReader): Handler<'recordStory'> {
 /** A replica has the record if the batch's leader epoch ends after the offset in its log. */
 function replicasOf(
   { image, node, liveNodes }: UserCluster,
-  { topic, partition, offset }: Place,
+  { topic, partition, offset }: RecordAddress,
   { leaderEpoch: epoch }: BatchHeader,
 ): Promise<RecordStory['replicas']> {
   const { id: topicId = '', partitions = [] } = image.topics.get(topic) ?? {}
@@ -84,7 +84,7 @@ function replicasOf(
 
 async function transactionOf(
   cluster: UserCluster,
-  place: Place,
+  place: RecordAddress,
   { isTransactional, producerId }: BatchHeader,
 ): Promise<RecordStory['transaction']> {
   if (!isTransactional) return 'none'

@@ -167,7 +167,8 @@ export class LogMover {
 
   #copyOffsets(log: PartitionLog, from: LogDirectory, to: LogDirectory, watermark: number): void {
     const name = nameOf(log)
-    if (log.upkeep.isLasting || to !== from) to.recoveryPoints.set(name, log.upkeep.recoveryPoint)
+    if (log.upkeep.isDirectoryDurable || to !== from)
+      to.recoveryPoints.set(name, log.upkeep.recoveryPoint)
     if (log.logStartOffset > 0) to.logStarts.set(name, log.logStartOffset)
     to.watermarks.set(name, Math.min(watermark, log.writtenOffset))
     const cleanedTo = from.cleaned.get(name)

@@ -766,7 +766,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       const start = log.integrity.has('lost-start') ? log.savedLogStart : log.logStartOffset
       points.set(log, { point, start })
       // An entry here, even at offset 0, means that the log was synced (see `wasSynced`).
-      if (log.upkeep.isLasting) directory.recoveryPoints.set(name, point)
+      if (log.upkeep.isDirectoryDurable) directory.recoveryPoints.set(name, point)
       else directory.recoveryPoints.delete(name)
       if (start > 0) directory.logStarts.set(name, start)
       else directory.logStarts.delete(name)

@@ -102,7 +102,7 @@ export class LogWork {
   }
 
   /** Whether the log's directory and its topic ID would survive a power loss. */
-  get isLasting(): boolean {
+  get isDirectoryDurable(): boolean {
     return this.#state.makeDurable === undefined
   }
 

@@ -53,8 +53,6 @@ export interface Registration {
   readonly directoryIds: readonly string[]
   /** The previous broker epoch after a clean shutdown, otherwise -1. */
   readonly previousEpoch: number
-  /** False for older releases that do not report their replicas (see replica-reports.ts). */
-  readonly reportsReplicas?: boolean
   /** The IDs of the keys in the broker's `secrets.key.file`. */
   readonly keyIds?: readonly string[] | undefined
 }
@@ -77,7 +75,7 @@ export function registrationRequest(registration: Registration): BrokerRegistrat
     isMigratingZkBroker: false,
     logDirs: [...registration.directoryIds].sort(),
     previousBrokerEpoch: registration.previousEpoch,
-    reportsReplicas: registration.reportsReplicas ?? true,
+    reportsReplicas: true,
   }
 }
 
@@ -204,24 +202,12 @@ class PreviousReplicas {
   readonly #id: number
   readonly #isClean: boolean
   readonly #directories: readonly string[]
-  /**
-   * True if a log directory is missing and the broker will not report where its replicas are. A
-   * replica with no assigned directory may then have been in the missing one.
-   */
-  readonly #isDirectoryGone: boolean
   readonly #only: string
-  readonly #reports: boolean
 
   constructor(before: BrokerImage | undefined, request: BrokerRegistrationRequest) {
     this.#id = request.brokerId
     this.#isClean = before !== undefined && request.previousBrokerEpoch === before.epoch
     this.#directories = request.logDirs
-    // If the broker was not registered, its previous directories are unknown, so assume that one of
-    // them is missing.
-    const isGone =
-      before === undefined || before.logDirs.some((id) => !request.logDirs.includes(id))
-    this.#reports = request.reportsReplicas
-    this.#isDirectoryGone = isGone && !this.#reports
     this.#only = directoryOn(request)
   }
 
@@ -232,10 +218,10 @@ class PreviousReplicas {
     const directory = partition.directories[at] ?? ZERO_UUID
     const self = new Set([this.#id])
     const isKnown = directory !== ZERO_UUID && directory !== LOST_DIRECTORY
-    const isGone = isKnown ? !this.#directories.includes(directory) : this.#isDirectoryGone
+    const isGone = isKnown && !this.#directories.includes(directory)
     const isFailed = directory === LOST_DIRECTORY
     // The disk may have been replaced. The broker will report where the replica is, if it exists.
-    const directories = new Map([[this.#id, isFailed && this.#reports ? ZERO_UUID : this.#only]])
+    const directories = new Map([[this.#id, isFailed ? ZERO_UUID : this.#only]])
     const isAwaited = isKnown && !rules.isUncleanAllowed && isLastWithAll(partition, this.#id)
     // Mutation test: empty-disk-stays-in-isr
     if (isGone && !isAwaited) return { lost: self, directories }

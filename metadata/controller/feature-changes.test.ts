@@ -123,21 +123,7 @@ describe('metadata/controller/feature-changes', () => {
     assert.equal(await register({ ...current, features }), 0)
 
     await alter({ upsertions: [sha256, sha512] })
-    await alter({ upsertions: [sha512] })
-    for (const changes of [{ upsertions: [sha256] }, { deletions: [sha512] }]) {
-      const [result] = (await alter(changes)).results
-      assert.equal(result?.errorCode, 35)
-      assert.match(result.errorMessage ?? '', /^Node 2 runs a release/)
-    }
-    const before = [...fixture.image.users.entries()]
-    assert.equal(before.length, 2)
-    const bob = [sha256, sha512].map((one) => ({ ...one, name: 'bob' }))
-    const changed = { ...sha256, saltedPassword: Buffer.alloc(32, 1) }
-    const { results } = await alter({ upsertions: [changed, ...bob] })
-    const errorCodes = results.map(({ errorCode }) => errorCode)
-    assert.deepEqual(errorCodes, [35, 0], 'other users in the request are not affected')
-    assert.equal(fixture.image.users.size, 4)
-    for (const [key, kept] of before) assert.deepEqual(fixture.image.users.get(key), kept)
+    await assert.rejects(alter({ upsertions: [sha256] }), /Node 2 runs a release/)
     assert.equal(successors().length, 0)
 
     assert.equal(await register({ ...current, incarnationId: idOf(77) }), 0)

@@ -113,15 +113,11 @@ export function rangeOf(
 }
 
 /**
- * Returns true if producers may start transactions. This normally requires a finalized
- * `transaction.version`, which keeps older releases from registering: they would apply the offset
- * commits of aborted transactions. A cluster that already uses transactions at level 0 may continue
- * to do so while every registered node supports them.
+ * Returns true if producers may start transactions. This requires a finalized
+ * `transaction.version`, unless the cluster already uses transactions at level 0.
  */
 export function allowsTransactions(image: MetadataImage, areInUse: boolean): boolean {
-  if ((image.features.get(TRANSACTION_FEATURE) ?? 0) > 0) return true
-  if (!areInUse) return false
-  return [...image.brokers.values()].every((broker) => rangeOf(broker, TRANSACTION_FEATURE)[1] > 0)
+  return areInUse || (image.features.get(TRANSACTION_FEATURE) ?? 0) > 0
 }
 
 /**
@@ -140,7 +136,7 @@ export function levelFor(
 }
 
 /** Returns an error message that names the registered nodes that cannot read `records`, if any. */
-export function whyUnsupported(
+function whyUnsupported(
   image: MetadataImage,
   records: readonly MetadataRecord[],
 ): string | undefined {
@@ -162,10 +158,9 @@ function levelNeededBy(records: readonly MetadataRecord[]): number {
   return records.reduce((level, record) => Math.max(level, levelOfRecord(record)), 0)
 }
 
-/** Returns true if every registered node keeps the successors of SCRAM credentials. */
-export function supportsSuccessors({ brokers }: MetadataImage): boolean {
-  return [...brokers.values()].every((one) => rangeOf(one, RECORDS_FEATURE)[1] >= SUCCESSOR_LEVEL)
-}
+/** Returns true for a node older than 0.1.0, which cannot run beside this release. */
+export const isTooOld = (broker: Pick<BrokerImage, 'features'>): boolean =>
+  rangeOf(broker, SHARE_FEATURE)[1] < SHARE_VERSION
 
 export const supportsRebalancing = (broker: Pick<BrokerImage, 'features'>): boolean =>
   rangeOf(broker, RECORDS_FEATURE)[1] >= REBALANCE_LEVEL

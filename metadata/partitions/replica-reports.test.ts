@@ -190,15 +190,6 @@ describe('metadata/partitions/replica-reports', () => {
     assert.equal(brief(fixture, 1), 'leader -1 isr  elr 1', 'the metadata know where it lies')
   })
 
-  it('treats them all as lost for an earlier release that sends no report', async () => {
-    const fixture = await ControllerFixture.start({ brokers: 2 })
-    await fixture.join(1, { directoryIds: [FIRST, SECOND] })
-    await fixture.create('a', [1])
-    await fixture.kill(1)
-    await fixture.join(1, { directoryIds: [FIRST], reportsReplicas: false })
-    assert.equal(brief(fixture), 'leader -1 isr  elr ')
-  })
-
   it('ignores a report from an earlier process', async () => {
     const fixture = await ControllerFixture.start({ brokers: 2 })
     await fixture.create('a', [1, 2])

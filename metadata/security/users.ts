@@ -29,11 +29,9 @@ import {
   RESOURCE_NOT_FOUND,
   UNACCEPTABLE_CREDENTIAL,
   UNSUPPORTED_SASL_MECHANISM,
-  UNSUPPORTED_VERSION,
 } from '../../wire/errors.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { decideInPortions, type PortionDeps } from '../controller/portions.ts'
-import { supportsSuccessors, whyUnsupported } from '../image/features.ts'
 import { type MetadataImage, parseUserKey, userKey } from '../image/image.ts'
 import {
   credentialRecord,
@@ -113,19 +111,12 @@ export function decideAlterUsers(
   const isAccepted = ({ name }: { readonly name: string }) => !rejected.has(name)
   const valid = upsertions.filter(isAccepted).map(newUser)
   const successors = successorRecords(image, deletions.filter(isAccepted), valid, seen)
-  // If an older node cannot store successors, only the users who need one are rejected.
-  const reason = whyUnsupported(image, successors)
-  if (reason !== undefined) {
-    for (const { name } of successors) rejected.set(name, [UNSUPPORTED_VERSION, reason])
-  }
   const records: MetadataRecord[] = []
   for (const { name, mechanism } of deletions.filter(isAccepted)) {
     records.push({ type: 'RemoveUserScramCredentialRecord', name, mechanism })
   }
-  const upserted = valid.filter(isAccepted)
-  if (upserted.length > 0)
-    records.push(...secretRecords(image, random), ...upserted.map(userRecord))
-  records.push(...successors.filter(isAccepted))
+  if (valid.length > 0) records.push(...secretRecords(image, random), ...valid.map(userRecord))
+  records.push(...successors)
   const results = usersOf(request).map((user) => {
     const [errorCode, errorMessage] = rejected.get(user) ?? [NONE, null]
     return { user, errorCode, errorMessage }
@@ -156,11 +147,7 @@ function successorRecords(
     const user = { name, mechanism: otherScramCode(mechanism) }
     records.push(credentialRecord(user, { ...other, successor }))
   }
-  const isSupported = supportsSuccessors(image)
   for (const { name, mechanism, credential } of upserted) {
-    // Older nodes cannot read a successor. Omit it when the new credential is SCRAM-SHA-512, which
-    // PLAIN prefers anyway, so that the change is allowed during an upgrade.
-    if (mechanism === 'SCRAM-SHA-512' && !isSupported) continue
     succeed(name, SCRAM[mechanism].code, credential)
   }
   for (const { name, mechanism } of deleted) {

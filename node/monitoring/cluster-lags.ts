@@ -130,11 +130,10 @@ export class ClusterLags {
       return lagResponse.decode(await peer(nodeId).call(CLUSTER_LAG, request, TIMEOUT_MS)).lags
     } catch (error) {
       if (!(error instanceof RpcError || error instanceof ProtocolError)) throw error
-      return this.#askHighWatermarks(nodeId, positions)
+      return []
     }
   }
 
-  /** Computes lags from high watermarks, for a node whose release does not have the Lag call. */
   async #askHighWatermarks(
     nodeId: number,
     positions: readonly CommittedPosition[],

@@ -8,7 +8,7 @@ import type { Hello } from '../../proto/generated/messages.ts'
 import { VERSION } from '../version.ts'
 
 /** Supported versions of the .proto files. Raise the minimum when dropping old releases. */
-const PROTOCOL_VERSIONS: readonly [min: number, max: number] = [1, 2]
+const PROTOCOL_VERSIONS: readonly [min: number, max: number] = [2, 2]
 
 export const ANY_NODE = -1
 
@@ -36,8 +36,6 @@ export interface RemoteNode {
   /** Undefined if the node does not know its cluster ID yet. */
   readonly clusterId: string | undefined
   readonly voterIds: readonly number[]
-  /** The highest version of the inter-node protocol that the node supports. */
-  readonly protocolMax: number
 }
 
 /** `toNodeId` is the expected remote node. `refusal` is the reason, if we reject the stream. */
@@ -66,7 +64,6 @@ const isNew = (self: SelfIdentity): boolean => self.isNew?.() ?? self.clusterId(
 export function remoteOf(hello: Hello): RemoteNode {
   const { nodeId, directoryId, incarnationId, softwareVersion, clusterId, voterIds } = hello
   return {
-    protocolMax: hello.protocolMax,
     nodeId,
     directoryId,
     incarnationId,

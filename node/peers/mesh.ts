@@ -10,6 +10,7 @@ import type { Logger } from '../../base/logger.ts'
 import type { Rpc, RpcPeer, RpcServer } from '../../base/rpc.ts'
 import type { VoterAddress } from '../../config/listeners.ts'
 import type { Controller } from '../../metadata/controller/controller.ts'
+import { isTooOld } from '../../metadata/image/features.ts'
 import type { MetadataImage } from '../../metadata/image/image.ts'
 import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
 import { historyOf } from '../../metadata/quorum/rival-recoveries.ts'
@@ -37,6 +38,7 @@ import { PeerRaftTransport } from './raft-transport.ts'
 import { PeerServer } from './server.ts'
 import { BrokerSession, type BrokerSessionDeps } from './session.ts'
 import { SessionService } from './session-service.ts'
+import { ThrottledWarnings, TOO_OLD } from './throttled-warnings.ts'
 
 export interface MeshDeps {
   readonly clock: Clock
@@ -188,15 +190,28 @@ export class Mesh {
       callRoute(self, [statusRequest, statusResponse], (request) => this.#status(request)),
     )
     this.server.routeStream(CLUSTER_SESSION, (remote, stream) => sessions.accept(remote, stream))
+    const warnings = new ThrottledWarnings(this.#deps)
+    // Only its registration shows that a node is older than 0.1.0, because its hello is the same.
+    const warnIfTooOld = (nodeId: number) => {
+      const broker = quorum.image.brokers.get(nodeId)
+      if (broker === undefined || peers.runningAs(nodeId) !== broker.incarnationId) return
+      const reason =
+        `node ${nodeId} runs a version before 0.1.0: upgrade the cluster to 0.1.0 first, or stop ` +
+        'all nodes and upgrade them together'
+      if (isTooOld(broker)) warnings.warn(nodeId, { ...TOO_OLD, reason })
+    }
     this.#cleanups = [
       this.peers.onUp(({ nodeId }) => quorum.peerIsUp(nodeId)),
+      this.peers.onUp(({ nodeId }) => warnIfTooOld(nodeId)),
       this.peers.onDead((nodeId, incarnationId) => {
         if (!this.transport.hasNewerLeaderProcess(nodeId, incarnationId)) quorum.peerIsDead(nodeId)
         if (incarnationId === undefined && this.peers.isCutOff) return
         if (isRegisteredAs(quorum.image, nodeId, incarnationId)) controller.nodeIsDead(nodeId)
       }),
       quorum.onApplied((image, { changedBrokers }) => {
-        if (changedBrokers.size > 0) this.#updateAddresses(image)
+        if (changedBrokers.size === 0) return
+        this.#updateAddresses(image)
+        for (const nodeId of image.brokers.keys()) warnIfTooOld(nodeId)
       }),
     ]
     this.meet()

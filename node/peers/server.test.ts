@@ -89,7 +89,7 @@ describe('node/peers/server', () => {
     const later = { ...helloOf(identityOf(2), 1), protocolMin: 7, protocolMax: 9 }
     const older = { ...helloOf(identityOf(3), 1), metadataVersionMin: 1, metadataVersionMax: 2 }
     for (const [other, expected] of [
-      [later, /versions 7 to 9.* 1 to 2/],
+      [later, /versions 7 to 9.* 2 to 2/],
       [older, /node 3 .*metadata.version 1 to 2, .*node 1/],
     ] as const) {
       const caller = new Caller()

@@ -90,7 +90,7 @@ describe('node/replicas/leader-handover', () => {
     assert.equal(await world.complete(closing), false)
   })
 
-  it('stays the leader if the controller does not support the request', async () => {
+  it('stays the leader if the controller rejects the request', async () => {
     const { world, yields, state, yieldOne } = start([{ epoch: 4, endOffset: 20 }])
     state.answer = () => {
       throw new ForwardFailure('a message of 0 bytes')

@@ -121,7 +121,7 @@ export class Yields {
         }
         if (errorCode === ELIGIBLE_LEADERS_NOT_AVAILABLE) return false
       } catch (error) {
-        // A controller of an earlier release does not know the request.
+        // The controller has rejected the request, so a retry would not help.
         if (error instanceof ForwardFailure) return false
       }
       await this.#pause()

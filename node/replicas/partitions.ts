@@ -42,7 +42,6 @@ import { copyRange, noCopy } from '../../replication/repair/range-copy.ts'
 import type { Replica } from '../../replication/role.ts'
 import type { ReplicaTransport } from '../../replication/stream/transport.ts'
 import type { TierAccess } from '../../tier/reader.ts'
-import { ForwardFailure } from '../peers/controller-client.ts'
 import { DirectoryMoves } from './directory-moves.ts'
 import { type Departure, DisownedLogs } from './disowned-logs.ts'
 import { FollowerThrottles, isListed } from './follower-throttles.ts'
@@ -243,7 +242,6 @@ export class Partitions implements DataPort {
       isRegistered: () => this.#brokerEpoch >= 0,
       send: (objection) =>
         controller.ask(objectToLeader, { ...objection, brokerId, brokerEpoch: this.#brokerEpoch }),
-      isUnsupported: (error) => error instanceof ForwardFailure,
     })
   }
 

@@ -7,9 +7,8 @@
  */
 
 import { type Clock, delay, type Timer } from '../../base/clock.ts'
-import { forEachConcurrently } from '../../base/concurrency.ts'
 import { parentOf } from '../../base/directories.ts'
-import { isError, StorageError } from '../../base/errors.ts'
+import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import { RULES } from '../../log/integrity/doubts.ts'
@@ -25,7 +24,6 @@ import { isCounted, isLeaderUnknown } from '../../metadata/partitions/partition-
 import {
   type ReplicaGroup,
   type ReplicaState,
-  reportFailedReplica,
   reportReplicas,
 } from '../../metadata/partitions/replica-apis.ts'
 import {
@@ -36,11 +34,9 @@ import {
 } from '../../metadata/partitions/replica-facts.ts'
 import { REPORT_REPLICAS_MAX } from '../../metadata/partitions/replica-reports.ts'
 import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
-import { REPORTS_IN_FLIGHT_MAX } from '../../replication/controller-queue.ts'
 import type { Partition } from '../../replication/partition.ts'
 import { errorName, NONE } from '../../wire/errors.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
-import { type Failure, failureReport } from './replica-failures.ts'
 
 /** The log directories of this process; see RunMarks. */
 export interface DirectoryFacts {
@@ -222,36 +218,10 @@ export class ReplicaEvidence {
       }
       return undefined
     } catch (error) {
-      if (error instanceof ForwardFailure) return this.#sendOneByOne(findings)
       if (error instanceof NotLeaderError || error instanceof StorageError) return error.message
+      if (error instanceof ForwardFailure) return error.message
       throw error
     }
-  }
-
-  /** Fallback for a controller of an earlier release, which takes one replica per request. */
-  async #sendOneByOne(findings: readonly Finding[]): Promise<string | undefined> {
-    const incomplete = findings.filter(({ state }) => state !== 'whole').reverse()
-    try {
-      await forEachConcurrently(incomplete, REPORTS_IN_FLIGHT_MAX, async (one) => {
-        await this.#sendOne(one, one.state === 'cut' ? 'damaged' : 'dropping')
-        // If the metadata still relies on the missing log, no other replica has all the records.
-        // Take this replica offline, so that it does not lead with an empty log.
-        if (one.state === 'missing' && this.#isStillCounted(one)) {
-          await this.#sendOne(one, 'storage')
-        }
-      })
-      return undefined
-    } catch (error) {
-      if (isError(error)) return error.message
-      throw error
-    }
-  }
-
-  async #sendOne({ topic, image }: Finding, reason: Failure['reason']): Promise<void> {
-    const { controller, nodeId: brokerId } = this.#deps
-    const failure = { topicId: topic.id, partitionIndex: image.index, leaderEpoch: -1, reason }
-    const brokerEpoch = this.#deps.brokerEpoch()
-    await controller.ask(reportFailedReplica, failureReport(failure, brokerId, brokerEpoch))
   }
 
   #latest({ topic, image }: Finding): PartitionImage | undefined {

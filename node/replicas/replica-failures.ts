@@ -108,7 +108,7 @@ function keyOf({ topicId, partitionIndex }: Failure): string {
 }
 
 /** Builds the request. `brokerEpoch` is the epoch of the broker's registration. */
-export function failureReport(
+function failureReport(
   { reason, ...where }: Failure,
   brokerId: number,
   brokerEpoch: number,

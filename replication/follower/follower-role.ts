@@ -8,22 +8,22 @@
 import { assert } from '../../base/assert.ts'
 import type { Deletions } from '../deletions.ts'
 import { checkEpochs } from '../leader/admission.ts'
-import type { Yielding } from '../leader/handover.ts'
+import type { Handover } from '../leader/handover.ts'
 import type { FollowLink } from '../role.ts'
 import type { ServingReplica } from '../serving-replica.ts'
 
 export class FollowerRole {
   readonly #replica: ServingReplica
-  readonly #yielding: Yielding
+  readonly #handover: Handover
   readonly #deletions: Deletions
   #link: FollowLink | undefined
   #reportedPosition = -1
   #reportedLogStart = -1
   #leaderWatermark = 0
 
-  constructor(replica: ServingReplica, yielding: Yielding, deletions: Deletions) {
+  constructor(replica: ServingReplica, handover: Handover, deletions: Deletions) {
     this.#replica = replica
-    this.#yielding = yielding
+    this.#handover = handover
     this.#deletions = deletions
   }
 
@@ -61,7 +61,7 @@ export class FollowerRole {
 
   onLeaderState(highWatermark: number, logStartOffset: number): void {
     assert(this.#link !== undefined, 'only a follower has a leader')
-    this.#yielding.onFollowed()
+    this.#handover.onFollowed()
     this.#deletions.onLeaderStart(logStartOffset)
     if (highWatermark > this.#leaderWatermark) this.#leaderWatermark = highWatermark
     this.#replica.wake()

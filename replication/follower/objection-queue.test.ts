@@ -11,8 +11,6 @@ import {
 } from '../../wire/errors.ts'
 import { ObjectionQueue, type ObjectionRequest } from './objection.ts'
 
-class UnsupportedRequest extends Error {}
-
 const follower = { topicId: 'topic-1', index: 2, leaderEpoch: 3 }
 
 function start() {
@@ -32,7 +30,6 @@ function start() {
       return { errorCode: state.errorCode() }
     },
     isRegistered: () => state.isRegistered,
-    isUnsupported: (error) => error instanceof UnsupportedRequest,
   })
   return { world, objections, requests, state }
 }
@@ -79,16 +76,6 @@ describe('replication/follower/objection queue', () => {
     assert.equal(await world.complete(first), false)
     objections.close()
     assert.equal(await world.complete(second), false)
-  })
-
-  it('keeps the leader if the controller does not support the request', async () => {
-    const { world, objections, requests, state } = start()
-    state.errorCode = () => {
-      throw new UnsupportedRequest()
-    }
-    assert.equal(await world.complete(objections.object(follower)), true)
-    assert.equal(requests.length, 3)
-    objections.close()
   })
 
   it('limits the number of objections in flight', async () => {

@@ -139,11 +139,6 @@ export class Objection {
 
 const RETRY_BACKOFF_MS = 200
 const RETRY_BACKOFF_MAX_MS = 5000
-/**
- * After this many consecutive errors that match `isUnsupported`, the controller is assumed to run
- * an older release without ObjectToLeader, and the leader stays.
- */
-const UNSUPPORTED_MAX = 3
 const WARNING_INTERVAL_MS = 60_000
 
 /** Maps final error codes to true if the leader stays, or false if the epoch has ended. */
@@ -168,19 +163,12 @@ export interface ObjectionQueueDeps {
   isRegistered(): boolean
   /** Sends an ObjectToLeader request to the controller. */
   send(request: ObjectionRequest): Promise<{ readonly errorCode: number }>
-  /** Whether an error from `send` suggests that the controller does not know the request. */
-  isUnsupported(error: unknown): boolean
-}
-
-interface QueuedObjection {
-  readonly request: ObjectionRequest
-  unsupportedCount: number
 }
 
 /** The objections of all followers on one node. They are retried until the controller decides. */
 export class ObjectionQueue {
   readonly #deps: ObjectionQueueDeps
-  readonly #queue: ControllerQueue<QueuedObjection, boolean>
+  readonly #queue: ControllerQueue<ObjectionRequest, boolean>
   readonly #backoff = new Backoff(RETRY_BACKOFF_MS, RETRY_BACKOFF_MAX_MS)
   #warnedAtMs = Number.NEGATIVE_INFINITY
 
@@ -189,7 +177,7 @@ export class ObjectionQueue {
     this.#queue = new ControllerQueue({
       clock: deps.clock,
       send: (objections) => Promise.all(objections.map((one) => this.#send(one))),
-      keyOf: ({ request }) => `${request.topicId}/${request.partitionIndex}`,
+      keyOf: (request) => `${request.topicId}/${request.partitionIndex}`,
       dropped: false,
       afterRound: (round) => this.#afterRound(round),
     })
@@ -204,8 +192,7 @@ export class ObjectionQueue {
     const { topicId, index: partitionIndex, leaderEpoch } = follower
     assert(leaderEpoch >= 0, 'a follower that objects must know the leader epoch')
     this.#backoff.reset()
-    const request = { topicId, partitionIndex, leaderEpoch }
-    return this.#queue.add({ request, unsupportedCount: 0 })
+    return this.#queue.add({ topicId, partitionIndex, leaderEpoch })
   }
 
   close(): void {
@@ -213,22 +200,19 @@ export class ObjectionQueue {
   }
 
   /** Returns undefined if the controller has not decided yet. */
-  async #send(objection: QueuedObjection): Promise<boolean | undefined> {
+  async #send(request: ObjectionRequest): Promise<boolean | undefined> {
     if (!this.#deps.isRegistered()) return undefined
-    const { request } = objection
     try {
       const { errorCode } = await this.#deps.send(request)
-      objection.unsupportedCount = 0
       return LEADER_STAYS.get(errorCode)
     } catch (error) {
-      if (this.#deps.isUnsupported(error)) objection.unsupportedCount++
       this.#deps.logger.debug('Failed to report an unreachable leader to the controller', {
         event: 'replica.objection_failed',
         topicId: request.topicId,
         partition: request.partitionIndex,
         error: messageOf(error),
       })
-      return objection.unsupportedCount >= UNSUPPORTED_MAX ? true : undefined
+      return undefined
     }
   }
 

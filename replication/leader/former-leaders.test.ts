@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimWorld } from '../../base/sim/world.ts'
-import { FormerLeaders, Hold, UNKNOWN_LEADER } from './former-leaders.ts'
+import { FormerLeaders, UNKNOWN_LEADER, WatermarkHold } from './former-leaders.ts'
 
 describe('replication/leader/former-leaders', () => {
   const everybody = () => true
@@ -40,7 +40,7 @@ describe('replication/leader/former-leaders', () => {
   it('adds no unknown leader if the leaders of skipped epochs are known', () => {
     const { clock } = new SimWorld(1).host('n1').world
     const holdAfter = (...passedOver: number[]) => {
-      const hold = new Hold(1, { clock, leaseMs: () => 1200, isServing: everybody })
+      const hold = new WatermarkHold(1, { clock, leaseMs: () => 1200, isServing: everybody })
       for (const epoch of passedOver) hold.passOver(1, epoch, 4)
       hold.note(2, 4, 7)
       hold.forget(2)
@@ -54,7 +54,7 @@ describe('replication/leader/former-leaders', () => {
 
   it('waits for the leader of a skipped epoch until it follows', () => {
     const { clock } = new SimWorld(1).host('n1').world
-    const hold = new Hold(1, { clock, leaseMs: () => 1200, isServing: everybody })
+    const hold = new WatermarkHold(1, { clock, leaseMs: () => 1200, isServing: everybody })
     hold.passOver(3, 5, 4)
     hold.note(1, 4, 6)
     assert.equal(hold.check(), true)

@@ -51,8 +51,8 @@ export class FormerLeaders {
   }
 }
 
-/** The dependencies of a Hold. */
-export interface HoldDeps {
+/** The dependencies of a WatermarkHold. */
+export interface WatermarkHoldDeps {
   readonly clock: Clock
   /** How long a former leader may keep serving after this node has learned of its successor. */
   leaseMs?(): number
@@ -64,9 +64,9 @@ export interface HoldDeps {
  * Decides whether a leader must hold back its high watermark, and whether deleted records may still
  * be readable on a former leader. Allocates nothing if no other node has led.
  */
-export class Hold {
+export class WatermarkHold {
   readonly #nodeId: number
-  readonly #deps: HoldDeps
+  readonly #deps: WatermarkHoldDeps
   #predecessors: FormerLeaders | undefined
   /** Former leaders that may still serve deleted records, and until when. */
   #sources: FormerLeaders | undefined
@@ -78,7 +78,7 @@ export class Hold {
   /** The latest epoch recorded by `passOver`, provided that no epoch before it was missed. */
   #passedOver = -1
 
-  constructor(nodeId: number, deps: HoldDeps) {
+  constructor(nodeId: number, deps: WatermarkHoldDeps) {
     this.#nodeId = nodeId
     this.#deps = deps
   }

@@ -22,7 +22,7 @@ interface Awaited {
   readonly untilMs: number
 }
 
-export class Yielding {
+export class Handover {
   readonly #owner: Replica
   readonly #deps: ReplicaDeps
   readonly #onRejected: () => void

@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.ts'
 import type { RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
 import type { Partition } from '../partition.ts'
 import { RecentReads } from '../stream/message-buffers.ts'
-import { type Subscribe, TOMBSTONES_SINCE } from '../stream/messages.ts'
+import type { Subscribe } from '../stream/messages.ts'
 import type { Parked, ReplicaServiceDeps, SessionHost } from './session.ts'
 import { FollowerSession } from './session.ts'
 import { BacklogPacer, type Pacer, Throttle } from './throttle.ts'
@@ -77,10 +77,10 @@ export class ReplicaService implements SessionHost {
 
   /**
    * Accepts a follower's stream. `provenId` is the node ID in its certificate, or undefined without
-   * TLS. `protocol` is the latest inter-node protocol version that it supports.
+   * TLS.
    */
-  accept(stream: RpcStream, provenId?: number, protocol = TOMBSTONES_SINCE): RpcStreamHandler {
-    const session = new FollowerSession(this, stream, { provenId, protocol })
+  accept(stream: RpcStream, provenId?: number): RpcStreamHandler {
+    const session = new FollowerSession(this, stream, provenId)
     this.#sessions.add(session)
     return session
   }

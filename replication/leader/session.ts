@@ -31,7 +31,6 @@ import {
   MessageWriter,
   readFollowerMessage,
   type Subscribe,
-  TOMBSTONES_SINCE,
   writeDataHeader,
 } from '../stream/messages.ts'
 import { isBeforeAll } from './admission.ts'
@@ -100,7 +99,6 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   readonly #deps: ReplicaServiceDeps
   readonly #stream: RpcStream
   readonly #provenId: number | undefined
-  readonly #knowsTombstones: boolean
   #followerId = -1
   #brokerEpoch = -1
   #sequence = 0
@@ -130,13 +128,8 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
   #watermarkTimer: Timer | undefined
   #throttleTimer: Timer | undefined
 
-  constructor(
-    service: SessionHost,
-    stream: RpcStream,
-    { provenId, protocol }: { readonly provenId: number | undefined; readonly protocol: number },
-  ) {
+  constructor(service: SessionHost, stream: RpcStream, provenId: number | undefined) {
     this.#service = service
-    this.#knowsTombstones = protocol >= TOMBSTONES_SINCE
     this.#deps = service.deps
     this.#stream = stream
     this.#provenId = provenId
@@ -258,7 +251,7 @@ export class FollowerSession implements RpcStreamHandler, FollowerSink, FeedStre
    */
   #sendTombstones(subscription: Subscription): void {
     const tombstonesFrom = subscription.partition.log.tombstones.from
-    if (tombstonesFrom === subscription.sentTombstones || !this.#knowsTombstones) return
+    if (tombstonesFrom === subscription.sentTombstones) return
     subscription.sentTombstones = tombstonesFrom
     this.#writer.tombstones(subscription.handle, tombstonesFrom)
   }

@@ -23,8 +23,6 @@ const DATA = 16
 const ENDED = 17
 const DIVERGED = 18
 const TOMBSTONES = 19
-/** The first inter-node protocol version whose followers support `onTombstones`. */
-export const TOMBSTONES_SINCE = 2
 
 const UUID_BYTES = 16
 const HELLO_BYTES = 1 + 4 + 8 + 4

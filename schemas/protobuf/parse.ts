@@ -39,7 +39,7 @@ export const EDITIONS = ['2023', '2024']
 /** Throws InvalidSchemaError. */
 export const parseProto = (text: string): ProtoFile => new Parser(text).file()
 
-type Place = Pick<Field, 'oneof' | 'extendee'>
+type FieldOwner = Pick<Field, 'oneof' | 'extendee'>
 
 class Tokens {
   readonly #text: string
@@ -209,7 +209,7 @@ class Parser {
     })
   }
 
-  #field(scope: Scope, place: Place): Field {
+  #field(scope: Scope, place: FieldOwner): Field {
     const tokens = this.#tokens
     const label = LABELS.find((one) => tokens.takes(one))
     const isMap = tokens.peek() === 'map' && tokens.peek(1) === '<'

@@ -10,7 +10,7 @@ import { QUORUM_STATE } from '../../../metadata/quorum/quorum-state.ts'
 import { METADATA_TOPIC } from '../../../metadata/quorum/raft-log.ts'
 import { METADATA_DISK, type SimNode } from '../runner/cluster.ts'
 import { filesBelow } from './corruption.ts'
-import type { DiskAct, Lose, OfDisk, Place, Restore } from './operator-actions.ts'
+import type { DiskAct, Lose, OfDisk, Restore, TopicPartition } from './operator-actions.ts'
 import type { DataLoss, SurvivingCopies } from './surviving-copies.ts'
 
 const DISKS_MAX = 3
@@ -222,7 +222,10 @@ function diskOf({ directories }: SimNode, { disk }: { readonly disk: number }): 
 }
 
 /** Returns the directory of a partition's log on a node. */
-function folderOf({ host, disks }: SimNode, { topic, partition }: Place): string | undefined {
+function folderOf(
+  { host, disks }: SimNode,
+  { topic, partition }: TopicPartition,
+): string | undefined {
   const folders = disks.map((disk) => `${disk}/${topic}-${partition}`)
   return folders.find((folder) => host.disk.exists(folder))
 }
@@ -230,7 +233,7 @@ function folderOf({ host, disks }: SimNode, { topic, partition }: Place): string
 function hasRecoveryPoint(
   { host }: SimNode,
   directory: string,
-  { topic, partition }: Place,
+  { topic, partition }: TopicPartition,
 ): boolean {
   const path = `${directory}/${RECOVERY_POINTS}`
   if (!host.disk.exists(path)) return false

@@ -5,28 +5,28 @@
 import type { SimRandom } from '../../../base/sim/random.ts'
 import type { Topic } from '../runner/topics.ts'
 
-export interface Place {
+export interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
 
 /** Reassigns a partition. The first replica is the preferred leader. */
-interface Move extends Place {
+interface Move extends TopicPartition {
   readonly name: 'move'
   readonly replicas: readonly number[]
 }
 
 /** Cancels the reassignment that is in progress. */
-interface Cancel extends Place {
+interface Cancel extends TopicPartition {
   readonly name: 'cancel'
 }
 
-interface Prefer extends Place {
+interface Prefer extends TopicPartition {
   readonly name: 'prefer'
 }
 
 /** Runs an unclean leader election. Used only on topics that may lose records. */
-interface ForceLeader extends Place {
+interface ForceLeader extends TopicPartition {
   readonly name: 'force-leader'
 }
 
@@ -101,7 +101,7 @@ export interface OfDisk extends Outage {
  * Restores a backup taken at `ofMs` on the first node. `what` selects the whole node, one disk or
  * one partition.
  */
-export interface Restore extends Outage, Place {
+export interface Restore extends Outage, TopicPartition {
   readonly name: 'restore'
   readonly what: 'node' | 'disk' | 'partition'
   readonly disk: number
@@ -109,7 +109,7 @@ export interface Restore extends Outage, Place {
 }
 
 /** Deletes or truncates a file or directory of the first node. */
-export interface Lose extends Outage, Place {
+export interface Lose extends Outage, TopicPartition {
   readonly name: 'lose'
   readonly what: 'partition' | 'segment' | 'checkpoint' | 'identity'
   readonly isShorter: boolean
@@ -238,7 +238,10 @@ class ActGenerator {
     this.#nodes = nodes
   }
 
-  draw(name: ActName, { place, atMs }: { readonly place: Place; readonly atMs: number }): Act {
+  draw(
+    name: ActName,
+    { place, atMs }: { readonly place: TopicPartition; readonly atMs: number },
+  ): Act {
     const random = this.#random
     switch (name) {
       case 'move':

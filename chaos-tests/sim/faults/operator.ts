@@ -27,9 +27,9 @@ import type {
   Grow,
   LoseQuorum,
   Outage,
-  Place,
   Rebalance,
   SetClock,
+  TopicPartition,
 } from './operator-actions.ts'
 import type { SurvivingCopies } from './surviving-copies.ts'
 
@@ -243,7 +243,7 @@ export class Operator {
     })
   }
 
-  #move({ topic, partition }: Place, replicas: readonly number[] | null): void {
+  #move({ topic, partition }: TopicPartition, replicas: readonly number[] | null): void {
     const what = replicas === null ? 'back' : `to ${replicas.join(', ')}`
     this.#send(`move`, `${topic}-${partition} ${what}`, async () => {
       const partitions = [{ partitionIndex: partition, replicas }]
@@ -253,7 +253,7 @@ export class Operator {
     })
   }
 
-  #elect(name: string, electionType: number, { topic, partition }: Place): void {
+  #elect(name: string, electionType: number, { topic, partition }: TopicPartition): void {
     this.#send(name, `${topic}-${partition}`, async () => {
       const topicPartitions = [{ topic, partitions: [partition] }]
       const request = { electionType, topicPartitions, timeoutMs: REQUEST_MS }

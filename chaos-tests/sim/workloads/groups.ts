@@ -5,7 +5,7 @@ import { type CommittedPosition, GroupMember } from '../../../client/group-membe
 import type { Commit } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 import { COOPERATIVE } from './cooperative-assignor.ts'
-import { type Place, Reading } from './readers.ts'
+import { type PartitionOffset, Reading } from './readers.ts'
 
 export interface MemberSpec {
   readonly kind: 'member'
@@ -95,7 +95,7 @@ async function live(
     // The classic protocol does not check ownership, so a commit would overwrite the new owner's
     // offset.
     if (member.lossCount > joinedLossCount) continue
-    const before: readonly Place[] = reading?.places ?? []
+    const before: readonly PartitionOffset[] = reading?.places ?? []
     if (member.mustRejoin) await commitRevoked(context, spec, { member, before, assignment })
     reading = new Reading(context, session, consumer)
     await reading.assign(
@@ -140,15 +140,19 @@ async function readMeanwhile(
 async function commitRevoked(
   context: ClientContext,
   spec: MemberSpec,
-  deps: { member: GroupMember; before: readonly Place[]; assignment: readonly CommittedPosition[] },
+  deps: {
+    member: GroupMember
+    before: readonly PartitionOffset[]
+    assignment: readonly CommittedPosition[]
+  },
 ): Promise<void> {
   const lost = deps.before.filter((one) => samePlace(deps.assignment, one) === undefined)
   await commit(context, spec, deps.member, lost)
 }
 
-function samePlace<T extends Pick<Place, 'topic' | 'partition'>>(
+function samePlace<T extends Pick<PartitionOffset, 'topic' | 'partition'>>(
   places: readonly T[],
-  { topic, partition }: Pick<Place, 'topic' | 'partition'>,
+  { topic, partition }: Pick<PartitionOffset, 'topic' | 'partition'>,
 ): T | undefined {
   return places.find((one) => one.topic === topic && one.partition === partition)
 }
@@ -157,7 +161,7 @@ async function commit(
   context: ClientContext,
   spec: MemberSpec,
   member: GroupMember,
-  offsets: readonly Place[],
+  offsets: readonly PartitionOffset[],
 ): Promise<void> {
   const { recorder } = context
   const { memberId, generation } = member.identity

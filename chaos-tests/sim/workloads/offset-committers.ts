@@ -28,7 +28,7 @@ export async function runBookmarker(context: ClientContext, spec: BookmarkerSpec
   const { random } = context
   const cluster = context.connect(spec.timeoutMs)
   let made = 0
-  const next = () => new Place(context, cluster, spec, `b-${context.name}-${made++}`)
+  const next = () => new OffsetCommitter(context, cluster, spec, `b-${context.name}-${made++}`)
   const places = Array.from({ length: spec.groups }, next)
   while (!context.isOver) {
     await context.rest(spec.pauseMs)
@@ -40,7 +40,7 @@ export async function runBookmarker(context: ClientContext, spec: BookmarkerSpec
   await cluster.close()
 }
 
-class Place {
+class OffsetCommitter {
   readonly #context: ClientContext
   readonly #link: CoordinatorLink
   readonly #topic: string

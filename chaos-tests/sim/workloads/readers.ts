@@ -13,7 +13,7 @@ export interface ReaderSpec {
   readonly rack?: string
 }
 
-export interface Place {
+export interface PartitionOffset {
   readonly topic: string
   readonly partition: number
   readonly offset: number
@@ -24,7 +24,7 @@ export class Reading {
   readonly #context: ClientContext
   readonly #session: string
   readonly #consumer: Consumer
-  #places: readonly Place[] = []
+  #places: readonly PartitionOffset[] = []
 
   constructor(context: ClientContext, session: string, consumer: Consumer) {
     this.#context = context
@@ -32,7 +32,7 @@ export class Reading {
     this.#consumer = consumer
   }
 
-  get places(): readonly Place[] {
+  get places(): readonly PartitionOffset[] {
     return this.#places
   }
 
@@ -138,6 +138,6 @@ export async function runWatcher(context: ClientContext, spec: WatcherSpec): Pro
   await cluster.close()
 }
 
-function copyOf(places: readonly Place[]): Place[] {
+function copyOf(places: readonly PartitionOffset[]): PartitionOffset[] {
   return places.map(({ topic, partition, offset }) => ({ topic, partition, offset }))
 }

@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { NOT_ENOUGH_REPLICAS } from '../../../wire/errors.ts'
-import { ConsumerWorld, type Place } from './consumer-world.ts'
+import { ConsumerWorld, type PartitionName } from './consumer-world.ts'
 import {
   ClassicConsumer,
   ModernConsumer,
@@ -69,7 +69,7 @@ export class ConsumerSimulation implements Surroundings {
     if (group.kind !== (this.#kind ?? group.kind)) this.conversions++
     this.#kind = group.kind
     const members = new Set(group.members.map(({ memberId }) => memberId))
-    const owners = new Map<Place, string>()
+    const owners = new Map<PartitionName, string>()
     for (const { memberId, owned } of this.#consumers) {
       if (!members.has(memberId)) continue
       for (const place of owned) {
@@ -130,11 +130,11 @@ export class ConsumerSimulation implements Surroundings {
     void consumer.run()
   }
 
-  #ownedPlaces(): Place[] {
+  #ownedPlaces(): PartitionName[] {
     return [...this.#consumers].flatMap(({ owned }) => [...owned]).sort()
   }
 
-  #subscribedPlaces(): Place[] {
+  #subscribedPlaces(): PartitionName[] {
     const names = new Set([...this.#consumers].flatMap(({ topics }) => topics))
     const placesOf = (name: string) =>
       Array.from({ length: this.world.topics.get(name)!.partitionCount }, (_, i) => `${name}/${i}`)

@@ -11,7 +11,7 @@ export interface Beat extends Partial<ConsumerGroupHeartbeatRequest> {
 }
 
 /** A partition, written as 'topic/partition'. */
-export type Place = string
+export type PartitionName = string
 
 export class ConsumerWorld extends GroupWorld {
   /** The topics that a principal may not describe, as 'principal topic'. */
@@ -41,17 +41,17 @@ export class ConsumerWorld extends GroupWorld {
   }
 
   /** Completes a heartbeat that reports the partitions that the member owns. */
-  ack(memberId: string, memberEpoch: number, owned: Iterable<Place>, beat: Beat = {}) {
+  ack(memberId: string, memberEpoch: number, owned: Iterable<PartitionName>, beat: Beat = {}) {
     return this.beat(memberId, memberEpoch, { topicPartitions: this.byId(owned), ...beat })
   }
 
-  places(topics: readonly TopicPartitions[]): Place[] {
+  places(topics: readonly TopicPartitions[]): PartitionName[] {
     return topics.flatMap(({ topicId, partitions }) =>
       partitions.map((index) => `${this.cluster.topicById(topicId)?.name}/${index}`),
     )
   }
 
-  byId(places: Iterable<Place>): TopicPartitions[] {
+  byId(places: Iterable<PartitionName>): TopicPartitions[] {
     return [...places].flatMap((place) => {
       const [name, index] = place.split('/')
       const topic = this.topics.get(name!)

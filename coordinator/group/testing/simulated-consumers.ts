@@ -16,7 +16,7 @@ import {
   encodeAssignment,
   parseSubscription,
 } from '../consumer-protocol.ts'
-import type { ConsumerWorld, Place } from './consumer-world.ts'
+import type { ConsumerWorld, PartitionName } from './consumer-world.ts'
 import { context, subscription } from './group-world.ts'
 
 export interface Surroundings {
@@ -31,7 +31,7 @@ export interface Surroundings {
 export abstract class SimulatedConsumer {
   memberId = ''
   /** The partitions that the consumer is processing. */
-  owned = new Set<Place>()
+  owned = new Set<PartitionName>()
   topics: readonly string[]
   /** The consumer sends nothing until then, but keeps its partitions. */
   pausedUntilMs = 0
@@ -73,7 +73,7 @@ export abstract class SimulatedConsumer {
 export class ModernConsumer extends SimulatedConsumer {
   instanceId: string | null = null
   #epoch = 0
-  #assigned = new Set<Place>()
+  #assigned = new Set<PartitionName>()
   #isFull = true
   #sentTopics: readonly string[] = []
 
@@ -169,7 +169,7 @@ export class ClassicConsumer extends SimulatedConsumer {
   #assign(members: readonly { memberId: string; metadata: Buffer }[]) {
     const shares = members.map(({ memberId, metadata }) => {
       const { topics, owned } = parseSubscription(metadata)!
-      return { memberId, topics, owned: placesOf(owned), places: [] as Place[] }
+      return { memberId, topics, owned: placesOf(owned), places: [] as PartitionName[] }
     })
     for (const { name, partitionCount } of this.around.world.topics.values()) {
       const takers = shares.filter(({ topics }) => topics.includes(name))
@@ -195,11 +195,11 @@ export class ClassicConsumer extends SimulatedConsumer {
   }
 }
 
-function placesOf(topics: readonly AssignedTopic[]): Place[] {
+function placesOf(topics: readonly AssignedTopic[]): PartitionName[] {
   return topics.flatMap(({ topic, partitions }) => partitions.map((index) => `${topic}/${index}`))
 }
 
-function byTopic(places: Iterable<Place>): AssignedTopic[] {
+function byTopic(places: Iterable<PartitionName>): AssignedTopic[] {
   return Array.from(places, (place) => {
     const [topic, index] = place.split('/')
     return { topic: topic!, partitions: [Number(index)] }

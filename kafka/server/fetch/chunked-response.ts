@@ -16,7 +16,7 @@ import { Chunk } from '../response-writer.ts'
 import type { ResponseChunk, Ticket } from '../ticket.ts'
 import type { ColdRead, ColdReads, RecordRange } from './cold-reads.ts'
 import { countRecords, reportUnreadable } from './fetch-response.ts'
-import { placeOf, type SharedReads } from './shared-reads.ts'
+import { readStartOf, type SharedReads } from './shared-reads.ts'
 
 /** Smaller responses are built in one piece. */
 export const PARTED_FROM_BYTES = 256 * 1024
@@ -305,7 +305,7 @@ export class ChunkedResponse {
   #read({ records, sizeBytes, at }: Slice, chunk: Chunk): void {
     const { partition, plan, limitOffset } = records
     const { buffer } = chunk
-    const place = placeOf(plan)
+    const place = readStartOf(plan)
     let done = 0
     try {
       // `copy` returns the bytes before any corrupt data, and throws on the following call.

@@ -13,7 +13,7 @@ import type { PartitionPort } from '../../broker.ts'
 import type { ConnectionBufferPool } from '../memory.ts'
 import { Chunk } from '../response-writer.ts'
 import { reportUnreadable } from './fetch-response.ts'
-import { type Place, placeOf } from './shared-reads.ts'
+import { type ReadStart, readStartOf } from './shared-reads.ts'
 
 /** The thread pool has 16 threads. */
 const CONCURRENT_READS_MAX = 4
@@ -30,7 +30,7 @@ export interface RecordRange {
 
 export class ColdRead {
   readonly range: RecordRange
-  readonly place: Place
+  readonly place: ReadStart
   /** Holds the records, from position 0, once the read completes. */
   readonly chunk: Chunk
   state: 'reading' | 'read' | 'failed' = 'reading'
@@ -41,7 +41,7 @@ export class ColdRead {
 
   constructor(range: RecordRange, pool: ConnectionBufferPool, slots: Slots) {
     this.range = range
-    this.place = placeOf(range.plan)
+    this.place = readStartOf(range.plan)
     this.chunk = new Chunk(pool.lend(range.sizeBytes), pool)
     this.chunk.uses++ // held until the read stops writing to it
     // A rejection here is a bug, and is left unhandled so that it terminates the process.

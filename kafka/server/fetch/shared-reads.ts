@@ -23,15 +23,15 @@ const SMALLEST_BYTES = 32 * 1024
 const FORGET_MS = 1000
 
 /** The log position at which a read starts. */
-export type Place = Pick<ReadPlan, 'segment' | 'cuts' | 'position'>
+export type ReadStart = Pick<ReadPlan, 'segment' | 'cuts' | 'position'>
 
-export function placeOf({ segment, cuts, position }: Place): Place {
+export function readStartOf({ segment, cuts, position }: ReadStart): ReadStart {
   return { segment, cuts, position }
 }
 
 interface Read {
   readonly of: Reads
-  readonly place: Place
+  readonly place: ReadStart
   readonly sizeBytes: number
   readonly reader: object
   readonly kept: ResponseChunk | undefined
@@ -64,7 +64,7 @@ export class SharedReads {
   }
 
   /** Records a read. `records` must be whole, verified batches starting at `place`. */
-  note(partition: PartitionPort, place: Place, records: ResponseChunk, reader: object): void {
+  note(partition: PartitionPort, place: ReadStart, records: ResponseChunk, reader: object): void {
     const sizeBytes = records.end - records.start
     if (sizeBytes < SMALLEST_BYTES || sizeBytes > this.#keptBytesMax) return
     const of = this.#byPartition.get(partition) ?? { list: [], isShared: false }
@@ -118,7 +118,7 @@ export class SharedReads {
   }
 }
 
-function holds({ place, sizeBytes }: Read, { segment, cuts, position }: Place): boolean {
+function holds({ place, sizeBytes }: Read, { segment, cuts, position }: ReadStart): boolean {
   const isWithin = position >= place.position && position < place.position + sizeBytes
   return isWithin && segment === place.segment && cuts === place.cuts
 }

@@ -15,7 +15,7 @@ import { Peers } from '../peers.ts'
 import { PeerServer } from '../server.ts'
 
 /** The parts of the World that a node uses. */
-export interface Place {
+export interface NodeWorld {
   readonly clock: Clock
   readonly rpc: Rpc
   readonly logger: Logger
@@ -24,7 +24,7 @@ export interface Place {
 
 export interface Stage extends Driver {
   readonly isSimulated: boolean
-  place(nodeId: number): Place
+  place(nodeId: number): NodeWorld
   host(nodeId: number): string
   /** Ends the node's process, after its server has been told to close. */
   end(nodeId: number): void
@@ -81,7 +81,7 @@ export interface Told {
 /** A node with its links and server. Records the events that it receives. */
 export class StageNode {
   readonly stage: Stage
-  readonly place: Place
+  readonly place: NodeWorld
   readonly self: SelfIdentity
   readonly peers: Peers
   readonly service: PeerServer
