@@ -5,6 +5,7 @@ import { type Admin, Kafka, logLevel, Partitioners } from 'kafkajs'
 import { delay } from '../../base/clock.ts'
 import { realClock as clock } from '../../base/real/clock.ts'
 import { realNetwork as network } from '../../base/real/network.ts'
+import { until } from '../../base/testing/until.ts'
 import { connect, string, topic } from '../../client/client.ts'
 import { BrokerConnection } from '../../client/connection.ts'
 import { metadata } from '../../kafka/api/03-metadata.ts'
@@ -161,6 +162,21 @@ describe('node/testing with a store', () => {
     } finally {
       rmSync(directory, { recursive: true })
     }
+  })
+})
+
+describe('node/testing: time', () => {
+  it('expires records by the real clock', async () => {
+    const settings = { 'log.retention.check.interval.ms': 50, 'log.retention.ms': 1 }
+    await using cluster = await startCluster({ nodes: 1, settings })
+    await using client = await connect({ brokers: cluster.brokers })
+    const events = topic('events', { value: string })
+    await client.admin.createTopics([events], { partitions: 1 })
+    await client.send(events, { value: 'old' })
+    await until('the record has expired', async () => {
+      for await (const _ of client.read(events, { until: 'latest' })) return false
+      return true
+    })
   })
 })
 

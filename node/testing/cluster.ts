@@ -19,6 +19,7 @@ import { RealDisk } from '../../base/real/disk.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { openObjectStore as openRealStore } from '../../base/real/object-stores.ts'
 import { realRandom } from '../../base/real/random.ts'
+import { SIM_EPOCH_MS } from '../../base/sim/clock.ts'
 import { type SimHost, SimWorld } from '../../base/sim/world.ts'
 import { loadSettings } from '../../config/load.ts'
 import { localStoreSettings } from '../../config/object-store.ts'
@@ -232,6 +233,8 @@ export class TestNode {
     this.name = name
     this.#deps = deps
     this.#host = world.host(name)
+    // Cluster time would ignore a later jump to the real date, so that nothing would expire.
+    this.#host.setClock(realClock.nowMs() - SIM_EPOCH_MS)
     this.#bridge = new Bridge({
       real: realNetwork,
       inside: world.host('outside').world.network,
