@@ -426,7 +426,7 @@ export class Node {
     const { partitions } = this
     this.coordinators.follow(partitions)
     const { queues } = this.coordinators.shares
-    if (this.tier) this.tier.heldOffset = (...log) => queues.holdOf(...log)?.offset
+    if (this.tier) this.tier.holdOf = (...log) => queues.holdOf(...log)
     // Metadata changes are queued until the initial replicas are hosted.
     const waiting: { image: MetadataImage; delta: MetadataDelta }[] = []
     let isHosted = false

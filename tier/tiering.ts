@@ -8,7 +8,7 @@
 import type { Clock } from '../base/clock.ts'
 import { isDamage } from '../base/object-store.ts'
 import { Lock } from '../log/concurrency.ts'
-import { isExpired } from '../log/retention.ts'
+import { isExpired, type RetentionHold, releasedCount } from '../log/retention.ts'
 import { earliestOffsetOf } from './agreement.ts'
 import {
   type Extent,
@@ -53,12 +53,15 @@ export interface TieringDeps extends Pick<TierAccess, 'clusterId' | 'bucket'> {
   /** The time for retention, or undefined while the nodes do not agree on it. */
   expiryTimeMs(): number | undefined
   uploadIntervalMs(): number
-  /** The offset from which retention keeps a queue's unfinished jobs. */
-  heldOffset?(topic: string, partition: number): number | undefined
+  /** Says what retention keeps for a queue's unfinished jobs. */
+  holdOf?(topic: string, partition: number): RetentionHold | undefined
   /** Rejects with ObjectStoreError if the store is not the cluster's. */
   checkMarker(): Promise<void>
   maybe(name: string): boolean
 }
+
+/** Only the manifest says how many bytes a retention hold keeps, so it is read this often. */
+const MEASURE_HOLD_MS = 10_000
 
 export class Tiering {
   readonly term: TieredTerm
@@ -67,6 +70,8 @@ export class Tiering {
   readonly #lock = new Lock()
   /** The monotonic time since which records have been waiting for an upload. */
   #pendingSinceMs: number | undefined
+  /** The monotonic time at which the expired objects were last read from the manifest. */
+  #measuredAtMs = Number.NEGATIVE_INFINITY
 
   constructor(deps: TieringDeps, term: TieredTerm) {
     this.#deps = deps
@@ -102,14 +107,18 @@ export class Tiering {
   #earliestWithoutStore({ range }: TierPointer): number {
     const { log } = this.term
     const nowMs = this.#deps.expiryTimeMs()
+    const heldOffset = this.#hold?.offset ?? Number.POSITIVE_INFINITY
+    if (!this.#isHeld(range)) this.#hold?.onHeld(0)
     if (range.manifest === '') {
       const expired = nowMs === undefined ? 0 : log.upkeep.expiredOffset(nowMs, 'total')
-      const released = Math.min(expired, this.#heldOffset)
+      const released = Math.min(expired, heldOffset)
       return Math.min(Math.max(released, log.logStartOffset), this.term.highWatermark())
     }
     const expires = this.#retention(range)
-    if (expires(range)) return range.endOffset
-    return expires(range.oldest) ? range.oldest.endOffset : 0
+    const released = [range, range.oldest].find(
+      (one) => one.endOffset <= heldOffset && expires(one),
+    )
+    return released?.endOffset ?? 0
   }
 
   /**
@@ -121,23 +130,34 @@ export class Tiering {
     const nowMs = this.#deps.expiryTimeMs()
     const isLimited = log.config.retentionBytes >= 0
     const totalBytes = range.sizeBytes + (isLimited ? localBytesFrom(log, range.endOffset) : 0)
-    return ({ sizeBytes, maxTimestampMs, endOffset }, goneBytes = 0) => {
-      if (nowMs === undefined || endOffset > this.#heldOffset) return false
+    return ({ sizeBytes, maxTimestampMs }, goneBytes = 0) => {
+      if (nowMs === undefined) return false
       const ageMs = nowMs - maxTimestampMs
       return isExpired(log.config, ageMs, totalBytes - goneBytes - sizeBytes) !== undefined
     }
   }
 
-  get #heldOffset(): number {
+  /** Whether the oldest object has expired, and is kept for unfinished jobs. */
+  #isHeld(range: StoredRange): boolean {
+    const heldOffset = this.#hold?.offset ?? Number.POSITIVE_INFINITY
+    if (range.manifest === '' || range.oldest.endOffset <= heldOffset) return false
+    return this.#retention(range)(range.oldest)
+  }
+
+  get #hold(): RetentionHold | undefined {
     const { topic, partition } = this.term.log
-    return this.#deps.heldOffset?.(topic, partition) ?? Number.POSITIVE_INFINITY
+    return this.#deps.holdOf?.(topic, partition)
   }
 
   /** Whether `step` has something to do. */
   isDue(): boolean {
     const pointer = this.term.pointer()
     if (this.#mustAdopt) return true
-    return pointer !== undefined && (isTrimDue(pointer) || this.#isUploadDue(pointer))
+    if (pointer === undefined) return false
+    const isStale = this.#deps.clock.monotonicMs() - this.#measuredAtMs > MEASURE_HOLD_MS
+    return (
+      isTrimDue(pointer) || this.#isUploadDue(pointer) || (isStale && this.#isHeld(pointer.range))
+    )
   }
 
   #isUploadDue({ range: { endOffset } }: TierPointer): boolean {
@@ -186,12 +206,17 @@ export class Tiering {
     const isWanted = upTo === undefined ? this.#isUploadDue(pointer) : range.endOffset < upTo
     let earliestOffset = earliestOffsetOf(pointer, term.log)
     let goneBytes = 0
+    const expired: { nextOffset: number; sizeBytes: number }[] = []
     // This reads the manifest, so nothing is uploaded that could not be added to it.
     for await (const object of stored.objects()) {
       if (object.endOffset > earliestOffset && !expires(object, goneBytes)) break
-      earliestOffset = Math.max(earliestOffset, object.endOffset)
+      expired.push({ nextOffset: object.endOffset, sizeBytes: object.sizeBytes })
       goneBytes += object.sizeBytes
     }
+    this.#measuredAtMs = this.#deps.clock.monotonicMs()
+    const hold = this.#hold
+    const count = hold ? releasedCount(expired, hold, earliestOffset) : expired.length
+    earliestOffset = Math.max(earliestOffset, expired[count - 1]?.nextOffset ?? 0)
     const object = isWanted ? await this.#upload(pointer, writer) : undefined
     if (object === undefined && !isTrimDue({ ...pointer, earliestOffset })) return false
     const added = object === undefined ? [] : [object]

@@ -43,7 +43,7 @@ export class NodeTier implements TierAccess {
   /** How often the node's background tasks look for work. */
   readonly tickMs: number
   /** Set by the node, whose queues are created after the tier. */
-  heldOffset: LedPartitionDeps['heldOffset']
+  holdOf: LedPartitionDeps['holdOf']
   /** Starts the controller's periodic work. */
   onTick: (() => void) | undefined
   readonly #deps: NodeTierDeps
@@ -88,7 +88,7 @@ export class NodeTier implements TierAccess {
       ...{ clusterId, bucket, logger, checkIntervalMs, clock: this.clock, maybe: world.maybe },
       uploads: this.uploads,
       restores: new Slots(CONCURRENT_RESTORES),
-      heldOffset: (...partition) => this.heldOffset?.(...partition),
+      holdOf: (...partition) => this.holdOf?.(...partition),
       recoveryId: () => this.#image.recoveryId ?? '',
       expiryTimeMs: () => member.mesh.time.nowMs(),
       uploadIntervalMs: () => member.settings().number('remote.log.upload.interval.ms'),
