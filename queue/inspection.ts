@@ -43,6 +43,12 @@ export class Inspection {
     this.#source = { queue, group: text('group', group) }
   }
 
+  /** Results about a group that has no workers would be misleading, so the default is checked. */
+  static async of(cluster: Cluster, queue: string, group?: string): Promise<Inspection> {
+    if (group === undefined) await expectDefaultGroup(remoteRequests(cluster), queue)
+    return new Inspection(cluster, queue, group)
+  }
+
   async schedules(): Promise<Schedule[]> {
     const described = await describeJobs(this.#requests, this.#source.queue, {
       listsSchedules: true,
@@ -59,7 +65,6 @@ export class Inspection {
 
   async setPaused(isPaused: boolean, options: GroupOptions): Promise<void> {
     checkOptionNames(isPaused ? 'pause()' : 'resume()', options, { group: true })
-    if (options.group === undefined) await expectDefaultGroup(this.#requests, this.#source.queue)
     const settings = await pauseQueue(this.#requests, this.#source, isPaused)
     await untilApplied(this.#cluster, this.#source, settings)
   }

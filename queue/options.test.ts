@@ -36,6 +36,7 @@ describe('queue/options', () => {
     assert.throws(() => queue('mails', json(), { ...options, partitions: 0 }), /partitions/)
     await assert.rejects(mails.add('a', { priority: 5 } as never), /no option priority/)
     await assert.rejects(mails.add('a', { delay: '367d' }), /at most 366 days/)
+    await assert.rejects(mails.add('a', { id: 'a\ud800' }), /not valid Unicode/)
     await assert.rejects(mails.add('a', { key: 5 } as never), /key of a job/)
     for (const given of [null, 'key', 5, { headers: null }, { headers: 'a' }, { headers: ['a'] }]) {
       const expected = { name: 'UserError', message: /must be an object/ }

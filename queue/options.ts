@@ -123,7 +123,9 @@ export function termsOf(options: AddOptions, nowMs: number): Terms | undefined {
 }
 
 export function idOf(what: string, id: string): string {
-  if (text(what, id).length <= ID_LENGTH_MAX) return id
+  // UTF-8 would turn all unpaired surrogates into the same character.
+  if (/\p{Surrogate}/u.test(text(what, id))) throw new UserError(`${what} is not valid Unicode`)
+  if (id.length <= ID_LENGTH_MAX) return id
   throw new UserError(`${what} can have at most ${ID_LENGTH_MAX} characters, not ${id.length}`)
 }
 

@@ -154,7 +154,7 @@ class TopicQueue<T> implements Queue<T> {
   }
 
   schedules(): Promise<Schedule[]> {
-    return this.#inspect({}, (one) => one.schedules())
+    return this.#inspect({ group: this.name }, (one) => one.schedules())
   }
 
   pause(options: GroupOptions = {}): Promise<void> {
@@ -276,7 +276,7 @@ class TopicQueue<T> implements Queue<T> {
     checkObject('the options', options, "{ group: 'workers' }")
     const { cluster, adder } = await this.#connected()
     await adder.flush()
-    return run(new Inspection(cluster, this.name, options.group))
+    return run(await Inspection.of(cluster, this.name, options.group))
   }
 
   /** Returns a new client and the result of `prepare`, once the queue's topic exists. */

@@ -66,6 +66,9 @@ interface Found {
   readonly hasDeadLetters: boolean
 }
 
+/** No default is given up to make an option possible. */
+class AttemptsError extends UserError {}
+
 const BACKOFF = 'share.retry.backoff.ms'
 const SPARE = 'share.spare.delivery.count'
 const LOCK = 'share.record.lock.duration.ms'
@@ -171,6 +174,7 @@ export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log
       })
       return configured
     } catch (error) {
+      if (error instanceof AttemptsError) throw error
       if (!(error instanceof UserError || hasCode(error, INVALID))) throw error
       failures.push(error)
     }
@@ -262,10 +266,13 @@ async function withLimit<T>(
       rejection = error
     }
   }
-  if (attempts < LIMIT_MAX || !hasCode(rejection!.cause, INVALID) || isExact) throw rejection
-  const text = `with deadLetter, attempts can be at most ${LIMIT_MAX - 1} on this broker`
-  throw new UserError(
-    `${text}, unless group.share.max.delivery.count.limit is raised; ${rejection!.message}`,
+  if (!hasCode(rejection!.cause, INVALID)) throw rejection
+  // This throws if another setting is to blame.
+  await apply(found, plan, settings, true)
+  const spare = limits.at(-1)! > attempts ? ', which includes one for writing the dead letter' : ''
+  throw new AttemptsError(
+    `${attempts} attempts need a delivery limit of ${limits.at(-1)}${spare}; change attempts, or ` +
+      `the broker's bounds for ${DELIVERY_LIMIT}; ${rejection!.message}`,
   )
 }
 

@@ -659,6 +659,9 @@ function missingFeatureTests(): void {
     await assert.rejects(q.jobs.add('job', { delay: '1s' }), /need Odradek/)
     await assert.rejects(q.jobs.pause(), /needs Odradek/)
     await assert.rejects(work({ delay: '1s' }), /delay needs Odradek/)
-    await assert.rejects(work({ attempts: 10, deadLetter: q.deadLetter }), /at most 9/)
+    for (const options of [{}, { deadLetter: q.deadLetter }]) {
+      await assert.rejects(work({ attempts: 10, ...options }), /10 attempts need .* limit of 11,/)
+    }
+    await assert.rejects(work({ attempts: 25, deadLetter: false }), /need .* limit of 25;/)
   })
 }

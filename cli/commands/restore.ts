@@ -17,6 +17,7 @@ import { dateOf, expiryMsOf, type Obstacle, Survey } from '../restore/obstacles.
 import { originalTopicOf } from '../restore/original-topic.ts'
 import { partitionOf, type Selection, StoredLog, type Target } from '../restore/stored-log.ts'
 import { assess, configOption, type Source } from '../restore/target-topic.ts'
+import { counted } from './placement/plan-output.ts'
 
 interface RestoreOptions extends Selection {
   readonly force?: boolean
@@ -80,7 +81,7 @@ export function summaryOf(folder: string, target: Target, options: RestoreOption
   const times = oldestMs <= newestMs ? `, ${dateOf(oldestMs)} to ${dateOf(newestMs)}` : ''
   const records = `${count} records, offsets ${firstOffset} to ${lastOffset}${times}`
   const lines = [`${nameOf(target)}: ${count === 0 ? 'no records' : records}`, ...log.notes()]
-  const { summary } = new StoredTimers(log)
+  const summary = describeTimers(new StoredTimers(log))
   if (summary !== undefined) lines.push(`The job queue also has ${summary}`)
   if (original.stored !== undefined) {
     const { partitionCount, replicationFactor, overrides } = original.stored
@@ -113,7 +114,7 @@ export async function restore(
     )
   }
   const lines = [`sent ${count} records to ${nameOf(target)}`, ...log.notes()]
-  lines.push(...(await sendTimers(cluster, log, target, count)))
+  const timerLines = await sendTimers(cluster, log, target, count)
   for (const { reason } of obstacles) lines.push(`Warning: ${reason}`)
   const expiryMs = expiryMsOf(survey, settings)
   if (obstacles.length === 0 && Number.isFinite(expiryMs)) {
@@ -126,20 +127,27 @@ export async function restore(
         `${partitionCount}, so producers will send the same keys to other partitions`,
     )
   }
-  printStatus(lines.join('\n'))
+  printStatus([...lines, ...timerLines].join('\n'))
+}
+
+/** Returns undefined if there are none. */
+function describeTimers({ counts: { delayed, schedules } }: StoredTimers): string | undefined {
+  if (delayed + schedules === 0) return undefined
+  return `${counted(delayed, 'delayed job')} and ${counted(schedules, 'schedule')}`
 }
 
 async function sendTimers(cluster: Cluster, log: StoredLog, target: Target, sentRecords: number) {
   const timers = new StoredTimers(log)
-  if (timers.summary === undefined) return []
+  const summary = describeTimers(timers)
+  if (summary === undefined) return []
   try {
     const existing = await timers.send(remoteRequests(cluster), target)
     const skipped = `Skipped ${existing} of them, because the queue already has their ID or name`
-    return [`Restored ${timers.summary}`, ...(existing > 0 ? [skipped] : [])]
+    return [`Restored ${summary}`, ...(existing > 0 ? [skipped] : [])]
   } catch (cause) {
     if (!(cause instanceof KafkaError || cause instanceof ClientError)) throw cause
     const sent = `sent ${sentRecords} records to ${nameOf(target)}`
-    const text = `${sent}, but not all of its ${timers.summary}`
+    const text = `${sent}, but not all of its ${summary}`
     throw new UserError(`${text}: ${cause.message}`, EXIT.failure, { cause })
   }
 }

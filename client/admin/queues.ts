@@ -87,7 +87,7 @@ export async function expectDefaultGroup(requests: AdminRequests, queue: string)
   const [first] = await describeJobs(requests, queue, { countedGroup: queue }, 1)
   if (first?.hasOtherGroup !== true) return
   throw new UserError(
-    `the workers of queue ${queue} are in another group than ${queue}; name that group`,
+    `the workers of queue ${queue} are not in its default group; specify their group`,
   )
 }
 

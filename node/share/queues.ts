@@ -202,9 +202,8 @@ export class Queues implements QueuesPort {
     const { clock, states } = this.#deps
     const key = { groupId, topicId: replica.topicId, partition: replica.index }
     const progress = await Progress.read(states, [key], true)
-    const otherKeys = this.#groupsOf(replica.topic).map((groupId) => ({ ...key, groupId }))
-    const others = await Progress.read(states, progress?.hasGroups ? [] : otherKeys, false)
-    if (progress === undefined || others === undefined) return undefined
+    if (progress === undefined) return undefined
+    const groups = this.#groupsOf(replica.topic)
     const inFlight = progress.countInFlight(clock.nowMs())
     // Stored locks expire only once a leader has loaded them, and their worker may be gone.
     const led = inFlight.running > 0 && this.#deps.led.open(key)
@@ -214,7 +213,7 @@ export class Queues implements QueuesPort {
     return {
       queued: progress.countUnfinished(...range) - jobs.countControls(progress, ...range),
       delayed: jobs.index.delayedCount,
-      hasOtherGroup: others.hasGroups,
+      hasOtherGroup: !progress.hasGroups && groups.length > 0 && !groups.includes(groupId),
       ...inFlight,
     }
   }

@@ -31,11 +31,8 @@ export class StoredTimers {
     }
   }
 
-  /** Undefined if the directory has none. */
-  get summary(): string | undefined {
-    const { waitingCount, index, schedules } = this.#jobs
-    if (waitingCount === 0) return undefined
-    return `${index.delayedCount} delayed jobs and ${schedules.size} schedules`
+  get counts(): { readonly delayed: number; readonly schedules: number } {
+    return { delayed: this.#jobs.index.delayedCount, schedules: this.#jobs.schedules.size }
   }
 
   /** Returns how many were left out, because the queue already has their ID or name. */

@@ -12,7 +12,10 @@ import { offsetCommit } from '../../../kafka/api/08-offset-commit.ts'
 import { createAcls } from '../../../kafka/api/30-create-acls.ts'
 import { alterConfigs as replaceConfigs } from '../../../kafka/api/33-alter-configs.ts'
 import { alterClientQuotas } from '../../../kafka/api/49-alter-client-quotas.ts'
+import { Inspection } from '../../../queue/inspection.ts'
 import { Reject, RetryAfter } from '../../../queue/job.ts'
+import { planOf } from '../../../queue/options.ts'
+import { prepareGroup } from '../../../queue/setup.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../../security/acls.ts'
 import { encodeBatch } from '../../../wire/batch/records.ts'
 import { INVALID_CONFIG } from '../../../wire/errors.ts'
@@ -184,7 +187,34 @@ function groupTests(): void {
     assert.deepEqual(await all.read('dlq.b'), ['job'])
     const own = await all.ask(readQueueSettings(remoteRequests(b.client), { queue: 'b', group }))
     assert.equal(own.get('share.record.lock.duration.ms'), '30000')
-    await assert.rejects(all.ask(b.inspect().setPaused(true, {})), /another group/)
+  })
+
+  scenario('rejects the default group if the workers are in another', async (all) => {
+    const q = await SimQueue.open(all)
+    await all.ask(q.add('job'))
+    await all.ask(Inspection.of(q.client, 'jobs'))
+    await all.ask(
+      prepareGroup(
+        q.client,
+        planOf('jobs', { group: 'workers' }, () => {}),
+        () => {},
+      ),
+    )
+    await assert.rejects(all.ask(Inspection.of(q.client, 'jobs')), /specify their group/)
+    await q.work({}, () => {})
+    await all.ask(Inspection.of(q.client, 'jobs'))
+  })
+
+  scenario('names the group for which a finished job still holds its ID', async (all) => {
+    const q = await SimQueue.open(all)
+    const old = await q.work({ group: 'old' }, () => {})
+    await runFor(all, 7000)
+    await old.close()
+    await q.work({}, () => {})
+    await all.ask(q.add('job', { id: 'a' }))
+    await q.drained()
+    assert.equal((await all.ask(q.add('job', { id: 'a' }))).isDuplicate, true)
+    await all.says(1, /queue.id_held_by_group.*old/)
   })
 
   scenario("gives a worker of an earlier release its group's attempts", async (all) => {

@@ -66,7 +66,7 @@ export class JobIndex {
     if (job === undefined) return
     const slot = this.#used++
     assert(slot === 0 || job.offset > this.#offsets[slot - 1]!, 'jobs are added in offset order')
-    this.#words.set(digest, slot * WORDS)
+    for (let i = 0; i < digest.length; i++) this.#words[slot * WORDS + i] = digest[i]!
     this.#words[slot * WORDS + 3] = job.token
     this.#offsets[slot] = job.offset
     this.#times[slot] = job.timeMs

@@ -10,7 +10,7 @@ import {
 import type { ShareKey } from '../records.ts'
 import { AVAILABLE, indexOfOffset, isFinished, sizeOf } from '../state-batches.ts'
 
-type GroupState = Pick<StateResult, 'startOffset' | 'batches'>
+type GroupState = Pick<StateResult, 'startOffset' | 'batches'> & { readonly groupId?: string }
 
 export class Progress {
   readonly #groups: readonly GroupState[]
@@ -37,9 +37,10 @@ export class Progress {
     const groups = await Promise.all(
       keys.map(async (key): Promise<GroupState[]> => {
         const own = await started(key)
-        if (own !== undefined) return [own]
+        const { groupId } = key
+        if (own !== undefined) return [{ ...own, groupId }]
         const first = key.partition > 0 && (await started({ ...key, partition: 0 }))
-        return first ? [{ startOffset: 0, batches: [] }] : []
+        return first ? [{ startOffset: 0, batches: [], groupId }] : []
       }),
     )
     return isKnown ? new Progress(groups.flat()) : undefined
@@ -56,12 +57,14 @@ export class Progress {
 
   /** Whether there are groups, and all of them have finished the record. */
   isFinished(offset: number): boolean {
-    for (const { startOffset, batches } of this.#groups) {
-      if (offset < startOffset) continue
-      const batch = batches[indexOfOffset(batches, offset)]
-      if (!batch || batch.firstOffset > offset || !isFinished(batch.deliveryState)) return false
-    }
+    for (const group of this.#groups) if (!hasFinished(group, offset)) return false
     return this.hasGroups
+  }
+
+  /** Returns a group that has not finished a record which another group has. */
+  laggingGroupAt(offset: number): string | undefined {
+    if (!this.#groups.some((one) => hasFinished(one, offset))) return undefined
+    return this.#groups.find((one) => !hasFinished(one, offset))?.groupId
   }
 
   /** Counts the offsets in [fromOffset, toOffset) that the first group has not finished. */
@@ -88,4 +91,10 @@ export class Progress {
     }
     return counts
   }
+}
+
+function hasFinished({ startOffset, batches }: GroupState, offset: number): boolean {
+  if (offset < startOffset) return true
+  const batch = batches[indexOfOffset(batches, offset)]
+  return batch !== undefined && batch.firstOffset <= offset && isFinished(batch.deliveryState)
 }

@@ -88,6 +88,7 @@ export class QueuePartition {
   readonly #upkeep = new ScheduledTask(() => void this.#keepUp())
   readonly #moving = new ScheduledTask(() => void this.#move())
   readonly #blockedLine = new RepeatedLine()
+  readonly #heldIdLine = new RepeatedLine()
   readonly #readers = new Set<string>()
   /** `unused` means that the partition has no steps and no checkpoint. */
   #phase: 'loading' | 'unused' | 'ready' | 'closed' = 'loading'
@@ -184,11 +185,28 @@ export class QueuePartition {
         return LOADING
       }
       if (step !== undefined) pending.set(one.id, { step, at: results.length })
+      if (result.existed && progress !== undefined) this.#reportHeldId(one, result.offset, progress)
       results.push(result)
     }
     append()
     if (!this.#isMoving) this.#arm(timers)
     return results
+  }
+
+  /** A group that is no longer used would otherwise block IDs without a trace. */
+  #reportHeldId(one: JobOperation, offset: number, progress: Progress): void {
+    const group = this.jobs.needsProgress(one) ? progress.laggingGroupAt(offset) : undefined
+    if (group === undefined) return
+    this.#heldIdLine.write(this.#deps.clock, () => {
+      this.#deps.logger.warn(
+        'Ignored a job, because one of several groups has not finished its ID',
+        {
+          event: 'queue.id_held_by_group',
+          ...this.#logFields(),
+          group,
+        },
+      )
+    })
   }
 
   async #load(isCreated = false): Promise<void> {

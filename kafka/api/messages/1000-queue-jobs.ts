@@ -89,7 +89,7 @@ export const response = struct({
   running: int64({ default: 0 }),
   retrying: int64({ default: 0 }),
   delayed: int64({ default: 0 }),
-  /** True if the counted group has never read the topic, and another group has. */
+  /** True if the topic is a queue of other groups only, and the counted one has never read it. */
   hasOtherGroup: bool({ default: false }),
   schedules: array({ name: string(), ...timing, nextMs: int64() }),
 })
