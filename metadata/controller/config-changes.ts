@@ -1,6 +1,5 @@
 /** Validates AlterConfigs and IncrementalAlterConfigs requests and generates their records. */
 
-import { SHARE_TOPICS, shareTopicsOf } from '../../base/share-topics.ts'
 import {
   alterIncrementally,
   alterWhole,
@@ -14,8 +13,6 @@ import { parseOverride } from '../../config/listener-overrides.ts'
 import type { AlterConfigsRequest } from '../../kafka/api/33-alter-configs.ts'
 import type { IncrementalAlterConfigsRequest } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { isInternalTopic } from '../../kafka/api/topic-names.ts'
-import type { ClientPermissions } from '../../kafka/client-permissions.ts'
-import type { Subject } from '../../security/authorizer.ts'
 import {
   BROKER_ID_NOT_REGISTERED,
   INVALID_CONFIG,
@@ -29,7 +26,7 @@ import { type MetadataImage, overridesOf, RESOURCE } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'
 import { nextRepairs } from '../partitions/leadership.ts'
-import { DEAD_LETTER_TOPIC, OWNED_SETTINGS, ownerRecords } from '../security/dead-letter-owners.ts'
+import { type Author, decideOwners, type Requested } from '../security/dead-letter-owners.ts'
 import { MIN_ISR_SETTING } from './bootstrap-records.ts'
 import type { View } from './decision.ts'
 import { decideInPortions, mapInPortions, type PortionDeps } from './portions.ts'
@@ -46,16 +43,10 @@ export interface Decided {
   readonly result: { readonly responses: ConfigOutcome[] }
 }
 
-/** The user who changes the settings. There is none if authorization is disabled. */
-export interface Author {
-  readonly subject: Subject
-  readonly permissions: ClientPermissions
-}
-
 interface Resource {
   readonly resourceType: number
   readonly resourceName: string
-  readonly configs: Iterable<{ readonly name: string }>
+  readonly configs: Iterable<Requested>
 }
 
 type Kind = { readonly kind: ResourceKind } | Refused
@@ -166,7 +157,7 @@ function checkInternal({ resourceName }: Resource, changes: Changes | Refused): 
   return checkInternalTopic(changes) ?? changes
 }
 
-/** Makes the author the owner of a group's dead letters, if the request concerns them. */
+/** Records who made the dead-letter settings of a group. */
 function decideOwner(
   image: MetadataImage,
   { resourceType, resourceName: group, configs }: Resource,
@@ -174,26 +165,10 @@ function decideOwner(
   author: Author | undefined,
 ): MetadataRecord[] | Refused {
   if (resourceType !== RESOURCE.group) return []
-  const before = overridesOf(image, resourceType, group)
-  const after = new Map([...before, ...changes])
-  const names = [...changes.keys(), ...Array.from(configs, ({ name }) => name)]
-  const [oldEntries, entries] = [before, after].map((one) =>
-    shareTopicsOf(one.get(SHARE_TOPICS)).filter(({ name }) => OWNED_SETTINGS.includes(name ?? '')),
-  )
-  const isConcerned =
-    names.some((name) => OWNED_SETTINGS.includes(name)) ||
-    JSON.stringify(oldEntries) !== JSON.stringify(entries)
-  if (!isConcerned) return []
-  const ofTopics = entries!.filter(({ name }) => name === DEAD_LETTER_TOPIC)
-  const topics = [after.get(DEAD_LETTER_TOPIC)?.trim() ?? '', ...ofTopics.map(({ value }) => value)]
-  const named = topics.filter((topic) => topic !== '')
-  if (named.length === 0 || author === undefined) return ownerRecords(image, group, undefined)
-  const { permissions, subject } = author
-  const denied = permissions.allows('alter', 'cluster')
-    ? undefined
-    : named.find((topic) => !permissions.check('write', 'topic', topic))
-  if (denied === undefined) return ownerRecords(image, group, subject)
-  const message = `Configuring dead letters requires the Write permission on topic ${denied}.`
+  const decided = decideOwners(image, { group, changes, requested: configs }, author)
+  if (Array.isArray(decided)) return decided
+  const { deniedTopic } = decided
+  const message = `Configuring dead letters requires the Write permission on topic ${deniedTopic}.`
   return { error: TOPIC_AUTHORIZATION_FAILED, message }
 }
 

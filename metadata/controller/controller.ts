@@ -101,6 +101,7 @@ import { overridingPlan, statusOf } from '../rebalance/decisions.ts'
 import type { PlanningContext } from '../rebalance/planning.ts'
 import { Rebalancer } from '../rebalance/rebalancer.ts'
 import { createAclsInPortions, decideDeleteAcls } from '../security/acls.ts'
+import type { Author } from '../security/dead-letter-owners.ts'
 import {
   decideCreateToken,
   decideExpireToken,
@@ -125,7 +126,6 @@ import {
 import { bootstrapRecords } from './bootstrap-records.ts'
 import { alterQuotas } from './client-quotas.ts'
 import {
-  type Author,
   alterInPortions,
   type ConfigRequest,
   type Decided,

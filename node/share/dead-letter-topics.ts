@@ -1,6 +1,6 @@
 /**
  * Decides whether a topic may receive dead-letter records, and creates it if that is enabled. A
- * topic must opt in (KIP-1191), and the user who configured the group must be allowed to read the
+ * topic must opt in (KIP-1191), and the users who configured the group must be allowed to read the
  * source and write the topic. The ACLs are checked for each write, because a group's topics change.
  */
 import type { Settings } from '../../config/settings.ts'
@@ -13,7 +13,7 @@ import type { Failure } from '../../kafka/api/spec.ts'
 import type { AuthorizerPort, ControllerPort } from '../../kafka/control.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../metadata/image/image.ts'
-import { deadLetterOwner } from '../../metadata/security/dead-letter-owners.ts'
+import { deadLetterOwners } from '../../metadata/security/dead-letter-owners.ts'
 import { CLUSTER_NAME, OPERATIONS, RESOURCES } from '../../security/acls.ts'
 import {
   errorName,
@@ -81,25 +81,26 @@ export class NodeDeadLetterTopics implements DeadLetterTopics {
     return { errorCode, message: `Topic ${name} returned ${errorName(errorCode)}.${advice}` }
   }
 
-  #denial(name: string, { groupId, topic, isCopied }: DeadLetterSource): Failure | undefined {
+  #denial(name: string, source: DeadLetterSource): Failure | undefined {
     const { authorizer, image } = this.#deps
-    const owner = deadLetterOwner(image(), groupId)
-    if (authorizer === undefined || owner === undefined) return undefined
-    // Whoever may change ACLs could grant themselves the rest.
-    if (authorizer.allows(owner, OPERATIONS.alter, RESOURCES.cluster, CLUSTER_NAME))
-      return undefined
+    if (authorizer === undefined) return undefined
     const needs = [
-      [isCopied ? 'read' : 'describe', topic],
+      [source.isCopied ? 'read' : 'describe', source.topic],
       ['write', name],
     ] as const
-    const lacking = needs.find(
-      ([to, on]) => !authorizer.allows(owner, OPERATIONS[to], RESOURCES.topic, on),
-    )
-    if (lacking === undefined) return undefined
-    const message =
-      `${owner.principal} configured the dead letters of group ${groupId}, but may not ` +
-      `${lacking.join(' topic ')}. Grant that, or set the dead-letter topic as another user.`
-    return { errorCode: TOPIC_AUTHORIZATION_FAILED, message }
+    for (const { setting, owner } of deadLetterOwners(image(), source)) {
+      // Whoever may change ACLs could grant themselves the rest.
+      if (authorizer.allows(owner, OPERATIONS.alter, RESOURCES.cluster, CLUSTER_NAME)) continue
+      const lacking = needs.find(
+        ([to, on]) => !authorizer.allows(owner, OPERATIONS[to], RESOURCES.topic, on),
+      )
+      if (lacking === undefined) continue
+      const message =
+        `${owner.principal} set ${setting} of group ${source.groupId}, but may not ` +
+        `${lacking.join(' topic ')}. Grant that, or set it again as another user.`
+      return { errorCode: TOPIC_AUTHORIZATION_FAILED, message }
+    }
+    return undefined
   }
 
   async #create(name: string): Promise<number> {
