@@ -27,9 +27,10 @@ import {
 /** An event that has not been given its time yet. */
 export type Occurrence = Guarded<Omit<TimelineEvent, 'atMs'>>
 
-/** Larger changes become one event, so that a failover does not displace the whole history. */
 /** The fields of a subject by which the timeline can be filtered. */
 export const FILTERS = ['node', 'topic', 'group'] as const
+type Filter = (typeof FILTERS)[number]
+/** Larger changes become one event, so that a failover does not displace the whole history. */
 const PARTITIONS_LISTED_MAX = 3
 const EVENTS_PER_NAME_MAX = 50
 
@@ -69,14 +70,18 @@ export function metadataEvents(change: MetadataChange): Occurrence[] {
 
 /** Replaces a large number of events that have the same name with their count. */
 export function condensed(events: readonly Occurrence[]): Occurrence[] {
-  return [...groupBy(events, ({ event }) => event)].flatMap(([name, same]) => {
+  return [...groupBy(events, ({ event }) => event).values()].flatMap((same) => {
     if (same.length <= EVENTS_PER_NAME_MAX) return same
-    const summary = `${counted(same.length, 'event')} of the kind ${name} happened together`
     const covers = FILTERS.filter((field) =>
       same.some(({ subject }) => subject[field] !== undefined),
     )
-    return [{ ...same[0]!, summary, subject: {}, covers, details: [], needs: [DESCRIBE_CLUSTER] }]
+    return [countEvent(same[0]!, same.length, covers)]
   })
+}
+
+function countEvent(first: Occurrence, count: number, covers: Filter[]): Occurrence {
+  const summary = `${counted(count, 'event')} of the kind ${first.event} happened together`
+  return { ...first, summary, subject: {}, covers, details: [], needs: [DESCRIBE_CLUSTER] }
 }
 
 /** Every client may list the brokers, so these events need no permission. */
@@ -203,15 +208,24 @@ function* configEvents({ before, after, changedConfigs }: MetadataChange): Gener
   }
 }
 
-function* accessEvents(before: MetadataImage, after: MetadataImage): Generator<Occurrence> {
-  for (const { before: old, after: acl } of after.acls.changesSince(before.acls)) {
-    const words = aclWords((acl ?? old)!)
-    const what = acl === undefined ? 'deleted' : 'created'
-    const rule = `${words.permission} ${words.principal} to ${words.operation} ${words.resource}`
-    const summary = `An ACL was ${what}: ${nameText(rule)} ${nameText(words.name)}`
-    const details = detailsOf({ Pattern: words.pattern, Host: words.host })
-    yield { ...adminEvent(`acl.${what}`, summary, DESCRIBE_CLUSTER), details }
+function* aclEvents(before: MetadataImage, after: MetadataImage): Generator<Occurrence> {
+  const changes = [...after.acls.changesSince(before.acls)]
+  for (const [what, same] of groupBy(changes, (one) => (one.after ? 'created' : 'deleted'))) {
+    const eventOf = ({ before: old, after: acl }: (typeof same)[number]): Occurrence => {
+      const words = aclWords((acl ?? old)!)
+      const rule = `${words.permission} ${words.principal} to ${words.operation} ${words.resource}`
+      const summary = `An ACL was ${what}: ${nameText(rule)} ${nameText(words.name)}`
+      const details = detailsOf({ Pattern: words.pattern, Host: words.host })
+      return { ...adminEvent(`acl.${what}`, summary, DESCRIBE_CLUSTER), details }
+    }
+    // One batch can change 10,000 ACLs, and describing each of them would hold the event loop.
+    if (same.length > EVENTS_PER_NAME_MAX) yield countEvent(eventOf(same[0]!), same.length, [])
+    else yield* same.map(eventOf)
   }
+}
+
+function* accessEvents(before: MetadataImage, after: MetadataImage): Generator<Occurrence> {
+  yield* aclEvents(before, after)
   const users = changedKeys(before.users, after.users).map((key) => parseUserKey(key).name)
   for (const user of new Set(users)) {
     const summary = `The credentials of user ${nameText(user)} changed`

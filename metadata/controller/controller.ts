@@ -100,7 +100,7 @@ import { QuorumRequests } from '../quorum/quorum-requests.ts'
 import { overridingPlan, statusOf } from '../rebalance/decisions.ts'
 import type { PlanningContext } from '../rebalance/planning.ts'
 import { Rebalancer } from '../rebalance/rebalancer.ts'
-import { createAclsInPortions, decideDeleteAcls } from '../security/acls.ts'
+import { createAclsInPortions, deleteAclsInPortions } from '../security/acls.ts'
 import type { Author } from '../security/dead-letter-owners.ts'
 import {
   decideCreateToken,
@@ -359,7 +359,7 @@ export class Controller implements ControllerPort {
       decideExpireToken(view, { hmac, periodMs }, tokenCallerOf(caller)),
     )
     this.#register(createAcls, (request) => createAclsInPortions(request, random, portions))
-    this.#decide(deleteAcls, decideDeleteAcls)
+    this.#register(deleteAcls, (request) => deleteAclsInPortions(request, portions))
     this.#register(electLeaders, (request) => this.#elect(request))
     this.#register(alterPartitionReassignments, (request) => this.#reassign(request))
     this.#register(listPartitionReassignments, (request) => this.#listReassignments(request))

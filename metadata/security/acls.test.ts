@@ -4,11 +4,17 @@ import type { CreateAclsRequest } from '../../kafka/api/30-create-acls.ts'
 import type { DeleteAclsRequest } from '../../kafka/api/31-delete-acls.ts'
 import { INVALID_REQUEST, NONE, POLICY_VIOLATION } from '../../wire/errors.ts'
 import type { View } from '../controller/decision.ts'
+import type { PortionDeps } from '../controller/portions.ts'
 import { replay } from '../image/apply.ts'
 import { EMPTY_IMAGE, type MetadataImage } from '../image/image.ts'
 import { decodeRecord, encodeRecord, type MetadataRecord } from '../image/records.ts'
 import { imageOfSnapshot, snapshotRecords } from '../image/snapshot-records.ts'
-import { createAclsInPortions, decideCreateAcls, decideDeleteAcls, describeAcls } from './acls.ts'
+import {
+  createAclsInPortions,
+  decideCreateAcls,
+  deleteAclsInPortions,
+  describeAcls,
+} from './acls.ts'
 
 const [TOPIC, GROUP, CLUSTER] = [2, 3, 4]
 const [ANY, MATCH, LITERAL, PREFIXED] = [1, 2, 3, 4]
@@ -49,27 +55,54 @@ function create(image: MetadataImage, ...creations: CreateAclsRequest['creations
   return { image: after(image, records), errors, records }
 }
 
-function remove(image: MetadataImage, ...filters: DeleteAclsRequest['filters']) {
-  const { records, result } = decideDeleteAcls({ image }, { filters })
-  return { image: after(image, records), results: [...result.filterResults] }
+/** A controller whose image follows its decisions. `onPause` stands for other requests. */
+function controllerWith(image: MetadataImage, onPause = (one: MetadataImage) => one) {
+  const state = { image, steps: [] as (number | 'pause')[] }
+  const deps: PortionDeps = {
+    async pause() {
+      state.steps.push('pause')
+      state.image = onPause(state.image)
+    },
+    async decide(decision) {
+      const { records, result } = decision({ image: state.image } as View)
+      state.steps.push(records.length)
+      state.image = after(state.image, records)
+      return result
+    },
+  }
+  return { state, deps }
+}
+
+async function remove(image: MetadataImage, ...filters: DeleteAclsRequest['filters']) {
+  const { state, deps } = controllerWith(image)
+  const { filterResults } = await deleteAclsInPortions({ filters }, deps)
+  return { ...state, results: [...filterResults] }
 }
 
 describe('metadata/security/acls', () => {
   it('pauses while it prepares many ACLs, and commits them together', async () => {
     const creations = Array.from({ length: 1000 }, (_, at) => creation({ resourceName: `t${at}` }))
-    const steps: (number | 'pause')[] = []
-    await createAclsInPortions({ creations }, random, {
-      pause: async () => void steps.push('pause'),
-      async decide(decision) {
-        const { records, result } = decision({ image: EMPTY_IMAGE } as View)
-        steps.push(records.length)
-        return result
-      },
-    })
-    assert.deepEqual(steps, ['pause', 'pause', 'pause', 'pause', 1000])
+    const { state, deps } = controllerWith(EMPTY_IMAGE)
+    await createAclsInPortions({ creations }, random, deps)
+    assert.deepEqual(state.steps, ['pause', 'pause', 'pause', 'pause', 1000, 'pause'])
+    const filters = creations.map(({ resourceName }) =>
+      filter({ resourceNameFilter: resourceName }),
+    )
+    const { steps } = await remove(state.image, ...filters)
+    assert.deepEqual(steps, [0, ...new Array(6).fill('pause'), 1000, 'pause'])
   })
 
-  it('stores each ACL once, and restores it from a snapshot', () => {
+  it('deletes an ACL only once if another request deletes it during a pause', async () => {
+    const { image } = create(EMPTY_IMAGE, creation(), creation({ operation: WRITE }))
+    const id = [...image.acls.keys()][0]!
+    const { state, deps } = controllerWith(image, (one) =>
+      one.acls.has(id) ? after(one, [{ type: 'RemoveAccessControlEntryRecord', id }]) : one,
+    )
+    await deleteAclsInPortions({ filters: [filter()] }, deps)
+    assert.equal(state.image.acls.size, 0)
+  })
+
+  it('stores each ACL once, and restores it from a snapshot', async () => {
     const first = create(EMPTY_IMAGE, creation(), creation(), creation({ operation: WRITE }))
     assert.deepEqual(first.errors, [0, 0, 0])
     assert.equal(first.image.acls.size, 2)
@@ -79,7 +112,7 @@ describe('metadata/security/acls', () => {
     const stored = imageOfSnapshot(snapshotRecords(first.image), first.image.offset, 1)
     assert.deepEqual(new Map(stored.acls.entries()), new Map(first.image.acls.entries()))
     assert.deepEqual(create(stored, creation()).records, [])
-    const gone = remove(first.image, filter())
+    const gone = await remove(first.image, filter())
     assert.equal(gone.image.acls.size, 0)
     assert.equal(gone.image.aclIds.size, 0)
     assert.equal(create(gone.image, creation()).image.acls.size, 1)
@@ -120,7 +153,7 @@ describe('metadata/security/acls', () => {
       )
       .sort()
 
-  it('describes the ACLs that match a filter', () => {
+  it('describes the ACLs that match a filter', async () => {
     assert.equal(named({}).length, 6)
     const alices = [
       '2 * User:alice',
@@ -140,13 +173,18 @@ describe('metadata/security/acls', () => {
     assert.deepEqual(named({ hostFilter: '10.0.0.1' }), ['3 orders User:alice'])
     for (const odd of [{ operation: 0 }, { resourceTypeFilter: 0 }, { patternTypeFilter: 9 }]) {
       assert.equal(describeAcls(image, filter(odd)).errorCode, 42)
-      assert.equal(remove(image, filter(odd)).results[0]?.errorCode, 42)
+      assert.equal((await remove(image, filter(odd))).results[0]?.errorCode, 42)
     }
   })
 
-  it('deletes each matching ACL once and returns it', () => {
+  it('deletes each matching ACL once and returns it', async () => {
     const bobs = filter({ principalFilter: 'User:bob' })
-    const gone = remove(image, bobs, filter({ operation: WRITE }), filter({ hostFilter: 'x' }))
+    const gone = await remove(
+      image,
+      bobs,
+      filter({ operation: WRITE }),
+      filter({ hostFilter: 'x' }),
+    )
     assert.deepEqual(
       gone.results.map(({ matchingAcls }) => matchingAcls.length),
       [1, 1, 0],
@@ -154,14 +192,14 @@ describe('metadata/security/acls', () => {
     assert.equal(gone.image.acls.size, 5)
   })
 
-  it('rejects more changes than fit in one batch', () => {
+  it('rejects more changes than fit in one batch', async () => {
     const many = (count: number, from = 0) =>
       Array.from({ length: count }, (_, i) => creation({ resourceName: `t${from + i}` }))
     const first = create(EMPTY_IMAGE, ...many(10_000))
     assert.equal(first.image.acls.size, 10_000)
     assert.ok(create(EMPTY_IMAGE, ...many(10_001)).errors.every((error) => error === 44))
     const more = create(first.image, ...many(1, 10_000)).image
-    const refused = remove(more, filter())
+    const refused = await remove(more, filter())
     assert.equal(refused.results[0]?.errorCode, 44)
     assert.equal(refused.image.acls.size, 10_001)
   })
@@ -175,19 +213,19 @@ describe('metadata/security/acls', () => {
     assert.deepEqual(errors, [...new Array(4).fill(INVALID_REQUEST), NONE, NONE, NONE])
   })
 
-  it('limits the broad filters of a deletion, but not the specific ones', () => {
+  it('limits the broad filters of a deletion, but not the specific ones', async () => {
     const names = Array.from({ length: 2000 }, (_, i) => `topic-${i}`)
     const { image } = create(
       EMPTY_IMAGE,
       ...names.map((resourceName) => creation({ resourceName })),
     )
-    const specific = remove(
+    const specific = await remove(
       image,
       ...names.map((resourceNameFilter) => filter({ resourceNameFilter })),
     )
     assert.equal(specific.image.acls.size, 0)
     for (const broad of [filter(), filter({ hostFilter: '10.0.0.1' })]) {
-      const { results } = remove(image, ...names.map(() => broad))
+      const { results } = await remove(image, ...names.map(() => broad))
       assert.deepEqual([results[0]!.errorCode, results.at(-1)!.errorCode], [NONE, POLICY_VIOLATION])
     }
   })

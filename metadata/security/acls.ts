@@ -62,7 +62,10 @@ export async function createAclsInPortions(
   deps: PortionDeps,
 ): Promise<CreateAclsResponse> {
   const prepared = await mapInPortions(deps, creations, (one) => prepare(one, random))
-  return deps.decide(({ image }) => decidePrepared(image, prepared))
+  const response = await deps.decide(({ image }) => decidePrepared(image, prepared))
+  // Applying the records has already taken one long turn of the event loop.
+  await deps.pause()
+  return response
 }
 
 export function decideCreateAcls(
@@ -96,15 +99,21 @@ function decidePrepared(
   return { records: [], result: { results: results.map(() => rejected) } }
 }
 
-export function decideDeleteAcls(
-  { image }: Pick<View, 'image'>,
+/**
+ * Finds the ACLs in portions, and deletes them atomically. An ACL that is created meanwhile stays,
+ * as if its request had come later.
+ */
+export async function deleteAclsInPortions(
   { filters }: DeleteAclsRequest,
-): Decision<DeleteAclsResponse> {
+  deps: PortionDeps,
+): Promise<DeleteAclsResponse> {
+  const searched = await deps.decide(({ image }) => ({ records: [], result: image }))
+  await deps.pause()
   const deleted = new Set<string>()
-  const candidatesOf = indexAcls(image)
+  const candidatesOf = indexAcls(searched)
   let comparisons = 0
   let matches = 0
-  const filterResults = filters.map((requested) => {
+  const filterResults = await mapInPortions(deps, filters, (requested) => {
     const filter = knownFilter(requested)
     const rejected = (errorCode: number, errorMessage: string) => {
       return { errorCode, errorMessage, matchingAcls: [] }
@@ -124,16 +133,20 @@ export function decideDeleteAcls(
     const fresh = found.filter(([id]) => !deleted.has(id))
     if (deleted.size + fresh.length > CHANGES_MAX) return rejected(POLICY_VIOLATION, TOO_MANY)
     for (const [id] of fresh) deleted.add(id)
-    const done = { errorCode: NONE, errorMessage: null }
-    return { ...done, matchingAcls: found.map(([, acl]) => ({ ...done, ...acl })) }
+    return { errorCode: NONE, errorMessage: null, matchingAcls: found.map(deletionOf) }
   })
-  const records = [...deleted].map(
-    (id) => ({ type: 'RemoveAccessControlEntryRecord', id }) as const,
-  )
-  return { records, result: { filterResults } }
+  await deps.pause()
+  await deps.decide(({ image }) => {
+    const ids = [...deleted].filter((id) => image.acls.has(id))
+    return { records: ids.map((id) => ({ type: 'RemoveAccessControlEntryRecord', id })), result: 0 }
+  })
+  await deps.pause()
+  return { filterResults }
 }
 
 type Entry = readonly [id: string, acl: Acl]
+
+const deletionOf = ([, acl]: Entry) => ({ errorCode: NONE, errorMessage: null, ...acl })
 
 /** Returns a function that narrows the ACLs down by a filter's principal or resource name. */
 function indexAcls(image: MetadataImage): (filter: AclFilter) => readonly Entry[] {
