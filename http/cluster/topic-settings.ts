@@ -3,6 +3,7 @@ import { durationMs } from '../../client/options/duration.ts'
 import { effectiveValue, topicSetting } from '../../config/topic-log-config.ts'
 import { overridesOf, RESOURCE } from '../../metadata/image/image.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
+import { invalidRequest } from '../server/errors.ts'
 import { lookUpOffsets } from './admin-requests.ts'
 import { sumOf } from './lists.ts'
 import { logSizes } from './log-sizes.ts'
@@ -24,6 +25,10 @@ export function withPlainNumbers(settings: Settings): Settings {
       return { name, value: String(Math.round(Number(count) * unit)) }
     }
     const isDuration = name.endsWith('.ms') && /^\d+(\.\d+)?(ms|s|m|h|d)$/.test(text)
+    if (name.endsWith('.ms') && !isDuration && /^\d[\d.,]*[a-z]+$/i.test(text)) {
+      const units = 'ms, s, m, h or d, such as 7d'
+      throw invalidRequest(`Invalid value ${value!.slice(0, 100)} for ${name}; use ${units}`)
+    }
     return { name, value: isDuration ? String(Math.round(durationMs(text as '1s'))) : value }
   })
 }
@@ -62,15 +67,15 @@ async function excessOf(cluster: UserCluster, topic: string, ageMs: number, size
   const partitions = cluster.image.topics.get(topic)?.partitions.map(({ index }) => index) ?? []
   const at = Math.floor(cluster.clock.nowMs() - ageMs)
   const isAged = ageMs >= 0 && at > 0 && cluster.permissions.allows('describe', 'topic', topic)
-  const [sizes, kept] = await Promise.all([
-    logSizes(cluster, topic),
-    isAged ? lookUpOffsets(cluster, { topic, partitions, at, isReadCommitted: false }) : undefined,
-  ])
+  const lookUp = (at: number) =>
+    isAged ? lookUpOffsets(cluster, { topic, partitions, at, isReadCommitted: false }) : undefined
+  // Compaction leaves empty offsets between the log start offset and the oldest record.
+  const [sizes, oldest, kept] = await Promise.all([logSizes(cluster, topic), lookUp(0), lookUp(at)])
   const logs = partitions.map((index) => sizes.of(topic, index))
   const expired = logs.map((log, index) => {
-    const first = kept === undefined ? log?.startOffset : kept.get(index)
-    if (log === undefined || typeof first !== 'number') return null
-    return Math.max(0, (first < 0 ? log.endOffset : first) - log.startOffset)
+    const [from, to] = [oldest, kept].map((found) => (found ? found.get(index) : log?.startOffset))
+    if (log === undefined || typeof from !== 'number' || typeof to !== 'number') return null
+    return Math.max(0, (to < 0 ? log.endOffset : to) - Math.max(from, log.startOffset))
   })
   const excess = logs.map((log) => log && Math.max(0, log.sizeBytes - sizeBytes))
   return {

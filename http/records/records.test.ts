@@ -248,6 +248,28 @@ describe('http/records', () => {
     assert.deepEqual([partitionCount, records], [2, null])
   })
 
+  it('does not preview the offsets that compaction has emptied as expiring records', async () => {
+    const topic = 'compacted'
+    await create(topic)
+    await api.call('records', { topic })
+    const { log, leaderEpoch } = cluster.nodes[0]!.node.partitions.find(topic, 0)!
+    const record = { timestampMs: clock.nowMs() - 3_600_000, key: null, value: Buffer.from('v') }
+    const batch = encodeBatch([record], { baseOffset: 950, leaderEpoch })
+    log.appendAsFollower(batch, 0, batch.length)
+    await new Producer(client).send(topic, [{ value: record.value }])
+    const expiring = async (value: string) => {
+      const request = { topic, settings: [{ name: 'retention.ms', value }], dryRun: true }
+      return (await api.call('configureTopic', request)).deletion?.expiredOffsets
+    }
+    assert.deepEqual([await expiring('7d'), await expiring('30m')], [0, 1])
+  })
+
+  it('names the units of a duration that it cannot read', async () => {
+    const settings = [{ name: 'retention.ms', value: '1 week' }]
+    const changed = api.call('configureTopic', { topic: 'orders', settings })
+    await assert.rejects(changed, { status: 400, message: /1 week.*7d/ })
+  })
+
   it('rejects an oversized record in a dry run too', async () => {
     const record = { value: { encoding: 'text', data: 'x'.repeat(1_100_000) } } as const
     for (const dryRun of [true, false]) {
