@@ -19,7 +19,7 @@ import type { Log } from '../client/observe/log.ts'
 import type { Tracer } from '../client/observe/tracing.ts'
 import { isTransient } from '../client/retry.ts'
 import { AtLeastOnce, type Committer, ExactlyOnce } from './committer.ts'
-import { type Definition, startAtOf } from './definition.ts'
+import type { Definition } from './definition.ts'
 import { outageMessage, slowCommitMessage, withExplanation } from './error-messages.ts'
 import { Fetcher } from './fetcher.ts'
 import type { Queries, Remote } from './flow/queries.ts'
@@ -591,7 +591,7 @@ export class Run implements Holder {
     // Another instance discovered this new partition first.
     if (!this.#topics.knows({ topic, partition })) await this.#topics.check()
     const isAdded = this.#topics.isAdded({ topic, partition })
-    const startAt = isAdded ? 'earliest' : startAtOf(this.#app, topic)
+    const startAt = isAdded ? 'earliest' : this.#topology.startOf({ topic, partition })
     const from = offset ?? (await this.#fetcher.startOf({ topic, partition }, startAt))
     const position = { topic, partition, offset: from, ...progressIn(metadata) }
     const { facts } = this.#topics

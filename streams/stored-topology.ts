@@ -8,12 +8,12 @@ import { hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import { Producer } from '../client/producer.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../wire/errors.ts'
-import { type Definition, inputsOf } from './definition.ts'
+import { type Definition, inputsOf, startAtOf } from './definition.ts'
 import { RecordQueue } from './flow/record-queue.ts'
 import { isWatermark } from './flow/time/reports.ts'
 import { stampOf } from './flow/time/stamp-headers.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
-import type { Position } from './partition.ts'
+import type { Place, Position } from './partition.ts'
 import { committedPositions } from './predecessors.ts'
 import { TopicChangelog } from './state/changelog.ts'
 import { partitionsOfMade } from './topic-setup.ts'
@@ -21,6 +21,7 @@ import {
   checkLeftovers,
   compareTopology,
   newNamesOf,
+  type OperatorState,
   stateTopicsOf,
   type Topology,
   topologyTopicOf,
@@ -28,6 +29,7 @@ import {
 
 const KEY = 'topology'
 const REPARTITION = /-(repartition|subscription-(registration|response)-topic)$/
+const startIdOf = (topic: string): string => `${topic} start`
 
 export class StoredTopology {
   topology: Topology = {}
@@ -66,7 +68,7 @@ export class StoredTopology {
       withRecords: (isChosen) => this.#withRecords(positions, isChosen),
       hasEntries: (changelog) => this.#hasEntries(changelog),
     })
-    this.topology = next
+    this.topology = { ...next, ...(await this.#startsOf(stored, positions)) }
     this.#text = text
     // Once its topics exist, nothing else tells that an operator is new.
     const added = Object.entries(next).filter(([name, { addedCount }]) => {
@@ -75,6 +77,26 @@ export class StoredTopology {
     if (added.length === 0) return
     const unknown = Object.entries(next).filter(([name]) => newNamesOf(app, exists).includes(name))
     await this.#write({ ...stored, ...Object.fromEntries([...unknown, ...added]) })
+  }
+
+  /** Notes the partitions that begin at their end, as those that are added later must not. */
+  async #startsOf(stored: Topology, positions: readonly Position[]): Promise<Topology> {
+    const starts: Record<string, OperatorState> = {}
+    for (const topic of inputsOf(this.#app)) {
+      if (startAtOf(this.#app, topic) !== 'latest') continue
+      const hasStarted = positions.some((position) => position.topic === topic)
+      const known = hasStarted ? stored[startIdOf(topic)]?.partitionCount : undefined
+      const partitionCount = known ?? (await this.#cluster.topic(topic)).partitions.length
+      starts[startIdOf(topic)] = { form: 'a start at the end', keys: topic, partitionCount }
+    }
+    return starts
+  }
+
+  /** Returns where to begin in a partition for which the application has no offset. */
+  startOf({ topic, partition }: Place): ReturnType<typeof startAtOf> {
+    const startAt = startAtOf(this.#app, topic)
+    const isAdded = partition >= (this.topology[startIdOf(topic)]?.partitionCount ?? Infinity)
+    return startAt === 'latest' && isAdded ? 'earliest' : startAt
   }
 
   /**

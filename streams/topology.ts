@@ -20,6 +20,8 @@ export interface OperatorState {
   readonly holdsWork?: HeldWork
   /** For an operator that was added to a table with rows, how often that has happened. */
   readonly addedCount?: number
+  /** For a topic with `startAt: 'latest'`, how many partitions it had at the first start. */
+  readonly partitionCount?: number
 }
 
 /** The operators that have state or follow a table, by name. */

@@ -153,6 +153,27 @@ describe('an application', () => {
     })
   })
 
+  it('that starts at the end reads all of a partition that was added while it was stopped', async () => {
+    const latest = app('latest', (t) => t.stream(orders, { startAt: 'latest' }).to(out))
+    await Site.play('latest', async (site) => {
+      await create(site, 2)
+      await site.write('orders', rowsOf(5))
+      await site.start('a', () => latest)
+      await site.stop('a')
+      const topics = [{ name: 'orders', count: 5, assignments: null }]
+      const body = { topics, timeoutMs: 5000, validateOnly: false }
+      await site.all.ask(site.client.request(1, createPartitions, body))
+      await site.runFor(1000)
+      await site.all.ask(site.client.refresh('orders'))
+      await site.write(
+        'orders',
+        rowsOf(20).map((row) => ({ ...row, partition: row.value % 5 })),
+      )
+      await site.start('a', () => latest)
+      await assertFound(site, 20)
+    })
+  })
+
   it('logs a commit that outlasts its transaction, and gives the next one more time', async () => {
     await Site.play('slow', async (site) => {
       await create(site, 1)
