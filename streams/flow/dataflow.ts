@@ -44,12 +44,11 @@ export class Dataflow {
       for (const edge of node.inputs) this.#takers.get(edge.node)!.push({ node, edge })
       if (node.sink?.isOwn === true) this.#addWriter(node, node.sink.topic)
     }
-    // A true feedback loop has no order of its own, so its topic is read like any other input.
+    // A topic that cannot be ordered is read like that of another program.
     for (const node of this.nodes) {
       for (const topic of node.sendsTo ?? (node.sink?.isOwn === false ? [node.sink.topic] : [])) {
-        const upstream = reachable([node], (one) => this.dependencies(one))
-        const readers = this.sourcesOf(topic)
-        if (readers.length > 0 && !readers.some((one) => upstream.has(one)))
+        if (this.sourcesOf(topic).length === 0) continue
+        if (!this.isFeedback(node, topic) && !this.hasOwnTime(node, topic))
           this.#addWriter(node, topic)
       }
     }
@@ -92,6 +91,28 @@ export class Dataflow {
     return [...this.feeding(node), ...tablesOf(node)]
   }
 
+  /** Whether a writer depends on the topic that it writes. Such a loop has no order of its own. */
+  isFeedback(writer: Node, topic: string): boolean {
+    const upstream = reachable([writer], (one) => this.dependencies(one))
+    return this.sourcesOf(topic).some((reader) => upstream.has(reader))
+  }
+
+  /**
+   * Whether a stream takes its time from values that a writer has only passed on. The writer's
+   * progress is then in terms of the record timestamps, and says nothing about that time.
+   */
+  hasOwnTime(writer: Node, topic: string): boolean {
+    const readers = this.sourcesOf(topic)
+    if (!readers.some(({ source, store }) => source!.time !== undefined && !store)) return false
+    const upstream = reachable([writer], ({ inputs, source }) => {
+      const writers = this.nodes.filter((one) => source && isDeclared(one, source.topic.name))
+      return [...inputs.map((edge) => edge.node), ...writers]
+    })
+    return [...upstream].every(({ source, timing }) => {
+      return source?.time === undefined && Object.keys(timing?.outputs ?? {}).length === 0
+    })
+  }
+
   /** Whether the tasks that read a topic also feed a writer of it. */
   isCyclic(writer: Node, topic: string): boolean {
     const upstream = reachable([this.partOf(writer)], (part) => {
@@ -108,7 +129,8 @@ export class Dataflow {
       handler.kind === 'each' &&
       isRead &&
       !isDeclared(handler, topic) &&
-      !this.isCyclic(handler, topic)
+      !this.isCyclic(handler, topic) &&
+      !this.hasOwnTime(handler, topic)
     )
   }
 

@@ -32,6 +32,7 @@ import { Spill } from './time/spill.ts'
 import type { ProgressMs, WallMs } from './time/stamp.ts'
 import { withoutStamp } from './time/stamp-headers.ts'
 import { type GroupReports, notedReports } from './time/task-time.ts'
+import { logUnordered } from './time/unordered.ts'
 import { type WallClock, wallClockOf } from './time/wall-clock.ts'
 
 /** What the tasks need to know about the topics of a cluster. */
@@ -124,6 +125,8 @@ export class Tasks {
   readonly #noted = new PartitionMap<string>()
   /** The topics for which a record that came out of order has been logged. */
   readonly #behind = new Set<string>()
+  /** The operators and topics that `logUnordered` has checked. */
+  readonly #writers = new Set<string>()
   /** Some task waits for reports on the input that existed at this time. */
   #wantedMs: WallMs = -1
   readonly #slots = new Map<string, Slot>()
@@ -172,6 +175,12 @@ export class Tasks {
       },
       onLoops: (loops) => {
         for (const loop of this.learn({ loops })) this.#logLoop(loop)
+      },
+      onWriter: (writer, topic) => {
+        const { flow } = this.#plans[0]!
+        const id = `${flow.nodes.indexOf(writer)} ${topic}`
+        if (!this.#writers.has(id)) logUnordered(app, flow, { writer, topic }, log)
+        this.#writers.add(id)
       },
       activity: this.activity,
       calls: this.#calls,

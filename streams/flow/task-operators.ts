@@ -31,6 +31,8 @@ export interface OperatorsDeps {
   readonly onWanted: (seenMs: WallMs) => void
   /** Called when a handler turns out to write to an input topic. */
   readonly onLoops: (loops: readonly string[]) => void
+  /** Called when an operator is known to write to a topic. It may be called again for the same. */
+  readonly onWriter: (writer: Node, topic: string) => void
 }
 
 /** The task in which the operators run. */
@@ -226,6 +228,8 @@ export class Operators {
     const isOrdered =
       written.length > 0 || flow.takers(node).some((one) => flow.needsOrder(one.node))
     const history = this.#histories.get(node)?.history
+    const sentTo = new Set<string>()
+    if (node.sink?.isOwn === false) this.#onWriter(node, node.sink.topic)
     return {
       partition,
       undo: steps.undo,
@@ -246,10 +250,9 @@ export class Operators {
         steps.send(topic, isStamped ? this.#stamped(node, topic, placed, steps.moment) : placed)
       },
       stamped: (topic, record, moment) => {
-        if (written.includes(topic)) return this.#stamped(node, topic, record, moment)
-        if (!hasKafkaTime && flow.canLoop(node, topic))
-          this.#deps.onLoops([`${node.name} ${topic}`])
-        return record
+        if (!sentTo.has(topic)) this.#onWriter(node, topic)
+        sentTo.add(topic)
+        return written.includes(topic) ? this.#stamped(node, topic, record, moment) : record
       },
       load: (store) => loaded.get(store.name)!,
       global,
@@ -266,6 +269,13 @@ export class Operators {
       awaitRow: (waitMs) => this.#host.awaitRow(waitMs),
       ifFailed: (...recoveries) => steps.ifFailed(recoveries),
     }
+  }
+
+  #onWriter(node: Node, topic: string): void {
+    const { hasKafkaTime, onLoops, onWriter } = this.#deps
+    if (hasKafkaTime) return
+    if (this.#host.plan.flow.canLoop(node, topic)) onLoops([`${node.name} ${topic}`])
+    else onWriter(node, topic)
   }
 
   #rowOf(table: Node, key: unknown, aheadMs: number): Row {
