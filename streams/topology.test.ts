@@ -43,6 +43,26 @@ const INCOMPATIBLE: Record<string, Release> = {
       .count('n'),
   'count to countDistinct': (t, isNext) =>
     isNext ? t.stream(a).countDistinct('n', String) : t.stream(a).count('n'),
+  'reduce to count': (t, isNext) =>
+    isNext ? t.stream(a).count('n') : t.stream(a).reduce('n', (x, y) => x + y),
+  'a sum of groups to count': (t, isNext) => {
+    const groups = t.table('rows', a).groupBy('g', String, string)
+    return isNext ? groups.count('n') : groups.reduce('n', (x, y) => x + y, SUM.subtract)
+  },
+  'a handler to an aggregation': (t, isNext) =>
+    isNext ? t.stream(a).reduce('n', (x, y) => x + y) : t.each('n', a, { state: json() }, () => {}),
+  'the count of top': (t, isNext) => t.stream(a).top('n', isNext ? 5 : 3, Number),
+  'the count of the top of windows': (t, isNext) =>
+    t
+      .stream(a)
+      .window(tumbling('1h', { grace: 0 }))
+      .count('n')
+      .top('best', isNext ? 5 : 3, Number),
+  'the filter of a table to map': (t, isNext) =>
+    isNext ? t.table('rows', a).map('n', Math.abs) : t.table('rows', a).filter('n', Boolean),
+  'the time after which rows expire': (t, isNext) =>
+    t.table('rows', a).expire('n', isNext ? '1d' : '1m'),
+  'what distinct compares': (t, isNext) => t.stream(a).distinct('n', isNext ? { by: Number } : {}),
   'the grace of a countDistinct': (t, isNext) =>
     t
       .stream(a)
@@ -65,6 +85,21 @@ describe('streams/topology', () => {
       await assert.rejects(d.upgrade(version(true)), /new name/)
     })
   }
+
+  it('applies a change of within to the records that distinct remembers', async () => {
+    const version = (options: { within?: number }) =>
+      app('shop', (t) => t.stream(a).distinct('n', options).to(out))
+    for (const before of [{}, { within: 10 }, { within: 1000 }]) {
+      const d = driver(version(before))
+      await d.send(a, 'k', 0, { timestampMs: 0 })
+      await d.upgrade(version({ within: 100 }))
+      for (const ms of [50, 100, 150]) await d.send(a, 'k', ms, { timestampMs: ms })
+      assert.deepEqual(
+        d.read(out).map(({ value }) => value),
+        [0, 100],
+      )
+    }
+  })
 
   it('builds an added groupBy from a table whose changes are still waiting', async () => {
     const version = (isNext: boolean) =>

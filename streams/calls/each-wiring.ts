@@ -89,6 +89,7 @@ export function addEach(
   if (codec === undefined) wiring.claim(name)
   const state = codec && {
     ...wiring.store(name, key!, codec),
+    form: 'the state of a handler',
     ...(ttlMs !== undefined && { dueMsOf: (kept: Kept) => kept.timestampMs + ttlMs }),
   }
   const timers =

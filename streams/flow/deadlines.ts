@@ -13,9 +13,12 @@ import { RESULTS_PER_STEP } from './window-clock.ts'
 
 const NEVER = Number.MAX_SAFE_INTEGER
 
-/** Returns the definition of a store whose values are deadlines. */
-export function withDeadlines(store: Store): Store {
-  return { ...store, isPlaced: false, dueMsOf: ({ value }) => Number(value) }
+/**
+ * Returns the definition of a store whose entries have deadlines. These are computed from the
+ * entries' timestamps, so that a release can change them.
+ */
+export function withDeadlines(store: Store, untilMs: (timestampMs: number) => number): Store {
+  return { ...store, isPlaced: false, dueMsOf: ({ timestampMs }) => untilMs(timestampMs) }
 }
 
 class Deadlines implements Keeper {
@@ -23,24 +26,27 @@ class Deadlines implements Keeper {
   /** Holds `deadline id` for each entry that has a deadline. */
   readonly #index: KeyIndex
   readonly #onDue: (id: string, dueMs: number) => void
+  readonly #dueMsOf: Store['dueMsOf']
 
   constructor(task: TaskContext, store: Store, onDue: (id: string, dueMs: number) => void) {
     const { committed, index = new SortedKeys() } = task.load(store)
     this.cells = new Cells(store, committed, task.undo)
     this.#index = new KeyIndex(task.undo, index)
     this.#onDue = onDue
+    this.#dueMsOf = store.dueMsOf
   }
 
   get(id: string): number | undefined {
-    return this.cells.at(id, undefined, false).value as number | undefined
+    const { value, timestampMs } = this.cells.at(id, undefined, false)
+    return value === undefined ? undefined : (this.#dueMsOf?.({ value: '', timestampMs }) ?? NEVER)
   }
 
   set(id: string, dueMs: number | undefined, timestampMs: number): void {
-    const cell = this.cells.at(id, undefined, false)
-    if (cell.value === dueMs) return
-    if (cell.value !== undefined) this.#index.delete(dueText(cell.value as number) + id)
+    const beforeMs = this.get(id)
+    if (beforeMs === dueMs) return
+    if (beforeMs !== undefined) this.#index.delete(dueText(beforeMs) + id)
     if (dueMs !== undefined && dueMs !== NEVER) this.#index.add(dueText(dueMs) + id)
-    this.cells.set(cell, dueMs, timestampMs)
+    this.cells.set(this.cells.at(id, undefined, false), dueMs, timestampMs)
   }
 
   dueMs(): number {
@@ -113,7 +119,9 @@ function textOfIdentity(identity: unknown, name: string): string {
     if (one instanceof Map || one instanceof Set) {
       throw new UserError(`${name} compares values as JSON, which a Map or a Set does not have`)
     }
-    return typeof one === 'bigint' ? `${one}n` : one
+    if (typeof one === 'bigint') return `${one}n`
+    if (typeof one !== 'object' || one === null || Array.isArray(one)) return one
+    return Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1)))
   })
   return Buffer.from(json).toString('latin1')
 }

@@ -46,7 +46,7 @@ export function derivedTables(wiring: Wiring, table: Node) {
     return wiring.add(Object.assign(node, { follows }, more))
   }
   const mapped = (kind: string, name: string, change: Change, codec: Codec<unknown>) => {
-    const store = storeOf(name, codec)
+    const store = { ...storeOf(name, codec), detail: `of ${kind}` }
     const check = checkOf(wiring, store)
     const compute: Compute = (after, key) =>
       after === undefined ? after : check(change(after, key), key)
@@ -80,16 +80,14 @@ export function derivedTables(wiring: Wiring, table: Node) {
     map: (name: string, change: Change, codec = wiring.json) =>
       mapped('table map', name, change, codec),
     expire: (name: string, ttl: Duration) => {
-      const deadlines = withDeadlines({
-        ...storeOf(`${name}-expiry`, wiring.json),
-        form: 'the keys of expiry',
-      })
+      const ttlMs = Math.ceil(durationMs(ttl))
+      const keys = { ...storeOf(`${name}-expiry`, wiring.json), form: 'the keys of expiry' }
+      const deadlines = withDeadlines(keys, (changedMs) => changedMs + ttlMs)
+      const store = { ...storeOf(name, own.value), detail: `whose rows expire after ${ttlMs} ms` }
       const changes = changesOf(table)
-      const node = add(expiry(changes, deadlines, Math.ceil(durationMs(ttl))))
+      const node = add(expiry(changes, deadlines, ttlMs))
       const inputs = ['results', 'expired'].map((port) => ({ ...changes, node, port }))
-      return wiring.table(
-        wiring.add(derived('expire', inputs, storeOf(name, own.value), (after) => after)),
-      )
+      return wiring.table(wiring.add(derived('expire', inputs, store, (after) => after)))
     },
     join: joined('join'),
     leftJoin: joined('leftJoin'),

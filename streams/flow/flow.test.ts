@@ -127,7 +127,7 @@ describe('operators', () => {
     const kept = app('kept', (t) => {
       t.stream(names).reduce('last', (_, value) => value, string)
     })
-    const changed = app('kept', (t) => ({ last: t.stream(numbers).count('last') }))
+    const changed = app('kept', (t) => ({ last: t.stream(numbers).reduce('last', (_, n) => n) }))
     const d = driver(kept, { partitions: 1 })
     await d.send(names, 'n', 'plain text')
     const after = await d.upgrade(changed)

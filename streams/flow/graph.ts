@@ -31,6 +31,8 @@ export interface Edge {
   readonly serial?: number
   /** Whether the output has the updates of a table. */
   readonly isUpdates?: boolean
+  /** Whether the program has asked for only the last update of each commit. */
+  readonly isPerCommit?: boolean
   /** The codecs of the records, where they are known. */
   readonly key?: Codec<unknown> | undefined
   readonly value?: Codec<unknown> | undefined

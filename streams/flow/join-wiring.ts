@@ -12,7 +12,7 @@ import {
 } from './foreign-key-join.ts'
 import { responseCodec, subscriptionCodec } from './foreign-key-messages.ts'
 import type { Edge, Node } from './graph.ts'
-import { map } from './operators.ts'
+import { map, synchronous } from './operators.ts'
 import type { Store } from './store.ts'
 import {
   bufferSpanOf,
@@ -76,7 +76,7 @@ const resultsOf = (node: Node): Edge => ({ node, port: 'results' })
 /** Returns a function that passes a value through, or throws if the store cannot hold it. */
 export function checkOf(wiring: Wiring, { name, value: codec }: Store): KeyOf {
   const { add } = wiring.guarded(name, { init: () => undefined, add: (_, value) => value }, codec)
-  return (value, key) => add(undefined, value, key)
+  return (value, key) => add(undefined, synchronous(value, name), key)
 }
 
 /** Returns the join methods of a stream. */
@@ -158,7 +158,8 @@ export function tableOperators(wiring: Wiring, table: Node) {
       from = resultsOf(wiring.add(Object.assign(skipFailedRows(from, store, value), { holdsWork })))
     }
     const sum = (storeName: string, fold: GroupFold, codec = wiring.json) => {
-      const store = wiring.store(storeName, key, codec)
+      const own = wiring.store(storeName, key, codec)
+      const store = fold === COUNT ? { ...own, detail: 'of counts' } : own
       const guarded = wiring.guarded(storeName, foldOfChanges(fold), codec)
       return wiring.table(wiring.add(aggregate(from, store, guarded, true)))
     }

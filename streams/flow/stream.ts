@@ -342,14 +342,18 @@ export interface SessionStream<K, V> {
 }
 
 export interface UpdatesOptions {
-  /** 'record' emits every update, and 'commit' only the last one of each row before a commit. */
+  /**
+   * 'record' emits every update, and 'commit' only the last one of each row before a commit, unless
+   * an operator with state follows. The default is 'commit' if the updates are only mapped and
+   * written, and otherwise 'record'.
+   */
   readonly every?: 'commit' | 'record'
 }
 
 /** A table that holds the latest value for each key, like a KTable. */
 export interface Table<K, V> {
   readonly name: string
-  /** The stream of updates. Those that only leave the application are combined at each commit. */
+  /** The stream of updates. Those that are only mapped and written are combined at each commit. */
   updates(options?: UpdatesOptions): Stream<K, V | null>
   /**
    * Groups the rows by another key, for aggregation. A row with a null or undefined key is in no
@@ -405,7 +409,7 @@ type TableJoin<K, V, NoLeft, NoRight> = <W, R>(
 
 interface Windows<K, V, A, U> {
   readonly name: string
-  /** The stream of intermediate results: the last update of each window and key before a commit. */
+  /** The stream of intermediate results, which are combined like the updates of a table. */
   updates(options?: UpdatesOptions): Stream<Windowed<K>, U>
   /** Emits each result once, when its window closes. */
   final(): Stream<Windowed<K>, A>
@@ -458,8 +462,6 @@ export class Flow {
   readonly globals: Store[] = []
   readonly guards = new Map<string, ValueGuard>()
   readonly #names = new Set<string>()
-  /** The nodes of the tables, windowed or not. */
-  readonly #tables = new Set<Node>()
   #streamCount = 0
   readonly #streams = new Map<string, { topic: Topic<unknown, unknown>; stream: AnyStream }>()
 
@@ -571,8 +573,18 @@ export class Flow {
 
   /** `value` is undefined for values computed by a user function, which are written as JSON. */
   #streamOf(node: Node, key: AnyCodec | undefined, value?: AnyCodec, port = 'results'): AnyStream {
-    const isUpdates = this.#tables.has(node)
-    const from: Edge = { node, port, serial: this.#streamCount++, isUpdates, key, value }
+    return this.#streamFrom({ node, port, key, value })
+  }
+
+  #updatesOf(node: Node, key: AnyCodec, value: AnyCodec, options: UpdatesOptions = {}): AnyStream {
+    const isPerCommit = options.every === 'commit'
+    const port = portOf(options)
+    return this.#streamFrom({ node, port, key, value, isUpdates: true, isPerCommit })
+  }
+
+  #streamFrom(output: Edge): AnyStream {
+    const from: Edge = { ...output, serial: this.#streamCount++ }
+    const { key, value } = from
     const next = (made: Node) => this.#streamOf(this.#add(made), key)
     const same = (made: Node) => this.#streamOf(this.#add(made), key, value)
     const joinWith =
@@ -623,8 +635,9 @@ export class Flow {
   /** Builds the operators that keep state for each key. */
   #byKey(from: Edge) {
     const sumsOf = (input: Edge, detail: Detail = {}) => {
-      return this.#sums((name, fold, codec) => {
-        const store = { ...this.#store('table', name, keyOf(from, name), codec), ...detail }
+      return this.#sums((name, fold, codec, meaning) => {
+        const own = this.#store('table', name, keyOf(from, name), codec)
+        const store = { ...own, ...meaning, ...detail }
         return this.#tableOf(this.#addSum(aggregate(input, store, fold), fold), store.key, codec)
       }, from.value)
     }
@@ -666,17 +679,17 @@ export class Flow {
     const own = {
       ...this.#store('table', name, keyOf(from, name), plainJson),
       isPlaced: false,
-      form: 'the keys of distinct',
+      form: `the keys of distinct${options.by === undefined ? '' : ' with the results of by'}`,
     }
-    const store = options.untilMs === undefined ? own : withDeadlines(own)
+    const store = options.untilMs === undefined ? own : withDeadlines(own, options.untilMs)
     const node = this.#add(distinct(from, store, options))
     return { node, port: 'results', key: from.key, value: from.value }
   }
 
   #windowed(from: Edge, windows: AnyWindows, detail: Detail = {}) {
-    return this.#sums((name, fold, codec): object => {
+    return this.#sums((name, fold, codec, meaning): object => {
       const own = this.#store('table', name, keyOf(from, name), codec)
-      const store = { ...own, ...spanOf(windows), ...detail }
+      const store = { ...own, ...spanOf(windows), ...meaning, ...detail }
       const made =
         windows.kind === 'time'
           ? aggregateTimeWindows(from, store, windows, fold)
@@ -721,9 +734,12 @@ export class Flow {
   }
 
   /** Builds `count`, `reduce` and `aggregate`, which differ in their initial value. */
-  #sums<T>(make: (name: string, fold: SessionFold, codec: AnyCodec) => T, value?: AnyCodec) {
+  #sums<T>(
+    make: (name: string, fold: SessionFold, codec: AnyCodec, meaning?: Detail) => T,
+    value?: AnyCodec,
+  ) {
     return {
-      count: (name: string) => make(name, COUNT, plainJson),
+      count: (name: string) => make(name, COUNT, plainJson, { detail: 'of counts' }),
       reduce: (name: string, add: Join, codec = value ?? plainJson) => {
         const join: Join = (a, b, key) => (a === undefined ? b : add(a, b, key))
         const fold = { init: () => undefined, add: join, merge: join }
@@ -734,7 +750,8 @@ export class Flow {
       },
       top: (name: string, count: number, score: Score, item = value ?? plainJson) => {
         const codec = listCodec(item)
-        return make(name, this.#guarded(name, topFold(name, count, score), codec), codec)
+        const fold = this.#guarded(name, topFold(name, count, score), codec)
+        return make(name, fold, codec, { detail: `of the top ${count}` })
       },
     }
   }
@@ -744,11 +761,10 @@ export class Flow {
       name: node.store!.name,
       ...tableOperators(this.wiring, node),
       ...derivedTables(this.wiring, node),
-      updates: (options?: UpdatesOptions) => this.#streamOf(node, key, value, portOf(options)),
+      updates: (options?: UpdatesOptions) => this.#updatesOf(node, key, value, options),
     }
     edges.set(table, { node, port: 'results' })
     kept.add(table)
-    this.#tables.add(node)
     return table as unknown as Table<unknown, unknown>
   }
 
@@ -756,7 +772,7 @@ export class Flow {
     const windowed = windowedKeys(key)
     const windows = {
       name: node.store!.name,
-      updates: (options?: UpdatesOptions) => this.#streamOf(node, windowed, value, portOf(options)),
+      updates: (options?: UpdatesOptions) => this.#updatesOf(node, windowed, value, options),
       final: () => this.#streamOf(node, windowed, value, 'final'),
       late: () => this.#streamOf(node, key, undefined, 'late'),
       top: (name: string, count: number, score: Score) => {
@@ -781,7 +797,6 @@ export class Flow {
     }
     edges.set(windows, { node, port: 'results' })
     kept.add(windows)
-    this.#tables.add(node)
     return windows
   }
 
@@ -838,7 +853,7 @@ function keyOf({ key }: Edge, name: string): AnyCodec {
   throw new UserError(`${name} aggregates by key, but its input topic has no key codec`)
 }
 
-function portOf(options: UpdatesOptions = {}): string {
+function portOf(options: UpdatesOptions): string {
   noteOptions('updates()', options, { every: true })
   const { every = 'commit' } = options
   if (every === 'record') return EVERY_UPDATE

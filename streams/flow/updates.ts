@@ -1,19 +1,27 @@
 /** Delivers the updates of a table to downstream operators. */
 import type { Change } from './cells.ts'
-import type { Dataflow } from './dataflow.ts'
-import type { Forward, Outputs, TaskContext } from './graph.ts'
+import { type Dataflow, memoized } from './dataflow.ts'
+import type { Forward, Node, Outputs, TaskContext } from './graph.ts'
 
 /** The output with every update. The output 'results' has the last one before each commit. */
 export const EVERY_UPDATE = 'every update'
+
+/** The operators that have one result for each record, so that the last update stays the last. */
+const ONE_TO_ONE = new Set(['map', 'mapAsync', 'merge', 'ordered', 'sink', 'to'])
 
 /**
  * Connects the operators that depend on what they receive to every update, because the updates that
  * a commit leaves out depend on timing.
  */
 export function keepEveryUpdate(flow: Dataflow): void {
-  for (const node of flow.nodes.filter(flow.needsOrder)) {
+  const selects: (node: Node) => boolean = memoized((node) => {
+    return !ONE_TO_ONE.has(node.kind) || flow.takers(node).some((taker) => selects(taker.node))
+  })
+  for (const node of flow.nodes) {
     const inputs = node.inputs.map((edge) => {
-      return edge.port === 'results' && edge.isUpdates ? { ...edge, port: EVERY_UPDATE } : edge
+      if (edge.port !== 'results' || edge.isUpdates !== true) return edge
+      const needsAll = flow.needsOrder(node) || (edge.isPerCommit !== true && selects(node))
+      return needsAll ? { ...edge, port: EVERY_UPDATE } : edge
     })
     Object.assign(node, { inputs })
   }

@@ -1,6 +1,15 @@
 /** Programs that combine operators, and that once gave other results on a backlog than live. */
 import assert from 'node:assert/strict'
-import { app, type Builder, hopping, json, string, topic, tumbling } from '../../app.ts'
+import {
+  app,
+  type Builder,
+  hopping,
+  json,
+  type Stream,
+  string,
+  topic,
+  tumbling,
+} from '../../app.ts'
 import { type Driver, driver } from '../../testing/driver.ts'
 
 const numbers = (name: string) => topic(name, { key: string, value: json<number>() })
@@ -21,6 +30,102 @@ async function resultsOf(build: (t: Builder) => unknown, write: (d: Driver) => P
   assert.deepEqual(again, found)
   return found!
 }
+
+describe('the updates of a table', () => {
+  const isThird = (count: number | null): boolean => count === 3
+  const write = async (d: Driver) => {
+    for (const value of upTo(5)) await d.send(orders, 'k', value)
+  }
+  const SELECTING: Record<string, (counts: Stream<string, number | null>) => typeof counts> = {
+    filter: (counts) => counts.filter(isThird),
+    'map and filter': (counts) => counts.map((count) => count).filter(isThird),
+    'mapAsync and filter': (counts) => counts.mapAsync('call', (count) => count).filter(isThird),
+    flatMap: (counts) => counts.flatMap((count) => [count].filter(isThird)),
+    split: (counts) => counts.split({ third: isThird }).third,
+    'a handler': (counts) =>
+      counts.each('alert', { emits: json<number | null>() }, (count, { emit }) => {
+        if (isThird(count)) emit(count)
+      }),
+  }
+  for (const [name, select] of Object.entries(SELECTING)) {
+    it(`all reach ${name}, so that a backlog misses no threshold`, async () => {
+      const build = (t: Builder) => select(t.stream(orders).count('n').updates()).to(out)
+      assert.deepEqual(await resultsOf(build, write), ['3'])
+    })
+  }
+
+  it('are combined at a commit if nothing selects among them, or on request', async () => {
+    const d = driver(app('shop', (t) => t.stream(numbers('nothing')).to(out)))
+    await write(d)
+    const build = (t: Builder) => {
+      const counts = t.stream(orders).count('n')
+      counts.updates().map(Number).to(out)
+      counts.updates({ every: 'commit' }).filter(Boolean).to(out)
+    }
+    assert.deepEqual(values((await d.upgrade(app('shop', build))).read(out)), [5, 5])
+  })
+})
+
+describe('a topic that the application writes and reads', () => {
+  const copies = numbers('copies')
+  const copy = (t: Builder, sendsTo: (typeof copies)[] = []) =>
+    t.each('copy', orders, { sendsTo }, (value, { key, send }) => send(copies, key, value))
+  const WRITERS: Record<string, (t: Builder) => unknown> = {
+    to: (t) => t.stream(orders).to(copies),
+    'a declared send': (t) => copy(t, [copies]),
+    'an undeclared send': copy,
+  }
+  for (const [name, write] of Object.entries(WRITERS)) {
+    it(`has its own time if only its reader takes that from the values, after ${name}`, async () => {
+      const found = await resultsOf(
+        (t) => {
+          write(t)
+          const windows = t.stream(copies, { time: Number }).window(tumbling(10, { grace: 0 }))
+          windows.count('n').final().to(out, String)
+        },
+        async (d) => {
+          for (const ms of [1, 2, 3, 20]) await d.send(orders, 'k', ms, { timestampMs: 1000 + ms })
+        },
+      )
+      assert.deepEqual(found, ['3'])
+    })
+  }
+
+  const UNORDERED = 'streams.unordered_topic'
+  const PROGRAMS: Record<string, [events: string[], build: (t: Builder) => unknown]> = {
+    'has its own time': [[UNORDERED], (t) => [copy(t), t.stream(copies, { time: Number })]],
+    'is a global table': [
+      [UNORDERED],
+      (t) => [t.stream(orders).to(copies), t.table('rows', copies, { global: true })],
+    ],
+    'is a table that its writer looks up': [
+      [UNORDERED],
+      (t) => t.stream(orders).leftLookup(t.table('rows', copies), Number).to(copies),
+    ],
+    'is read by the task of an undeclared sender': [
+      ['streams.undeclared_send'],
+      (t) => [copy(t), t.stream(orders).merge(t.stream(copies)).count('n')],
+    ],
+    'is a retry loop': [
+      [],
+      (t) => t.stream(orders).merge(t.stream(copies)).filter(Number.isNaN).to(copies),
+    ],
+    'has the time of its writer': [
+      [],
+      (t) => [t.stream(copies, { time: Number }), t.stream(orders, { time: Number }).to(copies)],
+    ],
+  }
+  for (const [name, [events, build]] of Object.entries(PROGRAMS)) {
+    it(`is ${events.length > 0 ? 'reported once' : 'not reported'} if it ${name}`, async () => {
+      const d = driver(app('shop', (t) => void build(t)))
+      for (const key of 'abcd') await d.send(orders, key, 1)
+      assert.deepEqual(
+        d.logFields.map(({ event }) => event),
+        events,
+      )
+    })
+  }
+})
 
 describe('one rule of time', () => {
   it('lets a stream look up the result of a foreign-key join', async () => {
