@@ -153,7 +153,7 @@ describe('an application', () => {
     })
   })
 
-  it('that starts at the end reads all of a partition that was added while it was stopped', async () => {
+  it('that starts at the end reads all of a partition added while it was stopped', async () => {
     const latest = app('latest', (t) => t.stream(orders, { startAt: 'latest' }).to(out))
     await Site.play('latest', async (site) => {
       await create(site, 2)

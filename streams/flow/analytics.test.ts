@@ -59,7 +59,7 @@ describe('top', () => {
 
 describe('countDistinct', () => {
   it('ignores the order of properties', async () => {
-    const by = (n: number) => [n === 1 ? { x: 1, y: new Date(0) } : { y: new Date(0), x: n % 2 }]
+    const by = (n: number) => [n === 1 ? { x: 1, y: [0] } : { y: [0], x: n % 2 }]
     const d = driver(app('shop', (t) => ({ n: t.stream(numbers).countDistinct('n', by) })))
     for (const value of [1, 2, 3]) await d.send(numbers, 'k', value)
     assert.equal(await d.stores.n.get('k'), 2)

@@ -76,7 +76,7 @@ describe('a topic that the application writes and reads', () => {
     'an undeclared send': copy,
   }
   for (const [name, write] of Object.entries(WRITERS)) {
-    it(`has its own time if only its reader takes that from the values, after ${name}`, async () => {
+    it(`has its own time if only its reader sets time, after ${name}`, async () => {
       const found = await resultsOf(
         (t) => {
           write(t)
