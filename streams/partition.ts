@@ -30,6 +30,8 @@ export interface Notes {
   readonly loggedAs?: string
   /** The handlers that are known to write to input topics, as `HANDLER TOPIC`. */
   readonly loops?: readonly string[]
+  /** The operators that releases have added to tables, and that the committer's program has. */
+  readonly followers?: readonly string[] | undefined
   /** The task's encoded reports for the input topics that it writes to, one for each lane. */
   readonly reports?: string
   /** While the partition's next record waits, the time of a later record that it already has. */

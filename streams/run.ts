@@ -552,7 +552,7 @@ export class Run implements Holder {
     this.#tickets.delete(keyOf(found))
     this.#tasks.open(position, stores)
     this.#know(position, found.offset)
-    this.#unclaimed.push(position)
+    this.#unclaimed.push(this.#topology.noted(position))
     this.#onOpened?.()
     this.#scheduleCommit()
   }
@@ -602,6 +602,7 @@ export class Run implements Holder {
       log: this.#options.log,
       waiter: this.#tasks.waiter,
       topologyKeys: () => this.#topology.read(),
+      onBuilt: (name) => this.#topology.checkFollowed(name, position),
       isCompacted: (name) => facts.isCompacted(name),
       isEmpty: async (source, at) => isEmpty(await this.#changelog(source, at)),
     }
@@ -737,7 +738,7 @@ export class Run implements Holder {
     const batch = this.#tasks.take()
     const made = new Set(batch?.positions.map(keyOf))
     const positions = this.#tasks.partitions
-      .map(({ committed }) => committed)
+      .map(({ committed }) => this.#topology.noted(committed))
       .filter((place) => {
         return made.has(keyOf(place)) || place.offset !== this.#groupOffsets.get(keyOf(place))
       })

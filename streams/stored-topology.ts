@@ -18,8 +18,10 @@ import { committedPositions } from './predecessors.ts'
 import { TopicChangelog } from './state/changelog.ts'
 import { partitionsOfMade } from './topic-setup.ts'
 import {
+  addedFollowersOf,
   checkLeftovers,
   compareTopology,
+  missedChanges,
   newNamesOf,
   type OperatorState,
   stateTopicsOf,
@@ -39,6 +41,7 @@ export class StoredTopology {
   readonly #topic: string
   /** The description as it is stored. */
   #text: string | undefined
+  #followers: readonly string[] = []
 
   constructor(cluster: Cluster, app: Definition, log: Log) {
     this.#cluster = cluster
@@ -70,6 +73,7 @@ export class StoredTopology {
     })
     this.topology = { ...next, ...(await this.#startsOf(stored, positions)) }
     this.#text = text
+    this.#followers = addedFollowersOf(app, next)
     // Once its topics exist, nothing else tells that an operator is new.
     const added = Object.entries(next).filter(([name, { addedCount }]) => {
       return addedCount !== undefined && addedCount !== stored[name]?.addedCount
@@ -97,6 +101,20 @@ export class StoredTopology {
     const startAt = startAtOf(this.#app, topic)
     const isAdded = partition >= (this.topology[startIdOf(topic)]?.partitionCount ?? Infinity)
     return startAt === 'latest' && isAdded ? 'earliest' : startAt
+  }
+
+  /** Returns a position as this program commits it. */
+  noted(position: Position): Position {
+    return { ...position, followers: this.#followers.length > 0 ? this.#followers : undefined }
+  }
+
+  /**
+   * Throws UserError if a program without an operator has had a partition since the operator was
+   * built. A process that was started before the operator was added does not store a description.
+   */
+  checkFollowed(name: string, { topic, partition, timeMs, followers = [] }: Position): void {
+    if (timeMs === undefined || followers.includes(name)) return
+    throw missedChanges(name, `while a process without it was reading ${topic}-${partition}`)
   }
 
   /**

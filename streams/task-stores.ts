@@ -22,6 +22,8 @@ export interface StoreAccess {
   readonly waiter: SchemaWaiter
   /** Returns the keys of the committed records in the topic of the topology. */
   topologyKeys(): Promise<{ has(key: string): boolean }>
+  /** Called for an added operator that has already received the rows of its table. */
+  onBuilt?(name: string): void
 }
 
 /**
@@ -67,6 +69,7 @@ async function backfillOf(
   if (added.length === 0) return undefined
   const built = await access.topologyKeys()
   const takers = added.flatMap(({ node, key }) => {
+    if (built.has(key)) access.onBuilt?.(node.follows!.name)
     const record = { key: Buffer.from(key), value: Buffer.alloc(0), partition: 0 }
     return built.has(key) ? [] : [{ node, note: { topic: topologyTopicOf(app.name), record } }]
   })

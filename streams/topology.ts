@@ -130,6 +130,19 @@ export function followerIn(
   return follows && topology[store === undefined ? inputIdOf(follows.name) : follows.name]
 }
 
+/** Returns the names of the program's operators that were added to a table with rows. */
+export function addedFollowersOf({ parts }: Definition, topology: Topology): string[] {
+  const nodes = parts.flatMap((part) => part.nodes)
+  return nodes.flatMap((node) => (followerIn(topology, node)?.addedCount ? node.follows!.name : []))
+}
+
+export function missedChanges(name: string, when: string): UserError {
+  return new UserError(
+    `${name} has missed the changes of its table ${when}; ` +
+      'give it and its aggregations new names, so that they are built from the current rows',
+  )
+}
+
 function checkSame(
   app: string,
   name: string,
@@ -145,10 +158,7 @@ function checkSame(
     )
   }
   if (before.isRemoved && node.follows !== undefined) {
-    throw new UserError(
-      `${name} has missed the changes of its table since a release of ${app} removed it; ` +
-        'give it and its aggregations new names, so that they are built from the current rows',
-    )
+    throw missedChanges(name, `since a release of ${app} removed it`)
   }
   if (node.store?.isCopy === true || node.pending !== undefined) return
   const fields = { event: 'streams.state_reused', operator: name }

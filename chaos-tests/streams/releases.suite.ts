@@ -69,6 +69,42 @@ describe('a release', () => {
     })
   })
 
+  for (const isWithdrawn of [false, true]) {
+    const outcome = isWithdrawn ? 'stops if the old one has had its rows since' : 'can take over'
+    it(`that adds an operator to a table beside a running process ${outcome}`, async () => {
+      await Site.play('canary', async (site) => {
+        const plain = () => app('shop', (t) => t.table('rows', orders))
+        const mapped = () => app('shop', (t) => ({ n: t.table('rows', orders).map('n', Number) }))
+        await site.create('orders', 4)
+        await site.write(
+          'orders',
+          rowsOf(20, () => 1),
+        )
+        await site.start('a', plain)
+        await site.runFor(2000)
+        await site.start('b', mapped)
+        await site.runFor(2000)
+        await site.stop(isWithdrawn ? 'b' : 'a')
+        await site.write(
+          'orders',
+          rowsOf(20, () => 2),
+        )
+        await site.runFor(2000)
+        await site.stop(isWithdrawn ? 'a' : 'b')
+        const next = mapped()
+        if (isWithdrawn) {
+          await assert.rejects(
+            site.start('c', () => next),
+            /n has missed the changes/,
+          )
+          return site.kill('c')
+        }
+        const { n } = (await site.start('c', () => next)).queries.storesOf(next.made)
+        for (const { key } of rowsOf(20)) assert.equal(await n.get(key), 2)
+      })
+    })
+  }
+
   it('that groups a compacted table counts its rows once, on any machine', async () => {
     await Site.play('backfill', async (site) => {
       const plain = app('shop', (t) => t.table('rows', orders))
