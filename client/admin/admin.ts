@@ -1,6 +1,6 @@
 /** Implements `client.admin`: it validates arguments, and calls the operations of this folder. */
 
-import { UserError } from '../../base/errors.ts'
+import { messageOf, UserError } from '../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
 import type { Random } from '../../base/random.ts'
 import {
@@ -16,8 +16,8 @@ import {
 } from '../../security/acls.ts'
 import { TOPIC_ALREADY_EXISTS, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
-import { hasCode } from '../errors.ts'
-import { between, list, oneOf, placeOf, text } from '../options/values.ts'
+import { ClientError, hasCode } from '../errors.ts'
+import { between, checkFlags, list, oneOf, placeOf, text } from '../options/values.ts'
 import { addAcls, findAcls, removeAcls } from './acls.ts'
 import { createBackup, listBackups, restoreBackup, verifyBackup } from './backups.ts'
 import { alterConfigs, readConfigs } from './configs.ts'
@@ -43,6 +43,7 @@ import { abortTransaction, describeTransaction, transactionsOfNode } from './tra
 import type {
   Acl,
   Admin,
+  ConfigChanges,
   ConfigResource,
   CreateTopicsOptions,
   HangingFilter,
@@ -127,6 +128,7 @@ function topicMethods(requests: AdminRequests) {
     createTopics: (topics, options = {}) => createTopics(requests, topics, options),
     async deleteTopics(topics, options = {}) {
       checkOptionNames('deleteTopics()', options, { ifExists: true })
+      checkFlags(options, 'ifExists')
       for (const name of list('topics', topics).map(nameOf)) {
         await deleteTopic(requests, name).catch((error) => {
           if (!options.ifExists || !hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION])) throw error
@@ -171,8 +173,11 @@ function groupMethods(requests: AdminRequests) {
 function settingMethods(requests: AdminRequests) {
   return {
     describeConfigs: async (resource) =>
-      Object.fromEntries(await readConfigs(requests, checked(resource))),
-    alterConfigs: async (resource, changes) => alterConfigs(requests, checked(resource), changes),
+      Object.fromEntries(await readConfigs(requests, await resourceOf(requests, resource))),
+    async alterConfigs(resource, changes) {
+      checkConfigs(changes, true)
+      await alterConfigs(requests, await resourceOf(requests, resource), changes)
+    },
     async listAcls(filter = {}) {
       return (await findAcls(requests, [filterOf(filter)])).map(aclWords) as Required<Acl>[]
     },
@@ -224,11 +229,13 @@ function backupMethods(requests: AdminRequests) {
     listBackups: () => listBackups(requests),
     async createBackup(options = {}) {
       checkOptionNames('createBackup()', options, { full: true, onProgress: true })
+      checkFlags(options, 'full')
       return createBackup(requests, options)
     },
     async restoreBackup(options = {}) {
       const names = { id: true, topics: true, dryRun: true, onProgress: true } as const
       checkOptionNames('restoreBackup()', options, names)
+      checkFlags(options, 'dryRun')
       if (options.id !== undefined) text('id', options.id)
       const topics = options.topics === undefined ? undefined : list('topics', options.topics)
       return restoreBackup(requests, { ...options, topics: topics?.map(nameOf) })
@@ -268,6 +275,8 @@ async function createTopics(
   options: CreateTopicsOptions,
 ): Promise<string[]> {
   checkOptionNames('createTopics()', options, CREATE_OPTIONS)
+  checkFlags(options, 'ifNotExists')
+  checkConfigs(options.configs ?? {}, false)
   const { ifNotExists, ...shape } = options
   if (shape.partitions !== undefined) between('partitions', shape.partitions, 1)
   if (shape.replicationFactor !== undefined)
@@ -294,6 +303,7 @@ async function resetOffsets(
   options: ResetOptions,
 ): Promise<OffsetChange[]> {
   checkOptionNames('resetOffsets()', options, RESET_OPTIONS)
+  checkFlags(options, 'dryRun')
   const { to, topic, partitions, dryRun } = options
   if (partitions !== undefined && topic === undefined)
     throw new UserError('partitions requires topic')
@@ -324,11 +334,35 @@ function nameOf(topic: TopicName): string {
   return text('a topic name', typeof topic === 'object' ? topic?.name : topic)
 }
 
-function checked(resource: ConfigResource): ConfigResource {
+function checkConfigs(configs: ConfigChanges, allowsNull: boolean): void {
+  if (typeof configs !== 'object' || configs === null || Symbol.iterator in configs)
+    throw new UserError("the settings must be an object such as { 'retention.ms': 60000 }")
+  for (const [name, value] of Object.entries(configs)) {
+    // An array of strings is written as a list with commas.
+    if (['string', 'number', 'boolean'].includes(typeof value) || Array.isArray(value)) continue
+    if (value === null && allowsNull) continue
+    throw new UserError(`${name} must be a string, a number or a boolean, not ${messageOf(value)}`)
+  }
+}
+
+/** A request to a broker that is not in the cluster would be retried like an outage. */
+async function liveBroker(requests: AdminRequests, id: number): Promise<number> {
+  const { brokers } = await requests.retried(() => readMetadata(requests, []))
+  const ids = brokers.map(({ nodeId }) => nodeId).sort((a, b) => a - b)
+  if (ids.includes(id)) return id
+  const message = `broker ${id} does not exist or is down; the live brokers are ${ids.join(', ')}`
+  throw new ClientError('unreachable', message, { isFinal: true })
+}
+
+async function resourceOf(
+  requests: AdminRequests,
+  resource: ConfigResource,
+): Promise<ConfigResource> {
   checkOptionNames('a resource', resource, { topic: true, group: true, broker: true })
   if (Object.keys(resource).length !== 1)
     throw new UserError('a resource has exactly one of topic, group and broker')
-  if ('broker' in resource) return { broker: between('broker', resource.broker, 0) }
+  if ('broker' in resource)
+    return { broker: await liveBroker(requests, between('broker', resource.broker, 0)) }
   return 'topic' in resource
     ? { topic: nameOf(resource.topic) }
     : { group: text('group', resource.group) }

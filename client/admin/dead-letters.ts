@@ -5,7 +5,7 @@ import { UserError } from '../../base/errors.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
 import type { Cluster } from '../cluster.ts'
 import { type ConsumedRecord, Consumer } from '../consumer.ts'
-import { between, text } from '../options/values.ts'
+import { between, checkFlags, text } from '../options/values.ts'
 import { Producer } from '../producer.ts'
 import { isLetterOf, originOf } from '../share/dead-letters.ts'
 import { ReplayProgress } from '../share/replay-progress.ts'
@@ -209,6 +209,7 @@ export async function replayDeadLetters(cluster: Cluster, queue: string, options
     limit: true,
     allowUnverified: true,
   })
+  checkFlags(options, 'allowUnverified')
   const { group, deadLetter, limit } = options
   if (group !== undefined) text('group', group)
   if (deadLetter !== undefined) text('deadLetter', deadLetter)

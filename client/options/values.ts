@@ -25,6 +25,11 @@ export function oneOf<T>(name: string, value: T, choices: readonly T[]): T {
   throw new UserError(`${name} must be ${list}, not ${shown(value)}`)
 }
 
+/** Checks options that are booleans, because a string such as 'false' would count as true. */
+export function checkFlags<T>(options: T, ...names: (keyof T & string)[]): void {
+  for (const name of names) oneOf<unknown>(name, options[name] ?? false, [true, false])
+}
+
 export function text(name: string, value: unknown): string {
   if (typeof value === 'string' && value !== '') return value
   throw new UserError(`${name} must be a non-empty string, not ${JSON.stringify(value)}`)

@@ -31,9 +31,15 @@ export function topic<K, V>(
   return { name, key: codecs.key, value: codecs.value }
 }
 
-/** Declares a topic and its codecs, like `topic`, but throws UserError for an unknown option. */
+/** Declares a topic and its codecs, like `topic`, but throws UserError for an invalid option. */
 export const strictTopic = ((name: string, codecs: { readonly value: Codec<unknown> }) => {
   checkOptionNames('topic()', codecs, { key: true, value: true })
+  for (const [field, codec] of Object.entries({ value: undefined, ...(codecs as object) })) {
+    const { encode, decode } = (codec ?? {}) as Partial<Codec<unknown>>
+    if (typeof encode === 'function' && typeof decode === 'function') continue
+    if (field === 'key' && codec === undefined) continue
+    throw new UserError(`the ${field} of topic ${name} must be a codec, such as string or json()`)
+  }
   return topic(name, codecs)
 }) as typeof topic
 

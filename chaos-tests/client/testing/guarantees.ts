@@ -311,6 +311,7 @@ export function failureTests(brokers: () => string): void {
     assert.deepEqual(written, Array(4).fill(Buffer.from(buffer, 2)))
     await assert.rejects(f.readAll(topic(raw.name, { value: json() })), /not valid json/)
     assert.throws(() => topic('a', { value: string, keys: string } as never), /did you mean key/)
+    assert.throws(() => topic('a', { value: json } as never), /value of topic a must be a codec/)
     const send = f.client.send as (...given: unknown[]) => Promise<unknown>
     await assert.rejects(send(f.numbers, { value: 1 }, { acks: 0 }), /takes no options/)
   })

@@ -220,6 +220,26 @@ export function adminTests(brokers: () => string): void {
     await assert.rejects(admin.describeTopic(other), { codeName: 'UNKNOWN_TOPIC_OR_PARTITION' })
   })
 
+  it('rejects an unknown broker, and values of the wrong type, without retrying', async () => {
+    await using f = await fixture(brokers())
+    const { admin } = f.client
+    const missing = { code: 'unreachable', isFinal: true, message: /broker 77/ }
+    await assert.rejects(admin.describeConfigs({ broker: 77 }), missing)
+    await assert.rejects(admin.alterConfigs({ broker: 77 }, { 'log.retention.ms': 1 }), missing)
+    const [text, configs] = ['false' as never, { 'retention.ms': undefined as never }]
+    for (const call of [
+      () => admin.createTopics([f.numbers], { ifNotExists: text }),
+      () => admin.createTopics([f.another()], { configs }),
+      () => admin.alterConfigs({ topic: f.numbers.name }, configs),
+      () => admin.deleteTopics([f.numbers], { ifExists: text }),
+      () => admin.resetOffsets(f.group, { to: 0, topic: f.numbers, dryRun: text }),
+      () => admin.createBackup({ full: text }),
+      () => admin.restoreBackup({ dryRun: text }),
+      () => admin.replayDeadLetters(f.numbers, { allowUnverified: text }),
+    ])
+      await assert.rejects(call, { name: 'UserError', message: / must be / })
+  })
+
   it('describes, resets and deletes a group', async () => {
     await using f = await fixture(brokers())
     const { admin } = f.client
