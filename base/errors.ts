@@ -90,9 +90,16 @@ export function isError(value: unknown): value is Error {
   return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]'
 }
 
-/** Returns the message of an error, or any other thrown value as a string. */
+/** Returns the message of an error, or any other thrown value as a string. Never throws. */
 export function messageOf(error: unknown): string {
-  return isError(error) ? error.message : String(error)
+  const message: unknown = isError(error) ? error.message : error
+  try {
+    const { toString: print = Object.prototype.toString } = Object(message) as object
+    const isPlain = message != null && print === Object.prototype.toString
+    return isPlain ? JSON.stringify(message) : String(message)
+  } catch {
+    return Object.prototype.toString.call(message)
+  }
 }
 
 /** Like `messageOf`, but with the stack trace, for errors that indicate a bug. */

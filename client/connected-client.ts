@@ -5,6 +5,7 @@ import type { Codec } from '../wire/batch/compression.ts'
 import { adminOf } from './admin/admin.ts'
 import type { Admin } from './admin/types.ts'
 import type { Cluster } from './cluster.ts'
+import { runningAttempt } from './consume/attempt.ts'
 import { type ConsumerDeps, startConsumer } from './consume/group-consumer.ts'
 import { read } from './consume/read.ts'
 import { ClientError, SendError } from './errors.ts'
@@ -141,7 +142,9 @@ export class ConnectedClient implements Client {
 
   /** Closes the child together with the client. Returns a function that cancels this. */
   adopt(child: Child): () => void {
-    if (this.#closing !== undefined) throw closedError()
+    this.#expectOpen()
+    // The handlers that are still running may use the whole client.
+    if (this.#closing !== undefined && runningAttempt() === undefined) throw closedError()
     this.#children.add(child)
     return () => this.#children.delete(child)
   }

@@ -7,6 +7,7 @@ import { Consumer } from '../../client/consumer.ts'
 import { accessOf, clusterOf } from '../../client/options/access.ts'
 import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
 import { queue } from '../../queue/queue.ts'
+import { attemptTests } from './testing/attempts.ts'
 import { groupTests, handlerTests } from './testing/consuming.ts'
 import { eventually, fixture, gate, range, sorted } from './testing/fixture.ts'
 import { failureTests, positionTests } from './testing/guarantees.ts'
@@ -30,6 +31,7 @@ describe('odradek/client', function () {
   describe('transactions', () => transactionTests(brokers))
   describe('positions', () => positionTests(brokers))
   describe('failures', () => failureTests(brokers))
+  describe('attempts', () => attemptTests(brokers))
   describe('admin', () => adminTests(brokers))
   describe('lost responses', () => lostResponseTests(brokers))
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { realClock } from '../../base/real/clock.ts'
-import { Attempt, trackAttempts } from '../../client/consume/attempt.ts'
+import { Attempt } from '../../client/consume/attempt.ts'
 import { senderOf } from '../../client/produce/sender.ts'
 import { string } from '../../client/topics/codec.ts'
 import { topic } from '../../client/topics/topic.ts'
@@ -15,7 +15,6 @@ describe('odradek/client: a tracked attempt', () => {
     process.removeAllListeners('unhandledRejection')
     process.on('unhandledRejection', (error) => unhandled.push(error))
     try {
-      trackAttempts()
       new Attempt(1).run(() => {
         void send(words, { value: 'one' })
         void send(words, [{ value: 'many' }])

@@ -2,23 +2,17 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Clock } from '../../base/clock.ts'
-import { isPromise } from '../observe/observed.ts'
 import type { HandlerContext } from '../types.ts'
 
 /**
- * Before Node.js 24 this slows down every promise, so it is used only by programs with
- * transactions, and after a handler has timed out while the client was waiting for the brokers.
+ * Every attempt is tracked, because its handler may be the first to start a transaction. Before
+ * Node.js 24, this slows down every promise of the process once a handler has run.
  */
-let storage: AsyncLocalStorage<Attempt> | undefined
-
-/** Makes `runningAttempt` work in the attempts that start from now on. */
-export function trackAttempts(): void {
-  storage ??= new AsyncLocalStorage()
-}
+const storage = new AsyncLocalStorage<Attempt>()
 
 /** Returns the attempt whose handler has caused this call, unless that handler has ended. */
 export function runningAttempt(): Attempt | undefined {
-  const attempt = storage?.getStore()
+  const attempt = storage.getStore()
   return attempt?.hasEnded === false ? attempt : undefined
 }
 
@@ -31,12 +25,11 @@ export class Attempt implements HandlerContext {
   readonly attempt: number
   /** The commit of a transaction that has the offsets of this attempt's records. */
   commit: Promise<void> | undefined
+  /** Set by the dispatcher when the handler has returned or thrown, or its promise has settled. */
   hasEnded = false
   /** The time that the handler's transactions have waited for those of others, and since when. */
   queuedMs = 0
   queuedSinceMs: number | undefined
-  /** Whether the calls that the handler makes are known to be its own. */
-  readonly isTracked = storage !== undefined
   #calls: Set<{ readonly sinceMs: number }> | undefined
   #longestCallMs = 0
   /** Set once the records may be passed to another attempt. */
@@ -54,18 +47,7 @@ export class Attempt implements HandlerContext {
   }
 
   run(handle: () => unknown): unknown {
-    if (storage === undefined) return handle()
-    const end = () => {
-      this.hasEnded = true
-    }
-    let result: unknown
-    try {
-      result = storage.run(this, handle)
-    } finally {
-      if (isPromise(result)) result.then(end, end)
-      else end()
-    }
-    return result
+    return storage.run(this, handle)
   }
 
   /** Returns a new promise, so that a failure that nobody handles is still reported. */

@@ -1,5 +1,5 @@
 /** The dead letters of consumers and stream processing applications. */
-import { isError } from '../../base/errors.ts'
+import { isError, messageOf } from '../../base/errors.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 import { type ProducerRecord, sizeOf } from '../producer.ts'
 
@@ -22,7 +22,7 @@ export function deadLetterOf(
   thrown: unknown,
   maxBytes: number,
 ): ProducerRecord {
-  const cause = isError(thrown) ? thrown : new Error(String(thrown))
+  const cause = isError(thrown) ? thrown : new Error(messageOf(thrown))
   const { position, record, operator } = failed
   const about = {
     exception: cause.name,
@@ -35,7 +35,7 @@ export function deadLetterOf(
     }),
   }
   const headers = Object.entries(about).map(([name, text]) => {
-    const value = Buffer.from(text.slice(0, HEADER_CHARACTERS_MAX))
+    const value = Buffer.from(messageOf(text).slice(0, HEADER_CHARACTERS_MAX))
     return { key: `__streams.errors.${name}`, value }
   })
   headers.push({ key: 'odradek.operator', value: Buffer.from(operator) })

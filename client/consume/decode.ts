@@ -1,87 +1,99 @@
-/** Decodes fetched records with the codecs of their topic. */
+/**
+ * Decodes fetched records with the codecs of their topic.
+ *
+ * Invariant: a decoded record shares no memory with the fetched bytes. A handler may change it, and
+ * a retry or a dead letter still gets the record that is in the log.
+ */
 import { messageOf } from '../../base/errors.ts'
 import { ProcessingError } from '../errors.ts'
 import type { BatchReader, ConsumedRecord } from '../fetched-batches.ts'
-import { type Codec, decodeStrictlyAt, NotReadyError } from '../topics/codec.ts'
+import { type Codec, copyOf, decodeStrictlyAt, NotReadyError } from '../topics/codec.ts'
 import type { Topic } from '../topics/topic.ts'
 import type { ConsumerRecord } from '../types.ts'
 
 type AnyTopic = Topic<unknown, unknown>
-type Mutable<T> = { -readonly [P in keyof T]: T[P] }
+type AnyRecord = ConsumerRecord<unknown, unknown>
+type Envelope = Omit<ConsumedRecord, 'key' | 'value'>
 
-export interface Item {
-  /** If there is an `error`, the key and the value may be missing. */
-  readonly record: ConsumerRecord<unknown, unknown>
+/** A fetched record, and its decoded form for the next attempt of a handler. */
+export class Item {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  readonly timestampMs: number
   readonly headers: ConsumedRecord['headers']
-  /** The undecoded record, if it was asked for. */
-  readonly raw: ConsumedRecord | undefined
-  /** With NotReadyError, `raw` is set, and `itemOfRaw` must decode it again. */
-  readonly error: ProcessingError | NotReadyError | undefined
-}
+  /** Exactly one of `record` and `error` is set. */
+  record: AnyRecord | undefined
+  error: ProcessingError | NotReadyError | undefined
+  readonly #codecs: AnyTopic
+  readonly #bytes: Buffer
+  readonly #keyStart: number
+  readonly #keyLength: number
+  readonly #valueStart: number
+  readonly #valueLength: number
 
-const NO_HEADERS = Object.freeze({})
-
-/** Decodes the record that the reader is on. */
-export function itemOf(
-  reader: BatchReader,
-  topic: AnyTopic,
-  partition: number,
-  keepsRaw: boolean,
-): Item {
-  const headers = reader.headers()
-  const { bytes, offset, timestampMs } = reader
-  const record = blankRecord({ topic: topic.name, partition, offset, timestampMs, headers })
-  let error: Item['error']
-  try {
-    record.key = field(record, headers, 'key', topic.key, bytes, reader.keyStart, reader.keyLength)
-    record.value = field(
-      record,
-      headers,
-      'value',
-      topic.value,
-      bytes,
-      reader.valueStart,
-      reader.valueLength,
-    )
-  } catch (thrown) {
-    error = thrown as Item['error']
+  /** Decodes the record that the reader is on. */
+  constructor(reader: BatchReader, topic: AnyTopic, partition: number) {
+    this.topic = topic.name
+    this.partition = partition
+    this.offset = reader.offset
+    this.timestampMs = reader.timestampMs
+    this.headers = reader.headers()
+    this.#codecs = topic
+    this.#bytes = reader.bytes
+    this.#keyStart = reader.keyStart
+    this.#keyLength = reader.keyLength
+    this.#valueStart = reader.valueStart
+    this.#valueLength = reader.valueLength
+    this.decode()
   }
-  const raw = keepsRaw || error instanceof NotReadyError ? reader.record() : undefined
-  return { record, headers, raw, error }
-}
 
-/** Throws NotReadyError. */
-export function itemOfRaw(raw: ConsumedRecord, topic: AnyTopic): Item {
-  const { headers } = raw
-  try {
-    return { record: decoded(raw, topic), headers, raw, error: undefined }
-  } catch (error) {
-    if (!(error instanceof ProcessingError)) throw error
-    return { record: blankRecord(raw), headers, raw, error }
+  get raw(): ConsumedRecord {
+    const { topic, partition, offset, timestampMs, headers } = this
+    const slice = (start: number, length: number) =>
+      length === -1 ? null : this.#bytes.subarray(start, start + length)
+    const key = slice(this.#keyStart, this.#keyLength)
+    const value = slice(this.#valueStart, this.#valueLength)
+    return { topic, partition, offset, timestampMs, key, value, headers }
+  }
+
+  /** Replaces `record` and `error`. */
+  decode(): void {
+    const { key, value } = this.#codecs
+    this.record = this.error = undefined
+    try {
+      this.record = recordOf(
+        this,
+        field(this, 'key', key, this.#bytes, this.#keyStart, this.#keyLength),
+        field(this, 'value', value, this.#bytes, this.#valueStart, this.#valueLength),
+      )
+    } catch (thrown) {
+      this.error = thrown as Item['error']
+    }
   }
 }
 
 /** Throws ProcessingError or NotReadyError. */
-export function decoded(raw: ConsumedRecord, topic: AnyTopic): ConsumerRecord<unknown, unknown> {
+export function decoded(raw: ConsumedRecord, topic: AnyTopic): AnyRecord {
   const { key, value } = raw
-  const record = blankRecord(raw)
-  record.key = key && field(record, raw.headers, 'key', topic.key, key, 0, key.length)
-  record.value = value && field(record, raw.headers, 'value', topic.value, value, 0, value.length)
-  return record
+  return recordOf(
+    raw,
+    key && field(raw, 'key', topic.key, key, 0, key.length),
+    value && field(raw, 'value', topic.value, value, 0, value.length),
+  )
 }
 
-function blankRecord(raw: Omit<ConsumedRecord, 'key' | 'value'>): Mutable<Item['record']> {
+function recordOf(raw: Envelope, key: unknown, value: unknown): AnyRecord {
   const { topic, partition, offset, timestampMs } = raw
   const headers =
     raw.headers.length === 0
-      ? NO_HEADERS
-      : Object.fromEntries(raw.headers.map(({ key, value }) => [key, value]))
-  return { topic, partition, offset, timestampMs, key: null, value: null, headers }
+      ? {}
+      : Object.fromEntries(raw.headers.map((one) => [one.key, one.value && Buffer.from(one.value)]))
+  return { topic, partition, offset, timestampMs, key, value, headers }
 }
 
 function field(
-  at: Item['record'],
-  headers: Item['headers'],
+  at: Envelope,
   what: 'key' | 'value',
   codec: Codec<unknown> | undefined,
   bytes: Buffer,
@@ -92,7 +104,7 @@ function field(
   try {
     if (codec.decodeWithHeaders === undefined)
       return decodeStrictlyAt(codec, bytes, start, start + length)
-    return codec.decodeWithHeaders(bytes.subarray(start, start + length), headers)
+    return codec.decodeWithHeaders(copyOf(bytes, start, start + length), at.headers)
   } catch (cause) {
     if (cause instanceof NotReadyError) throw cause
     const where = `${at.topic}-${at.partition} offset ${at.offset}`

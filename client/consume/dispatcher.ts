@@ -14,9 +14,9 @@ import { isObserved, isPromise, type Observer, observed } from '../observe/obser
 import { attemptDelayMs, faultOf } from '../retry.ts'
 import { NotReadyError, whenReady } from '../topics/codec.ts'
 import type { Topic } from '../topics/topic.ts'
-import { Attempt, trackAttempts } from './attempt.ts'
+import { Attempt } from './attempt.ts'
 import type { Claim, Ticket } from './claim.ts'
-import { type Item, itemOf, itemOfRaw } from './decode.ts'
+import { Item } from './decode.ts'
 import { BATCH_BYTES_MAX } from './record-batches.ts'
 import type { Subscription } from './subscription.ts'
 
@@ -194,19 +194,14 @@ export class Dispatcher {
 
   /** Returns the next record whose key is free. Those before it wait behind their keys. */
   #readRecord(claim: Claim, queue: Queue): Job | undefined {
-    const { concurrency, topics, deadLetter } = this.#options
+    const { concurrency, topics } = this.#options
     while (queue.waiting < concurrency * AHEAD_PER_HANDLER) {
       const reader = claim.next()
       if (reader === undefined) break
       const { bytes, keyStart, keyLength } = reader
       const hasLane = concurrency > 1 && keyLength !== -1
       const lane = hasLane ? bytes.toString('latin1', keyStart, keyStart + keyLength) : undefined
-      const item = itemOf(
-        reader,
-        topics.get(claim.topic)!,
-        claim.partition,
-        deadLetter !== undefined,
-      )
+      const item = new Item(reader, topics.get(claim.topic)!, claim.partition)
       const job = newJob(claim, queue, item, lane)
       if (lane === undefined) return job
       if (!queue.lanes.has(lane)) {
@@ -222,14 +217,13 @@ export class Dispatcher {
   /** A record that cannot be decoded ends the batch, and forms a job of its own after it. */
   #readBatch(claim: Claim, queue: Queue, countMax: number): Job | undefined {
     if (claim.running > 0) return undefined
-    const { topics, deadLetter } = this.#options
-    const topic = topics.get(claim.topic)!
+    const topic = this.#options.topics.get(claim.topic)!
     let job: Job | undefined
     for (let sizeBytes = 0; (job?.items.length ?? 0) < countMax && sizeBytes < BATCH_BYTES_MAX; ) {
       const reader = claim.next()
       if (reader === undefined) break
       sizeBytes += reader.sizeBytes
-      const item = itemOf(reader, topic, claim.partition, deadLetter !== undefined)
+      const item = new Item(reader, topic, claim.partition)
       if (job === undefined) job = newJob(claim, queue, item, '')
       else if (item.error === undefined) job.items.push(item)
       else {
@@ -260,12 +254,14 @@ export class Dispatcher {
     let result: unknown
     try {
       const run = () => context.run(() => handle(items, claim, context))
-      result = isObserved(observer) ? observed(observer, items[0]!.record, items, run) : run()
+      result = isObserved(observer) ? observed(observer, items[0]!, items, run) : run()
     } catch (error) {
+      context.hasEnded = true
       this.#onFailure(job, error)
       return
     }
     if (!isPromise(result)) {
+      context.hasEnded = true
       this.#onSuccess(job)
       return
     }
@@ -273,19 +269,24 @@ export class Dispatcher {
     this.#sweep ??= this.#clock.after(Math.min(timeoutMs, SWEEP_MS_MAX), () => this.#expire())
     result.then(
       () => {
+        context.hasEnded = true
         if (job.context !== context) return
         // A handler may return early because its signal was aborted.
         if (job.timeout === undefined) this.#onSuccess(job)
         else this.#onFailure(job, job.timeout)
       },
-      (error: unknown) => job.context === context && this.#onFailure(job, error),
+      (error: unknown) => {
+        context.hasEnded = true
+        if (job.context === context) this.#onFailure(job, error)
+      },
     )
   }
 
   /** The job waits as in a backoff, and keeps its slot and its key. No attempt is counted. */
   async #awaitCodec(job: Job): Promise<void> {
-    const { topics, log } = this.#options
-    const { topic, partition } = job.claim
+    const { log } = this.#options
+    const item = job.items[0]!
+    const { topic, partition } = item
     let isWanted = true
     job.backoff = {
       cancel: () => {
@@ -293,14 +294,16 @@ export class Dispatcher {
       },
     }
     this.#pending.add(job)
-    const item = await whenReady(
-      () => itemOfRaw(job.items[0]!.raw!, topics.get(topic)!),
+    await whenReady(
+      () => {
+        item.decode()
+        if (item.error instanceof NotReadyError) throw item.error
+      },
       () => isWanted,
       (reason) => log(reason, { event: 'client.codec_waiting', topic, partition }),
     )
-    if (item === undefined || !isWanted) return
+    if (!isWanted) return
     job.backoff = undefined
-    job.items = [item.value]
     this.#attempt(job, this.#clock.monotonicMs())
   }
 
@@ -315,7 +318,7 @@ export class Dispatcher {
       if (nowMs < endMs) dueMs = Math.min(dueMs, endMs)
       else if (job.timeout === undefined) this.#timeOut(job)
       else {
-        const { topic, partition, offset } = job.items[0]!.record
+        const { topic, partition, offset } = job.items[0]!
         const where = `${topic}-${partition} offset ${offset}`
         const text = `abandoning the handler at ${where}, which ignores its signal`
         this.#options.log(text, { event: 'client.handlers_aborted', topic, partition, offset })
@@ -342,10 +345,7 @@ export class Dispatcher {
     const { queuedMs, queuedSinceMs = nowMs } = attempt
     if (queuedMs + nowMs - queuedSinceMs > timeoutMs / 2) return true
     if (!hadOutage(sinceMs) && nowMs - waitingSinceMs() <= timeoutMs / 2) return false
-    if (attempt.isTracked) return attempt.longestCallMs(nowMs) > timeoutMs * OWN_DELAY
-    // The delayed calls may be those of another handler. The next attempt will tell.
-    trackAttempts()
-    return true
+    return attempt.longestCallMs(nowMs) > timeoutMs * OWN_DELAY
   }
 
   #canContinue(job: Job): boolean {
@@ -359,7 +359,7 @@ export class Dispatcher {
     if (next === undefined) this.#end(job, true)
     else {
       job.items = [next]
-      job.ticket.offset = next.record.offset
+      job.ticket.offset = next.offset
       this.#retryAfter(job, 0)
     }
   }
@@ -391,12 +391,10 @@ export class Dispatcher {
       this.#end(job, false)
       return
     }
-    const { topic, partition, offset } = items[0]!.record
+    const { topic, partition, offset } = items[0]!
     const at = { topic, partition, offset }
     const offsets =
-      items.length === 1
-        ? `offset ${offset}`
-        : `offsets ${offset} to ${items.at(-1)!.record.offset}`
+      items.length === 1 ? `offset ${offset}` : `offsets ${offset} to ${items.at(-1)!.offset}`
     const where = `${topic}-${partition} ${offsets}`
     const often = job.attempts === 1 || job.rest ? '' : ` ${job.attempts} times`
     const text = `the handler failed${often} at ${where}: ${messageOf(cause)}`
@@ -436,7 +434,11 @@ export class Dispatcher {
 
   /** The job of a paused partition gives up its slot, and is the first to start after `resume`. */
   #attemptAgain(job: Job): void {
-    const { claim, queue } = job
+    const { claim, queue, items } = job
+    // The last attempt may have changed its records. A batch has only records that can be decoded.
+    for (const item of items) item.decode()
+    if (items.length > 1 && items.some(({ error }) => error !== undefined))
+      job.rest = items.splice(1)
     if (!claim.isPaused) {
       this.#attempt(job, this.#clock.monotonicMs())
       return
@@ -460,7 +462,7 @@ export class Dispatcher {
       )
     }
     if (deadLetter === undefined) this.#stop(job, error)
-    else deadLetter(job.items[0]!.raw!, error).then(() => this.#onSuccess(job), onError)
+    else deadLetter(job.items[0]!.raw, error).then(() => this.#onSuccess(job), onError)
   }
 
   #stop(job: Job, error: unknown): void {
@@ -490,7 +492,7 @@ function newJob(claim: Claim, queue: Queue, item: Item, lane: string | undefined
   return {
     claim,
     queue,
-    ticket: claim.ticket(item.record.offset),
+    ticket: claim.ticket(item.offset),
     lane,
     items: [item],
     rest: undefined,

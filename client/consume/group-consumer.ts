@@ -118,7 +118,7 @@ function handlerOf(plan: ConsumePlan, subscription: Subscription): DispatcherOpt
   return (items, claim, context) => {
     const records = items.map(({ record }) => record)
     const batch = { topic: claim.topic, partition: claim.partition, records }
-    const offset = records.at(-1)!.offset + 1
+    const offset = items.at(-1)!.offset + 1
     origins.set(batch, {
       subscription,
       claim,
@@ -133,28 +133,29 @@ function handlerOf(plan: ConsumePlan, subscription: Subscription): DispatcherOpt
 }
 
 async function writeDeadLetter(
-  { producer, host }: ConsumerDeps,
+  { cluster, producer, host }: ConsumerDeps,
   { group, deadLetter }: ConsumePlan,
   record: ConsumedRecord,
   error: ProcessingError,
 ): Promise<void> {
-  const send = (maxBytes: number) => {
-    const letter = deadLetterOf(
-      { operator: group, position: record, record },
-      error.cause,
-      maxBytes,
-    )
-    return producer.send(deadLetter!, [letter])
+  const { topic, partition, offset, timestampMs } = record
+  const send = async (maxBytes: number) => {
+    const failed = { operator: group, position: record, record }
+    const { key = null, value, headers = [] } = deadLetterOf(failed, error.cause, maxBytes)
+    // Retention counts from the timestamp, so that of an old record would expire its dead letter.
+    const stamp = { key: 'odradek.timestamp', value: Buffer.from(String(timestampMs)) }
+    const letter = { key, value, headers: [...headers, stamp], timestampMs: cluster.clock.nowMs() }
+    await producer.send(deadLetter!, [letter])
+    return value !== record.value
   }
-  await send(Infinity).catch((failure: Error) => {
+  const isValueOmitted = await send(Infinity).catch((failure: Error) => {
     if (!hasCode(failure.cause, [MESSAGE_TOO_LARGE])) throw failure
     return send(sizeOf(record))
   })
-  const { topic, partition, offset } = record
-  const fields = { group, topic, partition, offset, deadLetterTopic: deadLetter }
-  host.log(`${error.message}; it was sent to ${deadLetter}`, {
+  const caveat = isValueOmitted ? ' without its value, which exceeds max.message.bytes' : ''
+  host.log(`${error.message}; it was sent to ${deadLetter}${caveat}`, {
     event: 'client.dead_lettered',
-    ...fields,
+    ...{ group, topic, partition, offset, deadLetterTopic: deadLetter, isValueOmitted },
   })
 }
 

@@ -5,6 +5,7 @@ import { between, list, placeOf } from '../options/values.ts'
 import { whenReady } from '../topics/codec.ts'
 import { expectTopic, type Topic } from '../topics/topic.ts'
 import type { ConsumerRecord, ReadOptions } from '../types.ts'
+import { runningAttempt } from './attempt.ts'
 import { decoded } from './decode.ts'
 import type { ConsumerDeps } from './group-consumer.ts'
 import { isolationOf } from './plan.ts'
@@ -55,7 +56,9 @@ export async function* read<K, V>(
   const mayWait = (topic.key?.decodeWithHeaders ?? topic.value.decodeWithHeaders) !== undefined
   const report = (reason: string) =>
     host.log(reason, { event: 'client.codec_waiting', topic: topic.name })
-  const leaveClient = adopt({ drain: close, close })
+  // A handler's read continues for as long as the client waits for that handler.
+  const drain = runningAttempt() === undefined ? close : async () => {}
+  const leaveClient = adopt({ drain, close })
   signal?.addEventListener('abort', abort)
   try {
     for await (const records of recordBatches(subscription, {

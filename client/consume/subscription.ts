@@ -214,7 +214,7 @@ export class Subscription {
    * been recreated.
    */
   async prepareCommit(topic: string): Promise<void> {
-    await Promise.all([this.#committing, this.#checkTopics([topic])])
+    await Promise.all([this.#committing, this.#checkTopic(topic)])
   }
 
   commitOf({ topic, partition, fetchOffset, epoch }: Claim, offset: number): Required<Commit> {
@@ -223,10 +223,9 @@ export class Subscription {
   }
 
   /** Commits name their topics, so an offset would otherwise apply to a recreated topic. */
-  async #checkTopics(topics: readonly string[]): Promise<void> {
+  async #checkTopic(topic: string): Promise<void> {
     const deadlineMs = this.#cluster.clock.monotonicMs() + this.#cluster.options.timeoutMs
-    const refreshAll = () => Promise.all(topics.map((topic) => this.#cluster.refresh(topic)))
-    await persist(this.#cluster, deadlineMs, refreshAll)
+    await persist(this.#cluster, deadlineMs, () => this.#cluster.refresh(topic))
   }
 
   async #findPlaces(): Promise<Assigned[]> {
@@ -493,11 +492,16 @@ export class Subscription {
   /** Commits run one at a time, so that an earlier one cannot overwrite a later one. */
   #commit(claims: readonly Claim[]): Promise<void> {
     const committed = this.#committing.then(async () => {
-      await this.#checkTopics([...new Set(this.#uncommitted(claims).map(({ topic }) => topic))])
-      const positions = this.#uncommitted(claims)
-      if (positions.length === 0 || !(await this.membership!.commit(positions))) return
-      for (const { claim, offset } of positions) claim.committedOffset = offset
-      publishCommits(this.#cluster.options.clientId, this.#options.group!.name, positions)
+      const topics = [...new Set(this.#uncommitted(claims).map(({ topic }) => topic))]
+      const checks = await Promise.allSettled(topics.map((topic) => this.#checkTopic(topic)))
+      // A deleted topic must not cost the other topics their progress.
+      const intact = new Set(topics.filter((_, at) => checks[at]!.status === 'fulfilled'))
+      const positions = this.#uncommitted(claims).filter(({ topic }) => intact.has(topic))
+      if (positions.length > 0 && (await this.membership!.commit(positions))) {
+        for (const { claim, offset } of positions) claim.committedOffset = offset
+        publishCommits(this.#cluster.options.clientId, this.#options.group!.name, positions)
+      }
+      for (const check of checks) if (check.status === 'rejected') throw check.reason
     })
     this.#committing = committed.catch(() => {})
     return committed

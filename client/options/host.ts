@@ -1,4 +1,5 @@
 /** How a library behaves in the application's process: its log, its spans and its signals. */
+import { messageOf } from '../../base/errors.ts'
 import { type OptionNames, unknownOptions } from '../../base/option-names.ts'
 import { LOG_CHANNEL } from '../observe/channels.ts'
 import type { Log } from '../observe/log.ts'
@@ -44,11 +45,17 @@ const OAUTH_OPTIONS = {
 
 /** Throws UserError for an invalid option. */
 export function hostOf({ log, handleSignals = true, openTelemetry }: LibraryOptions): Host {
-  const write = callback('log', log) ?? ((line: string) => void process.stderr.write(`${line}\n`))
+  const print = (line: string) => void process.stderr.write(`${line}\n`)
+  const write = callback('log', log) ?? print
   return {
     log: (message, fields) => {
       if (LOG_CHANNEL.hasSubscribers) LOG_CHANNEL.publish({ ...fields, message })
-      write(message, fields)
+      try {
+        write(message, fields)
+      } catch (error) {
+        // The libraries log in the middle of state changes, which must not be left half done.
+        print(`${message} (the log function failed: ${messageOf(error).split('\n')[0]})`)
+      }
     },
     tracer: openTelemetry === undefined ? undefined : new Tracer(openTelemetry),
     onSignals: oneOf('handleSignals', handleSignals, [true, false]) ? onSignals : () => () => {},

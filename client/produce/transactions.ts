@@ -10,7 +10,7 @@ import { messageOf, UserError } from '../../base/errors.ts'
 import { checkOptionNames } from '../../base/option-names.ts'
 import { ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID } from '../../wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
-import { type Attempt, ofAttempt, runningAttempt, trackAttempts } from '../consume/attempt.ts'
+import { type Attempt, ofAttempt, runningAttempt } from '../consume/attempt.ts'
 import { type BatchOrigin, originOf } from '../consume/group-consumer.ts'
 import { ClientError, hasCode, KafkaError } from '../errors.ts'
 import type { Tracer } from '../observe/tracing.ts'
@@ -51,7 +51,6 @@ export class Transactions {
 
   constructor(deps: TransactionsDeps, id: string, options: TransactionalOptions) {
     checkOptionNames('transactional()', options, { timeout: true })
-    trackAttempts()
     this.#deps = deps
     this.#id = text('the transactional ID', id)
     const transactionTimeoutMs = wholeMs('timeout', options.timeout ?? '1m', 1)
@@ -143,7 +142,7 @@ export class Transactions {
       throw obstacle ?? new ClientError('timeout', `${message}, which exceeded its timeout`)
     } finally {
       timer.cancel()
-      // Before Node.js 24, an enabled storage slows down every promise of the process.
+      // Before Node.js 24, each enabled storage slows down every promise of the process.
       this.#enclosing.disable()
     }
   }

@@ -108,14 +108,26 @@ export function decodeAt<T>(codec: Codec<T>, bytes: Buffer, start: number, end: 
 
 /**
  * Like `decodeAt`, but also throws for JSON that is not valid UTF-8. Streams and queues accept such
- * records with replacement characters, and their programs may depend on that.
+ * records with replacement characters, and their programs may depend on that. The result shares no
+ * memory with `bytes`.
  */
 export function decodeStrictlyAt<T>(codec: Codec<T>, bytes: Buffer, start: number, end: number): T {
+  if (codec.decode === decodeString) return decodeAt(codec, bytes, start, end)
   const validate = codec.decode === decodeJson ? undefined : validators.get(codec)
   if (codec.decode !== decodeJson && validate === undefined)
-    return decodeAt(codec, bytes, start, end)
+    return codec.decode(copyOf(bytes, start, end))
   const value: unknown = JSON.parse(decodeAt(string, bytes, start, end))
   return (validate === undefined ? value : validate(value)) as T
+}
+
+/** Up to this size, a loop is faster than a call of `Buffer.copy`. */
+const LOOP_BYTES_MAX = 64
+
+export function copyOf(bytes: Buffer, start: number, end: number): Buffer {
+  const copy = Buffer.allocUnsafe(end - start)
+  if (end - start > LOOP_BYTES_MAX) bytes.copy(copy, 0, start, end)
+  else for (let at = start; at < end; at++) copy[at - start] = bytes[at]!
+  return copy
 }
 
 /** Returns the memory that a typed array or a DataView covers, without copying it. */
@@ -158,7 +170,7 @@ export const string: Codec<string> = {
   decode: decodeString,
 }
 
-/** The codec for raw bytes. A decoded value shares memory with the records fetched with it. */
+/** The codec for raw bytes. In streams and queues, a value shares memory with other records. */
 export const bytes: Codec<Buffer> = {
   name: 'bytes',
   encode: (value) => {
