@@ -6,13 +6,14 @@ import { initProducerId } from '../kafka/api/22-init-producer-id.ts'
 import type { Codec } from '../wire/batch/compression.ts'
 import { encodeBatch, type NewRecord } from '../wire/batch/records.ts'
 import {
+  MESSAGE_TOO_LARGE,
   NOT_LEADER_OR_FOLLOWER,
   OUT_OF_ORDER_SEQUENCE_NUMBER,
   UNKNOWN_PRODUCER_ID,
   UNKNOWN_TOPIC_ID,
 } from '../wire/errors.ts'
 import type { Cluster, TopicOptions } from './cluster.ts'
-import { check, hasCode, KafkaError } from './errors.ts'
+import { ClientError, check, hasCode, KafkaError } from './errors.ts'
 import { PRODUCE_CHANNEL } from './observe/channels.ts'
 import { ProduceRequests } from './produce-requests.ts'
 import { isBeforeAppend, persist } from './retry.ts'
@@ -59,6 +60,11 @@ const NOT_IDEMPOTENT = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
 const HOPS_MAX = 3
 /** Limit on the new producer IDs that one batch tries. */
 const IDENTITIES_MAX = 3
+/**
+ * The default `socket.request.max.bytes`, less room for the rest of a request. A broker closes the
+ * connection without a response if a request is larger.
+ */
+const BATCH_BYTES_MAX = 100 * 1024 * 1024 - 1024
 
 export class BatchWriter {
   readonly #cluster: Cluster
@@ -179,7 +185,10 @@ export class BatchWriter {
       }
     } catch (error) {
       this.#cluster.suspect(topic)
-      throw error
+      const isClosed = error instanceof ClientError && error.code === 'closed'
+      if (!isClosed || !batch.isInDoubt || records.length <= BATCH_BYTES_MAX) throw error
+      const text = `the broker closed the connection on a batch of ${records.length} bytes`
+      throw new KafkaError(MESSAGE_TOO_LARGE, `${text}; see socket.request.max.bytes`)
     }
   }
 

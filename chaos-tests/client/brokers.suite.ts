@@ -8,8 +8,10 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { skip } from '../../base/testing/skip.ts'
+import { bytes, topic } from '../../client/client.ts'
 import { type Peer, type ServerProcess, startServer } from '../cluster/processes.ts'
 import { prepareKafkaLibs, Unavailable } from '../cluster/toolchains.ts'
+import { attemptTests } from './testing/attempts.ts'
 import { groupTests, handlerTests } from './testing/consuming.ts'
 import { eventually, fixture, range } from './testing/fixture.ts'
 import { failureTests, positionTests } from './testing/guarantees.ts'
@@ -63,9 +65,19 @@ for (const peer of ['odradek', 'kafka'] satisfies Peer[]) {
     describe('transactions', () => transactionTests(brokers))
     describe('positions', () => positionTests(brokers))
     describe('failures', () => failureTests(brokers))
+    describe('attempts', () => attemptTests(brokers))
     describe('admin', () => adminTests(brokers))
     describe('lost responses', () => lostResponseTests(brokers))
     describe('other processes', processTests)
+
+    it('does not retry a record that exceeds the request size limit', async () => {
+      await using f = await fixture(brokers(), 1, { deliveryTimeout: '1m' })
+      const value = Buffer.alloc(101 * 1024 * 1024)
+      const sent = f.client.send(topic(f.numbers.name, { value: bytes }), { value })
+      await assert.rejects(sent, /MESSAGE_TOO_LARGE/)
+      await f.fill(0, 1)
+      assert.equal((await f.readAll(f.numbers)).length, 1)
+    })
   })
 }
 
