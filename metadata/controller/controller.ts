@@ -337,9 +337,11 @@ export class Controller implements ControllerPort {
       decideCreatePartitions(view, random, request, mutations),
     )
     this.#decide(updateFeatures, decideUpdateFeatures, 'settles')
+    const { clock } = this.#deps
     const portions: PortionDeps = {
       decide: (decision) => this.#decisions.add(decision),
-      pause: () => new Promise((resolve) => this.#deps.clock.soon(resolve)),
+      // After an I/O callback, a single `soon` would run before the next poll for I/O.
+      pause: () => new Promise((resolve) => clock.soon(() => clock.soon(resolve))),
     }
     this.#register(alterConfigs, this.#configure(decideWholeConfigs, portions))
     this.#register(incrementalAlterConfigs, this.#configure(decideIncrementalConfigs, portions))

@@ -9,7 +9,7 @@ const PORTION_ENTITIES = 250
 export interface PortionDeps {
   /** Makes a decision, and resolves once its records are committed. */
   decide<T>(decision: (view: View) => Decision<T>): Promise<T>
-  /** Resolves in a later turn of the event loop. */
+  /** Resolves after the event loop has served other requests. */
   pause(): Promise<void>
 }
 
