@@ -24,6 +24,9 @@ const OPEN_ACLS = {
   'allow.everyone.if.no.acl.found': 'true',
 }
 
+/** In this release, no group can have a delivery limit of its own. */
+const ON_KAFKA_4_2 = /attempts can be at most the broker's/
+
 const UPGRADE = 1
 const SAFE_DOWNGRADE = 2
 
@@ -220,8 +223,9 @@ function rejectionTests(): void {
     await q.until('the job is dead', () => q.events('queue.dead_lettered').length === 1)
     const admin = adminOf(q.client.cluster, new SimRandom(1))
     const replay = () => admin.replayDeadLetters(q.name, { deadLetter: q.deadLetter })
-    assert.deepEqual(await replay(), { replayed: 1, gone: 0, rejected: 0, unverified: 0 })
-    assert.deepEqual(await replay(), { replayed: 0, gone: 0, rejected: 0, unverified: 0 })
+    const none = { replayed: 0, duplicates: 0, gone: 0, rejected: 0, unverified: 0 }
+    assert.deepEqual(await replay(), { ...none, replayed: 1 })
+    assert.deepEqual(await replay(), none)
     await q.untilCompleted(1)
     assert.equal(q.completed[0]!.length, 3000)
   })
@@ -659,9 +663,10 @@ function missingFeatureTests(): void {
     await assert.rejects(q.jobs.add('job', { delay: '1s' }), /need Odradek/)
     await assert.rejects(q.jobs.pause(), /needs Odradek/)
     await assert.rejects(work({ delay: '1s' }), /delay needs Odradek/)
+    const tooMany = (ofGroup: RegExp) => new RegExp(`${ofGroup.source}|${ON_KAFKA_4_2.source}`)
     for (const options of [{}, { deadLetter: q.deadLetter }]) {
-      await assert.rejects(work({ attempts: 10, ...options }), /10 attempts need .* limit of 11,/)
+      await assert.rejects(work({ attempts: 10, ...options }), tooMany(/need .* limit of 11,/))
     }
-    await assert.rejects(work({ attempts: 25, deadLetter: false }), /need .* limit of 25;/)
+    await assert.rejects(work({ attempts: 25, deadLetter: false }), tooMany(/limit of 25;/))
   })
 }
