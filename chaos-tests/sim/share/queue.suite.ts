@@ -48,6 +48,7 @@ async function restart(all: Operated, id: number): Promise<void> {
 
 describe('chaos-tests/sim: job queues', () => {
   describe('locks', lockTests)
+  describe('failovers', failoverTests)
   describe('topic settings', settingsTests)
   describe('group settings', groupTests)
   describe('IDs and replays', idTests)
@@ -55,6 +56,27 @@ describe('chaos-tests/sim: job queues', () => {
   describe('waiting', waitingTests)
   describe('ACLs and quotas', accessTests)
 })
+
+function failoverTests(): void {
+  for (let seed = 1; seed <= 3; seed++) {
+    const play = async (all: Operated) => {
+      const q = await SimQueue.open(all)
+      const done = new Set<string>()
+      await q.work({ concurrency: 10 }, async (job) => {
+        await q.client.pause(300)
+        done.add(job)
+      })
+      for (let at = 0; at < 60; at++) {
+        await all.ask(q.add(`${at}`))
+        await runFor(all, 200)
+        if (at === 40) all.kill(all.image!.topics.get('jobs')!.partitions[0]!.leader)
+      }
+      await runFor(all, 20_000)
+      assert.equal(done.size, 60)
+    }
+    scenario(`keeps running short jobs if their leader dies, seed ${seed}`, play, { nodes: 3 })
+  }
+}
 
 function lockTests(): void {
   for (let seed = 1; seed <= 6; seed++) {
