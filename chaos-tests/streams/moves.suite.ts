@@ -17,7 +17,8 @@ const BROKERS = process.env['STREAMS_BROKERS']
 const PARTITIONS = 6
 const SEND_EVERY_MS = 10
 const QUIET_MS = 2000
-const MOVES_WITHIN_MS = 30_000
+/** Catches only a stall. On a busy machine, starting a process alone can take 20 s. */
+const MOVES_WITHIN_MS = 90_000
 
 interface Seen {
   readonly key: string
@@ -45,6 +46,8 @@ const KEYS = Array.from({ length: PARTITIONS }, (_, partition) => {
 class Watch {
   readonly seen: Seen[] = []
   readonly #client: Client
+  /** Maps each key to the process that produced its latest result. */
+  readonly #owners = new Map<string, number>()
   #sent = 0
   #isOver = false
   #running: Promise<unknown> = Promise.resolve()
@@ -73,7 +76,7 @@ class Watch {
    * latencies during the rebalance.
    */
   async measure(what: string, change: () => unknown, count: number): Promise<Waits> {
-    const before = this.#owners()
+    const before = new Map(this.#owners)
     const startMs = realClock.monotonicMs()
     await change()
     while (!this.#isShared(count)) {
@@ -81,7 +84,7 @@ class Watch {
       await delay(realClock, 20)
     }
     await delay(realClock, QUIET_MS)
-    const after = this.#owners()
+    const after = this.#owners
     const longest = (isMoved: boolean) => {
       const waits = this.seen
         .filter(({ atMs }) => atMs > startMs)
@@ -97,14 +100,9 @@ class Watch {
     return waits
   }
 
-  /** Maps each key to the process that produced its latest result. */
-  #owners(): Map<string, number> {
-    return new Map(this.seen.map(({ key, by }) => [key, by]))
-  }
-
   #isShared(count: number): boolean {
     const sizes = new Map<number, number>()
-    for (const by of this.#owners().values()) sizes.set(by, (sizes.get(by) ?? 0) + 1)
+    for (const by of this.#owners.values()) sizes.set(by, (sizes.get(by) ?? 0) + 1)
     return sizes.size === count && Math.max(...sizes.values()) === Math.ceil(PARTITIONS / count)
   }
 
@@ -135,6 +133,7 @@ class Watch {
         const atMs = realClock.monotonicMs()
         const { count, by, number } = JSON.parse(String(value))
         this.seen.push({ key: String(key), count, by, atMs, waitedMs: atMs - number })
+        this.#owners.set(String(key), by)
       }
     }
   }

@@ -7,6 +7,7 @@ import { createTopic } from '../../client/admin/setup.ts'
 import { Consumer } from '../../client/consumer.ts'
 import { Producer } from '../../client/producer.ts'
 import { app, json, session, string, topic, tumbling } from '../../streams/app.ts'
+import { partitionsOfMade } from '../../streams/topic-setup.ts'
 import { type ServerProcess, startServer, temporaryDirectory } from '../cluster/processes.ts'
 import { prepareKafkaLibs, Unavailable } from '../cluster/toolchains.ts'
 import { Client } from './client.ts'
@@ -52,11 +53,15 @@ function offsetOf(name: string, at: 'earliest' | 'latest'): Promise<number> {
   return new Consumer(client.cluster, { startAt: at }).offset(name, 0, at)
 }
 
+/** Waits for the new topic, as a broker that has just started can take seconds to learn of it. */
+async function create(name: string, configs: Record<string, string>): Promise<void> {
+  await createTopic(client.cluster, name, 1, configs)
+  await partitionsOfMade(client.cluster, name)
+  await client.cluster.leaders(name)
+}
+
 async function makeTopics(name: string): Promise<void> {
-  for (const one of [`${name}-in`, `${name}-out`]) {
-    await createTopic(client.cluster, one, 1, { 'retention.ms': '-1' })
-    await client.cluster.leaders(one)
-  }
+  for (const one of [`${name}-in`, `${name}-out`]) await create(one, { 'retention.ms': '-1' })
 }
 
 /** Sends a record and runs the application, without local state, until it has processed it. */
@@ -89,8 +94,7 @@ async function handle(
 
 /** Waits until the broker has applied retention, twice, so that one whole pass has run. */
 async function awaitRetention(name: string): Promise<void> {
-  await createTopic(client.cluster, name, 1, { 'retention.ms': `${DAY_MS}` })
-  await client.cluster.leaders(name)
+  await create(name, { 'retention.ms': `${DAY_MS}` })
   for (let count = 1; count <= 2; count++) {
     await send(name, 'old', OLD_MS)
     await until(
@@ -133,10 +137,7 @@ for (const peer of ['odradek', 'kafka'] as const) {
 
     it('keep them in topics that were created with a limited retention', async () => {
       const configs = { 'cleanup.policy': 'compact,delete', 'retention.ms': `${2 * DAY_MS}` }
-      for (const store of STORES) {
-        await createTopic(client.cluster, `earlier-${store}-changelog`, 1, configs)
-        await client.cluster.leaders(`earlier-${store}-changelog`)
-      }
+      for (const store of STORES) await create(`earlier-${store}-changelog`, configs)
       await checkOpenWindowsSurvive('earlier')
     })
 
