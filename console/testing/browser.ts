@@ -88,8 +88,8 @@ export class Tab {
 
   /** Clicks a button, in the topmost dialog if one is open. */
   async press(name: string): Promise<void> {
-    const dialogs = this.page.locator('dialog[open]')
-    const scope = (await dialogs.count()) > 0 ? dialogs.last() : this.page
+    // One locator is resolved again on each retry, so a dialog that is closing cannot trap it.
+    const scope = this.page.locator('body, dialog[open]').last()
     await scope.getByRole('button', { name, exact: true }).first().click()
   }
 
