@@ -741,6 +741,7 @@ describe('console', () => {
     const ORDER = { type: 'record', name: 'Order', fields: [{ name: 'id', type: 'long' }] }
     const REFUND = 'syntax = "proto3"; message Refund { string reason = 1; }'
     const schemas = new Map<string | undefined, object>([
+      ['/subjects', []],
       ['/schemas/ids/1', { schema: JSON.stringify(ORDER) }],
       ['/schemas/ids/2', { schema: REFUND, schemaType: 'PROTOBUF' }],
     ])
