@@ -64,6 +64,7 @@ import { QUERIES, type Query } from './streams/nexmark-queries.ts'
 import { nexmarkBenchmark, type StreamsWork, streamsBenchmark } from './streams/streams.ts'
 import { streamsDriverBenchmark } from './streams/streams-driver.ts'
 import { streamsStateBenchmark } from './streams/streams-state.ts'
+import { tiersBenchmark } from './tier/tiers.ts'
 import { transportBenchmark } from './transport/transport.ts'
 
 const LOAD: Omit<LoadJob, 'port' | 'topic' | 'seconds' | 'warmSeconds'> = {
@@ -621,6 +622,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
     run: anyRequestsBenchmark,
   },
   { name: 'node-clients', startsOwnServers: true, inShort: false, run: nodeClientsBenchmark },
+  { name: 'tiers', startsOwnServers: true, runs: 1, inShort: false, run: tiersBenchmark },
   { name: 'rebalance', startsOwnServers: true, runs: 3, inShort: false, run: rebalanceBenchmark },
   { name: 'record-search', startsOwnServers: true, runs: 1, inShort: false, run: recordSearch },
   { name: 'console-10000', startsOwnServers: true, runs: 1, inShort: false, run: consoleBenchmark },

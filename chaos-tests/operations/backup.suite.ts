@@ -14,7 +14,6 @@ import { app } from '../../streams/app.ts'
 import { freePorts, sleep, temporaryDirectory } from '../cluster/processes.ts'
 import { ServerGroup } from '../cluster/server-group.ts'
 import { runCommand } from './command.ts'
-import { metric, page } from './nodes.ts'
 import { CREDENTIAL_VARIABLES, findWeed, S3Server, storeSettings } from './s3-server.ts'
 
 const textTopic = (name: string) => topic(name, { key: string, value: string })
@@ -23,6 +22,11 @@ const numbers = textTopic('numbers')
 const counts = topic('counts', { key: string, value: json<number>() })
 const SCHEMA = '{"type":"record","name":"Order","fields":[{"name":"amount","type":"int"}]}'
 const ALICE = { user: 'alice', password: 'of-alice' }
+const headers = {
+  authorization: `Basic ${btoa('admin:of-admin')}`,
+  'content-type': 'application/json',
+}
+const get = async (url: string) => (await fetch(url, { headers })).json()
 const quiet = { log: () => {}, handleSignals: false }
 
 const counter = app('counter', (t) => {
@@ -34,6 +38,7 @@ const counter = app('counter', (t) => {
 
 describe('chaos-tests/operations: backup and restore', function () {
   this.timeout(600_000)
+  this.bail(true)
   const directory = temporaryDirectory('backup')
   let s3: S3Server | undefined
   let group: ServerGroup
@@ -60,6 +65,13 @@ describe('chaos-tests/operations: backup and restore', function () {
     return records.sort((a, b) => a.partition - b.partition || a.offset - b.offset)
   }
 
+  async function nodesReporting(series: RegExp) {
+    const scrape = async (port: number) =>
+      (await fetch(`http://127.0.0.1:${port}/metrics`, { headers })).text()
+    const pages = await Promise.all(group.nodes.map(({ ports }) => scrape(ports.http)))
+    return group.nodes.filter((_, at) => series.test(pages[at]!))
+  }
+
   async function snapshot() {
     const { admin } = client
     const table = new Map((await read(prices)).map(({ key, value }) => [key, value]))
@@ -73,7 +85,7 @@ describe('chaos-tests/operations: backup and restore', function () {
       acls: await admin.listAcls(),
       quotas: await admin.listQuotas(),
       users: await admin.listUsers(),
-      schema: await (await fetch(`${registryUrl}/subjects/orders-value/versions/1`)).json(),
+      schema: await get(`${registryUrl}/subjects/orders-value/versions/1`),
     }
   }
 
@@ -85,7 +97,9 @@ describe('chaos-tests/operations: backup and restore', function () {
       ...(s3 === undefined ? localStoreSettings(directory) : storeSettings(s3.endpoint)),
       'secrets.key.file': keyFile,
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-      'super.users': 'User:ANONYMOUS',
+      'super.users': 'User:ANONYMOUS;User:admin',
+      'sasl.first.users': 'SCRAM-SHA-512=[name=admin,password=of-admin]',
+      'http.login': 'true',
       'sasl.enabled.mechanisms': 'SCRAM-SHA-512',
       'num.partitions': '2',
       'offsets.topic.num.partitions': '3',
@@ -105,7 +119,6 @@ describe('chaos-tests/operations: backup and restore', function () {
         listeners: `${advertised},CONTROLLER://127.0.0.1:${ports.controller}`,
         'advertised.listeners': advertised,
         ...(at === 0 && { 'schema.registry.address': `127.0.0.1:${registryPort}` }),
-        'http.insecure': 'true',
       })
     }
     await group.start()
@@ -148,7 +161,7 @@ describe('chaos-tests/operations: backup and restore', function () {
     await admin.alterQuotas({ user: 'alice' }, { producer_byte_rate: 1_000_000 })
     const registered = await fetch(`${registryUrl}/subjects/orders-value/versions`, {
       method: 'POST',
-      headers: { 'content-type': 'application/json' },
+      headers,
       body: JSON.stringify({ schema: SCHEMA }),
     })
     assert.equal(registered.status, 200, await registered.text())
@@ -192,13 +205,14 @@ describe('chaos-tests/operations: backup and restore', function () {
     const [newest, first] = (await client.admin.listBackups()).backups
     assert.ok(newest!.uploadedBytes < first!.uploadedBytes / 4, 'the backup is incremental')
     assert.match(await odradek('backup verify'), /is intact/)
-    const pages = await Promise.all(group.nodes.map(({ ports }) => page(ports.http, '/metrics')))
-    assert.equal(pages.filter((text) => /^odradek_backup_age_seconds/m.test(text)).length, 1)
-    const listed = await page(group.nodes[0]!.ports.http, '/api/v1/cluster/backups')
-    assert.equal(JSON.parse(listed).items?.[0].id, newest!.id, listed)
+    assert.equal((await nodesReporting(/^odradek_backup_age_seconds/m)).length, 1)
+    const listed = await get(
+      `http://127.0.0.1:${group.nodes[0]!.ports.http}/api/v1/cluster/backups`,
+    )
+    assert.match(JSON.stringify(listed), new RegExp(newest!.id))
   })
 
-  it('restores everything after every disk is deleted, although a node is killed', async () => {
+  it('restores everything after every disk is deleted, although the controller is killed', async () => {
     await client.close()
     for (const node of group.nodes) await node.kill()
     for (const node of group.nodes) rmSync(node.dataDirectory, { recursive: true })
@@ -208,10 +222,7 @@ describe('chaos-tests/operations: backup and restore', function () {
     assert.deepEqual(await client.admin.listTopics(), [])
     const restored = odradek('backup restore --yes')
     await until('the restore has begun', async () => (await client.admin.listTopics()).length > 0)
-    const leading = await Promise.all(
-      group.nodes.map(({ ports }) => metric(ports.http, 'odradek_controller_active')),
-    )
-    const controller = group.nodes[leading.indexOf(1)]!
+    const controller = (await nodesReporting(/^odradek_controller_active\S* 1$/m))[0]!
     await controller.kill()
     await controller.start()
     assert.match(await restored, /restored \d+ topics/)

@@ -144,7 +144,7 @@ function checkAbsent(
   throw conflict(
     isWhole
       ? `The cluster is not empty: it has ${listed}. Restore single topics with --topic, or ` +
-          'restore everything into a new cluster'
+          'delete these topics if clients have just created them'
       : `A restore never overwrites records, and the cluster already has ${listed}. Delete the ` +
           'topic first, and stop any client that would create it again',
   )

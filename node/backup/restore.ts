@@ -18,12 +18,13 @@ import {
 } from '../../metadata/tier/restores.ts'
 import { POLICY_VIOLATION } from '../../wire/errors.ts'
 import { type BackupDeps, failed, failureOf, type RestoreStatus } from './calls.ts'
-import { type Catalog, catalogKey, nameOf, readCatalog } from './catalog.ts'
+import { type Catalog, catalogKey, nameOf, readCatalog, type SavedTopic } from './catalog.ts'
 import type { Job } from './job.ts'
 import { sendPositions } from './positions.ts'
 import { prepareRestore, type Selection } from './restore-plan.ts'
 
 const POLL_MS = 200
+const TOPICS_PER_BATCH = 50
 const CONCURRENT_TOPICS = 8
 /** The coordinators of a new cluster need a moment to load. */
 const FAILURES_BEFORE_WARNING = 10
@@ -57,16 +58,17 @@ export class Restores {
         result: undefined,
       }),
     )
-    const topicIds: string[] = []
-    for (const topic of topics) {
-      const existing = () => member.quorum.image.topics.get(topic.name)
+    const create = async (topic: SavedTopic) => {
       const rejection = await decide((view) => decideRestoreTopic(view, this.#deps, backup, topic))
-      if (existing()?.partitions[0]?.restore?.backupId !== backup.backupId) {
-        const message = `Cannot create topic ${topic.name}: ${rejection?.message ?? 'it is gone'}`
-        throw new Unavailable(POLICY_VIOLATION, message)
-      }
-      topicIds.push(existing()!.id)
+      const { id, partitions } = member.quorum.image.topics.get(topic.name) ?? {}
+      if (partitions?.[0]?.restore?.backupId === backup.backupId) return void topicIds.push(id!)
+      const message = `Cannot create topic ${topic.name}: ${rejection?.message ?? 'it is gone'}`
+      throw new Unavailable(POLICY_VIOLATION, message)
     }
+    const topicIds: string[] = []
+    // Topics are created together, so that a waiting client has no time to create one itself.
+    const slots = new Slots(TOPICS_PER_BATCH)
+    await allOf(topics.map((topic) => slots.run(() => create(topic))))
     while (!(await this.#follow(job, topicIds))) await job.sleep(POLL_MS)
     logger.info('Restored a backup', { event: 'backup.restored', ...fields })
     return { ...plan, topics: plan.topics.map((topic) => ({ ...topic, state: 'restored' })) }
