@@ -38,7 +38,6 @@ import { PeerRaftTransport } from './raft-transport.ts'
 import { PeerServer } from './server.ts'
 import { BrokerSession, type BrokerSessionDeps } from './session.ts'
 import { SessionService } from './session-service.ts'
-import { ThrottledWarnings, TOO_OLD } from './throttled-warnings.ts'
 
 export interface MeshDeps {
   readonly clock: Clock
@@ -190,19 +189,9 @@ export class Mesh {
       callRoute(self, [statusRequest, statusResponse], (request) => this.#status(request)),
     )
     this.server.routeStream(CLUSTER_SESSION, (remote, stream) => sessions.accept(remote, stream))
-    const warnings = new ThrottledWarnings(this.#deps)
-    // Only its registration shows that a node is older than 0.1.0, because its hello is the same.
-    const warnIfTooOld = (nodeId: number) => {
-      const broker = quorum.image.brokers.get(nodeId)
-      if (broker === undefined || peers.runningAs(nodeId) !== broker.incarnationId) return
-      const reason =
-        `node ${nodeId} runs a version before 0.1.0: upgrade the cluster to 0.1.0 first, or stop ` +
-        'all nodes and upgrade them together'
-      if (isTooOld(broker)) warnings.warn(nodeId, { ...TOO_OLD, reason })
-    }
     this.#cleanups = [
       this.peers.onUp(({ nodeId }) => quorum.peerIsUp(nodeId)),
-      this.peers.onUp(({ nodeId }) => warnIfTooOld(nodeId)),
+      this.peers.onUp(({ nodeId }) => this.#warnIfTooOld(quorum.image, nodeId)),
       this.peers.onDead((nodeId, incarnationId) => {
         if (!this.transport.hasNewerLeaderProcess(nodeId, incarnationId)) quorum.peerIsDead(nodeId)
         if (incarnationId === undefined && this.peers.isCutOff) return
@@ -211,7 +200,7 @@ export class Mesh {
       quorum.onApplied((image, { changedBrokers }) => {
         if (changedBrokers.size === 0) return
         this.#updateAddresses(image)
-        for (const nodeId of image.brokers.keys()) warnIfTooOld(nodeId)
+        for (const nodeId of image.brokers.keys()) this.#warnIfTooOld(image, nodeId)
       }),
     ]
     this.meet()
@@ -224,6 +213,19 @@ export class Mesh {
         this.#updateAddresses(quorum.image, new Map([...this.#addresses, ...addresses])),
     })
     this.#cleanups.push(() => discovery.close())
+  }
+
+  /** Only its registration shows that a node is older than 0.1.0, because its hello is the same. */
+  #warnIfTooOld(image: MetadataImage, nodeId: number): void {
+    const broker = image.brokers.get(nodeId)
+    if (broker === undefined || !isTooOld(broker)) return
+    if (this.peers.runningAs(nodeId) !== broker.incarnationId) return
+    this.#deps.logger.warn('Another node runs a version that cannot work with this one', {
+      event: 'peer.too_old',
+      reason:
+        `node ${nodeId} runs a version before 0.1.0: upgrade the cluster to 0.1.0 first, or stop ` +
+        'all nodes and upgrade them together',
+    })
   }
 
   /**

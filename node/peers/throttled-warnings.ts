@@ -17,10 +17,6 @@ export const REJECTED = {
   message: 'A connection between nodes was rejected',
 }
 export const UNREACHABLE = { event: 'peer.unreachable', message: 'A node is unreachable' }
-export const TOO_OLD = {
-  event: 'peer.too_old',
-  message: 'Another node runs a version that cannot work with this one',
-}
 export const DUPLICATE_ID = {
   event: 'peer.duplicate_id',
   message: 'Two processes have the same node ID',
