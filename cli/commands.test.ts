@@ -8,7 +8,7 @@ import { TransactionalProducer } from '../client/transactional-producer.ts'
 import { consumerGroupHeartbeat } from '../kafka/api/68-consumer-group-heartbeat.ts'
 import { startCluster, type TestCluster } from '../node/testing/cluster.ts'
 import { withCluster } from './client/session.ts'
-import { placeOf } from './commands/group-reset.ts'
+import { placeOf } from './commands/groups/group-reset.ts'
 import { bytesPerSecond } from './commands/placement/rebalance.ts'
 
 const PROGRAM = fileURLToPath(new URL('./main.js', import.meta.url))

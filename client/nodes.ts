@@ -29,7 +29,7 @@ const FIRST_TIMEOUT_MS = 1000
 const SLOWNESS_FACTOR = 3
 const SLOWNESS_HALF_LIFE_MS = 10_000
 
-interface Place {
+interface ConnectionSlot {
   readonly made: Promise<BrokerConnection>
   connection: BrokerConnection | undefined
 }
@@ -40,7 +40,7 @@ export class Nodes {
   /** Keyed by node ID. */
   readonly #addresses = new Map<number, string>()
   /** Keyed by address and lane. */
-  readonly #places = new Map<string, Place>()
+  readonly #places = new Map<string, ConnectionSlot>()
   /** Consecutive failures, by address. */
   readonly #failures = new Map<string, number>()
   /** Number of times that each address was passed over in favour of another. */
@@ -228,7 +228,7 @@ export class Nodes {
     const known = this.#places.get(key)
     if (known !== undefined && known.connection?.isOpen !== false) return known.made
     const timeoutMs = isLastTry ? this.#options.timeoutMs : this.#timeoutMs(address)
-    const place: Place = { made: this.#open(address, timeoutMs), connection: undefined }
+    const place: ConnectionSlot = { made: this.#open(address, timeoutMs), connection: undefined }
     this.#places.set(key, place)
     place.made.then(
       (connection) => {

@@ -15,13 +15,13 @@ import type { EachFunction, EachOptions, KeyOfTopics, Tagged, Topics } from './c
 import { eachOfTopics } from './calls/each-wiring.ts'
 import type { Definition } from './definition.ts'
 import { describe } from './flow/describe.ts'
-import type { StoresOf } from './flow/queries.ts'
 import {
   checkSameTime,
   type StreamOptions,
   type TableOptions,
   type TimeOptions,
 } from './flow/source-options.ts'
+import type { StoresOf } from './flow/stores/queries.ts'
 import {
   Flow,
   type GlobalTable,
@@ -55,9 +55,7 @@ export type {
   TimerContext,
 } from './calls/each-types.ts'
 export type { MapAsyncOptions, RetryOptions, SinkOptions } from './calls/options.ts'
-export type { CalendarUnit } from './flow/calendar.ts'
 export type { RecordInfo } from './flow/graph.ts'
-export type { Row, SessionRows, TableRows, WindowRows } from './flow/queries.ts'
 export type {
   LookupByOptions,
   LookupOptions,
@@ -65,6 +63,7 @@ export type {
   TableOptions,
   TimeOptions,
 } from './flow/source-options.ts'
+export type { Row, SessionRows, TableRows, WindowRows } from './flow/stores/queries.ts'
 export type {
   DistinctOptions,
   GlobalTable,
@@ -83,6 +82,7 @@ export type {
   WindowedStream,
   WindowedTable,
 } from './flow/stream.ts'
+export type { CalendarUnit } from './flow/windows/calendar.ts'
 export type {
   Grace,
   JoinWindow,
@@ -91,8 +91,8 @@ export type {
   SlidingWindows,
   TimeWindows,
   Windowed,
-} from './flow/windows.ts'
-export { calendar, hopping, session, sliding, tumbling } from './flow/windows.ts'
+} from './flow/windows/windows.ts'
+export { calendar, hopping, session, sliding, tumbling } from './flow/windows/windows.ts'
 
 /** Declares the topology of an application. */
 export interface Builder {

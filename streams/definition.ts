@@ -1,7 +1,7 @@
 /** The definition of an application. */
 import { type Part, type Source, topicsOf } from './flow/graph.ts'
-import type { Store } from './flow/store.ts'
-import type { ValueGuard } from './flow/value-guard.ts'
+import type { Store } from './flow/stores/store.ts'
+import type { ValueGuard } from './flow/stores/value-guard.ts'
 
 export interface Definition {
   /** The application name, which is also the consumer group ID. */

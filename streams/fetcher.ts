@@ -3,19 +3,21 @@ import type { Cluster } from '../client/cluster.ts'
 import { Consumer, type PartitionEnd, type Truncation } from '../client/consumer.ts'
 import type { FetchedBatches } from '../client/fetched-batches.ts'
 import type { Log } from '../client/observe/log.ts'
-import type { Input } from './flow/input.ts'
-import type { Tasks } from './flow/task-manager.ts'
-import type { Place } from './partition.ts'
+import type { Input } from './flow/tasks/input.ts'
+import type { Tasks } from './flow/tasks/task-manager.ts'
+import type { TopicPartition } from './partition.ts'
 
 export interface FetcherOptions {
   readonly retryTimeoutMs: number
   readonly log: Log
   readonly onRecords: (topic: string, count: number) => void
   /** Called with the fetched batches. They are queued once the returned promise has resolved. */
-  readonly prepare: (fetched: readonly Place[]) => Promise<void> | undefined
+  readonly prepare: (fetched: readonly TopicPartition[]) => Promise<void> | undefined
 }
 
-/** Kept short, because a partition that has room again must wait for its broker's next fetch. */
+/**
+ * Kept short, because a partition that has room again must wait for its broker's next fetch.
+ */
 const POLL_MS = 50
 const PARTITION_BYTES = 512 * 1024
 /**
@@ -51,7 +53,10 @@ export class Fetcher {
     })
   }
 
-  async startOf({ topic, partition }: Place, at: 'earliest' | 'latest' | number): Promise<number> {
+  async startOf(
+    { topic, partition }: TopicPartition,
+    at: 'earliest' | 'latest' | number,
+  ): Promise<number> {
     // The end is read first, so that a record which arrives meanwhile is not skipped.
     const end =
       typeof at === 'number' ? await this.#consumer.offset(topic, partition, 'latest') : -1
@@ -108,7 +113,7 @@ export class Fetcher {
   }
 
   /** Returns undefined for a partition that was dropped or reopened since the fetch was sent. */
-  #inputOf(place: Place): Input | undefined {
+  #inputOf(place: TopicPartition): Input | undefined {
     const input = this.#tasks.partition(place)
     const isSame = input === this.#reading.get(keyOf(place))
     return isSame && !this.leaving.has(keyOf(place)) ? input : undefined
@@ -133,6 +138,6 @@ export class Fetcher {
   }
 }
 
-const keyOf = ({ topic, partition }: Place): string => `${topic}/${partition}`
+const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}/${partition}`
 
 const nameOf = ({ topic, index }: Input): string => `${topic}/${index}`

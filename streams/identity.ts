@@ -6,7 +6,7 @@
 import type { Disk, DiskLock } from '../base/disk.ts'
 import { StorageError } from '../base/errors.ts'
 import type { Random } from '../base/random.ts'
-import type { Place } from './partition.ts'
+import type { TopicPartition } from './partition.ts'
 
 export interface IdentityDeps {
   readonly disk: Disk
@@ -18,10 +18,10 @@ export interface IdentityDeps {
   readonly host: string
 }
 
-interface Kept {
+interface StoredIdentity {
   readonly id: string
   readonly host: string
-  readonly share: readonly Place[]
+  readonly share: readonly TopicPartition[]
 }
 
 const ID_BYTES = 8
@@ -30,7 +30,7 @@ const ID = /^[0-9a-f]{16}$/
 export class Identity {
   readonly id: string
   /** The partitions assigned to this instance before it restarted. */
-  readonly had: readonly Place[]
+  readonly had: readonly TopicPartition[]
   readonly #deps: IdentityDeps
   #path: string | undefined
   #lock: DiskLock | undefined
@@ -47,10 +47,10 @@ export class Identity {
   /**
    * Persists the assignment for the next start. This is best effort if the disk is not writable.
    */
-  keep(share: readonly Place[]): Promise<void> {
+  keep(share: readonly TopicPartition[]): Promise<void> {
     const path = this.#path
     if (path === undefined) return Promise.resolve()
-    const kept: Kept = { id: this.id, host: this.#deps.host, share }
+    const kept: StoredIdentity = { id: this.id, host: this.#deps.host, share }
     this.#keeping = this.#keeping.then(async () => {
       try {
         await this.#deps.disk.replaceFile(path, Buffer.from(JSON.stringify(kept)))
@@ -72,7 +72,7 @@ export class Identity {
     this.#lock = undefined
   }
 
-  #take(): Kept | undefined {
+  #take(): StoredIdentity | undefined {
     const { disk, root, app } = this.#deps
     const folder = `${root}/${app}/processes`
     try {
@@ -91,11 +91,11 @@ export class Identity {
 }
 
 /** Returns undefined if the file is corrupt, in which case the process gets a new identity. */
-function parsed(bytes: Buffer): Kept | undefined {
+function parsed(bytes: Buffer): StoredIdentity | undefined {
   try {
-    const { id, host, share } = JSON.parse(bytes.toString()) as Kept
+    const { id, host, share } = JSON.parse(bytes.toString()) as StoredIdentity
     if (!ID.test(id)) return undefined
-    const isPlace = ({ topic, partition }: Place) => {
+    const isPlace = ({ topic, partition }: TopicPartition) => {
       return typeof topic === 'string' && Number.isSafeInteger(partition) && partition >= 0
     }
     return { id, host, share: share.filter(isPlace) }

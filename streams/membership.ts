@@ -14,7 +14,7 @@ import { Fence } from './fence.ts'
 import { topicsOf } from './flow/graph.ts'
 import type { GroupReports } from './flow/time/task-time.ts'
 import type { Identity } from './identity.ts'
-import type { Place } from './partition.ts'
+import type { TopicPartition } from './partition.ts'
 import { groupReportsIn, isPassing, processIdOf, TaskAssignor } from './task-assignor.ts'
 
 export interface MembershipOptions {
@@ -70,7 +70,7 @@ export class Membership {
   }
 
   /** The partitions assigned to this instance. */
-  get assignment(): readonly Place[] {
+  get assignment(): readonly TopicPartition[] {
     return this.#group.assignment
   }
 
@@ -130,7 +130,7 @@ export class Membership {
     await this.member.close()
   }
 
-  #onJoined(assigned: readonly Place[]): void {
+  #onJoined(assigned: readonly TopicPartition[]): void {
     this.#options.onJoined()
     this.#isPassing = isPassing(this.member.userData)
     if (this.#isPassing) return

@@ -2,8 +2,8 @@
 import { Histogram, type MetricFamily, SECONDS_BUCKETS } from '../base/metrics.ts'
 import type { SlowFunction } from './calls/calls.ts'
 import type { Outcome } from './committer.ts'
-import type { Drops } from './flow/drops.ts'
-import type { Input } from './flow/input.ts'
+import type { Drops } from './flow/tasks/drops.ts'
+import type { Input } from './flow/tasks/input.ts'
 import type { Block } from './watchdog/monitor.ts'
 
 /** A counter with one label. */

@@ -9,9 +9,9 @@
  * Long JSON is compressed, and then begins with the byte 1, because metadata is limited to 4 KiB.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
-import type { Notes, Place, Position } from './partition.ts'
+import type { Notes, Position, TopicPartition } from './partition.ts'
 
-type Progress = Omit<Position, keyof Place | 'offset'>
+type Progress = Omit<Position, keyof TopicPartition | 'offset'>
 type EncodedNotes = Notes & { readonly tie?: string }
 
 const COMPRESSED = 1

@@ -3,7 +3,7 @@ import type { ProducerRecord } from '../client/producer-record.ts'
 import type { Highest } from './flow/time/feed.ts'
 import type { ProgressMs, Stamp } from './flow/time/stamp.ts'
 
-export interface Place {
+export interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
@@ -38,7 +38,7 @@ export interface Notes {
   readonly ahead?: Highest
 }
 
-export interface Position extends Place, Notes {
+export interface Position extends TopicPartition, Notes {
   readonly offset: number
   /** The time that the partition has reached at the offset. */
   readonly timeMs?: number

@@ -10,10 +10,10 @@ import type { Log } from '../client/observe/log.ts'
 import { deleteRecords } from '../kafka/api/21-delete-records.ts'
 import { POLICY_VIOLATION, TOPIC_AUTHORIZATION_FAILED } from '../wire/errors.ts'
 import type { Definition } from './definition.ts'
-import { timeAt } from './flow/layout.ts'
-import type { Store } from './flow/store.ts'
-import type { Tasks } from './flow/task-manager.ts'
-import type { Place } from './partition.ts'
+import { timeAt } from './flow/stores/layout.ts'
+import type { Store } from './flow/stores/store.ts'
+import type { Tasks } from './flow/tasks/task-manager.ts'
+import type { TopicPartition } from './partition.ts'
 
 const PURGE_EVERY_MS = 30_000
 /**
@@ -28,7 +28,7 @@ export class Purge {
   readonly #cluster: Cluster
   readonly #topics: ReadonlySet<string>
   /** The offsets committed since the last purge, keyed by `topic/partition`. */
-  readonly #done = new Map<string, Place & { readonly offset: number }>()
+  readonly #done = new Map<string, TopicPartition & { readonly offset: number }>()
   #lastMs: number
   readonly #windowed: readonly Store[]
   readonly #tasks: Tasks
@@ -50,7 +50,7 @@ export class Purge {
     this.#lastMs = cluster.clock.monotonicMs()
   }
 
-  onCommitted(positions: readonly (Place & { readonly offset: number })[]): void {
+  onCommitted(positions: readonly (TopicPartition & { readonly offset: number })[]): void {
     if (!this.#isPurgingChangelog) this.#purgeNextChangelog()
     for (const position of positions) {
       if (!this.#topics.has(position.topic)) continue
@@ -84,7 +84,7 @@ export class Purge {
   }
 
   /** Returns an offset before which every committed record is older than `timeMs`, or -1. */
-  async #firstOffsetFrom({ topic, partition }: Place, timeMs: number): Promise<number> {
+  async #firstOffsetFrom({ topic, partition }: TopicPartition, timeMs: number): Promise<number> {
     const consumer = new Consumer(this.#cluster, {
       startAt: 'earliest',
       isolation: 'committed',
@@ -105,7 +105,10 @@ export class Purge {
   }
 
   /** Deletes the records before an offset. Never rejects, as the next purge covers them too. */
-  async #delete({ topic, partition }: Place, findOffset: () => Promise<number>): Promise<void> {
+  async #delete(
+    { topic, partition }: TopicPartition,
+    findOffset: () => Promise<number>,
+  ): Promise<void> {
     const { timeoutMs } = this.#cluster.options
     try {
       const offset = await findOffset()

@@ -22,18 +22,18 @@ import { AtLeastOnce, type Committer, ExactlyOnce } from './committer.ts'
 import type { Definition } from './definition.ts'
 import { outageMessage, slowCommitMessage, withExplanation } from './error-messages.ts'
 import { Fetcher } from './fetcher.ts'
-import type { Queries, Remote } from './flow/queries.ts'
 import { rewriterOf } from './flow/schema-codecs.ts'
-import { sourceOf } from './flow/store-form.ts'
-import { Tasks } from './flow/task-manager.ts'
+import type { Queries, Remote } from './flow/stores/queries.ts'
+import { sourceOf } from './flow/stores/store-form.ts'
+import { Tasks } from './flow/tasks/task-manager.ts'
 import { Spill } from './flow/time/spill.ts'
-import { expireCopy } from './flow/windowed-state.ts'
+import { expireCopy } from './flow/windows/windowed-state.ts'
 import { GlobalReader } from './global-reader.ts'
 import { Identity } from './identity.ts'
 import { Membership } from './membership.ts'
 import { AppMetrics, familiesOf } from './metrics.ts'
 import { progressIn } from './offset-metadata.ts'
-import type { Output, Place, Position } from './partition.ts'
+import type { Output, Position, TopicPartition } from './partition.ts'
 import { committedPositions, committersOf } from './predecessors.ts'
 import { Purge } from './purge.ts'
 import { type Changelog, isEmpty, TopicChangelog } from './state/changelog.ts'
@@ -229,7 +229,7 @@ export class Run implements Holder {
   }
 
   /** Repartitioned records may look for the first rows that their table has had. */
-  #readPartitionersFor(fetched: readonly Place[]): Promise<void> | undefined {
+  #readPartitionersFor(fetched: readonly TopicPartition[]): Promise<void> | undefined {
     const { facts } = this.#topics
     if (!facts.isUndecided || !fetched.some(({ topic }) => facts.isUndecidedFor(topic))) return
     return this.#withRetries(() => facts.readPartitioners())
@@ -422,12 +422,12 @@ export class Run implements Holder {
     await this.end()
   }
 
-  get #openPlaces(): Place[] {
+  get #openPlaces(): TopicPartition[] {
     return this.#tasks.partitions.map(({ topic, index }) => ({ topic, partition: index }))
   }
 
   /** Stops processing partitions, and finishes their calls, including those that commits cause. */
-  async #drain(places: readonly Place[]): Promise<void> {
+  async #drain(places: readonly TopicPartition[]): Promise<void> {
     const untilMs = this.#cluster.clock.monotonicMs() + DRAIN_MS
     await this.#tasks.finish(places)
     if (!this.#tasks.hasLateCalls) return
@@ -520,7 +520,7 @@ export class Run implements Holder {
   }
 
   /** Opens each partition once its state is restored, while the others continue to be processed. */
-  take(places: readonly Place[]): void {
+  take(places: readonly TopicPartition[]): void {
     const ticket = {}
     for (const place of places) this.#tickets.set(keyOf(place), ticket)
     const found = this.#withRetries(async () => {
@@ -557,7 +557,7 @@ export class Run implements Holder {
     this.#scheduleCommit()
   }
 
-  async release(places: readonly Place[]): Promise<void> {
+  async release(places: readonly TopicPartition[]): Promise<void> {
     for (const place of places) {
       this.#tickets.delete(keyOf(place))
       this.#fetcher.leaving.add(keyOf(place))
@@ -576,7 +576,7 @@ export class Run implements Holder {
     this.#drop(this.#openPlaces)
   }
 
-  #drop(places: readonly Place[]): void {
+  #drop(places: readonly TopicPartition[]): void {
     for (const place of places) {
       // The partition may already have been dropped with another one of the same task.
       if (this.#tasks.partition(place) !== undefined) this.#tasks.drop(place)
@@ -763,9 +763,9 @@ export class Run implements Holder {
     })
   }
 
-  #know(place: Place, offset: number | undefined): void {
+  #know(place: TopicPartition, offset: number | undefined): void {
     this.#groupOffsets.set(keyOf(place), offset)
   }
 }
 
-const keyOf = ({ topic, partition }: Place): string => `${topic}/${partition}`
+const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}/${partition}`

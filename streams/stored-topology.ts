@@ -9,11 +9,11 @@ import type { Log } from '../client/observe/log.ts'
 import { Producer } from '../client/producer.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../wire/errors.ts'
 import { type Definition, inputsOf, startAtOf } from './definition.ts'
-import { RecordQueue } from './flow/record-queue.ts'
+import { RecordQueue } from './flow/tasks/record-queue.ts'
 import { isWatermark } from './flow/time/reports.ts'
 import { stampOf } from './flow/time/stamp-headers.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
-import type { Place, Position } from './partition.ts'
+import type { Position, TopicPartition } from './partition.ts'
 import { committedPositions } from './predecessors.ts'
 import { TopicChangelog } from './state/changelog.ts'
 import { partitionsOfMade } from './topic-setup.ts'
@@ -97,7 +97,7 @@ export class StoredTopology {
   }
 
   /** Returns where to begin in a partition for which the application has no offset. */
-  startOf({ topic, partition }: Place): ReturnType<typeof startAtOf> {
+  startOf({ topic, partition }: TopicPartition): ReturnType<typeof startAtOf> {
     const startAt = startAtOf(this.#app, topic)
     const isAdded = partition >= (this.topology[startIdOf(topic)]?.partitionCount ?? Infinity)
     return startAt === 'latest' && isAdded ? 'earliest' : startAt

@@ -2,12 +2,12 @@
 import type { Log } from '../client/observe/log.ts'
 import type { Definition } from './definition.ts'
 import type { Backfill, LoadedStore } from './flow/graph.ts'
-import { loadStore } from './flow/load.ts'
 import { rewriterOf, type SchemaWaiter } from './flow/schema-codecs.ts'
-import type { Store } from './flow/store.ts'
-import { sourceOf } from './flow/store-form.ts'
+import { loadStore } from './flow/stores/load.ts'
+import type { Store } from './flow/stores/store.ts'
+import { sourceOf } from './flow/stores/store-form.ts'
 import type { Position } from './partition.ts'
-import type { CommittedStore, Kept, StoreSource } from './state/committed-store.ts'
+import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
 import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topology.ts'
 
 export interface StoreAccess {
@@ -94,7 +94,7 @@ async function loadTable(access: StoreAccess, app: Definition, store: Store, pos
       !access.isCompacted(topic) &&
       !(await access.isEmpty(backup, partition)))
   if (isCurrent) return { committed: await access.open(backup, partition) }
-  const rows = new Map<string, Kept | null>()
+  const rows = new Map<string, StoredValue | null>()
   const onGap = () => warnOfLostRows(access, app, store, position)
   const copy = await access.open({ ...source, onGap }, partition, offset)
   for await (const [key, kept] of copy.entries()) rows.set(key, kept)

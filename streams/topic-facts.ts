@@ -7,9 +7,9 @@ import { Consumer } from '../client/consumer.ts'
 import { changelogOf, type Definition, hasDependents } from './definition.ts'
 import { type Part, topicsOf } from './flow/graph.ts'
 import { KeyRules, type Partitioner } from './flow/key-rules.ts'
-import { CLOCK_KEY, PREFIX, storeKey } from './flow/layout.ts'
-import type { Store } from './flow/store.ts'
-import type { TopicFacts } from './flow/task-manager.ts'
+import { CLOCK_KEY, PREFIX, storeKey } from './flow/stores/layout.ts'
+import type { Store } from './flow/stores/store.ts'
+import type { TopicFacts } from './flow/tasks/task-manager.ts'
 import { topicSetting } from './topic-setting.ts'
 
 /** Kafka's default `max.message.bytes`. */

@@ -5,7 +5,7 @@ import type { Cluster, TopicOptions } from '../client/cluster.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Definition } from './definition.ts'
 import { isUnknownTopic, missingTopic } from './error-messages.ts'
-import type { Store } from './flow/store.ts'
+import type { Store } from './flow/stores/store.ts'
 import { ownTopics } from './flow/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 

@@ -2,7 +2,7 @@
 import type { Cluster } from '../client/cluster.ts'
 import type { Log } from '../client/observe/log.ts'
 import { type Definition, inputsOf } from './definition.ts'
-import type { Place } from './partition.ts'
+import type { TopicPartition } from './partition.ts'
 import { ClusterTopics } from './topic-facts.ts'
 import { prepareTopics } from './topic-setup.ts'
 
@@ -41,12 +41,12 @@ export class TopicWatch {
     return false
   }
 
-  knows({ topic, partition }: Place): boolean {
+  knows({ topic, partition }: TopicPartition): boolean {
     return partition < (this.#counts.get(topic) ?? 0)
   }
 
   /** Whether a partition was added while the application was running. */
-  isAdded({ topic, partition }: Place): boolean {
+  isAdded({ topic, partition }: TopicPartition): boolean {
     return partition >= (this.#firstCounts.get(topic) ?? Number.POSITIVE_INFINITY)
   }
 

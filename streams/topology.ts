@@ -7,8 +7,8 @@ import type { Log } from '../client/observe/log.ts'
 import { changelogOf, type Definition, inputsOf } from './definition.ts'
 import { Dataflow, reachable } from './flow/dataflow.ts'
 import type { HeldWork, Node } from './flow/graph.ts'
-import { formOf } from './flow/store-form.ts'
-import { ROW_CHANGES } from './flow/table.ts'
+import { formOf } from './flow/stores/store-form.ts'
+import { ROW_CHANGES } from './flow/tables/table.ts'
 
 export interface OperatorState {
   /** What the entries of its store mean. A release must not change this. */

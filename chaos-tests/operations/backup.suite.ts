@@ -212,7 +212,7 @@ describe('chaos-tests/operations: backup and restore', function () {
     assert.match(JSON.stringify(listed), new RegExp(newest!.id))
   })
 
-  it('restores everything after every disk is deleted, although the controller is killed', async () => {
+  it('restores everything onto empty disks, although the controller is killed', async () => {
     await client.close()
     for (const node of group.nodes) await node.kill()
     for (const node of group.nodes) rmSync(node.dataDirectory, { recursive: true })

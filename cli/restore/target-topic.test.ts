@@ -22,7 +22,7 @@ import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { startCluster } from '../../node/testing/cluster.ts'
 import { encodeBatch } from '../../wire/batch/records.ts'
 import { withCluster } from '../client/session.ts'
-import { restore, summaryOf } from '../commands/restore.ts'
+import { restore, summaryOf } from '../commands/topics/restore.ts'
 
 const DAY_MS = 86_400_000
 const SEGMENT = `${'0'.repeat(20)}.log`

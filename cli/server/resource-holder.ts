@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { readdirSync, readlinkSync } from 'node:fs'
 import { TakenPortError } from '../../base/address.ts'
 import { UserError } from '../../base/errors.ts'
-import { systemText } from '../commands/doctor-checks.ts'
+import { systemText } from '../commands/support/doctor-checks.ts'
 
 const LISTENING = '0A'
 const LSOF_MS_MAX = 5000

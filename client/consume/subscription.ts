@@ -16,7 +16,7 @@ import { type Holder, isAmong, type Membership } from '../group/membership.ts'
 import type { Commit, CommittedPosition } from '../group/offsets.ts'
 import { publishCommits } from '../observe/channels.ts'
 import type { Log } from '../observe/log.ts'
-import type { Place } from '../options/values.ts'
+import type { OffsetSpec } from '../options/values.ts'
 import { isTransient, persist } from '../retry.ts'
 import { within } from '../within.ts'
 import { Claim } from './claim.ts'
@@ -27,8 +27,8 @@ export interface SubscriptionOptions {
   /** Without a group, the partitions to read. Default: all, including those that are added. */
   readonly partitions?: readonly number[] | undefined
   /** Where a partition without a committed offset starts. One that is added later is read whole. */
-  readonly from: Place
-  readonly until?: Place | undefined
+  readonly from: OffsetSpec
+  readonly until?: OffsetSpec | undefined
   readonly isolation: 'committed' | 'uncommitted'
   readonly rack?: string | undefined
   readonly group?: GroupPlan | undefined
@@ -188,7 +188,7 @@ export class Subscription {
   }
 
   /** No record of the claim starts between the call and the move. */
-  async seek(claim: Claim, place: Place): Promise<void> {
+  async seek(claim: Claim, place: OffsetSpec): Promise<void> {
     const { position } = claim
     claim.moveTo(undefined)
     const { serial } = claim
@@ -260,7 +260,7 @@ export class Subscription {
   }
 
   /** Returns an offset from the start to the end of the partition. */
-  async #offsetOf({ topic, partition }: Assigned, place: Place): Promise<number> {
+  async #offsetOf({ topic, partition }: Assigned, place: OffsetSpec): Promise<number> {
     const lookup = typeof place === 'string' ? this.#fetcher : this.#wholeLog
     const at = (time: 'earliest' | 'latest' | number) => {
       return this.#retried(() => lookup.offset(topic, partition, time))

@@ -46,13 +46,13 @@ export function list<T>(name: string, values: readonly T[]): readonly T[] {
 }
 
 /** A place in a partition, which a lookup turns into an offset. */
-export type Place =
+export type OffsetSpec =
   | 'earliest'
   | 'latest'
   | { readonly offset: number }
   | { readonly timeMs: number }
 
-export function placeOf(name: string, position: unknown): Place {
+export function placeOf(name: string, position: unknown): OffsetSpec {
   if (position === 'earliest' || position === 'latest') return position
   if (typeof position === 'number')
     return { offset: between(name, position, 0, Number.MAX_SAFE_INTEGER) }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { encodeBatch } from '../../wire/batch/records.ts'
 import { app, string, topic } from '../app.ts'
-import { Tasks } from '../flow/task-manager.ts'
+import { Tasks } from '../flow/tasks/task-manager.ts'
 import { VirtualClock } from '../testing/virtual-clock.ts'
 import type { EachFunction } from './each-types.ts'
 

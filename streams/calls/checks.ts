@@ -1,6 +1,6 @@
 /** When to check each key's timer and expiry next. It is stored outside the JavaScript heap. */
-import { dueText, indexPrefix, TIME_BYTES, timeAt } from '../flow/layout.ts'
-import { SortedKeys } from '../flow/sorted-keys.ts'
+import { dueText, indexPrefix, TIME_BYTES, timeAt } from '../flow/stores/layout.ts'
+import { SortedKeys } from '../flow/stores/sorted-keys.ts'
 
 export class Checks {
   /** Holds `time id` for each key. */

@@ -5,10 +5,10 @@ import { durationMs } from '../../client/options/duration.ts'
 import { type Codec, string } from '../../client/topics/codec.ts'
 import type { Topic } from '../../client/topics/topic.ts'
 import type { Edge, Node } from '../flow/graph.ts'
-import type { Wiring } from '../flow/join-wiring.ts'
+import type { Wiring } from '../flow/joins/join-wiring.ts'
 import { sourceOf, type TimeOptions } from '../flow/source-options.ts'
 import { EACH_OPTIONS, TIME_OPTIONS } from '../option-names.ts'
-import type { Kept } from '../state/committed-store.ts'
+import type { StoredValue } from '../state/committed-store.ts'
 import { noteOptions } from '../unknown-options.ts'
 import { type EachSpec, each, timersOf, type Undecoded } from './each.ts'
 import type { EachOptions, Topics } from './each-types.ts'
@@ -90,7 +90,7 @@ export function addEach(
   const state = codec && {
     ...wiring.store(name, key!, codec),
     form: 'the state of a handler',
-    ...(ttlMs !== undefined && { dueMsOf: (kept: Kept) => kept.timestampMs + ttlMs }),
+    ...(ttlMs !== undefined && { dueMsOf: (kept: StoredValue) => kept.timestampMs + ttlMs }),
   }
   const timers =
     onTimer &&

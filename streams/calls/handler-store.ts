@@ -2,14 +2,15 @@
  * A store of an `each` handler. Handlers finish out of order, so a change is visible to its key at
  * once, but is committed only when its record and all earlier ones have finished.
  */
-import { CHANGE_BYTES, type Change } from '../flow/cells.ts'
+
 import type { Keeper } from '../flow/graph.ts'
-import type { CommittedStore, Kept } from '../state/committed-store.ts'
+import { CHANGE_BYTES, type Change } from '../flow/stores/store-cache.ts'
+import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
 import type { Ticket } from './call.ts'
 
 interface Version {
   readonly serial: number
-  readonly kept: Kept | null
+  readonly kept: StoredValue | null
   readonly timestampMs: number
 }
 
@@ -30,7 +31,7 @@ export class HandlerStore implements Keeper {
     this.#committed = committed
   }
 
-  find(id: unknown): Kept | undefined {
+  find(id: unknown): StoredValue | undefined {
     const version = this.#latest.get(id as string)
     return version === undefined ? this.#committed.get(id as string) : (version.kept ?? undefined)
   }

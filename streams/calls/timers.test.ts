@@ -1,7 +1,7 @@
 /** Tests timers, expiry and several topics in `each`. */
 import assert from 'node:assert/strict'
 import { app, json, string, topic } from '../app.ts'
-import { RESULTS_PER_STEP } from '../flow/window-clock.ts'
+import { RESULTS_PER_STEP } from '../flow/windows/window-clock.ts'
 import { driver } from '../testing/driver.ts'
 
 const orders = topic('orders', { key: string, value: json<number>() })

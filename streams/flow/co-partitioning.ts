@@ -1,7 +1,7 @@
 /** Checks that the topics of a task put equal keys in the same partition. */
 import { UserError } from '../../base/errors.ts'
 import { encodeText } from '../../client/topics/codec.ts'
-import type { Input } from './input.ts'
+import type { Input } from './tasks/input.ts'
 
 /** Samples an input's current record. Throws UserError if its key belongs elsewhere in a topic. */
 export function checkCoPartitioning(input: Input, all: readonly Input[], count: number): void {

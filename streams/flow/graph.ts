@@ -9,13 +9,13 @@ import type { Topic } from '../../client/topics/topic.ts'
 import type { RecordHeader } from '../../wire/batch/records.ts'
 import type { CallContext, CallPolicy } from '../calls/call.ts'
 import type { Output } from '../partition.ts'
-import type { CommittedStore, Kept } from '../state/committed-store.ts'
-import type { Change } from './cells.ts'
-import type { SortedKeys } from './sorted-keys.ts'
-import type { Store } from './store.ts'
+import type { CommittedStore, StoredValue } from '../state/committed-store.ts'
+import type { SortedKeys } from './stores/sorted-keys.ts'
+import type { Store } from './stores/store.ts'
+import type { Change } from './stores/store-cache.ts'
+import type { UndoLog } from './stores/undo.ts'
 import type { EventMs, Moment } from './time/stamp.ts'
-import type { UndoLog } from './undo.ts'
-import type { LoadedWindows } from './window-clock.ts'
+import type { LoadedWindows } from './windows/window-clock.ts'
 
 /**
  * Passes a record to an operator synchronously. A result that time has caused has an `id`, which
@@ -162,7 +162,7 @@ export interface LoadedStore {
 }
 
 export interface Backfill {
-  readonly rows: (readonly [key: string, kept: Kept])[]
+  readonly rows: (readonly [key: string, kept: StoredValue])[]
   /** Each operator, with the record that notes that it has received the rows. */
   readonly takers: readonly { readonly node: Node; readonly note: Output }[]
 }

@@ -32,13 +32,10 @@ import {
   TABLE_OPTIONS,
 } from '../option-names.ts'
 import { noteOptions } from '../unknown-options.ts'
-import type { Fold } from './cells.ts'
 import { Dataflow, deadLetterOf } from './dataflow.ts'
-import { type Distinct, distinct, withDeadlines } from './deadlines.ts'
-import { derivedTables } from './derived-tables.ts'
 import { type Edge, type Node, type Part, partsOf, type RecordInfo } from './graph.ts'
-import { streamJoins, type Typed, tableOperators, type Wiring } from './join-wiring.ts'
-import { globalTableOf, isGlobal, type Lookup, lookup } from './lookup.ts'
+import { streamJoins, type Typed, tableOperators, type Wiring } from './joins/join-wiring.ts'
+import { globalTableOf, isGlobal, type Lookup, lookup } from './joins/lookup.ts'
 import {
   filter,
   flatMap,
@@ -50,8 +47,6 @@ import {
   source,
   split,
 } from './operators.ts'
-import { aggregateSessions, type SessionFold } from './session-windows.ts'
-import { aggregateSlidingWindows } from './sliding-windows.ts'
 import {
   checkSameOptions,
   type LookupByOptions,
@@ -60,14 +55,19 @@ import {
   sourceOf,
   type TableOptions,
 } from './source-options.ts'
-import { withPendingStores } from './stages.ts'
-import { type Store, type StoreKind, windowedKeys } from './store.ts'
-import { aggregate, tableOf } from './table.ts'
+import { type Store, type StoreKind, windowedKeys } from './stores/store.ts'
+import type { Fold } from './stores/store-cache.ts'
+import { ValueGuard } from './stores/value-guard.ts'
+import { type Distinct, distinct, withDeadlines } from './tables/deadlines.ts'
+import { derivedTables } from './tables/derived-tables.ts'
+import { aggregate, tableOf } from './tables/table.ts'
+import { byWindow, listCodec, ofWindow, rowCodec, type Score, topFold } from './tables/top.ts'
+import { EVERY_UPDATE, keepEveryUpdate } from './tables/updates.ts'
+import { withPendingStores } from './tasks/stages.ts'
 import { entryCodec } from './time/pending.ts'
-import { aggregateTimeWindows } from './time-windows.ts'
-import { byWindow, listCodec, ofWindow, rowCodec, type Score, topFold } from './top.ts'
-import { EVERY_UPDATE, keepEveryUpdate } from './updates.ts'
-import { ValueGuard } from './value-guard.ts'
+import { aggregateSessions, type SessionFold } from './windows/session-windows.ts'
+import { aggregateSlidingWindows } from './windows/sliding-windows.ts'
+import { aggregateTimeWindows } from './windows/time-windows.ts'
 import {
   type Windows as AnyWindows,
   closesAtMs,
@@ -80,7 +80,7 @@ import {
   type TimeWindows,
   tumbling,
   type Windowed,
-} from './windows.ts'
+} from './windows/windows.ts'
 
 /** An aggregation: a Kafka Streams Initializer together with its Aggregator. */
 export interface Sum<K, V, A> {

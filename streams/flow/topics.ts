@@ -5,7 +5,7 @@
 import { UserError } from '../../base/errors.ts'
 import type { Definition } from '../definition.ts'
 import type { Part } from './graph.ts'
-import type { Store } from './store.ts'
+import type { Store } from './stores/store.ts'
 
 /** An internal topic, which the application creates if it does not exist. */
 export interface OwnTopic {

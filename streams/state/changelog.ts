@@ -5,10 +5,10 @@ import type { Cluster } from '../../client/cluster.ts'
 import { Consumer } from '../../client/consumer.ts'
 import { check } from '../../client/errors.ts'
 import { topicSetting } from '../topic-setting.ts'
-import type { Kept, StoreSource } from './committed-store.ts'
+import type { StoredValue, StoreSource } from './committed-store.ts'
 
 export interface Changes {
-  readonly changes: ReadonlyMap<string, Kept | null>
+  readonly changes: ReadonlyMap<string, StoredValue | null>
   /** All changes before this offset have been read. */
   readonly offset: number
 }
@@ -98,7 +98,7 @@ export class TopicChangelog implements Changelog {
     await consumer.assign([{ topic: this.name, partition: this.#partition, offset: from }])
     let count = 0
     for (let offset = from; offset < to; ) {
-      const changes = new Map<string, Kept | null>()
+      const changes = new Map<string, StoredValue | null>()
       for (const record of await consumer.poll()) {
         if (record.offset >= to) continue
         count++

@@ -8,7 +8,7 @@ import { realKvStores } from '../../base/real/kv.ts'
 import { SimKvStores } from '../../base/sim/kv.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { VirtualClock } from '../testing/virtual-clock.ts'
-import type { CommittedStore, Kept, KeyRange } from './committed-store.ts'
+import type { CommittedStore, KeyRange, StoredValue } from './committed-store.ts'
 import { DiskStore, MemoryLimit, readPosition } from './disk-store.ts'
 import { MemoryStore } from './memory-store.ts'
 
@@ -16,10 +16,10 @@ const CHANGELOG = 'a-topic'
 /** Small enough that keys are evicted constantly. */
 const MEMORY_BYTES = 2000
 
-const kept = (value: string, timestampMs = 0): Kept => ({ value, timestampMs })
+const kept = (value: string, timestampMs = 0): StoredValue => ({ value, timestampMs })
 
-async function all(store: CommittedStore, range?: KeyRange): Promise<[string, Kept][]> {
-  const found: [string, Kept][] = []
+async function all(store: CommittedStore, range?: KeyRange): Promise<[string, StoredValue][]> {
+  const found: [string, StoredValue][] = []
   for await (const [key, value] of store.entries(range)) found.push([key, value])
   return found
 }
@@ -39,7 +39,7 @@ async function openDisk(stores: KvStores, directory: string): Promise<DiskStore>
 
 class Model {
   readonly #random: SimRandom
-  readonly #kept = new Map<string, Kept>()
+  readonly #kept = new Map<string, StoredValue>()
   offset = 0
 
   constructor(seed: string) {
@@ -58,7 +58,7 @@ class Model {
       for (const one of [...this.#kept.keys()]) if (one < key) this.#kept.delete(one)
       return
     }
-    const changes = new Map<string, Kept | null>()
+    const changes = new Map<string, StoredValue | null>()
     for (let count = this.#random.below(20); count >= 0; count--) {
       const key = this.key()
       const value = this.#random.chance(0.3) ? null : kept(`${key}\xff${this.offset++}`, count)
@@ -70,8 +70,8 @@ class Model {
   }
 
   /** The entries in key order. */
-  entries({ from = '', to }: KeyRange = {}): [string, Kept][] {
-    const isWithin = ([key]: [string, Kept]) => key >= from && (to === undefined || key < to)
+  entries({ from = '', to }: KeyRange = {}): [string, StoredValue][] {
+    const isWithin = ([key]: [string, StoredValue]) => key >= from && (to === undefined || key < to)
     return [...this.#kept].filter(isWithin).sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
@@ -89,9 +89,9 @@ class Model {
     const expectedLast = this.entries().at(-1)
     const [first, last] = [entries.next(), store.last()]
     this.change(store)
-    const found: [string, Kept][] = []
+    const found: [string, StoredValue][] = []
     for (let next = await first; next.done !== true; next = await entries.next()) {
-      found.push(next.value as [string, Kept])
+      found.push(next.value as [string, StoredValue])
     }
     assert.deepEqual(found, expected)
     assert.deepEqual(await last, expectedLast)

@@ -5,7 +5,7 @@
 import type { ConsumedRecord } from '../../client/fetched-batches.ts'
 
 /** A stored value, as returned by `textOf`, with the timestamp of the record that produced it. */
-export interface Kept {
+export interface StoredValue {
   readonly value: string
   readonly timestampMs: number
 }
@@ -21,16 +21,16 @@ export interface CommittedStore {
   /** The memory budget, in bytes, for an operator's cache of this store's decoded entries. */
   readonly cacheBytes: number
   /** Reads synchronously, so that processing a record never has to wait. */
-  get(key: string): Kept | undefined
+  get(key: string): StoredValue | undefined
   /** Iterates over entries in byte order of their keys. */
-  entries(range?: KeyRange): AsyncIterable<readonly [key: string, kept: Kept]>
+  entries(range?: KeyRange): AsyncIterable<readonly [key: string, kept: StoredValue]>
   /** Returns the entry with the highest key (the newest window), optionally below `before`. */
-  last(before?: string): Promise<readonly [key: string, kept: Kept] | undefined>
+  last(before?: string): Promise<readonly [key: string, kept: StoredValue] | undefined>
   /**
    * Applies changes after they are committed; null deletes a key. `get` sees them immediately. They
    * are persisted atomically with `changelogOffset`, before which the store has every change.
    */
-  write(changes: ReadonlyMap<string, Kept | null>, changelogOffset: number): void
+  write(changes: ReadonlyMap<string, StoredValue | null>, changelogOffset: number): void
   /** Backpressure: resolves when the write backlog is small enough. Await it between commits. */
   whenWritable(): Promise<void>
   /** Deletes all entries before a key, in order to expire old windows. */

@@ -11,7 +11,7 @@ import { readInt64, writeInt64 } from '../../base/bytes.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Kv, KvWrite } from '../../base/kv.ts'
-import type { CommittedStore, Kept, KeyRange } from './committed-store.ts'
+import type { CommittedStore, KeyRange, StoredValue } from './committed-store.ts'
 import { bytesOfEntry, HotKeys } from './hot-keys.ts'
 
 /** The checkpoint that records which changes are on disk. */
@@ -85,13 +85,13 @@ export class DiskStore implements CommittedStore {
   readonly #changelog: string
   readonly #hot: HotKeys
   /** The changes not yet written to disk. Null marks a deletion. */
-  #waiting = new Map<string, Kept | null>()
+  #waiting = new Map<string, StoredValue | null>()
   #waitingBytes = 0
   /** All changes before this changelog offset are in the store. */
   #offset: number
   #mustWrite = false
   /** The changes that are being written to disk. */
-  #leaving = new Map<string, Kept | null>()
+  #leaving = new Map<string, StoredValue | null>()
   /** Keys before this one, on disk or in `#leaving`, have expired and await deletion. */
   #dropTo: string | undefined
   #writing: Promise<void> | undefined
@@ -120,7 +120,7 @@ export class DiskStore implements CommittedStore {
   }
 
   /** Throws if the disk fails, in which case the store is lost. */
-  get(key: string): Kept | undefined {
+  get(key: string): StoredValue | undefined {
     const hot = this.#hot.get(key)
     if (hot !== undefined) return hot
     const waiting = this.#waiting.get(key)
@@ -133,7 +133,7 @@ export class DiskStore implements CommittedStore {
     return kept
   }
 
-  #read(key: string): Kept | undefined {
+  #read(key: string): StoredValue | undefined {
     try {
       const stored = this.#deps.kv.getSync(bytesOf(ENTRY + key))
       return stored === undefined ? undefined : unpack(stored)
@@ -144,7 +144,7 @@ export class DiskStore implements CommittedStore {
   }
 
   /** Iterates over a snapshot taken when iteration starts. */
-  async *entries(range: KeyRange = {}): AsyncGenerator<readonly [string, Kept]> {
+  async *entries(range: KeyRange = {}): AsyncGenerator<readonly [string, StoredValue]> {
     const fresh = this.#fresh(range)
     const keys = [...fresh.keys()].sort()
     let at = 0
@@ -155,10 +155,10 @@ export class DiskStore implements CommittedStore {
     while (at < keys.length) yield* entryOf(fresh, keys[at++]!)
   }
 
-  async last(before?: string): Promise<readonly [string, Kept] | undefined> {
+  async last(before?: string): Promise<readonly [string, StoredValue] | undefined> {
     const range = before === undefined ? {} : { to: before }
     const fresh = this.#fresh(range)
-    let last: readonly [string, Kept] | undefined
+    let last: readonly [string, StoredValue] | undefined
     for (const [key, kept] of fresh) {
       if (kept !== null && (last === undefined || key > last[0])) last = [key, kept]
     }
@@ -169,7 +169,7 @@ export class DiskStore implements CommittedStore {
   }
 
   /** Returns the changes in a range that are not yet known to be on disk. */
-  #fresh({ from = '', to }: KeyRange = {}): Map<string, Kept | null> {
+  #fresh({ from = '', to }: KeyRange = {}): Map<string, StoredValue | null> {
     const isWithin = (key: string) => key >= from && (to === undefined || key < to)
     const leaving = [...this.#leaving].filter(([key]) => !this.#isDropped(key) && isWithin(key))
     const fresh = new Map(leaving)
@@ -182,7 +182,7 @@ export class DiskStore implements CommittedStore {
     { from = '', to }: KeyRange,
     fresh: ReadonlyMap<string, unknown>,
     isReversed = false,
-  ): AsyncGenerator<readonly [string, Kept]> {
+  ): AsyncGenerator<readonly [string, StoredValue]> {
     const dropTo = this.#dropTo ?? ''
     const range = {
       from: bytesOf(ENTRY + (from > dropTo ? from : dropTo)),
@@ -200,7 +200,7 @@ export class DiskStore implements CommittedStore {
     }
   }
 
-  write(changes: ReadonlyMap<string, Kept | null>, changelogOffset: number): void {
+  write(changes: ReadonlyMap<string, StoredValue | null>, changelogOffset: number): void {
     if (this.#isLost) return
     // A broker does not always return the offset of a duplicate batch.
     this.#offset = Math.max(this.#offset, changelogOffset)
@@ -343,18 +343,18 @@ export class DiskStore implements CommittedStore {
   }
 }
 
-function* entryOf(fresh: ReadonlyMap<string, Kept | null>, key: string) {
+function* entryOf(fresh: ReadonlyMap<string, StoredValue | null>, key: string) {
   const kept = fresh.get(key)
   if (kept != null) yield [key, kept] as const
 }
 
-function pack({ value, timestampMs }: Kept): Buffer {
+function pack({ value, timestampMs }: StoredValue): Buffer {
   const stored = Buffer.allocUnsafe(TIME_BYTES + value.length)
   writeInt64(stored, timestampMs, 0)
   stored.write(value, TIME_BYTES, 'latin1')
   return stored
 }
 
-function unpack(stored: Buffer): Kept {
+function unpack(stored: Buffer): StoredValue {
   return { value: textOf(stored.subarray(TIME_BYTES)), timestampMs: readInt64(stored, 0) }
 }

@@ -1,41 +1,41 @@
 /** An in-memory store of committed state, used in tests and when no disk is available. */
-import type { CommittedStore, Kept, KeyRange } from './committed-store.ts'
+import type { CommittedStore, KeyRange, StoredValue } from './committed-store.ts'
 
 const CACHE_BYTES = 4 * 1024 * 1024
 
 export class MemoryStore implements CommittedStore {
   readonly cacheBytes = CACHE_BYTES
   droppedTo: string | undefined
-  readonly #kept = new Map<string, Kept>()
+  readonly #kept = new Map<string, StoredValue>()
   /** The sorted keys, which may include deleted ones. Undefined until the order is first needed. */
   #sorted: readonly string[] | undefined
   /** The keys added since `#sorted` was built. */
   readonly #added = new Set<string>()
 
   /** All entries, in no particular order. */
-  get rows(): ReadonlyMap<string, Kept> {
+  get rows(): ReadonlyMap<string, StoredValue> {
     return this.#kept
   }
 
-  get(key: string): Kept | undefined {
+  get(key: string): StoredValue | undefined {
     return this.#kept.get(key)
   }
 
   /** Iterates over a snapshot taken when iteration starts. */
-  async *entries({ from, to }: KeyRange = {}): AsyncGenerator<readonly [string, Kept]> {
+  async *entries({ from, to }: KeyRange = {}): AsyncGenerator<readonly [string, StoredValue]> {
     const keys = this.#keys()
     const start = from === undefined ? 0 : placeOf(keys, from)
     const end = to === undefined ? keys.length : placeOf(keys, to)
     yield* keys.slice(start, end).map((key) => [key, this.#kept.get(key)!] as const)
   }
 
-  async last(before?: string): Promise<readonly [string, Kept] | undefined> {
+  async last(before?: string): Promise<readonly [string, StoredValue] | undefined> {
     const keys = this.#keys()
     const key = keys[(before === undefined ? keys.length : placeOf(keys, before)) - 1]
     return key === undefined ? undefined : [key, this.#kept.get(key)!]
   }
 
-  write(changes: ReadonlyMap<string, Kept | null>): void {
+  write(changes: ReadonlyMap<string, StoredValue | null>): void {
     for (const [key, kept] of changes) {
       if (kept === null) this.#kept.delete(key)
       else {

@@ -18,7 +18,7 @@ export interface StateDirectoriesDeps {
   readonly app: string
 }
 
-export interface Place {
+export interface StateDirectory {
   /** The path of the existing state directory, or undefined if there is none. */
   readonly found: string | undefined
   /** Deletes any existing state and returns the path of a new directory. */
@@ -41,7 +41,7 @@ export class StateDirectories {
   }
 
   /** Locks a directory for a store partition. Throws StorageError. */
-  async take(store: string): Promise<Place> {
+  async take(store: string): Promise<StateDirectory> {
     const { disk, clock } = this.#deps
     const folder = `${this.root}/${this.#deps.app}/${store}`
     const untilMs = clock.monotonicMs() + HANDOVER_MS
@@ -56,7 +56,7 @@ export class StateDirectories {
     return this.#placeOf(folder, number, lock)
   }
 
-  #placeOf(folder: string, number: number, lock: DiskLock): Place {
+  #placeOf(folder: string, number: number, lock: DiskLock): StateDirectory {
     const { disk, random } = this.#deps
     const left = disk.list(folder).filter(({ name }) => name.startsWith(`${number}-`))
     const found = left.map(({ name }) => `${folder}/${name}`)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
 import { VirtualClock } from '../testing/virtual-clock.ts'
 import type { Changelog } from './changelog.ts'
-import type { Kept } from './committed-store.ts'
+import type { StoredValue } from './committed-store.ts'
 import { MemoryStore } from './memory-store.ts'
 import { StoreCopies } from './store-copies.ts'
 
@@ -12,7 +12,7 @@ const TOMBSTONE_MS = 100
 describe('streams/state/store-copies', () => {
   it('has the rows of the owner, however long ago it was last queried', async () => {
     const [random, clock] = [new SimRandom('copies'), new VirtualClock(0)]
-    const records: { key: string; kept: Kept | null; atMs: number }[] = []
+    const records: { key: string; kept: StoredValue | null; atMs: number }[] = []
     const changelog: Changelog = {
       name: 'changelog',
       id: 'one',

@@ -12,7 +12,7 @@ import { SimKvStores } from '../../base/sim/kv.ts'
 import { SimRandom } from '../../base/sim/random.ts'
 import { VirtualClock } from '../testing/virtual-clock.ts'
 import type { Changelog, Changes } from './changelog.ts'
-import type { CommittedStore, Kept } from './committed-store.ts'
+import type { CommittedStore, StoredValue } from './committed-store.ts'
 import { MemoryStore } from './memory-store.ts'
 import { StateDirectories } from './state-directories.ts'
 import { StoreOpener } from './store-opener.ts'
@@ -25,7 +25,7 @@ class FakeChangelog implements Changelog {
   id = 'one'
   first = 0
   /** The changelog records, indexed by offset. */
-  readonly records: (readonly [key: string, kept: Kept | null])[] = []
+  readonly records: (readonly [key: string, kept: StoredValue | null])[] = []
   /** The start offset of each read. */
   readonly reads: number[] = []
 

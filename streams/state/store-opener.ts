@@ -14,7 +14,7 @@ import type { Changelog } from './changelog.ts'
 import type { CommittedStore, StoreSource } from './committed-store.ts'
 import { type DiskPosition, DiskStore, MemoryLimit, readPosition } from './disk-store.ts'
 import { MemoryStore } from './memory-store.ts'
-import type { Place, StateDirectories } from './state-directories.ts'
+import type { StateDirectories, StateDirectory } from './state-directories.ts'
 
 export interface StoreOpenerDeps {
   readonly clock: Clock
@@ -106,7 +106,7 @@ export class StoreOpener {
     return undefined
   }
 
-  async #take({ name }: Opening): Promise<Place | undefined> {
+  async #take({ name }: Opening): Promise<StateDirectory | undefined> {
     try {
       return await this.#deps.places.take(name)
     } catch (error) {
@@ -120,7 +120,7 @@ export class StoreOpener {
   }
 
   /** Opens and restores the store in a directory. Returns undefined if it was lost meanwhile. */
-  async #openIn(place: Place, opening: Opening): Promise<DiskStore | undefined> {
+  async #openIn(place: StateDirectory, opening: Opening): Promise<DiskStore | undefined> {
     let store: DiskStore | undefined
     let isOpen = false
     try {
@@ -165,7 +165,7 @@ export class StoreOpener {
   }
 
   /** Opens existing local state. Returns undefined if there is none or it cannot be trusted. */
-  async #find(place: Place, opening: Opening): Promise<Found | undefined> {
+  async #find(place: StateDirectory, opening: Opening): Promise<Found | undefined> {
     if (place.found === undefined || this.#lossesOf(opening) > 0) return undefined
     if (opening.source.isRebuilt === true) return undefined
     const ageMsMax = await opening.changelog.copyAgeMsMax()
@@ -211,7 +211,7 @@ export class StoreOpener {
     return "is about as old as its changelog's delete.retention.ms, so tombstones may be missing"
   }
 
-  async #make(place: Place, { changelog, start: offset }: Opening): Promise<Found> {
+  async #make(place: StateDirectory, { changelog, start: offset }: Opening): Promise<Found> {
     const kv = await this.#deps.kv.open(await place.renew(), { isChecked: true })
     const atMs = this.#deps.clock.nowMs()
     return { kv, position: { changelog: changelog.id, offset, atMs } }

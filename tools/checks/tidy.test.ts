@@ -103,7 +103,7 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['streams/flow/flow.test.ts', 'Date', 'a type that JSON does not preserve'],
   ['streams/calls/each.test.ts', 'Date', 'a type that JSON does not preserve'],
   ['streams/task-assignor.test.ts', 'process.cpuUsage', 'measures the CPU time of a large group'],
-  ['streams/flow/calendar.ts', 'Date', 'counts the days of a date'],
+  ['streams/flow/windows/calendar.ts', 'Date', 'counts the days of a date'],
   ['streams/flow/source-options.ts', 'Date', 'the type of an option'],
   ['streams/offset-metadata.ts', 'node:zlib', 'synchronous and pure'],
   ['streams/flow/time/pending.ts', 'node:v8', 'serializes values that have no codec'],

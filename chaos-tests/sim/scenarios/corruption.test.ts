@@ -1,7 +1,7 @@
 /** Every record that is intact on one replica is served, and the other copies are repaired. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { skipCorrupt } from '../../../cli/commands/skip-corrupt.ts'
+import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
 import { Producer } from '../../../client/producer.ts'
 import { TransactionalProducer } from '../../../client/transactional-producer.ts'
 import { partitionOf } from '../../../kafka/coordinator-partition.ts'

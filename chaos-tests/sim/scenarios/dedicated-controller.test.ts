@@ -1,6 +1,6 @@
 /** A cluster whose third voter has only a controller listener. */
 import assert from 'node:assert/strict'
-import { healthOf } from '../../../cli/commands/cluster.ts'
+import { healthOf } from '../../../cli/commands/cluster/cluster.ts'
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { PEER_PORT } from '../runner/cluster.ts'
 import { Operated } from './operated-cluster.ts'

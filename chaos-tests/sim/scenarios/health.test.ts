@@ -6,7 +6,7 @@
 
 import assert from 'node:assert/strict'
 import type { Labels } from '../../../base/metrics.ts'
-import { type ClusterHealth, healthOf, summaryOf } from '../../../cli/commands/cluster.ts'
+import { type ClusterHealth, healthOf, summaryOf } from '../../../cli/commands/cluster/cluster.ts'
 import { Producer } from '../../../client/producer.ts'
 import { TransactionalProducer } from '../../../client/transactional-producer.ts'
 import { sourceOf } from '../../../http/metrics/all.ts'

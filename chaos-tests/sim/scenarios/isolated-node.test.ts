@@ -1,8 +1,8 @@
 /** Tests that commands report the cluster, and not the node that they happen to ask first. */
 import assert from 'node:assert/strict'
 import { quorumOf } from '../../../cli/client/quorum.ts'
-import { healthOf, summaryOf } from '../../../cli/commands/cluster.ts'
-import { elect } from '../../../cli/commands/partition.ts'
+import { healthOf, summaryOf } from '../../../cli/commands/cluster/cluster.ts'
+import { elect } from '../../../cli/commands/cluster/partition.ts'
 import { createTopic } from '../../../client/admin/setup.ts'
 import { Cluster } from '../../../client/cluster.ts'
 import { Operated } from './operated-cluster.ts'

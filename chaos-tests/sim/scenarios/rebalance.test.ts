@@ -1,6 +1,6 @@
 /** Tests the commands that rebalance and resize a cluster, on simulated nodes. */
 import assert from 'node:assert/strict'
-import { healthOf, summaryOf } from '../../../cli/commands/cluster.ts'
+import { healthOf, summaryOf } from '../../../cli/commands/cluster/cluster.ts'
 import { rebalance } from '../../../cli/commands/placement/rebalance.ts'
 import { addNodes, emptyNodes, removeNodes } from '../../../cli/commands/placement/resize.ts'
 import { silenceOutput } from '../../../cli/testing/silence.ts'

@@ -1,7 +1,7 @@
 /** Recovery from stale metadata after a majority of the voters have lost their disks. */
 
 import assert from 'node:assert/strict'
-import { healthOf } from '../../../cli/commands/cluster.ts'
+import { healthOf } from '../../../cli/commands/cluster/cluster.ts'
 import { electLeaders, UNCLEAN_ELECTION } from '../../../kafka/api/43-elect-leaders.ts'
 import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
 import { PEER_PORT } from '../runner/cluster.ts'

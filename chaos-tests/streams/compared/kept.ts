@@ -5,7 +5,7 @@ import type { JavaSide } from './java-side.ts'
 import { runOurs } from './our-side.ts'
 import { type Readable, readable, type Topology } from './topology.ts'
 
-export interface Kept {
+export interface SavedCase {
   /** Describes the case by the symptom that a user would have seen. */
   readonly name: string
   readonly topology: Topology
@@ -13,13 +13,13 @@ export interface Kept {
 }
 
 /** A case in which our result differs intentionally. */
-export interface Difference extends Kept {
+export interface Difference extends SavedCase {
   readonly why: string
   readonly ours: Readable
 }
 
 export interface AllKept {
-  readonly kept: readonly Kept[]
+  readonly kept: readonly SavedCase[]
   readonly differences: readonly Difference[]
 }
 
@@ -34,7 +34,7 @@ export function readKept(): AllKept {
 /** Runs all cases again and overwrites the recorded results. */
 export async function recordKept(java: JavaSide): Promise<void> {
   const { kept, differences } = readKept()
-  const all: { kept: Kept[]; differences: Difference[] } = { kept: [], differences: [] }
+  const all: { kept: SavedCase[]; differences: Difference[] } = { kept: [], differences: [] }
   for (const { name, topology } of kept) {
     all.kept.push({ name, topology, theirs: readable(topology, await java.run(topology)) })
   }

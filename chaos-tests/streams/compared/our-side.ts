@@ -17,7 +17,7 @@ import {
   type WindowedTable,
 } from '../../../streams/app.ts'
 import type { Part } from '../../../streams/flow/graph.ts'
-import { CLOCK_IN_CHANGELOG } from '../../../streams/flow/layout.ts'
+import { CLOCK_IN_CHANGELOG } from '../../../streams/flow/stores/layout.ts'
 import { type Driver, driver } from '../../../streams/testing/driver.ts'
 import type { InputRecord, Operator, Outcome, Topology, Window, Written } from './topology.ts'
 

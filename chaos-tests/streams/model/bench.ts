@@ -11,11 +11,11 @@ import { partitionForKey } from '../../../client/partitioner.ts'
 import type { ProducerRecord } from '../../../client/producer-record.ts'
 import { changelogOf, type Definition, hasDependents } from '../../../streams/definition.ts'
 import { topicsOf } from '../../../streams/flow/graph.ts'
-import type { Input } from '../../../streams/flow/input.ts'
-import type { Store } from '../../../streams/flow/store.ts'
-import { type Batch, Tasks } from '../../../streams/flow/task-manager.ts'
+import type { Store } from '../../../streams/flow/stores/store.ts'
+import type { Input } from '../../../streams/flow/tasks/input.ts'
+import { type Batch, Tasks } from '../../../streams/flow/tasks/task-manager.ts'
 import { metadataOf, progressIn } from '../../../streams/offset-metadata.ts'
-import type { Place, Position } from '../../../streams/partition.ts'
+import type { Position, TopicPartition } from '../../../streams/partition.ts'
 import type { StoreSource } from '../../../streams/state/committed-store.ts'
 import { MemoryStore } from '../../../streams/state/memory-store.ts'
 import { loadStores } from '../../../streams/task-stores.ts'
@@ -157,7 +157,7 @@ export class Bench {
     await new Promise(setImmediate)
   }
 
-  #logOf({ topic, partition }: Place): (ConsumedRecord | undefined)[] {
+  #logOf({ topic, partition }: TopicPartition): (ConsumedRecord | undefined)[] {
     const name = `${topic} ${partition}`
     if (!this.#logs.has(name)) this.#logs.set(name, [])
     return this.#logs.get(name)!

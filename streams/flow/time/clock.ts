@@ -1,7 +1,7 @@
 /** The time of one operator with windows or timers in one task. */
 import { assert } from '../../../base/assert.ts'
 import type { Keeper } from '../graph.ts'
-import type { ClockPlan } from '../plan.ts'
+import type { ClockPlan } from '../tasks/plan.ts'
 import {
   AFTER_PHASES,
   END,

@@ -8,7 +8,7 @@
  * wait for them.
  */
 import { Heap } from '../../../base/heap.ts'
-import type { Input } from '../input.ts'
+import type { Input } from '../tasks/input.ts'
 import type { OperatorClock } from './clock.ts'
 import type { Waiting } from './pending.ts'
 import type { Progress } from './reports.ts'
@@ -47,7 +47,7 @@ export interface Worker {
 }
 
 /** Keeps later stages from passing the stamp of a call until it is released. */
-export interface Hold {
+export interface Barrier {
   readonly stamp: Stamp
   isReleased: boolean
 }
@@ -61,9 +61,9 @@ export class Stage {
   readonly clocks: OperatorClock[] = []
   /** The records that earlier stages have passed on. They never outlast a commit. */
   readonly inbox = new Heap<Deferred>((a, b) => isBefore(a.moment, b.moment))
-  readonly #holds = new Heap<Hold>((a, b) => isBefore(a.stamp, b.stamp))
+  readonly #holds = new Heap<Barrier>((a, b) => isBefore(a.stamp, b.stamp))
 
-  hold(stamp: Stamp): Hold {
+  hold(stamp: Stamp): Barrier {
     const hold = { stamp, isReleased: false }
     this.#holds.push(hold)
     return hold

@@ -6,13 +6,13 @@ import { deserialize, serialize } from 'node:v8'
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
 import type { RecordHeader } from '../../../wire/batch/records.ts'
-import { Cells, type Change, keyTextOf } from '../cells.ts'
 import type { Keeper, LoadedStore, Row } from '../graph.ts'
-import { KeyIndex } from '../key-index.ts'
-import { indexPrefix, TIME_BYTES, timeAt, UINT32_BYTES, uint32At } from '../layout.ts'
-import { SortedKeys } from '../sorted-keys.ts'
-import type { Store } from '../store.ts'
-import type { UndoLog } from '../undo.ts'
+import { KeyIndex } from '../stores/key-index.ts'
+import { indexPrefix, TIME_BYTES, timeAt, UINT32_BYTES, uint32At } from '../stores/layout.ts'
+import { SortedKeys } from '../stores/sorted-keys.ts'
+import type { Store } from '../stores/store.ts'
+import { type Change, keyTextOf, StoreCache } from '../stores/store-cache.ts'
+import type { UndoLog } from '../stores/undo.ts'
 import {
   after,
   END,
@@ -76,11 +76,11 @@ const stampAt = (text: string, at: number): Stamp => {
 }
 
 abstract class PendingStore implements Keeper {
-  protected readonly cells: Cells
+  protected readonly cells: StoreCache
   protected readonly index: KeyIndex
 
   constructor(store: Store, { committed, index }: LoadedStore, undo: UndoLog) {
-    this.cells = new Cells(store, committed, undo)
+    this.cells = new StoreCache(store, committed, undo)
     this.index = new KeyIndex(undo, index!)
   }
 

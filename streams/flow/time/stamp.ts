@@ -3,7 +3,7 @@
  * its timers. Every task follows this order for its share of the work, so the results do not depend
  * on how fast the tasks run (decision 19).
  */
-import { timeText, uint32Text } from '../layout.ts'
+import { timeText, uint32Text } from '../stores/layout.ts'
 
 /** A record's timestamp, or a bound on the timestamps that an operator can still receive. */
 export type EventMs = number & { readonly kindOfTime?: 'event' }

@@ -2,8 +2,8 @@
 import type { Clock } from '../../../base/clock.ts'
 import type { Notes, Position } from '../../partition.ts'
 import { isDeclared } from '../dataflow.ts'
-import type { Input } from '../input.ts'
-import { type Plan, writerName, writerNamesOf } from '../plan.ts'
+import type { Input } from '../tasks/input.ts'
+import { type Plan, writerName, writerNamesOf } from '../tasks/plan.ts'
 import { type Highest, higher, NO_TIME } from './feed.ts'
 import { Lane, type Worker } from './lane.ts'
 import {

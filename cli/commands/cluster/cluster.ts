@@ -1,0 +1,271 @@
+/** odradek cluster info|health|rebalance|quorum|features|finalize|add-voter|remove-voter|recover */
+
+import type { Command } from 'commander'
+import { messageOf, UserError } from '../../../base/errors.ts'
+import { partitionHealth } from '../../../client/admin/replicas.ts'
+import { remoteRequests } from '../../../client/admin/requests.ts'
+import type { Cluster } from '../../../client/cluster.ts'
+import { type NodeView, viewAt } from '../../../client/majority.ts'
+import { brokersOf, isolatedAmong } from '../../client/brokers.ts'
+import {
+  type ClusterWarning,
+  healthOfNode,
+  healthOfUnlistedNode,
+  type NodeFinding,
+  type NodeHealth,
+} from '../../client/node-health.ts'
+import { quorumOf } from '../../client/quorum.ts'
+import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
+import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'
+import { addRebalanceCommand } from '../placement/rebalance.ts'
+import { addVoterCommands } from '../placement/voter.ts'
+import { addFeatureCommands } from './features.ts'
+import { addRecoverCommand } from './recover.ts'
+
+const WATCH_MS = 1000
+const NO_LEADER = 'the metadata quorum has no leader'
+
+export function addClusterCommands(program: Command): void {
+  const group = program
+    .command('cluster')
+    .description('Inspect and rebalance the cluster, and manage its features and metadata quorum')
+  withSharedOptions(
+    group.command('info').description('Show the cluster ID, the controller and the brokers'),
+  ).action((options: SharedOptions) => withCluster(options, info))
+  withSharedOptions(
+    group
+      .command('health')
+      .description('Check that clients can write, read and commit; exit code 7 if not'),
+  )
+    .option('--watch', 'Keep checking, and print each change')
+    .option('--exit-when-healthy', 'Wait until the cluster is healthy')
+    .action((options: SharedOptions & WatchOptions) =>
+      withCluster(options, (cluster, format) => watchHealth(cluster, format, options)),
+    )
+  withSharedOptions(
+    group
+      .command('quorum')
+      .description('Show the leader, voters and observers of the metadata quorum, with their lag'),
+  ).action((options: SharedOptions) => withCluster(options, quorum))
+  addRebalanceCommand(group)
+  addFeatureCommands(group)
+  addVoterCommands(group)
+  addRecoverCommand(group)
+}
+
+interface WatchOptions {
+  readonly watch?: boolean
+  readonly exitWhenHealthy?: boolean
+}
+
+async function info(cluster: Cluster, format: Format): Promise<void> {
+  const response = await brokersOf(cluster)
+  printStatus(`cluster ${response.clusterId}  controller ${response.controllerId}`)
+  printRows(
+    response.brokers.map((one) => ({
+      node: one.brokerId,
+      address: `${one.host}:${one.port}`,
+      rack: one.rack,
+      isFenced: one.isFenced,
+    })),
+    [
+      { title: 'NODE', value: (row) => row.node },
+      { title: 'KAFKA', value: (row) => row.address },
+      { title: 'RACK', value: (row) => row.rack ?? '-' },
+      { title: 'STATE', value: (row) => (row.isFenced ? 'fenced' : 'running') },
+    ],
+    format,
+  )
+}
+
+/**
+ * Reports the cluster of each bootstrap address if they differ. Otherwise the health check would
+ * describe whichever cluster responded first. Addresses that do not respond are ignored.
+ */
+async function mixedClusters({ deps, options }: Cluster): Promise<string[]> {
+  if (options.bootstrap.length < 2) return []
+  const ask = async (address: string) => {
+    const view = await viewAt(deps, options, address)
+    return view && { ...view, address }
+  }
+  const responses = await Promise.all(options.bootstrap.map(ask))
+  const heard = responses.filter((one) => one !== undefined)
+  if (new Set(heard.map(({ clusterId }) => clusterId)).size < 2) return rivalQuorums(heard)
+  const which = heard.map(({ address, clusterId }) => `${address} to ${clusterId}`).join(', ')
+  return [`the addresses belong to different clusters: ${which}`]
+}
+
+/** A recovery that was forced beside a working quorum leaves two controllers for one cluster ID. */
+function rivalQuorums(views: readonly (NodeView & { readonly address: string })[]): string[] {
+  const led = views.filter(({ controllerId, history }) => controllerId >= 0 && history !== '')
+  const sides = [...new Set(led.map(({ history }) => history))].map((history) =>
+    led.flatMap((view) => (view.history === history ? [view.address] : [])).join(', '),
+  )
+  if (sides.length < 2) return []
+  return [
+    `these addresses belong to separate quorums: ${sides.join(' and ')}. Stop the nodes of the ` +
+      'one that `odradek cluster recover` created, and start them with empty data directories',
+  ]
+}
+
+export interface ClusterHealth {
+  readonly isHealthy: boolean
+  /** One short phrase for each kind of problem. */
+  readonly problems: readonly string[]
+  readonly findings: readonly NodeFinding[]
+  /** Ways in which a cluster that works could be safer or more even. */
+  readonly warnings: readonly ClusterWarning[]
+  readonly nodes: readonly Omit<NodeHealth, 'findings' | 'warnings'>[]
+}
+
+function unhealthy(problems: readonly string[]): ClusterHealth {
+  return { isHealthy: false, problems, findings: [], warnings: [], nodes: [] }
+}
+
+/** Combines the metadata with what each node observes. */
+export async function healthOf(cluster: Cluster): Promise<ClusterHealth> {
+  const mixed = await mixedClusters(cluster)
+  // Any further result would describe only one of the clusters, without saying which.
+  if (mixed.length > 0) return unhealthy(mixed)
+  const { brokers, controllerId, unlistedNodes } = await brokersOf(cluster)
+  const [checked, isolated] = await Promise.all([
+    Promise.all(brokers.map((broker) => healthOfNode(cluster, broker))),
+    isolatedAmong(cluster, controllerId < 0 ? [] : brokers),
+  ])
+  const nodes = [...checked, ...unlistedNodes.map(healthOfUnlistedNode)].map(
+    (one): NodeHealth => (isolated.includes(one.node) ? { ...one, status: 'isolated' } : one),
+  )
+  const silent = idsOf(nodes, 'unreachable')
+  const findings = nodes.flatMap((one) => one.findings)
+  const kinds = [...new Set(findings.map(({ kind }) => kind))]
+  const asked = brokers.flatMap(({ brokerId, isFenced }) => (isFenced ? [] : [brokerId])).join(', ')
+  const problems = [
+    ...(controllerId < 0
+      ? [`${NO_LEADER}${asked === '' ? '' : ` that these nodes can reach: ${asked}`}`]
+      : []),
+    ...(isolated.length > 0 ? [`nodes cut off from the quorum: ${isolated.join(', ')}`] : []),
+    ...(silent !== '' ? [`unreachable nodes: ${silent}`] : []),
+    // Without a controller, the metadata of the partitions is out of date.
+    ...(controllerId < 0 ? [] : await partitionProblems(cluster)),
+    ...(kinds.length > 0 ? [`nodes report ${kinds.join(', ')}`] : []),
+  ]
+  return {
+    isHealthy: problems.length === 0,
+    problems,
+    findings,
+    warnings: nodes.flatMap((one) => one.warnings ?? []),
+    nodes: nodes.map(({ node, status, findingCount }) => ({ node, status, findingCount })),
+  }
+}
+
+async function partitionProblems(cluster: Cluster): Promise<string[]> {
+  const { total, offline, underReplicated } = await partitionHealth(remoteRequests(cluster))
+  return [
+    ...(offline.length > 0 ? [`${offline.length} of ${total} partitions have no leader`] : []),
+    ...(underReplicated.length > 0
+      ? [`${underReplicated.length} of ${total} partitions are under-replicated`]
+      : []),
+  ]
+}
+
+function idsOf(nodes: ClusterHealth['nodes'], status: NodeHealth['status']): string {
+  return nodes.flatMap((one) => (one.status === status ? [one.node] : [])).join(', ')
+}
+
+/**
+ * The first line of the output. It is `healthy` only if every node was checked, and none is
+ * indispensable.
+ */
+export function summaryOf({ isHealthy, problems, warnings, nodes }: ClusterHealth): string {
+  const old = idsOf(nodes, 'unsupported')
+  const denied = idsOf(nodes, 'denied')
+  const unlisted = idsOf(nodes, 'no-listener')
+  const gaps = [
+    ...(unlisted !== '' ? [`nodes not checked (they do not have this listener): ${unlisted}`] : []),
+    ...(old !== '' ? [`nodes not checked (their release reports no findings): ${old}`] : []),
+    ...(denied !== '' ? [`nodes not checked (needs Describe on the cluster): ${denied}`] : []),
+  ]
+  if (!isHealthy) return [...problems, ...gaps].join('; ')
+  if (warnings.some(({ kind }) => kind === 'single-point-of-failure')) {
+    return ['working, but cannot survive the failure of a node', ...gaps].join('; ')
+  }
+  return gaps.length === 0 ? 'healthy' : ['no problems found', ...gaps].join('; ')
+}
+
+function printHealth(health: ClusterHealth, format: Format): void {
+  if (format === 'json') print(JSON.stringify(health, null, 2))
+  else if (format === 'ndjson') print(JSON.stringify(health))
+  else if (format === 'yaml') print(yamlOf(health, '').join('\n'))
+  else {
+    print(summaryOf(health))
+    for (const { node, kind, resource, durationMs, evidence, action } of health.findings) {
+      print(`\n${kind}: ${resource} (seen by node ${node} for ${Math.round(durationMs / 1000)} s)`)
+      print(`  ${evidence}\n  ${action}`)
+    }
+    const total = health.nodes.reduce((sum, { findingCount }) => sum + findingCount, 0)
+    const omitted = total - health.findings.length
+    if (omitted > 0) print(`\n${omitted} more findings of these kinds are not listed.`)
+    const silent = idsOf(health.nodes, 'unreachable')
+    if (silent !== '' && health.problems[0]?.startsWith(NO_LEADER) === true) {
+      print(
+        `\nThe nodes that did not respond (${silent}) may still have a working quorum. ` +
+          'Before you change anything, check whether they are running, and run this ' +
+          'command on one of them.',
+      )
+    }
+    for (const { kind, evidence, action } of health.warnings) {
+      printStatus(`\nwarning: ${kind}\n  ${evidence}\n  ${action}`)
+    }
+  }
+}
+
+async function watchHealth(cluster: Cluster, format: Format, options: WatchOptions): Promise<void> {
+  const isOnce = options.watch !== true && options.exitWhenHealthy !== true
+  let last: string | undefined
+  for (;;) {
+    let health: ClusterHealth
+    try {
+      health = await healthOf(cluster)
+    } catch (error) {
+      // While watching, an unreachable cluster is a state to report, not a reason to exit.
+      if (isOnce) throw error
+      health = unhealthy([messageOf(error)])
+    }
+    // Durations and evidence change constantly, so they do not count as a change.
+    const keys = health.findings.map(({ node, kind, resource }) => `${node} ${kind} ${resource}`)
+    const state = [summaryOf(health), ...keys].join('\n')
+    if (state !== last) printHealth(health, format)
+    last = state
+    if (health.isHealthy && (isOnce || options.exitWhenHealthy === true)) return
+    if (isOnce) throw new UserError('the cluster is not healthy', EXIT.unhealthy)
+    await cluster.pause(WATCH_MS)
+  }
+}
+
+async function quorum(cluster: Cluster, format: Format): Promise<void> {
+  const state = await quorumOf(cluster)
+  const { leaderId, leaderEpoch, highWatermark, currentVoters, observers } = state
+  const end = currentVoters.find((one) => one.replicaId === leaderId)?.logEndOffset ?? highWatermark
+  printStatus(`leader ${leaderId}  epoch ${leaderEpoch}  high watermark ${highWatermark}`)
+  const rowOf = (one: (typeof currentVoters)[number], role: string) => ({
+    node: one.replicaId,
+    role: one.replicaId === leaderId ? 'leader' : role,
+    logEndOffset: one.logEndOffset,
+    lag: Math.max(0, end - one.logEndOffset),
+    directoryId: one.replicaDirectoryId,
+  })
+  printRows(
+    [
+      ...currentVoters.map((one) => rowOf(one, 'voter')),
+      ...observers.map((one) => rowOf(one, 'observer')),
+    ],
+    [
+      { title: 'NODE', value: (row) => row.node },
+      { title: 'ROLE', value: (row) => row.role },
+      { title: 'LOG END', value: (row) => row.logEndOffset },
+      { title: 'LAG', value: (row) => row.lag },
+      { title: 'DIRECTORY', value: (row) => row.directoryId, isWide: true },
+    ],
+    format,
+  )
+}

@@ -1,0 +1,124 @@
+import assert from 'node:assert/strict'
+import type { Cluster } from '../../../client/cluster.ts'
+import { Producer } from '../../../client/producer.ts'
+import { createTopics } from '../../../kafka/api/19-create-topics.ts'
+import { alterPartitionReassignments } from '../../../kafka/api/45-alter-partition-reassignments.ts'
+import { startCluster } from '../../../node/testing/cluster.ts'
+import { brokersOf } from '../../client/brokers.ts'
+import { withCluster } from '../../client/session.ts'
+import { type Move, movesOf, progressOf } from '../placement/reassignments.ts'
+import { emptyNodes } from '../placement/resize.ts'
+import { elect } from './partition.ts'
+
+const WITHIN_MS = 50_000
+
+async function seen<T>(attempt: () => Promise<T | undefined>): Promise<T> {
+  for (const untilMs = Date.now() + WITHIN_MS; ; ) {
+    const found = await attempt()
+    if (found !== undefined) return found
+    assert.ok(Date.now() < untilMs, 'timed out waiting for the condition')
+    await new Promise((resolve) => setTimeout(resolve, 50))
+  }
+}
+
+async function partitionOf(cluster: Cluster) {
+  const { topics } = await cluster.metadata(['a'])
+  return topics[0]!.partitions[0]
+}
+
+const create = (cluster: Cluster, brokerIds: number[]) =>
+  cluster.request(undefined, createTopics, {
+    topics: [
+      {
+        name: 'a',
+        numPartitions: -1,
+        replicationFactor: -1,
+        assignments: [{ partitionIndex: 0, brokerIds }],
+        configs: [],
+      },
+    ],
+    timeoutMs: 10_000,
+    validateOnly: false,
+  })
+
+const move = (cluster: Cluster, replicas: number[]) =>
+  cluster.request(undefined, alterPartitionReassignments, {
+    timeoutMs: 10_000,
+    topics: [{ name: 'a', partitions: [{ partitionIndex: 0, replicas }] }],
+  })
+
+describe('cli/commands/cluster/partition', () => {
+  it('runs unclean elections for a lost node, but not while another node is down', async () => {
+    await using nodes = await startCluster({ nodes: 5, settings: { 'min.insync.replicas': 1 } })
+    const [first, , third] = nodes.nodes
+    const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
+    const lost = { unclean: true, yes: true, lost: '3' }
+    await withCluster(options, async (cluster) => {
+      await create(cluster, [3, 1])
+      const until = (isSo: (one: Awaited<ReturnType<typeof partitionOf>>) => boolean) =>
+        seen(async () => (isSo(await partitionOf(cluster)) ? true : undefined))
+      await until((one) => one?.leaderId === 3)
+      await first!.kill()
+      await until((one) => one?.isrNodes.length === 1)
+      await new Producer(cluster).send('a', [{ value: Buffer.from('x'), partition: 0 }])
+      await third!.kill()
+      await until((one) => one?.leaderId === -1)
+      await assert.rejects(elect(cluster, [], lost), /also down.*: 1\. .* --lost 3,1$/)
+      await first!.start()
+      await seen(async () => {
+        const { brokers } = await brokersOf(cluster)
+        return brokers.some((one) => one.brokerId === 1 && !one.isFenced) ? true : undefined
+      })
+      assert.equal((await partitionOf(cluster))?.leaderId, -1)
+      await elect(cluster, [], lost)
+      await until((one) => one?.leaderId === 1)
+      await elect(cluster, [], lost)
+      await assert.rejects(elect(cluster, [], { ...lost, lost: '9' }), /node 9 does not exist/)
+      await assert.rejects(elect(cluster, [], { lost: '3' }), /--lost requires --unclean/)
+    })
+  })
+
+  it('brings back a partition whose only replica is lost, without its records', async () => {
+    await using nodes = await startCluster({ nodes: 4 })
+    const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
+    const lost = { unclean: true, yes: true, lost: '4' }
+    await withCluster(options, async (cluster) => {
+      await create(cluster, [4])
+      await seen(async () => ((await partitionOf(cluster))?.leaderId === 4 ? true : undefined))
+      await nodes.nodes[3]!.kill()
+      await seen(async () => ((await partitionOf(cluster))?.leaderId === -1 ? true : undefined))
+      await assert.rejects(elect(cluster, [], lost), /odradek node empty NODE/)
+      await assert.rejects(
+        emptyNodes(cluster, 'text', [4], { yes: true, wait: true }),
+        /elect --unclean --lost 4/,
+      )
+      await elect(cluster, [], lost)
+      await seen(async () => ((await partitionOf(cluster))!.leaderId > 0 ? true : undefined))
+      await emptyNodes(cluster, 'text', [4], { yes: true, wait: true })
+    })
+  })
+
+  it('shows the replicas that a reassignment waits for, and removes none before', async () => {
+    await using nodes = await startCluster({ nodes: 3 })
+    const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
+    await withCluster(options, async (cluster) => {
+      await create(cluster, [1, 2, 3])
+      await seen(async () => ((await partitionOf(cluster))?.leaderId === 1 ? true : undefined))
+      await nodes.nodes[1]!.kill()
+      await seen(async () =>
+        (await partitionOf(cluster))?.isrNodes.length === 2 ? true : undefined,
+      )
+      await move(cluster, [1, 2])
+      const waiting = await seen<Move>(async () => (await movesOf(cluster, 'a'))[0])
+      assert.deepEqual([waiting.waitsFor, waiting.away, waiting.removing], [[2], [2], [3]])
+      assert.equal(
+        progressOf(waiting),
+        'is waiting for 2 (offline) to catch up; 3 will then be removed',
+      )
+      assert.deepEqual([...(await partitionOf(cluster))!.replicaNodes], [1, 2, 3])
+      await nodes.nodes[1]!.start()
+      await seen(async () => ((await movesOf(cluster)).length === 0 ? true : undefined))
+      assert.deepEqual([...(await partitionOf(cluster))!.replicaNodes], [1, 2])
+    })
+  })
+})

@@ -1,0 +1,199 @@
+/** odradek group list|describe|reset|delete */
+import type { Command } from 'commander'
+import { deleteGroup, describeGroup, groupsOfNode } from '../../../client/admin/groups.ts'
+import { lookUpRanges } from '../../../client/admin/offset-lookup.ts'
+import { groupOffsets, inPartitionOrder } from '../../../client/admin/offsets.ts'
+import { remoteRequests } from '../../../client/admin/requests.ts'
+import type {
+  MemberDescription,
+  PartitionOffsets,
+  TopicPartition,
+} from '../../../client/admin/types.ts'
+import type { Cluster } from '../../../client/cluster.ts'
+import { byTopic } from '../../../client/group/offsets.ts'
+import { fromEachNode } from '../../client/each-node.ts'
+import { countUnread } from '../../client/lag.ts'
+import { type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
+import { ask } from '../../confirm.ts'
+import { forEach } from '../../outcomes.ts'
+import { type Format, print, printRows, printStatus } from '../../output.ts'
+import { addResetCommand } from './group-reset.ts'
+import { printShareGroup } from './group-share.ts'
+
+/** Number of partitions whose lag is measured at the same time. */
+const CONCURRENT_PARTITIONS = 16
+
+export function addGroupCommands(program: Command): void {
+  const group = program
+    .command('group')
+    .description('List, describe, reset or delete consumer groups')
+  addList(group)
+  addDescribe(group)
+  addResetCommand(group)
+  addDelete(group)
+}
+
+function addList(group: Command): void {
+  withSharedOptions(group.command('list').description('List consumer groups')).action(
+    (options: SharedOptions) =>
+      withCluster(options, async (cluster, format) => {
+        const found = await fromEachNode(cluster, 'groups', async (node) => {
+          return (await groupsOfNode(remoteRequests(cluster), node)).map(
+            ({ listing, protocolType }) => {
+              return {
+                group: listing.name,
+                state: listing.state,
+                protocol: protocolType,
+                node,
+                type: listing.type,
+              }
+            },
+          )
+        })
+        printRows(
+          found.rows,
+          [
+            { title: 'GROUP', value: (row) => row.group },
+            { title: 'STATE', value: (row) => row.state },
+            { title: 'PROTOCOL', value: (row) => row.protocol, isWide: true },
+            { title: 'COORDINATOR', value: (row) => row.node },
+            { title: 'TYPE', value: (row) => row.type },
+          ],
+          format,
+        )
+        found.expectAll()
+      }),
+  )
+}
+
+function addDescribe(group: Command): void {
+  withSharedOptions(
+    group
+      .command('describe <name>')
+      .description('Show the state, assignments, committed offsets and lag of a group')
+      .option('--members', 'Show the members instead of the partitions'),
+  ).action((name: string, options: SharedOptions & { members?: boolean }) =>
+    withCluster(options, async (cluster, format) => {
+      const group = await describeGroup(remoteRequests(cluster), name)
+      if (group.type === 'share')
+        return printShareGroup(cluster, group, format, options.members === true)
+      const found = { ...group, members: group.members.map(shown) }
+      const { type, state, assignor, members } = found
+      const status =
+        `group ${name}  state ${state}  members ${members.length}  type ${type}` +
+        (assignor === '' ? '' : `  assignor ${assignor}`)
+      const isJson = format === 'json' || format === 'ndjson'
+      if (options.members === true) {
+        if (!isJson) printStatus(status)
+        printMembers(members, format)
+        return
+      }
+      const readers = readersOf(members)
+      const offsets = (await committedOffsets(cluster, name, readers.keys())).map((row) => {
+        return { ...row, reader: readers.get(`${row.topic}:${row.partition}`) ?? null }
+      })
+      if (isJson) {
+        print(JSON.stringify({ ...found, offsets }, null, 2))
+        return
+      }
+      printStatus(status)
+      printRows(
+        offsets,
+        [
+          { title: 'TOPIC', value: (row) => row.topic },
+          { title: 'PARTITION', value: (row) => row.partition },
+          { title: 'COMMITTED', value: (row) => (row.committed < 0 ? '-' : row.committed) },
+          { title: 'END', value: (row) => row.end },
+          { title: 'LAG', value: (row) => row.lag },
+          { title: 'CONSUMER', value: (row) => row.reader ?? '-' },
+        ],
+        format,
+      )
+    }),
+  )
+}
+
+type DescribedMember = ReturnType<typeof shown>
+
+/** Writes a member's partitions as `TOPIC:PARTITION`. */
+function shown(member: MemberDescription) {
+  const nameOf = ({ topic, partition }: TopicPartition) => `${topic}:${partition}`
+  return {
+    ...member,
+    assignment: member.assignment.map(nameOf),
+    target: member.target?.map(nameOf) ?? null,
+  }
+}
+
+function printMembers(members: readonly DescribedMember[], format: Format): void {
+  printRows(
+    members,
+    [
+      { title: 'MEMBER', value: (row) => row.memberId },
+      { title: 'INSTANCE', value: (row) => row.instanceId ?? '-' },
+      { title: 'CONSUMER', value: (row) => `${row.clientId} ${row.clientHost}` },
+      { title: 'PROTOCOL', value: (row) => row.protocol },
+      { title: 'EPOCH', value: (row) => row.epoch ?? '-' },
+      { title: 'PARTITIONS', value: (row) => row.assignment.length },
+      { title: 'TARGET', value: (row) => row.target?.length ?? '-' },
+    ],
+    format,
+  )
+}
+
+/** Maps each `TOPIC:PARTITION` to the client ID and host of its consumer. */
+function readersOf(members: readonly DescribedMember[]): Map<string, string> {
+  return new Map(
+    members.flatMap(({ clientId, clientHost, assignment }) =>
+      assignment.map((partition) => [partition, `${clientId} ${clientHost}`] as const),
+    ),
+  )
+}
+
+/** Returns committed offsets and lag. Partitions in `read` with no commit have offset -1. */
+export async function committedOffsets(cluster: Cluster, name: string, read: Iterable<string>) {
+  const found = await groupOffsets(remoteRequests(cluster), { name, isShare: false })
+  const places = found.map(({ topic, partition, offset }) => ({
+    topic,
+    partition,
+    committed: offset,
+  }))
+  const known = new Set(places.map(({ topic, partition }) => `${topic}:${partition}`))
+  for (const text of read) {
+    if (known.has(text)) continue
+    const at = text.lastIndexOf(':')
+    places.push({ topic: text.slice(0, at), partition: Number(text.slice(at + 1)), committed: -1 })
+  }
+  const ranges = new Map<string, PartitionOffsets>()
+  for (const [topic, row] of byTopic(places)) {
+    const partitions = row.map(({ partition }) => partition)
+    for (const range of await lookUpRanges(remoteRequests(cluster), topic, partitions)) {
+      ranges.set(`${topic}:${range.partition}`, range)
+    }
+  }
+  const withLag = async ({ topic, partition, committed }: (typeof places)[number]) => {
+    const { earliest: start, latest: end } = ranges.get(`${topic}:${partition}`)!
+    const range = { topic, partition, fromOffset: Math.max(committed, start), endOffset: end }
+    return { topic, partition, committed, end, lag: await countUnread(cluster, range) }
+  }
+  const rows = []
+  for (let at = 0; at < places.length; at += CONCURRENT_PARTITIONS) {
+    rows.push(...(await Promise.all(places.slice(at, at + CONCURRENT_PARTITIONS).map(withLag))))
+  }
+  return rows.sort(inPartitionOrder)
+}
+
+function addDelete(group: Command): void {
+  withSharedOptions(
+    group
+      .command('delete <name...>')
+      .description('Delete consumer groups and their committed offsets'),
+  )
+    .option('--yes', 'Do not ask for confirmation')
+    .action((names: string[], options: SharedOptions & { yes?: boolean }) =>
+      withCluster(options, async (cluster) => {
+        await ask(`delete ${names.join(', ')} and their committed offsets?`, options.yes === true)
+        await forEach(names, 'deleted group', (name) => deleteGroup(remoteRequests(cluster), name))
+      }),
+    )
+}

@@ -1,0 +1,196 @@
+/** odradek streams list|describe|lag|reset: manages applications built with odradek/streams. */
+import type { Command } from 'commander'
+import { UserError } from '../../../base/errors.ts'
+import { deleteGroup, describeGroup, groupsOfNode } from '../../../client/admin/groups.ts'
+import { remoteRequests } from '../../../client/admin/requests.ts'
+import type { Cluster } from '../../../client/cluster.ts'
+import { hasCode } from '../../../client/errors.ts'
+import { GROUP_ID_NOT_FOUND } from '../../../wire/errors.ts'
+import { fromEachNode } from '../../client/each-node.ts'
+import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
+import { ask } from '../../confirm.ts'
+import { type Format, print, printRows, printStatus } from '../../output.ts'
+import { removeTopics } from '../topics/remove-topics.ts'
+import { committedOffsets } from './group.ts'
+
+/** Matches internal topics, which are named as in Kafka Streams, such as `APP-NAME-changelog`. */
+const OWN = /-(changelog|repartition|subscription-(registration|response)-topic)$/
+
+interface Found {
+  readonly state: string
+  readonly processes: readonly { readonly clientId: string; readonly clientHost: string }[]
+}
+
+export function addStreamsCommands(program: Command): void {
+  const streams = program
+    .command('streams')
+    .description('Inspect or reset stream processing applications (odradek/streams)')
+  withSharedOptions(
+    streams
+      .command('list')
+      .description('List applications that have changelog or repartition topics'),
+  ).action((options: SharedOptions) => withCluster(options, list))
+  withSharedOptions(
+    streams
+      .command('describe <app>')
+      .description(
+        'Show the state, processes, input topics and changelog topics of an application',
+      ),
+  ).action((app: string, options: SharedOptions) =>
+    withCluster(options, (cluster, format) => describe(cluster, app, format)),
+  )
+  withSharedOptions(
+    streams.command('lag <app>').description('Show the lag of an application for each input topic'),
+  ).action((app: string, options: SharedOptions) =>
+    withCluster(options, (cluster, format) => lag(cluster, app, format)),
+  )
+  withSharedOptions(
+    streams
+      .command('reset <app>')
+      .description(
+        'Delete the committed offsets and the changelog and repartition topics of a stopped ' +
+          'application, so that it starts from scratch',
+      ),
+  )
+    .option('--yes', 'Do not ask for confirmation')
+    .action((app: string, options: SharedOptions & { yes?: boolean }) =>
+      withCluster(options, (cluster) => reset(cluster, app, options.yes === true)),
+    )
+}
+
+async function list(cluster: Cluster, format: Format): Promise<void> {
+  const groups = await groupsOf(cluster)
+  const owners = (await allOwnTopics(cluster)).map(({ name }) => ownerOf(name, groups.rows))
+  const apps = groups.rows.filter((group) => owners.includes(group)).sort()
+  const rows = await Promise.all(
+    apps.map(async (app) => {
+      const { state, processes } = await find(cluster, app)
+      const topics = owners.filter((owner) => owner === app).length
+      return { app, state, processes: processes.length, topics }
+    }),
+  )
+  printRows(
+    rows,
+    [
+      { title: 'APP', value: (row) => row.app },
+      { title: 'STATE', value: (row) => row.state },
+      { title: 'PROCESSES', value: (row) => row.processes },
+      { title: 'INTERNAL TOPICS', value: (row) => row.topics },
+    ],
+    format,
+  )
+  groups.expectAll()
+}
+
+async function describe(cluster: Cluster, app: string, format: Format): Promise<void> {
+  const { state, processes } = await find(cluster, app)
+  const topics = await ownTopics(cluster, app)
+  const reads = await lagOf(cluster, app)
+  if (format === 'json' || format === 'ndjson') {
+    print(JSON.stringify({ app, state, processes, topics, reads }, null, 2))
+    return
+  }
+  printStatus(`application ${app}  state ${state}  processes ${processes.length}`)
+  const rows = [
+    ...reads.map(({ topic, partitions, waiting }) => {
+      return { topic, use: 'reads', partitions, waiting: String(waiting) }
+    }),
+    ...topics
+      .filter(({ name }) => name.endsWith('-changelog'))
+      .map(({ name, partitions }) => ({ topic: name, use: 'keeps', partitions, waiting: '-' })),
+  ]
+  printRows(
+    rows,
+    [
+      { title: 'TOPIC', value: (row) => row.topic },
+      { title: 'TYPE', value: (row) => row.use },
+      { title: 'PARTITIONS', value: (row) => row.partitions },
+      { title: 'LAG', value: (row) => row.waiting },
+    ],
+    format,
+  )
+}
+
+async function lag(cluster: Cluster, app: string, format: Format): Promise<void> {
+  await find(cluster, app)
+  printRows(
+    await lagOf(cluster, app),
+    [
+      { title: 'TOPIC', value: (row) => row.topic },
+      { title: 'PARTITIONS', value: (row) => row.partitions },
+      { title: 'LAG', value: (row) => row.waiting },
+    ],
+    format,
+  )
+}
+
+async function reset(cluster: Cluster, app: string, isConfirmed: boolean): Promise<void> {
+  const topics = (await ownTopics(cluster, app)).map(({ name }) => name)
+  const found = await find(cluster, app, topics.length > 0)
+  if (found.processes.length > 0) {
+    const processes = found.processes.map(({ clientHost }) => clientHost).join(', ')
+    throw new UserError(`application ${app} is running (${processes}); stop it and try again`)
+  }
+  const what = ['the committed offsets', ...topics].join(', ')
+  await ask(`reset application ${app} by deleting ${what}?`, isConfirmed)
+  // An interrupted earlier reset may have deleted the group already.
+  await deleteGroup(remoteRequests(cluster), app).catch(unlessMissing)
+  if (topics.length > 0) await removeTopics(cluster, topics)
+  printStatus(`reset application ${app}; it will start from scratch`)
+}
+
+/** Describes an application's group. With `isKnown` (it has topics), the group may be missing. */
+async function find(cluster: Cluster, app: string, isKnown = false): Promise<Found> {
+  const group = await describeGroup(remoteRequests(cluster), app).catch(unlessMissing)
+  if (group === undefined && !isKnown) {
+    throw new UserError(`application ${app} does not exist`, EXIT.notFound)
+  }
+  const processes = [...(group?.members ?? [])].map(({ clientId, clientHost }) => {
+    return { clientId, clientHost }
+  })
+  return { state: group?.state ?? 'Dead', processes }
+}
+
+function unlessMissing(error: unknown): undefined {
+  if (hasCode(error, [GROUP_ID_NOT_FOUND])) return undefined
+  throw error
+}
+
+/** Returns an application's lag for each topic. */
+async function lagOf(cluster: Cluster, app: string) {
+  const byTopic = new Map<string, { topic: string; partitions: number; waiting: number }>()
+  for (const { topic, lag: waiting } of await committedOffsets(cluster, app, [])) {
+    const row = byTopic.get(topic) ?? { topic, partitions: 0, waiting: 0 }
+    row.partitions++
+    row.waiting += waiting
+    byTopic.set(topic, row)
+  }
+  return [...byTopic.values()]
+}
+
+function groupsOf(cluster: Cluster) {
+  return fromEachNode(cluster, 'groups', async (node) => {
+    return (await groupsOfNode(remoteRequests(cluster), node)).map(({ listing }) => listing.name)
+  })
+}
+
+async function allOwnTopics(cluster: Cluster) {
+  const { topics } = await cluster.metadata(null)
+  return [...topics]
+    .map(({ name, partitions }) => ({ name: name ?? '', partitions: partitions.length }))
+    .filter(({ name }) => OWN.test(name))
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+}
+
+async function ownTopics(cluster: Cluster, app: string) {
+  const groups = await groupsOf(cluster)
+  groups.expectAll()
+  const known = [app, ...groups.rows]
+  return (await allOwnTopics(cluster)).filter(({ name }) => ownerOf(name, known) === app)
+}
+
+/** Picks the longest matching name: `shop-2-sums-changelog` belongs to `shop-2`, not `shop`. */
+function ownerOf(topic: string, apps: readonly string[]): string | undefined {
+  const owners = apps.filter((app) => topic.startsWith(`${app}-`))
+  return owners.sort((a, b) => b.length - a.length)[0]
+}

@@ -1,0 +1,178 @@
+/**
+ * odradek debug bundle: collects a support bundle with the responses of the nodes' HTTP endpoints,
+ * configuration files and the tails of log files. Secrets are redacted from all of them, and topic
+ * records are never included.
+ */
+
+import { closeSync, fstatSync, openSync, readFileSync, readSync, writeFileSync } from 'node:fs'
+import { arch, cpus, freemem, loadavg, release, totalmem, uptime } from 'node:os'
+import { basename } from 'node:path'
+import { gzipSync } from 'node:zlib'
+import type { Command } from 'commander'
+import { UserError } from '../../../base/errors.ts'
+import { textOfFile } from '../../../config/properties.ts'
+import { VERSION } from '../../../node/version.ts'
+import { httpUrlOf } from '../../client/http-address.ts'
+import { httpHeaders } from '../../client/http-auth.ts'
+import { commandConfigOption, EXIT } from '../../client/session.ts'
+import { print, printStatus } from '../../output.ts'
+import { systemText } from './doctor-checks.ts'
+import { withoutSecretSettings, withoutSecrets } from './redaction.ts'
+import { type TarEntry, tarOf } from './tar.ts'
+
+interface BundleOptions {
+  readonly http: string
+  readonly commandConfig?: string
+  readonly settings?: string[]
+  readonly log?: string[]
+  readonly file?: string
+}
+
+/** The endpoints to fetch from each node, and the file name of each response in the archive. */
+const PAGES: readonly (readonly [path: string, name: string])[] = [
+  ['/readyz', 'ready.json'],
+  ['/metrics', 'metrics.txt'],
+  ['/api/v1/cluster', 'cluster.json'],
+  ['/api/v1/quorum', 'quorum.json'],
+  ['/api/v1/topics', 'topics.json'],
+  ['/api/v1/groups', 'groups.json'],
+  ['/api/v1/throughput', 'throughput.json'],
+  ['/api/v1/config', 'config.json'],
+]
+const PAGE_TIMEOUT_MS = 5000
+const LOG_BYTES_MAX = 2 * 1024 * 1024
+
+export function addDebugCommands(program: Command): void {
+  program
+    .command('debug')
+    .description('Collect diagnostic information')
+    .command('bundle')
+    .description(
+      'Collect a support bundle: an archive of settings, logs, metrics and cluster state, ' +
+        'without secrets or records',
+    )
+    .option(
+      '--http <addresses>',
+      'HTTP addresses (http.address) of the nodes, comma-separated',
+      '127.0.0.1:9644',
+    )
+    .addOption(commandConfigOption())
+    .option('--settings <files...>', 'Properties files to include, without secrets and comments')
+    .option(
+      '--log <files...>',
+      'Log files to include (the last 2 MiB of each), with secrets redacted',
+    )
+    .option('--file <path>', 'Path of the archive (default: odradek-bundle-TIME.tar.gz)')
+    .action(bundle)
+}
+
+async function bundle(options: BundleOptions): Promise<void> {
+  const nowMs = Date.now()
+  const addresses = options.http.split(',').map(httpUrlOf)
+  const nodes = await Promise.all(
+    addresses.map(async (address) =>
+      pagesOf(address, await httpHeaders(address.host, options.commandConfig)),
+    ),
+  )
+  const entries = [
+    textEntry('machine.json', JSON.stringify(machine(nowMs), null, 2)),
+    ...(options.settings ?? []).map((path, at) => settingsEntry(path, at)),
+    ...(options.log ?? []).map((path, at) => logEntry(path, at)),
+    ...nodes.flat(),
+  ]
+  const stamp = new Date(nowMs)
+    .toISOString()
+    .replace(/\.\d+Z$/, 'Z')
+    .replaceAll(':', '')
+  const file = options.file ?? `odradek-bundle-${stamp}.tar.gz`
+  try {
+    writeFileSync(file, gzipSync(tarOf(entries, nowMs)), { mode: 0o600, flag: 'wx' })
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    const why = code === 'EEXIST' ? 'already exists' : `cannot be written (${code})`
+    throw new UserError(`${file} ${why}; choose another --file`, EXIT.failure, { cause: error })
+  }
+  print(file)
+  const silent = addresses.filter((_, at) => nodes[at]!.length === 1).map(({ host }) => host)
+  if (silent.length > 0) printStatus(`odradek: these nodes did not respond: ${silent.join(', ')}`)
+  printStatus(`collected ${entries.length} files; review them before sharing the bundle`)
+}
+
+function machine(nowMs: number) {
+  return {
+    odradek: VERSION,
+    node: process.versions.node,
+    system: `${process.platform} ${release()} ${arch()}`,
+    time: new Date(nowMs).toISOString(),
+    uptimeSeconds: Math.round(uptime()),
+    processors: cpus().length,
+    loadAverage: loadavg(),
+    memoryBytes: { total: totalmem(), free: freemem() },
+    limits: systemText('/proc/self/limits')?.split('\n') ?? null,
+  }
+}
+
+/** Fetches a node's endpoints. If it does not respond, returns one entry with the reason. */
+async function pagesOf(address: URL, headers: Record<string, string>): Promise<TarEntry[]> {
+  const folder = `node-${address.host.replace(/[^\w.-]/g, '_').slice(0, 60)}`
+  const entries: TarEntry[] = []
+  for (const [path, name] of PAGES) {
+    try {
+      const signal = AbortSignal.timeout(PAGE_TIMEOUT_MS)
+      const response = await fetch(new URL(path, address), { headers, signal })
+      entries.push(textEntry(`${folder}/${name}`, withoutSecrets(await response.text())))
+    } catch (error) {
+      const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error
+      entries.push(textEntry(`${folder}/no-answer.txt`, `${path}: ${String(cause)}\n`))
+      break
+    }
+  }
+  return entries
+}
+
+function settingsEntry(path: string, at: number): TarEntry {
+  return textEntry(
+    nameOf('settings', at, path),
+    withoutSecretSettings(readable(path, readFileSync)),
+  )
+}
+
+function logEntry(path: string, at: number): TarEntry {
+  // The tail of a UTF-16 file has no byte order mark, and its zero bytes would defeat redaction.
+  const text = readable(path, endOf).replaceAll('\0', '')
+  return textEntry(nameOf('log', at, path), withoutSecrets(text))
+}
+
+function nameOf(kind: string, at: number, path: string): string {
+  return `${kind}-${at + 1}-${basename(path)
+    .replace(/[^\w.-]/g, '_')
+    .slice(-60)}`
+}
+
+function readable(path: string, read: (path: string) => Buffer): string {
+  try {
+    return textOfFile(read(path))
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    throw new UserError(`cannot read ${path} (${code}); omit it or fix the error`, 2, {
+      cause: error,
+    })
+  }
+}
+
+/** Returns the tail of a file, starting at a line boundary. */
+function endOf(path: string): Buffer {
+  const file = openSync(path, 'r')
+  try {
+    const { size } = fstatSync(file)
+    const sizeBytes = Math.min(size, LOG_BYTES_MAX)
+    const bytes = Buffer.alloc(sizeBytes)
+    const length = readSync(file, bytes, 0, sizeBytes, size - sizeBytes)
+    const start = size > sizeBytes ? bytes.indexOf('\n') + 1 : 0
+    return bytes.subarray(start, length)
+  } finally {
+    closeSync(file)
+  }
+}
+
+const textEntry = (name: string, text: string): TarEntry => ({ name, content: Buffer.from(text) })

@@ -1,0 +1,84 @@
+/** The part of `odradek doctor` that prints the findings of the web console. */
+import type { Finding as Diagnosed, Findings } from '../../../http/api/diagnosis.ts'
+import type { Session } from '../../../http/api/session.ts'
+import { httpHeaders } from '../../client/http-auth.ts'
+import { type Finding, finding } from './doctor-checks.ts'
+
+const CHECK = 'diagnosis'
+const VERDICTS = { critical: 'fail', warning: 'warn', info: 'ok' } as const
+
+export interface DiagnosisOptions {
+  /** The HTTP addresses to try, in order. */
+  readonly nodes: readonly URL[]
+  /** Undefined if no broker was reachable. */
+  readonly clusterId: string | undefined
+  /** Whether the user gave the addresses, so that failing to reach them is an error. */
+  readonly isRequired: boolean
+  readonly commandConfig: string | undefined
+  readonly timeoutMs: number
+}
+
+export async function diagnosisFindings(options: DiagnosisOptions): Promise<Finding[]> {
+  const problems: string[] = []
+  for (const node of options.nodes) {
+    const result = await ask(node, options)
+    if (typeof result !== 'string') return rowsOf(result)
+    problems.push(`${node.host} ${result}`)
+  }
+  const says = [...problems, "pass a node's http.address with --http"].join('; ')
+  return [finding(CHECK, options.isRequired ? 'fail' : 'warn', `not checked: ${says}`)]
+}
+
+/** Returns the findings, or why this address cannot provide them. */
+async function ask(node: URL, options: DiagnosisOptions): Promise<Findings | string> {
+  const get = async <T>(path: string, headers: Record<string, string>): Promise<T | string> => {
+    // A node waits up to three seconds for each round of questions to the others.
+    const signal = AbortSignal.timeout(options.timeoutMs * (path === 'session' ? 1 : 2))
+    try {
+      const response = await fetch(new URL(`/api/v1/${path}`, node), { headers, signal })
+      if (response.status === 401) return 'needs a login (see --command-config)'
+      if (response.status !== 200) return `responded with status ${response.status}`
+      const body: unknown = await response.json()
+      return typeof body === 'object' && body !== null ? (body as T) : 'is not a node'
+    } catch {
+      return 'did not respond'
+    }
+  }
+  // The address may be a guess, so credentials are sent only to a node that asks for them.
+  let session = await get<Session>('session', {})
+  if (typeof session === 'string') return session
+  const headers = session.requiresLogin ? await httpHeaders(node.host, options.commandConfig) : {}
+  if (session.requiresLogin) session = await get<Session>('session', headers)
+  if (typeof session === 'string') return session
+  if (
+    session.clusterId !== null &&
+    session.clusterId !== (options.clusterId ?? session.clusterId)
+  ) {
+    return 'belongs to another cluster'
+  }
+  const found = await get<Findings>('cluster/findings', headers)
+  return typeof found === 'string' || Array.isArray(found.findings) ? found : 'is not a node'
+}
+
+function rowsOf({ findings, unknown }: Findings): Finding[] {
+  const rows = findings.filter(({ causeNode }) => causeNode === undefined).flatMap(withConsequences)
+  if (rows.length === 0) rows.push(finding(CHECK, 'ok', 'no findings'))
+  if (unknown.length === 0) return rows
+  const kinds = unknown.map(({ kind }) => kind).join(', ')
+  return [...rows, finding(CHECK, 'ok', `too little history to check for ${kinds}`)]
+}
+
+/** The consequences of a failed node take one short row per kind. */
+function withConsequences(cause: Diagnosed): Finding[] {
+  const rows = (cause.consequences ?? []).map(({ kind, severity, summary }) =>
+    finding(kind, VERDICTS[severity], `  because of node ${cause.subject.node}: ${summary}.`),
+  )
+  return [rowOf(cause), ...rows]
+}
+
+function rowOf({ kind, severity, title, evidence, action, details }: Diagnosed): Finding {
+  const facts = details.map(({ label, value }) => `${label}: ${value}.`)
+  const says = [`${title}.`, evidence, ...facts, action].join(' ')
+  // Clients choose some of this text, and must not be able to control the terminal with it.
+  return finding(kind, VERDICTS[severity], says.replace(/[\p{Cc}\p{Cf}]/gu, '\ufffd'))
+}

@@ -1,0 +1,185 @@
+/** odradek backup create|list|restore|verify */
+import type { Command } from 'commander'
+import { UserError } from '../../../base/errors.ts'
+import type { BackupProgress, RestorePlan } from '../../../client/admin/backup-types.ts'
+import {
+  createBackup,
+  listBackups,
+  restoreBackup,
+  verifyBackup,
+} from '../../../client/admin/backups.ts'
+import { remoteRequests } from '../../../client/admin/requests.ts'
+import type { Cluster } from '../../../client/cluster.ts'
+import { bytesText, durationText } from '../../../http/diagnosis/units.ts'
+import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
+import { ask } from '../../confirm.ts'
+import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'
+import { counted } from '../placement/plan-output.ts'
+
+/** The interval between progress lines grows with the time that has passed. */
+const REPORT_MS_MIN = 2000
+const REPORT_MS_MAX = 30_000
+
+interface RestoreOptions extends SharedOptions {
+  readonly topic?: readonly string[]
+  readonly yes?: boolean
+  readonly dryRun?: boolean
+}
+
+export function addBackupCommands(program: Command): void {
+  const group = program.command('backup').description('Create, list, restore or verify backups')
+  withSharedOptions(group.command('create'))
+    .description('Copy all topics, group offsets and settings to the object store')
+    .option('--full', 'Copy all records again, instead of extending the previous backup')
+    .action((options: SharedOptions & { full?: boolean }) =>
+      withCluster(options, (cluster, format) => create(cluster, format, options.full)),
+    )
+  withSharedOptions(group.command('list'))
+    .description('List the backups in the object store, newest first')
+    .action((options: SharedOptions) => withCluster(options, list))
+  withSharedOptions(group.command('restore [id]'))
+    .description('Restore a backup into an empty cluster, or single topics (default: the newest)')
+    .option(
+      '--topic <name>',
+      'Restore only this topic, with its settings and group offsets; can be repeated',
+      (name: string, names: string[] = []) => [...names, name],
+    )
+    .option('--yes', 'Do not ask for confirmation')
+    .option('--dry-run', 'Show the plan and change nothing')
+    .action((id: string | undefined, options: RestoreOptions) =>
+      withCluster(options, (cluster, format) => restore(cluster, format, checked(id), options)),
+    )
+  withSharedOptions(group.command('verify [id]'))
+    .description('Read every object of a backup and check it (default: the newest)')
+    .action((id: string | undefined, options: SharedOptions) =>
+      withCluster(options, (cluster, format) => verify(cluster, format, checked(id))),
+    )
+}
+
+/** An unset shell variable must not select the newest backup. */
+function checked(id: string | undefined): string | undefined {
+  if (id === '') throw new UserError('the backup ID is empty', EXIT.usage)
+  return id
+}
+
+const isText = (format: Format) => format === 'text' || format === 'wide'
+const timeText = (ms: number) => `${new Date(ms).toISOString().slice(0, 19)}Z`
+
+function printResult(result: object, format: Format, text: string): void {
+  if (isText(format)) print(text)
+  else if (format === 'yaml') for (const line of yamlOf(result, '')) print(line)
+  else print(JSON.stringify(result, null, format === 'json' ? 2 : undefined))
+}
+
+function progressPrinter({ clock }: Cluster, verb: string): (progress: BackupProgress) => void {
+  const startedMs = clock.monotonicMs()
+  let reportAtMs = startedMs
+  return ({ doneBytes, totalBytes, obstacle }) => {
+    const atMs = clock.monotonicMs()
+    if (atMs < reportAtMs) return
+    reportAtMs = atMs + Math.min(REPORT_MS_MAX, Math.max(REPORT_MS_MIN, (atMs - startedMs) / 10))
+    const retrying = obstacle === null ? '' : `; retrying: ${obstacle}`
+    printStatus(`${verb} ${bytesText(doneBytes)} of ${bytesText(totalBytes)}${retrying}`)
+  }
+}
+
+async function create(cluster: Cluster, format: Format, full: boolean | undefined) {
+  const onProgress = progressPrinter(cluster, 'uploaded')
+  const backup = await createBackup(remoteRequests(cluster), { full, onProgress })
+  for (const warning of backup.warnings) printStatus(`warning: ${warning}`)
+  for (const { transactionalId, producerId, partitions } of backup.openTransactions) {
+    printStatus(
+      `warning: transaction ${transactionalId ?? `of producer ${producerId}`} was still open in ` +
+        `${partitions.join(', ')}; a restore aborts it`,
+    )
+  }
+  const { id, topicCount, groupCount, sizeBytes, uploadedBytes } = backup
+  const contents = `${counted(topicCount, 'topic')}, ${counted(groupCount, 'group')}`
+  const sizes = `${bytesText(sizeBytes)}, of which ${bytesText(uploadedBytes)} were uploaded`
+  printResult(backup, format, `created backup ${id}: ${contents}, ${sizes}`)
+}
+
+async function list(cluster: Cluster, format: Format): Promise<void> {
+  const { backups, clusterId, isRunning, lastError } = await listBackups(remoteRequests(cluster))
+  const nowMs = cluster.clock.nowMs()
+  printRows(
+    backups,
+    [
+      { title: 'ID', value: ({ id }) => id },
+      { title: 'AGE', value: ({ createdMs }) => durationText(Math.max(0, nowMs - createdMs)) },
+      { title: 'CREATED', value: ({ createdMs }) => timeText(createdMs), isWide: true },
+      { title: 'TOPICS', value: ({ topicCount, error }) => (error ? 'corrupt' : topicCount) },
+      { title: 'GROUPS', value: ({ groupCount }) => groupCount },
+      { title: 'SIZE', value: ({ sizeBytes }) => bytesText(sizeBytes) },
+      { title: 'UPLOADED', value: ({ uploadedBytes }) => bytesText(uploadedBytes) },
+      {
+        title: 'CLUSTER',
+        value: (one) => (one.clusterId === clusterId ? '(this)' : one.clusterId),
+      },
+    ],
+    format,
+  )
+  if (isRunning) printStatus('a backup is in progress')
+  if (lastError !== null) printStatus(`warning: the last backup failed: ${lastError}`)
+}
+
+async function restore(
+  cluster: Cluster,
+  format: Format,
+  id: string | undefined,
+  { topic: topics, yes, dryRun }: RestoreOptions,
+): Promise<void> {
+  const requests = remoteRequests(cluster)
+  const plan = await restoreBackup(requests, { id, topics, dryRun: true })
+  const { backup } = plan
+  const others = entriesOf(plan)
+  printStatus(`backup ${backup.id} of cluster ${backup.clusterId}, ${timeText(backup.createdMs)}`)
+  if (isText(format)) printTopics(plan, format)
+  else if (dryRun === true) printResult(plan, format, '')
+  if (others.length > 0) printStatus(`also restoring ${others.join(', ')}`)
+  for (const warning of plan.warnings) printStatus(`warning: ${warning}`)
+  if (dryRun === true) return
+  const pending = plan.topics.filter(({ state }) => state === 'pending')
+  const changes = [...(pending.length > 0 ? [counted(pending.length, 'topic')] : []), ...others]
+  if (changes.length > 0) await ask(`restore ${changes.join(', ')}?`, yes === true)
+  const isDone = changes.length === 0 && plan.topics.every(({ state }) => state === 'restored')
+  if (isDone) return printResult(plan, format, 'nothing is left to restore from this backup')
+  printStatus('if this command is interrupted, run it again to follow or resume the restore')
+  const onProgress = progressPrinter(cluster, 'restored')
+  const result = await restoreBackup(requests, { id: backup.id, topics, onProgress })
+  printResult(result, format, `restored ${counted(result.topics.length, 'topic')}`)
+}
+
+function entriesOf({ settingCount, aclCount, userCount, quotaCount }: RestorePlan): string[] {
+  const counts = { setting: settingCount, ACL: aclCount, user: userCount, quota: quotaCount }
+  return Object.entries(counts).flatMap(([noun, count]) => (count > 0 ? counted(count, noun) : []))
+}
+
+function printTopics({ topics }: RestorePlan, format: Format): void {
+  printRows(
+    topics,
+    [
+      { title: 'TOPIC', value: ({ name }) => name },
+      { title: 'PARTITIONS', value: ({ partitions }) => partitions },
+      { title: 'REPLICAS', value: ({ replicationFactor }) => replicationFactor },
+      { title: 'SIZE', value: ({ sizeBytes }) => bytesText(sizeBytes) },
+      { title: 'GROUPS', value: ({ groupCount }) => groupCount },
+      { title: 'STATE', value: ({ state }) => state },
+    ],
+    format,
+  )
+}
+
+async function verify(cluster: Cluster, format: Format, id: string | undefined): Promise<void> {
+  const onProgress = progressPrinter(cluster, 'verified')
+  const result = await verifyBackup(remoteRequests(cluster), { id, onProgress })
+  const { backup, verifiedBytes, problemCount, problems } = result
+  const intact = `backup ${backup.id} is intact: ${bytesText(verifiedBytes)} verified`
+  if (problemCount === 0 || !isText(format)) printResult(result, format, intact)
+  else for (const one of problems) print(`${one.topic}-${one.partition}: ${one.message}`)
+  if (problemCount === 0) return
+  throw new UserError(
+    `backup ${backup.id} has ${counted(problemCount, 'missing or corrupt object')}, which later ` +
+      'backups may share; put the objects back, or run `odradek backup create --full`',
+  )
+}

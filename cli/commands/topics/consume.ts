@@ -1,0 +1,181 @@
+/** odradek consume TOPIC: prints records as lines of text or as JSON. */
+import { type Command, Option } from 'commander'
+import { UserError } from '../../../base/errors.ts'
+import { lookUpRange } from '../../../client/admin/offset-lookup.ts'
+import { remoteRequests } from '../../../client/admin/requests.ts'
+import type { Cluster } from '../../../client/cluster.ts'
+import { recordBatches } from '../../../client/consume/record-batches.ts'
+import { type GroupPlan, Subscription } from '../../../client/consume/subscription.ts'
+import type { ConsumedRecord } from '../../../client/consumer.ts'
+import { ClassicMembership } from '../../../client/group/classic-membership.ts'
+import { jsonOf } from '../../../client/record-json.ts'
+import { type RegistryOptions, registryOption } from '../../client/registry.ts'
+import {
+  EXIT,
+  int32,
+  type SharedOptions,
+  wholeNumber,
+  withCluster,
+  withSharedOptions,
+} from '../../client/session.ts'
+import { type Format, printStatus, writeData, yamlOf } from '../../output.ts'
+
+interface ConsumeOptions extends SharedOptions, RegistryOptions {
+  readonly schema?: boolean
+  readonly group?: string
+  readonly fromBeginning?: boolean
+  readonly count?: string
+  readonly exit?: boolean
+  readonly partition?: string
+  readonly offset?: string
+  readonly keys?: boolean
+  readonly rack?: string
+  readonly raw?: boolean
+  readonly base64?: boolean
+  readonly nullMarker?: string
+  readonly isolationLevel: string
+}
+
+const COMMIT_EVERY_MS = 100
+/** How long a rebalance or Ctrl-C waits for standard output to accept the records being written. */
+const DRAIN_MS = 30_000
+const ROUTINE_EVENTS = ['client.assigned', 'client.revoked']
+const TAB = Buffer.from('\t')
+const NEWLINE = Buffer.from('\n')
+
+export function addConsumeCommand(program: Command): void {
+  withSharedOptions(
+    program.command('consume <topic>').description('Consume records from a topic and print them'),
+  )
+    .option('-g, --group <name>', 'Join this consumer group and commit offsets')
+    .option(
+      '--from-beginning',
+      'Start at the earliest offset, unless the group has a committed offset',
+    )
+    .option('-n, --count <n>', 'Exit after this many records')
+    .option('-e, --exit', 'Exit after reading up to the current end of each partition')
+    .addOption(new Option('-p, --partition <n>', 'Read only this partition').conflicts('group'))
+    .addOption(
+      new Option('--offset <n>', 'Start at this offset (requires --partition)').conflicts([
+        'group',
+        'fromBeginning',
+      ]),
+    )
+    .addOption(
+      new Option('--isolation-level <level>', 'read_committed omits aborted and open transactions')
+        .choices(['read_uncommitted', 'read_committed'])
+        .default('read_uncommitted'),
+    )
+    .option('--base64', 'Print keys and values in base64')
+    .option('--null-marker <text>', 'Print this text for a null key or value (default: nothing)')
+    .addOption(
+      new Option('--raw', 'Print only the values, without a newline after each').conflicts([
+        'keys',
+        'base64',
+        'nullMarker',
+      ]),
+    )
+    .option('-k, --keys', 'Print each key before its value, separated by a tab')
+    .option(
+      '--rack <name>',
+      'Rack of this client (client.rack), for fetching from a follower in that rack',
+    )
+    .option('--schema', 'Print keys and values that have a registered schema as JSON')
+    .addOption(registryOption())
+    .action((topic: string, options: ConsumeOptions) =>
+      withCluster(options, (cluster, format) => consume(cluster, topic, options, format)),
+    )
+}
+
+async function consume(
+  cluster: Cluster,
+  topic: string,
+  options: ConsumeOptions,
+  format: Format,
+): Promise<void> {
+  if (options.raw === true && format !== 'text') {
+    throw new UserError(`--raw cannot be used with -o ${format}`, EXIT.usage)
+  }
+  const countMax =
+    options.count === undefined ? Number.POSITIVE_INFINITY : wholeNumber(options.count, '--count')
+  const decode = options.schema
+    ? (await import('../../records/schema-json.ts')).jsonDecoder(options.registry)
+    : undefined
+  const subscription = await subscriptionOf(cluster, topic, options)
+  const interrupt = () => void subscription.close()
+  process.once('SIGINT', interrupt)
+  process.once('SIGTERM', interrupt)
+  let count = 0
+  const limits = { limit: () => countMax - count, isBounded: options.exit === true }
+  for await (const records of recordBatches(subscription, limits)) {
+    const shown = (await decode?.(records)) ?? records
+    const data = Buffer.concat(shown.flatMap((record) => partsOf(record, options, format)))
+    // Offsets are committed only for records that were written.
+    if (data.length > 0 && !(await writeData(data))) break
+    count += records.length
+  }
+}
+
+async function subscriptionOf(cluster: Cluster, topic: string, options: ConsumeOptions) {
+  const { group, offset, partition } = options
+  if (offset !== undefined && partition === undefined) {
+    throw new UserError('--offset requires --partition', EXIT.usage)
+  }
+  const partitions = partition === undefined ? undefined : [int32(partition, '--partition')]
+  const start = options.fromBeginning === true ? 'earliest' : 'latest'
+  return new Subscription(cluster, {
+    topics: [topic],
+    partitions,
+    from: offset === undefined ? start : await placeAt(cluster, topic, partitions![0]!, offset),
+    until: options.exit === true ? 'latest' : undefined,
+    isolation: options.isolationLevel === 'read_committed' ? 'committed' : 'uncommitted',
+    rack: options.rack,
+    group: group === undefined ? undefined : groupPlanOf(cluster, group, topic),
+    drainTimeoutMs: DRAIN_MS,
+    outlastsOutages: false,
+    log: (message, { event }) => {
+      if (!ROUTINE_EVENTS.includes(event)) printStatus(message)
+    },
+  })
+}
+
+/** The eager `range` assignor gives a new member its partitions at once, which --exit relies on. */
+function groupPlanOf(cluster: Cluster, group: string, topic: string): GroupPlan {
+  return {
+    name: group,
+    commitEveryMs: COMMIT_EVERY_MS,
+    join: (holder, onMember) => {
+      const membership = new ClassicMembership(cluster, { group, topics: [topic] }, holder)
+      onMember(membership)
+      return membership.start()
+    },
+  }
+}
+
+/** Rejects an offset that is out of range, which a subscription would move into the range. */
+async function placeAt(cluster: Cluster, topic: string, partition: number, text: string) {
+  const offset = wholeNumber(text, '--offset')
+  const range = await lookUpRange(remoteRequests(cluster), { topic, partition })
+  const { earliest: start, latest: end } = range
+  if (offset >= start && offset <= end) return { offset }
+  const message = `--offset must be from ${start} to ${end} in this partition, not ${offset}`
+  throw new UserError(message, EXIT.notFound)
+}
+
+/** Returns the bytes to print for a record. Keys and values never pass through a text decoder. */
+function partsOf(record: ConsumedRecord, options: ConsumeOptions, format: Format): Buffer[] {
+  const isBase64 = options.base64 === true
+  if (format !== 'text' && format !== 'wide') {
+    const json = jsonOf(record, isBase64)
+    const text = format === 'yaml' ? yamlOf([json], '').join('\n') : JSON.stringify(json)
+    return [Buffer.from(text), NEWLINE]
+  }
+  const shown = (bytes: Buffer | null): Buffer => {
+    if (bytes === null) return Buffer.from(options.nullMarker ?? '')
+    return isBase64 ? Buffer.from(bytes.toString('base64')) : bytes
+  }
+  if (options.raw === true) return [shown(record.value)]
+  const place = format === 'wide' ? [Buffer.from(`${record.partition}:${record.offset}\t`)] : []
+  const key = format === 'wide' || options.keys === true ? [shown(record.key), TAB] : []
+  return [...place, ...key, shown(record.value), NEWLINE]
+}

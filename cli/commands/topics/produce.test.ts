@@ -1,0 +1,127 @@
+/** Runs `produce` and `consume` as child processes, and compares bytes. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { skip } from '../../../base/testing/skip.ts'
+import { until } from '../../../base/testing/until.ts'
+import { TransactionalProducer } from '../../../client/transactional-producer.ts'
+import { startCluster, type TestCluster } from '../../../node/testing/cluster.ts'
+import { PROGRAM } from '../../../node/version.ts'
+import { EXIT, withCluster } from '../../client/session.ts'
+
+const BINARY = Buffer.from([0x00, 0x96, 0xff])
+
+describe('cli/commands/topics/produce and consume', () => {
+  let nodes: TestCluster
+  before(async () => {
+    const settings = { 'num.partitions': 2, 'message.max.bytes': 10_000 }
+    nodes = await startCluster({ nodes: 1, settings })
+  })
+  after(() => nodes.stop())
+
+  async function run(words: string, input: Buffer | string = '', wrapper: string[] = []) {
+    const [file, ...args] = [...wrapper, process.execPath, fileURLToPath(PROGRAM)]
+    const child = spawn(file!, [...args, ...words.split(' '), '-b', nodes.bootstrap])
+    child.stdin.on('error', () => {}).end(input)
+    const [out, err, code] = await Promise.all([
+      child.stdout.toArray(),
+      child.stderr.toArray(),
+      new Promise((resolve) => child.once('close', resolve)),
+    ])
+    return { code, out: Buffer.concat(out), err: err.join('') }
+  }
+  const read = async (words: string) => (await run(`consume ${words} --from-beginning -e`)).out
+
+  it('reads \\t in a key separator as a tab', async () => {
+    await run('produce tabbed -K \\t', 'ann\thello\n')
+    assert.match(String(await read('tabbed -o json')), /"key":"ann","value":"hello"/)
+  })
+
+  it('reads a partition that is added while it consumes in a group', async () => {
+    await run('topic create growing -p 1')
+    const consuming = run('consume growing -g growers --from-beginning -n 1')
+    const isStable = async () => (await run('group describe growers')).err.includes('Stable')
+    await until('the consumer has joined', isStable)
+    await run('topic alter growing -p 2')
+    await run('produce growing -p 1 added')
+    assert.equal(String((await consuming).out), 'added\n')
+  })
+
+  it('commits only the records that --count lets it print', async () => {
+    await run('produce counted -p 0', 'a\nb\nc\n')
+    assert.equal(String(await read('counted -g counters -n 2')), 'a\nb\n')
+    assert.equal(String(await read('counted -g counters')), 'c\n')
+  })
+
+  it('copies binary records, tombstones, headers, partitions and timestamps', async () => {
+    await run('produce from -p 1 -H a=b', Buffer.concat([BINARY, Buffer.from('\n')]))
+    await run('produce from -p 1 -k gone --tombstone')
+    assert.deepEqual(await read('from --raw'), BINARY)
+    const original = await read('from -o json')
+    assert.match(String(original), /"key":"gone","value":null/)
+    await run('produce to', original)
+    const copy = String(await read('to -o json'))
+    assert.equal(copy.replaceAll('"topic":"to"', '"topic":"from"'), String(original))
+  })
+
+  it('sends a value that follows a header', async () => {
+    await run('produce headed -H a=b c=d hello')
+    const { value, headers } = JSON.parse(String(await read('headed -o json')))
+    assert.deepEqual([value, headers.flat()], ['hello', ['a', 'b', 'c', 'd']])
+  })
+
+  it('rejects a key or header that is not UTF-8, wherever the value comes from', async () => {
+    // Node turns the invalid bytes of an argument into U+FFFD.
+    for (const words of ['-k \uFFFD --tombstone', '-k \uFFFD', '-H a=\uFFFD']) {
+      const { code, err } = await run(`produce garbled ${words}`, 'value\n')
+      assert.equal(code, EXIT.usage, words)
+      assert.match(err, /not valid UTF-8/)
+    }
+  })
+
+  it('stops at an oversized line, and reports its number and what was sent', async () => {
+    const { code, err } = await run('produce large', `a\nb\nc\n${'x'.repeat(20_000)}\nd\ne\n`)
+    assert.equal(code, EXIT.failure)
+    assert.match(err, /line 4 .*sent 3 records/)
+    const lines = String(await read('large')).split('\n')
+    assert.equal(lines.sort().join(''), 'abc')
+  })
+
+  it('does not commit records that it failed to write', async function () {
+    if (process.platform === 'win32') skip(this, 'the test needs ulimit')
+    const line = `${'x'.repeat(5000)}\n`
+    await run('produce full', line)
+    const folder = mkdtempSync(join(tmpdir(), 'odradek-consume-'))
+    try {
+      // The file size limit causes a short write and then an error, as a full disk does.
+      const limited = ['sh', '-c', 'ulimit -f 1; exec "$@" >"$0"', join(folder, 'out')]
+      const failed = await run('consume full -g g --from-beginning -e', '', limited)
+      assert.equal(failed.code, EXIT.failure, failed.err)
+    } finally {
+      rmSync(folder, { recursive: true })
+    }
+    assert.equal(String(await read('full -g g')), line)
+  })
+
+  it('omits aborted records with read_committed', async () => {
+    const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '15000' }
+    await run('produce aborted -p 0 kept')
+    await withCluster(options, async (cluster) => {
+      const producer = new TransactionalProducer(cluster, { transactionalId: 'id' })
+      await producer.open()
+      producer.begin()
+      await producer.send('aborted', [{ value: Buffer.from('dropped'), partition: 0 }])
+      await producer.abort()
+    })
+    assert.equal(String(await read('aborted --isolation-level read_committed')), 'kept\n')
+  })
+
+  it('rejects a position that it would not use', async () => {
+    assert.equal((await run('consume t -g g -p 0 -e')).code, EXIT.usage)
+    await run('produce short -p 0 one')
+    assert.equal((await run('consume short -p 0 --offset 2 -e')).code, EXIT.notFound)
+  })
+})

@@ -1,0 +1,263 @@
+/** odradek produce TOPIC: produces a value, a file, or each line of standard input. */
+import { createReadStream, fstatSync } from 'node:fs'
+import { type Command, Option } from 'commander'
+import { UserError } from '../../../base/errors.ts'
+import type { Cluster } from '../../../client/cluster.ts'
+import { KafkaError } from '../../../client/errors.ts'
+import { Producer, type ProducerRecord } from '../../../client/producer.ts'
+import { type RegistryOptions, registryOption } from '../../client/registry.ts'
+import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
+import { printStatus } from '../../output.ts'
+import { checkCharset, linesOf, RECORD_BYTES_MAX } from '../../records/input-lines.ts'
+import { LineParser, type RecordOptions } from '../../records/line-parser.ts'
+import { type Line, LineSender } from '../../records/line-sender.ts'
+
+interface ProduceOptions extends SharedOptions, RecordOptions, RegistryOptions {
+  readonly schema?: boolean
+  readonly compression: (typeof CODECS)[number]
+  readonly file?: string
+  readonly tombstone?: boolean
+}
+
+const PROGRESS_MS = 3000
+const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
+/** The options that say how to read lines. */
+const OF_LINES = ['keySeparator', 'input', 'charset', 'nullMarker', 'repartition']
+/** A word that is meant as a header, unlike `hello` or `{"url":"/?a=b"}`. */
+const HEADER = /^[^\s"'{[<=]*=/
+
+export function addProduceCommand(program: Command): void {
+  withSharedOptions(
+    program
+      .command('produce <topic> [value]')
+      .description('Produce one record, or one record for each line of standard input'),
+  )
+    .option('-k, --key <key>', 'Key for every record')
+    .option(
+      '-K, --key-separator <text>',
+      'Split each line into key and value at the first match of this text; \\t is a tab',
+    )
+    .option('-p, --partition <n>', 'Produce to this partition')
+    .option('-H, --header <name=value...>', 'Headers to add to every record')
+    .addOption(
+      new Option('-z, --compression <codec>', 'Compression codec').choices(CODECS).default('none'),
+    )
+    .addOption(
+      new Option(
+        '-i, --input <format>',
+        'Format of the lines (default: json for the output of `consume -o json`, otherwise text)',
+      ).choices(['text', 'json']),
+    )
+    .addOption(
+      new Option('--repartition', 'Ignore the partitions in JSON input').conflicts('partition'),
+    )
+    .option(
+      '--charset <name>',
+      "Convert the lines from this charset to UTF-8; 'binary' sends their bytes unchanged",
+    )
+    .option('--base64', 'Decode keys and values from base64')
+    .option('--null-marker <text>', 'Send null for a key or value that equals this text')
+    .addOption(
+      new Option(
+        '-f, --file <path>',
+        "Send this whole file as one record; '-' is standard input",
+      ).conflicts([...OF_LINES, 'base64']),
+    )
+    .addOption(
+      new Option('--tombstone', 'Send one record with a null value for --key').conflicts([
+        ...OF_LINES,
+        'file',
+      ]),
+    )
+    .option('--schema', "Encode JSON with the latest schema of the topic's subject")
+    .addOption(registryOption())
+    .action(produce)
+}
+
+async function produce(topic: string, named: string | undefined, given: ProduceOptions) {
+  const { value, options } = withValueAfterHeaders(named, given)
+  checkUtf8(value, options)
+  const parser = new LineParser(options, printStatus)
+  if (options.charset !== undefined) checkCharset(options.charset)
+  const plain = await singleRecord(value, options, parser)
+  const encode: Sending['encode'] = options.schema
+    ? await (await import('../../records/schema-json.ts')).jsonEncoder(options.registry, topic)
+    : (record) => record
+  const single = plain && encode(plain)
+  await withCluster(options, async (cluster) => {
+    const deliveryTimeoutMs = cluster.options.timeoutMs
+    const producer = new Producer(cluster, { compression: options.compression, deliveryTimeoutMs })
+    const sender = new LineSender(producer, topic)
+    const stopReporting = reportProgress(sender, topic)
+    try {
+      if (single !== undefined) await sender.send([single])
+      else await sendInput({ cluster, topic, sender, parser, encode }, options.charset)
+    } finally {
+      stopReporting()
+    }
+    const last = options.header?.at(-1)
+    if (sender.sent === 0 && (options.header?.length ?? 0) > 1) {
+      const advice = `if '${last}' is the value, put it before --header`
+      throw new UserError(`nothing was sent, because the input is empty; ${advice}`, EXIT.usage)
+    }
+    printStatus(sender.summary)
+  })
+}
+
+/** `--header` takes all the words after it, so in `-H a=b hello` it also takes the value. */
+function withValueAfterHeaders(value: string | undefined, options: ProduceOptions) {
+  const { header = [] } = options
+  const at = header.findIndex((word) => !HEADER.test(word))
+  // The word directly after a flag is always a header.
+  const isAfterFlag = (word: string) => /^(-H|--header)$/.test(wordBefore(word))
+  if (value !== undefined || at < 1 || isAfterFlag(header[at]!)) return { value, options }
+  return { value: header[at], options: { ...options, header: header.toSpliced(at, 1) } }
+}
+
+const wordBefore = (word: string): string =>
+  process.argv[process.argv.lastIndexOf(word) - 1] ?? '-H'
+
+/** Node has already replaced any bytes of an argument that are not UTF-8 with U+FFFD. */
+function checkUtf8(value: string | undefined, { key, header = [] }: ProduceOptions): void {
+  if ([key, value].some((word) => word?.includes('\uFFFD'))) {
+    throw new UserError('the key or value is not valid UTF-8; use --base64 or --file', EXIT.usage)
+  }
+  if (header.some((word) => word.includes('\uFFFD'))) {
+    throw new UserError('a header is not valid UTF-8; use --input json and base64', EXIT.usage)
+  }
+}
+
+/** Returns the record that the command line specifies, or undefined if lines are to be read. */
+async function singleRecord(
+  value: string | undefined,
+  options: ProduceOptions,
+  parser: LineParser,
+): Promise<ProducerRecord | undefined> {
+  const { file, tombstone, key, input, charset, repartition } = options
+  if (value !== undefined) {
+    if (file !== undefined || tombstone || charset !== undefined || repartition) {
+      const names = '--file, --tombstone, --charset or --repartition'
+      throw new UserError(`a value cannot be used together with ${names}`, EXIT.usage)
+    }
+    const bytes = Buffer.from(value)
+    if (input !== 'json') return parser.ofText(bytes, 'the value')
+    const record = parser.ofLine(bytes, 1)
+    if (record === undefined) throw new UserError('the value is not a JSON record', EXIT.usage)
+    return record
+  }
+  if (file !== undefined) return parser.ofValue(await readWhole(file))
+  if (tombstone !== true) return undefined
+  if (key === undefined) throw new UserError('--tombstone requires --key', EXIT.usage)
+  return parser.ofValue(null)
+}
+
+async function readWhole(file: string): Promise<Buffer> {
+  const chunks: Buffer[] = []
+  let bytes = 0
+  try {
+    for await (const chunk of file === '-' ? standardInput() : createReadStream(file)) {
+      bytes += chunk.length
+      if (bytes > RECORD_BYTES_MAX) throw new Error(`more than ${RECORD_BYTES_MAX} bytes`)
+      chunks.push(chunk)
+    }
+  } catch (error) {
+    const message = `cannot send --file ${file}: ${(error as Error).message}`
+    throw new UserError(message, EXIT.usage, { cause: error })
+  }
+  return Buffer.concat(chunks)
+}
+
+function standardInput(): AsyncIterable<Buffer> {
+  // Node presents a directory as an empty stream.
+  if (fstatSync(0).isDirectory()) throw new UserError('standard input is a directory', EXIT.usage)
+  if (process.stdin.isTTY) printStatus('reading from the terminal; press Ctrl-D to finish')
+  return process.stdin
+}
+
+interface Sending {
+  readonly cluster: Cluster
+  readonly topic: string
+  readonly sender: LineSender
+  readonly parser: LineParser
+  encode(record: ProducerRecord): ProducerRecord
+}
+
+/**
+ * Sends the lines as soon as they are read. Input accumulates while a request is in flight, so a
+ * slow pipe gets low latency and a fast one gets large batches. A bad line ends the command, after
+ * all lines before it have been sent.
+ */
+async function sendInput(sending: Sending, charset: string | undefined): Promise<void> {
+  const { sender, parser } = sending
+  const input = linesOf(standardInput(), { charset, notify: printStatus })
+  let number = 1
+  let parsed: Line[] = []
+  let partitionCount = 0
+  let isSending = false
+  try {
+    for await (const lines of input) {
+      for (const line of lines) {
+        const record = parser.ofLine(line, number)
+        if (record?.partition !== undefined && record.partition >= partitionCount) {
+          partitionCount = await expectPartition(sending, record.partition)
+        }
+        if (record !== undefined) parsed.push({ number, record: sending.encode(record) })
+        number++
+      }
+      isSending = true
+      await sender.sendLines(parsed)
+      isSending = false
+      parsed = []
+    }
+  } catch (error) {
+    if (isSending || !(error instanceof UserError)) throw error
+    await sender.sendLines(parsed)
+    const message = `line ${number}: ${error.message}; ${sender.summary} before that`
+    throw new UserError(message, error.exitCode, { cause: error })
+  }
+}
+
+/** Returns the topic's partition count. Throws UserError if `partition` does not exist. */
+async function expectPartition({ cluster, topic }: Sending, partition: number): Promise<number> {
+  let count: number
+  try {
+    count = (await cluster.refresh(topic, { allowAutoTopicCreation: true })).partitions.length
+  } catch (error) {
+    // The topic may be being created. The producer waits for that, or reports the error.
+    if (error instanceof KafkaError) return partition + 1
+    throw error
+  }
+  if (partition < count) return count
+  throw new UserError(
+    `topic ${topic} has no partition ${partition}; add partitions with \`odradek topic alter\`, ` +
+      'or pass --repartition with JSON input',
+    EXIT.notFound,
+  )
+}
+
+/** Prints the count during a long run and on Ctrl-C. Returns a function that stops doing so. */
+function reportProgress(sender: LineSender, topic: string): () => void {
+  let reported = 0
+  let wasWaiting = true
+  const timer = setInterval(() => {
+    // A slow pipe, for which the sender is mostly idle, needs no progress report.
+    if (sender.isWaiting && sender.sent > reported) printStatus(`${sender.summary} so far`)
+    else if (sender.isWaiting && wasWaiting) {
+      printStatus(
+        `still waiting for ${topic} to accept records; \`odradek cluster health\` may show why`,
+      )
+    }
+    reported = sender.sent
+    wasWaiting = sender.isWaiting
+  }, PROGRESS_MS)
+  const interrupt = () => {
+    const more = sender.isWaiting ? ', and more were in flight' : ''
+    printStatus(`interrupted; ${sender.summary}${more}`)
+    process.exit(EXIT.interrupted)
+  }
+  process.once('SIGINT', interrupt)
+  return () => {
+    clearInterval(timer)
+    process.off('SIGINT', interrupt)
+  }
+}

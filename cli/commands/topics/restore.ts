@@ -1,0 +1,189 @@
+/**
+ * odradek topic restore FOLDER: appends the records of a partition directory to a topic, after its
+ * existing records. Nothing is sent unless the topic would store every record and keep it.
+ */
+import { basename, resolve } from 'node:path'
+import type { Command } from 'commander'
+import { UserError } from '../../../base/errors.ts'
+import { lookUpRange } from '../../../client/admin/offset-lookup.ts'
+import { remoteRequests } from '../../../client/admin/requests.ts'
+import type { Cluster } from '../../../client/cluster.ts'
+import { ClientError, KafkaError } from '../../../client/errors.ts'
+import { Producer, type ProducerRecord, sizeOf } from '../../../client/producer.ts'
+import { StoredTimers } from '../../../node/share/stored-timers.ts'
+import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
+import { print, printStatus } from '../../output.ts'
+import { dateOf, expiryMsOf, type Obstacle, Survey } from '../../restore/obstacles.ts'
+import { originalTopicOf } from '../../restore/original-topic.ts'
+import { partitionOf, type Selection, StoredLog, type Target } from '../../restore/stored-log.ts'
+import { assess, configOption, type Source } from '../../restore/target-topic.ts'
+import { counted } from '../placement/plan-output.ts'
+
+interface RestoreOptions extends Selection {
+  readonly force?: boolean
+  readonly metadataDir?: string
+}
+
+const SEND_RECORDS = 500
+const SEND_BYTES = 512 * 1024
+
+export function addRestoreCommand(topic: Command): void {
+  withSharedOptions(
+    topic
+      .command('restore <directory>')
+      .description('Produce the records of a quarantined or copied partition directory again'),
+  )
+    .option(
+      '--to <partition>',
+      'Target partition as TOPIC:INDEX (default: taken from the directory name)',
+    )
+    .option('--dry-run', 'Summarize the records in the directory without producing them')
+    .option('--include-undecided', 'Also send transactions that have no commit or abort marker')
+    .option('--force', 'Send the records even if the topic will delete or change some of them')
+    .option(
+      '--metadata-dir <directory>',
+      'Metadata directory that describes the original topic (default: the parent directory)',
+    )
+    .action(
+      async (
+        folder: string,
+        options: SharedOptions & RestoreOptions & { to?: string; dryRun?: boolean },
+      ) => {
+        const target = targetOf(folder, options.to)
+        if (options.dryRun === true) print(summaryOf(folder, target, options))
+        else await withCluster(options, (cluster) => restore(cluster, folder, target, options))
+      },
+    )
+}
+
+export function targetOf(folder: string, to: string | undefined): Target {
+  if (to !== undefined) {
+    const found = /^(.+):(\d+)$/.exec(to)
+    if (found === null) throw new UserError(`--to must be TOPIC:INDEX, not '${to}'`, EXIT.usage)
+    return { topic: found[1]!, partition: Number(found[2]) }
+  }
+  const target = partitionOf(basename(resolve(folder)))
+  if (target !== undefined) return target
+  const message = `${folder} is not named after a partition; name the target with --to TOPIC:INDEX`
+  throw new UserError(message, EXIT.usage)
+}
+
+function sourceOf(folder: string, options: RestoreOptions): Source {
+  const log = new StoredLog(folder, options)
+  const survey = new Survey()
+  for (const record of log.records()) survey.add(record)
+  return { log, survey, original: originalTopicOf(folder, options.metadataDir) }
+}
+
+export function summaryOf(folder: string, target: Target, options: RestoreOptions = {}): string {
+  const { log, survey, original } = sourceOf(folder, options)
+  const { count, firstOffset, lastOffset, oldestMs, newestMs } = survey
+  const times = oldestMs <= newestMs ? `, ${dateOf(oldestMs)} to ${dateOf(newestMs)}` : ''
+  const records = `${count} records, offsets ${firstOffset} to ${lastOffset}${times}`
+  const lines = [`${nameOf(target)}: ${count === 0 ? 'no records' : records}`, ...log.notes()]
+  const summary = describeTimers(new StoredTimers(log))
+  if (summary !== undefined) lines.push(`The job queue also has ${summary}`)
+  if (original.stored !== undefined) {
+    const { partitionCount, replicationFactor, overrides } = original.stored
+    const shape = `--partitions ${partitionCount} --replicas ${replicationFactor}`
+    lines.push(`The original topic had ${shape}${configOption(overrides)}`)
+  }
+  return lines.join('\n')
+}
+
+export async function restore(
+  cluster: Cluster,
+  folder: string,
+  target: Target,
+  options: RestoreOptions = {},
+): Promise<void> {
+  const source = sourceOf(folder, options)
+  const { log, survey, original } = source
+  const { obstacles, settings, partitionCount } = await assess(cluster, source, target)
+  const canForce = obstacles.every(({ effect }) => effect !== 'rejected')
+  if (obstacles.length > 0 && !(canForce && options.force === true)) {
+    throw new UserError(rejectionOf(target, obstacles, canForce))
+  }
+  const { count, firstOffset } = await send(cluster, log, target)
+  // The settings may have changed meanwhile, or the broker's clock may differ from this one.
+  const { earliest: startOffset } = await lookUpRange(remoteRequests(cluster), target)
+  if (firstOffset >= 0 && startOffset > firstOffset && options.force !== true) {
+    throw new UserError(
+      `sent ${count} records to ${nameOf(target)} from offset ${firstOffset}, but those below ` +
+        `offset ${startOffset} have already been deleted; check the retention of the topic`,
+    )
+  }
+  const lines = [`sent ${count} records to ${nameOf(target)}`, ...log.notes()]
+  const timerLines = await sendTimers(cluster, log, target, count)
+  for (const { reason } of obstacles) lines.push(`Warning: ${reason}`)
+  const expiryMs = expiryMsOf(survey, settings)
+  if (obstacles.length === 0 && Number.isFinite(expiryMs)) {
+    lines.push(`Retention will start to delete them at ${dateOf(expiryMs)}`)
+  }
+  const isKeyed = survey.keylessCount < survey.count
+  if (isKeyed && original.stored !== undefined && original.partitionCount !== partitionCount) {
+    lines.push(
+      `Warning: the original topic had ${original.partitionCount} partitions and this one has ` +
+        `${partitionCount}, so producers will send the same keys to other partitions`,
+    )
+  }
+  printStatus([...lines, ...timerLines].join('\n'))
+}
+
+/** Returns undefined if there are none. */
+function describeTimers({ counts: { delayed, schedules } }: StoredTimers): string | undefined {
+  if (delayed + schedules === 0) return undefined
+  return `${counted(delayed, 'delayed job')} and ${counted(schedules, 'schedule')}`
+}
+
+async function sendTimers(cluster: Cluster, log: StoredLog, target: Target, sentRecords: number) {
+  const timers = new StoredTimers(log)
+  const summary = describeTimers(timers)
+  if (summary === undefined) return []
+  try {
+    const existing = await timers.send(remoteRequests(cluster), target)
+    const skipped = `Skipped ${existing} of them, because the queue already has their ID or name`
+    return [`Restored ${summary}`, ...(existing > 0 ? [skipped] : [])]
+  } catch (cause) {
+    if (!(cause instanceof KafkaError || cause instanceof ClientError)) throw cause
+    const sent = `sent ${sentRecords} records to ${nameOf(target)}`
+    const text = `${sent}, but not all of its ${summary}`
+    throw new UserError(`${text}: ${cause.message}`, EXIT.failure, { cause })
+  }
+}
+
+function rejectionOf(target: Target, obstacles: readonly Obstacle[], canForce: boolean): string {
+  const fixes = configOption(obstacles.flatMap(({ fix }) => (fix === undefined ? [] : [fix])))
+  return [
+    `sent nothing, because ${nameOf(target)} would not keep all records as they are:`,
+    ...obstacles.map(({ reason }) => `  ${reason}`),
+    ...(fixes === '' ? [] : [`Change the topic with: odradek topic alter ${target.topic}${fixes}`]),
+    ...(canForce ? ['To send the records anyway, add --force.'] : []),
+  ].join('\n')
+}
+
+/** Returns the number of records sent, and the new offset of the first one or -1. */
+async function send(cluster: Cluster, log: StoredLog, { topic, partition }: Target) {
+  const producer = new Producer(cluster, { createsTopics: false })
+  let waiting: ProducerRecord[] = []
+  let bytes = 0
+  let count = 0
+  let firstOffset = -1
+  const flush = async () => {
+    const delivered = await producer.send(topic, waiting)
+    if (count === 0) firstOffset = delivered[0]!.offset
+    count += delivered.length
+    waiting = []
+    bytes = 0
+  }
+  for (const { key, value, headers, timestampMs } of log.records()) {
+    const record = { key, value, headers, timestampMs, partition }
+    waiting.push(record)
+    bytes += sizeOf(record)
+    if (waiting.length >= SEND_RECORDS || bytes >= SEND_BYTES) await flush()
+  }
+  if (waiting.length > 0) await flush()
+  return { count, firstOffset }
+}
+
+const nameOf = ({ topic, partition }: Target): string => `${topic}:${partition}`

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { startCluster } from '../../../http/testing/start-cluster.ts'
+import { PROGRAM } from '../../../node/version.ts'
+
+describe('cli/commands/topics/schema', () => {
+  it('registers, checks and imports a schema, and converts records with it', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'odradek-schema-'))
+    const options = { nodes: 1, schemaRegistry: true }
+    const [old, cluster] = [await startCluster(options), await startCluster(options)]
+    const run = (url: string, ...words: string[]) =>
+      new Promise<[unknown, string]>((resolve) => {
+        const all = [fileURLToPath(PROGRAM), ...words, '--registry', url]
+        execFile(process.execPath, all, (error, out, err) => resolve([error?.code ?? 0, out + err]))
+      })
+    const fileOf = (type: unknown) => {
+      const file = join(directory, 'order.avsc')
+      writeFileSync(
+        file,
+        JSON.stringify({ type: 'record', name: 'O', fields: [{ name: 'n', type }] }),
+      )
+      return file
+    }
+    try {
+      const [from, to] = [old.schemaRegistryUrl, cluster.schemaRegistryUrl]
+      await run(from, 'schema', 'register', 't-value', fileOf('long'))
+      assert.match((await run(to, 'schema', 'import', from))[1], /imported 1 versions/)
+      const [code, reasons] = await run(to, 'schema', 'check', 't-value', fileOf('int'))
+      assert.deepEqual([code, reasons.split(':')[0]], [1, 'TYPE_MISMATCH at O.n'])
+      const shared = ['t', '--schema', '-b', cluster.bootstrap]
+      const json = '{"n":9007199254740993}'
+      assert.equal((await run(to, 'produce', ...shared, '{"n":"x"}'))[0], 2)
+      await run(to, 'produce', ...shared, json)
+      assert.deepEqual(await run(to, 'consume', ...shared, '--from-beginning', '-e'), [
+        0,
+        `${json}\n`,
+      ])
+    } finally {
+      await Promise.all([old.stop(), cluster.stop()])
+      rmSync(directory, { recursive: true })
+    }
+  }).timeout(30_000)
+})

@@ -1,0 +1,166 @@
+/** The state that the aggregations over time windows, sliding windows and sessions share. */
+import type { CommittedStore } from '../../state/committed-store.ts'
+import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from '../graph.ts'
+import { CLOCK_KEY, PREFIX, TIME_BYTES, timeAt, timeText } from '../stores/layout.ts'
+import type { Store } from '../stores/store.ts'
+import { type Change, type Fold, StoreCache } from '../stores/store-cache.ts'
+import { Updates } from '../tables/updates.ts'
+import { decodeClock, Expiry, WindowClock } from './window-clock.ts'
+import { closedBeforeMs, endMsOf, type Windowed } from './windows.ts'
+
+/** Expired windows are deleted in steps of this fraction of the retention period. */
+const DROP_STEP = 1 / 24
+
+/** Reports that a record missed a window because it had closed. */
+export type OnLate = (startMs: number, endMs: number) => void
+
+/** Returns the key that downstream operators and queries see for a store entry. */
+export function windowedKey(store: Store, storeKey: string, key: unknown): Windowed<unknown> {
+  const firstMs = timeAt(storeKey, 0)
+  if (store.kind === 'session') {
+    return { key, startMs: timeAt(storeKey, TIME_BYTES), endMs: firstMs }
+  }
+  return { key, startMs: firstMs, endMs: endMsOf(store, firstMs) }
+}
+
+/** Returns the time before which a store's windows are neither retained nor needed. */
+function expiredMsOf(store: Store, nowMs: number, emittedToMs: number): number {
+  const neededMs = store.kind === 'sliding' ? emittedToMs - store.reachMs : emittedToMs
+  return Math.min(nowMs - store.retentionMs! - store.sizeMs, neededMs)
+}
+
+/** Deletes the expired windows from a copy of another instance's store, as its owner does. */
+export function expireCopy(store: Store, rows: CommittedStore): void {
+  const clock = store.retentionMs === undefined ? undefined : decodeClock(rows.get(CLOCK_KEY))
+  if (clock === undefined) return
+  const expiredMs = expiredMsOf(store, clock.timeMs, timeAt(clock.emittedTo, 0))
+  const droppedMs = rows.droppedTo === undefined ? 0 : timeAt(rows.droppedTo, 0)
+  if (expiredMs - droppedMs >= store.retentionMs! * DROP_STEP) rows.dropBefore(timeText(expiredMs))
+}
+
+export abstract class WindowedState<F extends Fold = Fold> implements Keeper {
+  protected readonly store: Store
+  protected readonly fold: F
+  protected readonly cells: StoreCache
+  protected readonly clock: WindowClock
+  protected readonly updates: Updates
+  /** The windows before this time have closed at the current record. */
+  protected closedMs = 0
+  readonly #task: TaskContext
+  readonly #final: Forward | undefined
+  readonly #expiry: Expiry
+  /** The windows before this time had expired at the last `take`. */
+  #expiredMs = 0
+
+  constructor(task: TaskContext, store: Store, fold: F, out: Outputs) {
+    const { committed, windows } = task.load(store)
+    this.#task = task
+    this.store = store
+    this.fold = fold
+    this.cells = new StoreCache(store, committed, task.undo)
+    this.updates = new Updates(task, out)
+    this.#final = out('final')
+    const due = this.#final === undefined ? undefined : windows!.due
+    this.clock = new WindowClock(task.undo, store, windows!.clock, due)
+    this.#expiry = new Expiry(committed, store.retentionMs! * DROP_STEP)
+  }
+
+  /** Adds a record to those of its windows that are not before `closedMs`. */
+  protected abstract aggregate(
+    key: unknown,
+    value: unknown,
+    timestampMs: number,
+    onLate: OnLate,
+  ): void
+
+  add(key: unknown, value: unknown, timestampMs: number, onLate: OnLate): void {
+    const { hasKafkaTime } = this.#task
+    this.clock.onRecord(timestampMs)
+    if (hasKafkaTime) this.clock.advance(timestampMs)
+    this.closedMs = this.clock.closedAt(hasKafkaTime ? -1 : this.#task.eventMs())
+    this.aggregate(key, value, timestampMs, onLate)
+    if (hasKafkaTime) this.clock.emitClosed(this.#emit)
+  }
+
+  dueMs(byMs: number): number {
+    return this.clock.dueMs(byMs)
+  }
+
+  pass(toMs: number): void {
+    this.clock.advance(toMs)
+    this.clock.emitClosed(this.#emit)
+  }
+
+  /** The operator's event time at the current record. */
+  protected get eventMs(): number {
+    return Math.max(this.clock.nowMs, this.#task.hasKafkaTime ? -1 : this.#task.eventMs())
+  }
+
+  /**
+   * Emits the result of a window that has closed at the current record, before it changes again.
+   */
+  protected emitIfDue(storeKey: string): void {
+    if (timeAt(storeKey, 0) >= this.closedMs || this.#task.hasKafkaTime) return
+    if (this.clock.unwatch(storeKey)) this.#emit(storeKey)
+  }
+
+  readonly #emit = (storeKey: string): void => {
+    const found = this.cells.peek(storeKey, storeKey.slice(PREFIX[this.store.kind]))
+    if (found === undefined) return
+    this.#final!(
+      windowedKey(this.store, storeKey, found.key),
+      found.value,
+      found.timestampMs,
+      storeKey,
+    )
+  }
+
+  get uncommittedBytes(): number {
+    return this.cells.uncommittedBytes
+  }
+
+  take(): readonly Change[] {
+    const changes = this.cells.take(({ storeKey, key }) => windowedKey(this.store, storeKey, key))
+    this.updates.flush(changes)
+    // The clock moves on during the commit, and a crash would undo that.
+    this.#expiredMs = expiredMsOf(this.store, this.clock.nowMs, this.clock.emittedToMs)
+    return this.clock.take(changes)
+  }
+
+  onCommitted(): void {
+    this.cells.trim(this.clock.emittedToMs - this.store.reachMs)
+    this.#expiry.dropBefore(this.#expiredMs)
+  }
+}
+
+/** Creates the node of a windowed aggregation, with the outputs 'results', 'final' and 'late'. */
+export function windowedNode(
+  kind: string,
+  input: Edge,
+  store: Store,
+  open: (task: TaskContext, out: Outputs) => WindowedState,
+  /** Returns the earliest window that can begin at or after a time. */
+  firstWindowFrom = (timeMs: number) => timeMs,
+): Node {
+  const node: Node = {
+    kind,
+    name: store.name,
+    inputs: [input],
+    store,
+    windowsInKeys: (port) => Number(port !== 'late'),
+    timing: { outputs: { final: (eventMs) => firstWindowFrom(closedBeforeMs(store, eventMs)) } },
+    open(task, out) {
+      const state = open(task, out)
+      const late = out('late')
+      task.keep(node, state)
+      return (key, value, timestampMs) => {
+        if (value === null) return task.drop(node, 'null_value')
+        state.add(key, value, timestampMs, (startMs, endMs) => {
+          task.drop(node, 'late')
+          late?.(key, { value, startMs, endMs }, timestampMs)
+        })
+      }
+    },
+  }
+  return node
+}
