@@ -112,6 +112,14 @@ export class Content {
     return bytes.some(isControl) || !isUtf8(bytes) ? readingOf(bytes) : undefined
   }
 
+  /** The integer that the bytes would be, unless a schema or a chosen decoder rules that out. */
+  get integer(): number | bigint | undefined {
+    if (this.#decoder !== 'auto' || this.#bytes.length > 8 || this.#decode() !== null)
+      return undefined
+    const reading = readingOf(this.#bytes)
+    return reading && exactNumber(reading.text)
+  }
+
   /** Why the schema or the chosen decoder could not be applied, so that its text is unknown. */
   get failure(): string | undefined {
     this.#decode()

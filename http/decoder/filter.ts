@@ -75,7 +75,11 @@ export async function predicateOf(filter: Filter): Promise<Predicate> {
     case 'compare': {
       const { path, operator, literal } = filter
       const part = operator === 'contains' ? String(literal) : undefined
-      return onField(path, literal, (values) => {
+      // The bytes of a binary integer can happen to be printable, and are then shown as text.
+      const mayBeBinary = path.steps.length === 0 && (operator === '=' || operator === '!=')
+      return onField(path, literal, (found, content) => {
+        const integer = mayBeBinary ? content?.integer : undefined
+        const values = integer === undefined ? found : [integer, ...found]
         if (!holds(values, operator, literal)) return undefined
         const matching = () => values.find((value) => holds([value], operator, literal))
         return () => spanOf(operator === '!=' ? values.at(-1) : matching(), part)
@@ -118,12 +122,12 @@ function whyUnsure(
 function onField(
   path: Path,
   wanted: Literal,
-  test: (values: unknown[]) => (() => Span) | undefined,
+  test: (values: unknown[], content: Content | null | undefined) => (() => Span) | undefined,
 ): Predicate {
   const { root, steps } = path
   return (candidate) => {
     const content = root === 'key' || root === 'value' ? candidate[root] : undefined
-    const locate = test(valuesAt(path, candidate))
+    const locate = test(valuesAt(path, candidate), content)
     const reason =
       (steps.length > 0 && content?.whyNoFields) || (!locate && whyUnsure(content, root, wanted))
     if (reason) return { kind: 'unknown', reason }

@@ -135,6 +135,8 @@ describe('http/decoder: filters', () => {
       }
     }
     assert.equal((await shown('abcd'))?.reading, undefined)
+    assert.equal((await shown('abcd', { filter: 'value = 1633837924' }))?.text, 'abcd')
+    assert.equal(await shown('abcd', { filter: 'value > 1' }), undefined)
     assert.equal((await shown('abcd', { valueDecoder: 'integer' }))?.text, '1633837924')
   })
 
