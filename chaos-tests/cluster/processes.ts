@@ -81,10 +81,16 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports
 }
 
+/** A port that was handed out may still be unbound, because its server is not running. */
+const handedOut = new Set<number>()
+
 async function listenAnywhere(): Promise<Server> {
+  if (handedOut.size > (PORT_MAX - PORT_MIN) / 2) handedOut.clear()
   for (let attempt = 0; attempt < PORT_ATTEMPTS_MAX; attempt++) {
-    const server = createServer()
     const port = PORT_MIN + Math.floor(Math.random() * (PORT_MAX - PORT_MIN))
+    if (handedOut.has(port)) continue
+    handedOut.add(port)
+    const server = createServer()
     const isListening = await new Promise<boolean>((resolve) => {
       server.once('error', () => resolve(false))
       server.listen(port, '127.0.0.1', () => resolve(true))
