@@ -37,7 +37,7 @@ const notFound = (message: string) => new Unavailable(RESOURCE_NOT_FOUND, messag
 const conflict = (message: string) => new Unavailable(POLICY_VIOLATION, message)
 
 /**
- * Returns the named backup. Otherwise it returns the one that an earlier run began to restore, or
+ * Returns the named backup. Otherwise it returns the one that an unfinished restore uses, or
  * the newest that has the topics. Several clusters may share the store, so this cluster's own
  * backups come first.
  */
@@ -83,8 +83,9 @@ export async function prepareRestore(
   const isWhole = selection.topics.length === 0
   const wanted = new Set(selection.topics)
   const isWanted = ({ name }: { name: string }) => isWhole || wanted.has(name)
+  // A topic whose restore has ended must not make other topics come from its older backup.
   const begunId = [...member.quorum.image.topics.values()]
-    .filter(isWanted)
+    .filter((topic) => isWhole || (isWanted(topic) && isRestoring(topic)))
     .map(sourceOf)
     .find(Boolean)
   const { backup, catalog, others } = await chooseBackup(deps, selection, begunId)
