@@ -37,6 +37,7 @@ import {
   listTopics,
   readMetadata,
   topicExists,
+  untilDropped,
   untilLed,
 } from './topics.ts'
 import { abortTransaction, describeTransaction, transactionsOfNode } from './transactions.ts'
@@ -130,9 +131,11 @@ function topicMethods(requests: AdminRequests) {
       checkOptionNames('deleteTopics()', options, { ifExists: true })
       checkFlags(options, 'ifExists')
       for (const name of list('topics', topics).map(nameOf)) {
-        await deleteTopic(requests, name).catch((error) => {
+        try {
+          await untilDropped(requests, name, await deleteTopic(requests, name))
+        } catch (error) {
           if (!options.ifExists || !hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION])) throw error
-        })
+        }
       }
     },
     listTopics: () => listTopics(requests),
@@ -287,7 +290,8 @@ async function createTopics(
     // A service that may use its topics, but not create any, can still start.
     if (ifNotExists && (await topicExists(requests, name))) continue
     try {
-      await createTopic(requests, { name, ...shape })
+      const { replacedId } = await createTopic(requests, { name, ...shape })
+      await untilDropped(requests, name, replacedId)
       created.push(name)
     } catch (error) {
       if (!ifNotExists || !hasCode(error, [TOPIC_ALREADY_EXISTS])) throw error

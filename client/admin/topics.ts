@@ -6,6 +6,7 @@ import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
 import {
   INVALID_PARTITIONS,
   LEADER_NOT_AVAILABLE,
+  REQUEST_TIMED_OUT,
   TOPIC_ALREADY_EXISTS,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
@@ -27,8 +28,13 @@ export interface NewTopic {
 const BROKER_DEFAULT = -1
 /** The first version of DeleteTopics that identifies topics by either name or ID. */
 const TOPICS_SINCE = 6
+/** A broker that does not respond must not delay a deletion for long. */
+const DROPPED_TIMEOUT_MS = 2000
 
-/** Returns the topic's counts and settings, which are -1 and empty without DescribeConfigs. */
+/**
+ * Returns the topic's counts and settings, which are -1 and empty without DescribeConfigs, and the
+ * ID of a deleted topic of that name that a broker still had.
+ */
 export async function createTopic(requests: AdminRequests, topic: NewTopic, validateOnly = false) {
   const { name, partitions = BROKER_DEFAULT, replicationFactor = BROKER_DEFAULT } = topic
   const configs = Object.entries(topic.configs ?? {}).map(([key, value]) => ({
@@ -37,14 +43,16 @@ export async function createTopic(requests: AdminRequests, topic: NewTopic, vali
   }))
   const topics = [{ name, numPartitions: partitions, replicationFactor, assignments: [], configs }]
   const body = { topics, timeoutMs: requests.timeoutMs, validateOnly }
-  const existed = ((await topicBefore(requests, name))?.partitions.length ?? 0) > 0
+  const before = await topicBefore(requests, name)
+  const existed = (before?.partitions.length ?? 0) > 0
+  const replacedId = before?.topicId ?? ZERO_UUID
   return askOnce(
     requests,
     { to: 'controller', api: createTopics, body },
     (response) => {
       const created = succeeded(response.topics[0], `topic ${name}`)
       const { numPartitions, replicationFactor, configs } = created
-      return { partitions: numPartitions, replicationFactor, configs: configs ?? [] }
+      return { partitions: numPartitions, replicationFactor, configs: configs ?? [], replacedId }
     },
     async (rejection) => {
       if (validateOnly || existed || rejection.code !== TOPIC_ALREADY_EXISTS) throw rejection
@@ -57,13 +65,16 @@ export async function createTopic(requests: AdminRequests, topic: NewTopic, vali
         [BROKER_DEFAULT, shape.replicationFactor].includes(replicationFactor) &&
         configs.every((one) => settings?.get(one.name)?.value === one.value)
       if (!isAsRequested) throw rejection
-      return { ...shape, configs: [] }
+      return { ...shape, configs: [], replacedId }
     },
   )
 }
 
-/** A retry names the topic by its ID, because another topic may have taken the name by then. */
-export async function deleteTopic(requests: AdminRequests, name: string): Promise<void> {
+/**
+ * Returns the ID that the topic had. A retry names the topic by this ID, because another topic may
+ * have taken the name by then.
+ */
+export async function deleteTopic(requests: AdminRequests, name: string): Promise<string> {
   const { timeoutMs } = requests
   const topicId = (await topicBefore(requests, name))?.topicId ?? ZERO_UUID
   let attempts = 0
@@ -80,6 +91,7 @@ export async function deleteTopic(requests: AdminRequests, name: string): Promis
     },
     ifMissing(UNKNOWN_TOPIC_OR_PARTITION),
   )
+  return topicId
 }
 
 /** Raises the number of partitions to `count`. */
@@ -152,6 +164,25 @@ export function topicExists(requests: AdminRequests, name: string): Promise<bool
     () => true,
     (error) => (hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION]) ? false : Promise.reject(error)),
   )
+}
+
+/**
+ * Waits until no reachable broker has the deleted topic with this ID. The controller confirms a
+ * deletion first, and until a broker has applied it, it acknowledges writes to the old log.
+ */
+export async function untilDropped(requests: AdminRequests, name: string, id: string) {
+  if (id === ZERO_UUID) return
+  const body = { topics: [{ name }], allowAutoTopicCreation: false }
+  const checkBroker = async ({ nodeId }: { readonly nodeId: number }) => {
+    const response = await requests
+      .send({ to: { nodeId }, api: metadata, body, timeoutMs: DROPPED_TIMEOUT_MS })
+      .catch((error) => (requests.isTemporary(error) ? undefined : Promise.reject(error)))
+    if (response?.topics[0]?.topicId === id)
+      check(REQUEST_TIMED_OUT, `topic ${name} has been deleted, but broker ${nodeId} still has it`)
+  }
+  await requests.retried(async () => {
+    await Promise.all((await readMetadata(requests, [])).brokers.map(checkBroker))
+  })
 }
 
 /** Waits until a new or grown topic has `count` partitions, all with leaders. */

@@ -5,5 +5,7 @@ import type { Cluster } from '../../../client/cluster.ts'
 import { forEach } from '../../outcomes.ts'
 
 export function removeTopics(cluster: Cluster, names: readonly string[]): Promise<void> {
-  return forEach(names, 'deleted topic', (name) => deleteTopic(remoteRequests(cluster), name))
+  return forEach(names, 'deleted topic', async (name) => {
+    await deleteTopic(remoteRequests(cluster), name)
+  })
 }
