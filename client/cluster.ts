@@ -285,7 +285,9 @@ export class Cluster {
           const text = `topic ${name} was deleted and created again while it was being read`
           throw new KafkaError(UNKNOWN_TOPIC_ID, text, true)
         }
-        if (!this.#pins.has(name)) this.#topics.forget(name)
+        if (this.#pins.has(name))
+          throw new KafkaError(error, `topic ${name} was deleted while it was being read`, true)
+        this.#topics.forget(name)
         throw new KafkaError(error, name, options.allowAutoTopicCreation !== true)
       }
       this.#nodes.passOver()

@@ -273,7 +273,10 @@ export class BrokerConnection implements ConnectionHandler {
       const challenge = await tell(Buffer.from(`n,,\x01${fields}\x01`))
       if (challenge.length > 0) {
         // The broker reports a failure as a challenge, which must be acknowledged (RFC 7628).
-        await tell(Buffer.from('\x01'))
+        await tell(Buffer.from('\x01')).catch((error: Error) => {
+          // Apache Kafka's error message only repeats the challenge.
+          if (error.message !== String(challenge)) throw error
+        })
         throw new ClientError('denied', `the broker rejected the token: ${challenge}`)
       }
     } else if (login.mechanism === 'PLAIN') {

@@ -454,7 +454,10 @@ export class Dispatcher {
   #giveUp(job: Job, error: ProcessingError, failures = 0): void {
     const { deadLetter, log } = this.#options
     const onError = (cause: unknown) => {
-      if (faultOf(cause) !== 'outage') return this.#stop(job, cause)
+      if (faultOf(cause) !== 'outage') {
+        const text = `${error.message}; its dead letter could not be written: ${messageOf(cause)}`
+        return this.#stop(job, new ProcessingError(text, error, cause))
+      }
       const text = `waiting for the brokers to accept a dead letter (${messageOf(cause)})`
       log(text, { event: 'client.brokers_unavailable', error: cause })
       this.#retryAfter(job, attemptDelayMs(failures + 1), () =>

@@ -139,20 +139,25 @@ async function writeDeadLetter(
   error: ProcessingError,
 ): Promise<void> {
   const { topic, partition, offset, timestampMs } = record
-  const send = async (maxBytes: number) => {
-    const failed = { operator: group, position: record, record }
-    const { key = null, value, headers = [] } = deadLetterOf(failed, error.cause, maxBytes)
-    // Retention counts from the timestamp, so that of an old record would expire its dead letter.
-    const stamp = { key: 'odradek.timestamp', value: Buffer.from(String(timestampMs)) }
-    const letter = { key, value, headers: [...headers, stamp], timestampMs: cluster.clock.nowMs() }
-    await producer.send(deadLetter!, [letter])
-    return value !== record.value
+  const failed = { operator: group, position: record, record }
+  // Retention counts from the timestamp, so that of an old record would expire its dead letter.
+  const stamp = { key: 'odradek.timestamp', value: Buffer.from(String(timestampMs)) }
+  const whole = deadLetterOf(failed, error.cause, Infinity)
+  let letter = whole
+  for (;;) {
+    const headers = [...(letter.headers ?? []), stamp]
+    try {
+      await producer.send(deadLetter!, [{ ...letter, headers, timestampMs: cluster.clock.nowMs() }])
+      break
+    } catch (failure) {
+      const smaller = deadLetterOf(failed, error.cause, sizeOf(letter) - 1)
+      const isTooLarge = hasCode((failure as Error).cause, [MESSAGE_TOO_LARGE])
+      if (!isTooLarge || sizeOf(smaller) >= sizeOf(letter)) throw failure
+      letter = smaller
+    }
   }
-  const isValueOmitted = await send(Infinity).catch((failure: Error) => {
-    if (!hasCode(failure.cause, [MESSAGE_TOO_LARGE])) throw failure
-    return send(sizeOf(record))
-  })
-  const caveat = isValueOmitted ? ' without its value, which exceeds max.message.bytes' : ''
+  const isValueOmitted = letter !== whole
+  const caveat = isValueOmitted ? ' without its value and headers, to fit max.message.bytes' : ''
   host.log(`${error.message}; it was sent to ${deadLetter}${caveat}`, {
     event: 'client.dead_lettered',
     ...{ group, topic, partition, offset, deadLetterTopic: deadLetter, isValueOmitted },

@@ -161,6 +161,8 @@ function extensionsOf({ extensions = {} }: OAuthLogin): Record<string, string> {
 function loginOf(login: Login): Required<Login> {
   const { user, password, mechanism = 'SCRAM-SHA-512', delegationToken = false } = login
   if (!user || !password) throw new UserError('sasl requires both a user and a password')
+  if (typeof user !== 'string' || typeof password !== 'string')
+    throw new UserError('sasl.user and sasl.password must be strings')
   if (delegationToken && mechanism === 'PLAIN') {
     throw new UserError('sasl.delegationToken requires a SCRAM mechanism')
   }

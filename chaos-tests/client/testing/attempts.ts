@@ -109,6 +109,35 @@ export function attemptTests(brokers: () => string): void {
     )
   })
 
+  it('leaves no more out of a dead letter than it must, and reports it', async () => {
+    await using f = await fixture(brokers())
+    const { deadLetter, arrived } = await deadLetters(f, { 'max.message.bytes': 10_000 })
+    const input = topic(f.numbers.name, { key: string, value: string })
+    await f.client.send(input, [
+      { key: 'a', value: 'x'.repeat(5000) },
+      { key: 'b', value: null, headers: { large: 'x'.repeat(20_000) } },
+      { key: 'c'.repeat(20_000), value: 'x' },
+    ])
+    await f.client.consume(input, { group: f.group, deadLetter }, () => {
+      throw new Error('x'.repeat(4000))
+    })
+    const keys = (await arrived(3)).map(({ key }) => key && String(key))
+    assert.deepEqual(keys, ['a', 'b', null])
+    await f.client.close()
+    const logged = f.logged.filter(({ event }) => event === 'client.dead_lettered')
+    assert.ok(logged.every((fields) => fields['isValueOmitted']))
+  })
+
+  it('names the record and its error if the dead letter is rejected', async () => {
+    await using f = await fixture(brokers())
+    const { deadLetter } = await deadLetters(f, { 'cleanup.policy': 'compact' })
+    await f.client.send(f.numbers, { value: 1 })
+    const options = { group: f.group, deadLetter }
+    const { done } = await f.client.consume(f.numbers, options, () => assert.fail('expected'))
+    const message = /expected.*INVALID_RECORD/
+    await assert.rejects(done, { name: 'ProcessingError', offset: 0, message })
+  })
+
   it('lets a running handler read while the client closes', async () => {
     await using f = await fixture(brokers())
     await using other = await fixture(brokers())
