@@ -36,6 +36,7 @@ export type ClientErrorCode =
   | 'malformed'
   | 'moved' // the leader or coordinator has changed
   | 'denied' // authentication failed
+  | 'aborted' // the brokers have ended a transaction, which can be repeated
   | 'overloaded' // too many sends are unacknowledged
 
 /** A failure for which no broker has sent an error code. */

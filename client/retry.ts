@@ -6,22 +6,26 @@ import {
   errorOf,
   FENCED_MEMBER_EPOCH,
   ILLEGAL_GENERATION,
+  INVALID_PRODUCER_EPOCH,
+  INVALID_PRODUCER_ID_MAPPING,
   INVALID_RECORD,
   INVALID_TIMESTAMP,
   INVALID_TOPIC_EXCEPTION,
   MESSAGE_TOO_LARGE,
   NOT_ENOUGH_REPLICAS,
   OUT_OF_ORDER_SEQUENCE_NUMBER,
+  PRODUCER_FENCED,
   RECORD_LIST_TOO_LARGE,
   STALE_MEMBER_EPOCH,
   TOPIC_AUTHORIZATION_FAILED,
+  TRANSACTION_ABORTABLE,
   UNKNOWN_MEMBER_ID,
   UNKNOWN_PRODUCER_ID,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
   UNSUPPORTED_COMPRESSION_TYPE,
 } from '../wire/errors.ts'
-import { ClientError, type ClientErrorCode, hasCode, KafkaError } from './errors.ts'
+import { ClientError, type ClientErrorCode, hasCode, KafkaError, SendError } from './errors.ts'
 
 /** The part of `Cluster` that a retry needs. */
 interface Retrier {
@@ -63,6 +67,15 @@ const OF_REBALANCE = [
   STALE_MEMBER_EPOCH,
   UNKNOWN_MEMBER_ID,
 ]
+/** The errors of a transactional producer whose ID, epoch or sequences the brokers do not have. */
+const OF_PRODUCER_STATE = [
+  INVALID_PRODUCER_EPOCH,
+  INVALID_PRODUCER_ID_MAPPING,
+  OUT_OF_ORDER_SEQUENCE_NUMBER,
+  PRODUCER_FENCED,
+  TRANSACTION_ABORTABLE,
+  UNKNOWN_PRODUCER_ID,
+]
 const CAUSES_MAX = 10
 
 /**
@@ -81,6 +94,11 @@ export function faultOf(thrown: unknown): 'record' | 'outage' | 'client' {
 
 export function isOfRecord(error: unknown): boolean {
   return hasCode(error, OF_RECORD)
+}
+
+/** Returns true if a new epoch overcomes this error, unless another producer has taken the ID. */
+export function needsNewEpoch(error: unknown): boolean {
+  return hasCode(error instanceof SendError ? error.cause : error, OF_PRODUCER_STATE)
 }
 
 /** Returns true if this error in a Produce response proves that the batch was not appended. */

@@ -16,8 +16,8 @@ import { ClientError, hasCode, KafkaError } from '../errors.ts'
 import type { Tracer } from '../observe/tracing.ts'
 import { text, wholeMs } from '../options/values.ts'
 import type { ProducerOptions } from '../producer.ts'
-import { delayMs } from '../retry.ts'
-import { isFencing, TransactionalProducer } from '../transactional-producer.ts'
+import { delayMs, needsNewEpoch } from '../retry.ts'
+import { TransactionalProducer } from '../transactional-producer.ts'
 import type { Batch, Transaction, TransactionalOptions } from '../types.ts'
 import { senderOf } from './sender.ts'
 
@@ -137,9 +137,10 @@ export class Transactions {
       if (this.#inDoubt !== undefined) throw error
       // If this fails too, the next transaction tries again.
       const obstacle: unknown = await this.#reset().catch((failure: unknown) => failure)
-      if (!isFencing(error) || isFencing(obstacle)) throw error
-      const message = `the coordinator has aborted a transaction of ${this.#id}`
-      throw obstacle ?? new ClientError('timeout', `${message}, which exceeded its timeout`)
+      if (!needsNewEpoch(error)) throw error
+      const message = `a transaction of ${this.#id} was aborted, and can be repeated`
+      const text = `${message} (${messageOf(error)})`
+      throw obstacle ?? new ClientError('aborted', text, { cause: error })
     } finally {
       timer.cancel()
       // Before Node.js 24, each enabled storage slows down every promise of the process.
@@ -170,7 +171,7 @@ export class Transactions {
     const producer = this.#producer
     if (producer.state !== 'new') {
       await producer.abort().catch((error: unknown) => {
-        if (!isFencing(error)) throw error
+        if (!needsNewEpoch(error)) throw error
       })
     }
     if (producer.state !== 'ready') await producer.open()

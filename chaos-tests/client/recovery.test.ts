@@ -1,0 +1,146 @@
+/** Tests how `odradek/client` recovers when a broker has lost its state, or is behind. */
+import assert from 'node:assert/strict'
+import { realRandom } from '../../base/real/random.ts'
+import { connect } from '../../client/client.ts'
+import { clientOn } from '../../client/connected-client.ts'
+import { BrokerConnection } from '../../client/connection.ts'
+import { accessOf, clusterOf } from '../../client/options/access.ts'
+import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
+import {
+  NOT_CONTROLLER,
+  OUT_OF_ORDER_SEQUENCE_NUMBER,
+  TRANSACTION_ABORTABLE,
+  UNKNOWN_PRODUCER_ID,
+} from '../../wire/errors.ts'
+import { eventually, type Fixture, fixture } from './testing/fixture.ts'
+import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
+
+/** Lets `respond` replace the responses of one API, on every connection of the process. */
+function intercept<R>(name: string, respond: (send: () => Promise<R>) => Promise<R>): Disposable {
+  const { prototype } = BrokerConnection
+  const { request } = prototype
+  prototype.request = function (this: BrokerConnection, ...given: Parameters<typeof request>) {
+    const send = () => request.apply(this, given) as Promise<R>
+    return given[0].name === name ? respond(send) : send()
+  } as typeof request
+  return { [Symbol.dispose]: () => void Object.assign(prototype, { request }) }
+}
+
+/** Starts a consumer that copies each batch in a transaction. `copied` waits for a total. */
+async function copier(f: Fixture) {
+  const output = f.another()
+  await f.client.admin.createTopics([output], { partitions: 1 })
+  const producer = f.client.transactional(f.group)
+  const { done } = await f.client.consumeBatches(f.numbers, { group: f.group }, (batch) =>
+    producer.transaction(async (tx) => {
+      for (const { value } of batch.records) await tx.send(output, { value })
+      await tx.commitOffsets(batch)
+    }),
+  )
+  return async (count: number) => {
+    const hasAll = async () => (await f.readAll(output)).length >= count
+    await Promise.race([done, eventually('they are copied', hasAll)])
+    return (await f.readAll(output)).map(({ value }) => value)
+  }
+}
+
+/** On a slow machine, an ID can also expire before its first transaction. */
+function repeated(transact: () => Promise<unknown>): Promise<unknown> {
+  return transact().catch((error) =>
+    error.code === 'aborted' ? repeated(transact) : Promise.reject(error),
+  )
+}
+
+describe('recovery of odradek/client', function () {
+  this.timeout('90s')
+  let cluster: TestCluster
+  before(async () => {
+    const settings = {
+      ...CLIENT_TEST_SETTINGS,
+      'transactional.id.expiration.ms': 500,
+      'transaction.remove.expired.transaction.cleanup.interval.ms': 100,
+    }
+    cluster = await startCluster({ nodes: 1, settings })
+  })
+  after(() => cluster.stop())
+
+  const untilExpired = ({ client, group }: Fixture) =>
+    eventually('the ID has expired', async () => {
+      const all = await client.admin.listTransactions()
+      return all.every(({ transactionalId }) => transactionalId !== group)
+    })
+
+  it('continues after its transactional ID has expired', async () => {
+    await using f = await fixture(cluster.bootstrap)
+    const copied = await copier(f)
+    await f.fill(0, 1)
+    await copied(1)
+    await untilExpired(f)
+    await f.fill(1, 2)
+    assert.deepEqual(await copied(2), [0, 1])
+  })
+
+  it('does not take an expired ID back from a successor', async () => {
+    await using f = await fixture(cluster.bootstrap)
+    const old = f.client.transactional(f.group)
+    const write = () => old.transaction((tx) => tx.send(f.numbers, { value: 0 }))
+    await repeated(write)
+    await untilExpired(f)
+    const successor = f.client.transactional(f.group)
+    await repeated(() =>
+      successor.transaction(async (tx) => {
+        await tx.send(f.numbers, { value: 1 })
+        await assert.rejects(write(), { codeName: 'PRODUCER_FENCED' })
+        await assert.rejects(write(), { codeName: 'PRODUCER_FENCED' })
+      }),
+    )
+  })
+
+  for (const code of [OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID, TRANSACTION_ABORTABLE]) {
+    it(`repeats a handler whose transaction gets error ${code}`, async () => {
+      await using f = await fixture(cluster.bootstrap)
+      await f.fill(0, 2)
+      let count = 0
+      type Produced = { responses: { partitionResponses: { errorCode: number }[] }[] }
+      using _ = intercept<Produced>('Produce', async (send) => {
+        const response = await send()
+        if (++count === 2) response.responses[0]!.partitionResponses[0]!.errorCode = code
+        return response
+      })
+      assert.deepEqual(await (await copier(f))(2), [0, 1])
+      assert.ok(count >= 4)
+    })
+  }
+
+  it('repeats a change that gets NOT_CONTROLLER', async () => {
+    await using f = await fixture(cluster.bootstrap)
+    let count = 0
+    using _ = intercept<unknown>('CreateTopics', async (send) =>
+      ++count === 1 ? { topics: [{ errorCode: NOT_CONTROLLER }] } : send(),
+    )
+    assert.equal((await f.client.admin.createTopics([f.another()])).length, 1)
+    assert.equal(count, 2)
+  })
+
+  for (const isOwn of [true, false]) {
+    const whose = isOwn ? 'it has deleted' : 'another client has deleted'
+    it(`waits until the brokers have dropped a topic that ${whose}`, async () => {
+      await using f = await fixture(cluster.bootstrap)
+      const access = accessOf('lagging', { brokers: cluster.bootstrap })
+      const connections = clusterOf(access)
+      await using client = clientOn(connections, realRandom)
+      const stale = await connections.metadata([f.numbers.name])
+      if (!isOwn) await f.client.admin.deleteTopics([f.numbers])
+      let left = 10
+      using _ = intercept<unknown>('Metadata', async (send) => (left-- > 0 ? stale : send()))
+      if (isOwn) await client.admin.deleteTopics([f.numbers])
+      else await client.admin.createTopics([f.numbers])
+      assert.ok(left < 0)
+    })
+  }
+
+  it('rejects credentials that are not strings', async () => {
+    const sasl = { user: 'ann', password: 1234 as never }
+    await assert.rejects(connect({ brokers: cluster.bootstrap, sasl }), /must be strings/)
+  })
+})
