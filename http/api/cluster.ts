@@ -65,7 +65,7 @@ export const Overview = named('Overview', {
   counts: object({
     topics: int('Internal topics are not counted.'),
     partitions: int('Excludes internal topics, which the counts of unhealthy ones include.'),
-    underReplicated: int('Excludes the partitions in `underMinIsr` and `offline`.'),
+    underReplicated: int('Each partition is in only the most serious of these four counts.'),
     underMinIsr: int(),
     unresponsive: int(),
     offline: int(),
