@@ -49,6 +49,11 @@ const INCOMPATIBLE: Record<string, Release> = {
     const groups = t.table('rows', a).groupBy('g', String, string)
     return isNext ? groups.count('n') : groups.reduce('n', (x, y) => x + y, SUM.subtract)
   },
+  'a count of updates to one of rows': (t, isNext) => {
+    const rows = t.table('rows', a)
+    if (isNext) return rows.groupBy('g', String, string).count('n')
+    return rows.updates().keyBy('g', String, string).count('n')
+  },
   'a handler to an aggregation': (t, isNext) =>
     isNext ? t.stream(a).reduce('n', (x, y) => x + y) : t.each('n', a, { state: json() }, () => {}),
   'the count of top': (t, isNext) => t.stream(a).top('n', isNext ? 5 : 3, Number),

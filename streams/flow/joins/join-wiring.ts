@@ -159,7 +159,10 @@ export function tableOperators(wiring: Wiring, table: Node) {
     }
     const sum = (storeName: string, fold: GroupFold, codec = wiring.json) => {
       const own = wiring.store(storeName, key, codec)
-      const store = fold === COUNT ? { ...own, detail: 'of counts' } : own
+      const store = {
+        ...own,
+        detail: `of ${fold === COUNT ? 'counts' : 'aggregates'} of grouped rows`,
+      }
       const guarded = wiring.guarded(storeName, foldOfChanges(fold), codec)
       return wiring.table(wiring.add(aggregate(from, store, guarded, true)))
     }
