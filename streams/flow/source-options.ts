@@ -17,7 +17,7 @@ export interface TimeOptions<K = unknown, V = unknown> {
   readonly idle?: Duration
   /**
    * Without `idle`, how long a partition without new records holds back the time of the others.
-   * Default: 30 s, or 5 s for a partition that has never had a record.
+   * Default: 30 s, with which a partition that has never had a record waits only 5 s.
    */
   readonly quiet?: Duration
   /**

@@ -234,8 +234,8 @@ export class Input {
   }
 
   get #quietMsMax(): number {
-    const defaultMs = this.readTo === 0 ? QUIET_IF_EMPTY_MS : QUIET_MS
-    return this.plan.idleMs ?? this.plan.quietMs ?? this.#deps.quietMs ?? defaultMs
+    const { idleMs, quietMs = this.#deps.quietMs ?? QUIET_MS } = this.plan
+    return idleMs ?? (quietMs === QUIET_MS && this.readTo === 0 ? QUIET_IF_EMPTY_MS : quietMs)
   }
 
   /** Called periodically, to account for a partition that has no records. */
