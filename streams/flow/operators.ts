@@ -1,6 +1,6 @@
 /** Stateless operators. */
 import { UserError } from '../../base/errors.ts'
-import type { Codec } from '../../client/topics/codec.ts'
+import { type Codec, keptCodecOf } from '../../client/topics/codec.ts'
 import type { Topic } from '../../client/topics/topic.ts'
 import type { Edge, Forward, Node, RecordInfo, Source, TaskContext } from './graph.ts'
 
@@ -108,7 +108,8 @@ export function sink(
   const { name: topic, key: keyCodec, value: valueCodec } = to
   // A value that comes straight from a topic is repartitioned without encoding it again.
   const { source: from, store } = input.node
-  const isVerbatim = isOwn && !store && from?.topic.value === valueCodec && !valueCodec.framing
+  const fromCodec = from && keptCodecOf(from.topic.value)
+  const isVerbatim = isOwn && !store && fromCodec === valueCodec && !valueCodec.framing
   const node: Node = {
     kind: isOwn ? 'keyBy' : 'to',
     name: topic,

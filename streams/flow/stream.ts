@@ -7,7 +7,8 @@ import { type Duration, durationMs } from '../../client/options/duration.ts'
 import {
   type Codec,
   type Jsonable,
-  json,
+  keptCodecOf,
+  keptJson,
   keptValueOf,
   type NeedsCodec,
 } from '../../client/topics/codec.ts'
@@ -469,7 +470,7 @@ export class Flow {
     this.#app = app
     this.wiring = {
       app,
-      json: plainJson,
+      json: keptJson,
       add: (node) => this.#add(node),
       guarded: (name, fold, codec) => this.#guarded(name, fold, codec),
       claim: (name) => this.#claim(name),
@@ -539,7 +540,7 @@ export class Flow {
     keepEveryUpdate(new Dataflow(partsOf(this.nodes)))
     return withPendingStores(partsOf(this.nodes), (name, { edge, table }) => {
       const codec = entryCodec(edge?.key, edge?.value ?? table?.store?.value)
-      const store = this.#store('pending', name, table?.store?.key ?? plainJson, codec)
+      const store = this.#store('pending', name, table?.store?.key ?? keptJson, codec)
       return { ...store, isPlaced: false }
     })
   }
@@ -583,8 +584,9 @@ export class Flow {
   }
 
   #streamFrom(output: Edge): AnyStream {
-    const from: Edge = { ...output, serial: this.#streamCount++ }
-    const { key, value } = from
+    const value = output.value && keptCodecOf(output.value)
+    const from: Edge = { ...output, value, serial: this.#streamCount++ }
+    const { key } = from
     const next = (made: Node) => this.#streamOf(this.#add(made), key)
     const same = (made: Node) => this.#streamOf(this.#add(made), key, value)
     const joinWith =
@@ -613,7 +615,8 @@ export class Flow {
       },
       // Merging a stream with itself does not duplicate records, as in Kafka Streams.
       merge: (other: AnyStream) => same(merge([...new Set([from, edgeOf(other)])])),
-      keyBy: (name: string, keyOf: Change, newKey: AnyCodec, codec = value ?? plainJson) => {
+      keyBy: (name: string, keyOf: Change, newKey: AnyCodec, given = value ?? keptJson) => {
+        const codec = keptCodecOf(given)
         const topic = { name: `${this.#app}-${name}-repartition`, key: newKey, value: codec }
         this.#claim(name)
         return this.#streamOf(this.#repartition(from, topic, keyOf), newKey, codec)
@@ -677,7 +680,7 @@ export class Flow {
 
   #distinct(from: Edge, name: string, options: Distinct): Edge {
     const own = {
-      ...this.#store('table', name, keyOf(from, name), plainJson),
+      ...this.#store('table', name, keyOf(from, name), keptJson),
       isPlaced: false,
       form: `the keys of distinct${options.by === undefined ? '' : ' with the results of by'}`,
     }
@@ -727,7 +730,7 @@ export class Flow {
 
   /** Wraps an aggregation function, so that a result that cannot be stored fails its record. */
   #guarded<F extends Fold>(name: string, fold: F, codec: AnyCodec): F {
-    const guard = new ValueGuard(codec)
+    const guard = new ValueGuard(keptCodecOf(codec))
     this.guards.set(name, guard)
     const add: Join = (sum, value, key) => guard.check(fold.add(sum, value, key), key)
     return Object.create(fold, { add: { value: add } }) as F
@@ -739,17 +742,17 @@ export class Flow {
     value?: AnyCodec,
   ) {
     return {
-      count: (name: string) => make(name, COUNT, plainJson, { detail: 'of counts' }),
-      reduce: (name: string, add: Join, codec = value ?? plainJson) => {
+      count: (name: string) => make(name, COUNT, keptJson, { detail: 'of counts' }),
+      reduce: (name: string, add: Join, codec = value ?? keptJson) => {
         const join: Join = (a, b, key) => (a === undefined ? b : add(a, b, key))
         const fold = { init: () => undefined, add: join, merge: join }
         return make(name, this.#guarded(name, fold, codec), codec)
       },
-      aggregate: (name: string, sum: SessionFold, codec = plainJson) => {
+      aggregate: (name: string, sum: SessionFold, codec = keptJson) => {
         return make(name, this.#guarded(name, sum, codec), codec)
       },
-      top: (name: string, count: number, score: Score, item = value ?? plainJson) => {
-        const codec = listCodec(item)
+      top: (name: string, count: number, score: Score, item = value ?? keptJson) => {
+        const codec = listCodec(keptCodecOf(item))
         const fold = this.#guarded(name, topFold(name, count, score), codec)
         return make(name, fold, codec, { detail: `of the top ${count}` })
       },
@@ -779,8 +782,8 @@ export class Flow {
         const rows = this.#add(byWindow({ node, port: 'final' }))
         const topic = {
           name: `${this.#app}-${name}-repartition`,
-          key: plainJson,
-          value: rowCodec(key, value),
+          key: keptJson,
+          value: rowCodec(key, node.store!.value),
         }
         const gathered = this.#repartition({ node: rows, port: 'results' }, topic)
         const instants = tumbling(1, { grace: 0, retention: 1 })
@@ -792,7 +795,7 @@ export class Flow {
           },
         )
         const results = this.#add(ofWindow({ node: nodeOf(best), port: 'final' }))
-        return this.#streamOf(results, plainJson, listCodec(topic.value))
+        return this.#streamOf(results, keptJson, listCodec(topic.value))
       },
     }
     edges.set(windows, { node, port: 'results' })
@@ -800,10 +803,11 @@ export class Flow {
     return windows
   }
 
-  #store(kind: StoreKind, name: string, key: AnyCodec, value: AnyCodec): Store {
+  #store(kind: StoreKind, name: string, key: AnyCodec, codec: AnyCodec): Store {
     this.#claim(name)
     const changelog = changelogOf(this.#app, name)
     const isPlaced = !('inner' in key)
+    const value = keptCodecOf(codec)
     return { kind, name, key, value, changelog, isPlaced, isCopy: false, ...FOR_EVER }
   }
 
@@ -820,7 +824,6 @@ type Test = RecordFunction<boolean>
 type Change = RecordFunction<unknown>
 type Join = (a: unknown, b: unknown, key: unknown) => unknown
 
-const plainJson: AnyCodec = json<unknown>()
 const COUNT: SessionFold = {
   init: () => 0,
   add: (sum) => (sum as number) + 1,

@@ -299,6 +299,23 @@ describe('one rule of time', () => {
     }
   })
 
+  it('waits 5 s for an empty partition if the default of quiet is written', async () => {
+    const build = (t: Builder) => {
+      const all = t.stream(orders, { quiet: '30s' }).keyBy('all', () => 'all', string)
+      all
+        .window(tumbling(10, { grace: 0 }))
+        .count('n')
+        .final()
+        .to(out, String)
+    }
+    const d = driver(app('shop', build))
+    for (const timestampMs of [0, 20]) await d.send(orders, 'k', 1, { timestampMs })
+    await d.advance('4s')
+    assert.deepEqual(d.read(out), [])
+    await d.advance('4s')
+    assert.deepEqual(values(d.read(out)), [1])
+  })
+
   it('is the same if the default of quiet is written', async () => {
     const shop = app('shop', (t) => {
       const table = t.table('prices', numbers('prices'))
@@ -309,6 +326,42 @@ describe('one rule of time', () => {
     await d.send(orders, 'k', 1, { timestampMs: 5 })
     assert.deepEqual(values(d.read(out)), [1])
   })
+})
+
+describe('Infinity and NaN', () => {
+  const ODD = [Infinity, -Infinity, Number.NaN, null]
+  type Printable = { map(print: (value: unknown) => unknown): Stream<string, unknown> }
+  const odd = () => ODD
+  const first = <T>(sum: T) => sum
+  const PROGRAMS: Record<string, (input: Stream<string, number>) => Printable> = {
+    aggregate: (input) => input.aggregate('n', { init: odd, add: first }).updates(),
+    'aggregate with a codec': (input) =>
+      input.aggregate('n', { init: odd, add: first }, json()).updates(),
+    reduce: (input) => input.map(odd).reduce('n', first).updates(),
+    keyBy: (input) => input.map(odd).keyBy('n', () => 'k', string),
+    'keyBy with a codec': (input) => input.map(odd).keyBy('n', () => 'k', string, json()),
+    top: (input) =>
+      input
+        .map(odd)
+        .top('n', 1, () => 0, json())
+        .updates(),
+    'the state and the stream of a handler': (input) =>
+      input
+        .each('n', { state: json<unknown>(), emits: json<unknown>() }, (_, { state, emit }) => {
+          emit(state.get() ?? ODD)
+          state.set(ODD)
+        })
+        .keyBy('again', () => 'k', string),
+  }
+  for (const [name, build] of Object.entries(PROGRAMS)) {
+    it(`are preserved by ${name}`, async () => {
+      const d = driver(app('shop', (t) => build(t.stream(orders)).map(String).to(out)))
+      await d.send(orders, 'k', 1)
+      await d.crash()
+      await d.send(orders, 'k', 2)
+      assert.deepEqual(values(d.read(out)), [String(ODD), String(ODD)])
+    })
+  }
 })
 
 describe('a grouped table', () => {
