@@ -107,7 +107,10 @@ export class QueueWorker<T> {
       random: deps.random,
       capacity: () => this.#capacity,
       onDeliveries: (deliveries) => {
-        for (const delivery of deliveries) this.#waiting.push(delivery)
+        for (const delivery of deliveries) {
+          if (this.#isAbandoned) this.#giveBack(delivery.lock)
+          else this.#waiting.push(delivery)
+        }
         this.#startJobs()
       },
       onRetry: (error) => this.#onRetry(error),
@@ -156,7 +159,8 @@ export class QueueWorker<T> {
     })
     await this.#until(() => !isFetching && this.#jobCount === 0, this.#plan.closeTimeoutMs)
     this.#abandon()
-    await this.#until(() => this.#unconfirmed === 0, SETTLE_MS + this.#consumer.throttleMs)
+    const isSettled = () => !isFetching && this.#unconfirmed === 0
+    await this.#until(isSettled, SETTLE_MS + this.#consumer.throttleMs)
     await this.#consumer.close()
     await this.#deps.cluster.close()
     await this.#until(() => this.#completing === 0, SETTLE_MS)
@@ -170,10 +174,8 @@ export class QueueWorker<T> {
     this.#guardTimer?.cancel()
     this.#sliceTimer?.cancel()
     for (const timer of this.#backoffs.values()) timer.cancel()
-    // Closing the consumer releases the other locks.
-    for (const lock of [...this.#running.values(), ...this.#waiting.map(({ lock }) => lock)]) {
-      if (lock.isKept) void this.#acknowledge(lock, 'release', UNSTARTED)
-    }
+    for (const lock of this.#running.values()) this.#giveBack(lock)
+    for (const { lock } of this.#waiting) this.#giveBack(lock)
     if (this.#running.size === 0) return
     const { topic, closeTimeoutMs } = this.#plan
     const jobs = this.#running.size
@@ -189,6 +191,11 @@ export class QueueWorker<T> {
       },
     )
     for (const context of this.#running.keys()) context.abort('the worker is closed')
+  }
+
+  /** Closing the consumer releases the locks that the broker does not keep. */
+  #giveBack(lock: Lock): void {
+    if (lock.isKept) void this.#acknowledge(lock, 'release', UNSTARTED)
   }
 
   async #until(isDone: () => boolean, limitMs: number): Promise<void> {
