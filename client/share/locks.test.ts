@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
+import { SimRandom } from '../../base/sim/random.ts'
 import { encodeBatch } from '../../wire/batch/records.ts'
-import { INVALID_RECORD_STATE } from '../../wire/errors.ts'
+import { INVALID_RECORD_STATE, REQUEST_TIMED_OUT } from '../../wire/errors.ts'
 import { visitAcquired } from './acquired.ts'
 import { batchesOf, PartitionLocks } from './locks.ts'
 
@@ -66,6 +67,42 @@ describe('client/share', () => {
     assert.ok(!lock.isLost)
     locks.check(4000)
     assert.ok(lock.isLost)
+  })
+
+  it('disowns exactly the offsets that it does not hold, after any failure', () => {
+    const offsets = Array.from({ length: 30 }, (_, offset) => offset)
+    for (let seed = 0; seed < 200; seed++) {
+      const random = new SimRandom(seed)
+      locks = new PartitionLocks(() => {})
+      locks.onFetch()
+      const grant = { ...grantOf(1), isKept: true }
+      const failing = locks.acquire(100, grant, leaseAt(0))
+      if (seed % 3 === 0) locks.interrupt()
+      else if (seed % 3 === 1) locks.check(3000)
+      else {
+        void failing.acknowledge('accept')
+        locks.settle(locks.take(true), REQUEST_TIMED_OUT, leaseAt(0))
+      }
+      const known = offsets.filter(() => random.below(2) === 0)
+      for (const offset of known) {
+        const kind = random.below(3)
+        if (kind === 0) locks.addGap(offset, offset)
+        else if (kind === 1) locks.acquire(offset, grant, leaseAt(3000))
+        else void locks.acquire(offset, grant, leaseAt(3000)).acknowledge('accept')
+      }
+      const batches = batchesOf(locks.take(true))
+      assert.ok(batches.every((one, at) => one.firstOffset > (batches[at - 1]?.lastOffset ?? -1)))
+      const isKept = (at: number) =>
+        !batches.some((one) => one.isDisowned && one.firstOffset <= at && at <= one.lastOffset)
+      assert.deepEqual(offsets.filter(isKept), known, `seed ${seed}`)
+      assert.deepEqual([isKept(100), locks.take(true)], [!failing.isLost, []])
+    }
+  })
+
+  it('disowns nothing on a broker that does not keep locks', () => {
+    locks.onFetch()
+    locks.interrupt()
+    assert.deepEqual([locks.isEmpty, locks.take(false)], [true, []])
   })
 
   it('tells gaps in the log from records that are missing in the response', () => {

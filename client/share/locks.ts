@@ -2,14 +2,18 @@
  * The records of one partition that a share consumer has acquired, and the acknowledgements that it
  * has yet to send for them.
  *
- * Invariant: nothing is sent for a delivery whose lock is lost, because the member may acquire the
- * same record again, and the broker would apply the acknowledgement to the new delivery.
+ * Invariants: nothing is sent for a delivery whose lock is lost, because the member may acquire the
+ * same record again, and the broker would apply the acknowledgement to the new delivery. After any
+ * failure, the member disowns all records that it does not hold, because a broker that keeps locks
+ * would otherwise extend those of a lost response along with the others.
  */
 import { INVALID_RECORD_STATE } from '../../wire/errors.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 
-/** The acknowledgement types of KIP-932 and KIP-1222. */
-const TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const
+/** The acknowledgement types of KIP-932 and KIP-1222. Disowning is a kind of release. */
+const TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4, disown: 2 } as const
+
+const OFFSET_LIMIT = Number.MAX_SAFE_INTEGER
 
 export type Outcome = 'accept' | 'release' | 'reject'
 
@@ -51,7 +55,7 @@ export interface Acknowledgement {
   readonly firstOffset: number
   readonly lastOffset: number
   readonly type: keyof typeof TYPES
-  /** Undefined for a gap. */
+  /** Undefined for a gap, and for disowned records. */
   readonly lock: HeldLock | undefined
   readonly release?: Release | undefined
 }
@@ -115,6 +119,11 @@ export class PartitionLocks {
   /** Acknowledgements that were rejected together, and are sent again one by one. */
   #suspects: Acknowledgement[] = []
   #isRenewalDue = false
+  #wasFetched = false
+  /** Whether the last leader to receive acknowledgements keeps locks. */
+  #areKept = false
+  /** True if the broker may have locks of this member that are not in `#held`. */
+  #hasFailed = false
 
   /** `onQueued` is called when there is a new acknowledgement to send. */
   constructor(onQueued: () => void) {
@@ -125,7 +134,11 @@ export class PartitionLocks {
   }
 
   get isEmpty(): boolean {
-    return this.#held.size === 0 && !this.hasAcknowledgements
+    return this.#held.size === 0 && !this.hasAcknowledgements && !this.mustDisown
+  }
+
+  get mustDisown(): boolean {
+    return this.#hasFailed && this.#areKept
   }
 
   get hasAcknowledgements(): boolean {
@@ -135,6 +148,11 @@ export class PartitionLocks {
   /** True if `take` may return renewals, which a request that fetches records cannot carry. */
   get mayRenew(): boolean {
     return this.#isRenewalDue || this.#suspects.length > 0
+  }
+
+  /** Called before a fetch is sent. */
+  onFetch(): void {
+    this.#wasFetched = true
   }
 
   acquire(offset: number, grant: Grant, lease: Lease): Lock {
@@ -159,13 +177,16 @@ export class PartitionLocks {
       if (lock.confirm !== undefined) continue
       const { sinceMs, durationMs } = lock.lease
       lock.excusedMs += Math.min(excusedMs, nowMs - sinceMs)
-      if (nowMs - sinceMs - lock.excusedMs >= durationMs) this.#lose(lock)
-      else if (nowMs - sinceMs >= durationMs / 3) this.#isRenewalDue = true
+      if (nowMs - sinceMs - lock.excusedMs >= durationMs) {
+        this.#hasFailed = true
+        this.#lose(lock)
+      } else if (nowMs - sinceMs >= durationMs / 3) this.#isRenewalDue = true
     }
   }
 
   /** Removes and returns the acknowledgements for the next request, in offset order. */
-  take(): Acknowledgement[] {
+  take(brokerKeepsLocks = false): Acknowledgement[] {
+    this.#areKept = brokerKeepsLocks
     for (let one = this.#suspects.shift(); one !== undefined; one = this.#suspects.shift()) {
       if (one.lock?.isLost !== true) return [one]
     }
@@ -178,14 +199,32 @@ export class PartitionLocks {
       }
     }
     this.#isRenewalDue = false
-    return taken.sort((a, b) => a.firstOffset - b.firstOffset)
+    const disowned = this.mustDisown ? this.#allBut(taken) : []
+    this.#hasFailed = false
+    return taken.concat(disowned).sort(byOffset)
+  }
+
+  /** Disowns every offset that is neither held nor in one of the acknowledgements. */
+  #allBut(taken: readonly Acknowledgement[]): Acknowledgement[] {
+    const held = Array.from(this.#held.keys(), (at) => ({ firstOffset: at, lastOffset: at }))
+    const end = { firstOffset: OFFSET_LIMIT, lastOffset: OFFSET_LIMIT }
+    const disowned: Acknowledgement[] = []
+    let firstOffset = 0
+    for (const known of [...held, ...taken, end].sort(byOffset)) {
+      const lastOffset = known.firstOffset - 1
+      if (firstOffset <= lastOffset)
+        disowned.push({ firstOffset, lastOffset, type: 'disown', lock: undefined })
+      firstOffset = Math.max(firstOffset, known.lastOffset + 1)
+    }
+    return disowned
   }
 
   /** Applies the broker's response to acknowledgements. The renewed locks get `lease`. */
   settle(sent: readonly Acknowledgement[], errorCode: number, lease: Lease): void {
+    this.#hasFailed ||= errorCode !== 0
     // One expired lock fails all the acknowledgements of its partition.
     if (errorCode === INVALID_RECORD_STATE && sent.length > 1) {
-      this.#suspects = this.#suspects.concat(sent)
+      this.#suspects = this.#suspects.concat(sent.filter(({ type }) => type !== 'disown'))
       return
     }
     for (const { lock, type } of sent) {
@@ -206,6 +245,7 @@ export class PartitionLocks {
    * Locks that the broker keeps are renewed or acknowledged again, and the others are lost.
    */
   interrupt(sent: readonly Acknowledgement[] = []): void {
+    this.#hasFailed = this.#wasFetched
     for (const lock of this.#held.values()) if (!lock.isKept) this.#lose(lock)
     this.#queued = [...this.#queued, ...this.#suspects, ...sent].filter(
       ({ lock, type }) => type !== 'renew' && lock?.isLost === false,
@@ -215,6 +255,7 @@ export class PartitionLocks {
   }
 
   loseAll(): void {
+    this.#hasFailed = false
     this.#queued = []
     this.#suspects = []
     this.#isRenewalDue = false
@@ -229,12 +270,20 @@ export class PartitionLocks {
   }
 }
 
+function byOffset(
+  a: { readonly firstOffset: number },
+  b: { readonly firstOffset: number },
+): number {
+  return a.firstOffset - b.firstOffset
+}
+
 interface AcknowledgementBatch {
   readonly firstOffset: number
   lastOffset: number
   readonly acknowledgeTypes: number[]
   readonly releaseDelayMs: number
   readonly isPostponed: boolean
+  readonly isDisowned: boolean
 }
 
 /** Converts sorted acknowledgements to the wire format, merging neighbours of the same type. */
@@ -242,15 +291,24 @@ export function batchesOf(acknowledgements: readonly Acknowledgement[]) {
   const batches: AcknowledgementBatch[] = []
   for (const { firstOffset, lastOffset, type, release } of acknowledgements) {
     const { delayMs: releaseDelayMs = -1, isPostponed = false } = release ?? {}
+    const isDisowned = type === 'disown'
     const last = batches.at(-1)
     const isAlike =
       last?.acknowledgeTypes[0] === TYPES[type] &&
       last.releaseDelayMs === releaseDelayMs &&
-      last.isPostponed === isPostponed
+      last.isPostponed === isPostponed &&
+      last.isDisowned === isDisowned
     if (isAlike && last.lastOffset === firstOffset - 1) last.lastOffset = lastOffset
     else {
       const acknowledgeTypes = [TYPES[type]]
-      batches.push({ firstOffset, lastOffset, acknowledgeTypes, releaseDelayMs, isPostponed })
+      batches.push({
+        firstOffset,
+        lastOffset,
+        acknowledgeTypes,
+        releaseDelayMs,
+        isPostponed,
+        isDisowned,
+      })
     }
   }
   return batches

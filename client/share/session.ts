@@ -52,6 +52,8 @@ interface Partition extends SharePlace {
   /** The acknowledgements of the request in flight. */
   sent: readonly Acknowledgement[]
   isWanted: boolean
+  /** True if the node was the partition's leader at the last lookup. */
+  isLed: boolean
   /** True if the broker has the partition in the session, and fetches it until it is forgotten. */
   isInSession: boolean
 }
@@ -103,7 +105,7 @@ export class ShareSession {
   }
 
   get hasAcknowledgements(): boolean {
-    return this.#some(({ locks }) => locks.hasAcknowledgements)
+    return this.#some(hasAcknowledgements)
   }
 
   /**
@@ -111,9 +113,7 @@ export class ShareSession {
    * that is no longer assigned, which a fetch would add to the session again.
    */
   get mustAcknowledge(): boolean {
-    return this.#some(({ locks, isWanted }) => {
-      return locks.mayRenew || (!isWanted && locks.hasAcknowledgements)
-    })
+    return this.#some((one) => one.locks.mayRenew || (!one.isWanted && hasAcknowledgements(one)))
   }
 
   holds(index: number): boolean {
@@ -122,10 +122,14 @@ export class ShareSession {
 
   /** Takes over the locks of the partitions that the node leads, and fetches the assigned ones. */
   lead(places: readonly LedPlace[]): void {
-    for (const partition of this.#partitions.values()) partition.isWanted = false
+    for (const partition of this.#partitions.values()) {
+      partition.isWanted = false
+      partition.isLed = false
+    }
     for (const { isAssigned, ...place } of places) {
       const partition = this.#partitionAt(place)
       partition.isWanted = isAssigned
+      partition.isLed = true
       if (!this.#owns(partition)) partition.locks.interrupt()
       partition.locks.nodeId = this.#options.nodeId
     }
@@ -146,8 +150,11 @@ export class ShareSession {
       const wanted = all.filter(({ isWanted }) => isWanted)
       const forgotten = all.filter(({ isWanted, isInSession }) => isInSession && !isWanted)
       for (const one of all) one.isInSession = one.isWanted
-      for (const one of wanted)
-        one.sent = one.locks.mayRenew || this.#epoch === OPENING ? [] : one.locks.take()
+      for (const one of wanted) {
+        const canCarry = !one.locks.mayRenew && this.#epoch !== OPENING
+        one.sent = canCarry ? one.locks.take(this.#keepsLocks) : []
+        one.locks.onFetch()
+      }
       const sentAtMs = this.#cluster.clock.monotonicMs()
       const body = {
         ...this.#header(),
@@ -179,7 +186,8 @@ export class ShareSession {
     return this.#exchange(async (connection, result) => {
       // Only a fetch without acknowledgements can open a session.
       if (this.#epoch === OPENING) await this.#fetchNothing(connection, [])
-      for (const one of this.#owned()) one.sent = one.locks.take()
+      for (const one of this.#owned().filter(hasAcknowledgements))
+        one.sent = one.locks.take(this.#keepsLocks)
       const named = this.#owned().filter(({ sent }) => sent.length > 0)
       if (named.length === 0) return
       const sentAtMs = this.#cluster.clock.monotonicMs()
@@ -355,7 +363,7 @@ export class ShareSession {
     let partition = this.#partitions.get(key)
     if (partition === undefined) {
       const locks = this.#options.locksOf(place)
-      partition = { ...place, locks, sent: [], isWanted: false, isInSession: false }
+      partition = { ...place, locks, sent: [], isWanted: false, isLed: false, isInSession: false }
       this.#partitions.set(key, partition)
     }
     return partition
@@ -373,6 +381,11 @@ export class ShareSession {
   #owned(): Partition[] {
     return [...this.#partitions.values()].filter((one) => this.#owns(one))
   }
+}
+
+/** Disowning waits while a partition has no leader, so that it does not hold up the others. */
+function hasAcknowledgements({ locks, isLed }: Partition): boolean {
+  return locks.hasAcknowledgements || (isLed && locks.mustDisown)
 }
 
 function acknowledged({ partition, sent }: Partition) {

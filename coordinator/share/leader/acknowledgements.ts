@@ -14,6 +14,8 @@ export interface Acknowledgement {
   readonly delayMs?: number | undefined
   /** For a release, whether the delivery does not count. */
   readonly isPostponed?: boolean
+  /** For a release, whether the member knows of no lock in the range, and gives up any it has. */
+  readonly isDisowned?: boolean
 }
 
 export interface AcknowledgementBatch {
@@ -24,6 +26,7 @@ export interface AcknowledgementBatch {
   /** -1 if the group's backoff applies. */
   readonly releaseDelayMs: number
   readonly isPostponed: boolean
+  readonly isDisowned: boolean
 }
 
 /** `allowsRenewal` is the request's `isRenewAck` (KIP-1222). */
@@ -41,7 +44,7 @@ export function parseAcknowledgements(
     if (count !== 1 && count !== sizeOf(batch)) {
       return invalid('An acknowledgement batch must have one type, or one type for each offset.')
     }
-    const { releaseDelayMs, isPostponed } = batch
+    const { releaseDelayMs, isPostponed, isDisowned } = batch
     const delayMs = releaseDelayMs < 0 ? undefined : releaseDelayMs
     let firstOffset = batch.firstOffset
     for (const code of batch.acknowledgeTypes) {
@@ -50,12 +53,16 @@ export function parseAcknowledgements(
       if (type === 'renew' && !allowsRenewal) {
         return invalid('A request that renews locks must set IsRenewAck.')
       }
+      if (isDisowned && type !== 'release') return invalid('Only a release can disown records.')
       const lastOffset = count === 1 ? batch.lastOffset : firstOffset
       const last = parsed.at(-1)
       const isAlike =
-        last?.type === type && last.delayMs === delayMs && last.isPostponed === isPostponed
+        last?.type === type &&
+        last.delayMs === delayMs &&
+        last.isPostponed === isPostponed &&
+        last.isDisowned === isDisowned
       if (isAlike && last.lastOffset === firstOffset - 1) last.lastOffset = lastOffset
-      else parsed.push({ firstOffset, lastOffset, type, delayMs, isPostponed })
+      else parsed.push({ firstOffset, lastOffset, type, delayMs, isPostponed, isDisowned })
       firstOffset++
     }
   }

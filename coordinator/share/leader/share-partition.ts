@@ -351,11 +351,16 @@ export class SharePartition {
   acknowledge(memberId: string, all: readonly Acknowledgement[]): Failure | undefined {
     this.#refreshSettings()
     for (const acknowledgement of all) {
+      if (acknowledgement.isDisowned) continue
       const message = this.#whyInvalid(memberId, acknowledgement)
       if (message !== undefined) return { errorCode: INVALID_RECORD_STATE, message }
     }
     const lockedUntilMs = this.#deps.clock.monotonicMs() + this.#settings.lockDurationMs
-    for (const { firstOffset, lastOffset, type, delayMs, isPostponed } of all) {
+    for (const { firstOffset, lastOffset, type, delayMs, isPostponed, isDisowned } of all) {
+      if (isDisowned) {
+        this.#disown(memberId, firstOffset, Math.min(lastOffset, this.#flight.endOffset - 1))
+        continue
+      }
       this.#flight.update(firstOffset, lastOffset, ACQUIRED, (range) => {
         this.#deps.probe.acknowledged[type] += sizeOf(range)
         if (type === 'accept') this.#settle(range, ACKNOWLEDGED)
@@ -367,6 +372,13 @@ export class SharePartition {
       })
     }
     return undefined
+  }
+
+  /** The member is alive, so its records are no crash suspects and need no backoff. */
+  #disown(memberId: string, firstOffset: number, lastOffset: number): void {
+    this.#flight.update(firstOffset, lastOffset, ACQUIRED, (range) => {
+      if (range.holder === memberId) this.#retry(range, RELEASED, true, 0)
+    })
   }
 
   #whyInvalid(memberId: string, acknowledgement: Acknowledgement): string | undefined {

@@ -31,6 +31,8 @@ export const request = struct({
         releaseDelayMs: int32({ tag: 10_000, default: -1 }),
         /** Odradek's own: a release after which the delivery does not count. */
         isPostponed: bool({ tag: 10_001, default: false }),
+        /** Odradek's own: a release of those records in the range that the member holds, if any. */
+        isDisowned: bool({ tag: 10_002, default: false }),
       }),
     }),
   }),
