@@ -8,7 +8,7 @@ import { Stat, Stats } from '../ui/layout.tsx'
 type Jobs = ResponseOf<'queueJobs'>
 
 export function QueueTotals({ group, jobs }: { group: GroupDetail; jobs: Jobs }) {
-  const oldest = `Oldest: ${lagTime(group.lagSeconds)}`
+  const oldest = `Oldest unfinished: ${lagTime(group.lagSeconds)}`
   return (
     <Stats>
       <Stat

@@ -30,7 +30,7 @@ const COLUMNS: readonly Column<Queue & { isBlocked: boolean }>[] = [
   { label: 'State', class: 'minor', cell: ({ state }) => <GroupState state={state} /> },
   { label: 'Topics', class: 'wide minor', cell: ({ topics }) => <TopicLinks topics={topics} /> },
   { label: 'Workers', class: 'number minor', cell: ({ memberCount }) => count(memberCount) },
-  { label: 'Waiting', class: 'number', cell: ({ lag }) => count(lag) },
+  { label: 'Unfinished', class: 'number', cell: ({ lag }) => count(lag) },
   { label: 'Oldest job', class: 'number minor', cell: ({ lagSeconds }) => lagTime(lagSeconds) },
   {
     label: 'Dead letters',
