@@ -54,6 +54,17 @@ describe('odradek/queue features', function () {
     assert.deepEqual([restored.completed, restored.logged], [['plain', 'due', 'later'], []])
   })
 
+  it('reports the delayed jobs that an earlier restore has added', async () => {
+    await using q = fixture(1)
+    await using restored = fixture(1)
+    await Promise.all([q.jobs.add('later', { delay: '1h' }), restored.jobs.counts()])
+    const folder = join(nodes.nodes[0]!.dataDirectory, `${q.name}-0`)
+    const restore = async () =>
+      (await q.run('topic', 'restore', folder, '--to', `${restored.name}:0`)).stderr
+    assert.doesNotMatch(await restore(), /Skipped/)
+    assert.match(await restore(), /Skipped 1 /)
+  })
+
   it('keeps long jobs, delays and ticks through a rolling restart and a kill', async () => {
     await using q = fixture()
     const runs: string[] = []

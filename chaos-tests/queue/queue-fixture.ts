@@ -66,10 +66,14 @@ export class QueueFixture {
   }
 
   async odradek(...words: string[]): Promise<string> {
+    return (await this.run(...words)).stdout
+  }
+
+  async run(...words: string[]): Promise<{ stdout: string; stderr: string }> {
     const args = [PROGRAM, ...words, '-b', this.brokers]
     const { code, stdout, stderr } = await run(process.execPath, args)
     assert.equal(code, 0, stderr)
-    return stdout
+    return { stdout, stderr }
   }
 
   async dead(): Promise<DeadRow[]> {

@@ -35,8 +35,15 @@ export class StoredTimers {
     return { delayed: this.#jobs.index.delayedCount, schedules: this.#jobs.schedules.size }
   }
 
-  /** Returns how many were left out, because the queue already has their ID or name. */
-  async send(requests: AdminRequests, { topic, partition: home }: Target): Promise<number> {
+  /**
+   * Returns how many were left out, because the queue already has their ID or name. `token` must be
+   * random, so that leaders can tell a retry from a job that an earlier restore has added.
+   */
+  async send(
+    requests: AdminRequests,
+    { topic, partition: home }: Target,
+    token: number,
+  ): Promise<number> {
     let [calls, bytes, existing]: [JobCall[], number, number] = [[], 0, 0]
     const flush = async () => {
       existing += (await performAll(requests, topic, calls)).filter((one) => one!.existed).length
@@ -46,7 +53,7 @@ export class StoredTimers {
     for (const stored of stepsIn(this.#log)) {
       const step = this.#jobs.current(stored.step, stored.offset)
       if (step === undefined) continue
-      const { id, token, dueMs, cron, timeZone, everyMs } = step
+      const { id, dueMs, cron, timeZone, everyMs } = step
       const terms =
         step.kind === DELAYED
           ? { kind: ADD, token, runAtMs: dueMs }

@@ -5,6 +5,7 @@
 import { basename, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import { realRandom } from '../../../base/real/random.ts'
 import { lookUpRange } from '../../../client/admin/offset-lookup.ts'
 import { remoteRequests } from '../../../client/admin/requests.ts'
 import type { Cluster } from '../../../client/cluster.ts'
@@ -141,7 +142,7 @@ async function sendTimers(cluster: Cluster, log: StoredLog, target: Target, sent
   const summary = describeTimers(timers)
   if (summary === undefined) return []
   try {
-    const existing = await timers.send(remoteRequests(cluster), target)
+    const existing = await timers.send(remoteRequests(cluster), target, realRandom.uint32() | 0)
     const skipped = `Skipped ${existing} of them, because the queue already has their ID or name`
     return [`Restored ${summary}`, ...(existing > 0 ? [skipped] : [])]
   } catch (cause) {
