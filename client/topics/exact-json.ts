@@ -11,7 +11,7 @@ const LITERALS = new Map([
 ])
 const STRINGS_AND_NUMBERS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
-/** Returns the exact JSON of a value, given the `text` that `JSON.stringify` has returned for it. */
+/** Returns the exact JSON of a value, given the `text` that `JSON.stringify` has made of it. */
 export function exactJsonOf(value: unknown, text: string): string {
   if (!text.includes('null') || !mayBeInexact(value)) return text
   const mark = markFor(text)
