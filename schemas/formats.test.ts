@@ -4,6 +4,7 @@ import protobuf from 'protobufjs'
 import { ByteWriter } from './bytes.ts'
 import { parseSchema } from './formats.ts'
 import type { Format } from './schema.ts'
+import { dateOf } from './times.ts'
 
 const parse = (format: Format, json: unknown) =>
   parseSchema({ format, text: typeof json === 'string' ? json : JSON.stringify(json), imports: [] })
@@ -20,6 +21,100 @@ function encoded(format: Format, json: unknown, value: unknown): Buffer {
   parse(format, json).encode(output, value, { style: 'native' })
   return output.finish()
 }
+
+function decoded(format: Format, json: unknown, bytes: Buffer, writer = json): unknown {
+  return parse(format, json).decode(bytes, parse(format, writer), { style: 'native' })
+}
+
+describe('schemas/formats: values keep their meaning', () => {
+  const event = (name: string) => ({ type: 'record', name, fields: [{ name: 'id', type: 'int' }] })
+  const logical = (type: string, logicalType: string) => ({ type, logicalType })
+
+  it('writes a decoded Avro union with the same branch, for every pair of types', () => {
+    const samples: [object | string, unknown][] = [
+      ['null', null],
+      ['string', 'AAAA'],
+      ['bytes', Buffer.from('abc')],
+      ['double', 0.5],
+      // A small integer may move between numeric branches, which keeps its value.
+      ['long', 2n ** 60n + 1n],
+      [event('Created'), { id: 1 }],
+      [event('Deleted'), { id: 1 }],
+      [{ type: 'map', values: 'int' }, { id: 1 }],
+      [{ type: 'enum', name: 'X', symbols: ['AAAA'] }, 'AAAA'],
+      [{ type: 'enum', name: 'Y', symbols: ['AAAA'] }, 'AAAA'],
+      [{ type: 'fixed', name: 'F', size: 3 }, Buffer.from('abc')],
+      [{ type: 'fixed', name: 'D', size: 3, logicalType: 'decimal', precision: 4 }, '15'],
+      [logical('int', 'date'), 3],
+    ]
+    for (const [type, value] of samples) {
+      for (const [other] of samples.filter(([one]) => one !== type)) {
+        const text = JSON.stringify([other, type])
+        const bytes = Buffer.concat([
+          Buffer.of(2),
+          type === 'bytes' ? Buffer.of(6) : Buffer.of(),
+          encoded('AVRO', JSON.stringify(type), value),
+        ])
+        const schema = parse('AVRO', text)
+        for (const style of ['native', 'json'] as const) {
+          for (const writer of [schema, parse('AVRO', text)]) {
+            const output = new ByteWriter()
+            schema.encode(output, schema.decode(bytes, writer, { style }), { style })
+            assert.deepEqual(output.finish(), bytes, `${style} ${text}`)
+          }
+        }
+      }
+    }
+  })
+
+  it('names the branch of an ambiguous union, and does not guess it', () => {
+    const union = [event('Created'), event('Deleted')]
+    assert.deepEqual(decoded('AVRO', union, Buffer.of(2, 2)), { Deleted: { id: 1 } })
+    assert.throws(() => encoded('AVRO', union, { id: 1 }), /fits both Created and Deleted/)
+    const fields = [{ name: 'event', type: union, default: { id: 1 } }]
+    assert.deepEqual(encoded('AVRO', { type: 'record', name: 'R', fields }, {}), Buffer.of(0, 2))
+    const times = [logical('int', 'date'), logical('long', 'timestamp-millis')]
+    assert.throws(() => encoded('AVRO', times, dateOf(5)), /fits both int and long/)
+    assert.deepEqual(decoded('AVRO', ['null', 'string', 'int', 'long'], Buffer.of(6, 2)), 1)
+  })
+
+  it("converts an Avro time to the reader's unit", () => {
+    const read = (reader: object, writer: object, value: number) =>
+      decoded('AVRO', reader, encoded('AVRO', writer, value), writer)
+    const [millis, micros] = ['millis', 'micros'].map((one) => logical('long', `timestamp-${one}`))
+    assert.deepEqual(read(millis!, micros!, 5999), dateOf(5))
+    assert.deepEqual(read(millis!, micros!, -1), dateOf(-1))
+    assert.equal(read(micros!, millis!, 5), 5000)
+    assert.equal(read(micros!, logical('int', 'date'), 1), 86_400_000_000)
+    assert.equal(read(logical('long', 'time-micros'), logical('int', 'time-millis'), 5), 5000)
+  })
+
+  it('does not round the integers of a JSON document', () => {
+    const text = '{"id":9007199254740993,"n":[5,0.5],"at":"1970-01-01T00:00:00.000Z"}'
+    const value = { id: 9007199254740993n, n: [5, 0.5], at: dateOf(0) }
+    const schema = { properties: { id: { type: 'integer' } } }
+    assert.equal(encoded('JSON', schema, value).toString(), text)
+    assert.deepEqual(decoded('JSON', schema, Buffer.from(text.replace('0.5', '0.50'))), {
+      ...value,
+      at: value.at.toJSON(),
+    })
+  })
+
+  it('reads old documents after a compatible change of "format"', () => {
+    const email = { type: 'string', format: 'email' }
+    assert.deepEqual(rules('JSON', email, { type: 'string' }), [])
+    assert.equal(decoded('JSON', email, Buffer.from('"bob"')), 'bob')
+  })
+
+  it('applies patterns that escape punctuation, as Java and Python allow', () => {
+    const pattern = String.raw`^\p{L}\-[a\-c\_]\\\:$`
+    const schema = { patternProperties: { '^x\\-': { pattern } }, additionalProperties: false }
+    const value = { 'x-a': 'é--\\:' }
+    assert.deepEqual(decoded('JSON', schema, encoded('JSON', schema, value)), value)
+    assert.throws(() => encoded('JSON', schema, { 'x-a': 'é-b\\:' }), { name: 'InvalidValueError' })
+    assert.equal(parse('JSON', schema).print(false), JSON.stringify(schema))
+  })
+})
 
 describe('schemas/formats', () => {
   it('writes Avro as avsc does, and reads it back', () => {

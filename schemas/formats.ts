@@ -7,7 +7,7 @@ import { printAvro } from './avro/print.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 import { jsonProblems } from './json/compatibility.ts'
 import { JsonSchema } from './json/load.ts'
-import { parseJson, printJson } from './json-text.ts'
+import { parseJson, parseNative, printJson, printNative } from './json-text.ts'
 import { protobufProblems } from './protobuf/compatibility.ts'
 import { decodeProtobuf } from './protobuf/decode.ts'
 import { descriptorOf } from './protobuf/descriptor.ts'
@@ -139,7 +139,7 @@ class Json implements ParsedSchema {
   }
 
   encode(output: ByteWriter, value: unknown, { style }: ValueOptions): void {
-    const text: string | undefined = style === 'json' ? printJson(value) : JSON.stringify(value)
+    const text = style === 'json' ? printJson(value) : printNative(value)
     if (text === undefined) throw new InvalidValueError('cannot be written as JSON')
     this.#schema.check(JSON.parse(text))
     output.text(text, Buffer.byteLength(text))
@@ -149,9 +149,8 @@ class Json implements ParsedSchema {
   decode(payload: Buffer, _writer: ParsedSchema, { style }: ValueOptions): unknown {
     const text = UTF8.decode(payload)
     if (style !== 'native') return parseJson(text)
-    const value: unknown = JSON.parse(text)
-    this.#schema.check(value)
-    return value
+    this.#schema.check(JSON.parse(text))
+    return parseNative(text)
   }
 }
 

@@ -12,13 +12,13 @@ export const isObject = (value: unknown): value is JsonObject =>
   !Array.isArray(value) &&
   !(value instanceof LosslessNumber)
 
-/** Returns a number that JavaScript would print differently as a LosslessNumber. */
-export function parseJson(text: string): unknown {
+/** `exact` converts each number that JavaScript would print differently. */
+export function parseJson(text: string, exact = exactNumber): unknown {
   const plain: unknown = JSON.parse(text)
   let depth = 0
   let hasExact = false
   // Each number becomes its index in this list, and is put back after parsing.
-  const numbers: (number | LosslessNumber)[] = []
+  const numbers: unknown[] = []
   const indexed = text.replace(TOKEN, (token) => {
     const first = token[0]
     if (first === '[' || first === '{') {
@@ -27,7 +27,7 @@ export function parseJson(text: string): unknown {
     else if (first !== '"') {
       const isPlain = String(Number(token)) === token
       hasExact ||= !isPlain
-      return String(numbers.push(isPlain ? Number(token) : new LosslessNumber(token)) - 1)
+      return String(numbers.push(isPlain ? Number(token) : exact(token)) - 1)
     }
     return token
   })
@@ -35,11 +35,28 @@ export function parseJson(text: string): unknown {
   return JSON.parse(indexed, (_, value) => (typeof value === 'number' ? numbers[value] : value))
 }
 
+/** Like JSON.parse, but an integer that a number would round becomes a bigint. */
+export function parseNative(text: string): unknown {
+  if (!/\d{16}/.test(text)) return JSON.parse(text)
+  return parseJson(text, (token) => (/^-?\d{16,1000}$/.test(token) ? BigInt(token) : Number(token)))
+}
+
+/** Like JSON.stringify, but it also prints a bigint. */
+export function printNative(value: unknown): string | undefined {
+  try {
+    return JSON.stringify(value)
+  } catch (error) {
+    if (!/BigInt/.test(String(error))) throw error
+    return printJson(value)
+  }
+}
+
 /** Prints compact JSON. Properties that are undefined are left out. */
 export function printJson(value: unknown, isSorted = false): string {
   if (value instanceof LosslessNumber || typeof value === 'bigint') return value.toString()
   if (Array.isArray(value)) return `[${value.map((one) => printJson(one, isSorted)).join(',')}]`
   if (!isObject(value)) return JSON.stringify(value) ?? 'null'
+  if (typeof value['toJSON'] === 'function') return JSON.stringify(value)
   const names = Object.keys(value).filter((name) => value[name] !== undefined)
   if (isSorted) names.sort()
   const members = names.map((name) => `${JSON.stringify(name)}:${printJson(value[name], isSorted)}`)

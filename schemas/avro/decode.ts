@@ -2,7 +2,7 @@
 import { ByteReader, bytesIn, floatIn, narrowed } from '../bytes.ts'
 import { integerOf, type JsonObject, numberOf } from '../json-text.ts'
 import { NESTING_MAX, own, put, type Style } from '../schema.ts'
-import { logicalTypeOf } from './logical-types.ts'
+import { inUnitOf, logicalTypeOf } from './logical-types.ts'
 import { isDefaultOf } from './parse.ts'
 import {
   type AvroEnum,
@@ -16,6 +16,7 @@ import {
   namesMatch,
   writerFieldOf,
 } from './types.ts'
+import { unionValue } from './unions.ts'
 
 /** Items such as nulls take no bytes, so the size of the data does not limit their number. */
 const EMPTY_ITEMS_MAX = 1_000_000
@@ -94,8 +95,10 @@ export function defaultValue(type: AvroType, json: unknown, style: Style, depth 
   }
   const inner = (of: AvroType, one: unknown) => defaultValue(of, one, style, depth + 1)
   switch (type.kind) {
-    case 'union':
-      return inner(type.branches.find((one) => isDefaultOf(one, json))!, json)
+    case 'union': {
+      const branch = type.branches.find((one) => isDefaultOf(one, json))!
+      return unionValue(type, branch, inner(branch, json), style)
+    }
     case 'array':
       return (json as unknown[]).map((one) => inner(type.items, one))
     case 'map':
@@ -132,27 +135,31 @@ class Decoder {
   }
 
   read(writer: AvroType, wanted: AvroType, depth: number): unknown {
-    const input = this.#input
     if (--this.#itemsLeft < 0) throw new Error(`the data has more than ${EMPTY_ITEMS_MAX} items`)
     if (depth > NESTING_MAX) throw new Error(`the data has more than ${NESTING_MAX} levels`)
-    if (writer.kind === 'union') {
-      const branch = choose(writer.branches, input.zigzag())
-      return this.read(branch, writer === wanted ? branch : wanted, depth)
-    }
-    const isSame = writer === wanted || isSameKind(wanted, writer)
-    const reader = isSame ? wanted : targetOf(wanted, writer)
+    const from = writer.kind === 'union' ? choose(writer.branches, this.#input.zigzag()) : writer
+    const to = writer === wanted ? from : isSameKind(wanted, from) ? wanted : targetOf(wanted, from)
+    const value = this.#resolved(from, to, depth)
+    return wanted.kind === 'union' ? unionValue(wanted, to, value, this.#style) : value
+  }
+
+  /** Neither type is a union. */
+  #resolved(writer: AvroType, reader: AvroType, depth: number): unknown {
     switch (writer.kind) {
       case 'record':
         return this.#record(planOf(writer, reader as AvroRecord), depth + 1)
       case 'enum':
-        return symbolOf(choose(writer.symbols, input.zigzag()), reader as AvroEnum)
+        return symbolOf(choose(writer.symbols, this.#input.zigzag()), reader as AvroEnum)
       case 'array':
       case 'map':
         return this.#collection(writer, (reader as typeof writer).items, depth + 1)
       default: {
         // Only the writer knows the unit of a time or the scale of a decimal.
-        const logical = logicalTypeOf(reader) && (logicalTypeOf(writer) ?? logicalTypeOf(reader))
-        return presented(reader, this.#scalar(writer), this.#style, logical)
+        const ours = logicalTypeOf(reader)
+        const theirs = ours && (logicalTypeOf(writer) ?? ours)
+        const value = this.#scalar(writer)
+        if (ours?.unitNanos === undefined) return presented(reader, value, this.#style, theirs)
+        return presented(reader, inUnitOf(ours, theirs!, value as number | bigint), this.#style)
       }
     }
   }

@@ -6,6 +6,7 @@ import { isDate } from '../times.ts'
 import { defaultValue } from './decode.ts'
 import { logicalTypeOf } from './logical-types.ts'
 import { type AvroRecord, type AvroType, type AvroUnion, describe, nameOf } from './types.ts'
+import { areConfusable, isAmbiguous } from './unions.ts'
 
 /** Throws InvalidValueError. */
 export function encodeAvro(output: ByteWriter, type: AvroType, value: unknown, style: Style): void {
@@ -148,20 +149,31 @@ class Encoder {
       .map((branch): [AvroType, unknown] => [branch, value])
     const names = isRecord(value) ? Object.keys(value) : []
     const named = names.length === 1 && branches.find((branch) => nameOf(branch) === names[0])
-    if (named) choices.push([named, (value as JsonObject)[names[0]!]])
-    const start = this.#output.length
+    const mayConfuse = isAmbiguous(union)
+    if (named) choices[mayConfuse ? 'unshift' : 'push']([named, (value as JsonObject)[names[0]!]])
+    const output = this.#output
     let failure: unknown
+    let chosen: AvroType | undefined
     for (const [branch, one] of choices) {
+      if (chosen !== undefined && !areConfusable(chosen, branch)) continue
+      const end = output.length
       try {
-        this.#output.zigzag(branches.indexOf(branch))
+        output.zigzag(branches.indexOf(branch))
         this.write(branch, one, depth)
-        return
       } catch (error) {
         if (!(error instanceof InvalidValueError)) throw error
-        if (failure === undefined || branch === named) failure = error
-        this.#output.length = start
+        if (failure === undefined || (branch === named && one !== value)) failure = error
+        output.length = end
+        continue
       }
+      if (!mayConfuse || !Object.is(one, value)) return
+      if (chosen !== undefined) {
+        const [first, second] = [nameOf(chosen), nameOf(branch)]
+        const advice = `name its branch, as in {"${second}": VALUE}`
+        throw new InvalidValueError(`fits both ${first} and ${second}; ${advice}`)
+      }
+      chosen = branch
     }
-    throw failure ?? mismatch(`one of ${describe(union)}`, given)
+    if (chosen === undefined) throw failure ?? mismatch(`one of ${describe(union)}`, given)
   }
 }

@@ -6,6 +6,8 @@ import { dateOf, isDate, isoTime, timeCount } from '../times.ts'
 import type { AvroType } from './types.ts'
 
 export interface LogicalType {
+  /** The unit of a date or time. */
+  readonly unitNanos?: bigint
   /** Returns undefined if the underlying value should be used. */
   decode(underlying: never, style: Style): unknown
   /** Returns the underlying value. Throws InvalidValueError. */
@@ -40,9 +42,20 @@ function create(type: AvroType, name: string): LogicalType | undefined {
   return what === 'time' ? timeOfDay(DIGITS[unit!]!) : timestamp(DIGITS[unit!]!, what)
 }
 
+/** Converts a date or time to the reader's unit, rounding down. */
+export function inUnitOf(reader: LogicalType, writer: LogicalType, count: number | bigint) {
+  const [to, from] = [reader.unitNanos, writer.unitNanos]
+  if (to === undefined || from === undefined || to === from) return count
+  const nanos = BigInt(count) * from
+  return narrowed(nanos / to - (nanos % to < 0n ? 1n : 0n))
+}
+
+const nanosOf = (digits: number) => 10n ** BigInt(9 - digits)
+
 const isCount = (value: unknown) => integerOf(value) !== undefined
 
 const DATE: LogicalType = {
+  unitNanos: DAY_SECONDS * nanosOf(0),
   decode: (days: number, style) => {
     const text = style === 'stored' ? undefined : isoTime(BigInt(days) * DAY_SECONDS, 0)
     return (
@@ -60,6 +73,7 @@ const DATE: LogicalType = {
 function timestamp(digits: number, name: string): LogicalType {
   const isLocal = name === 'local-timestamp'
   return {
+    unitNanos: nanosOf(digits),
     decode: (count: number | bigint, style) => {
       if (hasIsoTimes(style)) return isoTime(count, digits)?.slice(0, isLocal ? -1 : undefined)
       // A Date is an instant, and has only milliseconds.
@@ -77,6 +91,7 @@ function timestamp(digits: number, name: string): LogicalType {
 
 function timeOfDay(digits: number): LogicalType {
   return {
+    unitNanos: nanosOf(digits),
     decode: (count: number | bigint, style) => {
       const text = hasIsoTimes(style) ? isoTime(count, digits) : undefined
       return text?.startsWith('1970-01-01T') ? text.slice('1970-01-01T'.length, -1) : undefined

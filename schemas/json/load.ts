@@ -42,6 +42,7 @@ export class JsonSchema {
         bases.push(this.#register(documents[at]!, ...addresses))
       }
       for (const node of nodes) this.targetOf(node)
+      for (const node of new Set(Object.values(this.#lookup))) adapt(node)
     } catch (cause) {
       if (cause instanceof InvalidSchemaError) throw cause
       throw new InvalidSchemaError(`it cannot be read as a JSON Schema: ${messageOf(cause)}`)
@@ -87,6 +88,26 @@ export class JsonSchema {
   accepts(node: JsonObject, document: unknown): boolean {
     return validate(document, node as Schema, this.draft, this.#lookup).valid
   }
+}
+
+/** Rewrites escaped punctuation such as `\-`, which JavaScript's Unicode mode rejects. */
+const portable = (pattern: string): string =>
+  pattern.replace(/\\(.)/gs, (escaped, character: string) =>
+    /[ !"#%&',:;<=>@_`~-]/.test(character) ? `\\x${character.charCodeAt(0).toString(16)}` : escaped,
+  )
+
+/**
+ * Prepares a subschema for the validator. `format` is only an annotation, as in the compatibility
+ * check, so a compatible change never makes old documents invalid.
+ */
+function adapt(node: Schema | boolean): void {
+  if (typeof node === 'boolean') return
+  if (typeof node.format === 'string') delete node.format
+  if (typeof node.pattern === 'string') node.pattern = portable(node.pattern)
+  if (!isObject(node.patternProperties)) return
+  node.patternProperties = Object.fromEntries(
+    Object.entries(node.patternProperties).map(([pattern, one]) => [portable(pattern), one]),
+  )
 }
 
 /** Yields a schema and its subschemas, after checking the types of their keywords. */

@@ -1,0 +1,41 @@
+/** Decides when the value of a union must name its branch. */
+import { isForApi, type Style } from '../schema.ts'
+import { logicalTypeOf } from './logical-types.ts'
+import { type AvroType, type AvroUnion, nameOf } from './types.ts'
+
+type Shape = 'object' | 'number' | 'text' | 'converted'
+
+/** A `converted` value, which has bytes or a logical type, may be written as a number or text. */
+function shapeOf(type: AvroType): Shape | undefined {
+  const { kind } = type
+  if (kind === 'record' || kind === 'map') return 'object'
+  if (kind === 'null' || kind === 'boolean' || kind === 'array') return undefined
+  if (kind === 'string' || kind === 'enum') return 'text'
+  return kind === 'bytes' || kind === 'fixed' || logicalTypeOf(type) ? 'converted' : 'number'
+}
+
+/** Whether one value could have a different meaning in each of two branches. */
+export function areConfusable(a: AvroType, b: AvroType): boolean {
+  const shapes = [shapeOf(a), shapeOf(b)]
+  if (a === b || shapes.includes(undefined)) return false
+  if (shapes[0] === shapes[1]) return shapes[0] !== 'number'
+  return shapes.includes('converted') && !shapes.includes('object')
+}
+
+const ambiguous = new WeakMap<AvroUnion, boolean>()
+
+export function isAmbiguous(union: AvroUnion): boolean {
+  let result = ambiguous.get(union)
+  if (result === undefined) {
+    const { branches } = union
+    result = branches.some((a) => branches.some((b) => areConfusable(a, b)))
+    ambiguous.set(union, result)
+  }
+  return result
+}
+
+/** Wraps the value of an ambiguous union as Avro's JSON does: `{"shop.Created": value}`. */
+export function unionValue(union: AvroUnion, branch: AvroType, value: unknown, style: Style) {
+  const isWrapped = value !== null && !isForApi(style) && isAmbiguous(union)
+  return isWrapped ? { [nameOf(branch)]: value } : value
+}
