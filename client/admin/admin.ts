@@ -36,6 +36,7 @@ import {
   growTopic,
   listTopics,
   readMetadata,
+  type TopicChange,
   topicExists,
   untilDropped,
   untilLed,
@@ -132,7 +133,7 @@ function topicMethods(requests: AdminRequests) {
       checkFlags(options, 'ifExists')
       for (const name of list('topics', topics).map(nameOf)) {
         try {
-          await untilDropped(requests, name, await deleteTopic(requests, name))
+          await untilDropped(requests, [await deleteTopic(requests, name)])
         } catch (error) {
           if (!options.ifExists || !hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION])) throw error
         }
@@ -285,20 +286,19 @@ async function createTopics(
   if (shape.replicationFactor !== undefined)
     between('replicationFactor', shape.replicationFactor, 1, INT16_MAX)
   const names = [...new Set(list('topics', topics).map(nameOf))]
-  const created: string[] = []
+  const created: TopicChange[] = []
   for (const name of names) {
     // A service that may use its topics, but not create any, can still start.
     if (ifNotExists && (await topicExists(requests, name))) continue
     try {
-      const { replacedId } = await createTopic(requests, { name, ...shape })
-      await untilDropped(requests, name, replacedId)
-      created.push(name)
+      created.push(await createTopic(requests, { name, ...shape }))
     } catch (error) {
       if (!ifNotExists || !hasCode(error, [TOPIC_ALREADY_EXISTS])) throw error
     }
   }
-  for (const name of created) await untilLed(requests, name)
-  return created
+  await untilDropped(requests, created)
+  for (const { name } of created) await untilLed(requests, name)
+  return created.map(({ name }) => name)
 }
 
 async function resetOffsets(

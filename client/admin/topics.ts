@@ -25,15 +25,23 @@ export interface NewTopic {
   readonly configs?: Configs | undefined
 }
 
+/** A creation or deletion that the controller has confirmed. A missing ID is the zero UUID. */
+export interface TopicChange {
+  readonly name: string
+  /** The ID that one broker had for the name before the change. */
+  readonly oldId: string
+  readonly newId: string
+}
+
 const BROKER_DEFAULT = -1
 /** The first version of DeleteTopics that identifies topics by either name or ID. */
 const TOPICS_SINCE = 6
-/** A broker that does not respond must not delay a deletion for long. */
+/** A broker that does not respond must not delay a change for long. */
 const DROPPED_TIMEOUT_MS = 2000
 
 /**
  * Returns the topic's counts and settings, which are -1 and empty without DescribeConfigs, and the
- * ID of a deleted topic of that name that a broker still had.
+ * fields of a TopicChange.
  */
 export async function createTopic(requests: AdminRequests, topic: NewTopic, validateOnly = false) {
   const { name, partitions = BROKER_DEFAULT, replicationFactor = BROKER_DEFAULT } = topic
@@ -45,19 +53,20 @@ export async function createTopic(requests: AdminRequests, topic: NewTopic, vali
   const body = { topics, timeoutMs: requests.timeoutMs, validateOnly }
   const before = await topicBefore(requests, name)
   const existed = (before?.partitions.length ?? 0) > 0
-  const replacedId = before?.topicId ?? ZERO_UUID
+  const change = { name, oldId: before?.topicId ?? ZERO_UUID }
   return askOnce(
     requests,
     { to: 'controller', api: createTopics, body },
     (response) => {
       const created = succeeded(response.topics[0], `topic ${name}`)
       const { numPartitions, replicationFactor, configs } = created
-      return { partitions: numPartitions, replicationFactor, configs: configs ?? [], replacedId }
+      const shape = { partitions: numPartitions, replicationFactor }
+      return { ...change, ...shape, newId: created.topicId, configs: configs ?? [] }
     },
     async (rejection) => {
       if (validateOnly || existed || rejection.code !== TOPIC_ALREADY_EXISTS) throw rejection
       await untilLed(requests, name)
-      const found = (await describeTopic(requests, name)).partitions
+      const { id, partitions: found } = await describeTopic(requests, name)
       const shape = { partitions: found.length, replicationFactor: found[0]!.replicas.length }
       const settings = configs.length > 0 ? await readConfigs(requests, { topic: name }) : undefined
       const isAsRequested =
@@ -65,16 +74,13 @@ export async function createTopic(requests: AdminRequests, topic: NewTopic, vali
         [BROKER_DEFAULT, shape.replicationFactor].includes(replicationFactor) &&
         configs.every((one) => settings?.get(one.name)?.value === one.value)
       if (!isAsRequested) throw rejection
-      return { ...shape, configs: [], replacedId }
+      return { ...change, ...shape, newId: id, configs: [] }
     },
   )
 }
 
-/**
- * Returns the ID that the topic had. A retry names the topic by this ID, because another topic may
- * have taken the name by then.
- */
-export async function deleteTopic(requests: AdminRequests, name: string): Promise<string> {
+/** A retry names the topic by its ID, because another topic may have taken the name by then. */
+export async function deleteTopic(requests: AdminRequests, name: string): Promise<TopicChange> {
   const { timeoutMs } = requests
   const topicId = (await topicBefore(requests, name))?.topicId ?? ZERO_UUID
   let attempts = 0
@@ -91,7 +97,7 @@ export async function deleteTopic(requests: AdminRequests, name: string): Promis
     },
     ifMissing(UNKNOWN_TOPIC_OR_PARTITION),
   )
-  return topicId
+  return { name, oldId: topicId, newId: ZERO_UUID }
 }
 
 /** Raises the number of partitions to `count`. */
@@ -167,21 +173,29 @@ export function topicExists(requests: AdminRequests, name: string): Promise<bool
 }
 
 /**
- * Waits until no reachable broker has the deleted topic with this ID. The controller confirms a
+ * Waits until no reachable broker has a deleted topic under these names. The controller confirms a
  * deletion first, and until a broker has applied it, it acknowledges writes to the old log.
  */
-export async function untilDropped(requests: AdminRequests, name: string, id: string) {
-  if (id === ZERO_UUID) return
-  const body = { topics: [{ name }], allowAutoTopicCreation: false }
-  const checkBroker = async ({ nodeId }: { readonly nodeId: number }) => {
-    const response = await requests
-      .send({ to: { nodeId }, api: metadata, body, timeoutMs: DROPPED_TIMEOUT_MS })
-      .catch((error) => (requests.isTemporary(error) ? undefined : Promise.reject(error)))
-    if (response?.topics[0]?.topicId === id)
-      check(REQUEST_TIMED_OUT, `topic ${name} has been deleted, but broker ${nodeId} still has it`)
-  }
+export async function untilDropped(requests: AdminRequests, changes: readonly TopicChange[]) {
+  if (changes.length === 0) return
+  const body = { topics: changes.map(({ name }) => ({ name })), allowAutoTopicCreation: false }
+  const readIds = ({ nodeId }: { readonly nodeId: number }) =>
+    requests.send({ to: { nodeId }, api: metadata, body, timeoutMs: DROPPED_TIMEOUT_MS }).then(
+      ({ topics }) => [{ nodeId, ids: new Map(topics.map((one) => [one.name, one.topicId])) }],
+      (error) => (requests.isTemporary(error) ? [] : Promise.reject(error)),
+    )
   await requests.retried(async () => {
-    await Promise.all((await readMetadata(requests, [])).brokers.map(checkBroker))
+    const { brokers } = await readMetadata(requests, [])
+    const views = (await Promise.all(brokers.map(readIds))).flat()
+    for (const { name, oldId, newId } of changes) {
+      for (const { nodeId, ids } of views) {
+        const id = ids.get(name) ?? ZERO_UUID
+        if (id === ZERO_UUID || id === newId) continue
+        // An unknown ID that all brokers have is that of a topic which has been created since.
+        if (id !== oldId && views.every((view) => view.ids.get(name) === id)) continue
+        check(REQUEST_TIMED_OUT, `broker ${nodeId} still has a deleted topic named ${name}`)
+      }
+    }
   })
 }
 
