@@ -4,7 +4,8 @@
  * an error.
  *
  * Invariant: opening another producer with the same transactional ID fences this one permanently. A
- * fenced producer never reclaims the ID, because `open` names the producer's previous epoch.
+ * fenced producer never reclaims the ID, because `open` names the producer's previous epoch, and
+ * does not ask again once that has been rejected.
  */
 
 import { initProducerId } from '../kafka/api/22-init-producer-id.ts'
@@ -82,6 +83,8 @@ export class TransactionalProducer {
   #needsEpoch = false
   /** True if abort() found that the transaction had already committed. */
   #isCommitted = false
+  /** The proof that a successor has taken the ID. The coordinator forgets that on expiry. */
+  #replaced: unknown
 
   constructor(cluster: Cluster, options: TransactionalProducerOptions) {
     this.#cluster = cluster
@@ -105,12 +108,16 @@ export class TransactionalProducer {
    * 'fenced', it succeeds only if no other producer has taken the ID, as after a timeout (KIP-360).
    */
   async open(): Promise<void> {
+    if (this.#replaced !== undefined) throw this.#replaced
     const before = this.#identity
     const response = await this.#ask(initProducerId, {
       transactionalId: this.#options.transactionalId,
       transactionTimeoutMs: this.#options.transactionTimeoutMs ?? DEADLINE_MS,
       producerId: before?.producerId ?? -1,
       producerEpoch: before?.producerEpoch ?? -1,
+    }).catch((error: unknown) => {
+      if (before !== undefined && isFencing(error)) this.#replaced = error
+      throw error
     })
     const { producerId, producerEpoch } = response
     this.#identity = { producerId, producerEpoch, sequences: new Map() }

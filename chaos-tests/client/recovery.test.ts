@@ -1,6 +1,9 @@
 /** Tests how `odradek/client` recovers when a broker has lost its state, or is behind. */
 import assert from 'node:assert/strict'
+import { isDeepStrictEqual } from 'node:util'
 import { realRandom } from '../../base/real/random.ts'
+import { type AdminRequests, remoteRequests } from '../../client/admin/requests.ts'
+import { createTopic, untilDropped } from '../../client/admin/topics.ts'
 import { connect } from '../../client/client.ts'
 import { clientOn } from '../../client/connected-client.ts'
 import { BrokerConnection } from '../../client/connection.ts'
@@ -51,6 +54,21 @@ function repeated(transact: () => Promise<unknown>): Promise<unknown> {
   )
 }
 
+/** Returns a producer that has found out that it has a successor. */
+async function fenced(f: Fixture) {
+  const old = f.client.transactional(f.group)
+  const write = () => old.transaction((tx) => tx.send(f.numbers, { value: 0 }))
+  await repeated(write)
+  const successor = f.client.transactional(f.group)
+  await repeated(() =>
+    successor.transaction(async (tx) => {
+      await tx.send(f.numbers, { value: 1 })
+      await assert.rejects(write(), { codeName: 'PRODUCER_FENCED' })
+    }),
+  )
+  return old
+}
+
 describe('recovery of odradek/client', function () {
   this.timeout('90s')
   let cluster: TestCluster
@@ -96,6 +114,33 @@ describe('recovery of odradek/client', function () {
     )
   })
 
+  it('stays fenced after the ID of its successor has expired', async () => {
+    await using f = await fixture(cluster.bootstrap)
+    const old = await fenced(f)
+    await untilExpired(f)
+    const write = old.transaction((tx) => tx.send(f.numbers, { value: 2 }))
+    await assert.rejects(write, { codeName: 'PRODUCER_FENCED' })
+  })
+
+  it('can repeat a transaction whose work has replaced the error of a send', async () => {
+    await using f = await fixture(cluster.bootstrap)
+    const producer = f.client.transactional(f.group)
+    await repeated(() => producer.transaction((tx) => tx.send(f.numbers, { value: 0 })))
+    await untilExpired(f)
+    const write = producer.transaction((tx) =>
+      tx.send(f.numbers, { value: 1 }).catch(() => assert.fail('replaced')),
+    )
+    await assert.rejects(write, { code: 'aborted', message: /INVALID_PRODUCER_ID_MAPPING/ })
+  })
+
+  it('does not take the fencing of another producer for its own', async () => {
+    await using f = await fixture(cluster.bootstrap)
+    const old = await fenced(f)
+    const outer = f.client.transactional(`${f.group}-outer`)
+    const write = outer.transaction(() => old.transaction(() => {}))
+    await assert.rejects(write, { codeName: 'PRODUCER_FENCED' })
+  })
+
   for (const code of [OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID, TRANSACTION_ABORTABLE]) {
     it(`repeats a handler whose transaction gets error ${code}`, async () => {
       await using f = await fixture(cluster.bootstrap)
@@ -138,6 +183,33 @@ describe('recovery of odradek/client', function () {
       assert.ok(left < 0)
     })
   }
+
+  it('waits for a lagging broker, although the others have dropped the topic', async () => {
+    await using three = await startCluster({ nodes: 3, settings: CLIENT_TEST_SETTINGS })
+    const connections = clusterOf(accessOf('lagging', { brokers: three.bootstrap }))
+    await using client = clientOn(connections, realRandom)
+    await client.admin.createTopics(['orders'])
+    const stale = await connections.metadata(['orders'])
+    await client.admin.deleteTopics(['orders'])
+    const requests = remoteRequests(connections)
+    let left = 0
+    const lagging: AdminRequests = {
+      ...requests,
+      send: (request) => {
+        const isLagging = isDeepStrictEqual(request.to, { nodeId: stale.brokers[0]!.nodeId })
+        return isLagging && left-- > 0 ? Promise.resolve(stale as never) : requests.send(request)
+      },
+    }
+    const created = await createTopic(lagging, { name: 'orders' })
+    left = 3
+    await untilDropped(lagging, [created])
+    assert.ok(left < 0)
+
+    // A topic that another client has created since is not waited for.
+    await client.admin.deleteTopics(['orders'])
+    await client.admin.createTopics(['orders'])
+    await untilDropped(requests, [created])
+  })
 
   it('rejects credentials that are not strings', async () => {
     const sasl = { user: 'ann', password: 1234 as never }

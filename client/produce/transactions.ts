@@ -122,24 +122,27 @@ export class Transactions {
       const message = `a transaction of ${this.#id} exceeded its timeout of ${this.#timeoutMs} ms`
       calls.interrupt(new DOMException(message, 'TimeoutError'))
     })
+    let committed: Promise<void> | undefined
     try {
       const working = this.#enclosing.run(calls, work, transaction)
       const result = await Promise.race([working, calls.interrupted])
       const failure = await calls.end()
       if (failure !== undefined) throw failure.error
       for (const attempt of [calls.attempt, ...attempts]) attempt?.throwIfAbandoned()
-      const committed = ofAttempt(cluster.clock, this.#commit())
+      committed = ofAttempt(cluster.clock, this.#commit())
       for (const attempt of attempts) attempt.commit = committed
       await committed
       return result
     } catch (error) {
-      await calls.end()
+      // The application may have wrapped the producer's error, or thrown that of another producer.
+      const failure = await calls.end()
+      const own = committed === undefined ? failure?.error : error
       if (this.#inDoubt !== undefined) throw error
       // If this fails too, the next transaction tries again.
       const obstacle: unknown = await this.#reset().catch((failure: unknown) => failure)
-      if (!needsNewEpoch(error)) throw error
+      if (!needsNewEpoch(own)) throw error
       const message = `a transaction of ${this.#id} was aborted, and can be repeated`
-      const text = `${message} (${messageOf(error)})`
+      const text = `${message} (${messageOf(own)})`
       throw obstacle ?? new ClientError('aborted', text, { cause: error })
     } finally {
       timer.cancel()
