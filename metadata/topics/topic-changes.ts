@@ -13,7 +13,7 @@ import type {
   CreatePartitionsRequest,
   CreatePartitionsResponse,
 } from '../../kafka/api/37-create-partitions.ts'
-import { isInternalTopic } from '../../kafka/api/topic-names.ts'
+import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../kafka/api/topic-names.ts'
 import {
   INVALID_PARTITIONS,
   INVALID_REPLICA_ASSIGNMENT,
@@ -216,6 +216,12 @@ export function decideDeleteTopics(
     if ('error' in found) {
       const { error: errorCode, message: errorMessage, id = topicId } = found
       return { name, topicId: id, errorCode, errorMessage }
+    }
+    if (found.name === SCHEMA_REGISTRY_TOPIC && settings.address('schema.registry.address')) {
+      const errorMessage =
+        `Topic ${found.name} cannot be deleted while schema.registry.address is set, because the ` +
+        'registry would then give the IDs in existing records to other schemas.'
+      return { name, topicId, errorCode: TOPIC_DELETION_DISABLED, errorMessage }
     }
     const rejection = mutations.change(found.partitions.length)
     if (rejection !== undefined) {
