@@ -209,6 +209,15 @@ describe('recovery of odradek/client', function () {
     await client.admin.deleteTopics(['orders'])
     await client.admin.createTopics(['orders'])
     await untilDropped(requests, [created])
+
+    // A client that finds the new topic in place waits like the client that created it.
+    const node = connections.node.bind(connections)
+    const outdated = { version: () => 0, request: async () => stale }
+    connections.node = async (nodeId, lane) =>
+      nodeId === stale.brokers[0]!.nodeId && left-- > 0 ? (outdated as never) : node(nodeId, lane)
+    left = 3
+    assert.deepEqual(await client.admin.createTopics(['orders'], { ifNotExists: true }), [])
+    assert.ok(left < 0)
   })
 
   it('rejects credentials that are not strings', async () => {

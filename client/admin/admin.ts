@@ -38,6 +38,7 @@ import {
   readMetadata,
   type TopicChange,
   topicExists,
+  untilAgreed,
   untilDropped,
   untilLed,
 } from './topics.ts'
@@ -286,6 +287,8 @@ async function createTopics(
   if (shape.replicationFactor !== undefined)
     between('replicationFactor', shape.replicationFactor, 1, INT16_MAX)
   const names = [...new Set(list('topics', topics).map(nameOf))]
+  // A lagging broker may still have a deleted topic under a name that is skipped below.
+  if (ifNotExists) await untilAgreed(requests, names)
   const created: TopicChange[] = []
   for (const name of names) {
     // A service that may use its topics, but not create any, can still start.

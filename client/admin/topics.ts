@@ -193,10 +193,20 @@ export async function untilDropped(requests: AdminRequests, changes: readonly To
         if (id === ZERO_UUID || id === newId) continue
         // An unknown ID that all brokers have is that of a topic which has been created since.
         if (id !== oldId && views.every((view) => view.ids.get(name) === id)) continue
-        check(REQUEST_TIMED_OUT, `broker ${nodeId} still has a deleted topic named ${name}`)
+        const problem =
+          oldId === ZERO_UUID && newId === ZERO_UUID
+            ? `broker ${nodeId} and another broker disagree about topic ${name}; one is lagging`
+            : `broker ${nodeId} still has a deleted topic named ${name}`
+        check(REQUEST_TIMED_OUT, problem)
       }
     }
   })
+}
+
+/** Waits until the reachable brokers agree on the topics that others have created or deleted. */
+export function untilAgreed(requests: AdminRequests, names: readonly string[]): Promise<void> {
+  const changes = names.map((name) => ({ name, oldId: ZERO_UUID, newId: ZERO_UUID }))
+  return untilDropped(requests, changes)
 }
 
 /** Waits until a new or grown topic has `count` partitions, all with leaders. */
