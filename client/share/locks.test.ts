@@ -96,6 +96,7 @@ describe('client/share', () => {
         !batches.some((one) => one.isDisowned && one.firstOffset <= at && at <= one.lastOffset)
       assert.deepEqual(offsets.filter(isKept), known, `seed ${seed}`)
       assert.deepEqual([isKept(100), locks.take(true)], [!failing.isLost, []])
+      assert.equal(locks.disownments, 1)
     }
   })
 

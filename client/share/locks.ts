@@ -124,6 +124,7 @@ export class PartitionLocks {
   #areKept = false
   /** True if the broker may have locks of this member that are not in `#held`. */
   #hasFailed = false
+  #disownments = 0
 
   /** `onQueued` is called when there is a new acknowledgement to send. */
   constructor(onQueued: () => void) {
@@ -139,6 +140,14 @@ export class PartitionLocks {
 
   get mustDisown(): boolean {
     return this.#hasFailed && this.#areKept
+  }
+
+  /**
+   * How often the member has disowned records. If that changes during a fetch from the previous
+   * leader, the next leader releases the records in the response, so they must not be acquired.
+   */
+  get disownments(): number {
+    return this.#disownments
   }
 
   get hasAcknowledgements(): boolean {
@@ -200,6 +209,7 @@ export class PartitionLocks {
     }
     this.#isRenewalDue = false
     const disowned = this.mustDisown ? this.#allBut(taken) : []
+    if (disowned.length > 0) this.#disownments++
     this.#hasFailed = false
     return taken.concat(disowned).sort(byOffset)
   }

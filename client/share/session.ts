@@ -155,6 +155,7 @@ export class ShareSession {
         one.sent = canCarry ? one.locks.take(this.#keepsLocks) : []
         one.locks.onFetch()
       }
+      const disownments = new Map(all.map((one) => [one, one.locks.disownments]))
       const sentAtMs = this.#cluster.clock.monotonicMs()
       const body = {
         ...this.#header(),
@@ -175,8 +176,9 @@ export class ShareSession {
       this.#keepsLocks = response.keepsLocks
       for (const [partition, answer] of this.#paired(response.responses)) {
         this.#settle(partition, answer.acknowledgeErrorCode, sentAtMs, result)
-        if (answer.errorCode === 0) this.#acquire(partition, answer, result)
-        else this.#onError(partition, answer.errorCode, result)
+        const isDisowned = partition.locks.disownments !== disownments.get(partition)
+        if (answer.errorCode !== 0) this.#onError(partition, answer.errorCode, result)
+        else if (!isDisowned) this.#acquire(partition, answer, result)
       }
     })
   }
