@@ -66,6 +66,14 @@ describe('chaos-tests/sim: share groups', () => {
     assert.deepEqual(await offsetsOf(all, other), [0, 2])
   })
 
+  scenario('rejects a late request from before a member reconnected', async (all, member) => {
+    const reconnected = memberOf(all, member.memberId)
+    await all.ask(reconnected.fetch(1, [], { keepsLocks: true }))
+    const late = member.acknowledge(1, [ack(0, REJECT)])
+    assert.equal(await all.ask(late), errors.INVALID_SHARE_SESSION_EPOCH)
+    assert.equal(await all.ask(reconnected.acknowledge(1, [ack(0)])), errors.NONE)
+  })
+
   scenario('acquires no records with MaxBytes 0, and a batch with 1', async (all, member) => {
     await all.write('jobs', 1)
     const count = async (maxBytes: number) =>

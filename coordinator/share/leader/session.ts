@@ -42,6 +42,14 @@ export class ShareSession {
     this.#led = led
   }
 
+  /**
+   * A member that keeps its locks opens its session again on each connection. Epochs then repeat,
+   * so a late request from an earlier connection could release the records acquired since.
+   */
+  isFenced(connection: RequestConnection | undefined): boolean {
+    return this.keepsLocks && connection !== this.#connection
+  }
+
   /** Accepts a request. `onDisconnect` is called if the session's latest connection closes. */
   advance(connection: RequestConnection | undefined, onDisconnect: () => void): void {
     this.interrupt?.()

@@ -178,6 +178,9 @@ export class ShareFetches implements ShareFetchesPort {
     if (epoch === OPEN_EPOCH) {
       session.interrupt?.()
       session.restart()
+    } else if (session.isFenced(context.connection)) {
+      const message = 'The share session was opened on another connection.'
+      return { errorCode: INVALID_SHARE_SESSION_EPOCH, message }
     } else if (epoch !== CLOSE_EPOCH && epoch !== session.epoch) {
       const message = `Expected share session epoch ${session.epoch}, but got ${epoch}.`
       return { errorCode: INVALID_SHARE_SESSION_EPOCH, message }
