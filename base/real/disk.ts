@@ -422,8 +422,16 @@ export function asStorageError(error: unknown, path: string, action: string): un
   if (code === 'ENFILE') {
     return new StorageError('EMFILE', path, action, { cause: error, reason: 'ENFILE' })
   }
-  const known = STORAGE_CODES.has(code) ? (code as StorageCode) : 'UNKNOWN'
-  return new StorageError(known, path, action, { cause: error })
+  if (STORAGE_CODES.has(code))
+    return new StorageError(code as StorageCode, path, action, { cause: error })
+  return new StorageError('UNKNOWN', path, action, { cause: error, reason: errorName(error) })
+}
+
+/** libuv has no name for some errors of a corrupt file system, such as EBADMSG and EUCLEAN. */
+function errorName({ code = 'UNKNOWN', errno }: NodeJS.ErrnoException): string {
+  if (!/^unknown/i.test(code) || errno === undefined) return code
+  const named = Object.entries(constants.errno).find(([, number]) => number === -errno)
+  return named?.[0] ?? `errno ${-errno}`
 }
 
 function isErrno(error: unknown): error is NodeJS.ErrnoException {

@@ -39,6 +39,18 @@ describe('base/real', () => {
       assert.ok(!isShortage(convert({ code: 'EDQUOT' }, 'sync')))
     })
 
+    it('names an error that has no storage code of its own', () => {
+      for (const [code, errno, expected] of [
+        ['EPERM', -constants.errno.EPERM, 'EPERM'],
+        ['UNKNOWN', -constants.errno.EBADMSG, 'EBADMSG'],
+        ['Unknown system error -1170', -1170, 'errno 1170'],
+      ]) {
+        const cause = Object.assign(new Error(), { syscall: 'open', code, errno })
+        const error = asStorageError(cause, 'f', 'open') as Error
+        assert.equal(error.message, `open f: ${expected}`)
+      }
+    })
+
     it('respects the lock that a process took on a full disk until it has ended', function () {
       if (process.platform !== 'linux') skip(this, 'the start of a process is read from /proc')
       const path = join(directory, '.lock')
