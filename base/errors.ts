@@ -53,8 +53,12 @@ export function isShortage(error: unknown): error is StorageError & { code: 'ENO
  * error of the file system. Those have several codes, such as EIO, EBADMSG and EUCLEAN.
  */
 export function isUnreadable(error: unknown): error is StorageError {
-  if (!(error instanceof StorageError) || error.action !== 'read') return false
-  return error.code === 'EIO' || error.code === 'UNKNOWN'
+  return isDamage(error) && error.action === 'read'
+}
+
+/** Like `isUnreadable`, but for any operation. A corrupt inode makes `open` and `list` fail. */
+export function isDamage(error: unknown): error is StorageError {
+  return error instanceof StorageError && (error.code === 'EIO' || error.code === 'UNKNOWN')
 }
 
 /** Names the resource that ran out, for log messages. */

@@ -10,6 +10,7 @@ import { assert } from '../../base/assert.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { parentOf } from '../../base/directories.ts'
 import type { Disk } from '../../base/disk.ts'
+import { isDamage } from '../../base/errors.ts'
 import { allOf, SharedWork } from '../concurrency.ts'
 import { readOrGarbage } from './unreadable.ts'
 
@@ -79,6 +80,22 @@ export function renderTopicId(topicId: string): string {
 export function parseTopicId(text: string): string | undefined {
   const topicId = /^version: 0\ntopic_id: ([A-Za-z0-9_-]{22})\n/.exec(text)?.[1]
   return topicId !== undefined && text === renderTopicId(topicId) ? topicId : undefined
+}
+
+/** Stands in for a `partition.metadata` that cannot be opened. It is not a valid topic ID. */
+export const UNREADABLE_TOPIC_ID = 'unreadable'
+
+/**
+ * Reads a log's `partition.metadata`, or returns undefined if it does not exist. Every log is
+ * examined at startup, so a corrupt inode of one must not be an error. Throws StorageError.
+ */
+export function readTopicIdFile(disk: Disk, directory: string): string | undefined {
+  try {
+    return readOrGarbage(disk, `${directory}/${PARTITION_METADATA}`)?.toString('utf8')
+  } catch (error) {
+    if (!isDamage(error)) throw error
+    return UNREADABLE_TOPIC_ID
+  }
 }
 
 function hexSum(bytes: Uint8Array): string {

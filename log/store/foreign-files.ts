@@ -5,9 +5,13 @@
 
 import type { Disk } from '../../base/disk.ts'
 import type { Logger } from '../../base/logger.ts'
-import { PARTITION_METADATA, parseTopicId } from '../files/checkpoints.ts'
+import {
+  PARTITION_METADATA,
+  parseTopicId,
+  readTopicIdFile,
+  UNREADABLE_TOPIC_ID,
+} from '../files/checkpoints.ts'
 import { isForeignEntry } from '../files/names.ts'
-import { readOrGarbage } from '../files/unreadable.ts'
 import type { LogDirectory } from './log-directory.ts'
 
 /** Matches a `partition.metadata` written by Kafka. Odradek's has a third line with a checksum. */
@@ -25,8 +29,8 @@ export function foreignEvidenceIn(
 ): string | undefined {
   if (parent.wasSynced(name) === true) return undefined
   const path = `${parent.path}/${name}`
-  const id = readOrGarbage(disk, `${path}/${PARTITION_METADATA}`)?.toString('utf8') ?? ''
-  if (parseTopicId(id) !== undefined) return undefined
+  const id = readTopicIdFile(disk, path) ?? ''
+  if (id === UNREADABLE_TOPIC_ID || parseTopicId(id) !== undefined) return undefined
   const entries = disk.list(path)
   if (entries.some((entry) => !isForeignEntry(entry) && /\.sums?$/.test(entry.name))) {
     return undefined

@@ -9,9 +9,8 @@
 
 import { assert } from '../../base/assert.ts'
 import type { Disk } from '../../base/disk.ts'
-import { LEADER_EPOCHS, PARTITION_METADATA, readChecked } from '../files/checkpoints.ts'
+import { LEADER_EPOCHS, readChecked, readTopicIdFile } from '../files/checkpoints.ts'
 import { removedStem } from '../files/names.ts'
-import { readOrGarbage } from '../files/unreadable.ts'
 import { LeaderEpochs } from '../state/leader-epochs.ts'
 import type { LogDirectory } from './log-directory.ts'
 import type { ListedLog, LogPlace } from './log-opener.ts'
@@ -141,8 +140,8 @@ const NEVER_WRITTEN = /^\0*$/
 export function isNeverSynced(disk: Disk, directory: LogDirectory, place: LogPlace): boolean {
   const name = `${place.topic}-${place.partition}`
   const path = `${directory.path}/${name}`
-  const id = readOrGarbage(disk, `${path}/${PARTITION_METADATA}`)
-  if (id !== undefined && !NEVER_WRITTEN.test(id.toString('utf8'))) return false
+  const id = readTopicIdFile(disk, path)
+  if (id !== undefined && !NEVER_WRITTEN.test(id)) return false
   if (directory.wasSynced(name) !== false) return false
   return !directory.isClean || bytesOfRecords(disk, path) === 0
 }

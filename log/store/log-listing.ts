@@ -4,8 +4,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
 import type { Logger } from '../../base/logger.ts'
 import { Slices } from '../concurrency.ts'
-import { PARTITION_METADATA, parseTopicId } from '../files/checkpoints.ts'
-import { readOrGarbage } from '../files/unreadable.ts'
+import { PARTITION_METADATA, parseTopicId, readTopicIdFile } from '../files/checkpoints.ts'
 import type { LogProbe } from '../probe.ts'
 import { ForeignDirectories } from './foreign-files.ts'
 import { isNeverSynced } from './found-logs.ts'
@@ -73,7 +72,7 @@ export class LogListing {
   #topicIdOf(parent: LogDirectory, place: LogPlace): string | undefined {
     const { disk, logger, probe } = this.#deps
     const path = `${pathOf(place)}/${PARTITION_METADATA}`
-    const text = readOrGarbage(disk, path)?.toString('utf8')
+    const text = readTopicIdFile(disk, pathOf(place))
     const topicId = text === undefined ? undefined : parseTopicId(text)
     if (text === undefined || topicId !== undefined || this.#corruptIds.has(path)) return topicId
     if (isNeverSynced(disk, parent, place)) return undefined

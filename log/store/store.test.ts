@@ -499,6 +499,28 @@ describe('log/store/store', () => {
     await bench.complete(bench.store.close())
   })
 
+  for (const inode of ['bad-0', 'bad-0/partition.metadata']) {
+    for (const isCheckpointed of [true, false]) {
+      const state = isCheckpointed ? 'an old' : 'a new'
+      it(`starts, and keeps ${state} log, if the inode of ${inode} is unreadable`, async () => {
+        const bench = new Bench(7, DEFAULT_LOG_CONFIG)
+        await bench.open()
+        for (const topic of ['good', 'bad']) {
+          const log = await bench.create(topic)
+          bench.append('k', topic, log)
+          await bench.complete(log.sync())
+        }
+        if (isCheckpointed) await bench.scheduler.runFor(6000)
+        bench.disk.fault = (_, path) => (path.startsWith(`${ROOT}/${inode}`) ? 'EIO' : undefined)
+        await bench.restart('process end')
+        assert.deepEqual(bench.records(bench.store.get('good', 0)), [['k', 'good']])
+        bench.disk.fault = () => undefined
+        await bench.restart('process end')
+        assert.deepEqual(bench.records(bench.store.get('bad', 0)), [['k', 'bad']])
+      })
+    }
+  }
+
   it('reports a recovery truncation at each startup until it is handled', async () => {
     const bench = new Bench(8, DEFAULT_LOG_CONFIG)
     await bench.open()
