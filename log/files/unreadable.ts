@@ -8,7 +8,7 @@ import { isUnreadable, StorageError } from '../../base/errors.ts'
 
 /** Stands in for unreadable bytes. Zeros would look like a sector that was never written. */
 const GARBAGE = 0xff
-const BLOCK_BYTES = 4096
+export const BLOCK_BYTES = 4096
 
 export type OnUnreadable = (position: number, endPosition: number) => void
 
@@ -111,7 +111,7 @@ function skip(error: unknown, block: Uint8Array, position: number, report?: OnUn
 }
 
 /** Splits a read at block boundaries, and yields the relative start and the length of each part. */
-function* blocksOf(length: number, position: number): Generator<[number, number]> {
+export function* blocksOf(length: number, position: number): Generator<[number, number]> {
   for (let at = 0; at < length; ) {
     const bytes = Math.min(length - at, BLOCK_BYTES - ((position + at) % BLOCK_BYTES))
     yield [at, bytes]

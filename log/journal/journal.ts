@@ -440,24 +440,30 @@ export class Journal implements JournalPort {
     const replay = this.#replays.get(name)
     if (replay === undefined) return
     const deps = this.#deps
-    await withRecoverySpace(deps, () => replayLog(deps, `${this.#directory}/${name}`, replay))
+    const path = `${this.#directory}/${name}`
+    const unwritten = await withRecoverySpace(deps, () => replayLog(deps, path, replay))
+    if (unwritten.length > 0) await this.#quarantine(name, unwritten)
     this.#replays.delete(name)
     this.#releaseFound(name, replay.entries)
   }
 
   async #quarantineOrphans(): Promise<void> {
     for (const [name, entries] of this.#orphans) {
-      const path = await withRecoverySpace(this.#deps, () =>
-        quarantineEntries(this.#deps, { directory: this.#directory, name }, entries),
-      )
+      await this.#quarantine(name, entries)
       this.#orphans.delete(name)
       this.#releaseFound(name, entries)
-      if (path === undefined) continue
-      const message =
-        'Quarantined journal records (*-stray) that cannot be replayed into their log; see ' +
-        'odradek topic restore'
-      this.#deps.logger.error(message, { event: 'journal.records_quarantined', path })
     }
+  }
+
+  async #quarantine(name: string, entries: readonly Entry[]): Promise<void> {
+    const path = await withRecoverySpace(this.#deps, () =>
+      quarantineEntries(this.#deps, { directory: this.#directory, name }, entries),
+    )
+    if (path === undefined) return
+    const message =
+      'Quarantined journal records (*-stray) that cannot be replayed into their log; see ' +
+      'odradek topic restore'
+    this.#deps.logger.error(message, { event: 'journal.records_quarantined', path })
   }
 
   async #finishRecovery(): Promise<void> {

@@ -1,10 +1,12 @@
 /**
- * Saves journal entries that cannot be replayed into their log, because its directory is gone or a
- * release without the journal has changed it. They may be the only copy of acknowledged records.
+ * Saves journal entries that cannot be replayed into their log, because its directory is gone, a
+ * block is unreadable, or a release without the journal has changed it. They may be the only copy
+ * of acknowledged records.
  */
 import type { Disk } from '../../base/disk.ts'
 import type { Random } from '../../base/random.ts'
 import { removedStem } from '../files/names.ts'
+import { readAround } from '../files/unreadable.ts'
 import { LOG_SUFFIX, segmentName } from '../segment/segment.ts'
 import type { Entry } from './frames.ts'
 import { replayLog } from './replay.ts'
@@ -45,7 +47,7 @@ function isStored(disk: Disk, directory: string, { baseOffset, position, bytes }
   const file = disk.open(path, 'read')
   try {
     const stored = Buffer.alloc(bytes.length)
-    return file.read(stored, 0, stored.length, position) === stored.length && stored.equals(bytes)
+    return readAround(file, stored, position) === stored.length && stored.equals(bytes)
   } finally {
     file.close()
   }

@@ -6,11 +6,11 @@
  * reported to the controller, which prefers another replica as the leader.
  */
 
-import type { Disk } from '../../base/disk.ts'
+import type { Disk, DiskFile } from '../../base/disk.ts'
 import { isShortage, StorageError } from '../../base/errors.ts'
 import { FAILED_SYNC_MARKER, TRUNCATION_MARKER } from '../files/names.ts'
 import { type RewriteDeps, rewrite } from '../files/rewrite.ts'
-import { readOrGarbage } from '../files/unreadable.ts'
+import { BLOCK_BYTES, blocksOf, readAround, readOrGarbage } from '../files/unreadable.ts'
 import { LOG_SUFFIX, segmentName } from '../segment/segment.ts'
 import { Contents, type Entry } from './frames.ts'
 import { JOURNAL_FILES, journalPath } from './generation.ts'
@@ -137,18 +137,20 @@ function isOutdated({ generations, runs }: Manifest, { id, wasClean }: LastRun):
   return generations.length > 0 && (wasClean || (id !== undefined && !runs.includes(id)))
 }
 
-/** Writes a log's entries into its segments and makes them durable. Rejects with StorageError. */
+/**
+ * Writes a log's entries into its segments and makes them durable. Returns the entries that are
+ * incomplete there, because they share an unreadable block with other bytes. Rejects with
+ * StorageError.
+ */
 export async function replayLog(
   deps: RewriteDeps,
   directory: string,
   replay: Replay,
-): Promise<void> {
+): Promise<Entry[]> {
   const { disk } = deps
+  const unwritten = new Set<Entry>()
   // Write the marker first, so that the possible loss stays on record once the journal is gone.
-  if (replay.mayHaveLost) {
-    disk.open(`${directory}/${TRUNCATION_MARKER}`, 'write').close()
-    await disk.syncDirectory(directory)
-  }
+  if (replay.mayHaveLost) await markPossibleLoss(disk, directory)
   for (const baseOffset of new Set(replay.entries.map((entry) => entry.baseOffset))) {
     const path = `${directory}/${segmentName(baseOffset)}${LOG_SUFFIX}`
     const isMissing = !disk.exists(path)
@@ -156,7 +158,12 @@ export async function replayLog(
     const file = disk.open(path, 'write')
     try {
       for (const { bytes, position } of joined(replay.entries, baseOffset)) {
-        await rewrite(deps, file, bytes, position)
+        for (const [from, to] of await rewriteAround(deps, file, bytes, position)) {
+          for (const entry of replay.entries) {
+            const isInBlock = entry.position < to && entry.position + entry.bytes.length > from
+            if (entry.baseOffset === baseOffset && isInBlock) unwritten.add(entry)
+          }
+        }
       }
       // Mutation test: skip-replay-fsync
       await file.sync()
@@ -169,6 +176,56 @@ export async function replayLog(
     }
     if (isMissing) await disk.syncDirectory(directory)
   }
+  if (unwritten.size > 0) await markPossibleLoss(disk, directory)
+  return [...unwritten]
+}
+
+async function markPossibleLoss(disk: Disk, directory: string): Promise<void> {
+  disk.open(`${directory}/${TRUNCATION_MARKER}`, 'write').close()
+  await disk.syncDirectory(directory)
+}
+
+/**
+ * A file system has to read a block before it overwrites a part of it. The blocks for which that
+ * fails are left to log recovery and repair. Returns the ranges of positions that were not written.
+ */
+async function rewriteAround(
+  deps: RewriteDeps,
+  file: DiskFile,
+  bytes: Buffer,
+  position: number,
+): Promise<[number, number][]> {
+  const isDeviceError = (error: unknown) => error instanceof StorageError && error.code === 'EIO'
+  try {
+    await rewrite(deps, file, bytes, position)
+    return []
+  } catch (error) {
+    if (!isDeviceError(error)) throw error
+  }
+  const skipped: [number, number][] = []
+  for (const [at, length] of blocksOf(bytes.length, position)) {
+    const from = position + at
+    const write = () => rewrite(deps, file, bytes.subarray(at, at + length), from)
+    try {
+      await write()
+    } catch (error) {
+      if (!isDeviceError(error) || isBlockReadable(file, from)) throw error
+      // The file's last block can be replaced if the journal has all its bytes.
+      if (from % BLOCK_BYTES === 0 && from < file.size() && file.size() <= from + length) {
+        await file.truncate(from)
+        await write()
+      } else skipped.push([from, from + length])
+    }
+  }
+  return skipped
+}
+
+function isBlockReadable(file: DiskFile, position: number): boolean {
+  let isReadable = true
+  readAround(file, Buffer.alloc(BLOCK_BYTES), position - (position % BLOCK_BYTES), () => {
+    isReadable = false
+  })
+  return isReadable
 }
 
 /**

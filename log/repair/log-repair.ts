@@ -3,8 +3,10 @@
  * continues to serve reads and appends (docs/internals/decisions/0017).
  */
 
+import { parentOf } from '../../base/directories.ts'
 import { isShortage } from '../../base/errors.ts'
 import { Lock } from '../concurrency.ts'
+import { LAST_RUN, PARTITION_METADATA, renderTopicId } from '../files/checkpoints.ts'
 import { placeholder } from '../recovery/missing-segments.ts'
 import { discardSalvage, readSalvage } from '../recovery/salvage.ts'
 import type { CorruptRange, SalvagedPiece, Verification } from '../segment/corrupt-ranges.ts'
@@ -29,6 +31,8 @@ export interface RepairOptions {
   readonly donors: readonly Donor[]
   /** Ranges that may be dropped if no donor has them, as requested with `skip-corrupt`. */
   readonly skippable: readonly CorruptRange[]
+  /** Allows the repair to create the log's directory again if it was removed. */
+  readonly topicId?: string
 }
 
 export interface RepairResult {
@@ -76,6 +80,7 @@ export class LogRepair {
   async #run(options: RepairOptions): Promise<RepairResult> {
     const state = this.#state
     const result: RepairResult = { replacedSegments: 0, incompatibleFrom: undefined }
+    if (options.topicId !== undefined) await this.#restoreDirectory(options.topicId)
     // Verify all segments first. Other replicas cannot repair their logs from this one until it
     // knows its own corrupt ranges.
     for (const segment of state.integrity.damagedSegments) await this.#verified(segment)
@@ -158,6 +163,18 @@ export class LogRepair {
   /** Verifies the segments that are due. Rejects with StorageError. */
   scrub(pace: ScrubPace): Promise<void> {
     return scrubSegments(this.#state, pace)
+  }
+
+  /** Does nothing if the whole log directory is gone, because the node could not start from it. */
+  async #restoreDirectory(topicId: string): Promise<void> {
+    const { deps, directory } = this.#state
+    const { disk } = deps
+    const parent = parentOf(directory)
+    const path = `${directory}/${PARTITION_METADATA}`
+    if (this.#work.isClosed || disk.exists(path) || !disk.exists(`${parent}/${LAST_RUN}`)) return
+    disk.makeDirectory(directory)
+    await disk.syncDirectory(parent)
+    if (!this.#work.isClosed) await disk.replaceFile(path, Buffer.from(renderTopicId(topicId)))
   }
 
   async #verified(segment: Segment): Promise<Verification | undefined> {

@@ -83,7 +83,8 @@ export class RangeRepair {
     // as long as the leader has a corrupt range.
     const nodeIds = [...new Set([...replicas, ...(this.#deps.brokerIds?.() ?? [])])]
     nodeIds.sort((a, b) => Number(isr.includes(b)) - Number(isr.includes(a)))
-    const options = { donors: donorsOf(owner, this.#deps, nodeIds), skippable: this.skippable }
+    const donors = donorsOf(owner, this.#deps, nodeIds)
+    const options = { donors, skippable: this.skippable, topicId: owner.topicId }
     const { replacedSegments, incompatibleFrom } = await log.repair.run(options)
     this.#deps.probe.repairs += replacedSegments
     if (replacedSegments > 0) this.#onRepaired()

@@ -220,6 +220,48 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
     story(`the only replica saves an open file that ${how}`, [1], play, settings)
   }
 
+  const journaled = { 'log.journal.enable': 'true' }
+  for (const offset of [11]) {
+    const play = async (topic: CorruptedTopic, all: Operated) => {
+      await topic.configure({ 'segment.ms': '3600000' })
+      await topic.write(10)
+      // The journal's entries then begin in the middle of a block.
+      await topic.stop(ALL, 'clean')
+      await all.start(...ALL)
+      await topic.write(20)
+      await topic.stop(ALL, 'kill')
+      topic.breakBlock(1, offset)
+      topic.breakBlock(2, 29)
+      await all.start(...ALL)
+      await topic.write(1)
+      await topic.repaired()
+      for (const id of ALL) assert.ok(topic.replica(id) !== undefined)
+      assert.deepEqual(await topic.read(), topic.values)
+    }
+    story(`the journal is replayed around an unreadable batch ${offset}`, ALL, play, journaled)
+  }
+
+  for (const replicas of [[1], ALL]) {
+    const name = `one of ${replicas.length} replicas restores its removed directory`
+    story(name, replicas, async (topic, all) => {
+      const { disk } = all.node(1).host
+      const directory = `${DATA_DIRECTORY}/t-0`
+      await topic.write(5)
+      await all.cluster.sim.runFor(15_000)
+      const topicId = disk.peek(`${directory}/partition.metadata`)
+      disk.replace(directory, undefined)
+      await all.until('it is saved', () => topic.events(1, 'log.segment_rewritten').length > 0)
+      await topic.write(20)
+      await topic.repaired()
+      all.kill(1)
+      disk.powerLoss()
+      await all.start(1)
+      await topic.write(1)
+      assert.deepEqual(await topic.read(), topic.values)
+      assert.deepEqual(disk.peek(`${directory}/partition.metadata`), topicId)
+    })
+  }
+
   story(
     'a leader that cannot open a segment hands over, and reports it',
     ALL,
