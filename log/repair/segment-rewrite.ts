@@ -312,7 +312,9 @@ export class SegmentRewrite {
     }
     for (let at = 0; at < batches.length; at += batchSizeAt(batches, at)) {
       const fits = lastOffsetAt(batches, at) - target.baseOffset <= RELATIVE_OFFSET_MAX
-      if (!fits) throw new HoleTooWide(baseOffsetAt(batches, at))
+      // The first part must fit the index too, or skipping it would split it again and again.
+      const limit = target.baseOffset + RELATIVE_OFFSET_MAX + 1
+      if (!fits) throw new HoleTooWide(Math.min(baseOffsetAt(batches, at), limit))
     }
     if (baseOffsetAt(batches, 0) > this.#endOffset) target.segment.hasGaps = true
     target.append(batches, 0, batches.length)

@@ -108,6 +108,26 @@ class Site {
 }
 
 describe('chaos-tests/sim: gaps between offsets that exceed an index', () => {
+  it('are skipped in a few steps if no replica has them', async () => {
+    const scenario = async (all: Operated) => {
+      await new Site(all, new SimRandom(1)).prepare()
+      await all.cluster.sim.runFor(6000)
+      all.kill(4)
+      const closed = segmentsOf(all.node(4).host.disk, TOPIC, 0).slice(1, -1)
+      await all.onDisk(4, async (disk) => {
+        for (const path of closed) await disk.remove(path)
+      })
+      await all.start(4)
+      await all.cluster.sim.runFor(1000)
+      const { integrity, repair, logEndOffset } = all.node(4).running!.store.get(TOPIC, 0)!
+      assert.ok(integrity.holes.some((hole) => hole.toOffset - hole.fromOffset > 2 ** 31))
+      const skippable = [{ fromOffset: 0, toOffset: logEndOffset }]
+      for (let step = 0; step < 40; step++) await all.ask(repair.run({ donors: [], skippable }))
+      assert.deepEqual(integrity.holes, [])
+    }
+    await Operated.play('skipped gaps', scenario, { settingsOf: () => SETTINGS })
+  })
+
   for (let seed = 1; seed <= SEEDS; seed++) {
     it(`are replicated, recovered, compacted and repaired (seed ${seed})`, async () => {
       const random = new SimRandom(seed)
