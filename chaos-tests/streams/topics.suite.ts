@@ -16,6 +16,19 @@ const upTo = (count: number) => Array.from({ length: count }, (_, i) => i)
 const rowsOf = (count: number) => upTo(count).map((id) => ({ key: `u${id}`, value: id }))
 const crc32Of = (key: string) => gzipSync(key).subarray(-8).readUInt32LE()
 
+/** Grows `orders` to five partitions, and writes 20 rows across them. */
+async function growAndWrite(site: Site): Promise<void> {
+  const topics = [{ name: 'orders', count: 5, assignments: null }]
+  const body = { topics, timeoutMs: 5000, validateOnly: false }
+  await site.all.ask(site.client.request(1, createPartitions, body))
+  await site.runFor(1000)
+  await site.all.ask(site.client.refresh('orders'))
+  await site.write(
+    'orders',
+    rowsOf(20).map((row) => ({ ...row, partition: row.value % 5 })),
+  )
+}
+
 const enriching = app('enriching', (t) => {
   const people = t.table('people', users)
   const byUser = t.stream(orders).keyBy('by-user', (id) => `u${id}`, string)
@@ -140,15 +153,7 @@ describe('an application', () => {
     await Site.play('added', async (site) => {
       await create(site, 2)
       await site.start('a', () => copying)
-      const topics = [{ name: 'orders', count: 5, assignments: null }]
-      const body = { topics, timeoutMs: 5000, validateOnly: false }
-      await site.all.ask(site.client.request(1, createPartitions, body))
-      await site.runFor(1000)
-      await site.all.ask(site.client.refresh('orders'))
-      await site.write(
-        'orders',
-        rowsOf(20).map((row) => ({ ...row, partition: row.value % 5 })),
-      )
+      await growAndWrite(site)
       await assertFound(site, 20)
     })
   })
@@ -160,15 +165,7 @@ describe('an application', () => {
       await site.write('orders', rowsOf(5))
       await site.start('a', () => latest)
       await site.stop('a')
-      const topics = [{ name: 'orders', count: 5, assignments: null }]
-      const body = { topics, timeoutMs: 5000, validateOnly: false }
-      await site.all.ask(site.client.request(1, createPartitions, body))
-      await site.runFor(1000)
-      await site.all.ask(site.client.refresh('orders'))
-      await site.write(
-        'orders',
-        rowsOf(20).map((row) => ({ ...row, partition: row.value % 5 })),
-      )
+      await growAndWrite(site)
       await site.start('a', () => latest)
       await assertFound(site, 20)
     })
