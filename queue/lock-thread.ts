@@ -8,7 +8,8 @@ const EXTEND_EVERY_MS = 300
 /** A process is stuck after this many lock durations without an event loop turn or a job's end. */
 const STUCK_LOCKS = 10
 
-interface Kept {
+/** A worker whose locks are extended, with the connections for that. */
+interface Extender {
   readonly holder: LockHolder
   cluster?: Cluster
   /** The nodes that have yet to respond. */
@@ -16,7 +17,7 @@ interface Kept {
 }
 
 const counters: Int32Array = workerData
-const kept = new Map<string, Kept>()
+const kept = new Map<string, Extender>()
 const loadClient = () =>
   Promise.all([
     import('../client/options/access.ts'),
@@ -28,7 +29,7 @@ let client: ReturnType<typeof loadClient> | undefined
 const ANY_NODE = -1
 
 /** Failures are ignored, because the next round tries again and the worker reports lost locks. */
-async function extend(one: Kept): Promise<void> {
+async function extend(one: Extender): Promise<void> {
   client ??= loadClient()
   const [{ clusterOf }, { shareAcknowledge }] = await client
   const { access, topic, groupId, memberId } = one.holder

@@ -15,9 +15,7 @@ export interface FetcherOptions {
   readonly prepare: (fetched: readonly TopicPartition[]) => Promise<void> | undefined
 }
 
-/**
- * Kept short, because a partition that has room again must wait for its broker's next fetch.
- */
+/** Kept short, because a partition that has room again must wait for its broker's next fetch. */
 const POLL_MS = 50
 const PARTITION_BYTES = 512 * 1024
 /**

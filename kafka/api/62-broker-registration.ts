@@ -34,7 +34,7 @@ const request = struct({
   isMigratingZkBroker: bool({ since: 1 }),
   logDirs: array(uuid(), { since: 2, ignorable: true }),
   previousBrokerEpoch: int64({ since: 3, default: -1, ignorable: true }),
-  /** Whether the broker reports its missing replicas (`ReplicaReport`) before it is unfenced. */
+  /** Always true. It tells a 0.1.0 controller that the broker will report its missing replicas. */
   reportsReplicas: bool({ tag: REPORTS_REPLICAS_TAG, ignorable: true }),
 })
 

@@ -58,15 +58,17 @@ export class Restores {
         result: undefined,
       }),
     )
+    const topicIds: string[] = []
     const create = async (topic: SavedTopic) => {
       const rejection = await decide((view) => decideRestoreTopic(view, this.#deps, backup, topic))
       const { id, partitions } = member.quorum.image.topics.get(topic.name) ?? {}
-      if (partitions?.[0]?.restore?.backupId === backup.backupId) return void topicIds.push(id!)
-      const message = `Cannot create topic ${topic.name}: ${rejection?.message ?? 'it is gone'}`
-      throw new Unavailable(POLICY_VIOLATION, message)
+      if (partitions?.[0]?.restore?.backupId !== backup.backupId) {
+        const message = `Cannot create topic ${topic.name}: ${rejection?.message ?? 'it is gone'}`
+        throw new Unavailable(POLICY_VIOLATION, message)
+      }
+      topicIds.push(id!)
     }
-    const topicIds: string[] = []
-    // Topics are created together, so that a waiting client has no time to create one itself.
+    // Creating the topics together leaves a waiting client little time to create one itself.
     const slots = new Slots(TOPICS_PER_BATCH)
     await allOf(topics.map((topic) => slots.run(() => create(topic))))
     while (!(await this.#follow(job, topicIds))) await job.sleep(POLL_MS)

@@ -215,7 +215,7 @@ export class Mesh {
     this.#cleanups.push(() => discovery.close())
   }
 
-  /** Only its registration shows that a node is older than 0.1.0, because its hello is the same. */
+  /** Some versions before 0.1.0 pass the handshake, so their registration has to identify them. */
   #warnIfTooOld(image: MetadataImage, nodeId: number): void {
     const broker = image.brokers.get(nodeId)
     if (broker === undefined || !isTooOld(broker)) return
