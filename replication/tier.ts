@@ -23,6 +23,7 @@ export class ReplicaTier {
   readonly #wakeReaders: () => void
   #pointer: TierPointer | undefined
   #restoring: PartitionCopy | undefined
+  #isOutdated = false
   #reader: TierReader | undefined
 
   constructor(replica: Replica, deps: ReplicaDeps, wakeReaders: () => void) {
@@ -42,9 +43,19 @@ export class ReplicaTier {
     return this.#pointer
   }
 
-  /** The backup that is being copied into the partition. Clients are rejected meanwhile. */
+  /** The backup that is being copied into the partition. */
   get restoring(): PartitionCopy | undefined {
     return this.#restoring
+  }
+
+  /** Whether the pointer predates a forced recovery, so that the store may have more records. */
+  get isOutdated(): boolean {
+    return this.#isOutdated
+  }
+
+  /** Whether the store may have records past the log's end. A new leader epoch ends this state. */
+  get rejectsClients(): boolean {
+    return this.#restoring !== undefined || this.#isOutdated
   }
 
   /** The first offset that clients can read. */
@@ -63,10 +74,11 @@ export class ReplicaTier {
   }
 
   /** Applies the metadata. It must precede any change of role from the same image. */
-  update(pointer: TierPointer | undefined, restoring?: PartitionCopy): void {
+  update(pointer: TierPointer | undefined, recoveryId: string, restoring?: PartitionCopy): void {
     if (pointer?.recoveryId !== this.#pointer?.recoveryId) this.close()
     this.#pointer = pointer
     this.#restoring = restoring
+    this.#isOutdated = pointer !== undefined && pointer.recoveryId !== recoveryId
   }
 
   /** Whether clients read `offset` from the tier. */

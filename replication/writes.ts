@@ -73,8 +73,7 @@ export class ReplicaWrites {
   }
 
   #replicaError(acks: number): number {
-    const isRestoring = this.#replica.tier.restoring !== undefined
-    return isRestoring ? NOT_LEADER_OR_FOLLOWER : this.#leaderError(acks)
+    return this.#replica.tier.rejectsClients ? NOT_LEADER_OR_FOLLOWER : this.#leaderError(acks)
   }
 
   #leaderError(acks: number): number {

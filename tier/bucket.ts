@@ -18,6 +18,8 @@ import { type StoreOperation, TierProbe } from './probe.ts'
 
 const ATTEMPTS = 4
 const BACKOFF_MS = 100
+/** A changed rate limit applies to waiting transfers within this time. */
+const PACE_MS_MAX = 1000
 /** The limit on the JSON of cached documents. Parsed, they take about twice as much. */
 const DOCUMENT_BYTES_MAX = 8 * 1024 * 1024
 
@@ -54,7 +56,11 @@ export class Bucket {
   readonly #documents = new Map<string, CachedDocument>()
   #documentBytes = 0
   readonly #sleepers = new Map<Timer, () => void>()
-  readonly #freeAtMs = { copy: 0, fetch: 0 }
+  /** The bytes that callers have asked for, and those that the rate limit has paid for. */
+  readonly #paces = {
+    copy: { askedBytes: 0, paidBytes: 0, atMs: 0 },
+    fetch: { askedBytes: 0, paidBytes: 0, atMs: 0 },
+  }
   #isClosed = false
 
   constructor(deps: BucketDeps) {
@@ -191,10 +197,20 @@ export class Bucket {
 
   /** Waits until the rate limit allows the transfer of more records. */
   async pace(direction: 'copy' | 'fetch', sizeBytes: number): Promise<void> {
-    const nowMs = this.#deps.clock.monotonicMs()
-    const startMs = Math.max(nowMs, this.#freeAtMs[direction])
-    this.#freeAtMs[direction] = startMs + (1000 * sizeBytes) / this.#deps.rateOf(direction)
-    if (startMs - nowMs >= 1) await this.sleep(startMs - nowMs)
+    const pace = this.#paces[direction]
+    const msUntilPaid = (bytes: number) => {
+      const nowMs = this.#deps.clock.monotonicMs()
+      const bytesPerMs = this.#deps.rateOf(direction) / 1000
+      pace.paidBytes = Math.min(pace.askedBytes, pace.paidBytes + bytesPerMs * (nowMs - pace.atMs))
+      pace.atMs = nowMs
+      return (bytes - pace.paidBytes) / bytesPerMs
+    }
+    const aheadBytes = pace.askedBytes
+    let waitMs = msUntilPaid(aheadBytes)
+    pace.askedBytes += sizeBytes
+    for (; waitMs >= 1 && !this.#isClosed; waitMs = msUntilPaid(aheadBytes)) {
+      await this.sleep(Math.min(waitMs, PACE_MS_MAX))
+    }
   }
 
   /** Resolves after `delayMs`, or earlier if the bucket is closed. */

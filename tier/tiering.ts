@@ -7,9 +7,9 @@
  */
 import type { Clock } from '../base/clock.ts'
 import { isDamage } from '../base/object-store.ts'
-import { Lock } from '../log/concurrency.ts'
+import { Lock, type Slots } from '../log/concurrency.ts'
 import { isExpired, type RetentionHold, releasedCount } from '../log/retention.ts'
-import { earliestOffsetOf } from './agreement.ts'
+import { continues, earliestOffsetOf } from './agreement.ts'
 import {
   type Extent,
   emptyRange,
@@ -29,6 +29,7 @@ import {
   Superseded,
   type Term,
   uploadObject,
+  uploadObjectAgain,
 } from './upload.ts'
 
 export interface TierChange {
@@ -48,6 +49,8 @@ export interface TieredTerm extends Term {
 
 export interface TieringDeps extends Pick<TierAccess, 'clusterId' | 'bucket'> {
   readonly clock: Clock
+  /** Limits the objects that the node builds at the same time. */
+  readonly uploads: Slots
   /** The ID of the cluster's last forced recovery, or ''. */
   recoveryId(): string
   /** The time for retention, or undefined while the nodes do not agree on it. */
@@ -104,21 +107,24 @@ export class Tiering {
     term.deleteLocally(Math.max(term.pointer()?.earliestOffset ?? 0, ...holeEnds))
   }
 
-  #earliestWithoutStore({ range }: TierPointer): number {
+  #earliestWithoutStore({ range, earliestOffset }: TierPointer): number {
     const { log } = this.term
     const nowMs = this.#deps.expiryTimeMs()
     const heldOffset = this.#hold?.offset ?? Number.POSITIVE_INFINITY
     if (!this.#isHeld(range)) this.#hold?.onHeld(0)
-    if (range.manifest === '') {
+    let localOffset = 0
+    // If the local log has every record, its segments show what has expired.
+    if (range.manifest === '' || log.logStartOffset <= earliestOffset) {
       const expired = nowMs === undefined ? 0 : log.upkeep.expiredOffset(nowMs, 'total')
       const released = Math.min(expired, heldOffset)
-      return Math.min(Math.max(released, log.logStartOffset), this.term.highWatermark())
+      localOffset = Math.min(Math.max(released, log.logStartOffset), this.term.highWatermark())
     }
+    if (range.manifest === '') return localOffset
     const expires = this.#retention(range)
     const released = [range, range.oldest].find(
       (one) => one.endOffset <= heldOffset && expires(one),
     )
-    return released?.endOffset ?? 0
+    return Math.max(localOffset, released?.endOffset ?? 0)
   }
 
   /**
@@ -238,6 +244,26 @@ export class Tiering {
     return uploadObject(this.#deps.bucket, { term, directory, writer, fromOffset, upTo, nowMs })
   }
 
+  /**
+   * Writes the wanted objects again if the local log still has their records. They keep their
+   * names, so this also repairs the backups that share them.
+   */
+  async uploadAgain(
+    isWanted: (extent: Extent) => boolean,
+    onUploaded?: (sizeBytes: number) => void,
+  ): Promise<void> {
+    const { term } = this
+    const { bucket, checkMarker, uploads } = this.#deps
+    const directory = this.#directory
+    const stored = new StoredLog(bucket, directory, term.pointer()?.range.manifest ?? '')
+    const isLocal = (one: Extent) => one.endOffset > term.log.logStartOffset && isWanted(one)
+    for await (const span of stored.objects(isLocal)) {
+      await checkMarker()
+      const isUploaded = await uploads.run(() => uploadObjectAgain(bucket, term, directory, span))
+      if (isUploaded) onUploaded?.(span.sizeBytes)
+    }
+  }
+
   #writer({ version, recoveryId }: TierPointer): Writer {
     return { leaderEpoch: this.term.leaderEpoch, version, history: historyOf(recoveryId) }
   }
@@ -269,7 +295,10 @@ export class Tiering {
       const stored = new StoredLog(bucket, this.#directory, name)
       try {
         if (!(await stored.names()).every((one) => present.has(one))) continue
-        range = await stored.range()
+        const found = await stored.range()
+        // A partition without a pointer has been open, and must keep what it has acknowledged.
+        if (pointer === undefined && !continues(this.term.log, found)) continue
+        range = found
         break
       } catch (error) {
         if (!isDamage(error)) throw error

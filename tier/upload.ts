@@ -14,7 +14,14 @@ import {
 } from '../wire/batch/batch-layout.ts'
 import { NONE, OFFSET_OUT_OF_RANGE } from '../wire/errors.ts'
 import type { Bucket } from './bucket.ts'
-import { type BlockEntry, extentOf, newName, type ObjectIndex, type Writer } from './format.ts'
+import {
+  type BlockEntry,
+  extentOf,
+  newName,
+  type ObjectIndex,
+  type Span,
+  type Writer,
+} from './format.ts'
 import { type NewObject, StoredLog } from './stored-log.ts'
 
 export const OBJECT_BYTES = 16 * 1024 * 1024
@@ -65,24 +72,51 @@ export function localBytesFrom(log: PartitionLog, offset: number): number {
  */
 export async function uploadObject(bucket: Bucket, upload: Upload): Promise<NewObject | undefined> {
   const { term, directory, writer, nowMs } = upload
-  const { bytes, blocks, epochs } = await readObject(upload)
-  if (blocks.length === 0) return undefined
-  const extent = extentOf(blocks)
-  const ranges = term.log.abortedRanges(extent.startOffset, extent.endOffset)
+  const object = await readObject(upload)
+  if (object.blocks.length === 0) return undefined
+  const extent = extentOf(object.blocks)
+  const name = newName(extent.startOffset, writer, bucket.random)
+  await putObject(bucket, { term, directory, name }, object)
+  const maxTimestampMs = extent.maxTimestampMs < 0 ? nowMs : extent.maxTimestampMs
+  return { span: { name, ...extent, maxTimestampMs }, epochs: object.epochs }
+}
+
+/**
+ * Writes an object of the tier again, under its name. Returns false if the log does not have all of
+ * its batches. They are the same on every leader, because a leader's log continues the tier.
+ */
+export async function uploadObjectAgain(bucket: Bucket, term: Term, directory: string, span: Span) {
+  const { name, startOffset: fromOffset, endOffset: upTo } = span
+  if (name === '' || fromOffset < term.log.logStartOffset) return false
+  const object = await readObject({ term, fromOffset, upTo })
+  // The transaction index forgets the records that were deleted meanwhile.
+  if (object.bytes.length !== span.sizeBytes || fromOffset < term.log.logStartOffset) return false
+  await putObject(bucket, { term, directory, name }, object)
+  return true
+}
+
+async function putObject(
+  bucket: Bucket,
+  { term, directory, name }: Pick<Upload, 'term' | 'directory'> & { readonly name: string },
+  { bytes, blocks }: { readonly bytes: Buffer; readonly blocks: BlockEntry[] },
+): Promise<void> {
+  const { startOffset, endOffset } = extentOf(blocks)
+  const ranges = term.log.abortedRanges(startOffset, endOffset)
   const aborted = ranges.map(({ lastStableOffset: _, ...transaction }) => transaction)
   const index: ObjectIndex = { blocks, aborted }
-  const name = newName(extent.startOffset, writer, bucket.random)
   await bucket.pace('copy', bytes.length)
   checkCurrent(term)
   await bucket.put(`${directory}${name}.log`, bytes)
   // This proves that the node may read the object, and that it has its full length.
   await new StoredLog(bucket, directory, '').read({ name }, blocks.at(-1)!)
   await bucket.putDocument(`${directory}${name}.meta`, index)
-  const maxTimestampMs = extent.maxTimestampMs < 0 ? nowMs : extent.maxTimestampMs
-  return { span: { name, ...extent, maxTimestampMs }, epochs }
 }
 
-async function readObject({ term, fromOffset, upTo }: Upload) {
+async function readObject({
+  term,
+  fromOffset,
+  upTo,
+}: Pick<Upload, 'term' | 'fromOffset' | 'upTo'>) {
   const { log } = term
   const blocks: BlockEntry[] = []
   const epochs: EpochStart[] = []

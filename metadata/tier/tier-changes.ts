@@ -96,9 +96,8 @@ export function decideTierChange(
   const emptied = isEmptied && { version: nextOffset, range: emptyRange(earliestOffset) }
   const pointer: TierPointer = { ...base, earliestOffset, ...emptied }
   const records: MetadataRecord[] = [{ type: 'TierRecord', topicId, partitionId, ...pointer }]
-  // The leader's log may not continue a manifest that it has adopted after a forced recovery.
-  const isAdopted = pointer.recoveryId !== (old?.recoveryId ?? '')
-  if (isAdopted && pointer.range.manifest !== (old?.range.manifest ?? '')) {
+  // After a forced recovery, the leader compares its log with the adopted manifest before it opens.
+  if (old !== undefined && pointer.recoveryId !== old.recoveryId) {
     records.push(newEpoch(topicId, partition))
   }
   return { records, result: NONE }

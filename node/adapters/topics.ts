@@ -162,7 +162,7 @@ export class NodeTopics implements TopicsPort {
     }
     const partition = this.#partitions.find(name, partitionIndex)
     if (partition?.isLeader !== true) return rejected(NOT_LEADER_OR_FOLLOWER)
-    if (partition.tier.restoring !== undefined) return rejected(NOT_LEADER_OR_FOLLOWER)
+    if (partition.tier.rejectsClients) return rejected(NOT_LEADER_OR_FOLLOWER)
     if (partition.state === 'failed') return rejected(KAFKA_STORAGE_ERROR)
     if (!partition.log.config.isDeleted) return rejected(POLICY_VIOLATION)
     const offset = requested === HIGH_WATERMARK ? partition.highWatermark : requested

@@ -40,6 +40,8 @@ export interface CopyRequest {
   readonly backupId: string
   /** The backup whose copies are extended, or null. */
   readonly previousId: string | null
+  /** Whether the local records that a tier already has are uploaded again. */
+  readonly isFull: boolean
   /** Whether a copy may lack records that were deleted after the cut. */
   readonly isLenient: boolean
 }

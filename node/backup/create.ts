@@ -37,6 +37,7 @@ const BACKOFF_MS = 100
 const BACKOFF_MS_MAX = 10_000
 const POLL_MS = 50
 const TRANSACTIONS_MAX = 1000
+const WARNINGS_MAX = 100
 
 /** Rejects with an error that `failureOf` knows. */
 export async function createBackup(
@@ -54,7 +55,7 @@ export async function createBackup(
     const cutId = `${backupId}.${attempt}`
     const isLenient = attempt > STRICT_ATTEMPTS
     try {
-      const request = { cutId, backupId, previousId: previous?.id ?? null, isLenient }
+      const request = { cutId, backupId, previousId: previous?.id ?? null, isFull, isLenient }
       const { image, reports } = await takeCut(deps, job, request)
       const catalog = catalogOf(image, reports)
       const { topics, warnings } = catalog
@@ -142,7 +143,7 @@ function catalogOf(image: MetadataImage, reports: NodeReport[]): Catalog {
   const offsets = byTopic(reports.flatMap((report) => report.offsets))
   const shares = byTopic(reports.flatMap((report) => report.shares))
   const topics: SavedTopic[] = []
-  const warnings: string[] = []
+  const warnings = reports.flatMap((report) => report.warnings).slice(0, WARNINGS_MAX)
   for (const topic of image.topics.values()) {
     const { name, id, partitions } = topic
     if (COORDINATOR_TOPICS.includes(name)) continue

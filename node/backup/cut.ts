@@ -54,6 +54,7 @@ export interface NodeReport {
   readonly shares: StoredProgress[]
   readonly openTransactions: { producerId: number; partition: string }[]
   readonly transactionalIds: [producerId: number, transactionalId: string][]
+  readonly warnings: string[]
 }
 
 export const reportKey = (clusterId: string, cutId: string, nodeId: number): string =>
@@ -62,6 +63,7 @@ export const reportKey = (clusterId: string, cutId: string, nodeId: number): str
 interface End {
   readonly key: string
   readonly tiering: Tiering
+  readonly tier: Partition['tier']
   readonly earliestOffset: number
   readonly endOffset: number
   resumeCompaction(): void
@@ -83,7 +85,7 @@ export class Cut {
   #coordinated: (readonly [Partition, number])[] = []
   #report: NodeReport = {
     ...{ partitions: [], offsets: [], shares: [] },
-    ...{ openTransactions: [], transactionalIds: [] },
+    ...{ openTransactions: [], transactionalIds: [], warnings: [] },
   }
   #phase: 'holding' | 'copying' | 'stored' | 'closed' = 'holding'
   #failure: Unavailable | undefined
@@ -145,13 +147,13 @@ export class Cut {
     for (const partition of this.#deps.partitions.all()) {
       const { topic, topicId, index, log, highWatermark: endOffset } = partition
       if (!isCurrentLeader(partition) || COORDINATOR_TOPICS.includes(topic)) continue
-      if (partition.tier.restoring !== undefined) continue
+      if (partition.tier.rejectsClients) continue
       const tiering = this.#deps.tier.ledOf(partition)?.tiering
       if (tiering === undefined) continue
       const key = partitionKey(topicId, index)
-      const { earliestOffset } = partition
+      const { earliestOffset, tier } = partition
       const resumeCompaction = log.upkeep.pauseCompaction()
-      this.#ends.push({ key, tiering, earliestOffset, endOffset, resumeCompaction })
+      this.#ends.push({ key, tiering, tier, earliestOffset, endOffset, resumeCompaction })
       this.#covered.push(key)
       const producers = partition.lastStableOffset < endOffset ? log.producers.describe() : []
       for (const { producerId, currentTransactionStartOffset: offset } of producers) {
@@ -207,7 +209,8 @@ export class Cut {
     // Compaction waits for the copy, so compacted partitions go first.
     const rank = (end: End) => Number(!end.tiering.term.log.config.isCompacted)
     const ends = this.#ends.toSorted((one, other) => rank(one) - rank(other))
-    for (const end of ends) this.#progress.totalBytes += pendingBytes(end, ranges.get(end.key))
+    for (const end of ends)
+      this.#progress.totalBytes += pendingBytes(end, ranges.get(end.key), request.isFull)
     const slots = new Slots(CONCURRENT_COPIES)
     // The other copies continue after a failure, so that the next attempt has less to do.
     await allOf(ends.map((end) => slots.run(() => this.#copyOne(end, request, ranges))))
@@ -228,25 +231,36 @@ export class Cut {
     }
   }
 
-  async #copyOne(end: End, { isLenient }: CopyRequest, ranges: Stored['ranges']): Promise<void> {
+  async #copyOne(
+    end: End,
+    { isFull, isLenient }: CopyRequest,
+    ranges: Stored['ranges'],
+  ): Promise<void> {
     const { clusterId, bucket, uploads, clock } = this.#deps.tier
     const { key, tiering } = end
+    const { topic, index } = tiering.term
+    const onProgress = (sizeBytes: number) => {
+      this.#progress.doneBytes += sizeBytes
+      if (this.#phase !== 'copying') throw new Superseded('the backup was abandoned')
+    }
     try {
+      if (isFull) await tiering.uploadAgain(() => true, onProgress)
       const copy = await copyPartition({
         ...{ ...end, clusterId, bucket, uploads, previous: ranges.get(key), nowMs: clock.nowMs() },
         onStored: (range) => ranges.set(key, range),
-        onProgress: (sizeBytes) => {
-          this.#progress.doneBytes += sizeBytes
-          if (this.#phase !== 'copying') throw new Superseded('the backup was abandoned')
-        },
+        onProgress,
       })
       // A group's saved position may still need those records.
       if (copy.earliestOffset > end.earliestOffset && !isLenient) {
         throw new Superseded('records were deleted during the copy')
       }
       this.#report.partitions.push([key, { copy, own: ranges.get(key)! }])
+      const { reader } = end.tier
+      for (const { offset } of reader?.damages ?? []) await reader!.scrub(offset)
+      for (const { message } of reader?.damages ?? []) {
+        this.#report.warnings.push(`Partition ${topic}-${index} cannot be restored: ${message}`)
+      }
     } catch (error) {
-      const { topic, index } = tiering.term
       throw failed(`Cannot copy partition ${topic}-${index}: ${failureOf(error).message}`)
     } finally {
       end.resumeCompaction()
@@ -258,10 +272,11 @@ export class Cut {
 const isCurrentLeader = (partition: Partition): boolean =>
   partition.state === 'leading' && partition.lease.isHeld && partition.reads.isWatermarkKnown
 
-function pendingBytes(end: End, previous: StoredRange | undefined): number {
+function pendingBytes(end: End, previous: StoredRange | undefined, isFull: boolean): number {
   const { term } = end.tiering
   if (!term.isCurrent()) return 0
-  const base = term.pointer()?.range ?? (canExtend({ ...end, previous }) ? previous : undefined)
+  const tiered = isFull ? undefined : term.pointer()?.range
+  const base = tiered ?? (canExtend({ ...end, previous }) ? previous : undefined)
   const from = (offset: number) => localBytesFrom(term.log, offset)
   return Math.max(0, from(base?.endOffset ?? 0) - from(end.endOffset))
 }

@@ -95,6 +95,13 @@ export async function prepareRestore(
   const view = { image, settings: member.settings(), nextOffset: image.offset + 1 }
   const warnings = isWhole ? [...catalog.warnings] : []
   if (others.some(({ clusterId }) => clusterId !== backup.clusterId) && begunId !== backup.id) {
+    // A new cluster may have backed up the topics that clients created before the restore.
+    if (isWhole && backup.clusterId === deps.tier.clusterId) {
+      throw conflict(
+        'The store has backups of this cluster and of others. Pass the ID of the one to restore; ' +
+          '`odradek backup list` shows them',
+      )
+    }
     warnings.push('The store also has backups of other clusters; `odradek backup list` shows them')
   }
   const planned = topics.map((topic): RestoredTopic => {

@@ -109,7 +109,7 @@ export class HealthMonitor {
     yield* this.#shortages.symptoms()
     yield* metadataSymptoms(nodeId, member.quorum)
     yield* replicaSymptoms({ nodeId, store, partitions, coordinators })
-    const open = [...partitions.all()].filter(({ tier }) => tier.restoring === undefined)
+    const open = [...partitions.all()].filter(({ tier }) => !tier.rejectsClients)
     yield* this.openTransactions.symptoms(open)
     yield* this.tier.symptoms(partitions.all())
   }

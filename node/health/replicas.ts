@@ -35,8 +35,8 @@ export function* replicaSymptoms(sources: ReplicaSources): Generator<Symptom> {
         continue
       }
       if (doubts.length > 0) yield* inDoubt(replica, doubts)
-      // A partition rejects clients until it is restored, and has a finding of its own for that.
-      if (leader !== nodeId || replica.tier.restoring !== undefined) continue
+      // A partition that waits for the store has a finding of its own.
+      if (leader !== nodeId || replica.tier.rejectsClients) continue
       const blocked = blockedWrites(replica)
       if (blocked !== undefined) yield blocked
       const phase = coordinators.phase(name, index)

@@ -8,6 +8,8 @@ import type { Symptom } from './findings.ts'
 
 /** Retries hide a short failure from clients. */
 const STORE_GRACE_MS = 10_000
+const AFTER_RECOVERY =
+  'After a forced recovery, tiered partitions reject clients until they have read the store.'
 
 export interface TierHealthDeps {
   readonly nodeId: number
@@ -41,8 +43,10 @@ export class TierHealth {
   *symptoms(partitions: Iterable<Partition>): Generator<Symptom> {
     const { nodeId, clock, tier, appendedBytes } = this.#deps
     let message = tier?.bucket.failure?.message
+    let effect = 'Tiered topics keep all their local records.'
     for (const partition of partitions) {
       if ((partition.log.config.tier ?? partition.tier.restoring) === undefined) continue
+      if (partition.tier.isOutdated) effect = AFTER_RECOVERY
       if (tier === undefined) message = `Topic ${partition.topic} needs the store, but ${NO_STORE}`
       else yield* partitionSymptoms(partition, tier)
     }
@@ -56,10 +60,10 @@ export class TierHealth {
       resource: `node-${nodeId}`,
       graceMs: STORE_GRACE_MS,
       explain: () => ({
-        evidence: `${message}. Tiered topics keep all their local records. ${this.#forecast()}`,
+        evidence: `${message}. ${effect} ${this.#forecast()}`,
         action:
           'Fix the store or its settings; `odradek doctor` tests it. To free disk space ' +
-          'meanwhile, delete records or shorten retention.ms.',
+          'meanwhile, delete records.',
       }),
     }
   }

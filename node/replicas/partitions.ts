@@ -729,7 +729,8 @@ export class Partitions implements DataPort {
   #lead(partition: Partition, image: PartitionImage): void {
     const { leader, leaderEpoch, partitionEpoch, replicas, isr } = image
     const { eligibleLeaderReplicas: eligible, tier, restore } = image
-    partition.tier.update(tier, restore?.stage === 'done' ? undefined : restore?.source)
+    const source = restore?.stage === 'done' ? undefined : restore?.source
+    partition.tier.update(tier, this.image.recoveryId ?? '', source)
     if (leader === this.#deps.nodeId && !this.#mayLead(partition, image)) {
       partition.hold.passOver(leader, leaderEpoch, partition.leaderEpoch)
       return

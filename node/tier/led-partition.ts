@@ -17,14 +17,12 @@ const GROWTH_BYTES = 1024 * 1024
 export interface LedPartitionDeps extends TieringDeps {
   readonly clock: Clock
   readonly logger: Logger
-  /** Limits the objects that the node builds at the same time. */
-  readonly uploads: Slots
   /** Limits the partitions that the node restores at the same time. */
   readonly restores: Slots
   readonly checkIntervalMs: number
 }
 
-type Task = 'retain' | 'upload' | 'restore'
+type Task = 'retain' | 'upload' | 'repair' | 'restore'
 
 /** The errors after which a task is simply tried again. Anything else is a bug. */
 export function isTaskError(error: unknown): error is Error {
@@ -89,6 +87,25 @@ export class LedPartition {
     this.#checked = now
     this.#run('retain', () => this.tiering.retain())
     this.#run('upload', () => this.#upload())
+    this.#run('repair', () => this.#repair())
+  }
+
+  /** Replaces missing and corrupt objects before local retention deletes their records. */
+  async #repair(): Promise<void> {
+    const { bucket, logger } = this.#deps
+    const { topic, index: partition, log } = this.term
+    for (const { offset, message } of this.term.damages()) {
+      if (offset < log.logStartOffset || bucket.failure !== undefined) continue
+      await this.tiering.uploadAgain(
+        ({ startOffset, endOffset }) => startOffset <= offset && offset < endOffset,
+        () =>
+          logger.warn('Uploaded a missing or corrupt object again from the local log', {
+            event: 'tier.object_repaired',
+            ...{ topic, partition, offset, error: message },
+          }),
+      )
+      await this.term.checkTier(offset)
+    }
   }
 
   async #upload(): Promise<void> {

@@ -58,6 +58,16 @@ export class LeaderTerm implements RestoredTerm {
     return this.#partition.tier.pointer
   }
 
+  /** The offsets at which the tier is known to be unreadable. */
+  damages() {
+    return this.#partition.tier.reader?.damages ?? []
+  }
+
+  /** Reads the object that holds `offset`, which updates `damages`. */
+  async checkTier(offset: number): Promise<void> {
+    await this.#partition.tier.reader?.scrub(offset)
+  }
+
   deleteLocally(offset: number): void {
     const target = Math.min(offset, this.highWatermark())
     if (target > this.log.logStartOffset) this.#partition.deletions.deleteBefore(target)

@@ -73,6 +73,40 @@ describe('chaos-tests/sim/scenarios/backup', () => {
       { 'backup.interval.ms': '4000', 'backup.retention.ms': '10000' },
     ))
 
+  it("does not choose a new cluster's own backup over that of the lost cluster", () =>
+    BackedUp.play('own backup', async (one) => {
+      await one.create('plain')
+      await one.wait(one.admin.createBackup())
+      await one.loseEverything()
+      await one.create('plain')
+      await one.wait(one.admin.createBackup())
+      await one.wait(one.admin.deleteTopics(['plain']))
+      await assert.rejects(one.wait(one.admin.restoreBackup()), /Pass the ID/)
+    }))
+
+  it('copies the local records of a tier again, and warns of lost ones', () =>
+    BackedUp.play('full', async (one) => {
+      const retain = (ms: string) =>
+        one.wait(one.admin.alterConfigs({ topic: 'tiered' }, { 'local.retention.ms': ms }))
+      await one.create('tiered')
+      await retain('-2')
+      await one.wait(one.client.send(topicOf('tiered'), { key: 'a', value: 'x' }))
+      const { sizeBytes } = await one.wait(one.admin.createBackup())
+      const [key] = one.keys(/\.log$/)
+      one.bucket.objects.delete(key!)
+      const full = await one.wait(one.admin.createBackup({ full: true }))
+      assert.deepEqual([full.uploadedBytes, full.warnings], [sizeBytes, []])
+      assert.equal((await one.wait(one.admin.verifyBackup())).problemCount, 0)
+      await retain('500')
+      const node = one.all.node(one.all.partition('tiered')!.leader).running!
+      const replica = node.partitions.find('tiered', 0)!
+      await one.all.until('the local log is empty', () => replica.logStartOffset === 1)
+      one.bucket.objects.delete(key!)
+      await one.all.until('the loss is known', () => replica.tier.reader!.damages.length > 0)
+      const { warnings } = await one.wait(one.admin.createBackup())
+      assert.match(warnings.join(), /tiered-0 cannot be restored/)
+    }))
+
   it('names a corrupt summary, instead of silently restoring an older backup', () =>
     BackedUp.play('summary', async (one) => {
       await one.create('plain')

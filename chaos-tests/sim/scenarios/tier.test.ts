@@ -80,6 +80,10 @@ class Tiered {
     this.committed.push(...(await this.all.write(NAME, count)))
   }
 
+  alter(configs: Record<string, string>): Promise<void> {
+    return this.all.ask(this.client.admin.alterConfigs({ topic: NAME }, configs))
+  }
+
   untilOnlyTiered(): Promise<void> {
     return this.all.until('the local log is empty', () => {
       const { replica } = this
@@ -125,7 +129,8 @@ class Tiered {
   }
 
   findings(): string[] {
-    const node = this.all.node(this.replica!.leaderId).running!
+    if (this.replica === undefined) return []
+    const node = this.all.node(this.replica.leaderId).running!
     return node.health.report().findings.map(({ kind, evidence }) => `${kind} ${evidence}`)
   }
 }
@@ -218,6 +223,54 @@ describe('chaos-tests/sim/scenarios/tier', () => {
       assert.deepEqual(tiered.findings(), [])
     }))
 
+  it('uploads a missing object again while its records are local', () =>
+    Tiered.play('repair', async (tiered) => {
+      const { all, bucket } = tiered
+      await tiered.alter({ 'local.retention.ms': '-2' })
+      await tiered.write(10)
+      await all.ask(tiered.client.admin.createBackup())
+      const key = tiered.logKeys[0]!
+      for (const lost of [key, key.replace(/log$/, 'meta')]) {
+        const bytes = bucket.objects.get(lost)
+        bucket.objects.delete(lost)
+        await all.until('the object is back', () => bucket.objects.has(lost))
+        assert.deepEqual(bucket.objects.get(lost), bytes)
+      }
+      await tiered.alter(TIERED)
+      await tiered.expectTiered()
+    }))
+
+  it('applies a shorter retention to local records while the store is down', () =>
+    Tiered.play('outage', async (tiered) => {
+      const { all, bucket } = tiered
+      await tiered.alter({ 'local.retention.ms': '-2', 'segment.ms': '500' })
+      for (let round = 1; round <= 4; round++) {
+        await tiered.write(10)
+        await all.until('it is tiered', () => tiered.logKeys.length === round)
+      }
+      await all.cluster.sim.runFor(100)
+      bucket.outage = 'unavailable'
+      await tiered.alter({ 'retention.bytes': '1' })
+      await all.until('the disk is freed', () => tiered.replica!.logStartOffset === 30)
+    }))
+
+  it('applies a raised rate limit to an upload that is waiting', () =>
+    Tiered.play('rate', async (tiered) => {
+      const { all, client } = tiered
+      const limit = (rate: string) => {
+        const configs = { 'remote.log.manager.copy.max.bytes.per.second': rate }
+        return all.ask(client.admin.alterConfigs({ broker: all.partition(NAME)!.leader }, configs))
+      }
+      await limit('1')
+      await tiered.write(100)
+      await tiered.untilOnlyTiered()
+      await tiered.write(5)
+      await all.cluster.sim.runFor(3000)
+      assert.equal(tiered.logKeys.length, 1)
+      await limit('1000000')
+      await tiered.untilOnlyTiered()
+    }))
+
   it('keeps the tiered records after an unclean election of a replica that lacks them', () =>
     Tiered.play('unclean', async (tiered) => {
       const { all } = tiered
@@ -263,17 +316,15 @@ describe('chaos-tests/sim/scenarios/tier', () => {
 
   it('applies retention.bytes to the tier, and counts a record that is also local once', () =>
     Tiered.play('size', async (tiered) => {
-      const { all, client } = tiered
-      const alter = (configs: Record<string, string>) =>
-        all.ask(client.admin.alterConfigs({ topic: NAME }, configs))
+      const { all } = tiered
       const range = () => all.partition(NAME)!.tier?.range
-      await alter({ 'local.retention.ms': '-2', 'segment.ms': '500' })
+      await tiered.alter({ 'local.retention.ms': '-2', 'segment.ms': '500' })
       for (let round = 1; round <= 4; round++) {
         await tiered.write(10)
         await all.until('the records are tiered', () => range()?.endOffset === 10 * round)
       }
       const { sizeBytes, oldest } = range()!
-      await alter({ 'retention.bytes': String(sizeBytes - oldest.sizeBytes) })
+      await tiered.alter({ 'retention.bytes': String(sizeBytes - oldest.sizeBytes) })
       await all.cluster.sim.runFor(5000)
       assert.equal(await tiered.offsetAt(-2), 10)
       tiered.committed.splice(0, 10)
@@ -321,8 +372,17 @@ describe('chaos-tests/sim/scenarios/tier', () => {
       await tiered.untilOnlyTiered()
       all.wipe(2, 3)
       await all.recover(1, [2, 3])
+      tiered.bucket.outage = 'unavailable'
       await all.start(1)
       await all.start(2, 3)
+      // A record that is acknowledged now must not be truncated when the store is back.
+      const sent = tiered.client.send(history, { value: 'after the recovery' })
+      await all.until('health reports the store', () =>
+        /reject clients/.test(`${tiered.findings()}`),
+      )
+      tiered.bucket.outage = undefined
+      await all.ask(sent)
+      tiered.committed.push('after the recovery')
       await all.until('the pointer is adopted', () => all.partition(NAME)!.tier!.recoveryId !== '')
       await tiered.expectTiered()
     }))
