@@ -1,23 +1,24 @@
 import assert from 'node:assert/strict'
-import { constants, PerformanceObserver } from 'node:perf_hooks'
-import { trackAllocation } from './young.ts'
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+
+/** Streams 1 GB through buffers, of which 8 MB are in use at a time, as replication does. */
+const PROGRAM = `
+  import { trackAllocation } from '${new URL('young.js', import.meta.url).href}'
+  const inFlight = []
+  for (let megabytes = 0; megabytes < 1024; megabytes++) {
+    inFlight[megabytes % 8] = Buffer.allocUnsafeSlow(2 ** 20)
+    trackAllocation(2 ** 20)
+    await new Promise(setImmediate)
+  }
+`
 
 describe('young buffers', () => {
-  it('are freed periodically without a full garbage collection', async () => {
-    const kinds = new Set<unknown>()
-    const seen = new Promise<void>((resolve) => {
-      const observer = new PerformanceObserver((list) => {
-        for (const entry of list.getEntries()) {
-          kinds.add((entry as unknown as { readonly detail: { kind: number } }).detail.kind)
-        }
-        observer.disconnect()
-        resolve()
-      })
-      observer.observe({ entryTypes: ['gc'] })
-    })
-    for (let spent = 0; spent < 64; spent++) trackAllocation(1024 * 1024)
-    await seen
-    assert.ok(kinds.has(constants.NODE_PERFORMANCE_GC_MINOR))
-    assert.ok(!kinds.has(constants.NODE_PERFORMANCE_GC_MAJOR))
+  it('are freed by minor collections, also if several megabytes are in flight', async () => {
+    const flags = ['--trace-gc', '--input-type=module', '--eval', PROGRAM]
+    const { stdout } = await promisify(execFile)(process.execPath, flags)
+    const count = (kind: string) => stdout.split(`ms: ${kind}`).length - 1
+    assert.ok(count('Scavenge') > 20, stdout)
+    assert.ok(count('Mark-Compact') <= 3, stdout)
   })
 })

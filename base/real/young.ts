@@ -12,8 +12,16 @@ type Collect = (options: { readonly type: 'minor' }) => void
 let collect: Collect | undefined
 let spentBytes = 0
 
-/** Small enough to stay below V8's limit, and for the memory to still be in the CPU caches. */
-const SPENT_BYTES = 4 * 1024 * 1024
+/**
+ * Small enough to stay below V8's limit. It exceeds the bytes that replication has in flight,
+ * because a buffer that survives two minor collections is freed only by a full one.
+ */
+const SPENT_BYTES = 12 * 1024 * 1024
+/**
+ * V8 leaves a heap with little garbage only a few megabytes of headroom, and counts young buffers
+ * against it. This is within the range that V8 chooses by itself.
+ */
+const HEAP_GROWTH_PERCENT = 150
 
 /** Reports the allocation of short-lived buffers, and runs a minor collection when one is due. */
 export function trackAllocation(bytes: number): void {
@@ -29,6 +37,7 @@ function collector(): Collect {
   // Helper threads take longer to wake than the work takes, and V8 accounts for the memory that
   // they free too late.
   setFlagsFromString('--no-parallel-scavenge --no-concurrent-array-buffer-sweeping')
+  setFlagsFromString(`--heap-growing-percent=${HEAP_GROWTH_PERCENT}`)
   setFlagsFromString('--expose-gc')
   const found: unknown = runInNewContext('globalThis.gc')
   setFlagsFromString('--no-expose-gc') // do not expose it to other contexts

@@ -7,6 +7,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
+import { trackAllocation } from '../../base/real/young.ts'
 import { RegistryError, type Transport, UNAVAILABLE } from '../../schemas/rest-types.ts'
 import { HttpError } from '../server/errors.ts'
 import type { Job, JobReply, RegistryReply, RegistryRequest, SchemaJob } from './jobs.ts'
@@ -20,6 +21,8 @@ const HEAP_MB_MAX = 256
 const JOB_TIMEOUT_MS = 10_000
 const IDLE_MS = 30_000
 const ERROR_OUTPUT_MAX = 2000
+/** Fetched records are copied by the relay, by the serializer and into the message. */
+const COPIES = 3
 
 export interface DecoderProcessDeps {
   readonly clock: Clock
@@ -54,6 +57,8 @@ export class DecoderProcess {
     return new Promise((resolve, reject) => {
       this.#running = { job, registry, onStart, resolve, reject }
       this.#stopAfter(JOB_TIMEOUT_MS, `it took more than ${JOB_TIMEOUT_MS / 1000} s`)
+      if ('fetched' in job)
+        for (const { bytes } of job.fetched) trackAllocation(COPIES * bytes.length)
       try {
         if (this.#child !== undefined) onStart()
         this.#child ??= this.#start()
