@@ -24,12 +24,20 @@ import {
 import type { ServerGroup } from '../chaos-tests/cluster/server-group.ts'
 import { prepareKafkaLibs, prepareNode } from '../chaos-tests/cluster/toolchains.ts'
 import { BENCHMARKS } from './benchmarks.ts'
-import type { Benchmark, BenchmarkContext, Prepared, Results } from './harness/benchmark.ts'
+import type {
+  Benchmark,
+  BenchmarkContext,
+  Measured,
+  Prepared,
+  Results,
+} from './harness/benchmark.ts'
 import { calibrate, spread } from './harness/measure.ts'
 import { fillPageCache } from './harness/page-cache.ts'
+import { HEADLINE_BENCHMARKS, HEADLINE_NODE, HEADLINE_RUNS, headlineTable } from './headlines.ts'
 
 const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
 
+  --headlines      Measure the README's table, beside Kafka and on Node.js ${HEADLINE_NODE}
   --peer kafka     Also run each benchmark against Apache Kafka, from its published jars
   --node MAJOR     Run Odradek on this version of Node.js, which is installed from npm
   --only-peer      Run against the peer only
@@ -46,14 +54,6 @@ const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
 Benchmarks: BENCHMARKS`
 
 const ODRADEK_WARM_SECONDS = 10
-
-interface Measured {
-  /** The name of the benchmark. */
-  row: string
-  peer: Peer
-  figures: Record<string, { median: number; min: number; max: number }>
-  error?: string
-}
 
 /** The runs of one benchmark on one system. */
 interface Side {
@@ -84,7 +84,8 @@ function parseFlags() {
         node: { type: 'string' },
         'only-peer': { type: 'boolean' },
         seconds: { type: 'string', default: '4' },
-        runs: { type: 'string', default: '3' },
+        runs: { type: 'string' },
+        headlines: { type: 'boolean' },
         faults: { type: 'string' },
         warm: { type: 'string', default: '30' },
         'fresh-memory': { type: 'boolean' },
@@ -103,23 +104,27 @@ function parseFlags() {
     benchmark.name.startsWith(name) || benchmark.alias?.startsWith(name)
   const unknown = positionals.find((name) => !BENCHMARKS.some((one) => isNamed(one, name)))
   if (unknown !== undefined) exitWithUsage(`unknown benchmark '${unknown}'; see --help`)
-  const isWanted = (benchmark: Benchmark) =>
-    positionals.length === 0
-      ? !isShort || benchmark.inShort
-      : positionals.some((name) => isNamed(benchmark, name))
+  const hasHeadlines = values.headlines === true
+  const isWanted = (benchmark: Benchmark) => {
+    if (positionals.some((name) => isNamed(benchmark, name))) return true
+    if (hasHeadlines) return HEADLINE_BENCHMARKS.has(benchmark.name)
+    return positionals.length === 0 && (!isShort || benchmark.inShort)
+  }
+  const ownNode = process.versions.node.split('.')[0]
   return {
-    peers: peersOf(values.peer, values['only-peer'] === true),
+    hasHeadlines,
+    peers: peersOf(hasHeadlines ? 'kafka' : values.peer, values['only-peer'] === true),
     benchmarks: BENCHMARKS.filter(isWanted),
     seconds: isShort ? 1 : Number(values.seconds),
     warmSeconds: isShort ? 0.5 : 1.5,
-    runs: isShort ? 1 : Number(values.runs),
+    runs: isShort ? 1 : Number(values.runs ?? (hasHeadlines ? HEADLINE_RUNS : 3)),
     warmUpSeconds: {
       kafka: isShort ? 2 : Number(values.warm),
       odradek: isShort ? 0 : ODRADEK_WARM_SECONDS,
     },
     fillsPageCache: !isShort && values['fresh-memory'] !== true && process.platform === 'linux',
     faults: values.faults === undefined ? undefined : Number(values.faults),
-    node: Number(values.node ?? process.versions.node.split('.')[0]),
+    node: Number(values.node ?? (hasHeadlines ? HEADLINE_NODE : ownNode)),
     output: values.output,
   }
 }
@@ -257,6 +262,7 @@ async function main(): Promise<void> {
   const machine = { cores: cpus().length, model: cpus()[0]?.model, node: flags.node }
   const calibration = { before, after }
   writeFileSync(file, `${JSON.stringify({ machine, calibration, results }, undefined, 2)}\n`)
+  if (flags.hasHeadlines) print(`\n${headlineTable(results)}\n`)
   print(`written to ${file}`)
   const failed = results.filter((result) => result.error !== undefined).length
   print(`${results.length - failed} passed, ${failed} failed`)

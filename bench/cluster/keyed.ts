@@ -1,5 +1,5 @@
 /**
- * Keyed records of 1,000 bytes from a real client, on three nodes with three replicas. The producer
+ * Keyed records of 1,000 bytes from a real client, on three nodes with three replicas. The client
  * is franz-go (compat/go/load.go). Latency includes its linger time of 5 ms.
  */
 import { spawn } from 'node:child_process'
@@ -21,6 +21,8 @@ import { makeReplicatedTopic } from './failover.ts'
 
 /** A new topic is loaded for this long, because its first writes create files. */
 const TOPIC_WARM_SECONDS = 5
+/** At the workload's rate, this stays within the topic's retention. */
+const BACKLOG_SECONDS = 15
 
 interface Workload {
   readonly partitions: number
@@ -28,6 +30,8 @@ interface Workload {
   readonly rate?: number
   /** With a codec, the values are JSON. Otherwise they are random bytes. */
   readonly codec?: string
+  /** Measures a consumer of the records that the producer has left. */
+  readonly isConsumed?: boolean
   /** Topic settings that only Odradek gets. */
   readonly configs?: Readonly<Record<string, string>>
 }
@@ -36,10 +40,13 @@ interface Load extends Workload {
   readonly topic: string
   readonly seconds: number
   readonly warmSeconds: number
+  /** Makes the client a consumer, which starts again after this many records. */
+  readonly records?: number
 }
 
 async function load(group: ServerGroup, job: Load): Promise<Results> {
-  const child = spawn(await prepareGo(), ['load', JSON.stringify(job)], {
+  const command = job.records === undefined ? 'load' : 'reread'
+  const child = spawn(await prepareGo(), [command, JSON.stringify(job)], {
     env: { ...process.env, INTEROP_BOOTSTRAP: group.nodes[0]!.bootstrap },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -53,20 +60,19 @@ async function load(group: ServerGroup, job: Load): Promise<Results> {
       before = used()
       continue
     }
-    const [brokers, producer] = used()
+    const [brokers, client] = used()
     const { records, bytes, p50Ms, p99Ms } = JSON.parse(line) as Results
     results = {
       'records/s': records! / job.seconds,
-      'p50 ms': p50Ms!,
-      'p99 ms': p99Ms!,
+      ...(p50Ms !== undefined && { 'p50 ms': p50Ms, 'p99 ms': p99Ms! }),
       'CPU s/GB': (brokers - before[0]) / (bytes! / 1e9),
       cores: (brokers - before[0]) / job.seconds,
-      'producer cores': (producer - before[1]) / job.seconds,
+      'client cores': (client - before[1]) / job.seconds,
       'peak MB': Math.max(...pids.map(peakResidentBytes)) / 1e6,
     }
   }
   const [code] = await exited
-  if (code !== 0 || results === undefined) throw new Error(`the producer exited with code ${code}`)
+  if (code !== 0 || results === undefined) throw new Error(`the client exited with code ${code}`)
   return results
 }
 
@@ -112,9 +118,14 @@ async function prepare(
   const group = await target.sharedCluster(() => startWarmedUp(context))
   const isKafka = target.options.peer === 'kafka'
   await createTopic(group, topic, isKafka ? { partitions: workload.partitions } : workload)
-  await load(group, { ...workload, topic, seconds: TOPIC_WARM_SECONDS, warmSeconds: 0 })
+  let job: Load = { ...workload, topic, seconds: TOPIC_WARM_SECONDS, warmSeconds: 0 }
+  if (workload.isConsumed) {
+    const written = await load(group, { ...job, seconds: BACKLOG_SECONDS })
+    job = { ...job, records: Math.floor(written['records/s']! * BACKLOG_SECONDS) }
+  }
+  await load(group, job)
   return {
-    measure: () => load(group, { ...workload, topic, seconds, warmSeconds }),
+    measure: () => load(group, { ...job, seconds, warmSeconds }),
     close: () => deleteTopic(group, topic),
   }
 }
@@ -124,6 +135,7 @@ const WORKLOADS: Readonly<Record<string, Workload>> = {
   'keyed-100p': { partitions: 100, rate: 3000 },
   'keyed-20k-100p': { partitions: 100, rate: 20_000 },
   'keyed-max-100p': { partitions: 100 },
+  'keyed-consume-100p': { partitions: 100, rate: 20_000, isConsumed: true },
   'keyed-unsynced-100p': { partitions: 100, rate: 3000, configs: UNSYNCED },
   'keyed-unsynced-max-100p': { partitions: 100, configs: UNSYNCED },
   ...Object.fromEntries(

@@ -1,5 +1,5 @@
 /* The interface between the runner and the individual benchmarks. */
-import type { ServerOptions } from '../../chaos-tests/cluster/processes.ts'
+import type { Peer, ServerOptions } from '../../chaos-tests/cluster/processes.ts'
 import type { ServerGroup } from '../../chaos-tests/cluster/server-group.ts'
 
 export interface Target {
@@ -20,6 +20,15 @@ export interface BenchmarkContext {
 
 /** Named measurements of one run. The names are keys in the JSON output. */
 export type Results = Record<string, number>
+
+/** The runs of one benchmark on one system, summarized. */
+export interface Measured {
+  /** The name of the benchmark. */
+  row: string
+  peer: Peer
+  figures: Record<string, { median: number; min: number; max: number }>
+  error?: string
+}
 
 export interface Benchmark {
   name: string

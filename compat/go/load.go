@@ -1,6 +1,6 @@
 // The load generator of the keyed benchmarks: one franz-go producer with its default settings
 // (idempotent, acks=all, Snappy) and a linger time of 5 ms. It prints "measuring" when the warm-up
-// ends, and then its result as one JSON line.
+// ends, and then its result as one JSON line. So does the consumer.
 package main
 
 import (
@@ -122,4 +122,44 @@ func runLoad(text string) {
 	if err := client.Flush(context.Background()); err != nil {
 		panic(err)
 	}
+}
+
+// Reads the topic's first `Records` records again and again, each time with a new consumer that has
+// franz-go's default settings.
+func runReread(text string) {
+	var job struct {
+		loadJob
+		Records int `json:"records"`
+	}
+	if err := json.Unmarshal([]byte(text), &job); err != nil {
+		panic(err)
+	}
+	var records, valueBytes int
+	read := func(seconds float64) {
+		until := time.Now().Add(time.Duration(seconds * float64(time.Second)))
+		ctx, cancel := context.WithDeadline(context.Background(), until)
+		defer cancel()
+		records, valueBytes = 0, 0
+		for ctx.Err() == nil {
+			client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.ConsumeTopics(job.Topic))
+			if err != nil {
+				panic(err)
+			}
+			for end := records + job.Records; records < end && ctx.Err() == nil; {
+				fetches := client.PollFetches(ctx)
+				if err := fetches.Err(); err != nil && ctx.Err() == nil {
+					panic(err)
+				}
+				fetches.EachRecord(func(record *kgo.Record) {
+					records++
+					valueBytes += len(record.Value)
+				})
+			}
+			client.Close()
+		}
+	}
+	read(job.WarmSeconds)
+	fmt.Println("measuring")
+	read(job.Seconds)
+	say(map[string]any{"records": records, "bytes": valueBytes})
 }
