@@ -20,9 +20,11 @@ const PLAIN_BYTES_MAX = 512
 export function metadataOf(transactionalId: string, progress: Progress): string {
   const { timeMs = -1, reachedMs = -1, processed, delayMs = -1 } = progress
   const { toOffset = -1, last, hasNoTie } = processed ?? {}
-  const { loggedAs, loops, followers, reports, ahead } = progress
+  const { loggedAs, loops, followers, samples, reports, ahead } = progress
   const tie = hasNoTie ? undefined : last?.tie
-  const notes = numberOf(JSON.stringify({ loggedAs, loops, followers, reports, ahead, tie }))
+  const notes = numberOf(
+    JSON.stringify({ loggedAs, loops, followers, samples, reports, ahead, tie }),
+  )
   const sorted = [toOffset, last?.ms ?? -1, last?.offset ?? -1]
   const numbers = [timeMs, reachedMs, ...sorted, delayMs, notes]
   while (numbers.at(-1) === -1) numbers.pop()

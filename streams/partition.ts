@@ -24,6 +24,9 @@ export interface Processed {
   readonly hasNoTie?: true
 }
 
+/** The number of rows in a `RowSample`, and the checksums of these rows and of their results. */
+export type SampleNote = readonly [count: number, rows: number, results: number]
+
 /** What an instance records with an offset, beyond the fields that version 0.1 knows. */
 export interface Notes {
   /** The name of the table whose changelog has the topic's rows as of the offset. */
@@ -32,6 +35,8 @@ export interface Notes {
   readonly loops?: readonly string[]
   /** The operators that releases have added to tables, and that the committer's program has. */
   readonly followers?: readonly string[] | undefined
+  /** The samples of the tables that are restored with this partition, by operator name. */
+  readonly samples?: Readonly<Record<string, SampleNote>>
   /** The task's encoded reports for the input topics that it writes to, one for each lane. */
   readonly reports?: string
   /** While the partition's next record waits, the time of a later record that it already has. */

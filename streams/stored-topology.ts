@@ -66,7 +66,12 @@ export class StoredTopology {
     const hasRun = positions.some(({ offset }) => offset > 0)
     const stored = JSON.parse(text ?? '{}') as Topology
     const exists = (topic: string) => !hasRun || existing[topics.indexOf(topic)] === true
-    const next = compareTopology(app, { stored: hasRun ? stored : {}, exists, log: this.#log })
+    const next = compareTopology(app, {
+      stored: hasRun ? stored : {},
+      exists,
+      positions,
+      log: this.#log,
+    })
     await checkLeftovers(app, stored, next, {
       withRecords: (isChosen) => this.#withRecords(positions, isChosen),
       hasEntries: (changelog) => this.#hasEntries(changelog),

@@ -1,14 +1,19 @@
 /** Restores the state stores of a task. */
+import { UserError } from '../base/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Definition } from './definition.ts'
-import type { Backfill, LoadedStore } from './flow/graph.ts'
+import type { Backfill, LoadedStore, Node } from './flow/graph.ts'
 import { rewriterOf, type SchemaWaiter } from './flow/schema-codecs.ts'
 import { loadStore } from './flow/stores/load.ts'
 import type { Store } from './flow/stores/store.ts'
 import { sourceOf } from './flow/stores/store-form.ts'
+import { RowSample } from './flow/tables/row-sample.ts'
 import type { Position } from './partition.ts'
 import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
 import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topology.ts'
+
+/** The samples are noted in the metadata of an offset, which is limited to 4 KiB. */
+const SAMPLES_MAX = 12
 
 export interface StoreAccess {
   /** Restores a store up to the changelog offset `end`, or to the end of the changelog. */
@@ -41,14 +46,50 @@ export async function loadStores(
       ({ store }) => position.topic === (store!.isCopy ? store!.changelog : first),
     )
   })
+  const probes = probesOf(app, brought)
   const loaded = brought.map(async ({ store }) => {
     const own = store!.isCopy
       ? await loadTable(access, app, store!, position)
       : await loadStore(store!, await access.open(sourceOf(store!), position.partition))
     const backfill = await backfillOf(access, app, store!, own.committed, position.partition)
-    return [store!.name, backfill === undefined ? own : { ...own, backfill }] as const
+    const samples: RowSample[] = []
+    for (const { table, probe } of probes) {
+      if (table === store) samples.push(await RowSample.load(table, probe, own.committed))
+    }
+    checkSamples(access, store!, samples, position)
+    return [store!.name, { ...own, samples, ...(backfill && { backfill }) }] as const
   })
   return new Map<string, LoadedStore>(await Promise.all(loaded))
+}
+
+/** Returns the functions to sample on the rows of some tables. Those for keys matter most. */
+function probesOf({ parts }: Definition, tables: readonly Node[]) {
+  const all = parts.flatMap(({ nodes }) => {
+    return nodes.flatMap(({ inputs: [input], probes = [] }) => {
+      if (input === undefined || !tables.includes(input.node)) return []
+      return probes.map((probe) => ({ table: input.node.store!, probe }))
+    })
+  })
+  return all.sort((a, b) => Number(b.probe.isKey) - Number(a.probe.isKey)).slice(0, SAMPLES_MAX)
+}
+
+/** Throws UserError if a key function has changed, and logs a change of any other function. */
+function checkSamples(
+  { log }: StoreAccess,
+  table: Store,
+  samples: readonly RowSample[],
+  { partition, samples: notes = {} }: Position,
+): void {
+  for (const sample of samples) {
+    const { name, isKey } = sample.probe
+    if (!Object.hasOwn(notes, name) || !sample.contradicts(notes[name]!)) continue
+    const text =
+      `the function of ${name} now has other results for the rows of ${table.name} in partition ` +
+      `${partition}, but its state has the earlier ones; give it and its aggregations new names, ` +
+      'so that they are built from the current rows'
+    if (isKey) throw new UserError(text)
+    log(text, { event: 'streams.state_reused', operator: name })
+  }
 }
 
 /** Finds the operators that were added to a table, and have not yet received its rows. */

@@ -1,5 +1,6 @@
 /** Tests that a change between releases either gives right results or stops the start. */
 import assert from 'node:assert/strict'
+import { SimRandom } from '../base/sim/random.ts'
 import { app, type Builder, json, session, string, topic, tumbling } from './app.ts'
 import { driver } from './testing/driver.ts'
 
@@ -73,6 +74,19 @@ const INCOMPATIBLE: Record<string, Release> = {
       .stream(a)
       .window(tumbling('1h', { grace: isNext ? 20 : 10 }))
       .countDistinct('n', String),
+  'the key function of a groupBy': (t, isNext) =>
+    t
+      .table('rows', a)
+      .groupBy('g', (value) => String(isNext ? -value : value), string)
+      .count('n'),
+  'the key function of a groupBy of an aggregation': (t, isNext) =>
+    t
+      .stream(a)
+      .count('rows')
+      .groupBy('g', (_, key) => (isNext ? null : key), string)
+      .count('n'),
+  'the key function of a joinBy': (t, isNext) =>
+    t.table('a', a).joinBy('j', t.table('b', b), () => (isNext ? 'x' : 'y'), Number),
   'the deadLetter of a table with skipped rows': (t, isNext) =>
     t
       .table('rows', a, isNext ? {} : { deadLetter: 'dead' })
@@ -88,6 +102,105 @@ describe('streams/topology', () => {
       await d.send(a, 'k', -1)
       await d.upgrade(version(false))
       await assert.rejects(d.upgrade(version(true)), /new name/)
+    })
+  }
+
+  it('stops for a changed key function exactly if a row is in another group', async () => {
+    for (let seed = 0; seed < 20; seed++) {
+      const random = new SimRandom(`groups ${seed}`)
+      const version = (odd: number, name = 'n') =>
+        app('shop', (t) => {
+          const groupOf = (value: number) => (value === odd ? 'odd' : 'all')
+          return { n: t.table('rows', a).groupBy(`${name}-groups`, groupOf, string).count(name) }
+        })
+      const d = driver(version(-1))
+      const rows = new Map<string, number | null>()
+      for (let left = 12; left > 0; left--) {
+        const [key, value] = [random.pick([...'abcde']), random.pick([0, 1, 2, 3, null])]
+        rows.set(key, value)
+        await d.send(a, key, value)
+        if (random.chance(0.2)) await d.crash()
+      }
+      const count = [...rows.values()].filter((value) => value === 0).length
+      if (count === 0) await d.upgrade(version(0))
+      else await assert.rejects(d.upgrade(version(0)), /new name/, `seed ${seed}`)
+      await d.upgrade(version(0, 'renamed'))
+      assert.equal((await d.stores.n.get('odd')) ?? 0, count, `seed ${seed}`)
+    }
+  })
+
+  it('notices a changed key function in a table that is larger than the sample', async () => {
+    const version = (group: string) =>
+      app('shop', (t) =>
+        t
+          .table('rows', a)
+          .groupBy('g', () => group, string)
+          .count('n'),
+      )
+    const d = driver(
+      app('shop', (t) => t.stream(b).to(out)),
+      { partitions: 1 },
+    )
+    for (let at = 0; at < 1100; at++) await d.send(a, `k${(at * 7) % 1100}`, at)
+    await d.upgrade(version('old'))
+    for (const key of ['k0', 'k1', 'k999']) await d.send(a, key, null)
+    for (const key of ['a', 'z']) await d.send(a, key, 1)
+    await assert.rejects(d.upgrade(version('new')), /new name/)
+  })
+
+  const REUSED = ['streams.state_reused']
+  const PARTIAL = ['streams.partial_state']
+  const hourly = tumbling('1h', { grace: 0 })
+  const REPORTED: Record<string, [events: string[], release: Release]> = {
+    'changes the function of a filter': [
+      REUSED,
+      (t, isNext) => t.table('rows', a).filter('n', () => isNext),
+    ],
+    'changes the function of a map': [
+      REUSED,
+      (t, isNext) => t.table('r', a).map('n', () => isNext),
+    ],
+    'changes what a group adds': [
+      REUSED,
+      (t, isNext) =>
+        t
+          .table('rows', a)
+          .groupBy('g', String, string)
+          .aggregate('n', isNext ? { ...SUM, add: (sum, value) => sum + 2 * value } : SUM),
+    ],
+    'adds a window': [
+      PARTIAL,
+      (t, isNext) => [t.stream(a), isNext && t.stream(a).window(hourly).count('n')],
+    ],
+    'adds a count after keyBy': [
+      PARTIAL,
+      (t, isNext) => [t.stream(a), isNext && t.stream(a).keyBy('k', String, string).count('n')],
+    ],
+    'adds a window on a new topic': [
+      [],
+      (t, isNext) => [t.stream(a), isNext && t.stream(b).window(hourly).count('n')],
+    ],
+    'adds operators that are built from a table': [
+      [],
+      (t, isNext) => {
+        const rows = t.table('rows', a)
+        if (isNext) rows.joinBy('j', rows, String, Number).expire('e', '1d')
+        if (isNext) rows.groupBy('g', String, string).count('n')
+      },
+    ],
+  }
+  for (const [change, [events, release]] of Object.entries(REPORTED)) {
+    it(`${events.length > 0 ? 'logs' : 'does not log'} a release that ${change}`, async () => {
+      const version = (isNext: boolean) => app('shop', (t) => void release(t, isNext))
+      const d = driver(version(false))
+      for (const isNext of [false, true, true]) {
+        await d.send(a, 'k', 1)
+        await d.upgrade(version(isNext))
+      }
+      assert.deepEqual(
+        d.logFields.map(({ event }) => event),
+        events,
+      )
     })
   }
 

@@ -9,6 +9,7 @@ import { Dataflow, reachable } from './flow/dataflow.ts'
 import type { HeldWork, Node } from './flow/graph.ts'
 import { formOf } from './flow/stores/store-form.ts'
 import { ROW_CHANGES } from './flow/tables/table.ts'
+import type { Position } from './partition.ts'
 
 export interface OperatorState {
   /** What the entries of its store mean. A release must not change this. */
@@ -57,11 +58,14 @@ export interface Comparison {
   readonly stored: Topology
   /** Whether a topic existed before this release started. */
   readonly exists: (topic: string) => boolean
+  /** The positions that earlier releases have committed. */
+  readonly positions: readonly Position[]
   readonly log: Log
 }
 
 /** Returns the description to store. Throws UserError if the state does not fit the program. */
-export function compareTopology(app: Definition, { stored, exists, log }: Comparison): Topology {
+export function compareTopology(app: Definition, comparison: Comparison): Topology {
+  const { stored, exists, log } = comparison
   const flow = new Dataflow(app.parts)
   const next: Record<string, OperatorState> = {}
   for (const [name, one] of Object.entries(stored)) next[name] = { ...one, isRemoved: true }
@@ -77,6 +81,9 @@ export function compareTopology(app: Definition, { stored, exists, log }: Compar
     const isNew = node.store?.isCopy !== true && !exists(topic)
     if (!isNew && before !== undefined) checkSame(app.name, name, node, before, own, log)
     if (node.follows !== undefined) checkFollowers(flow, node, exists, stored)
+    // An administrator may have created the topic of a new operator.
+    const isUnknown = before === undefined && Object.keys(stored).length > 0
+    if (isNew || isUnknown) logMissedRecords(app.name, flow, node, comparison)
     const isAdded = node.follows !== undefined && isNew && (before === undefined || isRemoved)
     const count = addedCount + Number(isAdded === true)
     const { holdsWork } = node
@@ -169,6 +176,31 @@ function checkSame(
     const had = `${name} has state for the keys of ${before.keys}`
     log(`${had}, but now receives those of ${own.keys}; ${advice}`, fields)
   }
+}
+
+/** Logs that a new operator lacks the records of a stream that the application has already read. */
+function logMissedRecords(app: string, flow: Dataflow, added: Node, comparison: Comparison): void {
+  const { exists, positions, log } = comparison
+  const { store, source, follows, holdsWork } = added
+  if (store === undefined || (source ?? follows ?? holdsWork) !== undefined) return
+  const upstream = reachable([added], (node) => {
+    const isBuilt = node.kind === 'subscriptions' || (node.follows && !exists(node.follows.topic))
+    return isBuilt || node.source?.isOwn === false ? [] : flow.feeding(node)
+  })
+  const topics = [...upstream].flatMap((one) =>
+    one.source?.isOwn === false ? [one.source.topic.name] : [],
+  )
+  const read = positions.filter(({ topic, offset }) => offset > 0 && topics.includes(topic))
+  if (read.length === 0) return
+  const names = [...new Set(read.map(({ topic }) => topic))].join(' and ')
+  const untilMs = read.reduce((ms, { reachedMs = -1 }) => Math.max(ms, reachedMs), -1)
+  const until = untilMs < 0 ? '' : ` up to ${new Date(untilMs).toJSON()}`
+  log(
+    `${store.name} is new, and ${app} has already read ${names}${until}, so its totals and first ` +
+      `windows lack those records; to process all input again, run: ` +
+      `npx odradek streams reset ${app}`,
+    { event: 'streams.partial_state', operator: store.name, untilMs },
+  )
 }
 
 /** An aggregation of changes is right only if it has received all of them. */

@@ -73,7 +73,9 @@ function dailyStatistics(stream: Stream<string, Bid>, groupOf: (bid: Bid) => str
     days.countDistinct('bidders', ({ bidder }) => bidder),
     days.countDistinct('auctions', ({ auction }) => auction),
   ]
-  for (const table of tables) table.updates().to(results, (_, key) => ({ ...key, of: table.name }))
+  for (const table of tables) {
+    table.updates({ every: 'commit' }).to(results, (_, key) => ({ ...key, of: table.name }))
+  }
 }
 
 export const QUERIES = {

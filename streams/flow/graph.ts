@@ -14,6 +14,7 @@ import type { SortedKeys } from './stores/sorted-keys.ts'
 import type { Store } from './stores/store.ts'
 import type { Change } from './stores/store-cache.ts'
 import type { UndoLog } from './stores/undo.ts'
+import type { Probe, RowSample } from './tables/row-sample.ts'
 import type { EventMs, Moment } from './time/stamp.ts'
 import type { LoadedWindows } from './windows/window-clock.ts'
 
@@ -66,6 +67,8 @@ export interface Node {
    * added. The topic exists once the operator has been part of a release.
    */
   readonly follows?: { readonly name: string; readonly topic: string }
+  /** The functions that the operator applies to the rows of the table that is its first input. */
+  readonly probes?: readonly Probe[]
   /**
    * Returns how many windows an output adds to the keys, without moving them to other partitions.
    */
@@ -144,6 +147,8 @@ export interface Source {
 export interface Sink {
   readonly topic: string
   readonly isOwn: boolean
+  /** Whether a function computes the keys. */
+  readonly hasNewKeys?: boolean
 }
 
 /** A newly opened store: its committed state and the indexes of its keys. */
@@ -159,6 +164,8 @@ export interface LoadedStore {
   readonly backfill?: Backfill
   /** The rows that the changelog of a table lacks. The task writes them and empties the list. */
   readonly seed?: Omit<Change, 'key' | 'value'>[]
+  /** For a table, a sample of its rows for each function that other state depends on. */
+  readonly samples?: readonly RowSample[]
 }
 
 export interface Backfill {

@@ -1,8 +1,9 @@
 /** Stateless operators. */
 import { UserError } from '../../base/errors.ts'
-import { type Codec, keptCodecOf } from '../../client/topics/codec.ts'
+import { type Codec, encodeText, keptCodecOf } from '../../client/topics/codec.ts'
 import type { Topic } from '../../client/topics/topic.ts'
 import type { Edge, Forward, Node, RecordInfo, Source, TaskContext } from './graph.ts'
+import type { Probe } from './tables/row-sample.ts'
 
 const discard: Forward = () => {}
 
@@ -35,6 +36,19 @@ export function synchronous<T>(result: T, what: string): T {
     `the function passed to ${what} returned a promise, but it must be synchronous; ` +
       'use mapAsync for asynchronous work',
   )
+}
+
+/** Describes a function of a table's rows, whose results have a codec. */
+export function probeOf(
+  { name, isKey }: Omit<Probe, 'resultOf'>,
+  compute: (value: unknown, key: unknown) => unknown,
+  codec: Codec<unknown>,
+): Probe {
+  const resultOf: Probe['resultOf'] = (value, key) => {
+    const result = synchronous(compute(value, key), name) ?? undefined
+    return result === undefined ? undefined : encodeText(codec, result)
+  }
+  return { name, isKey, resultOf }
 }
 
 function infoOf(task: TaskContext, timestampMs: number): RecordInfo {
@@ -114,7 +128,7 @@ export function sink(
     kind: isOwn ? 'keyBy' : 'to',
     name: topic,
     inputs: [input],
-    sink: { topic, isOwn },
+    sink: { topic, isOwn, hasNewKeys: keyOf !== undefined },
     open: (task) => (key, value, timestampMs) => {
       const headers = task.headers()
       const newKey =

@@ -346,7 +346,7 @@ export interface UpdatesOptions {
   /**
    * 'record' emits every update, and 'commit' only the last one of each row before a commit, unless
    * an operator with state follows. The default is 'commit' if the updates are only mapped and
-   * written, and otherwise 'record'.
+   * written with their own keys, and otherwise 'record'.
    */
   readonly every?: 'commit' | 'record'
 }
@@ -354,7 +354,7 @@ export interface UpdatesOptions {
 /** A table that holds the latest value for each key, like a KTable. */
 export interface Table<K, V> {
   readonly name: string
-  /** The stream of updates. Those that are only mapped and written are combined at each commit. */
+  /** The stream of updates. Those written with their own keys are combined at each commit. */
   updates(options?: UpdatesOptions): Stream<K, V | null>
   /**
    * Groups the rows by another key, for aggregation. A row with a null or undefined key is in no

@@ -210,9 +210,18 @@ export class Driver<R = unknown> {
           ({ index }) => this.#rowsOf({ name: changelog, changelog }, index).rows.size > 0,
         ),
     })
+    const previous = [this.#app, this.#topology] as const
     this.#adopt(app, next)
     upgraded.#app = app
-    await upgraded.crash()
+    try {
+      await this.#reopen()
+    } catch (error) {
+      // The state has rejected the new version, so the previous one continues.
+      ;[this.#app, this.#topology] = previous
+      await this.#reopen()
+      throw error
+    }
+    await this.#settle()
     return upgraded
   }
 
@@ -226,7 +235,12 @@ export class Driver<R = unknown> {
 
   #compare(app: Definition): Topology {
     const exists = (topic: string) => this.#created.size === 0 || this.#created.has(topic)
-    return compareTopology(app, { stored: this.#topology, exists, log: this.#log })
+    const positions = inputsOf(app).flatMap((topic) => {
+      return Array.from({ length: this.#partitions }).flatMap(
+        (_, at) => this.#committed.get(topic, at) ?? [],
+      )
+    })
+    return compareTopology(app, { stored: this.#topology, exists, positions, log: this.#log })
   }
 
   #adopt(app: Definition, topology: Topology): void {

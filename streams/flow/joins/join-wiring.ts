@@ -3,7 +3,7 @@ import { UserError } from '../../../base/errors.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
 import type { Topic } from '../../../client/topics/topic.ts'
 import type { Edge, Node } from '../graph.ts'
-import { map, synchronous } from '../operators.ts'
+import { map, probeOf, synchronous } from '../operators.ts'
 import type { Store } from '../stores/store.ts'
 import type { Fold } from '../stores/store-cache.ts'
 import { aggregate } from '../tables/table.ts'
@@ -148,7 +148,9 @@ export function tableOperators(wiring: Wiring, table: Node) {
     const topic = { name: `${wiring.app}-${name}-repartition`, key, value: changeCodec(value) }
     const follows = { name, topic: topic.name }
     const hasDeadLetter = wiring.hasDeadLetter(table)
-    const changes = wiring.add({ ...regroup(changesOf(table), keyOf, key, hasDeadLetter), follows })
+    const probes = [probeOf({ name, isKey: true }, keyOf, key)]
+    const groups = regroup(changesOf(table), keyOf, key, hasDeadLetter)
+    const changes = wiring.add({ ...groups, follows, probes })
     let from = resultsOf(wiring.repartition(resultsOf(changes), topic))
     if (hasDeadLetter) {
       const store = { ...wiring.store(`${name}-skipped`, key, wiring.json), isPlaced: false }
@@ -163,6 +165,11 @@ export function tableOperators(wiring: Wiring, table: Node) {
         ...own,
         detail: `of ${fold === COUNT ? 'counts' : 'aggregates'} of grouped rows`,
       }
+      const alone: KeyOf = (row, rowKey) => {
+        const group = keyOf(row, rowKey) ?? undefined
+        return group === undefined ? undefined : fold.add(fold.init(), row, group)
+      }
+      if (fold !== COUNT) probes.push(probeOf({ name: storeName, isKey: false }, alone, own.value))
       const guarded = wiring.guarded(storeName, foldOfChanges(fold), codec)
       return wiring.table(wiring.add(aggregate(from, store, guarded, true)))
     }
@@ -186,6 +193,7 @@ function foreignKeyJoin(wiring: Wiring, name: string, spec: ForeignKeyJoin, code
   const subscriber = wiring.add({
     ...subscribe(spec),
     follows: { name, topic: `${prefix}-registration-topic` },
+    probes: [probeOf({ name, isKey: true }, spec.keyOf, right.key)],
   })
   const subscriptions = wiring.repartition(resultsOf(subscriber), {
     name: `${prefix}-registration-topic`,

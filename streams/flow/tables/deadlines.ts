@@ -120,6 +120,8 @@ function textOfIdentity(identity: unknown, name: string): string {
       throw new UserError(`${name} compares values as JSON, which a Map or a Set does not have`)
     }
     if (typeof one === 'bigint') return `${one}n`
+    // JSON would write NaN and both infinities as null.
+    if (typeof one === 'number' && !Number.isFinite(one)) return `\0${one}`
     if (typeof one !== 'object' || one === null || Array.isArray(one)) return one
     return Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1)))
   })

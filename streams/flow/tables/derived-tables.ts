@@ -5,7 +5,7 @@ import { type Duration, durationMs } from '../../../client/options/duration.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
 import type { Edge, Node, TaskContext } from '../graph.ts'
 import { checkOf, type Wiring } from '../joins/join-wiring.ts'
-import { synchronous } from '../operators.ts'
+import { probeOf, synchronous } from '../operators.ts'
 import type { Store } from '../stores/store.ts'
 import { expiry, withDeadlines } from './deadlines.ts'
 import { type RowChange, Rows } from './table.ts'
@@ -50,7 +50,8 @@ export function derivedTables(wiring: Wiring, table: Node) {
     const check = checkOf(wiring, store)
     const compute: Compute = (after, key) =>
       after === undefined ? after : check(change(after, key), key)
-    return wiring.table(add(derived(kind, [changesOf(table)], store, compute)))
+    const probes = [probeOf({ name, isKey: false }, change, store.value)]
+    return wiring.table(add(derived(kind, [changesOf(table)], store, compute), { probes }))
   }
   const joined = (kind: 'join' | 'leftJoin' | 'outerJoin') => {
     return (name: string, given: object, combine: Combine, codec = wiring.json) => {

@@ -16,7 +16,9 @@ const ONE_TO_ONE = new Set(['map', 'mapAsync', 'merge', 'ordered', 'sink', 'to']
  */
 export function keepEveryUpdate(flow: Dataflow): void {
   const selects: (node: Node) => boolean = memoized((node) => {
-    return !ONE_TO_ONE.has(node.kind) || flow.takers(node).some((taker) => selects(taker.node))
+    // A function can write each update of a row to another key.
+    if (!ONE_TO_ONE.has(node.kind) || node.sink?.hasNewKeys === true) return true
+    return flow.takers(node).some((taker) => selects(taker.node))
   })
   for (const node of flow.nodes) {
     const inputs = node.inputs.map((edge) => {

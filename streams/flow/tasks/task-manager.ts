@@ -125,6 +125,8 @@ export class Tasks {
   readonly #noted = new PartitionMap<string>()
   /** The topics for which a record that came out of order has been logged. */
   readonly #behind = new Set<string>()
+  /** The stores for which a value that JSON does not preserve has been logged. */
+  readonly #lossy = new Set<Store>()
   /** The operators and topics that `logUnordered` has checked. */
   readonly #writers = new Set<string>()
   /** Some task waits for reports on the input that existed at this time. */
@@ -168,6 +170,7 @@ export class Tasks {
       hasKafkaTime: deps.hasKafkaTime === true,
       highestOf: (topic) => this.#highest.get(topic) ?? NO_TIME,
       onBehind: (topic, behindMs) => this.#logBehind(topic, behindMs),
+      onLossy: (store, part) => this.#logLossy(store, part),
       untilMs: () => this.untilMs,
       wantedMs: () => this.#wantedMs,
       onWanted: (seenMs) => {
@@ -227,6 +230,16 @@ export class Tasks {
       `a record of ${topic} arrived after others that are ${Math.round(behindMs / 1000)} s later ` +
         'had been processed; if the order matters, read the input with { strict: true }',
       { event: 'streams.out_of_order', topic, behindMs },
+    )
+  }
+
+  #logLossy(store: Store, part: string): void {
+    if (this.#lossy.has(store)) return
+    this.#lossy.add(store)
+    this.#deps.log(
+      `the state of ${store.name} contains ${part}, which JSON does not preserve, so its results ` +
+        'change when it is read back; use plain objects and arrays, or pass a codec',
+      { event: 'streams.lossy_state', store: store.name },
     )
   }
 

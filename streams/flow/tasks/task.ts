@@ -8,16 +8,18 @@ import { bytesOf } from '../../../base/byte-text.ts'
 import type { Clock } from '../../../base/clock.ts'
 import { messageOf } from '../../../base/errors.ts'
 import type { NotReadyError } from '../../../client/topics/codec.ts'
-import { isSamePosition, type Output, type Position } from '../../partition.ts'
+import { isSamePosition, type Notes, type Output, type Position } from '../../partition.ts'
 import { BadTime, failedRecord } from '../../record-error.ts'
 import type { Activity } from '../../watchdog/activity.ts'
 import { checkCoPartitioning } from '../co-partitioning.ts'
 import type { Backfill, Forward, LoadedStore, Node } from '../graph.ts'
 import { notReadyIn } from '../schema-codecs.ts'
 import { changelogKey, uint32Text } from '../stores/layout.ts'
+import { lostPartOf } from '../stores/lossy-state.ts'
 import type { Store } from '../stores/store.ts'
 import { type Change, decoded, keyTextOf } from '../stores/store-cache.ts'
 import { formHeaders } from '../stores/store-form.ts'
+import type { RowSample } from '../tables/row-sample.ts'
 import type { RowChange } from '../tables/table.ts'
 import type { Worker } from '../time/lane.ts'
 import { Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
@@ -43,6 +45,8 @@ export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
   readonly activity: Activity
   readonly mayCommitInPart?: boolean
   readonly onBehind: (topic: string, behindMs: number) => void
+  /** Called when a store has a value with a part that its codec does not preserve. */
+  readonly onLossy: (store: Store, part: string) => void
   readonly untilMs: () => ProgressMs
   /** Returns the changelog of a table that cannot be restored from its own topic. */
   readonly backupOf: (store: Store) => string | undefined
@@ -87,6 +91,8 @@ export class Task implements StepsOwner, Worker {
   readonly #entrances: ReadonlyMap<Input, readonly (readonly [Node, () => void])[]>
   readonly #aheadMax: number
   readonly #backfills: (readonly [table: Node, Backfill])[] = []
+  /** The samples of each table's rows, and the input with whose offset they are noted. */
+  readonly #samples = new Map<Node, { input: Input; samples: readonly RowSample[] }>()
   /** Whether an operator's time has advanced since the last commit. */
   #hasTimePassed = false
   #inputBytes = 0
@@ -125,7 +131,9 @@ export class Task implements StepsOwner, Worker {
       }),
     )
     for (const node of plan.part.stores) {
-      const { seed, backfill } = loaded.get(node.store!.name)!
+      const { seed, backfill, samples = [] } = loaded.get(node.store!.name)!
+      const input = inputs.find(({ topic }) => topic === node.store!.changelog) ?? inputs[0]!
+      if (samples.length > 0) this.#samples.set(node, { input, samples })
       if (seed !== undefined) this.#log(node.store!, seed.splice(0))
       if (backfill !== undefined) this.#backfills.push([node, backfill])
     }
@@ -377,12 +385,21 @@ export class Task implements StepsOwner, Worker {
       input.committed = {
         ...position,
         ...(input === this.inputs[0] ? notes : common),
+        ...this.#sampleNotesOf(input),
         ...(isLogged && { loggedAs: table.name }),
         ...(input.ahead !== undefined && { ahead: input.ahead }),
       }
       input.doneCount = input.nextOffset - position.offset
     }
     return { outputs: this.#steps.results.take(), stores, reports }
+  }
+
+  #sampleNotesOf(input: Input): Notes {
+    const own = [...this.#samples.values()].flatMap((one) =>
+      one.input === input ? one.samples : [],
+    )
+    if (own.length === 0) return {}
+    return { samples: Object.fromEntries(own.map(({ probe, note }) => [probe.name, note])) }
   }
 
   /** Returns the position before an input's oldest record whose results are not complete. */
@@ -408,6 +425,9 @@ export class Task implements StepsOwner, Worker {
       steps.undo.begin()
       const changes = this.#operators.keepers.get(node)!.take()
       const topic = this.#log(store, changes)
+      for (const sample of this.#samples.get(node)?.samples ?? []) sample.update(changes)
+      const lostPart = lostPartOf(store, changes[0])
+      if (lostPart !== undefined) this.#deps.onLossy(store, lostPart)
       const input = this.inputs.find((one) => one.topic === store.changelog)
       stores.push({ store, changes, written: topic ?? input!.nextOffset })
     } catch (cause) {

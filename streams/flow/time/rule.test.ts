@@ -54,6 +54,11 @@ describe('the updates of a table', () => {
     })
   }
 
+  it('are all written if a function gives them other keys', async () => {
+    const build = (t: Builder) => t.stream(orders).count('n').updates().to(out, String)
+    assert.deepEqual(await resultsOf(build, write), ['1', '2', '3', '4', '5'])
+  })
+
   it('are combined at a commit if nothing selects among them, or on request', async () => {
     const d = driver(app('shop', (t) => t.stream(numbers('nothing')).to(out)))
     await write(d)
@@ -109,6 +114,13 @@ describe('a topic that the application writes and reads', () => {
     'is a retry loop': [
       [],
       (t) => t.stream(orders).merge(t.stream(copies)).filter(Number.isNaN).to(copies),
+    ],
+    'is a retry loop that feeds state': [
+      [UNORDERED],
+      (t) => {
+        const all = t.stream(orders).merge(t.stream(copies))
+        return [all.filter(Number.isNaN).to(copies), all.count('n')]
+      },
     ],
     'has the time of its writer': [
       [],
@@ -328,6 +340,22 @@ describe('one rule of time', () => {
   })
 })
 
+describe('two ways of one record', () => {
+  // Programs of version 0.1 can rely on either order, so neither can replace the other.
+  it('are taken in the order in which the program has attached them', async () => {
+    const seenBy = (isCountFirst: boolean) => {
+      const build = (t: Builder) => {
+        const input = t.stream(orders)
+        const first = isCountFirst ? input.count('n') : undefined
+        const copy = input.map(Number)
+        copy.leftLookup(first ?? input.count('n'), (_, count) => count ?? 0).to(out)
+      }
+      return resultsOf(build, (d) => d.send(orders, 'k', 1))
+    }
+    assert.deepEqual([await seenBy(false), await seenBy(true)], [['0'], ['1']])
+  })
+})
+
 describe('Infinity and NaN', () => {
   const ODD = [Infinity, -Infinity, Number.NaN, null]
   type Printable = { map(print: (value: unknown) => unknown): Stream<string, unknown> }
@@ -362,6 +390,39 @@ describe('Infinity and NaN', () => {
       assert.deepEqual(values(d.read(out)), [String(ODD), String(ODD)])
     })
   }
+
+  it('are different values for countDistinct', async () => {
+    const count = (t: Builder) => ({ n: t.stream(orders).countDistinct('n', (at) => ODD[at]) })
+    const d = driver(app('shop', count))
+    for (const at of ODD.keys()) await d.send(orders, 'k', at)
+    assert.equal(await d.stores.n.get('k'), ODD.length)
+  })
+})
+
+describe('state that JSON does not preserve', () => {
+  async function eventsOf(value: unknown) {
+    const d = driver(
+      app('shop', (t) =>
+        t
+          .stream(orders)
+          .top('n', 1, Number)
+          .map('m', () => value),
+      ),
+    )
+    for (const key of 'abcd') await d.send(orders, key, 1)
+    return d.logFields.map(({ event }) => event)
+  }
+
+  const LOST = { 'a Set': new Set([1]), 'a nested Map': { a: [new Map()] }, 'a gap': [undefined] }
+  for (const [name, value] of Object.entries(LOST)) {
+    it(`is reported once for ${name}`, async () => {
+      assert.deepEqual(await eventsOf(value), ['streams.lossy_state'])
+    })
+  }
+
+  it('does not include optional properties, null or NaN', async () => {
+    assert.deepEqual(await eventsOf({ a: undefined, b: [null, Number.NaN] }), [])
+  })
 })
 
 describe('a grouped table', () => {

@@ -21,9 +21,11 @@ export function logUnordered(
   } else if (readers.length === 0 || flow.writtenBy(writer).includes(topic)) {
     return
   } else if (flow.isFeedback(writer, topic)) {
-    // A retry loop expects its records to come back later, but a lookup expects the latest row.
-    if (readers.every(({ store }) => store === undefined)) return
-    warn('reads it as a table before it writes', 'keep the rows in an aggregation or a handler')
+    if (readers.some(({ store }) => store !== undefined)) {
+      warn('reads it as a table before it writes', 'keep the rows in an aggregation or a handler')
+    } else if (readers.some(flow.needsOrder)) {
+      warn('feeds it back into its own input', 'repeat the work with a timer or attempts')
+    }
   } else if (flow.hasOwnTime(writer, topic)) {
     warn('reads it with another time', 'set the option time where the records are first read')
   } else {
