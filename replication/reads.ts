@@ -72,6 +72,8 @@ export class ReplicaReads {
     // the leader deleted while this node was disconnected.
     const hasLeaderContact =
       this.#parts.following.link?.hasLeaderContact === true && this.#replica.lease.isHeld
+    // Retention may have raised the start of an idle log, and the leader redirects consumers by it.
+    if (mayFollow) this.#parts.following.report()
     return mayFollow && isHealthy && hasLeaderContact ? 0 : NOT_LEADER_OR_FOLLOWER
   }
 
@@ -196,6 +198,8 @@ export class ReplicaReads {
     const { rackOf } = this.#deps
     const leader = this.#replica.leader
     if (leader === undefined || rackOf === undefined || rack === '') return -1
+    // Only the leader reads the tier.
+    if (this.#replica.tier.serves(fetchOffset)) return -1
     const isNear = (nodeId: number) => rackOf(nodeId) === rack
     return isNear(this.#deps.nodeId) ? -1 : leader.furthestOf(isNear, fetchOffset)
   }

@@ -21,6 +21,7 @@ const SETTINGS = {
   ...localStoreSettings('store'),
   'remote.log.delete.delay.ms': '1000',
   'transaction.state.log.num.partitions': '1',
+  'replica.selector.class': 'org.apache.kafka.common.replica.RackAwareReplicaSelector',
 }
 const TIERED = {
   'remote.storage.enable': 'true',
@@ -53,7 +54,8 @@ class Tiered {
       await scenario(tiered)
       assert.deepEqual(tiered.wronglyDeleted, [], 'a referenced object was deleted')
     }
-    return Operated.play(seed, run, { nodes: 3, settingsOf: () => ({ ...SETTINGS, ...settings }) })
+    const settingsOf = (id: number) => ({ ...SETTINGS, 'broker.rack': `rack-${id}`, ...settings })
+    return Operated.play(seed, run, { nodes: 3, settingsOf })
   }
 
   #isReferenced(key: string): boolean {
@@ -91,10 +93,10 @@ class Tiered {
     })
   }
 
-  async expectReadable(): Promise<void> {
+  async expectReadable(client = this.client): Promise<void> {
     const read = async () => {
       const values: (string | null)[] = []
-      for await (const one of this.client.read(history, { until: 'latest' })) values.push(one.value)
+      for await (const one of client.read(history, { until: 'latest' })) values.push(one.value)
       return values
     }
     assert.deepEqual(await this.all.ask(read()), this.committed)
@@ -193,6 +195,22 @@ describe('chaos-tests/sim/scenarios/tier', () => {
       await all.ask(tiered.client.admin.alterConfigs({ topic: NAME }, { 'retention.ms': '1000' }))
       await all.until('retention has emptied the tier', () => tiered.logKeys.length === 0)
       assert.equal(await tiered.offsetAt(-2), 20)
+    }))
+
+  it('serves a consumer in the rack of a follower that has deleted the records', () =>
+    Tiered.play('racks', async (tiered) => {
+      const { all } = tiered
+      const near = clientOn(all.connect(), new SimRandom('near'), { rack: 'rack-2' })
+      const follower = all.node(2).running!.partitions.find(NAME, 0)!
+      await tiered.write(5)
+      await tiered.untilOnlyTiered()
+      await tiered.expectReadable(near)
+      // Each replica applies retention by itself, so the leader may keep records for longer.
+      tiered.replica!.log.upkeep.followTier(() => 0)
+      await tiered.write(5)
+      await all.until('the follower is empty', () => follower.logStartOffset === 10)
+      assert.equal(tiered.replica!.logStartOffset, 5)
+      await tiered.expectReadable(near)
     }))
 
   it('keeps local records until a slow store has them', () =>
