@@ -17,6 +17,7 @@ import type { PasswordMechanism, ScramMechanism } from '../security/mechanisms.t
 import { ScramClient, ScramKeys } from '../security/scram-client.ts'
 import { TokenSourceError } from '../security/token-source.ts'
 import type { Infer, Struct, Written } from '../wire/schema.ts'
+import { Writer } from '../wire/writer.ts'
 import { ClientError } from './errors.ts'
 
 export interface ClientDeps {
@@ -84,6 +85,8 @@ const RENEWAL_TIMEOUT_MS = 10_000
 /** A timeout that fires this late was delayed locally, so the response may be waiting unread. */
 const LATE_MS = 100
 const RESPONSE_BYTES_MAX = 256 * 1024 * 1024
+/** A larger request buffer is not kept for the next request. */
+const KEPT_BYTES_MAX = 4 * 1024 * 1024
 const SOFTWARE = { clientSoftwareName: 'odradek', clientSoftwareVersion: '0.2.0' }
 
 export class BrokerConnection implements ConnectionHandler {
@@ -97,8 +100,8 @@ export class BrokerConnection implements ConnectionHandler {
   #connection: Connection | undefined
   #received: Buffer = Buffer.alloc(0)
   #used = 0
-  /** The size of the last request, by API key. */
-  readonly #frameBytes = new Map<number, number>()
+  /** Encodes the requests. Its buffer is reused, because large new buffers cause full GCs. */
+  #writer = new Writer()
   #nextCorrelationId = 1
   #closed: Error | undefined
   #throttle: Throttle | undefined
@@ -220,7 +223,10 @@ export class BrokerConnection implements ConnectionHandler {
     if (this.#closed !== undefined) throw this.#closed
     const frame = this.#frame(api, version, this.#nextCorrelationId++, body)
     if (this.#reauthentication === undefined) this.#write(frame)
-    else void this.#reauthentication.then(() => this.isOpen && this.#write(frame))
+    else {
+      const copy = Buffer.from(frame)
+      void this.#reauthentication.then(() => this.isOpen && this.#write(copy))
+    }
   }
 
   close(): void {
@@ -368,17 +374,18 @@ export class BrokerConnection implements ConnectionHandler {
     return this.#pending[0]?.sentMs ?? Infinity
   }
 
+  /** The result must be written before the next call. */
   #frame<Q extends Struct, S extends Struct>(
     api: Api<Q, S>,
     version: number,
     correlationId: number,
     body: Written<Q>,
   ): Buffer {
-    // Requests of one kind have similar sizes, and a buffer that grows is copied each time.
-    const expectedBytes = Math.ceil((this.#frameBytes.get(api.key) ?? 0) * 1.125)
+    const isQueued = this.#connection?.queuedBytes() !== 0
+    const writer = isQueued ? new Writer(this.#writer.position) : this.#writer
     const sender = { correlationId, clientId: this.#clientId }
-    const frame = requestFrame(api, version, sender, body, expectedBytes)
-    this.#frameBytes.set(api.key, frame.length)
+    const frame = requestFrame(api, version, sender, body, writer)
+    this.#writer = writer.buffer.length > KEPT_BYTES_MAX ? new Writer() : writer
     return frame
   }
 

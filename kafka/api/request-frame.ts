@@ -5,15 +5,15 @@ import type { Struct, Written } from '../../wire/schema.ts'
 import { Writer } from '../../wire/writer.ts'
 import type { ApiSpec } from './spec.ts'
 
-/** Returns the request's size, header and body. */
+/** Returns the request's size, header and body, in the memory of `writer`. */
 export function requestFrame<Q extends Struct, S extends Struct>(
   api: ApiSpec<Q, S>,
   version: number,
   sender: { readonly correlationId: number; readonly clientId: string | null },
   body: Written<Q>,
-  expectedBytes = 0,
+  writer = new Writer(),
 ): Buffer {
-  const writer = new Writer(Math.max(expectedBytes, 512))
+  writer.position = 0
   writer.int32(0)
   requestHeaderCodecs[api.requestHeaderVersion(version)].write(writer, {
     requestApiKey: api.key,
