@@ -37,10 +37,13 @@ export function expectInteger(value: unknown, bits: 32 | 64, isSigned = true): n
   throw mismatch(`${isSigned ? 'an' : 'an unsigned'} integer of ${bits} bits`, value)
 }
 
-export function expectFloat(value: unknown, style: Style): number {
+export function expectFloat(value: unknown, type: 'float' | 'double', style: Style): number {
   const isWord = style === 'json' && ['NaN', 'Infinity', '-Infinity'].includes(value as string)
   const number = isWord ? Number(value) : numberOf(value)
   if (number === undefined) throw mismatch('a number', value)
+  const fits = Number.isFinite(type === 'float' ? Math.fround(number) : number)
+  const isSpecial = isWord || (typeof value === 'number' && !Number.isFinite(value))
+  if (!fits && !isSpecial) throw mismatch(`within the range of a ${type}`, value)
   return number
 }
 

@@ -2,7 +2,10 @@ import assert from 'node:assert/strict'
 import avsc from 'avsc'
 import protobuf from 'protobufjs'
 import { ByteWriter } from './bytes.ts'
-import { parseSchema } from './formats.ts'
+import { parseSchema, type ValueOptions } from './formats.ts'
+import { jsonProblems } from './json/compatibility.ts'
+import { JsonSchema } from './json/load.ts'
+import type { JsonObject } from './json-text.ts'
 import type { Format } from './schema.ts'
 import { dateOf } from './times.ts'
 
@@ -113,6 +116,122 @@ describe('schemas/formats: values keep their meaning', () => {
     assert.deepEqual(decoded('JSON', schema, encoded('JSON', schema, value)), value)
     assert.throws(() => encoded('JSON', schema, { 'x-a': 'é-b\\:' }), { name: 'InvalidValueError' })
     assert.equal(parse('JSON', schema).print(false), JSON.stringify(schema))
+  })
+})
+
+describe('schemas/formats: no data is changed silently', () => {
+  it('reads only the Protobuf message that it writes', () => {
+    const schema = parse(
+      'PROTOBUF',
+      'message Created { optional int32 id = 1; } message Deleted {}',
+    )
+    const output = new ByteWriter()
+    schema.encode(output, {}, { style: 'native', message: 'Deleted' })
+    const read = (options: ValueOptions) => schema.decode(output.finish(), schema, options)
+    assert.throws(() => read({ style: 'native' }), /it is a message Deleted/)
+    assert.deepEqual(read({ style: 'native', message: 'Deleted' }), {})
+    assert.deepEqual(read({ style: 'json' }), {})
+    assert.throws(() => schema.checkUsable({ style: 'native', message: 'Gone' }), /no message/)
+  })
+
+  it('rejects a value whose data it would drop', () => {
+    const proto = 'message M { optional M m = 1; map<string, int32> n = 2; optional float f = 3; }'
+    const [map, record] = [
+      { type: 'map', values: 'int' },
+      { type: 'record', name: 'R', fields: [] },
+    ]
+    const rejects = (format: Format, schema: unknown, value: unknown) =>
+      assert.throws(() => encoded(format, schema, value), { name: 'InvalidValueError' })
+    for (const value of [new Set([1]), Promise.resolve(1), /a/, new ArrayBuffer(1)]) {
+      for (const schema of [map, record, ['null', map]]) rejects('AVRO', schema, value)
+      for (const one of [value, { m: value }, { n: value }]) rejects('PROTOBUF', proto, one)
+      rejects('JSON', {}, [{ value }])
+    }
+    const entries = new Map([['a', 1]])
+    for (const value of [entries, NaN, -Infinity]) rejects('JSON', {}, { value })
+    for (const m of [entries, dateOf(0)]) rejects('PROTOBUF', proto, { m })
+    rejects('AVRO', record, entries)
+    rejects('AVRO', '"float"', 1e39)
+    rejects('PROTOBUF', proto, { f: -1e39 })
+    assert.deepEqual(decoded('AVRO', [map], encoded('AVRO', [map], entries)), { a: 1 })
+    assert.equal(decoded('AVRO', '"float"', encoded('AVRO', '"float"', Infinity)), Infinity)
+  })
+
+  it('applies the patterns of other dialects as JavaScript does with flags', () => {
+    const items = String.raw`a B \d [a-c] [^A-Cx] [\w-.] [.-\d] \- . \x41 { ] a{2} (a|b)+`.split(
+      ' ',
+    )
+    const texts = [...'aAbBxX1-.{]\n', 'aA', 'aa', 'a1', 'Ab', '1-', 'b\n']
+    for (const body of items.flatMap((first) => ['', ...items].map((next) => first + next))) {
+      for (const flags of ['', 'i', 's']) {
+        const pattern = `${flags && `(?${flags})`}\\A${body}\\z`
+        const schema = new JsonSchema(JSON.stringify({ pattern }), [])
+        const expected = new RegExp(`^${body}$`, flags)
+        for (const text of texts) {
+          const isAccepted = schema.accepts(schema.root as JsonObject, text)
+          assert.equal(isAccepted, expected.test(text), `${pattern} ${text}`)
+        }
+      }
+    }
+  })
+
+  it('blames a pattern that it cannot apply on the schema, and still compares it', () => {
+    const schema = { enum: ['a'], pattern: 'a++' }
+    assert.throws(() => parse('JSON', schema).checkUsable({ style: 'native' }), /pattern "a\+\+"/)
+    assert.deepEqual(rules('JSON', schema, schema), [])
+  })
+
+  it('calls no pair of JSON Schemas compatible that loses a document', () => {
+    const [string, integer, number] = ['string', 'integer', 'number'].map((type) => ({ type }))
+    const [a, b] = ['a', 'b'].map((name) => {
+      return { type: 'object', properties: { [name]: string }, required: [name] }
+    })
+    const closed = (json: unknown) => ({ ...(json as object), unevaluatedProperties: false })
+    const lists = [
+      [integer, string],
+      [integer, string, number],
+      [a],
+      [a, b],
+      [closed(a), closed(b)],
+    ]
+    const schemas = [
+      ...[{}, string, integer, a, { allOf: [a] }, { allOf: [a, b] }].flatMap((one) => [
+        one,
+        closed(one),
+      ]),
+      ...lists.flatMap((list) => [{ oneOf: list }, { anyOf: list }]),
+      ...[{}, { minContains: 0 }, { minContains: 2 }].map((one) => ({ contains: string, ...one })),
+      ...[[], [string]].map((prefixItems) => ({ prefixItems, unevaluatedItems: false })),
+      ...['{"then":false}', '{"if":true,"then":false}'].map((text) => JSON.parse(text)),
+    ]
+    const documents = [1, 0.5, 'a', {}, { a: '' }, { b: '' }, { a: '', b: '' }, [], ['a'], ['a', 1]]
+    const cases = schemas.map((p) => {
+      const schema = new JsonSchema(JSON.stringify({ properties: { p } }), [])
+      const accepted = documents.filter((one) =>
+        schema.accepts(schema.root as JsonObject, { p: one }),
+      )
+      return { schema, accepted, text: JSON.stringify(p) }
+    })
+    const roles = { reader: 'new', writer: 'old', isReaderNew: true }
+    for (const reader of cases) {
+      for (const writer of cases) {
+        const isLossy = writer.accepted.some((one) => !reader.accepted.includes(one))
+        if (!isLossy && reader !== writer) continue
+        const isRejected = jsonProblems(reader.schema, writer.schema, roles).length > 0
+        assert.equal(isRejected, isLossy, `${reader.text} reads ${writer.text}`)
+      }
+    }
+    assert.deepEqual(rules('JSON', { oneOf: [closed(a), closed(b)] }, closed(a)), [])
+    const extended = { ...a, properties: { a: string, c: integer } }
+    assert.deepEqual(rules('JSON', closed(extended), closed(a)), [])
+  })
+
+  it('does not let a Protobuf reader require what the writer may omit', () => {
+    const [optional, required] = ['optional', 'required'].map(
+      (one) => `message M { ${one} bool b = 1; }`,
+    )
+    assert.deepEqual(rules('PROTOBUF', required, optional), ['REQUIRED_FIELD_ADDED'])
+    assert.deepEqual(rules('PROTOBUF', optional, required), [])
   })
 })
 

@@ -7,7 +7,7 @@ import { printAvro } from './avro/print.ts'
 import { ByteReader, ByteWriter } from './bytes.ts'
 import { jsonProblems } from './json/compatibility.ts'
 import { JsonSchema } from './json/load.ts'
-import { parseJson, parseNative, printJson, printNative } from './json-text.ts'
+import { expectJson, parseJson, parseNative, printJson, printNative } from './json-text.ts'
 import { protobufProblems } from './protobuf/compatibility.ts'
 import { decodeProtobuf } from './protobuf/decode.ts'
 import { descriptorOf } from './protobuf/descriptor.ts'
@@ -34,7 +34,10 @@ import {
 
 export interface ValueOptions {
   readonly style: Style
-  /** The name of a Protobuf message. The default is the first in the file. */
+  /**
+   * The name of a Protobuf message. The default is the first in the file. Only the styles for
+   * display read any message, because a program could not tell it from the one that it expects.
+   */
   readonly message?: string | undefined
 }
 
@@ -46,6 +49,8 @@ export interface ParsedSchema {
   serialize(): string
   /** Throws InvalidSchemaError for mistakes that are tolerated in a stored schema. */
   checkStrictly(): void
+  /** Throws InvalidSchemaError if values cannot be encoded or decoded with these options. */
+  checkUsable(options: ValueOptions): void
   /** `writer` must have the same format. */
   problemsReading(writer: ParsedSchema, roles: Roles): Incompatibility[]
   /** Writes what follows the schema ID in a record. Throws InvalidValueError. */
@@ -67,9 +72,11 @@ export function parseSchema(source: SchemaSource): ParsedSchema {
 class Avro implements ParsedSchema {
   readonly format = 'AVRO'
   readonly #schema: AvroSchema
+  readonly #shadowed: readonly string[]
 
-  constructor({ text, imports }: SchemaSource) {
+  constructor({ text, imports, shadowed = [] }: SchemaSource) {
     this.#schema = parseAvro(text, imports)
+    this.#shadowed = shadowed
   }
 
   print(isNormalized: boolean): string {
@@ -82,7 +89,13 @@ class Avro implements ParsedSchema {
 
   checkStrictly(): void {
     checkDefaults(this.#schema)
+    const [name] = [...this.#shadowed, ...this.#schema.redefined]
+    if (name === undefined) return
+    const advice = 'make the schema and all of its references use the same version of that type'
+    throw new InvalidSchemaError(`${name} has two different definitions; ${advice}`)
   }
+
+  checkUsable(): void {}
 
   problemsReading(writer: Avro, roles: Roles): Incompatibility[] {
     return avroProblems(this.#schema.type, writer.#schema.type, roles)
@@ -134,6 +147,10 @@ class Json implements ParsedSchema {
 
   checkStrictly(): void {}
 
+  checkUsable(): void {
+    this.#schema.checkUsable()
+  }
+
   problemsReading(writer: Json, roles: Roles): Incompatibility[] {
     return jsonProblems(this.#schema, writer.#schema, roles)
   }
@@ -141,6 +158,7 @@ class Json implements ParsedSchema {
   encode(output: ByteWriter, value: unknown, { style }: ValueOptions): void {
     const text = style === 'json' ? printJson(value) : printNative(value)
     if (text === undefined) throw new InvalidValueError('cannot be written as JSON')
+    if (style !== 'json') expectJson(value)
     this.#schema.check(JSON.parse(text))
     output.text(text, Buffer.byteLength(text))
   }
@@ -183,6 +201,10 @@ class Protobuf implements ParsedSchema {
 
   checkStrictly(): void {}
 
+  checkUsable({ message }: ValueOptions): void {
+    indexesOf(this.#schema.file, message)
+  }
+
   problemsReading(writer: Protobuf, roles: Roles): Incompatibility[] {
     return protobufProblems(this.#schema.file, writer.#schema.file, roles)
   }
@@ -201,9 +223,13 @@ class Protobuf implements ParsedSchema {
     const { file, symbols } = this.#schema
     const { fullName } = messageAt(writer.#schema.file, indexes)
     const type = symbols.types.get(fullName) as Message | undefined
-    const wanted = message === undefined ? type : messageAt(file, indexesOf(file, message))
+    const isAny = message === undefined && style !== 'native'
+    const wanted = isAny ? type : messageAt(file, indexesOf(file, message))
     if (type?.kind !== 'message' || type !== wanted) {
-      throw new Error(`it is a message ${fullName}, which the reader does not expect`)
+      throw new Error(
+        `it is a message ${fullName}, which the codec reads only if its schema has that message ` +
+          'and the option "message" names it',
+      )
     }
     return decodeProtobuf(bytes, type, style)
   }

@@ -1,6 +1,6 @@
 /** Parses and prints JSON without rounding its numbers. */
 import { LosslessNumber } from 'lossless-json'
-import { NESTING_MAX } from './schema.ts'
+import { classOf, InvalidValueError, mismatch, NESTING_MAX } from './schema.ts'
 
 export type JsonObject = Readonly<Record<string, unknown>>
 
@@ -11,6 +11,28 @@ export const isObject = (value: unknown): value is JsonObject =>
   value !== null &&
   !Array.isArray(value) &&
   !(value instanceof LosslessNumber)
+
+/** Whether an object has its data in its properties, unlike a Set, a Date or a Promise. */
+export const isRecord = (value: unknown): value is JsonObject =>
+  isObject(value) && classOf(value) === 'Object'
+
+export const isMap = (value: unknown): value is Map<unknown, unknown> =>
+  isObject(value) && classOf(value) === 'Map'
+
+/** Throws InvalidValueError for data that JSON.stringify would replace by `null` or `{}`. */
+export function expectJson(value: unknown): void {
+  if (typeof value === 'number' && !Number.isFinite(value)) throw mismatch('finite', value)
+  if (isObject(value) && typeof value['toJSON'] === 'function') return
+  if (isObject(value) && !isRecord(value)) throw mismatch('a JSON value', value)
+  if (!isObject(value) && !Array.isArray(value)) return
+  for (const [name, one] of Object.entries(value)) {
+    try {
+      expectJson(one)
+    } catch (error) {
+      throw InvalidValueError.within(Array.isArray(value) ? Number(name) : name, error)
+    }
+  }
+}
 
 /** `exact` converts each number that JavaScript would print differently. */
 export function parseJson(text: string, exact = exactNumber): unknown {

@@ -28,6 +28,8 @@ export interface SchemaSource {
   readonly text: string
   /** The referenced schemas. Each comes after those that it depends on. */
   readonly imports: readonly Import[]
+  /** The names that stand for several schemas, of which `imports` has only the first. */
+  readonly shadowed?: readonly string[]
 }
 
 export class InvalidSchemaError extends Error {
@@ -77,7 +79,7 @@ export interface Roles {
  *
  * `stored` and `dated` are the forms of the HTTP API, on which programs rely, and are only for
  * decoding. They add to `json` whatever a filter may look for, such as the defaults of proto2. In
- * `stored`, times stay numbers.
+ * `stored`, times stay numbers, and a union never names its branch.
  */
 export type Style = 'native' | 'json' | 'stored' | 'dated'
 
@@ -85,12 +87,17 @@ export const hasIsoTimes = (style: Style): boolean => style === 'json' || style 
 
 export const isForApi = (style: Style): boolean => style === 'stored' || style === 'dated'
 
+/** Returns the built-in class of an object, also if that is from another realm. */
+export const classOf = (value: object): string =>
+  value.constructor === Object ? 'Object' : Object.prototype.toString.call(value).slice(8, -1)
+
 /** Describes a value in an error message without quoting much of it. */
 export function shown(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value.slice(0, 40))
   if (Array.isArray(value)) return 'an array'
-  const isPlain = typeof value === 'object' && value !== null && !('isLosslessNumber' in value)
-  return isPlain ? 'an object' : String(value).slice(0, 40)
+  const isScalar = typeof value !== 'object' || value === null || 'isLosslessNumber' in value
+  if (isScalar) return String(value).slice(0, 40)
+  return classOf(value) === 'Object' ? 'an object' : `an object of class ${classOf(value)}`
 }
 
 export const mismatch = (expected: string, value: unknown): InvalidValueError =>

@@ -102,6 +102,8 @@ async function codecOf<T>(
   const writers = new Writers(catalog)
   const part = subject.endsWith('-key') ? 'key' : 'value'
   const values = { style: 'native', message } as const
+  // Otherwise each record would fail, and be taken for undecodable.
+  schema.checkUsable(values)
   const decodeWithHeaders = (bytes: Buffer, headers: readonly Header[]): T => {
     const framed = unframe(bytes, part, headers)
     if (framed === undefined) throw new Error('it has no schema ID')

@@ -64,7 +64,11 @@ export const TopicRecord = named('TopicRecord', {
 export type TopicRecord = Infer<typeof TopicRecord>
 
 export const times = optional(
-  oneOf(['stored', 'iso'], 'The form of Avro and Protobuf times. The default is stored numbers.'),
+  oneOf(
+    ['stored', 'iso'],
+    'The form of Avro and Protobuf times. The default is stored numbers. With `iso`, an ' +
+      'ambiguous Avro union also names its branch.',
+  ),
 )
 
 export const DECODERS = { keyDecoder: optional(Decoder), valueDecoder: optional(Decoder), times }

@@ -77,7 +77,7 @@ export class Content {
     return this.#json.data
   }
 
-  /** The data with each time as it is stored, or undefined if that is the same as `data`. */
+  /** The data with times and unions as stored, or undefined if that is the same as `data`. */
   get storedData(): unknown {
     const { format, schema } = this.#decode() ?? {}
     if (schema === undefined || format === 'json' || this.#style === 'stored') return undefined

@@ -212,9 +212,12 @@ function valuesAt({ root, steps }: Path, candidate: Candidate): unknown[] {
   const content = candidate[root]
   if (content === null) return steps.length === 0 ? [null] : []
   const value = fieldAt(content.data, steps)
-  // A time is displayed as text, and can also be compared with the number that is stored.
-  const mayBeTime = value === undefined || (typeof value === 'string' && /^\d+[-:]\d/.test(value))
-  const stored = mayBeTime ? fieldAt(content.storedData, steps) : undefined
+  // A displayed time also matches its stored number, and a union the value of its branch.
+  const mayDiffer =
+    typeof value === 'string'
+      ? /^\d+[-:]\d/.test(value)
+      : value === undefined || typeof value === 'object'
+  const stored = mayDiffer ? fieldAt(content.storedData, steps) : undefined
   const others = stored === undefined || stored === value ? [] : [stored]
   if (steps.length > 0) return value === undefined ? others : [value, ...others]
   if (value === undefined || value === null) return textsOf(content, content.searchText)

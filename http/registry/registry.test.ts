@@ -70,6 +70,32 @@ describe('http/registry: the REST API', function () {
     assert.deepEqual([moved.id, moved.version, moved.schema], [500, 7, ' "int"'])
   })
 
+  it('rejects two different definitions of an Avro name', async () => {
+    const client = clients[0]!
+    const to = (name: string, version: number, subject = name) => ({ name, subject, version })
+    const uses = (name: string, ...references: object[]) => ({
+      ...record(name, { name: 'leaf', type: 'Leaf' }),
+      references: references as never,
+    })
+    await client.register('Leaf', record('Leaf', DAY))
+    await client.register('Leaf', record('Leaf'))
+    await client.register('Mid', uses('Mid', to('Leaf', 1)))
+    for (const leaf of [to('Leaf', 2), to('other name', 2, 'Leaf')]) {
+      const rejected = client.register('Top', uses('Top', to('Mid', 1), leaf))
+      await assert.rejects(rejected, { code: 42201, message: /Leaf has two different/ })
+    }
+    await client.register('Top', uses('Top', to('Mid', 1), to('Leaf', 1), to('copy', 1, 'Leaf')))
+  })
+
+  it('permanently deletes the latest version after its soft deletion', async () => {
+    const client = clients[0]!
+    for (const body of [record('R', DAY), record('R')]) await client.register('undone', body)
+    const remove = (query = '') => client.call('DELETE', `/subjects/undone/versions/latest${query}`)
+    assert.deepEqual([await remove(), await remove('?permanent=true')], [2, 2])
+    await assert.rejects(remove('?permanent=true'), { code: 40407 })
+    assert.deepEqual(await client.versions('undone', true), [1])
+  })
+
   it('validates the schema IDs of produced records', async () => {
     const client = await connect({ brokers: cluster.brokers, log() {} })
     try {
@@ -136,6 +162,29 @@ describe('http/registry: a real node', function () {
     const headers = { origin: 'http://example.test', ...CLOSE }
     const response = await fetch(`${registryUrl}/subjects`, { headers })
     assert.equal(((await response.json()) as { error_code: number }).error_code, 403)
+  })
+
+  it('shows the branch of an ambiguous union, and filters with or without it', async () => {
+    const { api, registryUrl } = cluster.nodes[0]!
+    const topic = 'events'
+    await api.call('createTopic', { topic, partitionCount: 1 })
+    const branches = ['Created', 'Deleted'].map(
+      (name) => record(name, { name: 'id', type: 'int' }).schema,
+    )
+    await clientOf(registryUrl).register('events-value', { schema: `[${branches}]` })
+    const data = '{"Deleted":{"id":1}}'
+    await api.call('produce', { topic, record: { value: { encoding: 'schema', data } } })
+    for (const [filter, times, expected] of [
+      ['value.id = 1', undefined, '{"id":1}'],
+      ['value.id = 1', 'iso', data],
+      ['value.Deleted.id = 1', 'iso', data],
+    ] as const) {
+      const { records } = await api.call('records', { topic, filter, times })
+      assert.deepEqual(
+        records.map(({ value }) => value?.text),
+        [expected],
+      )
+    }
   })
 })
 

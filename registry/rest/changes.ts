@@ -1,6 +1,6 @@
 /** The requests that delete versions, and those for the configuration and the mode. */
 import { CONFIG_NOT_FOUND, MODE_NOT_FOUND, RegistryError } from '../../schemas/rest-types.ts'
-import { subjectNotFound, versionIn, versionsIn } from '../lookups.ts'
+import { LATEST, subjectNotFound, versionIn, versionsIn } from '../lookups.ts'
 import { GLOBAL } from '../records.ts'
 import { configIn, type Input, modeIn } from './input.ts'
 import { authorize, change, type Session } from './session.ts'
@@ -16,8 +16,10 @@ export async function deleteVersions(session: Session, input: Input): Promise<nu
   const { subject, state } = await access(session, 'alterConfigs', input)
   const isPermanent = input.flag('permanent')
   const given = input.version
-  versionsIn(state, subject, true)
-  const version = given && versionIn(state, subject, given, true).version
+  const last = versionsIn(state, subject, true).at(-1)!
+  // A permanent deletion follows a soft one, so there `latest` includes soft-deleted versions.
+  const isLast = isPermanent && given === LATEST
+  const version = given && (isLast ? last : versionIn(state, subject, given, true)).version
   const request = isPermanent ? 'DeleteSchemasPermanently' : 'DeleteSchemas'
   const outcome = await change(session, request, { type: 'delete', subject, version, isPermanent })
   return version ?? outcome.versions.map((one) => one.version)

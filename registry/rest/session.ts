@@ -84,16 +84,20 @@ export function sourceOf(
   { format, text, references }: Pick<Schema, 'format' | 'text' | 'references'>,
 ): SchemaSource {
   const imports: Import[] = []
-  const seen = new Set<string>()
+  const seen = new Map<string, Schema | undefined>()
+  const shadowed: string[] = []
   let sizeBytes = 0
   const add = ({ name, subject, version }: Schema['references'][number]) => {
-    if (seen.has(name)) return
     const schema = state.schema(state.version(subject, version)?.id ?? 0)
+    if (seen.has(name)) {
+      if (seen.get(name)?.normalHash !== schema?.normalHash) shadowed.push(name)
+      return
+    }
     if (schema?.format !== format) {
       throw invalidSchema(`the reference ${name} is not a schema of type ${format}`)
     }
     sizeBytes += schema.text.length
-    if (seen.add(name).size > IMPORTS_MAX || sizeBytes > IMPORTED_BYTES_MAX) {
+    if (seen.set(name, schema).size > IMPORTS_MAX || sizeBytes > IMPORTED_BYTES_MAX) {
       throw invalidSchema(
         `its references exceed ${IMPORTS_MAX} schemas or ${IMPORTED_BYTES_MAX} bytes`,
       )
@@ -102,7 +106,7 @@ export function sourceOf(
     imports.push({ name, text: schema.text })
   }
   references.forEach(add)
-  return { format, text, imports }
+  return { format, text, imports, shadowed }
 }
 
 export function schemaBody(schema: Schema): SchemaBody & { readonly guid: string } {

@@ -1,8 +1,7 @@
 /** Encodes a value in Avro's binary encoding. */
 import { type ByteWriter, expectBytes, expectFloat, expectInteger } from '../bytes.ts'
-import { isObject, type JsonObject, numberOf } from '../json-text.ts'
+import { isMap, isRecord, type JsonObject, numberOf } from '../json-text.ts'
 import { InvalidValueError, mismatch, NESTING_MAX, own, type Style } from '../schema.ts'
-import { isDate } from '../times.ts'
 import { defaultValue } from './decode.ts'
 import { logicalTypeOf } from './logical-types.ts'
 import { type AvroRecord, type AvroType, type AvroUnion, describe, nameOf } from './types.ts'
@@ -13,13 +12,11 @@ export function encodeAvro(output: ByteWriter, type: AvroType, value: unknown, s
   new Encoder(output, style).write(type, value, 0)
 }
 
-const isRecord = (value: unknown): value is JsonObject =>
-  isObject(value) && !ArrayBuffer.isView(value) && !isDate(value)
-
 /** A quick test that spares most unions the cost of a failed attempt. */
 function mayHold(type: AvroType, value: unknown, style: Style): boolean {
   if (value === null || type.kind === 'null') return value === null && type.kind === 'null'
-  if (type.kind === 'record' || type.kind === 'map') return isRecord(value)
+  if (type.kind === 'record') return isRecord(value)
+  if (type.kind === 'map') return isRecord(value) || isMap(value)
   if (type.kind === 'array') return Array.isArray(value)
   if (type.kind === 'boolean') return typeof value === 'boolean'
   if (type.kind === 'string' || type.kind === 'enum') return typeof value === 'string'
@@ -69,7 +66,7 @@ class Encoder {
         break
       case 'float':
       case 'double':
-        output[type.kind](expectFloat(value, this.#style))
+        output[type.kind](expectFloat(value, type.kind, this.#style))
         break
       case 'string':
         this.#text(value)
@@ -129,12 +126,12 @@ class Encoder {
   }
 
   #map(items: AvroType, value: unknown, depth: number): void {
-    if (!isRecord(value)) throw mismatch('an object', value)
-    const entries = value instanceof Map ? [...value] : Object.entries(value)
+    if (!isMap(value) && !isRecord(value)) throw mismatch('an object', value)
+    const entries = isMap(value) ? [...value] : Object.entries(value)
     if (entries.length > 0) this.#output.zigzag(entries.length)
     for (const [key, one] of entries) {
       this.#text(key)
-      this.#within(key, items, one, depth)
+      this.#within(key as string, items, one, depth)
     }
     this.#output.byte(0)
   }

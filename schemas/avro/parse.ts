@@ -19,6 +19,8 @@ export interface AvroSchema {
   /** The types that referenced schemas define. */
   readonly imported: ReadonlySet<AvroType>
   readonly records: readonly AvroRecord[]
+  /** The names that two of the texts define with different binary layouts. */
+  readonly redefined: readonly string[]
 }
 
 const NAME = /^[\p{L}_][\p{L}\p{Nd}_]*$/u
@@ -33,7 +35,22 @@ export function parseAvro(text: string, imports: readonly Import[] = []): AvroSc
   const imported = new Set<AvroType>(parser.named.values())
   const type = parser.parse(text)
   const records = [...parser.named.values()].filter((one) => one.kind === 'record')
-  return { type, imported, records: records.filter((one) => !imported.has(one)) }
+  const redefined = parser.replaced
+    .filter((one) => layoutOf(one) !== layoutOf(parser.named.get(one.name)!))
+    .map(({ name }) => name)
+  return { type, imported, records: records.filter((one) => !imported.has(one)), redefined }
+}
+
+/** Describes how a type is encoded. The named types within it appear only as their names. */
+function layoutOf(type: AvroType): string {
+  const inner = (one: AvroType) => ('name' in one ? one.name : layoutOf(one))
+  if (type.kind === 'record') {
+    return `{${[...type.fields.values()].map((field) => `${field.name}:${inner(field.type)}`)}}`
+  }
+  if (type.kind === 'union') return `[${type.branches.map(inner)}]`
+  if (type.kind === 'enum') return `enum(${type.symbols})`
+  if (type.kind === 'fixed') return `fixed(${type.size})`
+  return 'items' in type ? `${type.kind}(${inner(type.items)})` : type.kind
 }
 
 const invalid = (path: string, problem: string) =>
@@ -62,6 +79,8 @@ const qualified = (name: string, namespace: string) =>
 
 class Parser {
   readonly named = new Map<string, NamedType>()
+  /** The types whose name a later text has defined again. */
+  readonly replaced: NamedType[] = []
   /** The names that the current text defines. Two imports may both define a type. */
   readonly #defined = new Set<string>()
 
@@ -130,6 +149,8 @@ class Parser {
   #define<T extends NamedType>(type: T): T {
     if (this.#defined.has(type.name)) throw invalid(type.name, 'the type is defined twice')
     this.#defined.add(type.name)
+    const earlier = this.named.get(type.name)
+    if (earlier !== undefined) this.replaced.push(earlier)
     this.named.set(type.name, type)
     return type
   }

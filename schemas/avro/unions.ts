@@ -1,5 +1,5 @@
 /** Decides when the value of a union must name its branch. */
-import { isForApi, type Style } from '../schema.ts'
+import type { Style } from '../schema.ts'
 import { logicalTypeOf } from './logical-types.ts'
 import { type AvroType, type AvroUnion, nameOf } from './types.ts'
 
@@ -36,6 +36,6 @@ export function isAmbiguous(union: AvroUnion): boolean {
 
 /** Wraps the value of an ambiguous union as Avro's JSON does: `{"shop.Created": value}`. */
 export function unionValue(union: AvroUnion, branch: AvroType, value: unknown, style: Style) {
-  const isWrapped = value !== null && !isForApi(style) && isAmbiguous(union)
+  const isWrapped = value !== null && style !== 'stored' && isAmbiguous(union)
   return isWrapped ? { [nameOf(branch)]: value } : value
 }

@@ -6,6 +6,7 @@ import { type JsonObject, printJson } from '../json-text.ts'
 import { PairMemo } from '../pair-memo.ts'
 import { type Incompatibility, own, type Roles } from '../schema.ts'
 import type { JsonSchema } from './load.ts'
+import { overlapOf } from './overlaps.ts'
 import { ANYTHING, allOf, merged, NOTHING, type Term, Terms } from './terms.ts'
 
 /** For each type, the keywords that set a lower and an upper limit. */
@@ -19,7 +20,7 @@ const INVARIANT = ['if', 'then', 'else', 'unevaluatedItems', 'unevaluatedPropert
 
 export function jsonProblems(reader: JsonSchema, writer: JsonSchema, roles: Roles) {
   const [ours, theirs] = [new Terms(reader), new Terms(writer)]
-  return new Checker(ours, theirs, roles).check(ours.of(reader.root), theirs.of(writer.root), '#')
+  return new Checker(ours, theirs, roles).value(ours.of(reader.root), theirs.of(writer.root), '#')
 }
 
 const ruleOf = (keyword: string) => keyword.replace(/[A-Z]/g, '_$&').toUpperCase()
@@ -57,13 +58,29 @@ class Checker {
     this.#opposite = opposite
   }
 
+  /** Compares everything that the two schemas require of one value. */
+  value(reader: Term, writer: Term, path: string): Incompatibility[] {
+    const found = this.check(reader, writer, path)
+    if (found.length > 0) return found
+    const overlap = overlapOf(this.#reader, reader, this.#writer, writer)
+    if (overlap === undefined) return found
+    const roles = this.#roles
+    const problem =
+      `${roles.writer} accepts ${textOf(overlap.document)}, which matches several branches of ` +
+      `"oneOf" in ${roles.reader}`
+    const advice = roles.isReaderNew
+      ? 'use "anyOf", or make the branches exclude each other'
+      : 'keep the branches of "oneOf"'
+    return this.#narrowed('ONE_OF_BRANCHES_OVERLAP', path, problem, advice)
+  }
+
   check(reader: Term, writer: Term, path: string): Incompatibility[] {
     if (reader === ANYTHING) return []
     return this.#memo.of(reader, writer, () => this.#compare(reader, writer, path))
   }
 
   #sub(reader: unknown, writer: unknown, path: string): Incompatibility[] {
-    return this.check(this.#reader.of(reader), this.#writer.of(writer), path)
+    return this.value(this.#reader.of(reader), this.#writer.of(writer), path)
   }
 
   /** Whether the writer's subschema accepts everything that the reader's does. */
@@ -111,7 +128,8 @@ class Checker {
     const values = 'const' in writer ? [writer['const']] : (writer['enum'] as unknown[] | undefined)
     if (values !== undefined) {
       const isLost = (value: unknown) =>
-        !this.#reader.schema.accepts(reader, value) && this.#writer.schema.accepts(writer, value)
+        this.#reader.schema.accepts(reader, value) === false &&
+        this.#writer.schema.accepts(writer, value) !== false
       const lost = values.filter(isLost)
       const problem = `${roles.writer} accepts ${textOf(lost)}, but ${roles.reader} does not`
       return lost.length === 0 ? [] : this.#narrowed('ENUM_ARRAY_NARROWED', path, problem)
@@ -197,9 +215,8 @@ class Checker {
     return [
       ...first.flat(),
       ...this.#sub(ourRest, theirRest, `${path}/items`),
-      ...['uniqueItems', 'minContains', 'maxContains'].flatMap((keyword) => {
-        return this.#unchanged(keyword, [reader, writer], path)
-      }),
+      ...this.#unchanged('uniqueItems', [reader, writer], path),
+      ...this.#limits('minContains', 'maxContains', [reader, writer], path),
     ]
   }
 
@@ -227,7 +244,7 @@ class Checker {
     const roles = this.#roles
     const ours = propertyOf(this.#reader, reader, name)
     const theirs = propertyOf(this.#writer, writer, name)
-    const found = this.check(ours, theirs, path)
+    const found = this.value(ours, theirs, path)
     if (found.length === 0) return found
     if (theirs === ANYTHING && own(mapIn(writer, 'properties'), name) === undefined) {
       const problem = `${roles.writer} allows any value for ${name}, but ${roles.reader} does not`

@@ -3,6 +3,7 @@ import { dereference, type Schema, type SchemaDraft, validate } from '@cfworker/
 import { messageOf } from '../../base/errors.ts'
 import { isObject, type JsonObject, parseJson } from '../json-text.ts'
 import { type Import, InvalidSchemaError, InvalidValueError, shown } from '../schema.ts'
+import { portable } from './patterns.ts'
 
 export type JsonNode = boolean | JsonObject
 
@@ -26,6 +27,7 @@ export class JsonSchema {
   readonly exact: unknown
   readonly draft: SchemaDraft
   readonly #lookup: Record<string, Schema | boolean> = Object.create(null)
+  readonly #unsupportedPatterns: readonly string[]
 
   /** Throws InvalidSchemaError. */
   constructor(text: string, imports: readonly Import[]) {
@@ -42,7 +44,7 @@ export class JsonSchema {
         bases.push(this.#register(documents[at]!, ...addresses))
       }
       for (const node of nodes) this.targetOf(node)
-      for (const node of new Set(Object.values(this.#lookup))) adapt(node)
+      this.#unsupportedPatterns = [...new Set(Object.values(this.#lookup))].flatMap(adapt)
     } catch (cause) {
       if (cause instanceof InvalidSchemaError) throw cause
       throw new InvalidSchemaError(`it cannot be read as a JSON Schema: ${messageOf(cause)}`)
@@ -74,8 +76,17 @@ export class JsonSchema {
     throw new InvalidSchemaError(`${problem}; another document needs a reference with that name`)
   }
 
+  /** Throws InvalidSchemaError if documents cannot be validated. */
+  checkUsable(): void {
+    const [pattern] = this.#unsupportedPatterns
+    if (pattern === undefined) return
+    const problem = `the pattern ${shown(pattern)} is not a regular expression of JavaScript`
+    throw new InvalidSchemaError(`${problem}; use a schema in which it is rewritten or removed`)
+  }
+
   /** Throws InvalidValueError. `document` must consist only of JSON values. */
   check(document: unknown): void {
+    this.checkUsable()
     const { errors } = validate(document, this.root as Schema, this.draft, this.#lookup)
     // The errors go from the root to the cause, which is vague only for a forbidden property.
     const cause = errors.findLast(({ keyword }) => keyword !== 'false') ?? errors[0]
@@ -85,29 +96,38 @@ export class JsonSchema {
     )
   }
 
-  accepts(node: JsonObject, document: unknown): boolean {
-    return validate(document, node as Schema, this.draft, this.#lookup).valid
+  /** Returns undefined if that depends on a pattern that cannot be applied. */
+  accepts(node: JsonObject, document: unknown): boolean | undefined {
+    try {
+      return validate(document, node as Schema, this.draft, this.#lookup).valid
+    } catch (error) {
+      if (error instanceof SyntaxError) return undefined
+      throw error
+    }
   }
 }
 
-/** Rewrites escaped punctuation such as `\-`, which JavaScript's Unicode mode rejects. */
-const portable = (pattern: string): string =>
-  pattern.replace(/\\(.)/gs, (escaped, character: string) =>
-    /[ !"#%&',:;<=>@_`~-]/.test(character) ? `\\x${character.charCodeAt(0).toString(16)}` : escaped,
-  )
-
 /**
- * Prepares a subschema for the validator. `format` is only an annotation, as in the compatibility
- * check, so a compatible change never makes old documents invalid.
+ * Prepares a subschema for the validator, and returns the patterns that it cannot apply. `format`
+ * is only an annotation, as in the compatibility check, so a compatible change never makes old
+ * documents invalid.
  */
-function adapt(node: Schema | boolean): void {
-  if (typeof node === 'boolean') return
+function adapt(node: Schema | boolean): string[] {
+  if (typeof node === 'boolean') return []
+  const unsupported: string[] = []
+  const translated = (pattern: string) => {
+    const result = portable(pattern)
+    if (result === undefined) unsupported.push(pattern)
+    return result ?? pattern
+  }
   if (typeof node.format === 'string') delete node.format
-  if (typeof node.pattern === 'string') node.pattern = portable(node.pattern)
-  if (!isObject(node.patternProperties)) return
-  node.patternProperties = Object.fromEntries(
-    Object.entries(node.patternProperties).map(([pattern, one]) => [portable(pattern), one]),
-  )
+  if (typeof node.pattern === 'string') node.pattern = translated(node.pattern)
+  if (isObject(node.patternProperties)) {
+    node.patternProperties = Object.fromEntries(
+      Object.entries(node.patternProperties).map(([pattern, one]) => [translated(pattern), one]),
+    )
+  }
+  return unsupported
 }
 
 /** Yields a schema and its subschemas, after checking the types of their keywords. */

@@ -1,8 +1,8 @@
 /**
  * Rewrites a JSON Schema as conjunctions and disjunctions of plain terms, which have no references
- * or combinators and at most one type. `oneOf` counts as a disjunction, as in other registries.
+ * or combinators and at most one type. `oneOf` is a disjunction that is marked as exclusive.
  */
-import type { JsonObject } from '../json-text.ts'
+import { isObject, type JsonObject } from '../json-text.ts'
 import type { JsonNode, JsonSchema } from './load.ts'
 
 export interface Plain {
@@ -10,7 +10,9 @@ export interface Plain {
   readonly json: JsonObject
 }
 
-export type Term = Plain | { readonly kind: 'all' | 'any'; readonly parts: Term[] }
+export type Term =
+  | Plain
+  | { readonly kind: 'all' | 'any'; readonly parts: Term[]; readonly isExclusive?: boolean }
 
 export const ANYTHING: Plain = { kind: 'plain', json: {} }
 export const NOTHING: Term = { kind: 'any', parts: [] }
@@ -23,6 +25,16 @@ const ASSERTIONS = new Set(
   not pattern patternProperties prefixItems properties propertyNames required then type
   unevaluatedItems unevaluatedProperties uniqueItems`.split(/\s+/),
 )
+
+/** The keywords that have no effect without another one. */
+const NEEDS: ReadonlyMap<string, string> = new Map([
+  ['then', 'if'],
+  ['else', 'if'],
+  ['minContains', 'contains'],
+  ['maxContains', 'contains'],
+])
+/** The keywords whose subschemas apply to the same value. */
+const IN_PLACE = ['allOf', 'anyOf', 'oneOf', 'if', 'then', 'else']
 
 export function allOf(terms: readonly Term[]): Term {
   const parts = terms.filter((one) => one !== ANYTHING)
@@ -55,19 +67,66 @@ export class Terms {
     // Before draft 2019-09, the keywords next to a reference are ignored.
     if (target !== undefined && this.schema.draft !== '2020-12') return this.of(target)
     const listed = (keyword: string) => (node[keyword] as unknown[])?.map((one) => this.of(one))
-    const choices = [listed('anyOf'), listed('oneOf')].filter((parts) => parts !== undefined)
+    const choice = (keyword: string): Term => {
+      const parts = listed(keyword)
+      return parts ? { kind: 'any', parts, isExclusive: keyword === 'oneOf' } : ANYTHING
+    }
     return allOf([
-      plainOf(node),
+      plainOf(this.#withoutUnevaluated(node)),
       this.of(target),
       ...(listed('allOf') ?? []),
-      ...choices.map((parts): Term => ({ kind: 'any', parts })),
+      choice('anyOf'),
+      choice('oneOf'),
     ])
+  }
+
+  /** Returns undefined if that depends on a pattern that cannot be applied. */
+  accepts(term: Term, document: unknown): boolean | undefined {
+    if (term.kind === 'plain') return this.schema.accepts(term.json, document)
+    const results = term.parts.map((part) => this.accepts(part, document))
+    if (results.includes(undefined)) return undefined
+    const count = results.filter(Boolean).length
+    if (term.kind === 'all') return count === results.length
+    return term.isExclusive === true ? count === 1 : count > 0
+  }
+
+  /**
+   * Expresses `unevaluatedProperties` and `unevaluatedItems` by keywords that do not depend on
+   * other subschemas. A property counts as evaluated if any subschema of the same value names it.
+   */
+  #withoutUnevaluated(node: JsonObject): JsonObject {
+    const { unevaluatedProperties: properties, unevaluatedItems: items } = node
+    if (properties === undefined && items === undefined) return node
+    const inPlace = new Set([node])
+    for (const one of inPlace) {
+      const others = [this.schema.targetOf(one), ...IN_PLACE.map((keyword) => one[keyword])]
+      const dependent = Object.values(one['dependentSchemas'] ?? {})
+      for (const other of [...others.flat(), ...dependent]) if (isObject(other)) inPlace.add(other)
+    }
+    const all = [...inPlace]
+    const json = { ...node }
+    if (properties !== undefined && !all.some((one) => 'additionalProperties' in one)) {
+      for (const keyword of ['properties', 'patternProperties']) {
+        const names = all.flatMap((one) => Object.keys(one[keyword] ?? {}))
+        const named = Object.fromEntries(names.map((name) => [name, true]))
+        json[keyword] = { ...named, ...(node[keyword] as object) }
+      }
+      json['additionalProperties'] = properties
+      delete json['unevaluatedProperties']
+    }
+    if (items !== undefined && all.length === 1 && !('contains' in node)) {
+      json[Array.isArray(node['items']) ? 'additionalItems' : 'items'] ??= items
+      delete json['unevaluatedItems']
+    }
+    return json
   }
 }
 
 function plainOf(node: JsonObject): Term {
-  const json = Object.fromEntries(Object.entries(node).filter(([name]) => ASSERTIONS.has(name)))
+  const applies = (name: string) => ASSERTIONS.has(name) && (NEEDS.get(name) ?? name) in node
+  const json = Object.fromEntries(Object.entries(node).filter(([name]) => applies(name)))
   if (Object.keys(json).length === 0) return ANYTHING
+  if ('contains' in json) json['minContains'] ??= 1
   const types = json['type']
   if (!Array.isArray(types)) return { kind: 'plain', json }
   return { kind: 'any', parts: types.map((type) => ({ kind: 'plain', json: { ...json, type } })) }

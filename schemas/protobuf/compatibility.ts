@@ -72,12 +72,13 @@ class Checker {
     const roles = this.#roles
     const path = `${reader.fullName}.${field.name}`
     const written = fieldOf(writer, field.number)
-    if (written === undefined) {
-      if (!isRequired(field, reader)) return []
-      const problem = `the field is required in ${roles.reader} and is missing in ${roles.writer}`
-      const advice = roles.isReaderNew ? 'make the field optional' : 'keep the field'
+    if (isRequired(field, reader) && (written === undefined || !isRequired(written, writer))) {
+      const state = written === undefined ? 'missing' : 'optional'
+      const problem = `the field is required in ${roles.reader} and is ${state} in ${roles.writer}`
+      const advice = roles.isReaderNew ? 'make the field optional' : 'keep the field required'
       return [{ rule: 'REQUIRED_FIELD_ADDED', path, problem, advice }]
     }
+    if (written === undefined) return []
     const changed = (rule: string, describe: (one: Field) => string) => {
       const problem =
         `field ${field.number} is ${describe(field)} in ${roles.reader} and ` +

@@ -1,6 +1,6 @@
 /** Encodes a value as a Protobuf message. */
 import { ByteWriter, expectBytes, expectFloat, expectInteger } from '../bytes.ts'
-import { exactNumber, isObject, type JsonObject } from '../json-text.ts'
+import { exactNumber, isMap, isRecord, type JsonObject } from '../json-text.ts'
 import { InvalidValueError, mismatch, own, type Style } from '../schema.ts'
 import { isDate, timeCount } from '../times.ts'
 import { DEPTH_MAX, TIMESTAMP, wireTypeOf } from './decode.ts'
@@ -31,7 +31,7 @@ export function encodeProtobuf(
   if (depth > DEPTH_MAX) throw new InvalidValueError(`has more than ${DEPTH_MAX} levels`)
   const isTime = message.fullName === TIMESTAMP && (typeof given === 'string' || isDate(given))
   const value = isTime ? timestampOf(given) : given
-  if (!isObject(value)) throw mismatch(`a message ${message.fullName}`, value)
+  if (!isRecord(value)) throw mismatch(`a message ${message.fullName}`, value)
   const oneofs = new Set<string | undefined>()
   let knownCount = 0
   for (const field of message.fields) {
@@ -111,10 +111,13 @@ function writeField(target: Target, value: unknown): void {
 }
 
 function entriesOf({ target }: Field, map: unknown): JsonObject[] {
-  if (!isObject(map)) throw mismatch('an object', map)
+  if (!isMap(map) && !isRecord(map)) throw mismatch('an object', map)
   const isBool = (target as Message).fields[0]!.type === 'bool'
-  return (map instanceof Map ? [...map] : Object.entries(map)).map(([key, value]) => {
-    return { key: isBool && /^(true|false)$/.test(key) ? String(key) === 'true' : key, value }
+  return (isMap(map) ? [...map] : Object.entries(map)).map(([key, value]) => {
+    return {
+      key: isBool && /^(true|false)$/.test(String(key)) ? String(key) === 'true' : key,
+      value,
+    }
   })
 }
 
@@ -162,7 +165,7 @@ export function writeScalar(output: ByteWriter, field: Field, value: unknown, st
     return !value
   }
   if (type === 'float' || type === 'double') {
-    output[type](expectFloat(value, style))
+    output[type](expectFloat(value, type, style))
     return Object.is(value, 0)
   }
   // Protobuf's JSON has integers in strings, and so do the keys of an object.
