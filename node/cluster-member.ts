@@ -345,6 +345,7 @@ export class ClusterMember {
       directoryIds: claim.logDirectoryIds,
       previousEpoch: -1,
       keyIds: this.vault?.().keyIds,
+      servesRegistry: settings.address('schema.registry.address') !== undefined,
     })
   }
 

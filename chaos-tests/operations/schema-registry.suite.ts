@@ -14,6 +14,8 @@ import { RestClient } from '../../schemas/rest-client.ts'
 import type { Format } from '../../schemas/schema.ts'
 import { avro, schemaRegistry } from '../../schemas/schemas.ts'
 import { configure, type RegistryGroup, startRegistryGroup } from '../cluster/registry-group.ts'
+import { prepareRelease, Unavailable } from '../cluster/toolchains.ts'
+import { PREVIOUS_RELEASE } from '../upgrade/releases.ts'
 
 const CLUSTER = 'Zm9vYmFyYmF6cXV4cXV1eA'
 const INT = { schema: '"int"' }
@@ -164,6 +166,24 @@ describe('operations/schema-registry: three nodes', function () {
     }
   })
 
+  it('keeps its topic while any one node serves it', async () => {
+    const { group, urls } = cluster
+    await clientOf(urls[0]!).register('kept', INT)
+    const serve = async (at: number, isOn: boolean) => {
+      const node = group.nodes[at]!
+      await node.stop()
+      configure(node, urls[at]!)
+      if (!isOn) delete node.options.properties!['schema.registry.address']
+      await node.start()
+    }
+    // The error names the node, whichever node is the controller.
+    for (const at of [0, 1]) await serve(at, false)
+    const kafka = await connect({ brokers: group.bootstrap, log() {} })
+    const deleted = kafka.admin.deleteTopics(['__schema_registry']).finally(() => kafka.close())
+    await assert.rejects(deleted, /schema.registry.address \(now node 3\)/)
+    for (const at of [0, 1]) await serve(at, true)
+  })
+
   it('validates keys, and IDs and GUIDs in headers, with and without compression', async () => {
     const registry = clientOf(cluster.urls[1]!)
     const register = async (subject: string, type: string) => {
@@ -210,8 +230,9 @@ describe('operations/schema-registry: three nodes', function () {
 
 describe('operations/schema-registry: a rolling upgrade', () => {
   it('writes nothing until every node supports the registry', async function () {
-    const program = process.env['PREVIOUS_PROGRAM']
-    if (program === undefined) skip(this, 'set PREVIOUS_PROGRAM to the odradek.cjs of a release')
+    const program = await prepareRelease(PREVIOUS_RELEASE.commit).catch((error) => {
+      return error instanceof Unavailable ? skip(this, error.message) : Promise.reject(error)
+    })
     const { group, urls } = await startRegistryGroup({ peer: 'odradek', count: 3, program })
     const client = clientOf(urls[0]!)
     const restart = async (at: number, to: string | undefined) => {
@@ -240,5 +261,5 @@ describe('operations/schema-registry: a rolling upgrade', () => {
     } finally {
       await group.remove()
     }
-  }).timeout(180_000)
+  }).timeout(600_000)
 })

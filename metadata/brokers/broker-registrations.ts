@@ -23,7 +23,7 @@ import {
 import { ZERO_UUID } from '../../wire/schema.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { replay } from '../image/apply.ts'
-import { SUPPORTED_FEATURES } from '../image/features.ts'
+import { REGISTRY_FEATURE, SUPPORTED_FEATURES } from '../image/features.ts'
 import type { BrokerImage, MetadataImage, PartitionImage } from '../image/image.ts'
 import type { MetadataRecord, RecordOf } from '../image/records.ts'
 import { ClusterRules, directoryOn, LOST_DIRECTORY } from '../partitions/cluster-rules.ts'
@@ -55,12 +55,14 @@ export interface Registration {
   readonly previousEpoch: number
   /** The IDs of the keys in the broker's `secrets.key.file`. */
   readonly keyIds?: readonly string[] | undefined
+  readonly servesRegistry?: boolean
 }
 
 const PLAINTEXT = 0
 
 export function registrationRequest(registration: Registration): BrokerRegistrationRequest {
   const features = [...SUPPORTED_FEATURES, ...(registration.keyIds ?? []).map(keyFeature)]
+  if (registration.servesRegistry === true) features.push(REGISTRY_FEATURE)
   return {
     brokerId: registration.nodeId,
     clusterId: registration.clusterId,

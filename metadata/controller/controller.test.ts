@@ -313,10 +313,11 @@ describe('metadata/controller/controller', () => {
     assert.equal((await closed.fixture.complete(refused)).responses[0]!.errorCode, 73)
   })
 
-  it('deletes the topic of the schema registry only while the registry is off', async () => {
+  it('deletes the topic of the schema registry only if no node serves it', async () => {
     const name = '__schema_registry'
-    for (const [address, expected] of Object.entries({ '127.0.0.1:8081': 73, '': 0 })) {
-      const cluster = await start(1, { 'schema.registry.address': address })
+    for (const expected of [73, 0]) {
+      const cluster = await start(1)
+      assert.equal(await cluster.fixture.register(2, { servesRegistry: expected !== 0 }), 0)
       assert.equal((await create(cluster, [asked(name)]))[0]!.errorCode, 0)
       const request = { topics: [{ name, topicId: ZERO }], topicNames: [], timeoutMs: 1 }
       const asking = cluster.controller.ask(deleteTopics, request)

@@ -92,6 +92,16 @@ export const SUPPORTED_FEATURES: readonly FeatureRange[] = [
 export const KRAFT_FEATURE: FeatureRange = { name: 'kraft.version', minVersion: 0, maxVersion: 1 }
 
 /**
+ * A node that serves the schema registry announces this in its registration. Earlier releases store
+ * it without interpreting it, and it is never finalized.
+ */
+export const REGISTRY_FEATURE: FeatureRange = {
+  name: 'odradek.schema.registry',
+  minVersion: 0,
+  maxVersion: 1,
+}
+
+/**
  * The finalized levels of a new cluster. RECORDS_FEATURE is omitted so that earlier releases can
  * join until the first record that needs a higher level is written (see `levelFor`).
  */

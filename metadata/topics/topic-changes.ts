@@ -27,6 +27,7 @@ import { ZERO_UUID } from '../../wire/schema.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { UNLIMITED } from '../controller/mutation-quotas.ts'
 import { newUuid } from '../identity/meta-properties.ts'
+import { REGISTRY_FEATURE, rangeOf } from '../image/features.ts'
 import {
   type MetadataImage,
   normalizeTopicName,
@@ -217,10 +218,12 @@ export function decideDeleteTopics(
       const { error: errorCode, message: errorMessage, id = topicId } = found
       return { name, topicId: id, errorCode, errorMessage }
     }
-    if (found.name === SCHEMA_REGISTRY_TOPIC && settings.address('schema.registry.address')) {
+    const serving = found.name === SCHEMA_REGISTRY_TOPIC ? registryNodes(image) : []
+    if (serving.length > 0) {
       const errorMessage =
-        `Topic ${found.name} cannot be deleted while schema.registry.address is set, because the ` +
-        'registry would then give the IDs in existing records to other schemas.'
+        `Topic ${found.name} cannot be deleted while any node has schema.registry.address (now ` +
+        `${serving.join(', ')}), because the registry would then give the IDs in existing ` +
+        'records to other schemas.'
       return { name, topicId, errorCode: TOPIC_DELETION_DISABLED, errorMessage }
     }
     const rejection = mutations.change(found.partitions.length)
@@ -233,6 +236,12 @@ export function decideDeleteTopics(
   })
   return { records, result: { responses } }
 }
+
+/** Includes the nodes that are down, since they may return with the same settings. */
+const registryNodes = ({ brokers }: MetadataImage): string[] =>
+  [...brokers.values()]
+    .filter((broker) => rangeOf(broker, REGISTRY_FEATURE.name)[1] > 0)
+    .map(({ id }) => `node ${id}`)
 
 function topicToDelete(
   image: MetadataImage,
