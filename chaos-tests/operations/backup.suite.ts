@@ -219,6 +219,10 @@ describe('chaos-tests/operations: backup and restore', function () {
     await group.start()
     client = await connected()
     assert.match(await odradek('backup restore', 2), /1 ACL, 1 user, 1 quota; add --yes/)
+    assert.match(
+      await odradek('backup restore --topic ledger --dry-run'),
+      /schemas are not restored/,
+    )
     assert.deepEqual(await client.admin.listTopics(), [])
     const restored = odradek('backup restore --yes')
     await until('the restore has begun', async () => (await client.admin.listTopics()).length > 0)

@@ -1,7 +1,7 @@
 /** Chooses the backup for a restore, and checks that restoring it replaces nothing. */
 import { topicLogConfig } from '../../config/topic-log-config.ts'
 import type { Backup, RestoredTopic, RestorePlan } from '../../kafka/api/messages/backup-results.ts'
-import { isInternalTopic } from '../../kafka/api/topic-names.ts'
+import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../kafka/api/topic-names.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { levelFor } from '../../metadata/image/features.ts'
 import type { MetadataImage, TopicImage } from '../../metadata/image/image.ts'
@@ -69,6 +69,9 @@ export async function chooseBackup(
 
 const sourceOf = (topic: TopicImage | undefined) => topic?.partitions[0]?.restore?.backupId
 
+const hasSchemas = (topics: readonly SavedTopic[]) =>
+  topics.some(({ name }) => name === SCHEMA_REGISTRY_TOPIC)
+
 export function stateOf(image: MetadataImage, name: string): RestoredTopic['state'] {
   const topic = image.topics.get(name)
   return topic === undefined ? 'pending' : isRestoring(topic) ? 'restoring' : 'restored'
@@ -103,6 +106,15 @@ export async function prepareRestore(
       )
     }
     warnings.push('The store also has backups of other clusters; `odradek backup list` shows them')
+  }
+  const isForeign =
+    backup.clusterId !== deps.tier.clusterId &&
+    sourceOf(image.topics.get(SCHEMA_REGISTRY_TOPIC)) !== backup.id
+  if (isForeign && hasSchemas(catalog.topics) && !hasSchemas(topics)) {
+    warnings.push(
+      `The backup's schemas are not restored, so schema IDs in these records may name other ` +
+        `schemas in this cluster; to restore them, add --topic ${SCHEMA_REGISTRY_TOPIC}`,
+    )
   }
   const planned = topics.map((topic): RestoredTopic => {
     const { name, partitions } = topic
