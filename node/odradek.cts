@@ -43,9 +43,20 @@ function run(): void {
   const cachedData = compiled(source.slice(-SUM_LENGTH))
   const options = { filename: 'program.cjs', ...(cachedData && { cachedData }) }
   const load = new Script(Module.wrap(source), options).runInThisContext()
+  if (cachedData !== undefined) release(cachedData)
   const program = { exports: {} as { main(): void } }
   load(program.exports, createRequire(PROGRAM), program, PROGRAM, __dirname)
   program.exports.main()
+}
+
+/**
+ * Moves a buffer's memory to a new object, which the next minor garbage collection frees. The cache
+ * would otherwise stay in memory until a major one, and an idle node has none for a long time.
+ */
+function release({ buffer }: Buffer): void {
+  // A small buffer may be part of Node's shared pool.
+  if (buffer.byteLength <= Buffer.poolSize) return
+  structuredClone(buffer, { transfer: [buffer as ArrayBuffer] })
 }
 
 /**
