@@ -63,6 +63,8 @@ interface Job {
   wasDelayed: boolean
   sinceMs: number
   backoff: Timer | undefined
+  /** The job's index among the pending jobs, or -1. */
+  pendingAt: number
 }
 
 /** The jobs of one claim that have been read and not started. */
@@ -87,8 +89,11 @@ export class Dispatcher {
   readonly #options: DispatcherOptions
   readonly #clock: Clock
   readonly #queues = new WeakMap<Claim, Queue>()
-  /** The jobs that await their handler, a backoff or a dead letter. */
-  readonly #pending = new Set<Job>()
+  /**
+   * The jobs that await their handler, a backoff or a dead letter. A Set would allocate a table
+   * for every few records, and V8 frees those only in a full garbage collection.
+   */
+  readonly #pending: Job[] = []
   #running = 0
   #isPumping = false
   /** The claim that is served first. It changes with every turn of the event loop. */
@@ -111,7 +116,8 @@ export class Dispatcher {
   }
 
   #onChange(): void {
-    for (const job of this.#pending) {
+    for (const job of [...this.#pending]) {
+      if (job.pendingAt === -1) continue
       const { claim, context, backoff } = job
       if (claim.state === 'dropped') {
         // The slot stays taken until the handler returns or times out.
@@ -265,7 +271,7 @@ export class Dispatcher {
       this.#onSuccess(job)
       return
     }
-    this.#pending.add(job)
+    this.#addPending(job)
     this.#sweep ??= this.#clock.after(Math.min(timeoutMs, SWEEP_MS_MAX), () => this.#expire())
     result.then(
       () => {
@@ -293,7 +299,7 @@ export class Dispatcher {
         isWanted = false
       },
     }
-    this.#pending.add(job)
+    this.#addPending(job)
     await whenReady(
       () => {
         item.decode()
@@ -326,7 +332,9 @@ export class Dispatcher {
       }
     }
     this.#sweep =
-      this.#pending.size === 0 ? undefined : this.#clock.after(dueMs - nowMs, () => this.#expire())
+      this.#pending.length === 0
+        ? undefined
+        : this.#clock.after(dueMs - nowMs, () => this.#expire())
   }
 
   /** The job keeps its key until the handler ends, unless the consumer stops anyway. */
@@ -425,7 +433,7 @@ export class Dispatcher {
       this.#end(job, false)
       return
     }
-    this.#pending.add(job)
+    this.#addPending(job)
     job.backoff = this.#clock.after(delayMs, () => {
       job.backoff = undefined
       retry()
@@ -443,7 +451,7 @@ export class Dispatcher {
       this.#attempt(job, this.#clock.monotonicMs())
       return
     }
-    this.#pending.delete(job)
+    this.#removePending(job)
     this.#running--
     claim.running--
     queue.ready.unshift(job)
@@ -468,6 +476,20 @@ export class Dispatcher {
     else deadLetter(job.items[0]!.raw, error).then(() => this.#onSuccess(job), onError)
   }
 
+  #addPending(job: Job): void {
+    if (job.pendingAt === -1) job.pendingAt = this.#pending.push(job) - 1
+  }
+
+  #removePending(job: Job): void {
+    if (job.pendingAt === -1) return
+    const last = this.#pending.pop()!
+    if (last !== job) {
+      this.#pending[job.pendingAt] = last
+      last.pendingAt = job.pendingAt
+    }
+    job.pendingAt = -1
+  }
+
   #stop(job: Job, error: unknown): void {
     this.#subscription.fail(error)
     this.#end(job, false)
@@ -475,7 +497,7 @@ export class Dispatcher {
 
   #end(job: Job, isFinished: boolean): void {
     const { queue, lane } = job
-    if (this.#pending.size > 0) this.#pending.delete(job)
+    this.#removePending(job)
     this.#running--
     if (lane !== undefined && isFinished) {
       const next = queue.lanes.get(lane)?.shift()
@@ -506,5 +528,6 @@ function newJob(claim: Claim, queue: Queue, item: Item, lane: string | undefined
     wasDelayed: false,
     sinceMs: 0,
     backoff: undefined,
+    pendingAt: -1,
   }
 }
