@@ -110,8 +110,10 @@ describe('chaos-tests/operations: S3', function () {
     // SeaweedFS acknowledges a put before its own metadata is durable.
     await sleep(3000)
     await s3.kill()
+    // The forecast counts only the writes after the node has noticed the outage.
+    await until('health reports the store', async () => /Nothing is being/.test(await health()))
     await write()
-    await until('health reports the store', async () => /the disks last/.test(await health()))
+    await until('health has a forecast', async () => /the disks last/.test(await health()))
     assert.equal(await pending(), 200)
     assert.ok((await localBytes()) > 500_000)
     await assert.rejects(client.admin.createBackup(), /Cannot .* bucket logs/)
