@@ -452,7 +452,8 @@ export class Run implements Holder {
   }
 
   #fail(error: unknown): void {
-    if (this.#closing !== undefined) return
+    // Closing makes the requests in flight fail, also after a start that was rejected.
+    if (this.#isClosed) return
     // Work that finished before the failure is still committed.
     this.#closing = this.#close()
       .catch(() => this.end())

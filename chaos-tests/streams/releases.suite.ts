@@ -69,6 +69,33 @@ describe('a release', () => {
     })
   })
 
+  it('that fails to start reports no second error for work that was in flight', async () => {
+    await Site.play('rejected', async (site) => {
+      const release = (group: string) => () => {
+        return app('shop', (t) => {
+          t.table('rows', orders)
+            .groupBy('groups', () => group, string)
+            .count('counts')
+        })
+      }
+      await site.create('orders', 3)
+      await site.write('orders', rowsOf(1))
+      await site.start('a', release('old'))
+      await site.runFor(1000)
+      await site.stop('a')
+      await assert.rejects(site.start('b', release('new')), /function of groups/)
+      const run = site.running.get('b')!
+      await site.all.ask(run.end())
+      run.fail(new Error('the client is closed'))
+      await site.runFor(9000)
+      site.kill('b')
+      assert.deepEqual(
+        site.lines.filter((line) => line.startsWith('b ended')),
+        [],
+      )
+    })
+  })
+
   for (const isWithdrawn of [false, true]) {
     const outcome = isWithdrawn ? 'stops if the old one has had its rows since' : 'can take over'
     it(`that adds an operator to a table beside a running process ${outcome}`, async () => {
