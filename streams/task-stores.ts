@@ -54,7 +54,8 @@ export async function loadStores(
     const backfill = await backfillOf(access, app, store!, own.committed, position.partition)
     const samples: RowSample[] = []
     for (const { table, probe } of probes) {
-      if (table === store) samples.push(await RowSample.load(table, probe, own.committed))
+      if (table !== store) continue
+      samples.push(await RowSample.load(table, probe, own.committed, access.waiter))
     }
     checkSamples(access, store!, samples, position)
     return [store!.name, { ...own, samples, ...(backfill && { backfill }) }] as const

@@ -1,6 +1,7 @@
 /** Tests that a change between releases either gives right results or stops the start. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../base/sim/random.ts'
+import { type Codec, NotReadyError } from '../client/topics/codec.ts'
 import { app, type Builder, json, session, string, topic, tumbling } from './app.ts'
 import { driver } from './testing/driver.ts'
 
@@ -9,6 +10,22 @@ const [a, b, out] = ['a', 'b', 'out'].map((name) => {
 }) as [Numbers, Numbers, Numbers]
 type Numbers = ReturnType<typeof topic<string, number>>
 type Release = (t: Builder, isNext: boolean) => unknown
+
+/** Imitates a schema codec, which has to load any other schema before it can decode a value. */
+function withSchema(id: number): Codec<number> {
+  const loaded = new Set([id])
+  const prepare = (bytes: Buffer) => {
+    if (loaded.has(bytes[0]!)) return
+    const attempt = Promise.resolve().then(() => void loaded.add(bytes[0]!))
+    throw new NotReadyError(`schema ${bytes[0]} is not loaded`, attempt)
+  }
+  const decode = (bytes: Buffer) => {
+    prepare(bytes)
+    return bytes[1]!
+  }
+  const encode = (value: number) => Buffer.of(id, value)
+  return { name: 'schema', encode, decode, framing: { id, header: 'schema', prepare } }
+}
 
 const SUM = {
   init: () => 0,
@@ -148,6 +165,22 @@ describe('streams/topology', () => {
     await assert.rejects(d.upgrade(version('new')), /new name/)
   })
 
+  it('tells a changed key function from a changed schema of the rows', async () => {
+    const rowsIn = (id: number) => topic('a', { key: string, value: withSchema(id) })
+    const version = (id: number, group: string) =>
+      app('shop', (t) => {
+        const rows = t.table('rows', rowsIn(id))
+        rows.filter('kept', () => true)
+        rows.map('mapped', (value) => value, withSchema(id))
+        rows.groupBy('g', () => group, string).reduce('n', SUM.add, SUM.subtract)
+      })
+    const d = driver(version(1, 'old'))
+    await d.send(rowsIn(1), 'k', 1)
+    await assert.rejects(d.upgrade(version(2, 'new')), /function of g .* new name/)
+    await d.upgrade(version(2, 'old'))
+    assert.deepEqual(d.log, [])
+  })
+
   const REUSED = ['streams.state_reused']
   const PARTIAL = ['streams.partial_state']
   const hourly = tumbling('1h', { grace: 0 })
@@ -159,6 +192,18 @@ describe('streams/topology', () => {
     'changes the function of a map': [
       REUSED,
       (t, isNext) => t.table('r', a).map('n', () => isNext),
+    ],
+    'reorders the properties that a map returns': [
+      [],
+      (t, isNext) => t.table('r', a).map('n', () => (isNext ? { x: 1, y: 2 } : { y: 2, x: 1 })),
+    ],
+    'adds a field to the rows that a filter keeps': [
+      [],
+      (t, isNext) => {
+        const decode = () => (isNext ? { added: 0 } : {})
+        const value = { ...json<object>(), decode }
+        t.table('r', topic('a', { key: string, value })).filter('n', () => true)
+      },
     ],
     'changes what a group adds': [
       REUSED,

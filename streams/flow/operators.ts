@@ -38,15 +38,33 @@ export function synchronous<T>(result: T, what: string): T {
   )
 }
 
+/** Returns the same text for values that are equal as JSON, in any order of properties. */
+export function textOfIdentity(identity: unknown, name: string): string {
+  const json = JSON.stringify(synchronous(identity, name) ?? null, (_, one) => {
+    if (one instanceof Map || one instanceof Set) {
+      throw new UserError(`${name} compares values as JSON, which a Map or a Set does not have`)
+    }
+    if (typeof one === 'bigint') return `${one}n`
+    // JSON would write NaN and both infinities as null.
+    if (typeof one === 'number' && !Number.isFinite(one)) return `\0${one}`
+    if (typeof one !== 'object' || one === null || Array.isArray(one)) return one
+    return Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1)))
+  })
+  return Buffer.from(json).toString('latin1')
+}
+
 /** Describes a function of a table's rows, whose results have a codec. */
 export function probeOf(
   { name, isKey }: Omit<Probe, 'resultOf'>,
   compute: (value: unknown, key: unknown) => unknown,
   codec: Codec<unknown>,
 ): Probe {
+  // A key must keep its bytes, but a value can be read with another schema or order of properties.
+  const isStructured = !isKey && (codec.framing !== undefined || codec.name.endsWith('json'))
   const resultOf: Probe['resultOf'] = (value, key) => {
     const result = synchronous(compute(value, key), name) ?? undefined
-    return result === undefined ? undefined : encodeText(codec, result)
+    if (result === undefined) return undefined
+    return isStructured ? textOfIdentity(result, name) : encodeText(codec, result)
   }
   return { name, isKey, resultOf }
 }

@@ -1,8 +1,7 @@
 /** Operators that remember a key until a deadline in event time: `distinct` and `expire`. */
 import { bytesOf } from '../../../base/byte-text.ts'
-import { UserError } from '../../../base/errors.ts'
 import type { Edge, Keeper, Node, TaskContext } from '../graph.ts'
-import { type RecordFunction, synchronous } from '../operators.ts'
+import { type RecordFunction, textOfIdentity } from '../operators.ts'
 import { KeyIndex } from '../stores/key-index.ts'
 import { dueText, indexPrefix, TIME_BYTES, timeAt } from '../stores/layout.ts'
 import { SortedKeys } from '../stores/sorted-keys.ts'
@@ -112,20 +111,6 @@ export function distinct(input: Edge, store: Store, { by, untilMs, isByDeadline 
     },
   }
   return node
-}
-
-function textOfIdentity(identity: unknown, name: string): string {
-  const json = JSON.stringify(synchronous(identity, name) ?? null, (_, one) => {
-    if (one instanceof Map || one instanceof Set) {
-      throw new UserError(`${name} compares values as JSON, which a Map or a Set does not have`)
-    }
-    if (typeof one === 'bigint') return `${one}n`
-    // JSON would write NaN and both infinities as null.
-    if (typeof one === 'number' && !Number.isFinite(one)) return `\0${one}`
-    if (typeof one !== 'object' || one === null || Array.isArray(one)) return one
-    return Object.fromEntries(Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1)))
-  })
-  return Buffer.from(json).toString('latin1')
 }
 
 /** Creates a node that passes on the changes of a table, and deletes rows that have not changed. */

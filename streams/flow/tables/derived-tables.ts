@@ -8,6 +8,7 @@ import { checkOf, type Wiring } from '../joins/join-wiring.ts'
 import { probeOf, synchronous } from '../operators.ts'
 import type { Store } from '../stores/store.ts'
 import { expiry, withDeadlines } from './deadlines.ts'
+import type { Probe } from './row-sample.ts'
 import { type RowChange, Rows } from './table.ts'
 import { changesOf } from './table-groups.ts'
 
@@ -45,12 +46,12 @@ export function derivedTables(wiring: Wiring, table: Node) {
     const follows = { name: node.name!, topic: node.store!.changelog }
     return wiring.add(Object.assign(node, { follows }, more))
   }
-  const mapped = (kind: string, name: string, change: Change, codec: Codec<unknown>) => {
-    const store = { ...storeOf(name, codec), detail: `of ${kind}` }
+  const mapped = (kind: string, probe: Probe, change: Change, codec: Codec<unknown>) => {
+    const store = { ...storeOf(probe.name, codec), detail: `of ${kind}` }
     const check = checkOf(wiring, store)
     const compute: Compute = (after, key) =>
       after === undefined ? after : check(change(after, key), key)
-    const probes = [probeOf({ name, isKey: false }, change, store.value)]
+    const probes = [probe]
     return wiring.table(add(derived(kind, [changesOf(table)], store, compute), { probes }))
   }
   const joined = (kind: 'join' | 'leftJoin' | 'outerJoin') => {
@@ -76,10 +77,12 @@ export function derivedTables(wiring: Wiring, table: Node) {
   return {
     filter: (name: string, keep: Change) => {
       const kept: Change = (value, key) => (synchronous(keep(value, key), name) ? value : undefined)
-      return mapped('table filter', name, kept, own.value)
+      const isKept: Change = (value, key) => kept(value, key) !== undefined
+      const probe = probeOf({ name, isKey: false }, isKept, wiring.json)
+      return mapped('table filter', probe, kept, own.value)
     },
     map: (name: string, change: Change, codec = wiring.json) =>
-      mapped('table map', name, change, codec),
+      mapped('table map', probeOf({ name, isKey: false }, change, codec), change, codec),
     expire: (name: string, ttl: Duration) => {
       const ttlMs = Math.ceil(durationMs(ttl))
       const keys = { ...storeOf(`${name}-expiry`, wiring.json), form: 'the keys of expiry' }

@@ -8,7 +8,7 @@ import { bytesOf } from '../../../base/byte-text.ts'
 import { crc32c } from '../../../base/crc32c.ts'
 import type { SampleNote } from '../../partition.ts'
 import type { CommittedStore } from '../../state/committed-store.ts'
-import { notReadyIn } from '../schema-codecs.ts'
+import { notReadyIn, type SchemaWaiter } from '../schema-codecs.ts'
 import type { Store } from '../stores/store.ts'
 import { type Change, decoded } from '../stores/store-cache.ts'
 
@@ -20,7 +20,7 @@ export interface Probe {
   readonly name: string
   /** Whether the result is a key, under which the row must be found again to retract it. */
   readonly isKey: boolean
-  /** Returns the encoded result, or undefined if the row has none. */
+  /** Returns the result as text, or undefined if the row has none. */
   resultOf(value: unknown, key: unknown): string | undefined
 }
 
@@ -46,14 +46,21 @@ export class RowSample {
     this.probe = probe
   }
 
-  static async load(table: Store, probe: Probe, committed: CommittedStore): Promise<RowSample> {
+  static async load(
+    table: Store,
+    probe: Probe,
+    committed: CommittedStore,
+    waiter: SchemaWaiter,
+  ): Promise<RowSample> {
     const sample = new RowSample(table, probe)
     for await (const [storeKey, { value }] of committed.entries()) {
       if (sample.#rows.size === ROWS_MAX) {
         sample.#end = storeKey
         break
       }
-      sample.#rows.set(storeKey, sample.#checksumsOf(storeKey, value))
+      // A row that an earlier release has written can have a schema that is not loaded yet.
+      const checksumsOf = () => sample.#checksumsOf(storeKey, value, true)
+      sample.#rows.set(storeKey, await waiter.run(checksumsOf))
     }
     return sample
   }
@@ -84,12 +91,12 @@ export class RowSample {
     }
     for (const { storeKey, kept } of sampled) {
       if (kept === null || storeKey >= this.#end) continue
-      this.#rows.set(storeKey, this.#checksumsOf(storeKey, kept.value))
+      this.#rows.set(storeKey, this.#checksumsOf(storeKey, kept.value, false))
     }
   }
 
   /** Starts from the stored text, because that is all that the next owner has. */
-  #checksumsOf(storeKey: string, text: string): Checksums {
+  #checksumsOf(storeKey: string, text: string, canWait: boolean): Checksums {
     const checksumOf = (rest: string) => crc32c(bytesOf(`${storeKey} ${rest}`))
     let isDecoded = false
     try {
@@ -98,9 +105,10 @@ export class RowSample {
       const result = this.probe.resultOf(value, key)
       return { row: checksumOf(text), result: result === undefined ? 0 : checksumOf(result) }
     } catch (error) {
+      const isReady = notReadyIn(error) === undefined
+      if (!isReady && canWait) throw error
       // A row for which the function fails counts as absent, like one without a result.
-      const isAbsent = isDecoded && notReadyIn(error) === undefined
-      return isAbsent ? { row: checksumOf(text), result: 0 } : UNKNOWN
+      return isDecoded && isReady ? { row: checksumOf(text), result: 0 } : UNKNOWN
     }
   }
 }
