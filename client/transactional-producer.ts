@@ -83,6 +83,8 @@ export class TransactionalProducer {
   #needsEpoch = false
   /** True if abort() found that the transaction had already committed. */
   #isCommitted = false
+  /** The number of attempts to send the open transaction's commit. */
+  #commitAttempts = 0
   /** The proof that a successor has taken the ID. The coordinator forgets that on expiry. */
   #replaced: unknown
 
@@ -101,6 +103,11 @@ export class TransactionalProducer {
 
   get state(): State {
     return this.#state
+  }
+
+  /** True if the last commit was retried, so an attempt before its error may have succeeded. */
+  get wasCommitRetried(): boolean {
+    return this.#commitAttempts > 1
   }
 
   /**
@@ -129,6 +136,7 @@ export class TransactionalProducer {
   begin(): void {
     if (this.#state !== 'ready')
       throw new Error(`cannot begin a transaction in state ${this.#state}`)
+    this.#commitAttempts = 0
     this.#state = 'open'
   }
 
@@ -251,7 +259,10 @@ export class TransactionalProducer {
     const { producerId, producerEpoch } = this.#identity!
     const body = { transactionalId, producerId, producerEpoch, committed }
     try {
-      await this.#ask(endTxn, body, END_VERSION)
+      await persist(this.#cluster, this.#deadlineMs(), async () => {
+        if (committed) this.#commitAttempts++
+        this.#expect((await this.#askOnce(endTxn, body, END_VERSION)).errorCode, transactionalId)
+      })
     } catch (error) {
       this.#onFailure(error)
       throw error
@@ -314,13 +325,9 @@ export class TransactionalProducer {
     })
   }
 
-  async #ask<Q extends Struct, S extends Struct>(
-    api: Api<Q, S>,
-    body: Written<Q>,
-    version?: number,
-  ) {
+  async #ask<Q extends Struct, S extends Struct>(api: Api<Q, S>, body: Written<Q>) {
     return persist(this.#cluster, this.#deadlineMs(), async () => {
-      const response = await this.#askOnce(api, body, version)
+      const response = await this.#askOnce(api, body)
       this.#expect((response as { errorCode: number }).errorCode, this.#options.transactionalId)
       return response
     })

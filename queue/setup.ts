@@ -14,14 +14,7 @@ import {
   writeQueueSettings,
 } from '../client/admin/queue-settings.ts'
 import { remoteRequests } from '../client/admin/requests.ts'
-import {
-  type Configs,
-  createTopic,
-  readConfigs,
-  topicExists,
-  writeConfigs,
-} from '../client/admin/setup.ts'
-import { untilLed } from '../client/admin/topics.ts'
+import { type Configs, createTopic, readConfigs, writeConfigs } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { check, hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
@@ -119,7 +112,6 @@ async function prepareTopic(
   configs: Configs,
 ): Promise<void> {
   try {
-    if (await topicExists(cluster, name)) return
     await createTopic(cluster, name, partitions, configs)
   } catch (error) {
     if (!hasCode(error, DENIED)) throw error
@@ -129,7 +121,6 @@ async function prepareTopic(
       `and if the topic is missing, run: npx odradek topic create ${name}${flags.join('')}`
     throw new UserError(text, 1, { cause: error })
   }
-  await untilLed(remoteRequests(cluster), name)
 }
 
 /**

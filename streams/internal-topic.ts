@@ -47,9 +47,7 @@ export async function prepareInternalTopic(
   log: Log,
 ): Promise<void> {
   const configs = { ...REQUIRED, ...own }
-  if (!(await topicExists(cluster, name)) && (await create(cluster, name, partitions, configs))) {
-    return
-  }
+  if (await create(cluster, name, partitions, configs)) return
   await correct(cluster, name, configs, log)
 }
 
@@ -64,6 +62,8 @@ async function create(
   } catch (error) {
     if (hasCode(error, INVALID)) return createTopic(cluster, name, partitions, configs)
     if (!hasCode(error, DENIED)) throw error
+    // Without the Describe ACL, this throws, because the topic may exist.
+    if (await topicExists(cluster, name)) return false
     const flags = `--partitions ${partitions} ${flagsOf(configs)}`
     throw new UserError(
       `the internal topic ${name} does not exist, and the application may not create it. ` +

@@ -3,10 +3,12 @@ import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
 import { realRandom } from '../../base/real/random.ts'
 import { type AdminRequests, remoteRequests } from '../../client/admin/requests.ts'
+import * as setup from '../../client/admin/setup.ts'
 import { createTopic, untilDropped } from '../../client/admin/topics.ts'
 import { connect } from '../../client/client.ts'
 import { clientOn } from '../../client/connected-client.ts'
 import { BrokerConnection } from '../../client/connection.ts'
+import { ClientError } from '../../client/errors.ts'
 import { accessOf, clusterOf } from '../../client/options/access.ts'
 import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
 import {
@@ -218,6 +220,52 @@ describe('recovery of odradek/client', function () {
     left = 3
     assert.deepEqual(await client.admin.createTopics(['orders'], { ifNotExists: true }), [])
     assert.ok(left < 0)
+
+    // So do streams and queues.
+    left = 3
+    assert.equal(await setup.createTopic(connections, 'orders', 1, {}), false)
+    assert.ok(left < 0)
+  })
+
+  it('learns the ID of a recreated topic that ifNotExists skips', async () => {
+    await using f = await fixture(cluster.bootstrap)
+    const connections = clusterOf(accessOf('skipping', { brokers: cluster.bootstrap }))
+    await using client = clientOn(connections, realRandom)
+    await client.send(f.numbers, { value: 0 })
+    await f.client.admin.deleteTopics([f.numbers])
+    await f.client.admin.createTopics([f.numbers])
+    await client.admin.createTopics([f.numbers], { ifNotExists: true })
+    const { id } = await f.client.admin.describeTopic(f.numbers)
+    assert.equal(connections.known(f.numbers.name)?.id, id)
+  })
+
+  it('reports an unknown outcome if a successor fences the retry of a commit', async () => {
+    await using f = await fixture(cluster.bootstrap)
+    let successor: Promise<unknown> | undefined
+    let isLost = false
+    using _ = intercept<{ errorCode: number }>('EndTxn', async (send) => {
+      // The successor's open transaction keeps the ID from expiring until the retry has arrived.
+      if (isLost) return send().finally(() => retried())
+      const response = await send()
+      isLost = true
+      await new Promise<void>((begun) => {
+        successor = f.client.transactional(f.group).transaction(async (tx) => {
+          await tx.send(f.numbers, { value: 1 })
+          begun()
+          await retry
+        })
+      })
+      assert.equal(response.errorCode, 0)
+      throw new ClientError('closed', 'the broker closed the connection')
+    })
+    let retried = () => {}
+    const retry = new Promise<void>((resolve) => {
+      retried = resolve
+    })
+    const old = f.client.transactional(f.group)
+    const write = () => old.transaction((tx) => tx.send(f.numbers, { value: 0 }))
+    await assert.rejects(repeated(write), /unknown outcome/)
+    await successor
   })
 
   it('rejects credentials that are not strings', async () => {

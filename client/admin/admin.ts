@@ -14,7 +14,7 @@ import {
   WILDCARD,
   type Acl as WireAcl,
 } from '../../security/acls.ts'
-import { TOPIC_ALREADY_EXISTS, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
+import { UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
 import { ClientError, hasCode } from '../errors.ts'
 import { between, checkFlags, list, oneOf, placeOf, text } from '../options/values.ts'
@@ -30,15 +30,12 @@ import { alterQuotas, listQuotas } from './quotas.ts'
 import { partitionHealth } from './replicas.ts'
 import { type AdminRequests, remoteRequests } from './requests.ts'
 import {
-  createTopic,
+  createTopics,
   deleteTopic,
   describeTopic,
   growTopic,
   listTopics,
   readMetadata,
-  type TopicChange,
-  topicExists,
-  untilAgreed,
   untilDropped,
   untilLed,
 } from './topics.ts'
@@ -128,7 +125,7 @@ function withoutExtraOptions(admin: Admin): Admin {
 
 function topicMethods(requests: AdminRequests) {
   return {
-    createTopics: (topics, options = {}) => createTopics(requests, topics, options),
+    createTopics: (topics, options = {}) => createNamedTopics(requests, topics, options),
     async deleteTopics(topics, options = {}) {
       checkOptionNames('deleteTopics()', options, { ifExists: true })
       checkFlags(options, 'ifExists')
@@ -274,7 +271,7 @@ function hangingFilterOf(filter: HangingFilter): HangingFilter {
   return filter
 }
 
-async function createTopics(
+async function createNamedTopics(
   requests: AdminRequests,
   topics: readonly TopicName[],
   options: CreateTopicsOptions,
@@ -287,20 +284,8 @@ async function createTopics(
   if (shape.replicationFactor !== undefined)
     between('replicationFactor', shape.replicationFactor, 1, INT16_MAX)
   const names = [...new Set(list('topics', topics).map(nameOf))]
-  // A lagging broker may still have a deleted topic under a name that is skipped below.
-  if (ifNotExists) await untilAgreed(requests, names)
-  const created: TopicChange[] = []
-  for (const name of names) {
-    // A service that may use its topics, but not create any, can still start.
-    if (ifNotExists && (await topicExists(requests, name))) continue
-    try {
-      created.push(await createTopic(requests, { name, ...shape }))
-    } catch (error) {
-      if (!ifNotExists || !hasCode(error, [TOPIC_ALREADY_EXISTS])) throw error
-    }
-  }
-  await untilDropped(requests, created)
-  for (const { name } of created) await untilLed(requests, name)
+  const wanted = names.map((name) => ({ name, ...shape }))
+  const created = await createTopics(requests, wanted, { ifNotExists })
   return created.map(({ name }) => name)
 }
 

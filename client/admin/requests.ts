@@ -9,8 +9,9 @@ import type { Cluster } from '../cluster.ts'
 import type { BrokerConnection } from '../connection.ts'
 import { ofAttempt } from '../consume/attempt.ts'
 import { CoordinatorLink, GROUP_KEY, TRANSACTION_KEY } from '../coordinator.ts'
-import { check, KafkaError } from '../errors.ts'
+import { ClientError, check, KafkaError } from '../errors.ts'
 import { isTransient, persist } from '../retry.ts'
+import { within } from '../within.ts'
 
 export type Target =
   | 'any'
@@ -26,7 +27,7 @@ export interface Request<Q extends Struct, S extends Struct> {
   readonly body: Written<Q> | ((version: number) => Written<Q>)
   readonly newestVersion?: number
   readonly isChange?: boolean
-  /** How long a remote client waits for the response, if that is less than usual. */
+  /** How long a remote client waits for the connection and the response, if less than usual. */
   readonly timeoutMs?: number
 }
 
@@ -126,23 +127,30 @@ export function remoteRequests(cluster: Cluster): AdminRequests {
     if (!cluster.knowsNode(to.nodeId)) await cluster.metadata([])
     return cluster.node(to.nodeId)
   }
+  const send: AdminRequests['send'] = async (request) => {
+    const { to, api, newestVersion = Infinity } = request
+    const versionOn = (one: BrokerConnection) => Math.min(one.version(api as never), newestVersion)
+    if (to === 'any' && newestVersion === Infinity && !request.isChange) {
+      return cluster.askAny(api, (one) => bodyOf(request, versionOn(one)))
+    }
+    const connection = await connect(to)
+    const version = versionOn(connection)
+    return connection.request(api, bodyOf(request, version), timeoutMs, version)
+  }
   return {
     timeoutMs,
     async send(request) {
-      const { to, api, newestVersion = Infinity } = request
-      const versionOn = (one: BrokerConnection) =>
-        Math.min(one.version(api as never), newestVersion)
-      if (to === 'any' && newestVersion === Infinity && !request.isChange) {
-        return cluster.askAny(api, (one) => bodyOf(request, versionOn(one)))
-      }
-      const connection = await connect(to)
-      const version = versionOn(connection)
-      return connection.request(
-        api,
-        bodyOf(request, version),
-        request.timeoutMs ?? timeoutMs,
-        version,
-      )
+      const response = send(request)
+      if (request.timeoutMs === undefined) return response
+      // Only the wait ends, because a request that times out closes a connection that others use.
+      let isAnswered = false
+      const answered = response.then(() => {
+        isAnswered = true
+      })
+      await within(cluster.clock, request.timeoutMs, answered)
+      if (isAnswered) return response
+      const message = `${request.api.name}: no response within ${request.timeoutMs} ms`
+      throw new ClientError('timeout', message)
     },
     leaders: async (topic) => (await cluster.refresh(topic)).partitions.map((one) => one.leaderId),
     isTemporary: isTransient,

@@ -1,5 +1,5 @@
 /** Shorthands with which the libraries set up their topics and groups on a remote cluster. */
-import { TOPIC_ALREADY_EXISTS, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
+import { UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
 import { hasCode } from '../errors.ts'
 import * as configs from './configs.ts'
@@ -23,16 +23,15 @@ export function topicExists(cluster: Cluster, name: string): Promise<boolean> {
  * Creates a topic with the default replication factor. `partitions` is -1 for the default. Returns
  * false if the topic exists. Like the other functions, throws KafkaError or ClientError.
  */
-export function createTopic(
+export async function createTopic(
   cluster: Cluster,
   name: string,
   partitions: number,
   settings: Configs,
 ): Promise<boolean> {
-  return topics.createTopic(remoteRequests(cluster), { name, partitions, configs: settings }).then(
-    () => true,
-    (error) => (hasCode(error, [TOPIC_ALREADY_EXISTS]) ? false : Promise.reject(error)),
-  )
+  const topic = { name, partitions, configs: settings }
+  const created = await topics.createTopics(remoteRequests(cluster), [topic], { ifNotExists: true })
+  return created.length > 0
 }
 
 /** Returns all the settings of a topic or group, as known to the given node or to any node. */

@@ -1,6 +1,6 @@
 /** Creates, describes, grows and deletes topics. All functions throw KafkaError or ClientError. */
 import { metadata } from '../../kafka/api/03-metadata.ts'
-import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { createTopics as createTopicsApi } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
 import {
@@ -8,6 +8,7 @@ import {
   LEADER_NOT_AVAILABLE,
   REQUEST_TIMED_OUT,
   TOPIC_ALREADY_EXISTS,
+  TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
@@ -25,6 +26,11 @@ export interface NewTopic {
   readonly configs?: Configs | undefined
 }
 
+export interface CreationOptions {
+  readonly ifNotExists?: boolean | undefined
+  readonly validateOnly?: boolean | undefined
+}
+
 /** A creation or deletion that the controller has confirmed. A missing ID is the zero UUID. */
 export interface TopicChange {
   readonly name: string
@@ -40,8 +46,48 @@ const TOPICS_SINCE = 6
 const DROPPED_TIMEOUT_MS = 2000
 
 /**
- * Returns the topic's counts and settings, which are -1 and empty without DescribeConfigs, and the
- * fields of a TopicChange.
+ * Creates topics, and waits until it is safe to write to them: they have leaders, no reachable
+ * broker has a deleted topic under their names, and this client knows their current IDs. Returns
+ * the results of `createTopic` for the topics that this call has created.
+ */
+export async function createTopics(
+  requests: AdminRequests,
+  topics: readonly NewTopic[],
+  { ifNotExists = false, validateOnly = false }: CreationOptions = {},
+) {
+  // A lagging broker may still have a deleted topic under a name that is skipped below.
+  if (ifNotExists) await untilDropped(requests, topics.map(foreignChange))
+  const created = []
+  const changes: TopicChange[] = []
+  for (const topic of topics) {
+    // A service that may use its topics, but not create any, can still start.
+    if (ifNotExists && (await topicExists(requests, topic.name))) {
+      // A broker that was paused during the wait accepts writes with the ID of a deleted topic.
+      await requests.retried(() => requests.leaders(topic.name))
+      continue
+    }
+    try {
+      created.push(await createTopic(requests, topic, validateOnly))
+    } catch (error) {
+      if (!ifNotExists || !hasCode(error, [TOPIC_ALREADY_EXISTS])) throw error
+      changes.push(foreignChange(topic))
+    }
+  }
+  if (validateOnly) return created
+  changes.push(...created)
+  await untilDropped(requests, changes)
+  for (const { name } of changes) await untilLed(requests, name)
+  return created
+}
+
+/** Stands for whatever another client has done to the topic, on which the brokers must agree. */
+function foreignChange({ name }: NewTopic): TopicChange {
+  return { name, oldId: ZERO_UUID, newId: ZERO_UUID }
+}
+
+/**
+ * The request of `createTopics`, without its waits. Returns the topic's counts and settings, which
+ * are -1 and empty without DescribeConfigs, and the fields of a TopicChange.
  */
 export async function createTopic(requests: AdminRequests, topic: NewTopic, validateOnly = false) {
   const { name, partitions = BROKER_DEFAULT, replicationFactor = BROKER_DEFAULT } = topic
@@ -56,7 +102,7 @@ export async function createTopic(requests: AdminRequests, topic: NewTopic, vali
   const change = { name, oldId: before?.topicId ?? ZERO_UUID }
   return askOnce(
     requests,
-    { to: 'controller', api: createTopics, body },
+    { to: 'controller', api: createTopicsApi, body },
     (response) => {
       const created = succeeded(response.topics[0], `topic ${name}`)
       const { numPartitions, replicationFactor, configs } = created
@@ -203,15 +249,13 @@ export async function untilDropped(requests: AdminRequests, changes: readonly To
   })
 }
 
-/** Waits until the reachable brokers agree on the topics that others have created or deleted. */
-export function untilAgreed(requests: AdminRequests, names: readonly string[]): Promise<void> {
-  const changes = names.map((name) => ({ name, oldId: ZERO_UUID, newId: ZERO_UUID }))
-  return untilDropped(requests, changes)
-}
-
 /** Waits until a new or grown topic has `count` partitions, all with leaders. */
 export function untilLed(requests: AdminRequests, name: string, count = 1): Promise<void> {
   return requests.retried(async () => {
+    const code = (await readMetadata(requests, [name])).topics[0]?.errorCode
+    // A principal that may create a topic is not always allowed to describe it.
+    if (code === TOPIC_AUTHORIZATION_FAILED) return
+    if (code === UNKNOWN_TOPIC_OR_PARTITION) check(LEADER_NOT_AVAILABLE, `topic ${name}`)
     const leaders = await requests.leaders(name).catch((error) => {
       return hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION]) ? [] : Promise.reject(error)
     })

@@ -155,12 +155,24 @@ export class Transactions {
     try {
       await this.#producer.commit()
     } catch (cause) {
-      if (this.#producer.state !== 'undecided') throw cause
+      if (this.#producer.state !== 'undecided' && !(await this.#mayHaveCommitted())) throw cause
       const message = `a commit of ${this.#id} has an unknown outcome (${messageOf(cause)})`
       const text = `${message}; restart from the committed offsets`
       this.#inDoubt = new ClientError('timeout', text, { cause, isFinal: true })
       throw this.#inDoubt
     }
+  }
+
+  /**
+   * A successor fences the retry of a commit even if the first attempt has succeeded. If the
+   * producer gets its ID back, the coordinator has fenced it instead, by aborting the transaction.
+   */
+  async #mayHaveCommitted(): Promise<boolean> {
+    if (!this.#producer.wasCommitRetried) return false
+    return this.#reset().then(
+      () => false,
+      () => true,
+    )
   }
 
   async #begin(): Promise<void> {

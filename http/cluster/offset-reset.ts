@@ -7,16 +7,19 @@ import {
   type ResetStep,
   type ResetTarget,
 } from '../../client/admin/offsets.ts'
-import { errorName, NON_EMPTY_GROUP, NONE } from '../../wire/errors.ts'
+import { GROUP_KEY } from '../../client/coordinator.ts'
+import { findCoordinator } from '../../kafka/api/10-find-coordinator.ts'
+import { COORDINATOR_NOT_AVAILABLE, errorName, NON_EMPTY_GROUP, NONE } from '../../wire/errors.ts'
 import type { OffsetReset } from '../api/groups.ts'
 import type { RequestOf } from '../api/routes.ts'
-import { expectPermission, invalidRequest, kafkaError } from '../server/errors.ts'
+import { expectPermission, HttpError, invalidRequest, kafkaError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
 import { adminRequests } from './admin-requests.ts'
-import type { CoordinatedGroup } from './group-queries.ts'
+import type { Position } from './group-queries.ts'
 import { activeMembersMessage, findGroup } from './groups.ts'
 import { int64Of } from './lists.ts'
-import type { UserCluster } from './user-cluster.ts'
+import { retried } from './retries.ts'
+import { OFFSETS_TOPIC, type UserCluster } from './user-cluster.ts'
 import { counted } from './wording.ts'
 
 type Request = RequestOf<'resetOffsets'>
@@ -31,11 +34,14 @@ export async function resetOffsets(
   const { group, dryRun = false } = request
   checkRequest(request)
   expectPermission(cluster.permissions, 'read', 'group', group)
-  const found = await findGroup(cluster, group)
-  const steps = await plan(request, found, cluster)
-  const blocker = activeMembersMessage(found)
+  // Resetting a topic's offsets creates the group, which sets where its first consumer starts.
+  const finding = findGroup(cluster, group)
+  const found = await (request.topic === undefined ? finding : finding.catch(unlessMissing))
+  const steps = await plan(request, found?.positions ?? [], cluster)
+  const blocker = found === undefined ? null : activeMembersMessage(found)
   if (blocker !== null && !dryRun) throw kafkaError(NON_EMPTY_GROUP, blocker)
-  const target = { name: group, isShare: found.type === 'share' }
+  if (!dryRun && !cluster.image.topics.has(OFFSETS_TOPIC)) await createOffsetsTopic(cluster, group)
+  const target = { name: group, isShare: found?.type === 'share' }
   const codes = dryRun ? [] : await applyReset(adminRequests(cluster), target, steps)
   return {
     isApplied: !dryRun,
@@ -57,6 +63,23 @@ export async function resetOffsets(
   }
 }
 
+/** Creates the offsets topic, as the first FindCoordinator request of a client does. */
+function createOffsetsTopic(cluster: UserCluster, group: string): Promise<void> {
+  const body = { keyType: GROUP_KEY, coordinatorKeys: [group] }
+  return retried(cluster, async () => {
+    await adminRequests(cluster).send({ to: 'any', api: findCoordinator, body })
+    if (!cluster.image.topics.has(OFFSETS_TOPIC))
+      throw kafkaError(COORDINATOR_NOT_AVAILABLE, `${OFFSETS_TOPIC} is being created; try again`)
+    // This fails until the coordinator has loaded its partition.
+    await findGroup(cluster, group).catch(unlessMissing)
+  })
+}
+
+function unlessMissing(error: unknown): undefined {
+  if (error instanceof HttpError && error.code === 'GROUP_ID_NOT_FOUND') return undefined
+  throw error
+}
+
 function checkRequest({ to, value, topic, partitions }: Request): void {
   const takesValue = to !== 'earliest' && to !== 'latest'
   if (takesValue !== (value !== undefined)) {
@@ -73,7 +96,7 @@ function checkRequest({ to, value, topic, partitions }: Request): void {
 
 async function plan(
   request: Request,
-  { positions }: CoordinatedGroup,
+  positions: readonly Position[],
   cluster: UserCluster,
 ): Promise<ResetStep[]> {
   const { group, topic, partitions } = request

@@ -157,7 +157,8 @@ async function createTopic(
   const configs = withPlainNumbers(request.settings ?? []).filter(({ value }) => value !== null)
   const settings = Object.fromEntries(configs.map((one) => [one.name, one.value!]))
   const topic = { name, partitions: partitionCount, replicationFactor, configs: settings }
-  const result = await admin.createTopic(adminRequests(cluster), topic, dryRun)
+  const options = { validateOnly: dryRun }
+  const result = (await admin.createTopics(adminRequests(cluster), [topic], options))[0]!
   // The response has the counts only if the user may describe the topic's settings.
   const shape =
     result.partitions < 0
@@ -223,7 +224,8 @@ async function deleteTopic(
   if (isInternalTopic(name)) {
     throw invalidRequest(`Topic ${name} is internal, and cannot be deleted over HTTP`)
   }
-  if (!dryRun) await admin.deleteTopic(adminRequests(cluster), name)
+  const requests = adminRequests(cluster)
+  if (!dryRun) await admin.untilDropped(requests, [await admin.deleteTopic(requests, name)])
   const size = counted(partitions.length, 'partition')
   return {
     isApplied: !dryRun,

@@ -17,6 +17,7 @@ import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
 import { historyOf } from '../../metadata/quorum/rival-recoveries.ts'
 import { KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
 import type { HealthMonitor } from '../health/monitor.ts'
+import { RELAY_LISTENER } from '../relay/exchange.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
 const LIVE_BROKER_POLL_MS = 20
@@ -73,7 +74,7 @@ export class NodeCluster implements ClusterPort {
   brokers(listener: string): readonly BrokerDescription[] {
     const found: BrokerDescription[] = []
     for (const broker of this.#partitions.image.brokers.values()) {
-      const endpoint = broker.endpoints.find((one) => one.name === listener)
+      const endpoint = endpointOf(broker.endpoints, listener)
       if (endpoint === undefined) continue
       found.push({
         nodeId: broker.id,
@@ -94,7 +95,7 @@ export class NodeCluster implements ClusterPort {
 
   nodesWithout(listener: string): readonly { nodeId: number; isFenced: boolean }[] {
     return [...this.#partitions.image.brokers.values()]
-      .filter(({ endpoints }) => !endpoints.some(({ name }) => name === listener))
+      .filter(({ endpoints }) => endpointOf(endpoints, listener) === undefined)
       .map(({ id, isFenced }) => ({ nodeId: id, isFenced }))
   }
 
@@ -195,4 +196,13 @@ function wantedPartitions({ topics }: DescribeLogDirsRequest): Map<string, Set<n
     else for (const index of partitions) indexes.add(index)
   }
   return wanted
+}
+
+/** The relay reaches every broker by its ID, so any endpoint will do for a relayed request. */
+function endpointOf<E extends { readonly name: string }>(
+  endpoints: readonly E[],
+  listener: string,
+): E | undefined {
+  const named = endpoints.find(({ name }) => name === listener)
+  return named ?? (listener === RELAY_LISTENER ? endpoints[0] : undefined)
 }

@@ -10,7 +10,7 @@ import type { Subject } from '../../security/authorizer.ts'
 import { SIZE_BYTES } from '../../wire/frame.ts'
 
 /** The listener name under which these connections appear in metrics. */
-const LISTENER = 'HTTP'
+export const RELAY_LISTENER = 'HTTP'
 /** Longer than the timeout of any relayed request. */
 const TIMEOUT_MS = 15_000
 const NO_BYTES: Buffer = Buffer.alloc(0)
@@ -65,7 +65,7 @@ export function exchange(deps: ExchangeDeps, user: Subject, frame: Buffer): Prom
     destroy: close,
   }
   const handler: ConnectionHandler = server.acceptAuthenticated(
-    LISTENER,
+    RELAY_LISTENER,
     user.principal,
     connection,
   )

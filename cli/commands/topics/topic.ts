@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { alterConfigs, readConfigs } from '../../../client/admin/configs.ts'
 import { remoteRequests } from '../../../client/admin/requests.ts'
-import { createTopic, growTopic, untilDropped } from '../../../client/admin/topics.ts'
+import { createTopics, growTopic } from '../../../client/admin/topics.ts'
 import type { Cluster } from '../../../client/cluster.ts'
 import { ClientError, check, KafkaError } from '../../../client/errors.ts'
 import {
@@ -95,9 +95,8 @@ function addCreate(topic: Command): void {
           }
           const isTried = options.validateOnly === true
           await forEach(names, isTried ? 'would create topic' : 'created topic', async (name) => {
-            const requests = remoteRequests(cluster)
-            const created = await createTopic(requests, { name, ...shape }, isTried)
-            if (!isTried) await untilDropped(requests, [created])
+            const topics = [{ name, ...shape }]
+            await createTopics(remoteRequests(cluster), topics, { validateOnly: isTried })
           })
         }),
     )
