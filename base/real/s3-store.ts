@@ -15,6 +15,7 @@ import {
 import { CredentialSource, type Environment } from './aws-credentials.ts'
 import { encodeComponent, encodeQuery, signedHeaders } from './aws-signature.ts'
 import { realNames } from './names.ts'
+import { trackAllocation } from './young.ts'
 
 /** A request fails when its connection has been silent for this long. */
 const IDLE_MS = 10_000
@@ -196,6 +197,7 @@ export class S3Store implements ObjectStore {
         response.on('error', reject)
         response.on('end', () => {
           const { statusCode: status = 0, headers } = response
+          trackAllocation(2 * sizeBytes) // allocated once by the socket and once for the body
           resolve({ status, headers, body: Buffer.concat(chunks, sizeBytes) })
           // A service may reject an upload without reading its body.
           if (!request.writableFinished && status >= 300) request.destroy()
