@@ -19,9 +19,13 @@ export const floatIn = (style: Style, value: number): number | string =>
 export const bytesIn = (style: Style, bytes: Buffer): Buffer | string =>
   style === 'native' ? Buffer.from(bytes) : bytes.toString('base64')
 
-/** Returns the shortest decimal that is this 32-bit float: 0.1 rather than 0.10000000149011612. */
+/**
+ * Returns the shortest decimal that is this 32-bit float: 0.1 rather than 0.10000000149011612. An
+ * integer keeps its exact value.
+ */
 export function shortestFloat(value: number): number {
-  for (let digits = 1; digits <= FLOAT_DIGITS_MAX && value !== 0; digits++) {
+  if (Number.isSafeInteger(value)) return value
+  for (let digits = 1; digits <= FLOAT_DIGITS_MAX; digits++) {
     const rounded = Number(value.toPrecision(digits))
     if (Math.fround(rounded) === value) return rounded
   }
@@ -62,23 +66,24 @@ const urlSafe = (character: string) => ({ '+': '-', '/': '_' })[character] ?? ''
 
 /** A bounds-checked cursor. */
 export class ByteReader {
+  /** Setting an earlier offset reads the same bytes again. */
+  offset = 0
   readonly #bytes: Buffer
-  #at = 0
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes
   }
 
   get leftBytes(): number {
-    return this.#bytes.length - this.#at
+    return this.#bytes.length - this.offset
   }
 
   take(count: number): Buffer {
-    return this.#bytes.subarray(this.#skip(count), this.#at)
+    return this.#bytes.subarray(this.#skip(count), this.offset)
   }
 
   text(count: number): string {
-    return this.#bytes.toString('utf8', this.#skip(count), this.#at)
+    return this.#bytes.toString('utf8', this.#skip(count), this.offset)
   }
 
   byte(): number {
@@ -118,8 +123,8 @@ export class ByteReader {
 
   #skip(count: number): number {
     if (!(count >= 0 && count <= this.leftBytes)) throw new Error('the data ends too early')
-    this.#at += count
-    return this.#at - count
+    this.offset += count
+    return this.offset - count
   }
 }
 

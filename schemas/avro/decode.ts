@@ -2,6 +2,7 @@
 import { ByteReader, bytesIn, floatIn, narrowed } from '../bytes.ts'
 import { integerOf, type JsonObject, numberOf } from '../json-text.ts'
 import { NESTING_MAX, own, put, type Style } from '../schema.ts'
+import { avroProblems } from './compatibility.ts'
 import { inUnitOf, logicalTypeOf } from './logical-types.ts'
 import { isDefaultOf } from './parse.ts'
 import {
@@ -23,7 +24,7 @@ const EMPTY_ITEMS_MAX = 1_000_000
 
 /** How the fields of a writer's record become those of a reader's. */
 interface Plan {
-  readonly read: readonly { readonly from: AvroType; readonly to: AvroField | undefined }[]
+  readonly read: readonly { readonly from: AvroType; readonly to: readonly AvroField[] }[]
   readonly defaulted: readonly AvroField[]
 }
 
@@ -41,13 +42,25 @@ function planOf(writer: AvroRecord, reader: AvroRecord): Plan {
   const known = plans.get(writer)?.get(reader)
   if (known !== undefined) return known
   const fields = [...reader.fields.values()]
-  const targets = new Map(fields.map((field) => [writerFieldOf(field, writer), field]))
-  const defaulted = fields.filter((field) => writerFieldOf(field, writer) === undefined)
+  const targets = new Map<AvroField | undefined, AvroField[]>()
+  const renamed = new Set(
+    fields.map((field) => !writer.fields.has(field.name) && writerFieldOf(field, writer)?.name),
+  )
+  for (const field of fields) {
+    // An alias renames the writer's field, so a field that reuses the old name gets its default.
+    const isNew = renamed.has(field.name) && field.default !== undefined
+    const source = isNew ? undefined : writerFieldOf(field, writer)
+    if (targets.get(source)?.push(field) === undefined) targets.set(source, [field])
+  }
+  const defaulted = targets.get(undefined) ?? []
   const missing = defaulted.find((field) => field.default === undefined)
   if (missing !== undefined) {
     throw new Error(`the field ${reader.name}.${missing.name} is missing and has no default`)
   }
-  const read = [...writer.fields.values()].map((one) => ({ from: one.type, to: targets.get(one) }))
+  const read = [...writer.fields.values()].map((one) => ({
+    from: one.type,
+    to: targets.get(one) ?? [],
+  }))
   const plan = { read, defaulted }
   plans.set(writer, (plans.get(writer) ?? new WeakMap()).set(reader, plan))
   return plan
@@ -56,12 +69,21 @@ function planOf(writer: AvroRecord, reader: AvroRecord): Plan {
 const isSameKind = (reader: AvroType, writer: AvroType) =>
   reader.kind === writer.kind && (!('name' in reader) || namesMatch(reader, writer as NamedType))
 
+const ROLES = { reader: 'the reader', writer: 'the writer', isReaderNew: true }
+
+/** Of several branches with the writer's short name or alias, prefers a compatible one. */
+function namesakeOf(choices: readonly AvroType[], writer: AvroType): AvroType | undefined {
+  const all = choices.filter((one) => isSameKind(one, writer))
+  if (all.length < 2) return all[0]
+  return all.find((one) => avroProblems(one, writer, ROLES).length === 0) ?? all[0]
+}
+
 /** Returns the reader's type, or the branch of its union, that takes a value of `writer`. */
 function targetOf(reader: AvroType, writer: AvroType): AvroType {
   const choices = reader.kind === 'union' ? reader.branches : [reader]
   const found =
     choices.find((one) => one.kind === writer.kind && nameOf(one) === nameOf(writer)) ??
-    choices.find((one) => isSameKind(one, writer)) ??
+    namesakeOf(choices, writer) ??
     choices.find((one) => isPromotable(one, writer))
   if (found !== undefined) return found
   throw new Error(`a value of type ${describe(writer)} cannot be read as ${describe(reader)}`)
@@ -157,6 +179,11 @@ class Decoder {
         // Only the writer knows the unit of a time or the scale of a decimal.
         const ours = logicalTypeOf(reader)
         const theirs = ours && (logicalTypeOf(writer) ?? ours)
+        // Avro promotes between strings and bytes, but the bytes of a decimal are not its digits.
+        const hasString = writer.kind === 'string' || reader.kind === 'string'
+        if (hasString && (ours ?? logicalTypeOf(writer)) !== undefined) {
+          throw new Error('a decimal and a string cannot be read as each other')
+        }
         const value = this.#scalar(writer)
         if (ours?.unitNanos === undefined) return presented(reader, value, this.#style, theirs)
         return presented(reader, inUnitOf(ours, theirs!, value as number | bigint), this.#style)
@@ -190,8 +217,12 @@ class Decoder {
   #record({ read, defaulted }: Plan, depth: number): object {
     const record: Record<string, unknown> = {}
     for (const { from, to } of read) {
-      const value = this.read(from, to?.type ?? from, depth)
-      if (to !== undefined) put(record, to.name, value)
+      const start = this.#input.offset
+      if (to.length === 0) this.read(from, from, depth)
+      for (const field of to) {
+        this.#input.offset = start
+        put(record, field.name, this.read(from, field.type, depth))
+      }
     }
     for (const field of defaulted) {
       put(record, field.name, defaultValue(field.type, field.default, this.#style))

@@ -1,6 +1,12 @@
 /** Encodes a value in Avro's binary encoding. */
-import { type ByteWriter, expectBytes, expectFloat, expectInteger } from '../bytes.ts'
-import { isMap, isRecord, type JsonObject, numberOf } from '../json-text.ts'
+import {
+  type ByteWriter,
+  expectBytes,
+  expectFloat,
+  expectInteger,
+  shortestFloat,
+} from '../bytes.ts'
+import { isMap, isRecord, type JsonObject } from '../json-text.ts'
 import { InvalidValueError, mismatch, NESTING_MAX, own, type Style } from '../schema.ts'
 import { defaultValue } from './decode.ts'
 import { logicalTypeOf } from './logical-types.ts'
@@ -29,7 +35,9 @@ function costOf(type: AvroType, value: unknown): number {
   if (typeof value === 'string') return type.kind === 'string' || type.kind === 'enum' ? 0 : 1
   if (type.kind !== 'float' && type.kind !== 'double') return 0
   if (typeof value !== 'number') return type.kind === 'float' ? 2 : 1
-  return type.kind === 'float' && Math.fround(value) !== numberOf(value) ? 1 : 0
+  if (type.kind === 'double') return 0
+  // Other libraries read the exact value of a float, and this one reads its shortest decimal.
+  return Math.fround(value) === value && shortestFloat(value) === value ? 0 : 1
 }
 
 class Encoder {

@@ -11,10 +11,16 @@ export const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array',
 /** The keywords whose value is a schema or a list of schemas, and those that have one per name. */
 const APPLICATORS = `additionalItems additionalProperties allOf anyOf contains else if items not
   oneOf prefixItems propertyNames then unevaluatedItems unevaluatedProperties`.split(/\s+/)
+/** The applicators that apply to the same value as their parent. */
+const IN_PLACE = ['allOf', 'anyOf', 'oneOf', 'not', 'if', 'then', 'else']
 const LISTS = ['allOf', 'anyOf', 'oneOf', 'prefixItems']
 const MAPS = '$defs definitions dependencies dependentSchemas patternProperties properties'.split(
   ' ',
 )
+const BOUNDS = [
+  ['minimum', 'exclusiveMinimum'],
+  ['maximum', 'exclusiveMaximum'],
+] as const
 const NUMBERS = /^(m(in|ax)(imum|Length|Items|Properties|Contains)|multipleOf)$/
 /** Relative references are resolved against this address, which belongs to no host. */
 const BASE = 'schema://registry/'
@@ -27,7 +33,8 @@ export class JsonSchema {
   readonly exact: unknown
   readonly draft: SchemaDraft
   readonly #lookup: Record<string, Schema | boolean> = Object.create(null)
-  readonly #unsupportedPatterns: readonly string[]
+  /** Why documents cannot be validated. */
+  readonly #obstacle: string | undefined
 
   /** Throws InvalidSchemaError. */
   constructor(text: string, imports: readonly Import[]) {
@@ -44,13 +51,15 @@ export class JsonSchema {
         bases.push(this.#register(documents[at]!, ...addresses))
       }
       for (const node of nodes) this.targetOf(node)
-      this.#unsupportedPatterns = [...new Set(Object.values(this.#lookup))].flatMap(adapt)
+      const all = [...new Set(Object.values(this.#lookup))]
+      this.#obstacle = all.flatMap(adapt)[0] ?? this.#loopIn(nodes)
     } catch (cause) {
       if (cause instanceof InvalidSchemaError) throw cause
       throw new InvalidSchemaError(`it cannot be read as a JSON Schema: ${messageOf(cause)}`)
     }
     const version = String((this.root as JsonObject)['$schema'])
-    this.draft = /draft-04/.test(version) ? '4' : /draft-0/.test(version) ? '7' : '2020-12'
+    // `adapt` has converted the bounds of draft 4, which is otherwise validated like draft 7.
+    this.draft = /draft-0/.test(version) ? '7' : '2020-12'
   }
 
   /** Makes a document known under each address. Returns the base of its own references. */
@@ -78,10 +87,30 @@ export class JsonSchema {
 
   /** Throws InvalidSchemaError if documents cannot be validated. */
   checkUsable(): void {
-    const [pattern] = this.#unsupportedPatterns
-    if (pattern === undefined) return
-    const problem = `the pattern ${shown(pattern)} is not a regular expression of JavaScript`
-    throw new InvalidSchemaError(`${problem}; use a schema in which it is rewritten or removed`)
+    if (this.#obstacle === undefined) return
+    const advice = 'use a schema in which it is rewritten or removed'
+    throw new InvalidSchemaError(`${this.#obstacle}; ${advice}`)
+  }
+
+  /** Describes a `$ref` that leads back to itself without moving to a property or an item. */
+  #loopIn(nodes: readonly JsonObject[]): string | undefined {
+    const nextOf = (node: JsonObject) =>
+      [this.targetOf(node), ...IN_PLACE.flatMap((keyword) => node[keyword])].filter(isObject)
+    // A depth-first search with its own stack, because a chain of references can be long.
+    const stack = [{ node: {} as JsonObject, next: [...nodes] }]
+    const isOpen = new Map<JsonObject, boolean>()
+    while (stack.length > 0) {
+      const node = stack.at(-1)!.next.pop()
+      if (node === undefined) isOpen.set(stack.pop()!.node, false)
+      else if (isOpen.get(node) === true) {
+        const ref = stack.findLast((one) => '$ref' in one.node)?.node['$ref']
+        return `the $ref ${shown(ref)} leads back to itself`
+      } else if (!isOpen.has(node)) {
+        isOpen.set(node, true)
+        stack.push({ node, next: nextOf(node) })
+      }
+    }
+    return undefined
   }
 
   /** Throws InvalidValueError. `document` must consist only of JSON values. */
@@ -108,7 +137,7 @@ export class JsonSchema {
 }
 
 /**
- * Prepares a subschema for the validator, and returns the patterns that it cannot apply. `format`
+ * Prepares a subschema for the validator, and describes the parts that it cannot apply. `format`
  * is only an annotation, as in the compatibility check, so a compatible change never makes old
  * documents invalid.
  */
@@ -117,8 +146,18 @@ function adapt(node: Schema | boolean): string[] {
   const unsupported: string[] = []
   const translated = (pattern: string) => {
     const result = portable(pattern)
-    if (result === undefined) unsupported.push(pattern)
+    if (result === undefined) {
+      unsupported.push(`the pattern ${shown(pattern)} is not a regular expression of JavaScript`)
+    }
     return result ?? pattern
+  }
+  for (const [bound, exclusive] of BOUNDS) {
+    if (typeof node[exclusive] !== 'boolean') continue
+    if (node[exclusive] && node[bound] !== undefined) node[exclusive] = node[bound]
+    else delete node[exclusive]
+  }
+  if (!Object.values(node.dependentRequired ?? {}).every(Array.isArray)) {
+    unsupported.push('a value of "dependentRequired" is not an array of names')
   }
   if (typeof node.format === 'string') delete node.format
   if (typeof node.pattern === 'string') node.pattern = translated(node.pattern)

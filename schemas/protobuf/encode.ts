@@ -99,14 +99,14 @@ function writeField(target: Target, value: unknown): void {
   const items = field.form === 'map' ? entriesOf(field, value) : value
   if (!Array.isArray(items)) throw mismatch('an array', value)
   const packed = items.length > 0 && isPacked(field, message) ? new ByteWriter() : undefined
-  items.forEach((item, at) => {
+  for (const [at, item] of items.entries()) {
     try {
       if (packed === undefined) writeValue(target, item)
       else writeScalar(packed, field, item, style)
     } catch (error) {
       throw InvalidValueError.within(at, error)
     }
-  })
+  }
   if (packed !== undefined) writeSized(output, field.number, packed.finish())
 }
 
@@ -114,6 +114,8 @@ function entriesOf({ target }: Field, map: unknown): JsonObject[] {
   if (!isMap(map) && !isRecord(map)) throw mismatch('an object', map)
   const isBool = (target as Message).fields[0]!.type === 'bool'
   return (isMap(map) ? [...map] : Object.entries(map)).map(([key, value]) => {
+    if ((value ?? null) === null)
+      throw InvalidValueError.within(String(key), mismatch('set', value))
     return {
       key: isBool && /^(true|false)$/.test(String(key)) ? String(key) === 'true' : key,
       value,

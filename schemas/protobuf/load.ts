@@ -63,18 +63,17 @@ export function withOptionTypes({ symbols }: ProtobufSchema): Symbols {
   return symbols
 }
 
+const declaredIn = (messages: readonly Message[]) => messages.filter((one) => !one.isMapEntry)
+
 /**
- * Returns the message with these indexes. Some serializers count the entries of maps as messages,
- * and others do not.
+ * Returns the message with these indexes. As in Confluent's Java and JavaScript serializers, the
+ * entries of maps are not counted. Python's counts them, which shows if an index is too large.
  */
 export function messageAt(file: ProtoFile, indexes: readonly number[]): Message {
   let found: Pick<Message, 'messages'> | undefined = file
   for (const index of indexes) {
     const messages: Message[] = found?.messages ?? []
-    const declared = messages[index]?.isMapEntry
-      ? messages.filter((one) => !one.isMapEntry)
-      : messages
-    found = declared[index]
+    found = declaredIn(messages)[index] ?? messages[index]
   }
   if (found === undefined) throw new Error(`the schema has no message at index ${indexes}`)
   return found as Message
@@ -88,7 +87,7 @@ export function indexesOf(file: ProtoFile, name: string | undefined): number[] {
   return (parts ?? [messages[0]?.name]).map((part) => {
     const index = messages.findIndex((message) => message.name === part)
     if (index < 0) throw new InvalidSchemaError(`the schema has no message ${name ?? ''}`.trim())
-    messages = messages[index]!.messages
+    messages = declaredIn(messages[index]!.messages)
     return index
   })
 }

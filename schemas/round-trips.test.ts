@@ -1,0 +1,126 @@
+import assert from 'node:assert/strict'
+import { ByteWriter } from './bytes.ts'
+import { parseSchema } from './formats.ts'
+import type { Format } from './schema.ts'
+
+const NATIVE = { style: 'native' } as const
+
+const parse = (format: Format, json: unknown) =>
+  parseSchema({ format, text: typeof json === 'string' ? json : JSON.stringify(json), imports: [] })
+
+/** Writes a value with one schema, and reads it with a compatible one. */
+function readBack(format: Format, value: unknown, writer: unknown, reader = writer): unknown {
+  const [from, to] = [parse(format, writer), parse(format, reader)]
+  const roles = { reader: 'new', writer: 'old', isReaderNew: true }
+  assert.deepEqual(to.problemsReading(from, roles), [])
+  const output = new ByteWriter()
+  from.encode(output, value, NATIVE)
+  return to.decode(output.finish(), from, NATIVE)
+}
+
+const record = (name: string, ...fields: object[]) => ({ type: 'record', name, fields })
+
+describe('schemas/round-trips', () => {
+  it('keeps an integer that a float holds, and any number that a union can hold', () => {
+    for (let bits = 1; bits < 53; bits++) {
+      const exact = Math.fround(1.37 * 2 ** bits)
+      const integer = Math.floor(exact)
+      assert.equal(readBack('AVRO', integer, '"float"'), integer)
+      assert.equal(readBack('AVRO', integer, '"float"', '"double"'), integer)
+      assert.deepEqual(
+        readBack('PROTOBUF', { f: integer }, 'message M { optional float f = 1; }'),
+        {
+          f: integer,
+        },
+      )
+      for (const n of [integer, integer + 1])
+        assert.equal(readBack('AVRO', n, ['float', 'long']), n)
+      for (const n of [exact, exact / 2 ** 60, exact * 2 ** 60, 0.1]) {
+        assert.equal(readBack('AVRO', n, ['float', 'double']), n)
+      }
+    }
+  })
+
+  it('fills every Avro field when an alias names another field', () => {
+    const writer = record('R', { name: 'a', type: 'int' })
+    const renamed = { name: 'b', type: 'long', aliases: ['a'] }
+    const cases = [
+      [{ name: 'a', type: 'int', default: 0 }, 0],
+      [{ name: 'a', type: 'int' }, 7],
+    ] as const
+    for (const [field, a] of cases) {
+      for (const reader of [record('R', field, renamed), record('R', renamed, field)]) {
+        assert.deepEqual(readBack('AVRO', { a: 7 }, writer, reader), { a, b: 7 })
+        assert.deepEqual(readBack('AVRO', { a: 1, b: 2 }, reader), { a: 1, b: 2 })
+      }
+    }
+  })
+
+  it('reads with the Avro branch that made the schemas compatible', () => {
+    const [a, z] = ['a', 'z'].map((name) => ({ name, type: 'int' }))
+    const reader = [record('x.E', z!), record('y.E', a!)]
+    assert.deepEqual(readBack('AVRO', { a: 1 }, record('w.E', a!), reader), { 'y.E': { a: 1 } })
+  })
+
+  it('does not take text for a decimal, or a decimal for text', () => {
+    const decimal = { type: 'bytes', logicalType: 'decimal', precision: 4, scale: 2 }
+    assert.throws(() => readBack('AVRO', '12', '"string"', decimal), /decimal/)
+    assert.throws(() => readBack('AVRO', '12', decimal, '"string"'), /decimal/)
+  })
+
+  it('does not count the entries of maps in Protobuf message indexes', () => {
+    const map = 'map<string, int32> m = 1;'
+    const nested = ['A', 'B', 'C'].map((name) => `message ${name} {}`)
+    for (let position = 0; position <= nested.length; position++) {
+      const members = [...nested.slice(0, position), map, ...nested.slice(position)]
+      const schema = parse('PROTOBUF', `message O { ${members.join(' ')} }`)
+      const read = (index: number, name: string) =>
+        schema.decode(Buffer.of(4, 0, 2 * index), schema, { ...NATIVE, message: `O.${name}` })
+      for (const [index, name] of [...'ABC'].entries()) {
+        const output = new ByteWriter()
+        schema.encode(output, {}, { ...NATIVE, message: `O.${name}` })
+        assert.deepEqual(output.finish(), Buffer.of(4, 0, 2 * index))
+        assert.deepEqual(read(index, name), {})
+      }
+      // Python's serializer counts the entry.
+      if (position < nested.length) assert.deepEqual(read(3, 'C'), {})
+    }
+  })
+
+  it('rejects a missing item of a Protobuf list or map', () => {
+    const schema = 'message M { repeated int32 list = 1; map<string, int32> m = 2; }'
+    for (const value of [{ list: new Array(1) }, { m: { a: null } }, { m: { a: undefined } }]) {
+      assert.throws(() => readBack('PROTOBUF', value, schema), { name: 'InvalidValueError' })
+    }
+  })
+
+  it('applies both notations of an exclusive bound in every draft of JSON Schema', () => {
+    const bounds = [
+      { minimum: 2, exclusiveMinimum: true, maximum: 4, exclusiveMaximum: true },
+      { minimum: 3, exclusiveMinimum: false, maximum: 3, exclusiveMaximum: false },
+      { exclusiveMinimum: 2, exclusiveMaximum: 4 },
+    ]
+    for (const $schema of [undefined, 'http://json-schema.org/draft-04/schema#']) {
+      for (const schema of bounds.map((one) => ({ $schema, ...one }))) {
+        assert.equal(readBack('JSON', 3, schema), 3)
+        for (const n of [2, 4]) {
+          assert.throws(() => readBack('JSON', n, schema), { name: 'InvalidValueError' })
+        }
+      }
+    }
+  })
+
+  it('blames the JSON Schema, not the record, if validation cannot finish', () => {
+    const self = { $ref: '#' }
+    const unusable = [
+      self,
+      { anyOf: [{ type: 'string' }, self] },
+      { properties: { a: { not: { $ref: '#/properties/a' } } } },
+      { dependentRequired: { a: 5 } },
+    ]
+    for (const schema of unusable) {
+      assert.throws(() => parse('JSON', schema).checkUsable(NATIVE), { name: 'InvalidSchemaError' })
+    }
+    parse('JSON', { anyOf: [{ items: self }, { properties: { a: self } }] }).checkUsable(NATIVE)
+  })
+})
