@@ -2,6 +2,7 @@
 
 import { bytesOf, textOf } from '../base/byte-text.ts'
 import { UserError } from '../base/errors.ts'
+import { topicExists } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { Consumer } from '../client/consumer.ts'
 import { changelogOf, type Definition, hasDependents } from './definition.ts'
@@ -104,12 +105,19 @@ export class ClusterTopics implements TopicFacts {
   async readLimits(): Promise<void> {
     await Promise.all(
       [...this.#maxBytes.keys()].map(async (topic) => {
+        if (await this.#isMissing(topic)) return
         const limit = await topicSetting(this.#cluster, topic, 'max.message.bytes')
         // Without the DescribeConfigs ACL, only the broker can tell that a record is too large.
         if (limit !== undefined)
           this.#maxBytes.set(topic, limit === null ? Infinity : Number(limit))
       }),
     )
+  }
+
+  /** Reading a setting would wait for an output topic that only the first write creates. */
+  async #isMissing(topic: string): Promise<boolean> {
+    if (this.#cluster.known(topic) !== undefined) return false
+    return !(await topicExists(this.#cluster, topic).catch(() => true))
   }
 
   /**

@@ -32,6 +32,16 @@ describe('chaos-tests/streams: start', () => {
     await run('1m')
   })
 
+  it('does not wait for an output topic that does not exist yet', async () => {
+    await using nodes = await startCluster({ nodes: 1 })
+    const client = new Client(nodes.brokers)
+    await client.make('numbers').finally(() => client.close())
+    const startedMs = performance.now()
+    await using _ = await counter().start({ brokers: nodes.bootstrap, log })
+    // The wait lasted for the request timeout of 15 seconds.
+    assert.ok(performance.now() - startedMs < 14_000)
+  })
+
   it('waits for a broker that is not up yet', async () => {
     await using nodes = await startCluster({ nodes: 1 })
     const client = new Client(nodes.brokers)
