@@ -197,12 +197,14 @@ describe('streams/topology', () => {
       [],
       (t, isNext) => t.table('r', a).map('n', () => (isNext ? { x: 1, y: 2 } : { y: 2, x: 1 })),
     ],
-    'adds a field to the rows that a filter keeps': [
+    'adds a field to the rows of a filter and a reduce': [
       [],
       (t, isNext) => {
         const decode = () => (isNext ? { added: 0 } : {})
         const value = { ...json<object>(), decode }
-        t.table('r', topic('a', { key: string, value })).filter('n', () => true)
+        const rows = t.table('r', topic('a', { key: string, value }))
+        rows.filter('n', () => true)
+        rows.groupBy('g', () => 'all', string).reduce('first', Object, Object)
       },
     ],
     'changes what a group adds': [

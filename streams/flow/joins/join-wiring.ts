@@ -165,16 +165,21 @@ export function tableOperators(wiring: Wiring, table: Node) {
         ...own,
         detail: `of ${fold === COUNT ? 'counts' : 'aggregates'} of grouped rows`,
       }
-      const alone: KeyOf = (row, rowKey) => {
-        const group = keyOf(row, rowKey) ?? undefined
-        return group === undefined ? undefined : fold.add(fold.init(), row, group)
-      }
-      if (fold !== COUNT) probes.push(probeOf({ name: storeName, isKey: false }, alone, own.value))
       const guarded = wiring.guarded(storeName, foldOfChanges(fold), codec)
       return wiring.table(wiring.add(aggregate(from, store, guarded, true)))
     }
     return {
-      aggregate: sum,
+      // `count` and `reduce` have no probe, as they call no user function for a single row.
+      aggregate: (storeName: string, fold: GroupFold, codec = wiring.json) => {
+        const sums = sum(storeName, fold, codec)
+        const alone: KeyOf = (row, rowKey) => {
+          const group = keyOf(row, rowKey) ?? undefined
+          return group === undefined ? undefined : fold.add(fold.init(), row, group)
+        }
+        const stored = wiring.typed(sums).edge.node.store!.value
+        probes.push(probeOf({ name: storeName, isKey: false }, alone, stored))
+        return sums
+      },
       count: (storeName: string) => sum(storeName, COUNT),
       reduce: (storeName: string, add: Combine, subtract: Combine) => {
         const addOrFirst: Combine = (a, b, k) => (a === undefined ? b : add(a, b, k))
