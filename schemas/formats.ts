@@ -221,7 +221,8 @@ class Protobuf implements ParsedSchema {
   decode(payload: Buffer, writer: Protobuf, { style, message }: ValueOptions): unknown {
     const { indexes, bytes } = splitIndexes(payload)
     const { file, symbols } = this.#schema
-    const { fullName } = messageAt(writer.#schema.file, indexes)
+    const written = messageAt(writer.#schema.file, indexes)
+    const { fullName } = written
     const type = symbols.types.get(fullName) as Message | undefined
     const isAny = message === undefined && style !== 'native'
     const wanted = isAny ? type : messageAt(file, indexesOf(file, message))
@@ -231,6 +232,6 @@ class Protobuf implements ParsedSchema {
           'and the option "message" names it',
       )
     }
-    return decodeProtobuf(bytes, type, style)
+    return decodeProtobuf(bytes, type, style, written)
   }
 }

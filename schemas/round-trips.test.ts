@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { ByteWriter } from './bytes.ts'
+import { ByteWriter, narrowed } from './bytes.ts'
 import { parseSchema } from './formats.ts'
 import type { Format } from './schema.ts'
 
@@ -85,6 +85,54 @@ describe('schemas/round-trips', () => {
       // Python's serializer counts the entry.
       if (position < nested.length) assert.deepEqual(read(3, 'C'), {})
     }
+  })
+
+  it('rejects a Protobuf integer that does not fit the type of the reader', () => {
+    const families = [
+      ['int32', 'uint32', 'int64', 'uint64'],
+      ['sint32', 'sint64'],
+      ['fixed32', 'sfixed32'],
+      ['fixed64', 'sfixed64'],
+    ]
+    const fits = (type: string, n: bigint) =>
+      (/^[si]/.test(type) ? BigInt.asIntN : BigInt.asUintN)(Number(type.slice(-2)), n) === n
+    const limits = [0n, 31n, 32n, 63n, 64n].flatMap((bits) => [2n ** bits, -(2n ** bits)])
+    const shapes: [(type: string) => string, (n: unknown) => unknown][] = [
+      [(type) => `${type} a = 1;`, (n) => n],
+      [(type) => `repeated ${type} a = 1;`, (n) => [1, n]],
+      [(type) => `map<string, ${type}> a = 1;`, (n) => ({ k: n })],
+      [(type) => `map<${type}, bool> a = 1;`, (n) => ({ [String(n)]: true })],
+      [(type) => `N a = 1; message N { ${type} b = 1; }`, (n) => ({ b: n })],
+    ]
+    const pairs = families.flatMap((all) => all.flatMap((a) => all.map((b) => [a, b] as const)))
+    for (const [from, to] of pairs) {
+      for (const n of limits.flatMap((one) => [one - 1n, one]).filter((one) => fits(from, one))) {
+        for (const [declare, wrap] of shapes) {
+          const schema = (type: string) => `syntax = "proto3"; message M { ${declare(type)} }`
+          const value = { a: wrap(narrowed(n)) }
+          const read = () => readBack('PROTOBUF', value, schema(from), schema(to))
+          if (fits(to, n)) assert.deepEqual(read(), value)
+          else assert.throws(read, new RegExp(`the ${from} value ${n}, which does not fit ${to}`))
+        }
+      }
+    }
+  })
+
+  it('rejects any other Protobuf value that the type of the reader would change', () => {
+    const schema = (type: string) =>
+      `syntax = "proto3"; message M { ${type} a = 1; } enum E { A = 0; B = 1; }`
+    const read = (a: unknown, from: string, to: string) =>
+      readBack('PROTOBUF', { a }, schema(from), schema(to))
+    assert.deepEqual(read(1, 'int32', 'bool'), { a: true })
+    assert.deepEqual(read(true, 'bool', 'E'), { a: 'B' })
+    assert.deepEqual(read('B', 'E', 'uint64'), { a: 1 })
+    assert.deepEqual(read(Buffer.from('é'), 'bytes', 'string'), { a: 'é' })
+    assert.deepEqual(read('é', 'string', 'bytes'), { a: Buffer.from('é') })
+    assert.deepEqual(read(['x'], 'repeated string', 'string'), { a: 'x' })
+    assert.throws(() => read(5, 'int32', 'bool'), /M\.a has the int32 value 5/)
+    assert.throws(() => read(2 ** 32, 'int64', 'E'), /does not fit E/)
+    assert.throws(() => read(Buffer.of(0xff), 'bytes', 'string'), /not UTF-8/)
+    assert.throws(() => read(['x', 'y'], 'repeated string', 'string'), /M\.a has 2 values/)
   })
 
   it('rejects a missing item of a Protobuf list or map', () => {

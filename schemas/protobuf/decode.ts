@@ -106,12 +106,15 @@ export function scalarOf(field: Field, value: WireField['value'], style: Style):
   return target.values.find(({ number }) => number === integer)?.name ?? integer
 }
 
+const isUtf8 = (bytes: Buffer) => Buffer.from(bytes.toString()).equals(bytes)
+
 const NO_FIELDS: readonly Field[] = []
 const ZEROS = Buffer.alloc(8)
 
 function zeroOf(field: Field, style: Style, depth: number): unknown {
   const { target } = field
-  if (target?.kind === 'message') return decodeProtobuf(ZEROS.subarray(8), target, style, depth)
+  if (target?.kind === 'message')
+    return decodeProtobuf(ZEROS.subarray(8), target, style, target, depth)
   const wireType = wireTypeOf(field)
   return scalarOf(
     field,
@@ -144,8 +147,48 @@ export function fieldOf(message: Message, number: number): Field | undefined {
   return fields.get(number)
 }
 
-/** Skips unknown fields. An absent field is left out if it has presence, and is zero otherwise. */
-export function decodeProtobuf(bytes: Buffer, message: Message, style: Style, depth = 0): unknown {
+/** Returns the number that a value means in a field, including that of an enum or a bool. */
+function numberIn(field: Field, value: WireField['value']): unknown {
+  const type = field.target !== undefined ? 'int32' : field.type
+  const scalar = scalarOf({ ...field, type, target: undefined }, value, 'native')
+  return type === 'bool' ? Number(scalar) : scalar
+}
+
+/**
+ * Throws if `field` would change the values that were written as `written`. Protobuf calls such
+ * types compatible, and its own libraries truncate the value.
+ */
+function checkFit(message: Message, field: Field, written: Field, values: WireField['value'][]) {
+  const misfit = (what: string) => {
+    const advice = 'read it with the type that it was written with'
+    const problem = `has ${what}, which does not fit ${field.type}; ${advice}`
+    return new Error(`the field ${message.fullName}.${field.name} ${problem}`)
+  }
+  if (written.label === 'repeated' && field.label !== 'repeated' && values.length > 1) {
+    throw misfit(`${values.length} values in a list`)
+  }
+  if (written.type === field.type || wireTypeOf(written) !== wireTypeOf(field)) return
+  for (const value of values) {
+    if (wireTypeOf(field) !== SIZED) {
+      const number = numberIn(written, value)
+      if (number !== numberIn(field, value)) throw misfit(`the ${written.type} value ${number}`)
+    } else if (field.type === 'string' && !isUtf8(value as Buffer)) {
+      throw misfit('a value that is not UTF-8')
+    }
+  }
+}
+
+/**
+ * Skips unknown fields. An absent field is left out if it has presence, and is zero otherwise.
+ * `writer` is the version of the message with which the bytes were written.
+ */
+export function decodeProtobuf(
+  bytes: Buffer,
+  message: Message,
+  style: Style,
+  writer = message,
+  depth = 0,
+): unknown {
   if (depth > DEPTH_MAX) throw new Error(`the data has more than ${DEPTH_MAX} levels`)
   const isApi = isForApi(style)
   const added = (isApi && message.added) || NO_FIELDS
@@ -163,9 +206,12 @@ export function decodeProtobuf(bytes: Buffer, message: Message, style: Style, de
     const { target } = field
     const name = isApi && message.fullName === JSON_VALUE ? camelCase(field.name) : field.name
     const values = (chosen.get(field.oneof) ?? field) === field ? found.get(field) : undefined
+    const written = (writer !== message && fieldOf(writer, field.number)) || field
+    if (written !== field && values !== undefined) checkFit(message, field, written, values)
+    const source = written.target?.kind === 'message' ? written.target : undefined
     const convert = (value: WireField['value']) =>
       target?.kind === 'message'
-        ? decodeProtobuf(value as Buffer, target, style, depth + 1)
+        ? decodeProtobuf(value as Buffer, target, style, source, depth + 1)
         : scalarOf(field, value, style)
     if (field.label === 'repeated') {
       const items = values?.map(convert) ?? []
@@ -207,12 +253,12 @@ function unknownValue({ wireType, value }: WireField, depth: number): unknown {
   if (typeof value !== 'object') return narrowed(BigInt.asIntN(64, BigInt(value)))
   if (wireType === FIXED_64) return narrowed(value.readBigUInt64LE())
   if (wireType === FIXED_32) return value.readUInt32LE()
-  const isUtf8 = Buffer.from(value.toString()).equals(value)
-  if (isUtf8 && !value.some((byte) => byte < 0x20)) return value.toString()
+  const isText = isUtf8(value)
+  if (isText && !value.some((byte) => byte < 0x20)) return value.toString()
   try {
     if (depth < UNKNOWN_DEPTH_MAX) return fieldsOf(value, depth + 1)
   } catch {
     // The bytes are not a nested message.
   }
-  return value.toString(isUtf8 ? 'utf8' : 'base64')
+  return value.toString(isText ? 'utf8' : 'base64')
 }
