@@ -26,6 +26,8 @@ export interface DevPlan {
   readonly httpPort: number
   /** If undefined, the node does not serve the schema registry. */
   readonly registryPort?: number
+  /** The port on which the node would serve the schema registry if it were not in use. */
+  readonly takenRegistryPort?: number
   /** If undefined, all connections use plaintext. */
   readonly security?: DevSecurity
 }
@@ -105,7 +107,8 @@ export async function withRegistry(plans: readonly DevPlan[]): Promise<DevPlan[]
   const offset = isUsual ? USUAL_PORTS.registry - USUAL_PORTS.kafka : REGISTRY_PORT_OFFSET
   const add = async (plan: DevPlan) => {
     const registryPort = kafkaPortOf(plan) + offset
-    return (await isTaken(registryPort)) ? plan : { ...plan, registryPort }
+    if (await isTaken(registryPort)) return { ...plan, takenRegistryPort: registryPort }
+    return { ...plan, registryPort }
   }
   return Promise.all(plans.map(add))
 }

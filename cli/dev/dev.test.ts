@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -104,6 +105,27 @@ describe('cli/dev/dev', () => {
     shell.kill('SIGINT')
     assert.deepEqual(await once(shell, 'exit'), [0, null])
     assert.equal(nodes.some(exists), false)
+  })
+
+  it('reports a schema registry port that is in use', async () => {
+    const other = createServer().listen(port + 2, '127.0.0.1')
+    try {
+      await once(other, 'listening')
+      const args = [MAIN, 'dev', '--data', temporary, '--nodes', '1', '--port', String(port)]
+      shell = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] })
+      let output = ''
+      shell.stdout!.on('data', (chunk: Buffer) => {
+        output += chunk
+      })
+      nodes = await nodesOf(shell)
+      shell.kill('SIGTERM')
+      await once(shell, 'close')
+      assert.deepEqual(output.match(/^.*schema registry.*$/gm), [
+        `  node 1 serves no schema registry, because port ${port + 2} is in use`,
+      ])
+    } finally {
+      other.close()
+    }
   })
 
   it('leaves no node behind when it is killed', async () => {

@@ -199,6 +199,10 @@ function printTable(nodes: readonly DevNode[], controller: number): void {
     return plan.registryPort === undefined ? [] : url.replace(/\d+$/, String(plan.registryPort))
   })
   if (registries.length > 0) print(`  schema registry: ${registries.join(',')}`)
+  for (const { id, takenRegistryPort: port } of nodes.map(({ plan }) => plan)) {
+    if (port === undefined) continue
+    print(`  node ${id} serves no schema registry, because port ${port} is in use`)
+  }
   const security = nodes[0]!.plan.security
   if (security !== undefined) {
     for (const { client, lines } of clientLines(bootstrap, security)) {
