@@ -320,7 +320,12 @@ export class Run implements Holder {
     this.#reader = this.#read()
     await this.#membership.start()
     await Promise.all(this.#openings.values())
-    if (!this.#isClosed) await this.#withRetries(() => this.#topology.confirm())
+    if (!this.#isClosed) {
+      const confirmed = this.#withRetries(() => this.#topology.confirm())
+      // Commits wait, so that a `watch()` right after the start misses none of their changes.
+      this.#committing = Promise.allSettled([this.#committing, confirmed]).then(() => {})
+      await confirmed
+    }
     this.#isStarted = true
     void this.#watchTopics()
     void this.#repeat(
