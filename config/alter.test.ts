@@ -92,6 +92,19 @@ describe('config/alter', () => {
     assert.ok('error' in tiered && tiered.error === 40)
   })
 
+  it('never lets a tiered topic or a queue inherit compaction', () => {
+    const compacting = loadSettings({ flags: { 'node.id': '1', 'log.cleanup.policy': 'compact' } })
+    for (const name of ['remote.storage.enable', 'queue.enable']) {
+      const current = new Map([[name, 'true']])
+      const { isCompacted, isDeleted } = topicLogConfig(current, compacting).log
+      assert.deepEqual([isCompacted, isDeleted], [false, true])
+      const changed = alterIncrementally('topic', current, [change('segment.ms', '5')], compacting)
+      assert.deepEqual(changed, new Map([['segment.ms', '5']]))
+    }
+    const enabled = [change('queue.enable', 'true')]
+    assert.ok('error' in alterIncrementally('topic', new Map(), enabled, compacting))
+  })
+
   it('replaces the whole set', () => {
     const current = new Map([
       ['retention.ms', '5'],

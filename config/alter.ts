@@ -12,7 +12,13 @@ import { boundOf, DELIVERY_LIMIT } from './group-values.ts'
 import { storeConfigOf } from './object-store.ts'
 import { isReadAtStartup, whyNotDynamic } from './security.ts'
 import { brokerSetting, complaintOf, type Settings } from './settings.ts'
-import { effectiveValue, enablesTier } from './topic-log-config.ts'
+import {
+  effectiveValue,
+  enablesTier,
+  ignoresDefaultPolicy,
+  isQueue,
+  QUEUE_ENABLE,
+} from './topic-log-config.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
 import { addressCounts, unmatchableAddress } from './validators.ts'
 
@@ -249,11 +255,6 @@ function checkOne(kind: ResourceKind, name: string, value: string | null): Refus
   return message === undefined ? undefined : { error: errorFor(kind), message }
 }
 
-const QUEUE_ENABLE = 'queue.enable'
-
-const isQueue = (overrides: Overrides) =>
-  overrides.get(QUEUE_ENABLE)?.trim().toLowerCase() === 'true'
-
 /** Checks the constraints between a topic's settings. */
 function checkTopic(
   current: Overrides,
@@ -269,7 +270,10 @@ function checkTopic(
   }
   const text = (name: string) => effectiveValue(tables.topic.get(name)!, overrides, settings) ?? ''
   const isTrue = (name: string) => text(name).trim().toLowerCase() === 'true'
-  const isCompacted = elements(text('cleanup.policy')).includes('compact')
+  // A topic that compacts by default must not silently begin to delete its records.
+  const isCompacted =
+    elements(text('cleanup.policy')).includes('compact') ||
+    (ignoresDefaultPolicy(overrides, settings) && !enablesTier(current) && !isQueue(current))
   if (isQueue(overrides) && isCompacted) {
     return `A job queue (${QUEUE_ENABLE}=true) cannot be compacted; set cleanup.policy=delete`
   }

@@ -9,7 +9,7 @@ import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
 import { type Setting, TYPE_CODES } from './definition.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
 import { brokerSetting, type Settings, SOURCE } from './settings.ts'
-import { effectiveValue } from './topic-log-config.ts'
+import { effectiveValue, ignoresDefaultPolicy } from './topic-log-config.ts'
 import { TOPIC_SETTINGS } from './topic-settings.ts'
 
 export interface DescribedSynonym {
@@ -99,7 +99,9 @@ export function describeTopic(
     .filter((setting) => !setting.isInternal || overrides.has(setting.name))
     .map((setting) => {
       const synonym = setting.synonyms[0]?.name
-      const inherited = synonym === undefined ? [] : brokerEntries(settings, synonym)
+      const isIgnored =
+        setting.name === 'cleanup.policy' && ignoresDefaultPolicy(overrides, settings)
+      const inherited = synonym === undefined || isIgnored ? [] : brokerEntries(settings, synonym)
       return overriddenRow(setting, overrides, SOURCE.topic, settings, inherited)
     })
 }

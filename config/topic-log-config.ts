@@ -35,6 +35,8 @@ export function effectiveValue(
 ): string | null {
   const own = overrides.get(setting.name)
   if (own !== undefined) return own
+  if (setting.name === 'cleanup.policy' && ignoresDefaultPolicy(overrides, settings))
+    return 'delete'
   for (const { name, times } of setting.synonyms) {
     const value = settings.raw(name)
     if (value !== null) return scaled(value, times)
@@ -42,8 +44,23 @@ export function effectiveValue(
   return setting.default
 }
 
-/** An alias of `effectiveValue` for topic settings. */
-const topicValue = effectiveValue
+/**
+ * Whether the topic has the policy `delete` although the brokers' default is to compact. Tiered
+ * topics and job queues cannot be compacted, and the default can change after their creation.
+ */
+export function ignoresDefaultPolicy(
+  overrides: ReadonlyMap<string, string>,
+  settings: Settings,
+): boolean {
+  if (overrides.has('cleanup.policy') || !(enablesTier(overrides) || isQueue(overrides)))
+    return false
+  return settings.raw('log.cleanup.policy')?.includes('compact') === true
+}
+
+export const QUEUE_ENABLE = 'queue.enable'
+
+export const isQueue = (overrides: ReadonlyMap<string, string>): boolean =>
+  overrides.get(QUEUE_ENABLE)?.trim().toLowerCase() === 'true'
 
 /** Converts a value to another unit. A negative number means "no limit" in every unit. */
 function scaled(value: string, times: number): string {
@@ -67,7 +84,7 @@ export function topicLogConfig(
   const raw = (name: string) => {
     const setting = byName.get(name)
     assert(setting !== undefined, `${name} is a topic setting`)
-    const parsed = parseValue(name, setting.type, topicValue(setting, overrides, settings))
+    const parsed = parseValue(name, setting.type, effectiveValue(setting, overrides, settings))
     assert('value' in parsed, `${name} was checked before`)
     return parsed.value
   }
@@ -95,8 +112,7 @@ export function topicLogConfig(
     indexIntervalBytes: number('index.interval.bytes'),
     retentionMs: number('retention.ms'),
     retentionBytes: number('retention.bytes'),
-    // The default policy of the brokers can change after a topic has become tiered.
-    isCompacted: policies.includes('compact') && !isTiered,
+    isCompacted: policies.includes('compact'),
     isDeleted: policies.includes('delete'),
     minCompactionLagMs: number('min.compaction.lag.ms'),
     maxCompactionLagMs: number('max.compaction.lag.ms'),

@@ -1,6 +1,7 @@
 /** The controller's decisions that create the topics of a backup, and advance their restore. */
 import type { Random } from '../../base/random.ts'
 import type { Refused } from '../../config/alter.ts'
+import { ignoresDefaultPolicy } from '../../config/topic-log-config.ts'
 import type { PartitionCopy } from '../../tier/format.ts'
 import { NONE } from '../../wire/errors.ts'
 import type { Decision, View } from '../controller/decision.ts'
@@ -32,12 +33,14 @@ export function decideRestoreTopic(
   backup: BackupName,
   { name, replicationFactor, configs, partitions }: TopicCopy,
 ): Decision<Refused | undefined> {
+  const overrides = new Map(Object.entries(configs))
+  if (ignoresDefaultPolicy(overrides, view.settings)) overrides.set('cleanup.policy', 'delete')
   const topic = {
     name,
     numPartitions: partitions.length,
     replicationFactor: restoredReplicas(view, replicationFactor),
     assignments: [],
-    configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
+    configs: [...overrides].map(([name, value]) => ({ name, value })),
   }
   const request = { topics: [topic], timeoutMs: 0, validateOnly: false }
   const created = decideCreateTopics(view, deps.random, request, deps.ignoresCase)
