@@ -1,4 +1,4 @@
-/** Metrics for the object store, tiers and backups. A node without a store has no series. */
+/** Metrics for the object store, tiers and backups. */
 import type { MetricType } from '../../base/metrics.ts'
 import type { TierPointer } from '../../tier/format.ts'
 import type { Family, ScrapedNode } from './source.ts'
@@ -67,12 +67,16 @@ export const TIER_FAMILIES: readonly Family[] = [
     'Bytes read from the object store.',
     ({ bucket }) => bucket.probe.readBytes,
   ),
-  ofStore(
-    'odradek_store_outage_disk_seconds',
-    'gauge',
-    'While the object store is failing: how long the disks last at the current rate of writes.',
-    (_, { health }) => health.tier?.diskSecondsLeft,
-  ),
+  {
+    name: 'odradek_store_outage_disk_seconds',
+    type: 'gauge',
+    help: 'While the object store is failing: how long the disks last at the current write rate.',
+    // A node that has tiered topics but no store in its settings fills its disks too.
+    collect({ node }, emit) {
+      const seconds = node.health.tier?.diskSecondsLeft
+      if (seconds !== undefined) emit({}, seconds)
+    },
+  },
   ofStore(
     'odradek_tier_cache_bytes',
     'gauge',
