@@ -21,6 +21,7 @@ import {
   type Writer,
 } from './format.ts'
 import type { TierAccess } from './reader.ts'
+import { findObjects } from './rebuild.ts'
 import { type NewObject, StoredLog } from './stored-log.ts'
 import {
   checkCurrent,
@@ -47,7 +48,7 @@ export interface TieredTerm extends Term {
   propose(change: TierChange): Promise<void>
 }
 
-export interface TieringDeps extends Pick<TierAccess, 'clusterId' | 'bucket'> {
+export interface TieringDeps extends Pick<TierAccess, 'clusterId' | 'bucket' | 'logger'> {
   readonly clock: Clock
   /** Limits the objects that the node builds at the same time. */
   readonly uploads: Slots
@@ -65,6 +66,8 @@ export interface TieringDeps extends Pick<TierAccess, 'clusterId' | 'bucket'> {
 
 /** Only the manifest says how many bytes a retention hold keeps, so it is read this often. */
 const MEASURE_HOLD_MS = 10_000
+/** A rebuild reads the index of every object, so one that has failed is rarely repeated. */
+const REBUILD_RETRY_MS = 600_000
 
 export class Tiering {
   readonly term: TieredTerm
@@ -75,6 +78,7 @@ export class Tiering {
   #pendingSinceMs: number | undefined
   /** The monotonic time at which the expired objects were last read from the manifest. */
   #measuredAtMs = Number.NEGATIVE_INFINITY
+  #failedRebuild: { readonly atMs: number; readonly earliestOffset: number } | undefined
 
   constructor(deps: TieringDeps, term: TieredTerm) {
     this.#deps = deps
@@ -197,7 +201,12 @@ export class Tiering {
       const pointer = this.term.pointer()
       if (this.#mustAdopt) await this.#adopt(pointer)
       else if (pointer === undefined) await this.retain()
-      else return this.#advance(pointer, upTo)
+      else {
+        return this.#advance(pointer, upTo).catch(async (error: unknown) => {
+          if (isDamage(error) && (await this.#rebuild())) return true
+          throw error
+        })
+      }
       return true
     })
   }
@@ -262,6 +271,46 @@ export class Tiering {
       const isUploaded = await uploads.run(() => uploadObjectAgain(bucket, term, directory, span))
       if (isUploaded) onUploaded?.(span.sizeBytes)
     }
+  }
+
+  /** Replaces the manifest if it, or one of its pages, is missing or corrupt. False if not. */
+  rebuildManifest(): Promise<boolean> {
+    return this.#lock.run(() => this.#rebuild())
+  }
+
+  async #rebuild(): Promise<boolean> {
+    const { bucket, clock, logger, checkMarker } = this.#deps
+    const directory = this.#directory
+    const pointer = this.term.pointer()
+    if (pointer === undefined || this.#mustAdopt) return false
+    const { range, earliestOffset } = pointer
+    const failed = this.#failedRebuild
+    const isRepeated = failed?.earliestOffset === earliestOffset
+    if (isRepeated && clock.monotonicMs() - failed.atMs < REBUILD_RETRY_MS) return false
+    const damage = await new StoredLog(bucket, directory, range.manifest, 'uncached').names().then(
+      () => undefined,
+      (error: Error) => (isDamage(error) ? error.message : Promise.reject(error)),
+    )
+    if (damage === undefined) return false
+    await checkMarker()
+    const spans = await findObjects(bucket, directory, pointer)
+    const fields = { topic: this.term.topic, partition: this.term.index, error: damage }
+    if (spans === undefined) {
+      logger.error('Cannot rebuild a manifest, because other objects are missing or ambiguous', {
+        event: 'tier.manifest_rebuild_failed',
+        ...fields,
+      })
+      this.#failedRebuild = { atMs: clock.monotonicMs(), earliestOffset }
+      return false
+    }
+    const added = spans.map((span, at) => ({ span, epochs: at === 0 ? range.epochs : [] }))
+    const change = { writer: this.#writer(pointer), earliestOffset, added }
+    await this.#replace(pointer, await new StoredLog(bucket, directory, '').rewrite(change))
+    logger.warn('Rebuilt a missing or corrupt manifest from the objects in the store', {
+      event: 'tier.manifest_rebuilt',
+      ...fields,
+    })
+    return true
   }
 
   #writer({ version, recoveryId }: TierPointer): Writer {

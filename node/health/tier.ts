@@ -10,6 +10,9 @@ import type { Symptom } from './findings.ts'
 const STORE_GRACE_MS = 10_000
 const AFTER_RECOVERY =
   'After a forced recovery, tiered partitions reject clients until they have read the store.'
+const AWAIT_REBUILD =
+  'This object has no records, and the leader tries to rebuild it. Act only if the leader logs ' +
+  'tier.manifest_rebuild_failed. '
 
 export interface TierHealthDeps {
   readonly nodeId: number
@@ -117,6 +120,7 @@ function* partitionSymptoms(partition: Partition, tier: NodeTier): Generator<Sym
       evidence: `${damages[0]!.message}.`,
       offsets: damages.map(({ offset, endOffset }) => `${offset}-${endOffset - 1}`).join(','),
       action:
+        (/\.(manifest|page)\b/.test(damages[0]!.message) ? AWAIT_REBUILD : '') +
         'Put the object back, and check the lifecycle rules of the bucket. If it is lost, ' +
         `delete the records before offset ${Math.max(...damages.map((one) => one.endOffset))}.`,
     }),

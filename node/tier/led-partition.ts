@@ -2,7 +2,6 @@
 
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
-import type { Logger } from '../../base/logger.ts'
 import { ObjectStoreError } from '../../base/object-store.ts'
 import type { Slots } from '../../log/concurrency.ts'
 import { restorePartition } from '../../tier/backup/restore.ts'
@@ -16,7 +15,6 @@ const GROWTH_BYTES = 1024 * 1024
 
 export interface LedPartitionDeps extends TieringDeps {
   readonly clock: Clock
-  readonly logger: Logger
   /** Limits the partitions that the node restores at the same time. */
   readonly restores: Slots
   readonly checkIntervalMs: number
@@ -94,8 +92,11 @@ export class LedPartition {
   async #repair(): Promise<void> {
     const { bucket, logger } = this.#deps
     const { topic, index: partition, log } = this.term
-    for (const { offset, message } of this.term.damages()) {
-      if (offset < log.logStartOffset || bucket.failure !== undefined) continue
+    const damages = bucket.failure === undefined ? this.term.damages() : []
+    const isRebuilt = damages.length > 0 && (await this.tiering.rebuildManifest())
+    for (const { offset, message } of damages) {
+      if (isRebuilt) await this.term.checkTier(offset)
+      if (isRebuilt || offset < log.logStartOffset || bucket.failure !== undefined) continue
       await this.tiering.uploadAgain(
         ({ startOffset, endOffset }) => startOffset <= offset && offset < endOffset,
         () =>

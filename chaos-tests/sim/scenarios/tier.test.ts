@@ -241,6 +241,33 @@ describe('chaos-tests/sim/scenarios/tier', () => {
       assert.deepEqual(tiered.findings(), [])
     }))
 
+  it('rebuilds a lost manifest, and leaves out an upload that was never accepted', () =>
+    Tiered.play(
+      'manifest',
+      async (tiered) => {
+        const { all, bucket } = tiered
+        await tiered.write(5)
+        await tiered.untilOnlyTiered()
+        await tiered.beginUpload()
+        const { leader } = all.partition(NAME)!
+        all.kill(leader)
+        await all.start(leader)
+        await tiered.expectTiered()
+        const range = () => all.partition(NAME)!.tier!.range
+        for (const isCorrupt of [false, true]) {
+          const before = range()
+          const key = [...bucket.objects.keys()].find((one) => one.includes(before.manifest))!
+          if (isCorrupt) bucket.objects.set(key, Buffer.from('corrupt'))
+          else bucket.objects.delete(key)
+          await all.until('the manifest is replaced', () => range().manifest !== before.manifest)
+          assert.deepEqual({ ...range(), manifest: before.manifest }, before)
+          await tiered.expectTiered()
+          assert.deepEqual(tiered.findings(), [])
+        }
+      },
+      { 'remote.log.delete.delay.ms': '3600000' },
+    ))
+
   it('uploads a missing object again while its records are local', () =>
     Tiered.play('repair', async (tiered) => {
       const { all, bucket } = tiered
