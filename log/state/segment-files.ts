@@ -79,8 +79,19 @@ export async function removeIfThere(state: LogState, path: string): Promise<void
     await state.shared.unlinks.run(() => state.deps.disk.remove(path, { isGradual: true }))
     state.isDirectoryDirty = true
   } catch (error) {
-    if (!(error instanceof StorageError) || error.code !== 'ENOENT') throw error
+    if (!(error instanceof StorageError)) throw error
+    if (error.code === 'EISDIR') renameForeignDirectory(state, path)
+    else if (error.code !== 'ENOENT') throw error
   }
+}
+
+/** Frees the name of a log's file. The log did not create the directory, so it is not deleted. */
+function renameForeignDirectory(state: LogState, path: string): void {
+  const { disk } = state.deps
+  let number = 0
+  while (disk.exists(`${path}.directory-${number}`)) number++
+  disk.rename(path, `${path}.directory-${number}`)
+  state.isDirectoryDirty = true
 }
 
 /** Fsyncs a file's content if the file exists. Does not fsync its directory entry. */

@@ -521,6 +521,22 @@ describe('log/store/store', () => {
     }
   }
 
+  it('opens a log in which a directory has the name of a deleted file, and keeps it', async () => {
+    const bench = new Bench(7, DEFAULT_LOG_CONFIG)
+    await bench.open()
+    await bench.create()
+    bench.append('k', 'v')
+    await bench.sync()
+    const path = `${ROOT}/t-0/${'0'.repeat(20)}.log.deleted`
+    for (const round of [0, 1]) {
+      bench.disk.makeDirectory(`${path}/inside`)
+      await bench.restart('process end')
+      assert.deepEqual(bench.records(bench.log), [['k', 'v']])
+      assert.ok(!bench.disk.exists(path), 'the name is free for the segment')
+      assert.ok(bench.disk.exists(`${path}.directory-${round}/inside`))
+    }
+  })
+
   it('reports a recovery truncation at each startup until it is handled', async () => {
     const bench = new Bench(8, DEFAULT_LOG_CONFIG)
     await bench.open()
