@@ -32,7 +32,7 @@ import type {
   Results,
 } from './harness/benchmark.ts'
 import { calibrate, spread } from './harness/measure.ts'
-import { fillPageCache } from './harness/page-cache.ts'
+import { fillPageCache, flushPageCache } from './harness/page-cache.ts'
 import { HEADLINE_BENCHMARKS, HEADLINE_NODE, HEADLINE_RUNS, headlineTable } from './headlines.ts'
 
 const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
@@ -159,6 +159,7 @@ async function measure(
       if (side.error !== undefined) continue
       try {
         side.prepared ??= await prepare?.(side.context)
+        flushPageCache()
         side.seen.push(await (side.prepared?.measure() ?? benchmark.run(side.context)))
       } catch (error) {
         side.error = String(error)

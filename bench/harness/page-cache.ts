@@ -39,8 +39,13 @@ export function fillPageCache(): { bytes: number; seconds: number; remove: () =>
   return { bytes, seconds, remove: () => rmSync(path, { force: true }) }
 }
 
-/** Flushes dirty pages, then drops the page cache. Requires root. */
-export function dropPageCache(): void {
+/** Writes dirty pages to the disk, so that the next measurement does not wait for them. */
+export function flushPageCache(): void {
   spawnSync('sync')
+}
+
+/** Requires root. */
+export function dropPageCache(): void {
+  flushPageCache()
   writeFileSync('/proc/sys/vm/drop_caches', '1')
 }
