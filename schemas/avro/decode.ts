@@ -71,8 +71,8 @@ const isSameKind = (reader: AvroType, writer: AvroType) =>
 
 const ROLES = { reader: 'the reader', writer: 'the writer', isReaderNew: true }
 
-/** Of several branches with the writer's short name or alias, prefers a compatible one. */
-function namesakeOf(choices: readonly AvroType[], writer: AvroType): AvroType | undefined {
+/** Returns the reader's branch for the writer's type. If several match, a compatible one wins. */
+function matchingBranchOf(choices: readonly AvroType[], writer: AvroType): AvroType | undefined {
   const all = choices.filter((one) => isSameKind(one, writer))
   if (all.length < 2) return all[0]
   return all.find((one) => avroProblems(one, writer, ROLES).length === 0) ?? all[0]
@@ -83,7 +83,7 @@ function targetOf(reader: AvroType, writer: AvroType): AvroType {
   const choices = reader.kind === 'union' ? reader.branches : [reader]
   const found =
     choices.find((one) => one.kind === writer.kind && nameOf(one) === nameOf(writer)) ??
-    namesakeOf(choices, writer) ??
+    matchingBranchOf(choices, writer) ??
     choices.find((one) => isPromotable(one, writer))
   if (found !== undefined) return found
   throw new Error(`a value of type ${describe(writer)} cannot be read as ${describe(reader)}`)
