@@ -200,6 +200,20 @@ describe('wire/batch/compression', () => {
     })
   }
 
+  it('decompresses LZ4 with literals and matches of any length within an exact limit', () => {
+    const noise = gzipSync(PLAIN)
+    for (let length = 1; length < 800; length++) {
+      const literals = noise.subarray(0, length)
+      const plain = Buffer.concat([literals, Buffer.alloc(length), literals, literals.toReversed()])
+      const packed = compress('lz4', plain)
+      assert.ok(decompress('lz4', packed, plain.length).equals(plain), `${length}`)
+      assert.equal(
+        faultOf(() => decompress('lz4', packed, plain.length - 1)),
+        'too-large',
+      )
+    }
+  })
+
   describe('a decompression bomb', () => {
     const GIGABYTE = 2 ** 30
     const LIMIT = 4 * 1024 * 1024

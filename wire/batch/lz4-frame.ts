@@ -1,9 +1,9 @@
 /**
  * The LZ4 frame format. The blocks in a frame are compressed and decompressed by a native codec.
  *
- * Invariant: the output buffer of a block is bounded by the frame's block size, the caller's limit
- * and the maximum expansion of its input. Block and content checksums are skipped, because the
- * record batch has its own CRC. The header checksum is verified, because other readers require it.
+ * Invariant: the output buffer of a block has the block's exact size, which is within the frame's
+ * block size and the caller's limit. Block and content checksums are skipped, because the record
+ * batch has its own CRC. The header checksum is verified, because other readers require it.
  */
 import { DecompressionError } from './decompression-error.ts'
 
@@ -20,9 +20,9 @@ const MAGIC = 0x184d2204
 const BLOCK_BYTES = 64 * 1024
 const WINDOW_BYTES = 64 * 1024
 const STORED_BIT = 0x80000000
-/** Each length byte of a match adds at most this many output bytes, and its token a few more. */
-const EXPANSION_MAX = 255
-const EXPANSION_SLACK_BYTES = 64
+/** A length nibble of this value is continued in the following bytes. */
+const LONG_LENGTH = 15
+const MATCH_BYTES_MIN = 4
 /** Version 1, independent blocks of up to 64 KB, no checksums. Every Kafka client reads this. */
 const HEADER = Buffer.from([0x04, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82])
 const END_MARK = Buffer.alloc(4)
@@ -134,14 +134,12 @@ class Decoder {
   }
 
   #decode(block: Uint8Array, frame: Frame): Uint8Array {
-    const yieldMax = block.length * EXPANSION_MAX + EXPANSION_SLACK_BYTES
-    const left = this.#limit - this.#total
-    const room = Math.min(frame.blockBytesMax, yieldMax, left)
+    const sizeBytes = decodedSize(block)
+    if (sizeBytes > frame.blockBytesMax) throw corrupt('invalid block')
+    if (this.#total + sizeBytes > this.#limit) throw this.#tooLarge()
     try {
-      return this.#blocks.decode(block, room, this.#history)
+      return this.#blocks.decode(block, sizeBytes, this.#history)
     } catch (cause) {
-      // The native codec reports no cause. If the limit reduced the output buffer, blame the limit.
-      if (room === left) throw this.#tooLarge()
       throw corrupt('invalid block', { cause })
     }
   }
@@ -157,6 +155,33 @@ class Decoder {
       `lz4: decompressed size exceeds ${this.#limit} bytes`,
     )
   }
+}
+
+/**
+ * Adds up the lengths in a block. The codec fills its output buffer with zeros first, which costs
+ * more than this if the buffer has the frame's block size of up to 4 MB.
+ */
+function decodedSize(block: Uint8Array): number {
+  let sizeBytes = 0
+  let at = 0
+  while (at < block.length) {
+    const token = block[at++]!
+    let literals = token >> 4
+    for (let goesOn = literals === LONG_LENGTH; goesOn && at < block.length; at++) {
+      literals += block[at]!
+      goesOn = block[at] === 255
+    }
+    sizeBytes += literals
+    at += literals
+    if (at >= block.length) break // The last sequence has no match.
+    at += 2 // the distance of the match
+    sizeBytes += MATCH_BYTES_MIN + (token & LONG_LENGTH)
+    for (let goesOn = (token & LONG_LENGTH) === LONG_LENGTH; goesOn && at < block.length; at++) {
+      sizeBytes += block[at]!
+      goesOn = block[at] === 255
+    }
+  }
+  return sizeBytes
 }
 
 function readFrame(bytes: Buffer, at: number): Frame {
