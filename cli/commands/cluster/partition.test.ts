@@ -3,6 +3,7 @@ import type { Cluster } from '../../../client/cluster.ts'
 import { Producer } from '../../../client/producer.ts'
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { alterPartitionReassignments } from '../../../kafka/api/45-alter-partition-reassignments.ts'
+import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
 import { startCluster } from '../../../node/testing/cluster.ts'
 import { brokersOf } from '../../client/brokers.ts'
 import { withCluster } from '../../client/session.ts'
@@ -95,6 +96,21 @@ describe('cli/commands/cluster/partition', () => {
       await elect(cluster, [], lost)
       await seen(async () => ((await partitionOf(cluster))!.leaderId > 0 ? true : undefined))
       await emptyNodes(cluster, 'text', [4], { yes: true, wait: true })
+    })
+  })
+
+  it('accepts a lost node that has replicas but is no longer registered', async () => {
+    await using nodes = await startCluster({ nodes: 4 })
+    const options = { bootstrap: nodes.bootstrap, output: 'text', timeout: '20000' }
+    await withCluster(options, async (cluster) => {
+      await create(cluster, [4])
+      await seen(async () => ((await partitionOf(cluster))?.leaderId === 4 ? true : undefined))
+      await nodes.nodes[3]!.kill()
+      await seen(async () => ((await partitionOf(cluster))?.leaderId === -1 ? true : undefined))
+      await cluster.request(undefined, unregisterBroker, { brokerId: 4 })
+      await seen(async () => ((await brokersOf(cluster)).brokers.length === 3 ? true : undefined))
+      const lost = { unclean: true, yes: true, lost: '4' }
+      await assert.rejects(elect(cluster, [], lost), /odradek node empty NODE/)
     })
   })
 

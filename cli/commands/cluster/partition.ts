@@ -179,7 +179,13 @@ async function waitingFor(cluster: Cluster, text: string): Promise<TopicPartitio
         '`odradek cluster health` for details',
     )
   }
-  const unknown = lost.find((id) => brokers.every(({ brokerId }) => brokerId !== id))
+  const { topics } = await cluster.metadata(null)
+  // A metadata recovery unregisters nodes that still have replicas.
+  const known = new Set([
+    ...brokers.map(({ brokerId }) => brokerId),
+    ...topics.flatMap(({ partitions }) => partitions.flatMap(({ replicaNodes }) => replicaNodes)),
+  ])
+  const unknown = lost.find((id) => !known.has(id))
   if (unknown !== undefined) throw new UserError(`node ${unknown} does not exist`, EXIT.notFound)
   const others = brokers.filter(({ brokerId, isFenced }) => isFenced && !lost.includes(brokerId))
   if (others.length > 0) {
@@ -189,7 +195,6 @@ async function waitingFor(cluster: Cluster, text: string): Promise<TopicPartitio
         `or, if they are permanently lost too, pass --lost ${[...lost, ids].join(',')}`,
     )
   }
-  const { topics } = await cluster.metadata(null)
   return topics.flatMap(({ name, partitions }) =>
     partitions
       .filter(({ leaderId }) => leaderId < 0)
