@@ -4,8 +4,8 @@ import { ServerGroup } from '../../chaos-tests/cluster/server-group.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSeconds, residentBytes } from '../harness/measure.ts'
 
-/** Time for JIT compilation and garbage collection to settle after startup. */
-const SETTLE_MS = 20_000
+/** An idle node runs so little code that JIT compilation goes on for two minutes. */
+const SETTLE_MS = 150_000
 /** CPU time has a resolution of 10 ms, so an idle node needs a longer measurement. */
 const DURATION_FACTOR = 5
 

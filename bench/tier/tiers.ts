@@ -19,6 +19,7 @@ import {
   storeSettings,
 } from '../../chaos-tests/operations/s3-server.ts'
 import { bytes, type Client, connect, topic } from '../../client/client.ts'
+import { OBJECT_BYTES } from '../../tier/upload.ts'
 import { encodeBatch } from '../../wire/batch/records.ts'
 import { PacedSender, quantile } from '../clients/paced-sender.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
@@ -137,11 +138,16 @@ async function uploadAndRead(setup: Setup): Promise<Results> {
     const reader = promisify(execFile)(process.execPath, [READER, group.bootstrap, `${END_OFFSET}`])
     const reading = await p99During(reader)
     const tierRate = TIER_MB / Number((await reader).stdout)
-    const bareRate = await bareDownload(setup.s3)
+    const download = bareDownload(setup.s3)
+    const bareReading = await p99During(download)
+    const bareRate = await download
+    const bareUploading = await p99During(bareUpload(setup.s3))
     return {
       'produce p99 ms, idle': idle,
       'p99 uploading / idle (target <= 1.5)': uploading / idle,
       'p99 reading / idle (target <= 1.5)': reading / idle,
+      'p99 during a bare upload / idle': bareUploading / idle,
+      'p99 during a bare download / idle': bareReading / idle,
       'bare download MB/s': bareRate,
       'tier read MB/s': tierRate,
       'read / download (target >= 0.8)': tierRate / bareRate,
@@ -178,6 +184,14 @@ async function bareDownload(s3: S3Server): Promise<number> {
   }
   const seconds = await secondsOf(() => concurrently(CONCURRENT_GETS, download))
   return sizeBytes / MEGABYTE / seconds
+}
+
+/** Uploads as much as the tier holds, without any node, to show what the store costs by itself. */
+async function bareUpload(s3: S3Server): Promise<void> {
+  const object = randomBytes(OBJECT_BYTES)
+  for (let at = 0; at < TIER_MB * MEGABYTE; at += OBJECT_BYTES) {
+    await s3.store.put(`bare/${at}`, object)
+  }
 }
 
 /** The leader restarts behind the proxy, so that its caches are empty and its memory is low. */
