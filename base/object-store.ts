@@ -41,7 +41,7 @@ export interface ObjectStore {
   readonly name: string
   /** Stores the object atomically and durably. `bytes` must not change until this settles. */
   put(key: string, bytes: Buffer): Promise<void>
-  /** The result is shorter than `range` if the object ends earlier. */
+  /** The caller owns the result. It is shorter than `range` if the object ends earlier. */
   get(key: string, range?: ByteRange): Promise<Buffer>
   /** Lists all keys below `prefix`, which ends with a slash. */
   list(prefix: string, token?: string): Promise<ObjectPage>

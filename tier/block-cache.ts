@@ -6,6 +6,7 @@
  * each other's blocks.
  */
 import type { Clock, Timer } from '../base/clock.ts'
+import { freeBuffer } from '../base/free-buffer.ts'
 import { Slots } from '../log/concurrency.ts'
 import type { Aborted } from './format.ts'
 
@@ -18,6 +19,7 @@ const KEPT_MS = 60_000
 export interface Block {
   readonly startOffset: number
   readonly endOffset: number
+  /** Eviction empties it. */
   readonly bytes: Buffer
   readonly aborted: readonly Aborted[]
   /** The blocks of the same partition. Eviction removes the block from this set. */
@@ -136,6 +138,7 @@ export class BlockCache {
     this.#blocks.delete(block)
     block.siblings.delete(block)
     this.#usedBytes -= chargeOf(block.bytes.length)
+    freeBuffer(block.bytes)
   }
 
   #schedule(): void {

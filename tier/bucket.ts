@@ -15,6 +15,7 @@ import {
 import type { Random } from '../base/random.ts'
 import { decodeDocument, encodeDocument } from './format.ts'
 import { type StoreOperation, TierProbe } from './probe.ts'
+import { SpareBuffers } from './spare-buffers.ts'
 
 const ATTEMPTS = 4
 const BACKOFF_MS = 100
@@ -49,6 +50,7 @@ export class Bucket {
   readonly name: string
   readonly probe = new TierProbe()
   readonly random: Random
+  readonly buffers: SpareBuffers
   readonly #deps: BucketDeps
   /** A store may allow reads and reject writes, so each operation has its own entry. */
   readonly #failures = new Map<StoreOperation | 'marker', StoreFailure>()
@@ -67,6 +69,7 @@ export class Bucket {
     this.#deps = deps
     this.name = deps.store.name
     this.random = deps.random
+    this.buffers = new SpareBuffers(deps.clock)
   }
 
   get isClosed(): boolean {
@@ -228,6 +231,7 @@ export class Bucket {
   close(): void {
     this.#isClosed = true
     this.#deps.store.close()
+    this.buffers.clear()
     for (const [timer, resolve] of this.#sleepers) {
       timer.cancel()
       resolve()

@@ -18,7 +18,7 @@ import type { Bucket } from './bucket.ts'
 import { type Aborted, type TierPointer, tierDirectory } from './format.ts'
 import { type StoredBlock, StoredLog } from './stored-log.ts'
 
-const READ_AHEAD_BLOCKS = 12
+const READ_AHEAD_BLOCKS = 8
 /** After a failed load, lookups of that offset fail for this long before it is tried again. */
 const FAILED_MS = 1000
 const DAMAGES_MAX = 20

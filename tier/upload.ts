@@ -72,7 +72,7 @@ export function localBytesFrom(log: PartitionLog, offset: number): number {
  */
 export async function uploadObject(bucket: Bucket, upload: Upload): Promise<NewObject | undefined> {
   const { term, directory, writer, nowMs } = upload
-  const object = await readObject(upload)
+  const object = await readObject(bucket, upload)
   if (object.blocks.length === 0) return undefined
   const extent = extentOf(object.blocks)
   const name = newName(extent.startOffset, writer, bucket.random)
@@ -88,7 +88,7 @@ export async function uploadObject(bucket: Bucket, upload: Upload): Promise<NewO
 export async function uploadObjectAgain(bucket: Bucket, term: Term, directory: string, span: Span) {
   const { name, startOffset: fromOffset, endOffset: upTo } = span
   if (name === '' || fromOffset < term.log.logStartOffset) return false
-  const object = await readObject({ term, fromOffset, upTo })
+  const object = await readObject(bucket, { term, fromOffset, upTo })
   // The transaction index forgets the records that were deleted meanwhile.
   if (object.bytes.length !== span.sizeBytes || fromOffset < term.log.logStartOffset) return false
   await putObject(bucket, { term, directory, name }, object)
@@ -109,19 +109,19 @@ async function putObject(
   await bucket.put(`${directory}${name}.log`, bytes)
   // This proves that the node may read the object, and that it has its full length.
   await new StoredLog(bucket, directory, '').read({ name }, blocks.at(-1)!)
+  if (bytes.buffer.byteLength === OBJECT_BYTES && !bucket.isClosed) bucket.buffers.giveBack(bytes)
   await bucket.putDocument(`${directory}${name}.meta`, index)
 }
 
-async function readObject({
-  term,
-  fromOffset,
-  upTo,
-}: Pick<Upload, 'term' | 'fromOffset' | 'upTo'>) {
+async function readObject(
+  bucket: Bucket,
+  { term, fromOffset, upTo }: Pick<Upload, 'term' | 'fromOffset' | 'upTo'>,
+) {
   const { log } = term
   const blocks: BlockEntry[] = []
   const epochs: EpochStart[] = []
   const plan = new ReadPlan()
-  let bytes = Buffer.alloc(0)
+  let bytes: Buffer = Buffer.alloc(0)
   let position = 0
   for (let offset = fromOffset; ; offset = plan.nextOffset) {
     checkCurrent(term)
@@ -134,7 +134,7 @@ async function readObject({
     if (plan.error !== NONE || firstBatchBytes === 0) break
     if (position === 0) {
       const wantedBytes = Math.min(OBJECT_BYTES, localBytesFrom(log, offset))
-      bytes = Buffer.allocUnsafeSlow(Math.max(wantedBytes, firstBatchBytes))
+      bytes = bucket.buffers.take(Math.max(wantedBytes, firstBatchBytes))
     }
     const limitBytes = Math.min(bytes.length - position, Math.max(BLOCK_BYTES, firstBatchBytes))
     if (limitBytes < firstBatchBytes) break

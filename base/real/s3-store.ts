@@ -15,6 +15,7 @@ import {
 import { CredentialSource, type Environment } from './aws-credentials.ts'
 import { encodeComponent, encodeQuery, signedHeaders } from './aws-signature.ts'
 import { realNames } from './names.ts'
+import { ReadGate } from './read-gate.ts'
 import { trackAllocation } from './young.ts'
 
 /** A request fails when its connection has been silent for this long. */
@@ -67,6 +68,7 @@ export class S3Store implements ObjectStore {
   readonly #region: string
   readonly #credentials: CredentialSource
   readonly #agent: http.Agent
+  readonly #gate = new ReadGate()
   #isClosed = false
 
   constructor(location: S3Location, environment: Environment) {
@@ -190,6 +192,7 @@ export class S3Store implements ObjectStore {
         const chunks: Buffer[] = []
         let sizeBytes = 0
         response.on('data', (chunk: Buffer) => {
+          this.#gate.onChunk(response)
           chunks.push(chunk)
           sizeBytes += chunk.length
           if (sizeBytes > RESPONSE_BYTES_MAX) abort('the response is too large')
