@@ -9,11 +9,18 @@
  * to the end; the errors of several cancel out with a probability of 2^-32.
  */
 import { crc32c, crc32cPortable, wordThatRestarts } from '../../base/crc32c.ts'
-import { ATTRIBUTES_AT, batchSizeAt, CRC_AT, crcAt, RECORDS_AT } from './batch-layout.ts'
+import {
+  ATTRIBUTES_AT,
+  BATCH_LENGTH_AT,
+  CRC_AT,
+  LOG_OVERHEAD_BYTES,
+  RECORDS_AT,
+} from './batch-layout.ts'
 
 /** Longer ranges are verified in several passes. */
 const BATCHES_PER_PASS = 1024
-const storedCrcs = new Uint32Array(BATCHES_PER_PASS)
+const storedCrcs = new Int32Array(BATCHES_PER_PASS)
+const positions = new Uint32Array(BATCHES_PER_PASS)
 
 /**
  * Whether all whole batches in buffer[start, end) match their CRCs. Anything from the first invalid
@@ -26,20 +33,19 @@ export function areCrcsValid(buffer: Buffer, start: number, end: number): boolea
     let count = 0
     let crc = 0
     while (count < BATCHES_PER_PASS && at + RECORDS_AT <= end) {
-      const size = batchSizeAt(buffer, at)
+      const size = view.getInt32(at + BATCH_LENGTH_AT) + LOG_OVERHEAD_BYTES
       if (size < RECORDS_AT || at + size > end) break
       const word = wordThatRestarts(crc32cPortable(buffer, at, at + CRC_AT, crc))
-      crc = crcAt(buffer, at)
-      storedCrcs[count++] = crc
+      crc = view.getInt32(at + CRC_AT)
+      storedCrcs[count] = crc
+      positions[count++] = at + CRC_AT
       view.setInt32(at + CRC_AT, word, true)
       at += size
     }
     if (count === 0) return true
-    const isValid = crc32c(buffer, first + ATTRIBUTES_AT, at) === crc
-    for (let i = 0; i < count; i++) {
-      view.setUint32(first + CRC_AT, storedCrcs[i]!)
-      first += batchSizeAt(buffer, first)
-    }
+    const isValid = crc32c(buffer, first + ATTRIBUTES_AT, at) === crc >>> 0
+    for (let i = 0; i < count; i++) view.setInt32(positions[i]!, storedCrcs[i]!)
     if (!isValid) return false
+    first = at
   }
 }
