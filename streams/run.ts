@@ -304,7 +304,7 @@ export class Run implements Holder {
   /** Checks and creates the topics, unless that is done. It may be repeated after an error. */
   async prepare(): Promise<void> {
     if (this.#isPrepared) return
-    await this.#topology.check()
+    await this.#topology.check(this.#tasks.waiter)
     await this.#topics.prepare()
     this.#isPrepared = true
   }

@@ -9,12 +9,14 @@ import type { Log } from '../client/observe/log.ts'
 import { Producer } from '../client/producer.ts'
 import { TOPIC_AUTHORIZATION_FAILED } from '../wire/errors.ts'
 import { type Definition, inputsOf, startAtOf } from './definition.ts'
+import type { SchemaWaiter } from './flow/schema-codecs.ts'
 import { RecordQueue } from './flow/tasks/record-queue.ts'
 import { isWatermark } from './flow/time/reports.ts'
 import { stampOf } from './flow/time/stamp-headers.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
 import type { Position, TopicPartition } from './partition.ts'
 import { committedPositions } from './predecessors.ts'
+import { checkKeyFunctions } from './release-check.ts'
 import { TopicChangelog } from './state/changelog.ts'
 import { partitionsOfMade } from './topic-setup.ts'
 import {
@@ -51,10 +53,10 @@ export class StoredTopology {
   }
 
   /**
-   * Compares the program with the stored description. Call this before the
-   * internal topics are created. Throws UserError, KafkaError or ClientError.
+   * Compares the program with the stored description and state, and writes nothing unless it fits.
+   * Call this before the internal topics are created. Throws UserError, KafkaError or ClientError.
    */
-  async check(): Promise<void> {
+  async check(waiter: SchemaWaiter): Promise<void> {
     const [cluster, app] = [this.#cluster, this.#app]
     for (const topic of inputsOf(app)) if (!this.#isOwn(topic)) await cluster.refresh(topic)
     const positions = await committedPositions(cluster, app)
@@ -76,6 +78,8 @@ export class StoredTopology {
       withRecords: (isChosen) => this.#withRecords(positions, isChosen),
       hasEntries: (changelog) => this.#hasEntries(changelog),
     })
+    const deps = { cluster, waiter, exists: (topic: string) => this.#exists(topic) }
+    await checkKeyFunctions(deps, app, positions)
     this.topology = { ...next, ...(await this.#startsOf(stored, positions)) }
     this.#text = text
     this.#followers = addedFollowersOf(app, next)

@@ -7,7 +7,7 @@ import { rewriterOf, type SchemaWaiter } from './flow/schema-codecs.ts'
 import { loadStore } from './flow/stores/load.ts'
 import type { Store } from './flow/stores/store.ts'
 import { sourceOf } from './flow/stores/store-form.ts'
-import { RowSample } from './flow/tables/row-sample.ts'
+import { RowSample, type Verdict } from './flow/tables/row-sample.ts'
 import type { Position } from './partition.ts'
 import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
 import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topology.ts'
@@ -31,23 +31,14 @@ export interface StoreAccess {
   onBuilt?(name: string): void
 }
 
-/**
- * Restores the state stores for an input partition. A task's stores are loaded with its first
- * topic, except that a table's store is loaded with its source topic.
- */
+/** Restores the state stores for an input partition. */
 export async function loadStores(
   access: StoreAccess,
   app: Definition,
   position: Position,
 ): Promise<ReadonlyMap<string, LoadedStore>> {
-  const brought = app.parts.flatMap(({ sources, stores }) => {
-    const first = sources[0]!.source!.topic.name
-    return stores.filter(
-      ({ store }) => position.topic === (store!.isCopy ? store!.changelog : first),
-    )
-  })
-  const probes = probesOf(app, brought)
-  const loaded = brought.map(async ({ store }) => {
+  const probes = probesOf(app, position.topic)
+  const loaded = storesWith(app, position.topic).map(async ({ store }) => {
     const own = store!.isCopy
       ? await loadTable(access, app, store!, position)
       : await loadStore(store!, await access.open(sourceOf(store!), position.partition))
@@ -55,17 +46,30 @@ export async function loadStores(
     const samples: RowSample[] = []
     for (const { table, probe } of probes) {
       if (table !== store) continue
-      samples.push(await RowSample.load(table, probe, own.committed, access.waiter))
+      const sample = await RowSample.load(table, probe, own.committed.entries(), access.waiter)
+      if (compareSample(sample, position) === 'other results') {
+        const fields = { event: 'streams.state_reused', operator: probe.name }
+        access.log(otherResults(sample, position), fields)
+      }
+      samples.push(sample)
     }
-    checkSamples(access, store!, samples, position)
     return [store!.name, { ...own, samples, ...(backfill && { backfill }) }] as const
   })
   return new Map<string, LoadedStore>(await Promise.all(loaded))
 }
 
-/** Returns the functions to sample on the rows of some tables. Those for keys matter most. */
-function probesOf({ parts }: Definition, tables: readonly Node[]) {
-  const all = parts.flatMap(({ nodes }) => {
+/** A task's stores are loaded with its first topic, and a table's store with its source topic. */
+function storesWith({ parts }: Definition, topic: string): Node[] {
+  return parts.flatMap(({ sources, stores }) => {
+    const first = sources[0]!.source!.topic.name
+    return stores.filter(({ store }) => topic === (store!.isCopy ? store!.changelog : first))
+  })
+}
+
+/** Returns the functions whose samples are noted with a topic. Those for keys matter most. */
+export function probesOf(app: Definition, topic: string) {
+  const tables = storesWith(app, topic)
+  const all = app.parts.flatMap(({ nodes }) => {
     return nodes.flatMap(({ inputs: [input], probes = [] }) => {
       if (input === undefined || !tables.includes(input.node)) return []
       return probes.map((probe) => ({ table: input.node.store!, probe }))
@@ -74,23 +78,21 @@ function probesOf({ parts }: Definition, tables: readonly Node[]) {
   return all.sort((a, b) => Number(b.probe.isKey) - Number(a.probe.isKey)).slice(0, SAMPLES_MAX)
 }
 
-/** Throws UserError if a key function has changed, and logs a change of any other function. */
-function checkSamples(
-  { log }: StoreAccess,
-  table: Store,
-  samples: readonly RowSample[],
-  { partition, samples: notes = {} }: Position,
-): void {
-  for (const sample of samples) {
-    const { name, isKey } = sample.probe
-    if (!Object.hasOwn(notes, name) || !sample.contradicts(notes[name]!)) continue
-    const text =
-      `the function of ${name} now has other results for the rows of ${table.name} in partition ` +
-      `${partition}, but its state has the earlier ones; give it and its aggregations new names, ` +
-      'so that they are built from the current rows'
-    if (isKey) throw new UserError(text)
-    log(text, { event: 'streams.state_reused', operator: name })
-  }
+/** Compares a sample with that of the last commit. Throws UserError for a changed key function. */
+export function compareSample(sample: RowSample, position: Position): Verdict {
+  const { name, isKey } = sample.probe
+  const { samples = {} } = position
+  const verdict = Object.hasOwn(samples, name) ? sample.compare(samples[name]!) : 'other rows'
+  if (isKey && verdict === 'other results') throw new UserError(otherResults(sample, position))
+  return verdict
+}
+
+function otherResults({ probe, table }: RowSample, { partition }: Position): string {
+  return (
+    `the function of ${probe.name} now has other results for the rows of ${table.name} in ` +
+    `partition ${partition}, but its state has the earlier ones; give it and its aggregations ` +
+    'new names, so that they are built from the current rows'
+  )
 }
 
 /** Finds the operators that were added to a table, and have not yet received its rows. */

@@ -146,6 +146,20 @@ describe('streams/topology', () => {
     }
   })
 
+  it('builds an added operator although a rejected release has had it', async () => {
+    const version = (group: string, isAdded: boolean) =>
+      app('shop', (t) => {
+        const rows = t.table('rows', a)
+        rows.groupBy('g', () => group, string).count('n')
+        return { copy: isAdded ? rows.map('copy', Number) : rows }
+      })
+    const d = driver(version('old', false))
+    await d.send(a, 'k', 1)
+    await assert.rejects(d.upgrade(version('new', true)), /function of g/)
+    await d.upgrade(version('old', true))
+    assert.equal(await d.stores.copy.get('k'), 1)
+  })
+
   it('notices a changed key function in a table that is larger than the sample', async () => {
     const version = (group: string) =>
       app('shop', (t) =>

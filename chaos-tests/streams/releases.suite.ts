@@ -165,6 +165,89 @@ describe('a release', () => {
   })
 })
 
+describe('a release with a changed key function', () => {
+  const PARTITIONS = 4
+  /** The releases differ only for rows with a negative value. */
+  const release = (negative: string, name = 'n') =>
+    app('shop', (t) => {
+      const groupOf = (value: number) => (value < 0 ? negative : 'all')
+      return { n: t.table('rows', orders).groupBy(`${name}-groups`, groupOf, string).count(name) }
+    })
+  const countsOf = (site: Site, name: string, { made }: ReturnType<typeof release>) => {
+    const run = site.running.get(name)!
+    const { n } = run.queries.storesOf(made, run.remote)
+    return site.all.ask(Promise.all(['old', 'new'].map(async (key) => (await n.get(key)) ?? 0)))
+  }
+
+  for (let seed = 0; seed < 4; seed++) {
+    it(`is rejected before it joins, while the old one is busy or killed (seed ${seed})`, () => {
+      return Site.play(`changed key ${seed}`, async (site) => {
+        const random = site.all.cluster.sim.random.split('rows')
+        const old = release('old')
+        await site.create('orders', PARTITIONS)
+        await site.write('orders', [{ key: 'a', value: -1, partition: seed % PARTITIONS }])
+        await site.write('orders', rowsOf(seed === 0 ? 10_000 : 10))
+        await site.start('a', () => old, 1)
+        await site.runFor(2000)
+        let isWriting = true
+        const write = async () => {
+          for (let value = 0; isWriting; value++) {
+            const rows = rowsOf(20, () => value)
+            await site.send('orders', rows)
+          }
+        }
+        const writing = write()
+        const logged = site.events.length
+        // Some of these starts coincide with a commit, and the last may find an open transaction.
+        for (let left = 20; left > 0; left--) {
+          await site.runFor(random.between(1, 10))
+          if (left === 1 && seed % 2 === 0) site.kill('a')
+          const started = site.start(`b${left}`, () => release('new'))
+          await assert.rejects(started, /function of n-groups/)
+          site.kill(`b${left}`)
+        }
+        assert.deepEqual(site.events.slice(logged), [])
+        isWriting = false
+        await site.all.ask(writing)
+        await site.start('c', () => old)
+        await site.runFor(15_000)
+        assert.deepEqual(await countsOf(site, 'c', old), [1, 0])
+      })
+    })
+  }
+
+  for (const reached of [['old'], ['new'], ['old', 'new']]) {
+    it(`is noticed if the first such rows reach ${reached.join(' and ')} while both run`, () => {
+      return Site.play('together', async (site) => {
+        await site.create('orders', PARTITIONS)
+        await site.write('orders', rowsOf(20))
+        const partitionOf = new Map<string, number>()
+        for (const name of ['old', 'new']) await site.start(name, () => release(name))
+        await site.runFor(2000)
+        for (const name of reached) {
+          const line = site.lines.findLast((one) => one.includes(`${name}: shop reads`))!
+          partitionOf.set(name, Number(/orders-(\d)/.exec(line)![1]))
+        }
+        const rows = [...partitionOf].map(([key, partition]) => ({ key, partition, value: -1 }))
+        await site.write('orders', rows)
+        await site.runFor(2000)
+        // The remaining process is given a partition with a row that the other has grouped.
+        const [leaving, remaining] = reached[0] === 'old' ? ['old', 'new'] : ['new', 'old']
+        await site.stop(leaving)
+        const stopped = site.all.ask(site.running.get(remaining)!.finished)
+        await assert.rejects(stopped, /function of n-groups/)
+        site.kill(remaining)
+        // A release that has grouped all of these rows can continue. Otherwise new names are needed.
+        const next = reached.length === 1 ? release(leaving) : release('new', 'renamed')
+        await site.start('next', () => next)
+        await site.runFor(3000)
+        const expected = reached.at(-1) === 'old' ? [1, 0] : [0, reached.length]
+        assert.deepEqual(await countsOf(site, 'next', next), expected)
+      })
+    })
+  }
+})
+
 describe('a query', () => {
   it("finds any key of a table or of a handler's state from any instance", async () => {
     await Site.play('queries', async (site) => {

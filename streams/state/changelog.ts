@@ -82,6 +82,12 @@ export class TopicChangelog implements Changelog {
     return this.#all.offset(this.name, this.#partition, 'latest')
   }
 
+  /** Returns the last stable offset, up to which reading waits for no transaction. */
+  stableEnd(): Promise<number> {
+    const consumer = new Consumer(this.#cluster, { startAt: 'earliest', isolation: 'committed' })
+    return consumer.offset(this.name, this.#partition, 'latest')
+  }
+
   async copyAgeMsMax(): Promise<number> {
     const setting = await topicSetting(this.#cluster, this.name, 'delete.retention.ms')
     return USABLE_FRACTION * Number(setting ?? TOMBSTONE_MS)

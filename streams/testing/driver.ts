@@ -98,7 +98,7 @@ export class Driver<R = unknown> {
   readonly #globalRows: ConsumedRecord[] = []
   #topology: Topology = {}
   /** The internal topics that the releases so far would have created. */
-  readonly #created = new Set<string>()
+  #created: ReadonlySet<string> = new Set()
 
   /** Call `driver()` instead of this constructor. */
   constructor(app: App<R>, options: DriverOptions) {
@@ -210,14 +210,14 @@ export class Driver<R = unknown> {
           ({ index }) => this.#rowsOf({ name: changelog, changelog }, index).rows.size > 0,
         ),
     })
-    const previous = [this.#app, this.#topology] as const
+    const previous = [this.#app, this.#topology, this.#created] as const
     this.#adopt(app, next)
     upgraded.#app = app
     try {
       await this.#reopen()
     } catch (error) {
       // The state has rejected the new version, so the previous one continues.
-      ;[this.#app, this.#topology] = previous
+      ;[this.#app, this.#topology, this.#created] = previous
       await this.#reopen()
       throw error
     }
@@ -245,7 +245,7 @@ export class Driver<R = unknown> {
 
   #adopt(app: Definition, topology: Topology): void {
     this.#topology = topology
-    for (const topic of [...inputsOf(app), ...stateTopicsOf(app)]) this.#created.add(topic)
+    this.#created = new Set([...this.#created, ...inputsOf(app), ...stateTopicsOf(app)])
   }
 
   readonly #log: Log = (line, fields) => {
@@ -331,12 +331,14 @@ export class Driver<R = unknown> {
           partition,
           offset: this.#startOf(topic, partition),
         }
-        this.#committed.set(topic, partition, position)
         return { position, stores: await loadStores(access, this.#app, position) }
       })
     })
     const all = await Promise.all(opened)
-    for (const { position } of all) tasks.learn(position)
+    for (const { position } of all) {
+      this.#committed.set(position.topic, position.partition, position)
+      tasks.learn(position)
+    }
     for (const { position, stores } of all) {
       tasks.open(position, stores)
       for (const record of this.#written(position.topic, position.partition)) {

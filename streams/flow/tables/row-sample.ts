@@ -7,12 +7,12 @@
 import { bytesOf } from '../../../base/byte-text.ts'
 import { crc32c } from '../../../base/crc32c.ts'
 import type { SampleNote } from '../../partition.ts'
-import type { CommittedStore } from '../../state/committed-store.ts'
+import type { StoredValue } from '../../state/committed-store.ts'
 import { notReadyIn, type SchemaWaiter } from '../schema-codecs.ts'
 import type { Store } from '../stores/store.ts'
 import { type Change, decoded } from '../stores/store-cache.ts'
 
-const ROWS_MAX = 1000
+export const ROWS_MAX = 1000
 
 /** A function whose results for the rows of a table are part of an operator's state. */
 export interface Probe {
@@ -24,6 +24,11 @@ export interface Probe {
   resultOf(value: unknown, key: unknown): string | undefined
 }
 
+type Entry = readonly [storeKey: string, kept: StoredValue]
+
+/** A sample of other rows tells nothing about the function. */
+export type Verdict = 'same' | 'other results' | 'other rows'
+
 interface Checksums {
   readonly row: number
   readonly result: number
@@ -34,7 +39,7 @@ const UNKNOWN: Checksums = { row: 0, result: 0 }
 
 export class RowSample {
   readonly probe: Probe
-  readonly #table: Store
+  readonly table: Store
   /** Invariant: has exactly the rows of the table whose store keys are before `#end`. */
   readonly #rows = new Map<string, Checksums>()
   /** U+0100 sorts after every byte. */
@@ -42,18 +47,19 @@ export class RowSample {
   #note: SampleNote | undefined
 
   private constructor(table: Store, probe: Probe) {
-    this.#table = table
+    this.table = table
     this.probe = probe
   }
 
+  /** Samples the entries of a table, which must be in the order of their keys. */
   static async load(
     table: Store,
     probe: Probe,
-    committed: CommittedStore,
+    entries: Iterable<Entry> | AsyncIterable<Entry>,
     waiter: SchemaWaiter,
   ): Promise<RowSample> {
     const sample = new RowSample(table, probe)
-    for await (const [storeKey, { value }] of committed.entries()) {
+    for await (const [storeKey, { value }] of entries) {
       if (sample.#rows.size === ROWS_MAX) {
         sample.#end = storeKey
         break
@@ -71,9 +77,10 @@ export class RowSample {
   }
 
   /** Call this before any `update`, while the rows are in the order of their keys. */
-  contradicts([count, rows, results]: SampleNote): boolean {
+  compare([count, rows, results]: SampleNote): Verdict {
     const [, ownRows, ownResults] = noteOf([...this.#rows.values()].slice(0, count))
-    return ownRows === rows && ownResults !== results
+    if (ownRows !== rows) return 'other rows'
+    return ownResults === results ? 'same' : 'other results'
   }
 
   update(changes: readonly Change[]): void {
@@ -100,7 +107,7 @@ export class RowSample {
     const checksumOf = (rest: string) => crc32c(bytesOf(`${storeKey} ${rest}`))
     let isDecoded = false
     try {
-      const [value, key] = [decoded(this.#table, text), this.#table.key.decode(bytesOf(storeKey))]
+      const [value, key] = [decoded(this.table, text), this.table.key.decode(bytesOf(storeKey))]
       isDecoded = true
       const result = this.probe.resultOf(value, key)
       return { row: checksumOf(text), result: result === undefined ? 0 : checksumOf(result) }

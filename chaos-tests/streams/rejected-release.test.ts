@@ -1,0 +1,59 @@
+/** Tests on real nodes that a release with a changed key function changes nothing. */
+import assert from 'node:assert/strict'
+import { delay } from '../../base/clock.ts'
+import { realClock } from '../../base/real/clock.ts'
+import { partitionForKey } from '../../client/partitioner.ts'
+import { startCluster } from '../../node/testing/cluster.ts'
+import { app, json, string, topic } from '../../streams/app.ts'
+import { Client } from './client.ts'
+
+const rows = topic('rows', { key: string, value: json<number>() })
+const PARTITIONS = 2
+const KEYS = [...'abcdefgh']
+
+/** The next release moves one row to another group, and renames an operator. */
+const release = (movedKey?: string) =>
+  app('shop', (t) => {
+    const table = t.table('rows', rows)
+    table.map(movedKey === undefined ? 'old' : 'new', Number)
+    const groupOf = (_: number, key: string) => (key === movedKey ? 'moved' : 'all')
+    const sums = table.groupBy('groups', groupOf, string).reduce(
+      'sums',
+      (sum, value) => sum + value,
+      (sum, value) => sum - value,
+    )
+    return { sums }
+  })
+
+describe('chaos-tests/streams: a release with a changed key function', () => {
+  it('is rejected beside a running process, whichever partition has the row', async () => {
+    await using nodes = await startCluster({ nodes: 1 })
+    const client = new Client(nodes.brokers)
+    await using _ = { [Symbol.asyncDispose]: () => client.close() }
+    const options = { brokers: nodes.bootstrap, log: () => {} }
+    const topics = async () => (await client.cluster.metadata(null)).topics.map(({ name }) => name)
+    await client.make('rows', PARTITIONS)
+    await using first = await release().start(options)
+    const setAll = async (running: typeof first, value: number) => {
+      await client.send(
+        'rows',
+        KEYS.map((key) => [key, value]),
+      )
+      while ((await running.allStores.sums.get('all')) !== value * KEYS.length) {
+        await delay(realClock, 20)
+      }
+    }
+    await setAll(first, 1)
+    const before = await topics()
+    for (let partition = 0; partition < PARTITIONS; partition++) {
+      const key = KEYS.find((one) => partitionForKey(Buffer.from(one), PARTITIONS) === partition)!
+      const run = async () => (await release(key).start(options)).close()
+      await assert.rejects(run(), /function of groups/)
+      assert.deepEqual(await topics(), before)
+    }
+    await setAll(first, 2)
+    await first.close()
+    await using second = await release().start(options)
+    await setAll(second, 3)
+  })
+})

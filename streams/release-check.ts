@@ -1,0 +1,100 @@
+/**
+ * Checks the key functions of a release against every partition, before the release has written
+ * anything. A task makes the same comparison when it opens, but by then other tasks may have run.
+ *
+ * Invariant: this module only reads. It neither ends nor waits for the transactions of others.
+ */
+import type { Cluster } from '../client/cluster.ts'
+import { changelogOf, type Definition } from './definition.ts'
+import type { SchemaWaiter } from './flow/schema-codecs.ts'
+import type { Store } from './flow/stores/store.ts'
+import { sourceOf } from './flow/stores/store-form.ts'
+import { type Probe, ROWS_MAX, RowSample } from './flow/tables/row-sample.ts'
+import type { Position } from './partition.ts'
+import { committedPositions } from './predecessors.ts'
+import { TopicChangelog } from './state/changelog.ts'
+import { FirstRows } from './state/first-rows.ts'
+import { compareSample, probesOf } from './task-stores.ts'
+
+/** How often a partition is compared, if its owner always commits at the wrong moment. */
+const ROUNDS_MAX = 20
+
+export interface ReleaseCheckDeps {
+  readonly cluster: Cluster
+  readonly waiter: SchemaWaiter
+  readonly exists: (topic: string) => Promise<boolean>
+}
+
+/** One partition of a table whose rows have keys in the state of other operators. */
+interface Subject {
+  /** The position with which the samples of the table are committed. */
+  readonly position: Position
+  readonly table: Store
+  readonly probes: readonly Probe[]
+  readonly changelog: TopicChangelog
+  readonly rows: FirstRows
+}
+
+/** Throws UserError if a key function has changed. Also throws KafkaError and ClientError. */
+export async function checkKeyFunctions(
+  deps: ReleaseCheckDeps,
+  app: Definition,
+  positions: readonly Position[],
+): Promise<void> {
+  let pending = (await Promise.all(positions.map((one) => subjectsOf(deps, app, one)))).flat()
+  const stableEnds = () => Promise.all(pending.map(({ changelog }) => changelog.stableEnd()))
+  for (let round = 0; round < ROUNDS_MAX && pending.length > 0; round++) {
+    // A running instance may be committing, so the samples belong to the rows at either offset.
+    const before = await stableEnds()
+    const committed = await committedPositions(deps.cluster, app)
+    const after = await stableEnds()
+    const undecided: Subject[] = []
+    for (const [at, subject] of pending.entries()) {
+      const { topic, partition } = subject.position
+      const position = committed.find((one) => one.topic === topic && one.partition === partition)
+      if (position === undefined) continue
+      const isDecided =
+        (await compareAt(deps, subject, position, before[at]!)) ||
+        (await compareAt(deps, subject, position, after[at]!))
+      if (!isDecided) undecided.push(subject)
+    }
+    pending = undecided
+  }
+}
+
+async function subjectsOf(
+  { cluster, exists }: ReleaseCheckDeps,
+  app: Definition,
+  position: Position,
+): Promise<Subject[]> {
+  const { topic, partition, samples = {} } = position
+  const noted = probesOf(app, topic).filter(({ probe: { name, isKey } }) => {
+    return isKey && Object.hasOwn(samples, name) && samples[name]![0] > 0
+  })
+  const subjects: Subject[] = []
+  for (const table of new Set(noted.map((one) => one.table))) {
+    const { name, isCopy } = table
+    const source = isCopy ? { name, changelog: changelogOf(app.name, name) } : sourceOf(table)
+    if (!(await exists(source.changelog))) continue
+    const changelog = await TopicChangelog.open(cluster, source, partition, async () => {})
+    const probes = noted.flatMap((one) => (one.table === table ? [one.probe] : []))
+    subjects.push({ position, table, probes, changelog, rows: new FirstRows(changelog, ROWS_MAX) })
+  }
+  return subjects
+}
+
+/** Returns false if the rows before a changelog offset are not those of the position's samples. */
+async function compareAt(
+  { waiter }: ReleaseCheckDeps,
+  { table, probes, rows }: Subject,
+  position: Position,
+  end: number,
+): Promise<boolean> {
+  const entries = await rows.before(end)
+  let isDecided = true
+  for (const probe of probes) {
+    const sample = await RowSample.load(table, probe, entries, waiter)
+    if (compareSample(sample, position) === 'other rows') isDecided = false
+  }
+  return isDecided
+}
