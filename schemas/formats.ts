@@ -12,13 +12,8 @@ import { protobufProblems } from './protobuf/compatibility.ts'
 import { decodeProtobuf } from './protobuf/decode.ts'
 import { descriptorOf } from './protobuf/descriptor.ts'
 import { encodeProtobuf } from './protobuf/encode.ts'
-import {
-  indexesOf,
-  loadProtobuf,
-  messageAt,
-  type ProtobufSchema,
-  withOptionTypes,
-} from './protobuf/load.ts'
+import { loadProtobuf, type ProtobufSchema, withOptionTypes } from './protobuf/load.ts'
+import { messageAt, messageNamed, splitIndexes, writeIndexes } from './protobuf/message-indexes.ts'
 import { printProto } from './protobuf/print.ts'
 import type { Message } from './protobuf/types.ts'
 import {
@@ -26,6 +21,7 @@ import {
   type Incompatibility,
   InvalidSchemaError,
   InvalidValueError,
+  type MapEntries,
   type Roles,
   SCHEMA_BYTES_MAX,
   type SchemaSource,
@@ -39,6 +35,7 @@ export interface ValueOptions {
    * display read any message, because a program could not tell it from the one that it expects.
    */
   readonly message?: string | undefined
+  readonly mapEntries?: MapEntries | undefined
 }
 
 export interface ParsedSchema {
@@ -174,14 +171,6 @@ class Json implements ParsedSchema {
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true })
 
-/** Splits the indexes of a message type from the front of a Protobuf payload. */
-export function splitIndexes(payload: Buffer): { indexes: number[]; bytes: Buffer } {
-  const input = new ByteReader(payload)
-  const indexes: number[] = []
-  for (let left = Number(input.zigzag()); left > 0; left--) indexes.push(Number(input.zigzag()))
-  return { indexes: indexes.length === 0 ? [0] : indexes, bytes: input.take(input.leftBytes) }
-}
-
 class Protobuf implements ParsedSchema {
   readonly format = 'PROTOBUF'
   readonly #schema: ProtobufSchema
@@ -201,31 +190,28 @@ class Protobuf implements ParsedSchema {
 
   checkStrictly(): void {}
 
-  checkUsable({ message }: ValueOptions): void {
-    indexesOf(this.#schema.file, message)
+  checkUsable({ message, mapEntries }: ValueOptions): void {
+    writeIndexes(new ByteWriter(), this.#schema.file, message, mapEntries)
   }
 
   problemsReading(writer: Protobuf, roles: Roles): Incompatibility[] {
     return protobufProblems(this.#schema.file, writer.#schema.file, roles)
   }
 
-  encode(output: ByteWriter, value: unknown, { style, message }: ValueOptions): void {
+  encode(output: ByteWriter, value: unknown, { style, message, mapEntries }: ValueOptions): void {
     const { file } = this.#schema
-    const indexes = indexesOf(file, message)
-    // The first message is abbreviated as an empty list.
-    const written = indexes.length === 1 && indexes[0] === 0 ? [] : indexes
-    for (const number of [written.length, ...written]) output.zigzag(number)
-    encodeProtobuf(output, messageAt(file, indexes), value, style)
+    writeIndexes(output, file, message, mapEntries)
+    encodeProtobuf(output, messageNamed(file, message), value, style)
   }
 
-  decode(payload: Buffer, writer: Protobuf, { style, message }: ValueOptions): unknown {
+  decode(payload: Buffer, writer: Protobuf, { style, message, mapEntries }: ValueOptions): unknown {
     const { indexes, bytes } = splitIndexes(payload)
     const { file, symbols } = this.#schema
-    const written = messageAt(writer.#schema.file, indexes)
+    const written = messageAt(writer.#schema.file, indexes, mapEntries)
     const { fullName } = written
     const type = symbols.types.get(fullName) as Message | undefined
     const isAny = message === undefined && style !== 'native'
-    const wanted = isAny ? type : messageAt(file, indexesOf(file, message))
+    const wanted = isAny ? type : messageNamed(file, message)
     if (type?.kind !== 'message' || type !== wanted) {
       throw new Error(
         `it is a message ${fullName}, which the codec reads only if its schema has that message ` +

@@ -68,25 +68,6 @@ describe('schemas/round-trips', () => {
     assert.throws(() => readBack('AVRO', '12', decimal, '"string"'), /decimal/)
   })
 
-  it('does not count the entries of maps in Protobuf message indexes', () => {
-    const map = 'map<string, int32> m = 1;'
-    const nested = ['A', 'B', 'C'].map((name) => `message ${name} {}`)
-    for (let position = 0; position <= nested.length; position++) {
-      const members = [...nested.slice(0, position), map, ...nested.slice(position)]
-      const schema = parse('PROTOBUF', `message O { ${members.join(' ')} }`)
-      const read = (index: number, name: string) =>
-        schema.decode(Buffer.of(4, 0, 2 * index), schema, { ...NATIVE, message: `O.${name}` })
-      for (const [index, name] of [...'ABC'].entries()) {
-        const output = new ByteWriter()
-        schema.encode(output, {}, { ...NATIVE, message: `O.${name}` })
-        assert.deepEqual(output.finish(), Buffer.of(4, 0, 2 * index))
-        assert.deepEqual(read(index, name), {})
-      }
-      // Python's serializer counts the entry.
-      if (position < nested.length) assert.deepEqual(read(3, 'C'), {})
-    }
-  })
-
   it('rejects a Protobuf integer that does not fit the type of the reader', () => {
     const families = [
       ['int32', 'uint32', 'int64', 'uint64'],

@@ -22,6 +22,10 @@ export interface Import {
   readonly text: string
 }
 
+/** Whether the entries of map fields count in the numbering of nested Protobuf messages. */
+export const MAP_ENTRIES = ['counted', 'skipped'] as const
+export type MapEntries = (typeof MAP_ENTRIES)[number]
+
 /** Everything that is needed to parse a schema. */
 export interface SchemaSource {
   readonly format: Format

@@ -16,7 +16,7 @@ import { HEADER_NAMES, type Header, type SchemaKey, unframe } from './framing.ts
 import { httpTransport } from './http-transport.ts'
 import { RestClient } from './rest-client.ts'
 import { hasRules } from './rest-types.ts'
-import { type Format, InvalidSchemaError, type Reference } from './schema.ts'
+import { type Format, InvalidSchemaError, MAP_ENTRIES, type Reference, shown } from './schema.ts'
 
 export { RegistryError } from './rest-types.ts'
 
@@ -43,12 +43,24 @@ export interface CodecOptions {
   readonly register?: boolean
 }
 
+export interface ProtobufOptions extends CodecOptions {
+  /** The type of the values. The default is the first message of the schema. */
+  readonly message?: string
+  /**
+   * How the topic's serializers number a nested message that follows a map field. Confluent's
+   * Python serializer counts the map's entry type, and its JavaScript serializer skips it. An error
+   * asks for this option if a record could otherwise be taken for another message.
+   */
+  readonly mapEntries?: 'counted' | 'skipped'
+}
+
 const TIMEOUT_MS = 10_000
 const RETRY_MS = 1000
 /** How long an ID counts as unknown, and how many lookups a codec remembers. */
 const MISSING_MS = 10_000
 const KNOWN_MAX = 1000
 const CODEC_OPTIONS = { subject: true, schema: true, references: true, register: true } as const
+const PROTOBUF_OPTIONS = { ...CODEC_OPTIONS, message: true, mapEntries: true } as const
 
 const catalogs = new WeakMap<SchemaRegistry, Catalog>()
 
@@ -75,23 +87,25 @@ export const avro = <T>(registry: SchemaRegistry, options: CodecOptions): Promis
 export const jsonSchema = <T>(registry: SchemaRegistry, options: CodecOptions): Promise<Codec<T>> =>
   codecOf('JSON', registry, options)
 
-/** `message` names the type of the values. The default is the first message of the schema. */
-export function protobuf<T>(
-  registry: SchemaRegistry,
-  { message, ...options }: CodecOptions & { readonly message?: string },
-): Promise<Codec<T>> {
-  return codecOf('PROTOBUF', registry, options, message)
+export function protobuf<T>(registry: SchemaRegistry, options: ProtobufOptions): Promise<Codec<T>> {
+  return codecOf('PROTOBUF', registry, options)
 }
 
 async function codecOf<T>(
   format: Format,
   registry: SchemaRegistry,
-  options: CodecOptions,
-  message?: string,
+  options: ProtobufOptions,
 ): Promise<Codec<T>> {
-  checkOptionNames('a schema codec', options, CODEC_OPTIONS)
+  checkOptionNames(
+    'a schema codec',
+    options,
+    format === 'PROTOBUF' ? PROTOBUF_OPTIONS : CODEC_OPTIONS,
+  )
   const catalog = catalogs.get(registry)
-  const { subject } = options
+  const { subject, message, mapEntries } = options
+  if (mapEntries !== undefined && !MAP_ENTRIES.includes(mapEntries)) {
+    throw new UserError(`mapEntries must be "counted" or "skipped", not ${shown(mapEntries)}`)
+  }
   if (catalog === undefined || typeof subject !== 'string') {
     throw new UserError(
       "a schema codec needs schemaRegistry() and a subject such as 'orders-value'",
@@ -101,7 +115,7 @@ async function codecOf<T>(
   if (schema.format !== format) throw new UserError(`${subject} has a ${schema.format} schema`)
   const writers = new Writers(catalog)
   const part = subject.endsWith('-key') ? 'key' : 'value'
-  const values = { style: 'native', message } as const
+  const values = { style: 'native', message, mapEntries } as const
   // Otherwise each record would fail, and be taken for undecodable.
   schema.checkUsable(values)
   const decodeWithHeaders = (bytes: Buffer, headers: readonly Header[]): T => {

@@ -5,6 +5,7 @@ import type { ProducerRecord } from '../../client/producer.ts'
 import { Catalog, serialize, type WriterSchema } from '../../schemas/catalog.ts'
 import { HEADER_NAMES, type Part, subjectOf, unframe } from '../../schemas/framing.ts'
 import { parseJson, printJson } from '../../schemas/json-text.ts'
+import type { MapEntries } from '../../schemas/schema.ts'
 import { withRegistry } from '../client/registry.ts'
 import { EXIT } from '../client/session.ts'
 
@@ -39,7 +40,7 @@ export async function jsonEncoder(urls: string, topic: string) {
 }
 
 /** The function leaves data without a known schema as it is. It rejects with UserError. */
-export function jsonDecoder(urls: string) {
+export function jsonDecoder(urls: string, mapEntries: MapEntries | undefined) {
   let catalog: Catalog | undefined
   const decode = async (record: ConsumedRecord, part: Part): Promise<Buffer | null> => {
     const bytes = record[part]
@@ -49,7 +50,8 @@ export function jsonDecoder(urls: string) {
     const schema = await catalog!.schema(framed.key)
     try {
       if (schema === undefined) throw new Error('the registry has no such schema')
-      return Buffer.from(printJson(schema.decode(framed.payload, schema, { style: 'json' })))
+      const value = schema.decode(framed.payload, schema, { style: 'json', mapEntries })
+      return Buffer.from(printJson(value))
     } catch (cause) {
       if (part === 'key' && schema === undefined) return bytes
       const where = `${record.topic}-${record.partition} offset ${record.offset}`

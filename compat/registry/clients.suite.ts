@@ -3,13 +3,17 @@
  *
  * A driver takes a URL and a JSON list of steps, and prints a JSON list of results. A step with `n`
  * registers its schema and serializes `{ n }`, which gives `{ hex, header }`. A step with `hex`
- * deserializes that with a new client, which has no cached schema, and gives `n`.
+ * deserializes that with a new client, which has no cached schema, and gives `n`. A step with
+ * `descriptor` registers that Protobuf file and serializes an empty `message` of it.
  */
 import assert from 'node:assert/strict'
+import fc from 'fast-check'
 import { type RegistryGroup, startRegistryGroup } from '../../chaos-tests/cluster/registry-group.ts'
 import { whenReady } from '../../client/topics/codec.ts'
+import { parseSchema } from '../../schemas/formats.ts'
 import { HEADER_NAMES } from '../../schemas/framing.ts'
 import { avro, jsonSchema, protobuf, schemaRegistry } from '../../schemas/schemas.ts'
+import { nestedMessages } from '../../schemas/testing/nested-messages.ts'
 import { driverOrSkip, type Language, outputOf } from './drivers.ts'
 
 const CLIENTS: readonly (readonly [title: string, Language, ...words: string[]])[] = [
@@ -19,6 +23,11 @@ const CLIENTS: readonly (readonly [title: string, Language, ...words: string[]])
   ["Confluent's Python serializers", 'python'],
   ['franz-go', 'go'],
 ]
+const NUMBERINGS = [
+  ['python', 'counted'],
+  ['js', 'skipped', 'confluent'],
+  ['go', 'counted'],
+] as const
 const CODECS = { AVRO: avro, JSON: jsonSchema, PROTOBUF: protobuf }
 
 interface Step {
@@ -62,6 +71,48 @@ describe('compat/registry: serializers', function () {
     cluster = await startRegistryGroup({ peer: 'odradek', count: 3 })
   })
   after(() => cluster?.group.remove())
+
+  for (const [language, mapEntries, ...words] of NUMBERINGS) {
+    it(`reads the nested messages of the ${language} client as ${mapEntries}`, async function () {
+      const command = [...(await driverOrSkip(this, language)), ...words]
+      const url = cluster.urls[0]!
+      const small = nestedMessages.filter(({ messages }) => messages.length < 10)
+      const files = fc.sample(small, { seed: 56, numRuns: 6 })
+      const steps = files.flatMap(({ text, messages }, at) => {
+        const descriptor = parseSchema({ format: 'PROTOBUF', text, imports: [] }).serialize()
+        const file = {
+          format: 'PROTOBUF',
+          topic: `nested-${language}-${at}`,
+          normalize: at % 2 > 0,
+        }
+        const schema = language === 'go' ? { schema: text } : { descriptor }
+        return messages.map(({ name, ...indexes }) => {
+          return { ...file, ...schema, message: name, indexes: indexes[mapEntries] }
+        })
+      })
+      const registry = schemaRegistry({ url })
+      let ambiguous = 0
+      for (const topic of new Set(steps.map((step) => step.topic))) {
+        const some = steps.filter((step) => step.topic === topic)
+        const results = JSON.parse(await outputOf([...command, url, JSON.stringify(some)]))
+        for (const [at, { message }] of some.entries()) {
+          const bytes = Buffer.from(results[at].hex, 'hex')
+          const options = { subject: `${topic}-value`, message }
+          const codec = await protobuf(registry, { ...options, mapEntries })
+          // A codec rejects every message but its own.
+          codec.decode(bytes)
+          assert.deepEqual(codec.encode({}), bytes)
+          await protobuf(registry, options)
+            .then((undecided) => undecided.decode(bytes))
+            .catch((error: Error) => {
+              assert.match(error.message, /ambiguous/)
+              ambiguous++
+            })
+        }
+      }
+      assert.ok(ambiguous > 0 && ambiguous < steps.length)
+    })
+  }
 
   for (const [index, [title, language, ...words]] of CLIENTS.entries()) {
     it(`serves ${title}`, async function () {

@@ -280,6 +280,23 @@ describe('http/decoder: formats', () => {
     }
   })
 
+  it('decodes the Protobuf message that a record names, unless that is ambiguous', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'odradek-schemas-'))
+    const [a, b, c] = [...'abc'].map((name) => `message ${name} { optional int32 ${name}1 = 1; }`)
+    const named = (indexes: string) =>
+      shown(hex(`00 00000009 ${indexes} 0807`), { sources: { directory, registryScope: null } })
+    try {
+      const proto = `message O { map<bool, bool> m = 1; ${a} ${b} } ${c}`
+      writeFileSync(join(directory, 't-value.proto'), proto)
+      assert.equal((await named('02 02'))?.text, '{"c1":7}')
+      assert.equal((await named('04 00 00'))?.text, '{"a1":7}')
+      assert.equal((await named('04 00 04'))?.text, '{"b1":7}')
+      assert.match((await named('04 00 02'))!.error!, /ambiguous.*O\.a.*O\.b/)
+    } finally {
+      rmSync(directory, { recursive: true })
+    }
+  })
+
   it('decodes with the schemas in a registry, and keeps its password out of errors', async () => {
     const schemas = new Map([
       ['/schemas/ids/1', { schema: AVRO }],

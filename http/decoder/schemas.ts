@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { decodeAvro } from '../../schemas/avro/decode.ts'
 import { parseAvro } from '../../schemas/avro/parse.ts'
 import { Catalog } from '../../schemas/catalog.ts'
-import { splitIndexes } from '../../schemas/formats.ts'
 import {
+  type Framed,
   type Header,
   type Part,
   type SchemaKey,
@@ -17,7 +17,8 @@ import {
   unframe,
 } from '../../schemas/framing.ts'
 import { decodeProtobuf } from '../../schemas/protobuf/decode.ts'
-import { loadProtobuf, messageAt } from '../../schemas/protobuf/load.ts'
+import { loadProtobuf } from '../../schemas/protobuf/load.ts'
+import { messageAt, splitIndexes } from '../../schemas/protobuf/message-indexes.ts'
 import { RestClient } from '../../schemas/rest-client.ts'
 import { RegistryError, type Transport } from '../../schemas/rest-types.ts'
 import type { Style } from '../../schemas/schema.ts'
@@ -36,6 +37,7 @@ const CACHE_MS = 5000
 const CATALOG_MS = 60_000
 /** Binary data can look framed, with a different ID in each record. */
 const MISSES_PER_PERIOD_MAX = 20
+const FIRST_MESSAGE = Buffer.of(0)
 
 type Decode = (payload: Buffer, style: Style) => unknown
 type Loaded = Omit<Schema, 'decode'> & { readonly decode: Decode }
@@ -44,6 +46,17 @@ type Loaded = Omit<Schema, 'decode'> & { readonly decode: Decode }
 export function unframed(bytes: Buffer): Buffer {
   const framed = unframe(bytes, 'value', [])
   return framed === undefined ? bytes : splitIndexes(framed.payload).bytes
+}
+
+const withPayload = (loaded: Loaded, payload: Buffer): Schema => ({
+  ...loaded,
+  decode: (_, style) => loaded.decode(payload, style),
+})
+
+/** Applies a file's schema. Protobuf without framing is the first message of the file. */
+function boundTo(file: Loaded, bytes: Buffer, framed: Framed | undefined): Schema {
+  if (file.format !== 'protobuf') return file
+  return withPayload(file, framed?.payload ?? Buffer.concat([FIRST_MESSAGE, bytes]))
 }
 
 function unusable(name: string, format: Schema['format'], error: unknown): Schema {
@@ -62,7 +75,7 @@ export class Schemas {
     | { readonly catalog: Catalog; readonly scope: string; readonly endsMs: number }
     | undefined
   /** The lookups of the current period. Undefined stands for a missing file or ID. */
-  readonly #files = new Map<string, Schema | undefined>()
+  readonly #files = new Map<string, Loaded | undefined>()
   readonly #registered = new Map<SchemaKey, Loaded | undefined>()
   #misses = 0
   #outage: Schema | undefined
@@ -97,20 +110,19 @@ export class Schemas {
     if (directory !== null && !this.#files.has(subject)) {
       this.#files.set(subject, fromDirectory(directory, subject))
     }
-    const file = this.#files.get(subject)
+    const inDirectory = this.#files.get(subject)
     type Found = Schema | undefined
     return (bytes: Buffer, headers: readonly Header[]): Found | Promise<Found> => {
-      const framed = catalog && unframe(bytes, part, headers)
-      if (framed === undefined || Number(framed.key) <= 0) return file
+      const framed = unframe(bytes, part, headers)
+      const file = inDirectory && boundTo(inDirectory, bytes, framed)
+      if (catalog === undefined || framed === undefined || Number(framed.key) <= 0) return file
       const { key, payload } = framed
       const bound = (found: Loaded | undefined): Found =>
-        found === undefined
-          ? file
-          : { ...found, decode: (_, style) => found.decode(payload, style) }
+        found === undefined ? file : withPayload(found, payload)
       if (this.#registered.has(key)) return bound(this.#registered.get(key))
       if (this.#outage !== undefined || this.#misses >= MISSES_PER_PERIOD_MAX)
         return this.#outage ?? file
-      return this.#lookUp(catalog!, key).then(bound)
+      return this.#lookUp(catalog, key).then(bound)
     }
   }
 
@@ -141,7 +153,7 @@ export class Schemas {
   }
 }
 
-function fromDirectory(directory: string, subject: string): Schema | undefined {
+function fromDirectory(directory: string, subject: string): Loaded | undefined {
   const exists = (file: string) => existsSync(join(directory, file))
   const name = [`${subject}.avsc`, `${subject}.proto`].find(exists)
   if (name === undefined) return undefined
@@ -153,12 +165,11 @@ function fromDirectory(directory: string, subject: string): Schema | undefined {
       return { name, format, decode: (bytes, style) => decodeAvro(bytes, type, type, style) }
     }
     const { file } = loadProtobuf(read(name), (path) => (exists(path) ? read(path) : undefined))
-    const message = messageAt(file, [0])
-    return {
-      name,
-      format,
-      decode: (bytes, style) => decodeProtobuf(unframed(bytes), message, style),
+    const decode: Decode = (payload, style) => {
+      const { indexes, bytes } = splitIndexes(payload)
+      return decodeProtobuf(bytes, messageAt(file, indexes, undefined), style)
     }
+    return { name, format, decode }
   } catch (error) {
     return unusable(name, format, error)
   }

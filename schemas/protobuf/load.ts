@@ -5,7 +5,7 @@ import { decodeDescriptor, fileOf } from './descriptor.ts'
 import { Symbols } from './link.ts'
 import { parseProto } from './parse.ts'
 import { printProto } from './print.ts'
-import type { Message, ProtoFile } from './types.ts'
+import type { ProtoFile } from './types.ts'
 import { DESCRIPTOR_PATH, wellKnownFile } from './well-known.ts'
 
 export interface ProtobufSchema {
@@ -61,33 +61,4 @@ export function withOptionTypes({ symbols }: ProtobufSchema): Symbols {
     symbols.add(parseProto(wellKnownFile(DESCRIPTOR_PATH)!))
   }
   return symbols
-}
-
-const declaredIn = (messages: readonly Message[]) => messages.filter((one) => !one.isMapEntry)
-
-/**
- * Returns the message with these indexes. As in Confluent's Java and JavaScript serializers, the
- * entries of maps are not counted. Python's counts them, which shows if an index is too large.
- */
-export function messageAt(file: ProtoFile, indexes: readonly number[]): Message {
-  let found: Pick<Message, 'messages'> | undefined = file
-  for (const index of indexes) {
-    const messages: Message[] = found?.messages ?? []
-    found = declaredIn(messages)[index] ?? messages[index]
-  }
-  if (found === undefined) throw new Error(`the schema has no message at index ${indexes}`)
-  return found as Message
-}
-
-/** Returns the indexes of a message, whose name may lack the package. The default is the first. */
-export function indexesOf(file: ProtoFile, name: string | undefined): number[] {
-  const prefix = `${file.package}.`
-  const parts = (name?.startsWith(prefix) ? name.slice(prefix.length) : name)?.split('.')
-  let { messages } = file
-  return (parts ?? [messages[0]?.name]).map((part) => {
-    const index = messages.findIndex((message) => message.name === part)
-    if (index < 0) throw new InvalidSchemaError(`the schema has no message ${name ?? ''}`.trim())
-    messages = declaredIn(messages[index]!.messages)
-    return index
-  })
 }

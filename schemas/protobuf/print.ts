@@ -17,10 +17,29 @@ import {
 
 /**
  * With `symbols`, the file is normalized: type names are fully qualified, and imports, options,
- * fields and enum values are sorted. Messages keep their order, because records refer to it.
+ * fields and enum values are sorted. Messages keep their order, because records refer to it, so
+ * fields are not sorted if that would reorder the messages that maps and groups declare.
  */
 export const printProto = (file: ProtoFile, symbols?: Symbols): string =>
   new Printer(file, symbols).file()
+
+/** Puts the fields of each oneof together. Any other field is its own key. */
+function byOneof(fields: readonly Field[]): Map<string | Field, Field[]> {
+  const groups = new Map<string | Field, Field[]>()
+  for (const field of fields) {
+    const key = field.oneof ?? field
+    if (groups.get(key)?.push(field) === undefined) groups.set(key, [field])
+  }
+  return groups
+}
+
+/** Whether this order of the maps and groups leaves the index of every nested message as it is. */
+function keepsIndexes({ messages }: Scope, fields: readonly Field[]): boolean {
+  if (messages.every((message) => message.isMapEntry)) return true
+  const positions = new Map(messages.map((message, at) => [message, at]))
+  const inline = fields.flatMap((one) => (one.form ? positions.get(one.target as Message)! : []))
+  return inline.every((position, at) => at === 0 || inline[at - 1]! < position)
+}
 
 const text = (value: string) => quoted(Buffer.from(value))
 
@@ -105,11 +124,8 @@ class Printer {
       printed = end ?? scope.messages.length
       return due.flatMap((one) => block(`message ${one.name}`, this.#body(one)))
     }
-    const groups = new Map<string | Field, Field[]>()
-    for (const field of this.#sorted(fields, ({ number }) => number)) {
-      const key = field.oneof ?? field
-      if (groups.get(key)?.push(field) === undefined) groups.set(key, [field])
-    }
+    const sorted = byOneof(this.#sorted(fields, ({ number }) => number))
+    const groups = keepsIndexes(scope, [...sorted.values()].flat()) ? sorted : byOneof(fields)
     const lines = [...groups].flatMap(([key, members]) => {
       const own = members.flatMap((field) => this.#field(field))
       if (typeof key !== 'string') return [...messagesBefore(members), ...own]

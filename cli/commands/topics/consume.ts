@@ -9,6 +9,7 @@ import { type GroupPlan, Subscription } from '../../../client/consume/subscripti
 import type { ConsumedRecord } from '../../../client/consumer.ts'
 import { ClassicMembership } from '../../../client/group/classic-membership.ts'
 import { jsonOf } from '../../../client/record-json.ts'
+import { MAP_ENTRIES, type MapEntries } from '../../../schemas/schema.ts'
 import { type RegistryOptions, registryOption } from '../../client/registry.ts'
 import {
   EXIT,
@@ -22,6 +23,7 @@ import { type Format, printStatus, writeData, yamlOf } from '../../output.ts'
 
 interface ConsumeOptions extends SharedOptions, RegistryOptions {
   readonly schema?: boolean
+  readonly mapEntries?: MapEntries
   readonly group?: string
   readonly fromBeginning?: boolean
   readonly count?: string
@@ -81,6 +83,14 @@ export function addConsumeCommand(program: Command): void {
       'Rack of this client (client.rack), for fetching from a follower in that rack',
     )
     .option('--schema', 'Print keys and values that have a registered schema as JSON')
+    .addOption(
+      new Option(
+        '--map-entries <rule>',
+        'How the producer numbers nested Protobuf messages that follow a map field (implies --schema)',
+      )
+        .choices(MAP_ENTRIES)
+        .implies({ schema: true }),
+    )
     .addOption(registryOption())
     .action((topic: string, options: ConsumeOptions) =>
       withCluster(options, (cluster, format) => consume(cluster, topic, options, format)),
@@ -99,7 +109,10 @@ async function consume(
   const countMax =
     options.count === undefined ? Number.POSITIVE_INFINITY : wholeNumber(options.count, '--count')
   const decode = options.schema
-    ? (await import('../../records/schema-json.ts')).jsonDecoder(options.registry)
+    ? (await import('../../records/schema-json.ts')).jsonDecoder(
+        options.registry,
+        options.mapEntries,
+      )
     : undefined
   const subscription = await subscriptionOf(cluster, topic, options)
   const interrupt = () => void subscription.close()

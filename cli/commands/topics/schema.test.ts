@@ -39,6 +39,18 @@ describe('cli/commands/topics/schema', () => {
         0,
         `${json}\n`,
       ])
+
+      const proto = join(directory, 'nested.proto')
+      const nested = [...'ab'].map((name) => `message ${name} { optional int32 ${name}1 = 1; }`)
+      writeFileSync(proto, `message O { map<bool, bool> m = 1; ${nested.join(' ')} }`)
+      await run(to, 'schema', 'register', 'p-value', proto)
+      const record = Buffer.from('00000000020400020807', 'hex').toString('base64')
+      await run(to, 'produce', 'p', '-b', cluster.bootstrap, '--base64', record)
+      const consume = (...words: string[]) =>
+        run(to, 'consume', 'p', '-b', cluster.bootstrap, '--from-beginning', '-e', ...words)
+      assert.match((await consume('--schema'))[1], /ambiguous.*--map-entries/)
+      assert.deepEqual(await consume('--map-entries', 'counted'), [0, '{"a1":7}\n'])
+      assert.deepEqual(await consume('--map-entries', 'skipped'), [0, '{"b1":7}\n'])
     } finally {
       await Promise.all([old.stop(), cluster.stop()])
       rmSync(directory, { recursive: true })

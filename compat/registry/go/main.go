@@ -19,6 +19,8 @@ type step struct {
 	Topic  string
 	N      int
 	Hex    string
+	// franz-go leaves the numbering of messages to the program too.
+	Indexes []int
 }
 
 func must[T any](value T, err error) T {
@@ -45,6 +47,9 @@ func write(ctx context.Context, client *sr.Client, s step) any {
 		payload = []byte{byte(2 * s.N)}
 	case sr.TypeProtobuf:
 		index, payload = []int{0}, []byte{8, byte(s.N)}
+	}
+	if s.Indexes != nil {
+		index, payload = s.Indexes, nil
 	}
 	frame := must(new(sr.ConfluentHeader).AppendEncode(nil, created.ID, index))
 	return map[string]string{"hex": hex.EncodeToString(append(frame, payload...))}

@@ -1,6 +1,6 @@
 // Usage: driver.cjs CLIENT URL STEPS. See ../clients.suite.ts for the steps and their results.
-const { create, createFileRegistry } = require('@bufbuild/protobuf')
-const { FileDescriptorSetSchema } = require('@bufbuild/protobuf/wkt')
+const { create, createFileRegistry, fromBinary } = require('@bufbuild/protobuf')
+const { FileDescriptorProtoSchema, FileDescriptorSetSchema } = require('@bufbuild/protobuf/wkt')
 const confluent = require('@confluentinc/schemaregistry')
 const { SchemaRegistry } = require('@kafkajs/confluent-schema-registry')
 
@@ -11,7 +11,12 @@ const file = { name: 'order.proto', package: 'shop', syntax: 'proto3', messageTy
 const Order = createFileRegistry(create(FileDescriptorSetSchema, { file: [file] })).getMessage('shop.Order')
 const CLASSES = { AVRO: 'Avro', JSON: 'Json', PROTOBUF: 'Protobuf' }
 
-async function withConfluent({ format, schema, topic, n, hex, header }) {
+function nestedType(descriptor, message) {
+  const parsed = { ...fromBinary(FileDescriptorProtoSchema, Buffer.from(descriptor, 'base64')), name: 'nested.proto' }
+  return createFileRegistry(create(FileDescriptorSetSchema, { file: [parsed] })).getMessage(message)
+}
+
+async function withConfluent({ format, schema, topic, n, hex, header, descriptor, message, normalize }) {
   const registry = new confluent.SchemaRegistryClient({ baseURLs: [url] })
   if (hex !== undefined) {
     const deserializer = new confluent[`${CLASSES[format]}Deserializer`](registry, VALUE, {})
@@ -21,12 +26,13 @@ async function withConfluent({ format, schema, topic, n, hex, header }) {
   const isProtobuf = format === 'PROTOBUF'
   if (!isProtobuf) await registry.register(`${topic}-value`, { schemaType: format, schema })
   const serializer = new confluent[`${CLASSES[format]}Serializer`](registry, VALUE, {
-    ...(isProtobuf ? { autoRegisterSchemas: true } : { useLatestVersion: true }),
+    ...(isProtobuf ? { autoRegisterSchemas: true, normalizeSchemas: normalize } : { useLatestVersion: true }),
     ...(client === 'confluent-headers' && { schemaIdSerializer: confluent.HeaderSchemaIdSerializer }),
   })
-  if (isProtobuf) serializer.registry.add(Order)
+  const type = descriptor === undefined ? Order : nestedType(descriptor, message)
+  if (isProtobuf) serializer.registry.add(type)
   const headers = {}
-  const bytes = await serializer.serialize(topic, isProtobuf ? create(Order, { n }) : { n }, headers)
+  const bytes = await serializer.serialize(topic, isProtobuf ? create(type, { n }) : { n }, headers)
   return { hex: bytes.toString('hex'), header: headers.__value_schema_id?.toString('hex') }
 }
 

@@ -1,4 +1,5 @@
 """Usage: driver.py URL STEPS. See ../clients.suite.ts for the steps and their results."""
+import base64
 import json
 import sys
 
@@ -20,6 +21,16 @@ def order_class():
 Order = order_class()
 
 
+def write_nested(client, step, context):
+    pool = descriptor_pool.DescriptorPool()
+    file = descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(step["descriptor"]))
+    file.name = "nested.proto"
+    pool.Add(file)
+    message = message_factory.GetMessageClass(pool.FindMessageTypeByName(step["message"]))
+    config = {"normalize.schemas": step["normalize"]}
+    return ProtobufSerializer(message, client, config)(message(), context)
+
+
 def read(client, step, context):
     data = bytes.fromhex(step["hex"])
     if step["format"] == "PROTOBUF":
@@ -30,6 +41,8 @@ def read(client, step, context):
 
 
 def write(client, step, context):
+    if "descriptor" in step:
+        return write_nested(client, step, context)
     if step["format"] == "PROTOBUF":
         return ProtobufSerializer(Order, client, {})(Order(n=step["n"]), context)
     if step["format"] == "AVRO":
