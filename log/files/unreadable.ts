@@ -10,6 +10,25 @@ import { isUnreadable, StorageError } from '../../base/errors.ts'
 const GARBAGE = 0xff
 export const BLOCK_BYTES = 4096
 
+/** The end of a log, which recovery has to drop if the log is to open. */
+export interface UnreadablePart {
+  /** The offset after the last batch that recovery would keep. */
+  readonly fromOffset: number
+  readonly bytes: number
+}
+
+/** Stands for a read error that does not affect where the log ends. */
+export const NO_RECORDS: UnreadablePart = { fromOffset: Number.MAX_SAFE_INTEGER - 1, bytes: 0 }
+
+export class UnreadableLogError extends StorageError {
+  readonly part: UnreadablePart
+
+  constructor(path: string, part: UnreadablePart) {
+    super('EIO', path, 'read')
+    this.part = part
+  }
+}
+
 export type OnUnreadable = (position: number, endPosition: number) => void
 
 /** Fills `target` from `position` on, and returns the number of bytes. Throws StorageError. */

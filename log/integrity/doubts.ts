@@ -2,6 +2,7 @@
  * Every way in which a replica can be in doubt, and the table that chooses the remedy for each
  * (docs/internals/replica-integrity.md).
  */
+import type { UnreadablePart } from '../files/unreadable.ts'
 import type { CorruptRange, SalvagedPiece } from '../segment/corrupt-ranges.ts'
 
 export type Doubt =
@@ -35,6 +36,8 @@ export type Doubt =
   | { readonly kind: 'disputed' }
   /** The controller kept that leader, but the records cannot be copied before their truncation. */
   | { readonly kind: 'quarantine-blocked' }
+  /** The log can be opened only without bytes that cannot be read, so its end is not known. */
+  | ({ readonly kind: 'unreadable'; readonly error: unknown } & UnreadablePart)
   /** A write or an fsync failed, or the log cannot be opened. */
   | { readonly kind: 'storage-failed'; readonly error: unknown }
   /** The log had durable records, and its directory is gone. */
@@ -61,6 +64,8 @@ export type Remedy =
   | 'report'
   /** Keep the records, and object to the leader until they are safe. */
   | 'object'
+  /** Stay offline until other replicas are known to have the records, then drop them. */
+  | 'await-copy'
   /** Stay offline until the operator acts. */
   | 'stay-offline'
 
@@ -97,6 +102,7 @@ export const RULES: Readonly<Record<DoubtKind, Rule>> = {
   'stale-directory': rule('report', 'report', 'whole'),
   disputed: rule('object', 'object', 'whole', 'next epoch'),
   'quarantine-blocked': rule('object', 'object', 'whole', 'next epoch'),
+  unreadable: rule('await-copy', 'await-copy', 'whole'),
   'storage-failed': rule('stay-offline', 'stay-offline', 'whole'),
   'missing-log': rule('stay-offline', 'stay-offline', 'missing'),
 }

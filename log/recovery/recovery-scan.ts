@@ -29,7 +29,7 @@ import {
   writeSnapshot,
 } from '../state/segment-files.ts'
 import { placeholder } from './missing-segments.ts'
-import { saveSalvage } from './salvage.ts'
+import { saveSalvage, sizeOf } from './salvage.ts'
 import { isTornWrite } from './torn-write.ts'
 
 interface TailStart {
@@ -236,7 +236,8 @@ class Tail {
       }
       if (next === undefined) {
         // Nothing shows where the log ends, so it must not continue at an offset it may have used.
-        if (isLast) segment.checkReadable(end.position)
+        const part = { fromOffset: end.offset, bytes: segment.writtenBytes - end.position }
+        if (isLast) segment.checkReadable(end.position, part)
         const endOffset = isLast ? this.#recoveryPoint : segment.nextOffset
         this.#reportCorrupt(end.offset, Math.max(endOffset, end.offset))
         return { ...end, offset: Math.max(endOffset, end.offset) }
@@ -260,6 +261,8 @@ class Tail {
     segment.indexes.note(position, end - at, lastOffset, maxTimestampMs, config.indexIntervalBytes)
     if (baseOffset > this.#expected) segment.hasGaps = true
     this.#expected = lastOffset + 1
+    // No epoch precedes 0, so it also applies to any earlier batches that are corrupt.
+    if (leaderEpochAt(buffer, at) === 0) epochs.assign(0, this.#state.first.baseOffset)
     // Mutation test: forget-epochs
     epochs.assign(leaderEpochAt(buffer, at), baseOffset)
     if (baseOffset < this.#replayFrom) return
@@ -288,7 +291,7 @@ class Tail {
     const { probe, logger } = state.deps
     const later = state.segmentsFrom(segment.baseOffset).slice(1)
     const sources = [{ segment, position }, ...later.map((one) => ({ segment: one, position: 0 }))]
-    const lostBytes = sources.reduce((sum, one) => sum + one.segment.writtenBytes - one.position, 0)
+    const lostBytes = sizeOf(sources)
     // Even an empty later segment proves that there were more records.
     await markTruncation(state, Math.max(1, lostBytes))
     await saveSalvage(state, sources, offset)

@@ -44,9 +44,9 @@ export async function openState(options: LogOptions): Promise<LogState> {
   const shared = options.deps.shared ?? new LogShared(disk, probe)
   const state = new LogState(options, shared)
   try {
-    state.dropsUnreadable = options.dropsUnreadable === true
+    state.dropsUnreadableFrom = options.dropsUnreadableFrom ?? Number.POSITIVE_INFINITY
     await open(state, options)
-    state.dropsUnreadable = false
+    state.dropsUnreadableFrom = Number.POSITIVE_INFINITY
     return state
   } catch (error) {
     state.release()

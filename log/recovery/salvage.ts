@@ -56,7 +56,12 @@ export async function saveSalvage(
     })
     await removeIfThere(state, temporary)
   }
-  for (const { segment, position } of sources) segment.checkReadable(position)
+  const part = { fromOffset: offset, bytes: sizeOf(sources) }
+  for (const { segment, position } of sources) segment.checkReadable(position, part)
+}
+
+export function sizeOf(sources: readonly SalvageSource[]): number {
+  return sources.reduce((sum, { segment, position }) => sum + segment.writtenBytes - position, 0)
 }
 
 /** Returns the number of bytes copied. The file is created only if there are any. */

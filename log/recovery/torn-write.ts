@@ -5,7 +5,8 @@
  *
  * A device writes whole sectors, and a sector that was never written reads as zeros. If the invalid
  * bytes contain no such sector and valid data follows them, they were once written completely and
- * have been corrupted since.
+ * have been corrupted since. An unreadable block explains invalid bytes too, so zeros next to it
+ * are taken to be the contents of records.
  */
 import {
   batchSizeAt,
@@ -13,6 +14,7 @@ import {
   RECORDS_AT,
   writeInt64,
 } from '../../wire/batch/batch-layout.ts'
+import { readAround } from '../files/unreadable.ts'
 import { resync } from '../segment/resync.ts'
 import type { ScanEnd } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -33,13 +35,24 @@ export function isTornWrite(segment: Segment, end: ScanEnd, isLastSegment: boole
   segment.file.read(bytes, 0, next === undefined ? length : bytes.length, end.position)
   // A corrupt epoch before this position makes all later batches look wrong.
   if (next !== undefined && leaderEpochAt(bytes, length) < end.epoch) return true
-  if (next === undefined && (isLastSegment || batchSizeAt(bytes, 0) !== length)) return true
+  if (next === undefined && isLastSegment) return true
+  if (bytes.subarray(0, RECORDS_AT).equals(ZEROS.subarray(0, RECORDS_AT))) return true
+  if (hasUnreadableBlock(segment, end.position, length)) return false
+  if (next === undefined && batchSizeAt(bytes, 0) !== length) return true
   // Mutation test: corruption-is-torn-write
   return hasUnwrittenSector(bytes.subarray(0, length), end)
 }
 
+function hasUnreadableBlock(segment: Segment, position: number, length: number): boolean {
+  if (segment.unreadableTo <= position) return false
+  let isUnreadable = false
+  readAround(segment.file.use(), Buffer.allocUnsafe(length), position, () => {
+    isUnreadable = true
+  })
+  return isUnreadable
+}
+
 function hasUnwrittenSector(bytes: Buffer, { position, offset }: ScanEnd): boolean {
-  if (bytes.subarray(0, RECORDS_AT).equals(ZEROS.subarray(0, RECORDS_AT))) return true
   // A batch starts with its base offset, whose leading zero bytes do not indicate a torn write.
   const header = Buffer.alloc(12)
   writeInt64(header, 0, offset)

@@ -160,6 +160,18 @@ export class LogRepair {
     return trustedEnd(this.#state, offset)
   }
 
+  /**
+   * Returns where the unreadable range around `offset` begins, or `offset` if it is not in one. A
+   * truncation at `offset` would also remove the records from there on. Throws StorageError.
+   */
+  unreadableFrom(offset: number): number {
+    const state = this.#state
+    if (offset <= state.logStartOffset || offset >= state.writtenOffset) return offset
+    const segment = state.segmentAt(offset)
+    const { outcome, position, endBefore } = segment.find(offset)
+    return outcome === 'damaged' && segment.unreadableTo > position ? endBefore : offset
+  }
+
   /** Verifies the segments that are due. Rejects with StorageError. */
   scrub(pace: ScrubPace): Promise<void> {
     return scrubSegments(this.#state, pace)

@@ -22,6 +22,7 @@ import {
   RECORDS_AT,
 } from '../../wire/batch/batch-layout.ts'
 import type { LogFile, LogShared } from '../files/shared-resources.ts'
+import { NO_RECORDS, UnreadableLogError } from '../files/unreadable.ts'
 import type { LogProbe } from '../probe.ts'
 import type { Stretch, Verification } from './corrupt-ranges.ts'
 import { resync } from './resync.ts'
@@ -82,7 +83,7 @@ export interface SegmentDeps {
   readonly shared: LogShared
   readonly log: {
     readonly mayHaveGaps: boolean
-    readonly dropsUnreadable: boolean
+    readonly dropsUnreadableFrom: number
     readonly openReplacements: number
     readonly integrity: {
       suspect(segment: Segment, isUnsound: boolean): void
@@ -148,9 +149,9 @@ export class Segment {
    * Throws StorageError if a block past `position` could not be read. A read error can be
    * temporary, so such bytes must not be dropped or passed over as if they were known to be wrong.
    */
-  checkReadable(position: number): void {
-    if (this.unreadableTo <= position || this.#deps.log.dropsUnreadable) return
-    throw new StorageError('EIO', this.file.path, 'read')
+  checkReadable(position: number, part = NO_RECORDS): void {
+    const mayDrop = part.fromOffset >= this.#deps.log.dropsUnreadableFrom
+    if (this.unreadableTo > position && !mayDrop) throw new UnreadableLogError(this.file.path, part)
   }
 
   /**

@@ -63,8 +63,8 @@ export interface LogOptions {
   readonly isContinuous?: boolean
   /** An fsync may have failed in an earlier attempt to open the log, so the tail is rewritten. */
   readonly hasFailedSync?: boolean
-  /** Recovery may drop bytes that it cannot read, because other replicas have those records. */
-  readonly dropsUnreadable?: boolean
+  /** Recovery may drop the end of the log from this offset on, although it cannot read it. */
+  readonly dropsUnreadableFrom?: number | undefined
   /** See `NewLogOptions.makeDurable`. Absent if the directory is known to be durable. */
   readonly makeDurable?: () => Promise<void>
   readonly deps: LogDeps
@@ -78,8 +78,8 @@ export interface NewLogOptions
 }
 
 export class LogState {
-  /** `LogOptions.dropsUnreadable`, until the log is open. */
-  dropsUnreadable = false
+  /** `LogOptions.dropsUnreadableFrom`, until the log is open. */
+  dropsUnreadableFrom = Number.POSITIVE_INFINITY
   readonly topic: string
   readonly partition: number
   readonly directory: string

@@ -4,7 +4,7 @@ import { assert } from '../../base/assert.ts'
 import { leaderEpochAt, maxTimestampAt } from '../../wire/batch/batch-layout.ts'
 import { replayBatch } from '../producers/producer-state.ts'
 import type { AbortedEntry } from '../producers/transaction-index.ts'
-import { scanIntact } from '../segment/scan.ts'
+import { scanIntact, type VisitBatch } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from './log-state.ts'
 import { producersAt } from './rebuild-producers.ts'
@@ -27,15 +27,20 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
   epochs.clear()
   let corruptBytes = 0
   // The CRC does not cover a batch's epoch, so trust it only if the next batch's is not lower.
-  let last = { epoch: -1, baseOffset: -1 }
-  for (const segment of state.segmentsFrom(state.logStartOffset)) {
-    corruptBytes += await scanIntact(segment, 0, (buffer, at, _end, _position, baseOffset) => {
-      const epoch = leaderEpochAt(buffer, at)
-      if (epoch < epochs.latest) return
-      epochs.assign(Math.min(last.epoch, epoch), last.baseOffset)
-      last = { epoch, baseOffset }
-    })
-    segment.checkReadable(0)
+  let last = { epoch: -1, baseOffset: -1, lastOffset: -1 }
+  let mayHideEpoch = false
+  const segments = state.segmentsFrom(state.logStartOffset)
+  const visit: VisitBatch = (buffer, at, _end, _position, baseOffset, lastOffset) => {
+    const epoch = leaderEpochAt(buffer, at)
+    if (epoch < epochs.latest) return
+    mayHideEpoch ||= last.epoch >= 0 && epoch !== last.epoch && baseOffset > last.lastOffset + 1
+    epochs.assign(Math.min(last.epoch, epoch), last.baseOffset)
+    last = { epoch, baseOffset, lastOffset }
+  }
+  for (const segment of segments) corruptBytes += await scanIntact(segment, 0, visit)
+  // A wrong entry would make intact records look corrupt once they can be read again.
+  if (mayHideEpoch || last.lastOffset + 1 < state.logEndOffset) {
+    for (const segment of segments) segment.checkReadable(0)
   }
   epochs.assign(last.epoch, last.baseOffset)
   epochs.truncateFromStart(state.logStartOffset)

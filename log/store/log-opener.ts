@@ -1,7 +1,7 @@
 /**
  * Opens the logs found at startup and tracks those that fail. Transient failures (no disk space or
  * file descriptors) are retried with exponential backoff. A log that could open only by dropping
- * unreadable bytes waits until other replicas have all committed records, and then drops them.
+ * unreadable bytes waits until its owner allows that.
  *
  * Invariant: only one attempt to open a log runs at a time, and none runs after `giveUp`, because
  * the directory may then be renamed.
@@ -14,6 +14,8 @@ import { isUnreadable, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { Slices } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
+import { NO_RECORDS, UnreadableLogError } from '../files/unreadable.ts'
+import type { Doubt } from '../integrity/doubts.ts'
 import type { PartitionLog } from '../partition-log.ts'
 
 export interface LogPlace {
@@ -40,13 +42,11 @@ export interface FailedLog {
 export interface LogOwner {
   /** Receives a log that a retry has opened. */
   onOpened(log: PartitionLog): void
-  /** Whether other replicas are known to have every committed record of this log. */
-  isReplaceable(topic: string, partition: number): boolean
 }
 
 export interface OpenAttempt {
   readonly isRetry: boolean
-  readonly dropsUnreadable: boolean
+  readonly dropsUnreadableFrom?: number | undefined
 }
 
 export interface LogOpenerDeps {
@@ -54,8 +54,6 @@ export interface LogOpenerDeps {
   readonly logger: Logger
   /** Opens one log, and rejects with its error if that fails. */
   open(listed: ListedLog, config: LogConfig, attempt: OpenAttempt): Promise<PartitionLog>
-  /** Whether other replicas are known to have every committed record of this log. */
-  isReplaceable(listed: ListedLog): boolean
   /** Receives a log that has been opened and is still needed. */
   adopt(log: PartitionLog): void
 }
@@ -67,8 +65,10 @@ const RETRY_MAX_MS = 60_000
 interface Failure extends FailedLog {
   readonly listed: ListedLog
   readonly backoff: Backoff
-  /** When to retry, or undefined if this process will not retry. */
+  /** When to retry, or undefined if no retry is scheduled. */
   readonly dueMs: number | undefined
+  /** The log must not be opened again by this process. */
+  readonly isFinal?: true
 }
 
 export class LogOpener {
@@ -103,11 +103,18 @@ export class LogOpener {
   async retry(): Promise<void> {
     // Allow 1 ms of slack, so that a retry that is almost due does not wait for the next tick.
     const nowMs = this.#deps.clock.monotonicMs() + 1
-    const due = [...this.#failures.values()].filter(({ listed, dueMs, error }) => {
-      if (dueMs === undefined || dueMs > nowMs || this.#tries.has(nameOf(listed))) return false
-      return !isUnreadable(error) || this.#deps.isReplaceable(listed)
+    const due = [...this.#failures.values()].filter(({ listed, dueMs }) => {
+      return dueMs !== undefined && dueMs <= nowMs && !this.#tries.has(nameOf(listed))
     })
     await this.#each(due, (failure) => this.#try(failure.listed, failure))
+  }
+
+  /** Opens a failed log again, and drops its end from `offset` on if that is still unreadable. */
+  async openWithout(name: string, offset: number): Promise<boolean> {
+    const failure = this.#failures.get(name)
+    if (failure === undefined || this.#tries.has(name)) return false
+    await this.#try(failure.listed, failure, offset)
+    return !this.#failures.has(name)
   }
 
   async #each<T>(waiting: T[], run: (one: T) => Promise<void>): Promise<void> {
@@ -118,10 +125,10 @@ export class LogOpener {
     })
   }
 
-  async #try(listed: ListedLog, before: Failure | undefined): Promise<void> {
+  async #try(listed: ListedLog, before: Failure | undefined, dropsFrom?: number): Promise<void> {
     const name = nameOf(listed)
     if (this.#failures.get(name) !== before) return // `giveUp` was called meanwhile.
-    const attempt = this.#open(listed, before)
+    const attempt = this.#open(listed, before, dropsFrom)
     this.#tries.set(name, attempt)
     try {
       await attempt
@@ -130,16 +137,13 @@ export class LogOpener {
     }
   }
 
-  async #open(listed: ListedLog, before: Failure | undefined): Promise<void> {
+  async #open(listed: ListedLog, before: Failure | undefined, dropsFrom?: number): Promise<void> {
     const { logger } = this.#deps
     const { topic, partition, parent } = listed
     const name = nameOf(listed)
     const isWanted = () => this.#failures.get(name) === before
     try {
-      const attempt = {
-        isRetry: before !== undefined,
-        dropsUnreadable: isUnreadable(before?.error),
-      }
+      const attempt = { isRetry: before !== undefined, dropsUnreadableFrom: dropsFrom }
       const log = await this.#deps.open(listed, this.#configOf(topic), attempt)
       if (!isWanted()) return log.abandon()
       this.#failures.delete(name)
@@ -151,10 +155,9 @@ export class LogOpener {
       const backoff = before?.backoff ?? new Backoff(RETRY_MS, RETRY_MAX_MS)
       // ENOSPC is retried even if an fsync returned it, because the retry rewrites the bytes that
       // the failed fsync covered.
-      const isTriedAgain =
-        isUnreadable(error) ||
-        (error instanceof StorageError && ['ENOSPC', 'EMFILE'].includes(error.code))
-      const dueMs = isTriedAgain ? this.#deps.clock.monotonicMs() + backoff.next() : undefined
+      const isShort = error instanceof StorageError && ['ENOSPC', 'EMFILE'].includes(error.code)
+      const isTriedAgain = isShort || isUnreadable(error)
+      const dueMs = isShort ? this.#deps.clock.monotonicMs() + backoff.next() : undefined
       const directory = `${parent}/${name}`
       this.#failures.set(name, { listed, topic, partition, directory, error, backoff, dueMs })
       const fields = { name, error: String(error), isTriedAgain }
@@ -174,11 +177,29 @@ export class LogOpener {
     const name = nameOf(listed)
     const retry = { backoff: new Backoff(RETRY_MS, RETRY_MAX_MS), dueMs: undefined }
     const directory = `${parent}/${name}`
-    this.#failures.set(name, { listed, topic, partition, directory, error, ...retry })
+    this.#failures.set(name, {
+      listed,
+      topic,
+      partition,
+      directory,
+      error,
+      ...retry,
+      isFinal: true,
+    })
   }
 
   failed(): FailedLog[] {
     return [...this.#failures.values()]
+  }
+
+  /** The doubt about a log that has failed to open. */
+  doubtsOf(name: string): Doubt[] {
+    const failure = this.#failures.get(name)
+    if (failure === undefined) return []
+    const { error, isFinal } = failure
+    if (isFinal || !isUnreadable(error)) return [{ kind: 'storage-failed', error }]
+    const part = error instanceof UnreadableLogError ? error.part : NO_RECORDS
+    return [{ kind: 'unreadable', error, ...part }]
   }
 
   failure(name: string): FailedLog | undefined {
@@ -187,8 +208,7 @@ export class LogOpener {
 
   /** Whether the log failed to open for lack of disk space or descriptors, and will be retried. */
   isAwaited(name: string): boolean {
-    const failure = this.#failures.get(name)
-    return failure?.dueMs !== undefined && !isUnreadable(failure.error)
+    return this.#failures.get(name)?.dueMs !== undefined
   }
 
   /** Stops retrying a log that this node no longer hosts, and waits for any attempt in flight. */

@@ -164,8 +164,6 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       clock,
       logger,
       open: (listed, config, attempt) => this.#openListed(listed, config, attempt),
-      isReplaceable: ({ topic, partition }) =>
-        this.#owner?.isReplaceable(topic, partition) === true,
       adopt: (log) => this.#adopt(log),
     })
     this.#shared = new LogShared(options.deps.disk, this.probe, {
@@ -208,8 +206,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
         this.#listing.forget(log.directory)
         await this.#cleaning?.leave(log)
       },
-      open: (listed, { config }) =>
-        this.#openListed(listed, config, { isRetry: false, dropsUnreadable: false }),
+      open: (listed, { config }) => this.#openListed(listed, config, { isRetry: false }),
       adopt: (log) => this.#adopt(log),
     })
   }
@@ -352,7 +349,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   async #openListed(
     listed: ListedLog,
     config: LogConfig,
-    { isRetry, dropsUnreadable }: OpenAttempt,
+    { isRetry, dropsUnreadableFrom }: OpenAttempt,
   ): Promise<PartitionLog> {
     const directory = this.#directoryAt(listed.parent)
     const name = nameOf(listed)
@@ -370,7 +367,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       ...(directory.wasSynced(name) === true ? {} : { makeDurable }),
       isCleanShutdown: directory.isClean && !isRetry && !this.#areOpened,
       hasFailedSync: isRetry,
-      dropsUnreadable,
+      dropsUnreadableFrom,
       deps: this.#logDeps.get(directory)!,
     }
     return withRecoverySpace(directory, () => PartitionLog.open(options))
@@ -411,9 +408,12 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const name = `${topic}-${partition}`
     const log = this.#logs.get(name)
     if (log !== undefined) return log.integrity.doubts
-    if (this.#missing.has(name)) return [{ kind: 'missing-log' }]
-    const failed = this.#openings.failure(name)
-    return failed === undefined ? [] : [{ kind: 'storage-failed', error: failed.error }]
+    return this.#missing.has(name) ? [{ kind: 'missing-log' }] : this.#openings.doubtsOf(name)
+  }
+
+  /** Opens an `unreadable` log, which may lose its end from `offset` on. False if that fails. */
+  openWithout(topic: string, partition: number, offset: number): Promise<boolean> {
+    return this.#openings.openWithout(`${topic}-${partition}`, offset)
   }
 
   /**

@@ -393,6 +393,7 @@ export class LogWork {
   async copyToQuarantine(
     offset: number,
     goesOn: () => boolean,
+    isLossy = false,
   ): Promise<QuarantineCopy | undefined> {
     const { logStartOffset, logEndOffset } = this.#state
     assert(offset >= logStartOffset && offset < logEndOffset, 'the offset is in the log')
@@ -400,7 +401,8 @@ export class LogWork {
       assert(this.#copying === undefined, 'one copy at a time')
       if (!this.#mayCopy) return
       this.write()
-      this.#copying = copyToQuarantine(this.#state, offset, () => this.#mayCopy && goesOn())
+      const isWanted = () => this.#mayCopy && goesOn()
+      this.#copying = copyToQuarantine(this.#state, offset, isWanted, isLossy)
     })
     try {
       return await this.#copying

@@ -39,12 +39,14 @@ interface Part {
 /**
  * Copies the batch that contains `offset` and all later written batches. Returns undefined if
  * `isWanted` returns false. Rejects with StorageError, leaving no partial copy. The caller ensures
- * that no segment is replaced or removed meanwhile.
+ * that no segment is replaced or removed meanwhile. With `isLossy`, unreadable blocks are copied as
+ * garbage, and a file that is too short is copied as it is.
  */
 export async function copyToQuarantine(
   state: LogState,
   offset: number,
   isWanted: () => boolean,
+  isLossy: boolean,
 ): Promise<QuarantineCopy | undefined> {
   const { disk } = state.deps
   const parts = partsFrom(state, offset)
@@ -61,7 +63,7 @@ export async function copyToQuarantine(
     disk.makeDirectory(unfinished)
     await copyTopicId(state, unfinished)
     for (const part of parts)
-      if (!(await copyPart(state, part, unfinished, isWanted))) return undefined
+      if (!(await copyPart(state, part, unfinished, isWanted, isLossy))) return undefined
     await disk.syncDirectory(unfinished)
     if (!isWanted()) return undefined
     disk.rename(unfinished, directory)
@@ -121,6 +123,7 @@ async function copyPart(
   { segment, position, endPosition, baseOffset }: Part,
   directory: string,
   isWanted: () => boolean,
+  isLossy: boolean,
 ): Promise<boolean> {
   const target = disk.open(`${directory}/${segmentName(baseOffset)}${LOG_SUFFIX}`, 'new')
   try {
@@ -130,7 +133,11 @@ async function copyPart(
       const wanted = Math.min(piece.length, endPosition - from)
       const length = await segment.readAsync(piece, 0, wanted, from)
       if (!isWanted()) return false
-      segment.checkReadable(position)
+      if (!isLossy) segment.checkReadable(position)
+      if (length === 0 && isLossy) {
+        await target.sync()
+        break
+      }
       if (length === 0) {
         integrity.suspect(segment)
         throw new StorageError('EIO', segment.file.path, 'read the end of')

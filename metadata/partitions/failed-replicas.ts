@@ -19,7 +19,12 @@ import { type PartitionImage, topicById } from '../image/image.ts'
 import type { MetadataRecord, RecordOf } from '../image/records.ts'
 import { ClusterRules, LOST_DIRECTORY } from './cluster-rules.ts'
 import { CHANGES_PER_BATCH } from './leadership.ts'
-import { changedPartition, changePartition, type PartitionRules } from './partition-change.ts'
+import {
+  changedPartition,
+  changePartition,
+  isCounted,
+  type PartitionRules,
+} from './partition-change.ts'
 import type { FailedReplica } from './replica-apis.ts'
 
 /** Leader epoch reported by a replica that does not know of any leader yet. */
@@ -71,13 +76,6 @@ export function offlineRecords(
   return records
 }
 
-/** Whether the replica is offline, and another one leads with all committed records. */
-export function isServedWithout(partition: PartitionImage, brokerId: number): boolean {
-  const { leader, isr, eligibleLeaderReplicas, directories, replicas } = partition
-  if (leader < 0 || [...isr, ...eligibleLeaderReplicas].includes(brokerId)) return false
-  return directories[replicas.indexOf(brokerId)] === LOST_DIRECTORY
-}
-
 type Change = RecordOf<'PartitionChangeRecord'> | undefined
 
 /**
@@ -106,7 +104,8 @@ function isLastActive(partition: PartitionImage, brokerId: number, rules: Partit
 }
 
 /**
- * Removes a follower from the ISR and ELR because it is about to drop records and fetch them again.
+ * Removes a replica from the ISR and both ELRs, because it is about to drop records and fetch them
+ * again.
  */
 function afterLoss(
   topicId: string,
@@ -114,8 +113,8 @@ function afterLoss(
   brokerId: number,
   rules: PartitionRules,
 ): Change {
-  const others = [...partition.isr, ...partition.eligibleLeaderReplicas]
-  if (!others.some((id) => id !== brokerId)) return undefined
+  const isOther = (id: number) => id !== brokerId && isCounted(partition, id)
+  if (!partition.replicas.some(isOther)) return undefined
   return changePartition(topicId, partition, { lost: new Set([brokerId]) }, rules)
 }
 

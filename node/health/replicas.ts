@@ -59,9 +59,20 @@ function notOpen(doubt: Doubt | undefined, topic: string, index: number): Sympto
           `elect --unclean ${topic}:${index}\`.`,
       }
     }
+    if (doubt?.kind === 'unreadable' && doubt.bytes > 0) {
+      return {
+        evidence:
+          `The log cannot be read from offset ${doubt.fromOffset} on, and no other replica is ` +
+          `known to have those records: ${messageOf(doubt.error)}.`,
+        action:
+          'Bring all replicas online; the node then replaces the records by itself. Otherwise ' +
+          'repair the disk and restart the node, or give up the records with ' +
+          `\`odradek partition elect --unclean ${topic}:${index}\`.`,
+      }
+    }
     return {
       evidence:
-        doubt?.kind !== 'storage-failed'
+        doubt?.kind !== 'storage-failed' && doubt?.kind !== 'unreadable'
           ? 'The replica is assigned to this node, but its log is not open.'
           : `The log cannot be opened: ${messageOf(doubt.error)}.`,
       action: "Check the disk and the node's log. Restart the node if the replica stays offline.",

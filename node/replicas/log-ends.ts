@@ -77,6 +77,8 @@ export const NO_LOG: LogEnd = {
   leaderEpoch: -1,
   highWatermark: 0,
   isCorrupt: false,
+  isEligible: false,
+  isEndUncertain: false,
 }
 
 /** Returns the log end of a hosted replica. */
@@ -87,6 +89,7 @@ export function endOfReplica(partition: Partition, epoch: number): LogEnd {
   if (epoch === NEWEST_EPOCH) return { ...endOfLog(log), state, leaderEpoch, highWatermark }
   const isCorrupt = log.integrity.needsRepair
   return {
+    ...NO_LOG,
     state,
     ...partition.reads.endOffsetForEpoch(epoch),
     leaderEpoch,
@@ -103,5 +106,7 @@ export function endOfLog(log: PartitionLog): LogEnd {
   )
   const isEmpty = endOffset <= log.logStartOffset
   const epoch = isEmpty ? -1 : log.epochForOffset(endOffset - 1)
-  return { ...NO_LOG, state: 'STORED', epoch, endOffset, isCorrupt: log.integrity.needsRepair }
+  const isCorrupt = log.integrity.needsRepair
+  const isEndUncertain = log.integrity.has('uncertain-end')
+  return { ...NO_LOG, state: 'STORED', epoch, endOffset, isCorrupt, isEndUncertain }
 }

@@ -28,8 +28,7 @@ import {
   type TopicImage,
   topicById,
 } from '../../metadata/image/image.ts'
-import { isServedWithout } from '../../metadata/partitions/failed-replicas.ts'
-import { RECOVERED } from '../../metadata/partitions/partition-change.ts'
+import { isCounted, RECOVERED } from '../../metadata/partitions/partition-change.ts'
 import { objectToLeader } from '../../metadata/partitions/replica-apis.ts'
 import { Fetchers } from '../../replication/follower/fetcher-manager.ts'
 import { ObjectionQueue } from '../../replication/follower/objection.ts'
@@ -53,6 +52,7 @@ import { RebalanceThrottle } from './rebalance-throttle.ts'
 import { type DirectoryFacts, ReplicaEvidence } from './replica-evidence.ts'
 import { type Failure, ReplicaFailures } from './replica-failures.ts'
 import { ControllerIsr } from './replica-isr.ts'
+import { UnreadableLogs } from './unreadable-logs.ts'
 
 /** The interface to node/peers: replication streams between authenticated nodes. */
 export type ReplicaPeers = ReplicaTransport
@@ -120,6 +120,7 @@ export class Partitions implements DataPort {
   readonly #failures: ReplicaFailures
   readonly #objections: ObjectionQueue
   readonly #yields: Yields
+  readonly #unreadable: UnreadableLogs
   /** Accepts replication streams from this node's followers. */
   readonly service: ReplicaService
   readonly moves: DirectoryMoves
@@ -183,6 +184,7 @@ export class Partitions implements DataPort {
     this.#objections = this.#createObjectionQueue()
     const askLogEnds = deps.askLogEnds.bind(deps)
     this.#yields = new Yields({ nodeId, clock, logger, controller, brokerEpoch, askLogEnds })
+    this.#unreadable = this.#createUnreadableLogs()
     const shared = { clock, turn, logger, probe }
     this.#partitionDeps = {
       ...shared,
@@ -255,6 +257,17 @@ export class Partitions implements DataPort {
     })
   }
 
+  #createUnreadableLogs(): UnreadableLogs {
+    const { nodeId, clock, logger, store, readRange } = this.#deps
+    return new UnreadableLogs({
+      ...{ nodeId, clock, logger, store, readRange },
+      failures: this.#failures,
+      image: () => this.#image,
+      brokerEpoch: () => this.#brokerEpoch,
+      askLogEnds: (id, questions) => this.#deps.askLogEnds(id, questions),
+    })
+  }
+
   #createMoves(): DirectoryMoves {
     const { store, clock, logger } = this.#deps
     return new DirectoryMoves({
@@ -304,13 +317,7 @@ export class Partitions implements DataPort {
 
   /** Hosts the image's replicas, using the logs that the store has opened. Removes stray logs. */
   async start(): Promise<void> {
-    this.#deps.store.setOwner({
-      onOpened: (log) => this.#onLogOpened(log),
-      isReplaceable: (topic, index) => {
-        const image = this.#image.topics.get(topic)?.partitions[index]
-        return image !== undefined && isServedWithout(image, this.#deps.nodeId)
-      },
-    })
+    this.#deps.store.setOwner({ onOpened: (log) => this.#onLogOpened(log) })
     this.#disowned.scan()
     this.#register()
     const slices = new Slices(this.#deps.clock)
@@ -492,9 +499,14 @@ export class Partitions implements DataPort {
   endOfLog({ topicId, partition: index, epoch }: LogEndQuery): LogEnd {
     const hosted = this.#byId.get(topicId)
     const partition = hosted?.partitions[index]
-    if (partition !== undefined) return endOfReplica(partition, epoch)
-    const isOurs = hosted !== undefined && this.#imageOf(hosted, index) !== undefined
-    if (!isOurs) return this.#disowned.endOf(topicId, index)
+    const image = hosted && this.#imageOf(hosted, index)
+    if (partition !== undefined) {
+      const { nodeId } = this.#deps
+      // The image shows the effect of this process's evidence once it shows the broker as unfenced.
+      const isKnown = this.isRegistered && isEligible(this.#image, nodeId) && image !== undefined
+      return { ...endOfReplica(partition, epoch), isEligible: isKnown && isCounted(image, nodeId) }
+    }
+    if (hosted === undefined || image === undefined) return this.#disowned.endOf(topicId, index)
     const isMissing = this.#deps.store.isMissing(hosted.name, index)
     return { ...NO_LOG, state: isMissing ? 'MISSING' : 'UNREADABLE' }
   }
@@ -508,6 +520,7 @@ export class Partitions implements DataPort {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#createRetry?.cancel()
+    this.#unreadable.close()
     this.#waiting.close()
     // Mutation test: leak-timer
     this.#watched.close()
@@ -627,13 +640,13 @@ export class Partitions implements DataPort {
         this.#createLater(hosted, index, error)
         return undefined
       }
+      if (this.#unreadable.onFailed(topic, hosted.id, index)) return undefined
+      const [doubt] = store.doubtsOf(topic, index)
       logger.error('Failed to open a log; its replica is offline', {
         event: 'replica.open_failed',
         topic,
         partition: index,
-        error: messageOf(
-          store.doubtsOf(topic, index).find((one) => one.kind === 'storage-failed')?.error ?? error,
-        ),
+        error: messageOf(doubt !== undefined && 'error' in doubt ? doubt.error : error),
       })
       const image = this.#imageOf(hosted, index)
       // No other replica could lead, so this node keeps the partition until its log opens.

@@ -404,6 +404,8 @@ export interface LogEnd {
   readonly leaderEpoch: number
   readonly highWatermark: number
   readonly isCorrupt: boolean
+  readonly isEligible: boolean
+  readonly isEndUncertain: boolean
 }
 
 export type LogState = 'NONE' | 'UNREADABLE' | 'STORED' | 'LEADING' | 'MISSING'

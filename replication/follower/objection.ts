@@ -14,15 +14,15 @@
  * - ELECTION_NOT_NEEDED: the leader stays. The follower copies the records into quarantine next to
  *   its log, and then truncates them.
  *
- * Invariants: no committed record is truncated until a copy of it is durable. The follower does not
- * subscribe until the controller has decided, so if it is in the ISR, the leader cannot commit new
- * records in the meantime.
+ * Invariants: no readable committed record is truncated until a copy of it is durable. The follower
+ * does not subscribe until the controller has decided, so if it is in the ISR, the leader cannot
+ * commit new records in the meantime.
  */
 
 import { assert } from '../../base/assert.ts'
 import { Backoff } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
-import { messageOf, StorageError } from '../../base/errors.ts'
+import { isDamage, messageOf, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import {
   ELECTION_NOT_NEEDED,
@@ -36,6 +36,11 @@ import type { Replica, ReplicaDeps } from '../role.ts'
 
 /** Delay between attempts to copy the records. */
 const COPY_RETRY_MS = 5000
+/**
+ * After this many attempts that failed to read the log, the copy takes what can be read. The leader
+ * lacks these records, so no repair will ever replace them.
+ */
+const READ_FAILURES_MAX = 6
 
 export class Objection {
   readonly #owner: Replica
@@ -43,6 +48,7 @@ export class Objection {
   /** The leader epoch in which the controller rejected the objection and kept the leader. */
   #rejectedEpoch = -1
   #isCopying = false
+  #readFailures = 0
   /** The earliest monotonic time for the next attempt to copy. */
   #copyAtMs = Number.NEGATIVE_INFINITY
 
@@ -95,9 +101,12 @@ export class Objection {
     const nowMs = this.#deps.clock.monotonicMs()
     if (nowMs < this.#copyAtMs) return false
     const fields = { ...this.#fields(offset), endOffset: log.logEndOffset }
+    const isIncomplete = this.#readFailures >= READ_FAILURES_MAX
     try {
-      const copy = await log.upkeep.copyToQuarantine(from, () => this.#stillFollows(leaderEpoch))
+      const isWanted = () => this.#stillFollows(leaderEpoch)
+      const copy = await log.upkeep.copyToQuarantine(from, isWanted, isIncomplete)
       if (copy === undefined) return false
+      this.#readFailures = 0
       log.integrity.settle('quarantine-blocked')
       this.#copyAtMs = Number.NEGATIVE_INFINITY
       this.#deps.probe.quarantineCopies++
@@ -107,12 +116,15 @@ export class Objection {
         event: 'replica.records_quarantined',
         ...fields,
         folder: copy.directory,
+        ...(isIncomplete && { isIncomplete }),
       })
       return this.#stillFollows(leaderEpoch)
     } catch (error) {
       if (!(error instanceof StorageError)) throw error
       this.#copyAtMs = nowMs + COPY_RETRY_MS
-      this.#logNoSpace(fields, error)
+      const isOwnFile = isDamage(error) && error.path.startsWith(`${log.directory}/`)
+      if (isOwnFile && !isIncomplete) this.#readFailures++
+      else this.#logNoSpace(fields, error)
       return false
     }
   }

@@ -48,16 +48,26 @@ export class LogEnd {
    */
   async cut(offset: number): Promise<boolean> {
     assert(offset >= 0, 'the offset is not negative')
-    const { log, watermark } = this.#owner
+    const owner = this.#owner
+    const { log, watermark, leaderEpoch } = owner
     const isCommitted = offset < watermark.sure
     // Compaction may have removed older records that the truncated records superseded. Those older
     // records become current again, so the whole log has to be refetched.
     // Mutation test: truncate-compacted-log
     const isAllOutdated = isCommitted && log.config.isCompacted
-    const from = isAllOutdated ? log.logStartOffset : offset
+    const from = isAllOutdated ? log.logStartOffset : this.#cutPoint(offset)
+    if (from === undefined) return false
+    // Records that the leader has too are dropped on the same conditions as for a refetch.
+    const refetches = !isAllOutdated && from < offset
+    const isStill = () => leaderEpoch === owner.leaderEpoch && owner.state === 'following'
+    if (refetches && !((await checkLeader(owner, this.#deps, from)) === 'intact' && isStill())) {
+      return false
+    }
     // Mutation test: truncate-without-objection
     if (isCommitted && !(await this.#objection.allowsCut(from))) return false
-    if (isAllOutdated) return this.restartAt(from)
+    if (refetches && !((await this.#deps.onImpairment(owner, 'dropping')) && isStill()))
+      return false
+    if (isAllOutdated || (refetches && from < log.logStartOffset)) return this.restartAt(from)
     if (offset < log.logEndOffset) {
       this.#logTruncation(
         'Truncating the log where it diverges from the leader',
@@ -65,8 +75,18 @@ export class LogEnd {
         offset,
       )
     }
-    await this.#truncateAt(offset)
+    await this.#truncateAt(from)
     return true
+  }
+
+  /** Moves `offset` back to the start of an unreadable range. Undefined after a storage error. */
+  #cutPoint(offset: number): number | undefined {
+    try {
+      return this.#owner.log.repair.unreadableFrom(offset)
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      return undefined
+    }
   }
 
   /**

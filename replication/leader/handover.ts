@@ -70,9 +70,15 @@ export class Handover {
     const isFirst = !this.#hasLed && !this.#hasFollowed
     this.#hasLed = true
     if (!isFirst || leaderEpoch === 0 || isr.length > 1) return
+    const others = replicas.filter((id) => id !== leaderId)
     // With min.insync.replicas=1, the metadata does not record which replicas have everything.
-    const isOneEnough = minIsr > 1
-    const ids = new Set(isOneEnough ? eligible : replicas.filter((id) => id !== leaderId))
+    let ids = new Set(minIsr > 1 ? eligible : others)
+    let isOneEnough = minIsr > 1
+    // No replica is known to be complete, so any that is running may have what this one has lost.
+    if (ids.size === 0 && this.#owner.log.integrity.has('uncertain-end')) {
+      ids = new Set(others.filter((id) => this.#deps.isServing?.(id)))
+      isOneEnough = false
+    }
     this.#awaited = {
       ids,
       isOneEnough,

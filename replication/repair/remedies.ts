@@ -103,6 +103,7 @@ export class Remedies {
       case 'reject-writes': // Appends and subscriptions check `rejectsWrites`.
       case 'report': // See node/replicas/replica-evidence.ts.
       case 'object': // The truncation that raised the doubt waits (follower/objection.ts).
+      case 'await-copy': // The log is not open (node/replicas/unreadable-logs.ts).
       case 'stay-offline':
         break
       default:

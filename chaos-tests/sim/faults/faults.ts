@@ -12,6 +12,7 @@ import { DESTRUCTIVE_FAULTS, type FaultName, type FaultStep, type Target } from 
 import { fetchWithoutReading } from '../workloads/stalled-clients.ts'
 import { breakSector, corruptStore, cutFile, flipBits, makeStale, misdirect } from './corruption.ts'
 import { type CapturedFrames, replay } from './replays.ts'
+import { breakEnds } from './unreadable-ends.ts'
 
 /** The interface through which faults act on clients. */
 export interface ClientMachines {
@@ -57,7 +58,7 @@ const REPLAYER = 'replayer'
 const DEAF = 'deaf'
 
 /** Matches the faults that end processes. */
-const ENDING = /^(kill|power-loss|restart|rolling-restart|upgrade|wipe)/
+const ENDING = /^(kill|power-loss|restart|rolling-restart|upgrade|wipe|unreadable-ends)/
 
 export class Faults {
   readonly #cluster: SimCluster
@@ -68,6 +69,7 @@ export class Faults {
   readonly #suspects = new Set<SimNode>()
   /** Nodes with corrupt files. */
   readonly #corrupted = new Set<SimNode>()
+  readonly #brokenLogs = new Set<string>()
 
   constructor(deps: FaultDeps) {
     this.#cluster = deps.cluster
@@ -139,6 +141,7 @@ export class Faults {
       random: this.#random,
       suspects: this.#suspects,
       corrupted: this.#corrupted,
+      brokenLogs: this.#brokenLogs,
       untilHealed: (undo) => this.#active.add(undo),
       node,
       step,
@@ -152,6 +155,8 @@ interface Act {
   readonly random: SimRandom
   readonly suspects: Set<SimNode>
   readonly corrupted: Set<SimNode>
+  /** The logs that `unreadable-ends` has damaged. A second fault could destroy the last copy. */
+  readonly brokenLogs: Set<string>
   /** Registers an undo function for effects that outlast the step's duration. */
   untilHealed(undo: Undo): void
   readonly node: SimNode
@@ -358,6 +363,24 @@ const ACTIONS: Readonly<Record<FaultName, Action>> = {
   },
   'file-loss': ({ node, random, suspects, corrupted }) => {
     return corrupt({ node, suspects, corrupted }, () => cutFile(node.host.disk, random))
+  },
+  // No operator restarts these nodes or replaces their disks.
+  'unreadable-ends': ({ cluster, random, step, brokenLogs }) => {
+    const { topics } = cluster.controller()!.running!.quorum.image
+    for (const node of cluster.nodes) {
+      if (step.draw < 0.5) cluster.kill(node)
+      else cluster.powerLoss(node)
+      node.diskLife++
+    }
+    for (const { name: topic, partitions } of topics.values()) {
+      for (const { index, replicas, isr } of partitions) {
+        const name = `${topic}-${index}`
+        if (replicas.length < 3 || isr.length < replicas.length || brokenLogs.has(name)) continue
+        const disks = replicas.map((id) => cluster.node(id).host.disk)
+        if (breakEnds(disks, name, random).length > 0) brokenLogs.add(name)
+      }
+    }
+    return () => startAll(cluster)
   },
   'store-damage': ({ node, random, step }) => {
     corruptStore(node.host.kv, `${node.metadataDirectory}/state`, random, step.draw)

@@ -63,6 +63,7 @@ export const FAULT_NAMES = [
   'stale-read',
   'bad-sector',
   'file-loss',
+  'unreadable-ends',
   'store-damage',
   'store-error',
   'clock-jump',
@@ -140,7 +141,11 @@ export const DESTRUCTIVE_FAULTS: ReadonlySet<FaultName> = new Set<FaultName>([
   'stale-read',
   'bad-sector',
   'file-loss',
+  'unreadable-ends',
 ])
+
+/** Damages every node's disk, so recovery needs all nodes and tolerates no other damage. */
+const ALL_DISKS: FaultName = 'unreadable-ends'
 
 const NEEDS_SEVERAL_NODES: ReadonlySet<FaultName> = new Set<FaultName>([
   ...DESTRUCTIVE_FAULTS,
@@ -197,7 +202,7 @@ export function makePlan(seed: number, random: SimRandom, options: PlanOptions =
     }),
     faults,
     safetyMs,
-    isCoreOnly: nodes > 2 && swarm.chance(0.3),
+    isCoreOnly: nodes > 2 && swarm.chance(0.3) && !faults.some(({ name }) => name === ALL_DISKS),
     livenessMs: options.livenessMs ?? 8000,
   }
   if (!pace.isOperated) return plan
@@ -335,11 +340,13 @@ function makeFaults(
   // Swarm testing: a few fault kinds per run find more bugs than all kinds together. If the user
   // has listed the faults, the list is already short, so each fault is more likely to be kept.
   const chance = only === undefined ? 0.25 : 0.5
-  const kinds = possible.filter(() => random.chance(chance))
+  const kinds = possible.filter((name) => name !== ALL_DISKS && random.chance(chance))
+  const isAlone = possible.includes(ALL_DISKS) && !kinds.some((one) => DESTRUCTIVE_FAULTS.has(one))
+  if (isAlone && random.split(ALL_DISKS).chance(0.75)) kinds.push(ALL_DISKS)
   if (kinds.length === 0 && possible.length > 0) kinds.push(random.pick(possible))
   while (kinds.length > pace.kindsMax) kinds.splice(random.below(kinds.length), 1)
   const meanGapMs = random.pick([300, 1000, 3000, 8000]) * pace.gapFactor
-  // Only one node's disk is ever wiped or corrupted, so the others hold an intact copy.
+  // The other destructive faults hit only one node's disk, so the others hold an intact copy.
   const victim = 1 + random.below(nodes)
   const faults: FaultStep[] = []
   let atMs = 0

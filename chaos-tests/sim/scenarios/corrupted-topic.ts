@@ -53,6 +53,8 @@ export class CorruptedTopic {
   readonly faults: string[] = []
   /** The size of each value in bytes. A leader caches only batches of at least 8 KiB. */
   valueBytes = 100
+  /** The character that the values consist of. */
+  filler = 'x'
   readonly #all: Operated
   readonly #stored = new Map<number, StoredBatch[]>()
   /** Maps each offset to the nodes whose replicas have lost the record at that offset. */
@@ -86,7 +88,7 @@ export class CorruptedTopic {
   #record(keys: number) {
     const index = this.#written++
     const key = `k${index % keys}`
-    const value = `${key}:${index}:${'x'.repeat(this.valueBytes)}`
+    const value = `${key}:${index}:${this.filler.repeat(this.valueBytes)}`
     return { key: Buffer.from(key), value: Buffer.from(value), partition: 0 }
   }
 

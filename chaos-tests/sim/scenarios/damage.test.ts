@@ -98,7 +98,7 @@ describe('chaos-tests/sim: unreadable and lost files', () => {
         const path = topic.breakBlock(1, 10)
         await all.start(1)
         const { store } = all.node(1).running!
-        assert.equal(store.doubtsOf('t', 0)[0]?.kind, 'storage-failed')
+        assert.equal(store.doubtsOf('t', 0)[0]?.kind, 'unreadable')
         all.kill(1)
         all.node(1).host.disk.restoreSectors(path)
         await all.start(1)

@@ -1,0 +1,222 @@
+/** After a crash of all nodes, unreadable blocks hide where some of the logs end. */
+
+import assert from 'node:assert/strict'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { Producer } from '../../../client/producer.ts'
+import { electLeaders } from '../../../kafka/api/43-elect-leaders.ts'
+import { replicaSymptoms } from '../../../node/health/replicas.ts'
+import { breakEnds } from '../faults/unreadable-ends.ts'
+import { CorruptedTopic } from './corrupted-topic.ts'
+import { Operated } from './operated-cluster.ts'
+
+const ALL = [1, 2, 3]
+const UNCLEAN = 1
+/** `UNREADABLE_SEEDS=100-130` runs other seeds. */
+const [FIRST = 0, LAST = 11] = process.env['UNREADABLE_SEEDS']?.split('-').map(Number) ?? []
+
+function story(
+  name: string,
+  play: (topic: CorruptedTopic, all: Operated) => Promise<void>,
+  { replicas = ALL, hasJournal = false } = {},
+): void {
+  it(name, async () => {
+    const settingsOf = () => ({
+      'log.journal.enable': `${hasJournal}`,
+      'offsets.topic.num.partitions': '2',
+      'transaction.state.log.num.partitions': '2',
+    })
+    const begin = async (all: Operated) => {
+      await all.make('t', replicas, Math.min(2, replicas.length))
+      const topic = new CorruptedTopic(all, 't')
+      topic.valueBytes = 1500
+      await topic.configure({ 'segment.ms': '100' })
+      try {
+        await play(topic, all)
+      } catch (error) {
+        if (error instanceof Error) error.message += `\n${topic.faults.join('\n')}`
+        throw error
+      }
+    }
+    await Operated.play(name, begin, { nodes: 3, settingsOf })
+  })
+}
+
+function electUnclean(all: Operated) {
+  const topicPartitions = [{ topic: 't', partitions: [0] }]
+  const request = { electionType: UNCLEAN, topicPartitions, timeoutMs: 5000 }
+  return all.withClient((client) => client.request(undefined, electLeaders, request))
+}
+
+/** Checks that the partition accepts writes, and that one replica alone then has every record. */
+async function recovers(topic: CorruptedTopic, id: number): Promise<void> {
+  await topic.write(1)
+  await topic.repaired()
+  assert.deepEqual(await topic.read(), topic.values)
+  await topic.keepOnly(id)
+  assert.deepEqual(await topic.read(), topic.values)
+}
+
+/** Checks that the partition has no leader, and that the logs on `ids` are kept and reported. */
+async function waits(topic: CorruptedTopic, all: Operated, ids: readonly number[]): Promise<void> {
+  await all.cluster.sim.runFor(30_000)
+  assert.equal(all.partition('t')!.leader, -1)
+  for (const nodeId of ids) {
+    assert.deepEqual(topic.events(nodeId, 'replica.unreadable_dropped'), [])
+    const { partitions, store } = all.node(nodeId).running!
+    const coordinators = { phase: () => undefined }
+    const [symptom] = replicaSymptoms({ nodeId, partitions, store, coordinators })
+    assert.match(symptom!.explain().evidence, /cannot be read from offset \d+/)
+    assert.match(symptom!.explain().action, /elect --unclean t:0/)
+  }
+}
+
+describe('chaos-tests/sim: unreadable log ends', () => {
+  for (const id of ALL) {
+    story(`node ${id} cannot read its end, and the others have holes`, async (topic, all) => {
+      await topic.write(40)
+      await topic.stop(ALL, 'kill')
+      for (const one of ALL) topic.breakBlock(one, one === id ? 39 : 20 + 4 * one)
+      await all.start(...ALL)
+      await recovers(topic, id)
+      assert.equal(topic.events(id, 'replica.unreadable_dropped').length, 1)
+    })
+  }
+
+  story('only the replica whose first block is unreadable has the end', async (topic, all) => {
+    await topic.write(10)
+    await topic.stop(ALL, 'kill')
+    for (const id of ALL) topic.breakBlock(id, id === 2 ? 0 : 9)
+    await all.start(...ALL)
+    await recovers(topic, 2)
+  })
+
+  story('records full of zeros do not make a bad block a torn write', async (topic, all) => {
+    topic.filler = '\0'
+    await topic.write(20)
+    await topic.stop(ALL, 'kill')
+    for (const id of ALL) topic.breakBlock(id, 4 * id)
+    await all.start(...ALL)
+    await recovers(topic, 1)
+  })
+
+  story('each replica cannot read the end of another closed segment', async (topic, all) => {
+    await topic.write(40, 10)
+    await topic.stop(ALL, 'kill')
+    for (const id of ALL) topic.breakBlock(id, 10 * id - 1)
+    await all.start(...ALL)
+    await recovers(topic, 1)
+  })
+
+  story(
+    'one of two replicas that are both required drops its end',
+    async (topic, all) => {
+      await topic.write(10)
+      await topic.stop(ALL, 'kill')
+      topic.breakBlock(1, 9)
+      await all.start(...ALL)
+      await recovers(topic, 1)
+    },
+    { replicas: [1, 2] },
+  )
+
+  for (const other of ['has holes there', 'was truncated before it']) {
+    story(`an end is kept while the only open log ${other}`, async (topic, all) => {
+      await topic.write(20)
+      await topic.stop(ALL, 'kill')
+      const path = topic.breakBlock(1, 19)
+      topic.breakBlock(2, 19)
+      if (other === 'has holes there') topic.flip(3, 18)
+      else topic.zeroSector(3, 19)
+      await all.start(...ALL)
+      if (other === 'has holes there') await all.cluster.sim.runFor(30_000)
+      else await waits(topic, all, [1, 2])
+      for (const id of [1, 2]) assert.deepEqual(topic.events(id, 'replica.unreadable_dropped'), [])
+      all.kill(1)
+      all.node(1).host.disk.restoreSectors(path)
+      await all.start(1)
+      await recovers(topic, 2)
+    })
+  }
+
+  for (const replicas of [[1], ALL]) {
+    const play = async (topic: CorruptedTopic, all: Operated) => {
+      await topic.write(20)
+      await topic.stop(ALL, 'kill')
+      for (const id of replicas) topic.breakBlock(id, 19)
+      // The replica that is elected has fewer readable records than the others.
+      topic.breakBlock(1, 17)
+      await all.start(...ALL)
+      await waits(topic, all, replicas)
+      await electUnclean(all)
+      topic.values.length = replicas.length === 1 ? 15 : 18
+      await recovers(topic, 1)
+    }
+    story(`an operator gives up an end that none of ${replicas.length} can read`, play, {
+      replicas,
+    })
+  }
+
+  for (const offset of [11, 15]) {
+    story(`a follower quarantines unreadable offset ${offset}`, async (topic, all) => {
+      await topic.configure({ 'min.insync.replicas': '1' })
+      await topic.write(11)
+      await topic.stop([3], 'clean')
+      await topic.write(9)
+      await topic.stop([1, 2], 'kill-late')
+      topic.breakBlock(1, offset)
+      // Node 2 is needed for the quorum, but its log must not open.
+      const isSegment = (path: string) => /\/t-0\/\d+\.log$/.test(path)
+      all.node(2).host.disk.fault = (_, path) => (isSegment(path) ? 'EACCES' : undefined)
+      await all.start(2, 3)
+      await all.until('it has no leader', () => all.partition('t')!.leader === -1)
+      await electUnclean(all)
+      topic.values.length = 11
+      await topic.write(1)
+      await all.start(1)
+      await all.cluster.sim.runFor(60_000)
+      await all.until('it is in sync', () => all.partition('t')!.isr.includes(1))
+      assert.ok(all.logs(1).includes('t-0-stray'))
+      await topic.keepOnly(1)
+      assert.deepEqual(await topic.read(), topic.values)
+    })
+  }
+
+  for (let seed = FIRST; seed <= LAST; seed++) {
+    const random = new SimRandom(`unreadable/${seed}`)
+    const play = async (topic: CorruptedTopic, all: Operated) => {
+      topic.valueBytes = random.pick([200, 1500, 9000])
+      topic.filler = random.pick(['x', '\0'])
+      for (let round = random.between(1, 3); round > 0; round--) {
+        await topic.write(random.between(3, 25), random.pick([5, 100]))
+        if (round === 1 || random.chance(0.3)) continue
+        const { leader } = all.partition('t')!
+        await topic.stop([leader], 'clean')
+        await all.start(leader)
+        await all.until('all are in sync', () => all.partition('t')!.isr.length === 3)
+      }
+      // These writes are in flight during the crash, so the logs may have different ends.
+      const producer = new Producer(all.connect('late'))
+      const record = { partition: 0, value: Buffer.alloc(topic.valueBytes, 'late') }
+      await all.ask(producer.send('t', [record]))
+      for (let i = random.below(4); i > 0; i--) {
+        producer.send('t', [record]).catch(() => {})
+        await all.cluster.sim.runFor(random.below(3))
+      }
+      all.cluster.sim.host('late').kill()
+      await topic.stop(ALL, 'kill')
+      const disks = ALL.map((id) => all.node(id).host.disk)
+      if (random.chance(0.5)) for (const disk of disks) disk.powerLoss()
+      topic.faults.push(...breakEnds(disks, 't-0', random))
+      await all.start(...ALL)
+      await topic.write(1)
+      await topic.repaired()
+      await topic.keepOnly(random.pick(ALL))
+      const values = await topic.read()
+      assert.deepEqual(
+        values.filter((one) => !one.startsWith('late')),
+        topic.values,
+      )
+    }
+    story(`random blocks of all replicas, seed ${seed}`, play, { hasJournal: seed % 3 === 0 })
+  }
+})

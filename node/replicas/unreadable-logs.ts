@@ -1,0 +1,215 @@
+/**
+ * The remedy `await-copy`, for a log that cannot be opened without dropping bytes that it cannot
+ * read. Such a log has no known end offset, so it neither leads nor takes part in a comparison.
+ *
+ * 1. The node checks that other replicas can read every committed record that those bytes may hold.
+ * 2. It tells the controller to stop relying on this replica, so that another one can be elected.
+ * 3. It opens the log without the bytes. The readable records are then available to the others.
+ *
+ * Invariant: the bytes are dropped only after steps 1 and 2, or after an operator has forced the
+ * election of this replica.
+ */
+
+import { Backoff } from '../../base/backoff.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import { forEachConcurrently } from '../../base/concurrency.ts'
+import type { Logger } from '../../base/logger.ts'
+import type { UnreadablePart } from '../../log/files/unreadable.ts'
+import type { LogStore } from '../../log/store/store.ts'
+import {
+  isActive,
+  type MetadataImage,
+  type PartitionImage,
+  topicById,
+} from '../../metadata/image/image.ts'
+import { LOST_DIRECTORY } from '../../metadata/partitions/cluster-rules.ts'
+import { isCounted } from '../../metadata/partitions/partition-change.ts'
+import type { PartitionDeps } from '../../replication/partition.ts'
+import { type LogEnd, type LogEndQuery, NEWEST_EPOCH } from './log-ends.ts'
+import type { ReplicaFailures } from './replica-failures.ts'
+
+const CHECK_MS = 250
+const CHECKS_IN_FLIGHT_MAX = 32
+/** The backoff after the log has failed to open again. */
+const REOPEN_MS = 1000
+const REOPEN_MAX_MS = 60_000
+
+export interface UnreadableLogsDeps {
+  readonly nodeId: number
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly store: Pick<LogStore, 'doubtsOf' | 'openWithout'>
+  readonly failures: Pick<ReplicaFailures, 'report'>
+  readonly readRange: PartitionDeps['readRange']
+  image(): MetadataImage
+  /** This process's broker epoch, or -1 while it is not registered. */
+  brokerEpoch(): number
+  askLogEnds(
+    nodeId: number,
+    questions: readonly LogEndQuery[],
+  ): Promise<readonly LogEnd[] | undefined>
+}
+
+interface Waiting {
+  readonly topic: string
+  readonly topicId: string
+  readonly index: number
+  readonly backoff: Backoff
+  dueMs: number
+  /** The broker epoch in which the metadata has shown this replica as offline. */
+  offlineEpoch: number | undefined
+}
+
+/** A replica that should have every committed record. */
+interface Witness {
+  readonly nodeId: number
+  /** False if recovery has truncated its log, which may have removed committed records. */
+  readonly isEndCertain: boolean
+}
+
+export class UnreadableLogs {
+  readonly #deps: UnreadableLogsDeps
+  readonly #waiting = new Map<string, Waiting>()
+  #timer: Timer | undefined
+  #isClosed = false
+
+  constructor(deps: UnreadableLogsDeps) {
+    this.#deps = deps
+  }
+
+  /**
+   * Called for a log that has failed to open, whenever its partition changes. Returns true if an
+   * operator has elected the replica, whose failure must then not be reported again.
+   */
+  onFailed(topic: string, topicId: string, index: number): boolean {
+    const key = `${topicId}/${index}`
+    const backoff = new Backoff(REOPEN_MS, REOPEN_MAX_MS)
+    const fresh = { topic, topicId, index, backoff, dueMs: 0, offlineEpoch: undefined }
+    const log = this.#waiting.get(key) ?? fresh
+    if (this.#partOf(log) === undefined) return false
+    this.#waiting.set(key, log)
+    this.#schedule()
+    return this.#isForced(log)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  #schedule(): void {
+    if (this.#isClosed || this.#waiting.size === 0) return
+    this.#timer ??= this.#deps.clock.after(CHECK_MS, async () => {
+      await forEachConcurrently([...this.#waiting], CHECKS_IN_FLIGHT_MAX, async ([key, log]) => {
+        const part = this.#partOf(log)
+        if (part === undefined) this.#waiting.delete(key)
+        else await this.#check(log, part)
+      })
+      this.#timer = undefined
+      this.#schedule()
+    })
+  }
+
+  /** Returns undefined if the replica is no longer assigned to this node. */
+  #imageOf({ topicId, index }: Waiting): PartitionImage | undefined {
+    const image = topicById(this.#deps.image(), topicId)?.partitions[index]
+    return !this.#isClosed && image?.replicas.includes(this.#deps.nodeId) ? image : undefined
+  }
+
+  #partOf(log: Waiting): UnreadablePart | undefined {
+    if (this.#imageOf(log) === undefined) return undefined
+    return this.#deps.store.doubtsOf(log.topic, log.index).find((one) => one.kind === 'unreadable')
+  }
+
+  /** Only an operator can elect a replica that has been offline since its broker registered. */
+  #isForced(log: Waiting): boolean {
+    const { nodeId } = this.#deps
+    const image = this.#imageOf(log)
+    const brokerEpoch = this.#deps.brokerEpoch()
+    if (image === undefined || brokerEpoch < 0) return false
+    const isOffline = image.directories[image.replicas.indexOf(nodeId)] === LOST_DIRECTORY
+    if (isOffline) log.offlineEpoch = brokerEpoch
+    return !isOffline && image.leader === nodeId && log.offlineEpoch === brokerEpoch
+  }
+
+  async #check(log: Waiting, part: UnreadablePart): Promise<void> {
+    const { clock, logger, store } = this.#deps
+    if (this.#deps.brokerEpoch() < 0 || clock.monotonicMs() < log.dueMs) return
+    const isForced = this.#isForced(log)
+    if (!isForced && !((await this.#isCovered(log, part)) && (await this.#stepAside(log)))) return
+    const { topic, index: partition } = log
+    const { fromOffset, bytes } = part
+    if (!(await store.openWithout(topic, partition, fromOffset))) {
+      log.dueMs = clock.monotonicMs() + log.backoff.next()
+      // The forced election has failed, and the replica has to go offline again.
+      if (isForced) await this.#report(log, 'storage')
+    } else if (bytes > 0 && this.#imageOf(log) !== undefined) {
+      const message = isForced
+        ? 'Dropped the unreadable end of a log after an unclean election'
+        : 'Dropped the unreadable end of a log, because other replicas have its records'
+      const fields = { event: 'replica.unreadable_dropped', topic, partition, fromOffset, bytes }
+      logger.warn(message, fields)
+    }
+  }
+
+  /** Returns true once the controller no longer relies on this replica. */
+  async #stepAside(log: Waiting): Promise<boolean> {
+    const isAside = () => {
+      const image = this.#imageOf(log)
+      return image !== undefined && !isCounted(image, this.#deps.nodeId)
+    }
+    if (!isAside()) await this.#report(log, 'dropping')
+    return isAside()
+  }
+
+  async #report(log: Waiting, reason: 'storage' | 'dropping'): Promise<void> {
+    const leaderEpoch = this.#imageOf(log)?.leaderEpoch
+    if (leaderEpoch === undefined) return
+    const { topicId, index: partitionIndex } = log
+    await this.#deps.failures.report({ topicId, partitionIndex, leaderEpoch, reason })
+  }
+
+  /**
+   * Reads the witnesses' copies from the first unreadable offset on. They cover the unreadable part
+   * if they are at least as large, or if they are intact up to the end of the committed records.
+   * That end is proven by one log that was not truncated, or else by two that were, because a
+   * record is lost only if both truncations have removed it.
+   */
+  async #isCovered(log: Waiting, part: UnreadablePart): Promise<boolean> {
+    const witnesses = await this.#witnesses(log)
+    const range = { topicId: log.topicId, partition: log.index, isVerifyOnly: false }
+    const toOffset = Number.MAX_SAFE_INTEGER
+    let { fromOffset } = part
+    for (let bytes = 0; bytes === 0 || bytes < part.bytes; ) {
+      const before = fromOffset
+      const ended: Witness[] = []
+      for (const witness of witnesses) {
+        if (this.#isClosed) return false
+        const copy = await this.#deps.readRange(witness.nodeId, { ...range, fromOffset, toOffset })
+        if (copy.state === 'ABSENT') ended.push(witness)
+        if (copy.state !== 'INTACT' && copy.state !== 'DELETED') continue
+        bytes += copy.records.length
+        fromOffset = copy.nextOffset
+        break
+      }
+      if (fromOffset <= before) return ended.length > 1 || ended[0]?.isEndCertain === true
+    }
+    return true
+  }
+
+  async #witnesses(log: Waiting): Promise<Witness[]> {
+    const question = { topicId: log.topicId, partition: log.index, epoch: NEWEST_EPOCH }
+    const witnesses: Witness[] = []
+    for (const nodeId of this.#imageOf(log)?.replicas ?? []) {
+      if (nodeId === this.#deps.nodeId || !isActive(this.#deps.image(), nodeId)) continue
+      const [end] = (await this.#deps.askLogEnds(nodeId, [question])) ?? []
+      // A leader's log is the partition's history, unless the leader has been replaced.
+      const isCurrent = end?.leaderEpoch === this.#imageOf(log)?.leaderEpoch
+      if (end?.state === 'LEADING' && isCurrent) witnesses.push({ nodeId, isEndCertain: true })
+      else if (end?.state === 'STORED' && end.isEligible && isCurrent) {
+        witnesses.push({ nodeId, isEndCertain: !end.isEndUncertain })
+      }
+    }
+    return witnesses
+  }
+}
