@@ -11,13 +11,13 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
-import { prepareServer } from '../../chaos-tests/cluster/processes.ts'
+import { prepareServer, type ServerOptions } from '../../chaos-tests/cluster/processes.ts'
 import { createTopics } from '../../chaos-tests/cluster/wire.ts'
 import { Cluster } from '../../client/cluster.ts'
 import { Consumer } from '../../client/consumer.ts'
 import { Producer } from '../../client/producer.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
-import { peakResidentBytes } from '../harness/measure.ts'
+import { cpuSeconds, peakResidentBytes } from '../harness/measure.ts'
 
 const PROGRAM = fileURLToPath(new URL('streams-program.js', import.meta.url))
 const PARTITIONS = 4
@@ -28,46 +28,65 @@ export async function streamsStateBenchmark(
   { target }: BenchmarkContext,
   keys: number,
 ): Promise<Results> {
-  const server = await prepareServer(target.options)
+  await using setup = await prepare(target.options, PROGRAM)
+  const { client, start } = setup
+  let program = start()
+  const beganMs = performance.now()
+  await client.fill(keys)
+  const filledMs = performance.now() - beganMs
+  const filledBytes = memoryOf(program)
+  program.kill('SIGKILL')
+  await once(program, 'exit')
+  program = start()
+  const assigned = waitForAssignment(program)
+  const replied = client.queryAll()
+  await assigned
+  const noticedMs = performance.now()
+  await replied
+  return {
+    'keys/s': keys / (filledMs / 1000),
+    'first result s': (performance.now() - noticedMs) / 1000,
+    'peak MB': peakResidentBytes(program.pid!) / 1e6,
+    'filled MB': filledBytes / 1e6,
+  }
+}
+
+/** Returns the CPU time that a build of `streams-program.ts` needs to start and fill its state. */
+export async function fillCpuSeconds(path: string, keys: number): Promise<number> {
+  await using setup = await prepare({ peer: 'odradek' }, path)
+  const program = setup.start()
+  await setup.client.fill(keys)
+  return cpuSeconds(program.pid!)
+}
+
+/** Starts a server with the topics. Disposing of the result also ends the programs. */
+async function prepare(options: ServerOptions, path: string) {
+  const server = await prepareServer(options)
   const state = join(server.directory, 'state')
-  let client: StateClient | undefined
-  let program: ChildProcess | undefined
+  const client = new StateClient(server.bootstrap)
+  const programs: ChildProcess[] = []
+  const start = (): ChildProcess => {
+    const program = spawn(process.execPath, [path, server.bootstrap, state], {
+      stdio: ['ignore', 'ignore', 'pipe'],
+    })
+    programs.push(program)
+    return program
+  }
+  const dispose = async () => {
+    for (const program of programs) program.kill('SIGKILL')
+    await client.close()
+    await server.remove()
+    rmSync(state, { recursive: true, force: true })
+  }
   try {
     await server.start()
     const topics = ['visits', 'answers'].map((name) => ({ name, partitions: PARTITIONS }))
     await createTopics(server.ports.kafka, topics)
-    client = new StateClient(server.bootstrap)
-    program = start(server.bootstrap, state)
-    const beganMs = performance.now()
-    for (let from = 0; from < keys; from += RECORDS_PER_SEND) await client.visit(from)
-    // Wait for a reply from each partition, which shows that all earlier records were processed.
-    await client.queryAll()
-    const filledMs = performance.now() - beganMs
-    const filledBytes = memoryOf(program)
-    program.kill('SIGKILL')
-    await once(program, 'exit')
-    program = start(server.bootstrap, state)
-    const assigned = waitForAssignment(program)
-    const replied = client.queryAll()
-    await assigned
-    const noticedMs = performance.now()
-    await replied
-    return {
-      'keys/s': keys / (filledMs / 1000),
-      'first result s': (performance.now() - noticedMs) / 1000,
-      'peak MB': peakResidentBytes(program.pid!) / 1e6,
-      'filled MB': filledBytes / 1e6,
-    }
-  } finally {
-    program?.kill('SIGKILL')
-    await client?.close()
-    await server.remove()
-    rmSync(state, { recursive: true, force: true })
+  } catch (error) {
+    await dispose()
+    throw error
   }
-}
-
-function start(brokers: string, state: string): ChildProcess {
-  return spawn(process.execPath, [PROGRAM, brokers, state], { stdio: ['ignore', 'ignore', 'pipe'] })
+  return { client, start, [Symbol.asyncDispose]: dispose }
 }
 
 /** Resolves when the application logs its partition assignment. */
@@ -96,8 +115,15 @@ class StateClient {
     this.#producer = new Producer(this.#cluster)
   }
 
+  /** Sends one record for each key, and waits until all are processed. */
+  async fill(keys: number): Promise<void> {
+    for (let from = 0; from < keys; from += RECORDS_PER_SEND) await this.#visit(from)
+    // A reply from each partition shows that all earlier records were processed.
+    await this.queryAll()
+  }
+
   /** Sends one record for each of the next keys. */
-  async visit(from: number): Promise<void> {
+  async #visit(from: number): Promise<void> {
     const records = Array.from({ length: RECORDS_PER_SEND }, (_, at) => {
       return { key: Buffer.from(`visitor-${from + at}`), value: Buffer.from('') }
     })
