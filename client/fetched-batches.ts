@@ -25,7 +25,7 @@ import {
 import { RecordCursor } from '../wire/batch/record-cursor.ts'
 import { decodeBatches, type LogRecord, recordBytes, verifyBatch } from '../wire/batch/records.ts'
 import { AbortedBatches, type AbortedTransaction } from './aborted-batches.ts'
-import { sizeOf } from './producer.ts'
+import { sizeOf } from './producer-record.ts'
 
 export interface ConsumedRecord extends LogRecord {
   readonly topic: string

@@ -1,6 +1,6 @@
 /**
- * An encoded record for the producer. The published types of streams refer to it, and through
- * `producer.ts` they would include those of the whole protocol.
+ * An encoded record for the producer. The stream operators and their published types refer to it,
+ * and through `producer.ts` they would include the whole protocol.
  */
 
 export interface ProducerRecord {
@@ -10,4 +10,12 @@ export interface ProducerRecord {
   /** If omitted, the partition is chosen by key, or round-robin for records without a key. */
   readonly partition?: number | undefined
   readonly timestampMs?: number
+}
+
+/** Returns the total length of a record's key, value and headers. */
+export function sizeOf({ key, value, headers }: ProducerRecord): number {
+  let sizeBytes = (key?.length ?? 0) + (value?.length ?? 0)
+  if (headers === undefined) return sizeBytes
+  for (const header of headers) sizeBytes += header.key.length + (header.value?.length ?? 0)
+  return sizeBytes
 }

@@ -15,11 +15,11 @@ import { BatchWriter, type BatchWriterOptions, type OutgoingBatch } from './batc
 import type { Cluster } from './cluster.ts'
 import { ClientError, hasCode, KafkaError } from './errors.ts'
 import { partitionForKey } from './partitioner.ts'
-import type { ProducerRecord } from './producer-record.ts'
+import { type ProducerRecord, sizeOf } from './producer-record.ts'
 import { isOfRecord, isTransient, persist } from './retry.ts'
 import type { TopicView } from './topic-table.ts'
 
-export type { ProducerRecord }
+export { type ProducerRecord, sizeOf }
 
 export interface ProducerOptions extends BatchWriterOptions {
   /** How long a send may be retried, measured from the call. */
@@ -437,12 +437,4 @@ function sliceOf({ records, calls, indexes }: Batch, start: number, end: number)
     indexes: indexes.slice(start, end),
     sizeBytes: 0,
   }
-}
-
-/** Returns the total length of a record's key, value and headers. */
-export function sizeOf({ key, value, headers }: ProducerRecord): number {
-  let sizeBytes = (key?.length ?? 0) + (value?.length ?? 0)
-  if (headers === undefined) return sizeBytes
-  for (const header of headers) sizeBytes += header.key.length + (header.value?.length ?? 0)
-  return sizeBytes
 }

@@ -61,7 +61,8 @@ export interface Position extends TopicPartition, Notes {
 /** Whether two positions of a partition have the same records behind them. */
 export function isSamePosition(a: Position, b: Position): boolean {
   if (a.offset !== b.offset || a.processed?.toOffset !== b.processed?.toOffset) return false
-  const [one, other] = [a.processed?.last, b.processed?.last]
+  const one = a.processed?.last
+  const other = b.processed?.last
   return one?.offset === other?.offset && one?.ms === other?.ms && one?.tie === other?.tie
 }
 

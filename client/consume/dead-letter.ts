@@ -1,7 +1,7 @@
 /** The dead letters of consumers and stream processing applications. */
 import { isError, messageOf } from '../../base/errors.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
-import { type ProducerRecord, sizeOf } from '../producer.ts'
+import { type ProducerRecord, sizeOf } from '../producer-record.ts'
 
 export interface FailedRecord {
   /** The handler, the operator or the consumer group that failed. */

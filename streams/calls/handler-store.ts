@@ -14,6 +14,8 @@ interface Version {
   readonly timestampMs: number
 }
 
+const NONE: ReadonlyMap<string, Version> = new Map()
+
 function bytesOfVersion(id: string, version: Version | undefined): number {
   return version === undefined ? 0 : CHANGE_BYTES + id.length + (version.kept?.value.length ?? 0)
 }
@@ -24,7 +26,7 @@ export class HandlerStore implements Keeper {
   /** The latest uncommitted version of each key. */
   readonly #latest = new Map<string, Version>()
   #finished = new Map<string, Version>()
-  #taken: ReadonlyMap<string, Version> = new Map()
+  #taken: ReadonlyMap<string, Version> = NONE
   #serial = 0
 
   constructor(committed: CommittedStore) {
@@ -52,15 +54,17 @@ export class HandlerStore implements Keeper {
     this.#taken = this.#finished
     this.#finished = new Map()
     this.uncommittedBytes = 0
-    return Array.from(this.#taken, ([storeKey, { kept, timestampMs }]) => {
-      return { key: undefined, value: undefined, timestampMs, storeKey, kept }
-    })
+    const changes: Change[] = []
+    for (const [storeKey, { kept, timestampMs }] of this.#taken) {
+      changes.push({ key: undefined, value: undefined, timestampMs, storeKey, kept })
+    }
+    return changes
   }
 
   onCommitted(): void {
     for (const [id, version] of this.#taken) {
       if (this.#latest.get(id) === version) this.#latest.delete(id)
     }
-    this.#taken = new Map()
+    this.#taken = NONE
   }
 }

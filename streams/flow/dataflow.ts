@@ -78,7 +78,9 @@ export class Dataflow {
 
   /** Returns the input topics that an operator writes to. */
   writtenBy(node: Node): string[] {
-    return [...this.writers].flatMap(([topic, nodes]) => (nodes.includes(node) ? [topic] : []))
+    const topics: string[] = []
+    for (const [topic, nodes] of this.writers) if (nodes.includes(node)) topics.push(topic)
+    return topics
   }
 
   /** Returns the operators whose records reach a node directly. */

@@ -7,11 +7,7 @@
  * written, its uncommitted work is discarded and done again once that schema has been loaded.
  */
 import { UserError } from '../../base/errors.ts'
-import {
-  BatchReader,
-  type ConsumedRecord,
-  type FetchedBatches,
-} from '../../client/fetched-batches.ts'
+import type { BatchReader, ConsumedRecord } from '../../client/fetched-batches.ts'
 import type { Log } from '../../client/observe/log.ts'
 import { type Codec, NotReadyError, whenReady } from '../../client/topics/codec.ts'
 import type { RecordHeader } from '../../wire/batch/records.ts'
@@ -71,8 +67,7 @@ export class SchemaWaiter {
   }
 
   /** Loads the schemas of fetched records. */
-  async prepare(batches: FetchedBatches, { key, value }: Codecs): Promise<void> {
-    const reader = new BatchReader(batches)
+  async prepare(reader: BatchReader, { key, value }: Codecs): Promise<void> {
     let hasRecord = reader.next()
     const prepare = (codec: Codec<unknown> | undefined, at: number, length: number) => {
       if (length !== -1)

@@ -95,7 +95,7 @@ export interface Change {
   readonly storeKey: string
   readonly kept: StoredValue | null
   /** The entry's value while the other changes of the commit are only partly written. */
-  readonly interim?: StoredValue
+  readonly interim?: () => StoredValue
 }
 
 export class StoreCache {

@@ -10,20 +10,18 @@ import { type Change, decoded } from '../stores/store-cache.ts'
 import type { Drops } from '../tasks/drops.ts'
 
 export class GlobalTables {
+  readonly topics: readonly string[]
   readonly #rows: ReadonlyMap<Store, MemoryStore>
   readonly #queries: Queries
   readonly #drops: Drops
   readonly #waiter: SchemaWaiter
 
   constructor(stores: readonly Store[], queries: Queries, drops: Drops, waiter: SchemaWaiter) {
+    this.topics = [...new Set(stores.map(({ changelog }) => changelog))]
     this.#waiter = waiter
     this.#rows = new Map(stores.map((store) => [store, new MemoryStore()]))
     this.#queries = queries
     this.#drops = drops
-  }
-
-  get topics(): string[] {
-    return [...new Set([...this.#rows.keys()].map(({ changelog }) => changelog))]
   }
 
   /** Returns undefined if the store is not a global table. */

@@ -305,12 +305,11 @@ export class Input {
       buffer === undefined
         ? this.#feed!.ownMs
         : this.plan.eventMsAt(Math.min(this.timeMs, buffer.held.ms))
+    const position = { topic, partition, offset, timeMs, reachedMs }
+    // This runs for every record of a handler, and even an empty spread is slow.
+    if (this.#delayMs === -1 && processed === undefined) return position
     return {
-      topic,
-      partition,
-      offset,
-      timeMs,
-      reachedMs,
+      ...position,
       ...(this.#delayMs !== -1 && { delayMs: this.#delayMs }),
       ...(processed !== undefined && { processed }),
     }

@@ -6,7 +6,7 @@
  * records before some offset of each input.
  */
 
-import { sizeOf } from '../../../client/producer.ts'
+import { sizeOf } from '../../../client/producer-record.ts'
 import type { RecordHeader } from '../../../wire/batch/records.ts'
 import type { Output, Position } from '../../partition.ts'
 import type { Input } from './input.ts'

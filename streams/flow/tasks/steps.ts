@@ -7,8 +7,7 @@
  */
 import { UserError } from '../../../base/errors.ts'
 import type { Log } from '../../../client/observe/log.ts'
-import { sizeOf } from '../../../client/producer.ts'
-import type { ProducerRecord } from '../../../client/producer-record.ts'
+import { type ProducerRecord, sizeOf } from '../../../client/producer-record.ts'
 import type { RecordHeader } from '../../../wire/batch/records.ts'
 import type { CallContext, Ticket } from '../../calls/call.ts'
 import type { Calls, Owner } from '../../calls/calls.ts'

@@ -5,7 +5,7 @@
 
 import type { Clock, Timer } from '../../../base/clock.ts'
 import { messageOf } from '../../../base/errors.ts'
-import type { FetchedBatches } from '../../../client/fetched-batches.ts'
+import { BatchReader, type FetchedBatches } from '../../../client/fetched-batches.ts'
 import type { Log } from '../../../client/observe/log.ts'
 import type { Observer } from '../../../client/observe/observed.ts'
 import type { NotReadyError } from '../../../client/topics/codec.ts'
@@ -133,6 +133,9 @@ export class Tasks {
   #wantedMs: WallMs = -1
   readonly #slots = new Map<string, Slot>()
   readonly #inputs = new PartitionMap<Input>()
+  /** The inputs and the tasks of all slots. A change replaces these lists. */
+  #partitions: readonly Input[] = []
+  #tasks: readonly Task[] = []
   #ticker: Timer | undefined
   #openedCount = 0
   /** The position among the tasks at which the next turn begins. */
@@ -288,7 +291,7 @@ export class Tasks {
   }
 
   get partitions(): readonly Input[] {
-    return [...this.#slots.values()].flatMap(({ inputs }) => inputs)
+    return this.#partitions
   }
 
   get slow(): readonly SlowFunction[] {
@@ -309,10 +312,13 @@ export class Tasks {
 
   /** The number of ticks after which every partition without records has followed the others. */
   get hopsOfTime(): number {
-    const timed = this.#plans.flatMap(({ inputs }) =>
-      [...inputs.values()].filter((one) => one.isTimed),
-    )
-    return timed.length === 0 ? 0 : 1 + timed.filter(({ isSorted }) => isSorted).length
+    let hops = 0
+    for (const { inputs } of this.#plans) {
+      for (const { isTimed, isSorted } of inputs.values()) {
+        if (isTimed) hops = Math.max(hops, 1) + Number(isSorted)
+      }
+    }
+    return hops
   }
 
   partition({ topic, partition }: TopicPartition): Input | undefined {
@@ -329,9 +335,17 @@ export class Tasks {
     slot.inputs.push(input)
     for (const [name, store] of loaded) slot.loaded.set(name, store)
     const topics = topicsOf(part)
-    if (slot.inputs.length < topics.length) return
     slot.inputs.sort((a, b) => topics.indexOf(a.topic) - topics.indexOf(b.topic))
+    this.#onSlotsChanged()
+    if (slot.inputs.length < topics.length) return
     slot.task = new Task(slot.plan, slot, this.#openedCount++, this.#taskDeps)
+    this.#onSlotsChanged()
+  }
+
+  #onSlotsChanged(): void {
+    const slots = [...this.#slots.values()]
+    this.#partitions = slots.flatMap(({ inputs }) => inputs)
+    this.#tasks = slots.flatMap(({ task }) => task ?? [])
   }
 
   /** Drops the whole task that a partition belongs to, since its inputs are processed together. */
@@ -342,6 +356,7 @@ export class Tasks {
       input.buffer?.clear()
     }
     this.#slots.delete(key)
+    this.#onSlotsChanged()
     if (slot.task !== undefined) slot.task.isDropped = true
     this.#calls.abortDropped()
     for (const { committed } of slot.loaded.values()) void committed.close()
@@ -448,7 +463,7 @@ export class Tasks {
   prepare(fetched: readonly FetchedBatches[]): Promise<unknown> | undefined {
     const loading = fetched.flatMap((batches) => {
       const framed = this.partition(batches)?.framed ?? []
-      return framed.map((topic) => this.waiter.prepare(batches, topic))
+      return framed.map((topic) => this.waiter.prepare(new BatchReader(batches), topic))
     })
     return loading.length === 0 ? undefined : Promise.all(loading)
   }
@@ -528,8 +543,8 @@ export class Tasks {
       if (input.plan.isFollowed) input.lookAhead()
       this.#onTime(input.topic, higher({ ms: input.highestMs }, input.ahead ?? NO_TIME))
     }
-    for (const { task } of this.#slots.values()) {
-      if (task?.state === 'running') this.#guarded(task, () => task.tick())
+    for (const task of this.#tasks) {
+      if (task.state === 'running') this.#guarded(task, () => task.tick())
     }
     this.wake()
     this.#deps.onFinished(false)
@@ -570,7 +585,7 @@ export class Tasks {
     if (this.#isPaused || this.#mustReset) return true
     const untilMs = this.#deps.clock.monotonicMs() + TURN_MS
     const before = this.progressCount
-    const tasks = [...this.#slots.values()].flatMap(({ task }) => task ?? [])
+    const tasks = this.#tasks
     let sizeBytes = 0
     for (const task of tasks) if (task.state !== 'broken') sizeBytes += task.uncommittedBytes
     let isDone = true

@@ -12,7 +12,7 @@ import { isSamePosition, type Notes, type Output, type Position } from '../../pa
 import { BadTime, failedRecord } from '../../record-error.ts'
 import type { Activity } from '../../watchdog/activity.ts'
 import { checkCoPartitioning } from '../co-partitioning.ts'
-import type { Backfill, Forward, LoadedStore, Node } from '../graph.ts'
+import type { Backfill, Forward, Keeper, LoadedStore, Node } from '../graph.ts'
 import { notReadyIn } from '../schema-codecs.ts'
 import { changelogKey, uint32Text } from '../stores/layout.ts'
 import { lostPartOf } from '../stores/lossy-state.ts'
@@ -87,6 +87,7 @@ export class Task implements StepsOwner, Worker {
   readonly #steps: Steps
   readonly #time: TaskTime
   readonly #operators: Operators
+  readonly #keepers: readonly Keeper[]
   /** For each input, the step of each of its source nodes. */
   readonly #entrances: ReadonlyMap<Input, readonly (readonly [Node, () => void])[]>
   readonly #aheadMax: number
@@ -130,6 +131,7 @@ export class Task implements StepsOwner, Worker {
         return [input, entrances]
       }),
     )
+    this.#keepers = [...this.#operators.keepers.values()]
     for (const node of plan.part.stores) {
       const { seed, backfill, samples = [] } = loaded.get(node.store!.name)!
       const input = inputs.find(({ topic }) => topic === node.store!.changelog) ?? inputs[0]!
@@ -149,8 +151,7 @@ export class Task implements StepsOwner, Worker {
   get uncommittedBytes(): number {
     const weight = this.plan.part.stores.length === 0 ? 0 : STATE_BYTES_PER_INPUT_BYTE
     let stateBytes = 0
-    for (const keeper of this.#operators.keepers.values())
-      stateBytes += keeper.uncommittedBytes ?? 0
+    for (const keeper of this.#keepers) stateBytes += keeper.uncommittedBytes ?? 0
     return this.#steps.results.releasedBytes + Math.max(stateBytes, this.#inputBytes * weight)
   }
 
@@ -379,27 +380,29 @@ export class Task implements StepsOwner, Worker {
     const { reports, notes } = this.#time.takeReports()
     for (const input of this.inputs) {
       const position = this.#positionOf(input)
-      const table = input.nodes[0]!.store
-      const isLogged = table !== undefined && this.#deps.backupOf(table) !== undefined
-      const { reports: _, ...common } = notes
-      input.committed = {
-        ...position,
-        ...(input === this.inputs[0] ? notes : common),
-        ...this.#sampleNotesOf(input),
-        ...(isLogged && { loggedAs: table.name }),
-        ...(input.ahead !== undefined && { ahead: input.ahead }),
-      }
+      const own = this.#notesOf(input, notes)
+      input.committed = own === undefined ? position : { ...position, ...own }
       input.doneCount = input.nextOffset - position.offset
     }
     return { outputs: this.#steps.results.take(), stores, reports }
   }
 
-  #sampleNotesOf(input: Input): Notes {
-    const own = [...this.#samples.values()].flatMap((one) =>
-      one.input === input ? one.samples : [],
-    )
-    if (own.length === 0) return {}
-    return { samples: Object.fromEntries(own.map(({ probe, note }) => [probe.name, note])) }
+  /** Returns what to commit with the offset of an input, if anything. */
+  #notesOf(input: Input, { reports, loops }: Notes): Notes | undefined {
+    let notes: Notes | undefined
+    const table = input.nodes[0]!.store
+    if (reports !== undefined && input === this.inputs[0]) notes = { reports }
+    if (loops !== undefined) notes = { ...notes, loops }
+    if (input.ahead !== undefined) notes = { ...notes, ahead: input.ahead }
+    if (table !== undefined && this.#deps.backupOf(table) !== undefined) {
+      notes = { ...notes, loggedAs: table.name }
+    }
+    for (const one of this.#samples.values()) {
+      if (one.input !== input) continue
+      const samples = Object.fromEntries(one.samples.map(({ probe, note }) => [probe.name, note]))
+      notes = { ...notes, samples: { ...notes?.samples, ...samples } }
+    }
+    return notes
   }
 
   /** Returns the position before an input's oldest record whose results are not complete. */
@@ -440,7 +443,7 @@ export class Task implements StepsOwner, Worker {
   }
 
   onCommitted(): void {
-    for (const keeper of this.#operators.keepers.values()) keeper.onCommitted()
+    for (const keeper of this.#keepers) keeper.onCommitted()
   }
 
   /** Writes changes to a store's changelog. Returns its name, unless that is an input topic. */
@@ -450,7 +453,7 @@ export class Task implements StepsOwner, Worker {
     let headers = formHeaders(store)
     const last = changes.at(-1)!
     const hasInterim = this.#deps.mayCommitInPart === true && last.interim !== undefined
-    const all = hasInterim ? [{ ...last, kept: last.interim! }, ...changes] : changes
+    const all = hasInterim ? [{ ...last, kept: last.interim!() }, ...changes] : changes
     for (const { storeKey, kept, timestampMs } of all) {
       const record = {
         key: bytesOf(changelogKey(store.kind, storeKey)),

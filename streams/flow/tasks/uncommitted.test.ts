@@ -1,6 +1,6 @@
 /** Tests a task between commits. The test driver hides this, as it commits immediately. */
 import assert from 'node:assert/strict'
-import { sizeOf } from '../../../client/producer.ts'
+import { sizeOf } from '../../../client/producer-record.ts'
 import { encodeBatch } from '../../../wire/batch/records.ts'
 import { app, hopping, json, session, sliding, string, topic, tumbling } from '../../app.ts'
 import { MemoryStore } from '../../state/memory-store.ts'

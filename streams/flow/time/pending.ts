@@ -2,7 +2,7 @@
  * What a task keeps for a stage that is behind: the records that wait on an edge, and the earlier
  * rows of a table. Both are stores whose keys sort by stamp.
  */
-import { deserialize, serialize } from 'node:v8'
+import type * as V8 from 'node:v8'
 import { bytesOf, textOf } from '../../../base/byte-text.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
 import type { RecordHeader } from '../../../wire/batch/records.ts'
@@ -45,6 +45,8 @@ export function entryCodec(key?: Codec<unknown>, value?: Codec<unknown>): Codec<
   const decode = (codec: Codec<unknown> | undefined, one: unknown) => {
     return typeof one === 'string' ? codec!.decode(bytesOf(one)) : (one as unknown[])[0]
   }
+  // Few programs need this module, and importing it takes several milliseconds.
+  const { deserialize, serialize }: typeof V8 = process.getBuiltinModule('node:v8')
   return {
     name: 'pending record',
     encode: (entry) => {

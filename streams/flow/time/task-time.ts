@@ -66,6 +66,10 @@ export class TaskTime implements Listener {
       this.lanes.set(number, before)
     }
     this.#order = [...this.lanes.values()].reverse()
+    for (const node of plan.part.nodes) {
+      if (deps.hasKafkaTime || plan.flow.writtenBy(node).length === 0) continue
+      this.#reported.set(this.lanes.get(plan.stageOf(node).lane)!, undefined)
+    }
     this.tick()
   }
 
@@ -83,8 +87,12 @@ export class TaskTime implements Listener {
   }
 
   highest(): Highest {
-    const own = this.#inputs.flatMap(({ plan, highestMs: ms }) => (plan.isTimed ? [{ ms }] : []))
-    return [...own, ...this.#plan.peers.map(this.#deps.highestOf)].reduce(higher, NO_TIME)
+    let highest = NO_TIME
+    for (const input of this.#inputs) {
+      if (input.plan.isTimed) highest = higher(highest, { ms: input.highestMs })
+    }
+    for (const topic of this.#plan.peers) highest = higher(highest, this.#deps.highestOf(topic))
+    return highest
   }
 
   onWanted(wantedMs: WallMs): void {
@@ -93,8 +101,7 @@ export class TaskTime implements Listener {
 
   /** Follows added partitions, accounts for inputs without records, and makes a report due. */
   tick(): void {
-    const { partitionCount, groupReports, wallClock, hasKafkaTime } = this.#deps
-    const { flow, part, stageOf } = this.#plan
+    const { partitionCount, groupReports, wallClock } = this.#deps
     const isPatient = groupReports() === 'some' && wallClock.nowMs() - this.#openedMs < SILENT_MS
     for (const input of this.#inputs) {
       if (input.buffer === undefined) continue
@@ -104,10 +111,7 @@ export class TaskTime implements Listener {
     }
     const highest = this.highest()
     for (const input of this.#inputs) if (input.plan.isTimed) input.tick(highest)
-    for (const node of part.nodes) {
-      if (hasKafkaTime || flow.writtenBy(node).length === 0) continue
-      this.#reported.set(this.lanes.get(stageOf(node).lane)!, undefined)
-    }
+    for (const lane of this.#reported.keys()) this.#reported.set(lane, undefined)
   }
 
   /** Whether a reader would learn something from a report. */
@@ -127,13 +131,14 @@ export class TaskTime implements Listener {
    * topic has readers that know nothing of reports, so its reports are committed with the offsets.
    */
   takeReports(): { readonly reports: readonly TopicReport[]; readonly notes: Notes } {
-    const { flow, part, stageOf, timeOf } = this.#plan
+    const { flow, part, stageOf, timeOf, loops } = this.#plan
+    if (this.#reported.size === 0) return { reports: [], notes: loops.length > 0 ? { loops } : {} }
     // Tasks that feed each other would otherwise answer each other's reports forever.
     const { hasNews } = this
     if (hasNews) for (const lane of this.#reported.keys()) this.#reported.set(lane, lane.progress())
     const reports: TopicReport[] = []
     const noted = new Map<string, Report>()
-    for (const node of this.#reported.size === 0 ? [] : part.nodes) {
+    for (const node of part.nodes) {
       const { lane } = stageOf(node)
       for (const topic of flow.writtenBy(node)) {
         const progress = this.#reported.get(this.lanes.get(lane)!)!
@@ -151,7 +156,7 @@ export class TaskTime implements Listener {
     const tasks = [...noted.values()]
     const notes = {
       ...(tasks.length > 0 && { reports: encodeReports({ ...this.#reportedAt, tasks }) }),
-      ...(this.#plan.loops.length > 0 && { loops: this.#plan.loops }),
+      ...(loops.length > 0 && { loops }),
     }
     return { reports, notes }
   }

@@ -57,6 +57,17 @@ function encodeClock(state: ClockState): string {
   return JSON.stringify({ ...state, emittedTo })
 }
 
+function isSameClock(a: ClockState, b: ClockState): boolean {
+  return (
+    a.timeMs === b.timeMs &&
+    a.closedMs === b.closedMs &&
+    a.emittedTo === b.emittedTo &&
+    a.latestMs === b.latestMs &&
+    a.keptFromMs === b.keptFromMs &&
+    a.nextSequence === b.nextSequence
+  )
+}
+
 export class WindowClock {
   readonly #store: Store
   readonly #time: OperatorTime
@@ -165,14 +176,16 @@ export class WindowClock {
     const { nowMs: timeMs, closedMs, latestMs } = this
     const emittedTo = this.nextClosed() ?? timeText(closedMs)
     const state = { timeMs, closedMs, emittedTo, latestMs, ...join }
-    const value = encodeClock(state)
     const timestampMs = Math.max(timeMs, latestMs)
-    if (timestampMs < 0 || value === encodeClock(this.#taken)) return changes
+    const taken = this.#taken
+    if (timestampMs < 0 || isSameClock(state, taken)) return changes
     // Until the entries are written, the clock accounts for them but closes no more windows.
-    const before = { ...this.#taken, latestMs, nextSequence: join?.nextSequence }
-    const interim = { value: encodeClock(before), timestampMs }
+    const interim = () => {
+      const before = { ...taken, latestMs, nextSequence: join?.nextSequence }
+      return { value: encodeClock(before), timestampMs }
+    }
     this.#taken = state
-    const kept = { value, timestampMs }
+    const kept = { value: encodeClock(state), timestampMs }
     const storeKey = CLOCK_KEY
     changes.push({ key: undefined, value: undefined, timestampMs, storeKey, kept, interim })
     return changes
