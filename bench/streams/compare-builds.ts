@@ -25,11 +25,14 @@ interface Case {
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const RATIO_MIN = 0.9
 const KEYS = 1_000_000
-/** The first import starts Node's module loader, which an application has already paid for. */
+/** Import by package name, as an application would. */
+const PACKAGE = 'odradek/streams'
+/** A small module of every build. It starts Node's loader, as an application's own code would. */
+const FIRST_MODULE = './dist/base/assert.js'
 const IMPORT = `
-  await import('./dist/base/assert.js')
+  await import('${FIRST_MODULE}')
   const before = process.cpuUsage()
-  await import('odradek/streams')
+  await import('${PACKAGE}')
   const { user, system } = process.cpuUsage(before)
   console.log((user + system) / 1000)`
 

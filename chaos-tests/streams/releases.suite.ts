@@ -237,7 +237,7 @@ describe('a release with a changed key function', () => {
         const stopped = site.all.ask(site.running.get(remaining)!.finished)
         await assert.rejects(stopped, /function of n-groups/)
         site.kill(remaining)
-        // A release that has grouped all of these rows can continue. Otherwise new names are needed.
+        // A release that has grouped all these rows can continue. Otherwise names must change.
         const next = reached.length === 1 ? release(leaving) : release('new', 'renamed')
         await site.start('next', () => next)
         await site.runFor(3000)
