@@ -1,11 +1,10 @@
 /** Errors for records that cannot be processed, and the dead-letter records made from them. */
 
 import { messageOf, UserError } from '../base/errors.ts'
-import { deadLetterOf } from '../client/consume/dead-letter.ts'
 import type { ConsumedRecord } from '../client/fetched-batches.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { RecordHeader } from '../wire/batch/records.ts'
-import type { Output, Position } from './partition.ts'
+import type { Position } from './partition.ts'
 
 /** A deserialization error. It is not retried, because a retry would read the same bytes. */
 export class Unreadable extends Error {
@@ -106,10 +105,6 @@ export function withAdvice({ failed, cause, message }: RecordError, input: strin
   if (cause instanceof BadTime) advice = 'Check the clocks of its producer and of this machine'
   const status = 'It had no effect and will be retried after a restart.'
   return new Error(`${message}. ${status} ${advice}, ${orElse}`, { cause })
-}
-
-export function deadLetter(topic: string, error: RecordError, maxBytes: number): Output {
-  return { topic, record: deadLetterOf(error.failed, error.cause, maxBytes) }
 }
 
 /** Logs that a record is being sent to the dead-letter topic. */

@@ -6,15 +6,8 @@ import type { CommittedStore } from '../../state/committed-store.ts'
 import type { LoadedStore } from '../graph.ts'
 import { recordsOfBlock } from '../joins/join-blocks.ts'
 import { type ClockState, decodeClock } from '../windows/window-clock.ts'
-import {
-  CLOCK_KEY,
-  dueText,
-  indexKey,
-  indexPrefix,
-  TIME_BYTES,
-  timeAt,
-  timeText,
-} from './layout.ts'
+import { CLOCK_KEY, dueText, indexKey, indexPrefix, timeAt, timeText } from './layout.ts'
+import { mergeableSessions, sessionStartMs } from './session-keys.ts'
 import { SortedKeys } from './sorted-keys.ts'
 import type { Store } from './store.ts'
 
@@ -94,28 +87,4 @@ async function withNeighbours(
     toMs = fromMs
   }
   return found
-}
-
-const sessionStartMs = (key: string): number => timeAt(key, key.length - TIME_BYTES)
-
-/**
- * Selects the index keys of the sessions that end at or after `farMs`, and of the earlier ones that
- * are chained to them by distances of at most `reachMs`, which one record can bridge.
- */
-export function* mergeableSessions(
-  keys: Iterable<string>,
-  { farMs, reachMs, expiredMs }: Readonly<Record<'farMs' | 'reachMs' | 'expiredMs', number>>,
-): Generator<string> {
-  let chain: string[] = []
-  let chainPrefix = ''
-  let chainEndMs = 0
-  for (const key of keys) {
-    const prefix = key.slice(0, -2 * TIME_BYTES)
-    const endMs = timeAt(key, prefix.length)
-    if (prefix !== chainPrefix || sessionStartMs(key) > chainEndMs + reachMs) chain = []
-    if (endMs >= expiredMs) chain.push(key)
-    chainPrefix = prefix
-    chainEndMs = endMs
-    if (endMs >= farMs) yield* chain.splice(0)
-  }
 }

@@ -6,6 +6,7 @@
  * that failed is dead-lettered.
  */
 import { UserError } from '../../../base/errors.ts'
+import { deadLetterOf } from '../../../client/consume/dead-letter.ts'
 import type { Log } from '../../../client/observe/log.ts'
 import { type ProducerRecord, sizeOf } from '../../../client/producer-record.ts'
 import type { RecordHeader } from '../../../wire/batch/records.ts'
@@ -13,7 +14,6 @@ import type { CallContext, Ticket } from '../../calls/call.ts'
 import type { Calls, Owner } from '../../calls/calls.ts'
 import type { Output } from '../../partition.ts'
 import {
-  deadLetter,
   type Failed,
   failedResult,
   logDeadLetter,
@@ -227,7 +227,7 @@ export class Steps {
     }
     logDeadLetter(log, topic, error)
     onDrop(node, 'skipped')
-    this.#outputs.push(deadLetter(topic, error, maxBytes(topic)))
+    this.#outputs.push({ topic, record: deadLetterOf(error.failed, error.cause, maxBytes(topic)) })
     this.#recoveries?.some((recover) => this.attempt(recover) === undefined)
     return undefined
   }

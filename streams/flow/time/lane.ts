@@ -10,7 +10,7 @@
 import { Heap } from '../../../base/heap.ts'
 import type { Input } from '../tasks/input.ts'
 import type { OperatorClock } from './clock.ts'
-import type { Waiting } from './pending.ts'
+import type { Waiting } from './pending-stores.ts'
 import type { Progress } from './reports.ts'
 import {
   AFTER_PHASES,

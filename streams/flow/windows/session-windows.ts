@@ -6,7 +6,7 @@
 import type { Edge, Node, Outputs, TaskContext } from '../graph.ts'
 import { KeyIndex } from '../stores/key-index.ts'
 import { CLOCK_KEY, indexPrefix, TIME_BYTES, timeAt, timeText } from '../stores/layout.ts'
-import { mergeableSessions } from '../stores/load.ts'
+import { mergeableSessions } from '../stores/session-keys.ts'
 import type { Store } from '../stores/store.ts'
 import type { CacheEntry, Fold } from '../stores/store-cache.ts'
 import { type OnLate, WindowedState, windowedNode } from './windowed-state.ts'
