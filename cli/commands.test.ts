@@ -68,6 +68,14 @@ describe('cli/commands', () => {
     })
   })
 
+  it('cluster info prints the same whichever node responds', async () => {
+    const [first, ...others] = await Promise.all(
+      nodes.brokers.map((broker) => typed(broker, ['cluster', 'info'])),
+    )
+    assert.equal(first!.code, 0, first!.err)
+    for (const other of others) assert.deepEqual(other, first)
+  })
+
   it('quota set, list and delete manage client quotas', async () => {
     const set = await run('quota set producer_byte_rate=1e6 consumer_byte_rate=2e6 --user ann')
     assert.equal(set.code, 0, set.err)

@@ -30,7 +30,7 @@ export function addClusterCommands(program: Command): void {
     .command('cluster')
     .description('Inspect and rebalance the cluster, and manage its features and metadata quorum')
   withSharedOptions(
-    group.command('info').description('Show the cluster ID, the controller and the brokers'),
+    group.command('info').description('Show the cluster ID and the brokers'),
   ).action((options: SharedOptions) => withCluster(options, info))
   withSharedOptions(
     group
@@ -45,7 +45,7 @@ export function addClusterCommands(program: Command): void {
   withSharedOptions(
     group
       .command('quorum')
-      .description('Show the leader, voters and observers of the metadata quorum, with their lag'),
+      .description('Show the leader (the controller), voters and observers of the metadata quorum'),
   ).action((options: SharedOptions) => withCluster(options, quorum))
   addRebalanceCommand(group)
   addFeatureCommands(group)
@@ -60,7 +60,8 @@ interface WatchOptions {
 
 async function info(cluster: Cluster, format: Format): Promise<void> {
   const response = await brokersOf(cluster)
-  printStatus(`cluster ${response.clusterId}  controller ${response.controllerId}`)
+  // Every node names itself as the controller, so only `cluster quorum` can show the real one.
+  printStatus(`cluster ${response.clusterId}`)
   printRows(
     response.brokers.map((one) => ({
       node: one.brokerId,
