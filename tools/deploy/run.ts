@@ -4,7 +4,9 @@
  *
  *   npm run deploy:check -- image compose    runs only these parts
  */
+
 import { fileURLToPath } from 'node:url'
+import { VERSION } from '../../node/version.ts'
 import { checkChart } from './chart.ts'
 import { checkCompose, checkSecuredCompose } from './compose.ts'
 import { hasEngine, tryDocker } from './engine.ts'
@@ -23,7 +25,7 @@ type Check = (report: Report) => Promise<void>
 const SELF = fileURLToPath(import.meta.url)
 const NAME = `odradek-check-${process.pid}`
 /** The name that the chart uses by default. */
-const IMAGE = 'odradek:0.2.0'
+const IMAGE = `odradek:${VERSION}`
 const CONTAINER_HOST = 8
 const KUBERNETES_HOST = 9
 

@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { planNodes } from '../../cli/dev/dev-node.ts'
 import { loadSettings } from '../../config/load.ts'
 import { registry } from '../../kafka/api/registry.ts'
+import { VERSION } from '../../node/version.ts'
 import { chartFiles } from '../deploy/chart-files.ts'
 import { chartSum } from '../deploy/chart-sum.ts'
 import { generatedPages } from './generated-pages.ts'
@@ -81,6 +82,27 @@ describe('tools/docs/pages', () => {
     const pages = pagesBelow('docs').filter((page) => page !== 'docs/README.md')
     assert.deepEqual(
       pages.filter((page) => !linked.includes(page)),
+      [],
+    )
+  })
+
+  it("guides do not rely on the repository's npm start, which a user's project lacks", () => {
+    const guides = ['docs/start', 'docs/build', 'docs/operate'].flatMap(pagesBelow)
+    assert.deepEqual(
+      guides.filter((page) => /npm\sstart/.test(read(page))),
+      [],
+    )
+  })
+
+  it('the pages, the chart and the client name the current version', () => {
+    const named = /(?:odradek[-:]|^(?:appV|v)ersion: |clientSoftwareVersion: ')(\d+\.\d+\.\d+)/gm
+    const files = [...PAGES, 'README.md', 'deploy/helm/odradek/Chart.yaml', 'client/connection.ts']
+    const found = files.flatMap((file) =>
+      [...read(file).matchAll(named)].map(([, version]) => ({ file, version })),
+    )
+    assert.ok(found.length > 5)
+    assert.deepEqual(
+      found.filter(({ version }) => version !== VERSION),
       [],
     )
   })
