@@ -8,7 +8,7 @@ import { TransactionalProducer } from '../client/transactional-producer.ts'
 import { consumerGroupHeartbeat } from '../kafka/api/68-consumer-group-heartbeat.ts'
 import { startCluster, type TestCluster } from '../node/testing/cluster.ts'
 import { withCluster } from './client/session.ts'
-import { placeOf } from './commands/groups/group-reset.ts'
+import { parseResetTarget } from './commands/groups/group-reset.ts'
 import { bytesPerSecond } from './commands/placement/rebalance.ts'
 
 const PROGRAM = fileURLToPath(new URL('./main.js', import.meta.url))
@@ -232,9 +232,9 @@ describe('cli: command logic', () => {
   })
 
   it('group reset accepts beginning, end, offsets and timestamps', () => {
-    assert.equal(placeOf('beginning'), 'earliest')
-    assert.deepEqual(placeOf('17'), { offset: 17 })
-    assert.deepEqual(placeOf('2026-03-01T12:00Z'), { timeMs: Date.UTC(2026, 2, 1, 12) })
-    assert.throws(() => placeOf('2026-02-30T12:00Z'), /--to must be/)
+    assert.equal(parseResetTarget('beginning'), 'earliest')
+    assert.deepEqual(parseResetTarget('17'), { offset: 17 })
+    assert.deepEqual(parseResetTarget('2026-03-01T12:00Z'), { timeMs: Date.UTC(2026, 2, 1, 12) })
+    assert.throws(() => parseResetTarget('2026-02-30T12:00Z'), /--to must be/)
   })
 })

@@ -53,7 +53,7 @@ export interface Coordinator {
 }
 
 /** Looks up the internal topic in the metadata image. */
-export interface CoordinatorPlaces {
+export interface CoordinatorTopic {
   /** Returns 0 if the topic does not exist. */
   partitionCount(): number
   /** Resolves once the topic exists, or if it cannot be created at present. */
@@ -67,19 +67,19 @@ export interface CoordinatorPlaces {
 
 /** Returns the coordinator of each key. The first request creates the internal topic. */
 export async function findCoordinators(
-  places: CoordinatorPlaces,
+  stateTopic: CoordinatorTopic,
   keys: readonly string[],
   listener: string,
 ): Promise<FindCoordinatorResponse> {
-  if (places.partitionCount() === 0) await places.create()
-  const coordinators = keys.map((key) => find(places, key, listener))
+  if (stateTopic.partitionCount() === 0) await stateTopic.create()
+  const coordinators = keys.map((key) => find(stateTopic, key, listener))
   return { errorCode: NONE, errorMessage: null, nodeId: 0, host: '', port: 0, coordinators }
 }
 
-function find(places: CoordinatorPlaces, key: string, listener: string) {
-  const partitionCount = places.partitionCount()
+function find(stateTopic: CoordinatorTopic, key: string, listener: string) {
+  const partitionCount = stateTopic.partitionCount()
   const leader =
-    partitionCount === 0 ? undefined : places.leader(partitionOf(key, partitionCount), listener)
+    partitionCount === 0 ? undefined : stateTopic.leader(partitionOf(key, partitionCount), listener)
   if (leader === undefined) {
     const errorMessage = 'The coordinator is not available.'
     const errorCode = COORDINATOR_NOT_AVAILABLE

@@ -17,7 +17,7 @@ import {
 import { UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
 import type { Cluster } from '../cluster.ts'
 import { ClientError, hasCode } from '../errors.ts'
-import { between, checkFlags, list, oneOf, placeOf, text } from '../options/values.ts'
+import { between, checkFlags, list, offsetSpecOf, oneOf, text } from '../options/values.ts'
 import { addAcls, findAcls, removeAcls } from './acls.ts'
 import { createBackup, listBackups, restoreBackup, verifyBackup } from './backups.ts'
 import { alterConfigs, readConfigs } from './configs.ts'
@@ -303,7 +303,9 @@ async function resetOffsets(
   const isShift = typeof to === 'object' && to !== null && 'shift' in to
   if (isShift) checkOptionNames('to', to, { shift: true })
   const limit = Number.MAX_SAFE_INTEGER
-  const target = isShift ? { shift: between('shift', to.shift, -limit, limit) } : placeOf('to', to)
+  const target = isShift
+    ? { shift: between('shift', to.shift, -limit, limit) }
+    : offsetSpecOf('to', to)
   const group = await groupOf(requests, name)
   const selection = topic === undefined ? undefined : [{ topic: nameOf(topic), partitions }]
   const steps = await planReset(requests, await groupOffsets(requests, group), target, selection)

@@ -8,7 +8,7 @@ import { hasCode, type ProcessingError } from '../errors.ts'
 import type { ConsumedRecord } from '../fetched-batches.ts'
 import { joinerOf } from '../group/join.ts'
 import type { Host } from '../options/host.ts'
-import { between, placeOf } from '../options/values.ts'
+import { between, offsetSpecOf } from '../options/values.ts'
 import type { Child } from '../parent.ts'
 import type { Producer } from '../producer.ts'
 import { sizeOf } from '../producer-record.ts'
@@ -186,7 +186,7 @@ function controlsOf(subscription: Subscription, topics: readonly string[]): Cons
     resume: setPaused(false),
     async seek(topic, partition, to) {
       const claim = subscription.claimOf({ topic: nameOf(topic), partition })
-      if (claim?.state === 'open') return subscription.seek(claim, placeOf('the position', to))
+      if (claim?.state === 'open') return subscription.seek(claim, offsetSpecOf('the position', to))
       throw new UserError(
         `cannot seek in ${nameOf(topic)}-${partition}, which this consumer does not have`,
       )

@@ -1,7 +1,7 @@
 /** Validates the arguments of `consume` and `consumeBatches`, and applies the defaults. */
 import { UserError } from '../../base/errors.ts'
 import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
-import { between, oneOf, placeOf, text, wholeMs } from '../options/values.ts'
+import { between, offsetSpecOf, oneOf, text, wholeMs } from '../options/values.ts'
 import { checkTopicName, expectTopic, type Topic } from '../topics/topic.ts'
 import type { ConsumeBatchesOptions, ConsumeOptions, HandlerContext, Isolation } from '../types.ts'
 
@@ -60,7 +60,7 @@ export function planOf({ isBatched, topics: given, options, handler }: ConsumeAr
     topics: new Map(topics.map((topic) => [topic.name, topic])),
     handler: handler as (recordOrBatch: unknown, context: HandlerContext) => unknown,
     group: text('group', options.group),
-    from: placeOf('from', from),
+    from: offsetSpecOf('from', from),
     concurrency: between('concurrency', options.concurrency ?? 1, 1),
     attempts: between('attempts', options.attempts ?? 1, 1),
     batchRecords: isBatched ? between('batch', options.batch ?? 500, 1) : undefined,

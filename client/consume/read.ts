@@ -1,7 +1,7 @@
 /** Implements `client.read`. */
 import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
 import { ClientError } from '../errors.ts'
-import { between, list, placeOf } from '../options/values.ts'
+import { between, list, offsetSpecOf } from '../options/values.ts'
 import { whenReady } from '../topics/codec.ts'
 import { expectTopic, type Topic } from '../topics/topic.ts'
 import type { ConsumerRecord, ReadOptions } from '../types.ts'
@@ -36,8 +36,8 @@ export async function* read<K, V>(
     partitions:
       partitions &&
       [...new Set(list('partitions', partitions))].map((one) => between('a partition', one, 0)),
-    from: placeOf('from', from),
-    until: isBounded ? placeOf('until', until) : undefined,
+    from: offsetSpecOf('from', from),
+    until: isBounded ? offsetSpecOf('until', until) : undefined,
     isolation: isolationOf(options.isolation),
     rack,
     drainTimeoutMs: 0,

@@ -52,7 +52,7 @@ export type OffsetSpec =
   | { readonly offset: number }
   | { readonly timeMs: number }
 
-export function placeOf(name: string, position: unknown): OffsetSpec {
+export function offsetSpecOf(name: string, position: unknown): OffsetSpec {
   if (position === 'earliest' || position === 'latest') return position
   if (typeof position === 'number')
     return { offset: between(name, position, 0, Number.MAX_SAFE_INTEGER) }

@@ -55,7 +55,7 @@ import {
   NOT_COORDINATOR,
   NOT_ENOUGH_REPLICAS,
 } from '../../wire/errors.ts'
-import { type Coordinator, type CoordinatorPlaces, findCoordinators } from '../coordinator.ts'
+import { type Coordinator, type CoordinatorTopic, findCoordinators } from '../coordinator.ts'
 import { LateRequestGuard } from '../late-requests.ts'
 import type { CoordinatorLog } from '../log.ts'
 import { CoordinatorProbe } from '../probe.ts'
@@ -99,7 +99,7 @@ export interface GroupCoordinatorDeps {
   readonly logger: Logger
   readonly options: GroupOptions
   readonly cluster: ClusterView
-  readonly places: CoordinatorPlaces
+  readonly stateTopic: CoordinatorTopic
   readonly share: Pick<ShareGroupsDeps, 'states' | 'measure'>
   /** Verifies or adds a partition with the transaction's coordinator; see TransactionsPort. */
   admit(admission: Admission): Promise<number>
@@ -123,7 +123,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   readonly share: ShareGroups
   readonly #clock: Clock
   readonly #options: GroupOptions
-  readonly #places: CoordinatorPlaces
+  readonly #stateTopic: CoordinatorTopic
   readonly #admit: (admission: Admission) => Promise<number>
   readonly #runtime: CoordinatorRuntime<Groups, GroupRecord>
   readonly #consumerApis: ConsumerApis
@@ -132,7 +132,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     const { clock, turn, random, logger, options, cluster } = deps
     this.#clock = clock
     this.#options = options
-    this.#places = deps.places
+    this.#stateTopic = deps.stateTopic
     this.#admit = deps.admit
     this.lateRequests = new LateRequestGuard(clock)
     this.share = new ShareGroups({ ...deps.share, cluster, shardOf: (id) => this.#shardOf(id) })
@@ -236,7 +236,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
   }
 
   #shardOf(groupId: string): GroupShard | undefined {
-    const partitionCount = this.#places.partitionCount()
+    const partitionCount = this.#stateTopic.partitionCount()
     if (partitionCount === 0) return undefined
     return this.#runtime.shard(partitionOf(groupId, partitionCount))
   }
@@ -385,7 +385,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
       producerId,
       producerEpoch,
       topic: this.topic.name,
-      partition: partitionOf(groupId, Math.max(1, this.#places.partitionCount())),
+      partition: partitionOf(groupId, Math.max(1, this.#stateTopic.partitionCount())),
       adds: apiVersion >= ADDS_GROUP_SINCE,
       knowsAbortable: apiVersion >= KNOWS_ABORTABLE_SINCE,
     }
@@ -549,7 +549,7 @@ export class GroupCoordinator implements GroupsPort, Coordinator {
     { keyType, coordinatorKeys }: FindCoordinatorRequest,
   ): Promise<FindCoordinatorResponse> {
     assert(keyType === GROUP_KEY, 'the handler must reject other key types')
-    return findCoordinators(this.#places, coordinatorKeys, listener)
+    return findCoordinators(this.#stateTopic, coordinatorKeys, listener)
   }
 }
 

@@ -6,7 +6,7 @@ import type { Logger } from '../../base/logger.ts'
 import type { Turn } from '../../base/turn.ts'
 import { partitionOf } from '../../kafka/coordinator-partition.ts'
 import { NOT_COORDINATOR } from '../../wire/errors.ts'
-import type { Coordinator, CoordinatorPlaces } from '../coordinator.ts'
+import type { Coordinator, CoordinatorTopic } from '../coordinator.ts'
 import type { CoordinatorLog } from '../log.ts'
 import { CoordinatorProbe } from '../probe.ts'
 import { CoordinatorRuntime } from '../runtime.ts'
@@ -17,7 +17,7 @@ import { ShareStates, type ShareStatesDeps, type StoredProgress } from './share-
 export interface ShareCoordinatorDeps extends ShareStatesDeps {
   readonly turn: Turn
   readonly logger: Logger
-  readonly places: Pick<CoordinatorPlaces, 'partitionCount'>
+  readonly stateTopic: Pick<CoordinatorTopic, 'partitionCount'>
   /** Fault injection hook for simulations; see `World`. */
   readonly maybe?: (name: string) => boolean
 }
@@ -25,12 +25,12 @@ export interface ShareCoordinatorDeps extends ShareStatesDeps {
 export class ShareCoordinator implements Coordinator {
   readonly topic = SHARE_STATE_TOPIC
   readonly probe = new CoordinatorProbe()
-  readonly #places: ShareCoordinatorDeps['places']
+  readonly #stateTopic: ShareCoordinatorDeps['stateTopic']
   readonly #runtime: CoordinatorRuntime<ShareStates, ShareStateRecord>
 
   constructor(deps: ShareCoordinatorDeps) {
     const { clock, turn, logger, options } = deps
-    this.#places = deps.places
+    this.#stateTopic = deps.stateTopic
     this.#runtime = new CoordinatorRuntime<ShareStates, ShareStateRecord>({
       clock,
       turn,
@@ -73,7 +73,7 @@ export class ShareCoordinator implements Coordinator {
 
   /** Responds once the state that the result depends on is replicated. */
   perform(operation: StateOperation): Promise<StateResult> | StateResult {
-    const count = this.#places.partitionCount()
+    const count = this.#stateTopic.partitionCount()
     const shard = count > 0 && this.#runtime.shard(partitionOf(keyText(operation), count))
     if (!shard) return emptyResult(NOT_COORDINATOR)
     return shard.perform((states) => states.decide(operation), emptyResult)

@@ -49,7 +49,7 @@ import {
   PRODUCER_FENCED,
   TRANSACTION_ABORTABLE,
 } from '../../wire/errors.ts'
-import { type Coordinator, type CoordinatorPlaces, findCoordinators } from '../coordinator.ts'
+import { type Coordinator, type CoordinatorTopic, findCoordinators } from '../coordinator.ts'
 import type { Decision } from '../decision.ts'
 import { LateRequestGuard, type RequestOrigin } from '../late-requests.ts'
 import type { CoordinatorLog } from '../log.ts'
@@ -92,7 +92,7 @@ export interface TransactionCoordinatorDeps {
   readonly turn: Turn
   readonly logger: Logger
   readonly options: TransactionOptions
-  readonly places: CoordinatorPlaces
+  readonly stateTopic: CoordinatorTopic
   readonly markers: MarkerWriter
   admit(admission: Admission): Promise<number>
   /** Writes markers to this node's partitions. */
@@ -191,7 +191,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
       const nowhere = { nodeId: -1, host: '', port: -1, errorCode, errorMessage }
       return { ...nowhere, coordinators: coordinatorKeys.map((key) => ({ key, ...nowhere })) }
     }
-    return findCoordinators(this.#deps.places, coordinatorKeys, listener)
+    return findCoordinators(this.#deps.stateTopic, coordinatorKeys, listener)
   }
 
   async initProducerId(
@@ -370,7 +370,7 @@ export class TransactionCoordinator implements TransactionsPort, Coordinator {
   }
 
   #shardOf(transactionalId: string): Shard<Transactions, TransactionRecord> | undefined {
-    const partitionCount = this.#deps.places.partitionCount()
+    const partitionCount = this.#deps.stateTopic.partitionCount()
     if (partitionCount === 0) return undefined
     return this.#runtime.shard(partitionOf(transactionalId, partitionCount))
   }

@@ -101,7 +101,7 @@ export const COORDINATED_TRANSACTIONS: NodeQuery<
   },
 }
 
-const placeOf = (producerId: number, one: { topic: string; partition: number }) =>
+const rangeKey = (producerId: number, one: { topic: string; partition: number }) =>
   `${producerId}/${one.topic}/${one.partition}`
 
 /** Unlike Kafka's requests, node queries also work for a user who may describe only some IDs. */
@@ -126,7 +126,7 @@ async function survey(cluster: UserCluster) {
     .flatMap(({ leader, replicas }) => (leader < 0 ? replicas : [leader]))
   return {
     coordinated: coordinated.filter(({ transactionalId }) => transactionalId !== null),
-    ranges: new Map(ranges.map((range) => [placeOf(range.producerId, range), range])),
+    ranges: new Map(ranges.map((range) => [rangeKey(range.producerId, range), range])),
     orphans,
     blockingProducers: new Set([
       ...coordinated.flatMap(({ ageMs, producerIds }) => (ageMs > BLOCKING_MS ? producerIds : [])),
@@ -152,7 +152,7 @@ export async function listTransactions(
     ...transaction,
     producerId: String(producerIds[0]),
     partitions: partitions.map((one) => {
-      const range = producerIds.map((id) => ranges.get(placeOf(id, one))).find(Boolean)
+      const range = producerIds.map((id) => ranges.get(rangeKey(id, one))).find(Boolean)
       return { ...one, ...extentOf(range) }
     }),
   }))

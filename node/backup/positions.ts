@@ -29,7 +29,7 @@ export async function sendPositions(deps: BackupDeps, topicId: string, saved: Sa
   for (const offset of saved.offsets) of(offset).offsets.push(offset)
   for (const share of saved.shares) of(share).shares.push(share)
   if (groups.size === 0) return
-  if (!member.quorum.image.topics.has(OFFSETS_TOPIC.name)) await coordinators.groupPlaces.create()
+  if (!member.quorum.image.topics.has(OFFSETS_TOPIC.name)) await coordinators.offsetsTopic.create()
   const send = async (groupId: string, { offsets, shares }: Omit<RestoredPositions, 'topicId'>) => {
     const { image } = member.quorum
     const partitions = image.topics.get(OFFSETS_TOPIC.name)?.partitions

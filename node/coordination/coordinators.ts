@@ -35,7 +35,7 @@ import { Shares } from '../share/shares.ts'
 import { ImageClusterView } from './cluster-view.ts'
 import { PartitionCoordinatorLog } from './coordinator-log.ts'
 import { coordinatorTables, tableLog } from './coordinator-tables.ts'
-import { PlacesOfTopic } from './internal-topics.ts'
+import { CoordinatorTopicLookup } from './internal-topics.ts'
 import type { ProducerIds } from './producer-ids.ts'
 import { TransactionCalls } from './transaction-calls.ts'
 import { TransactionMarkers } from './transaction-markers.ts'
@@ -87,7 +87,7 @@ export class Coordinators {
   readonly tables: Tables
   readonly shares: Shares
   readonly cluster: ImageClusterView
-  readonly groupPlaces: PlacesOfTopic
+  readonly offsetsTopic: CoordinatorTopicLookup
   readonly #byTopic: ReadonlyMap<string, Coordinator>
 
   constructor(deps: CoordinatorsDeps) {
@@ -98,9 +98,9 @@ export class Coordinators {
     // Mutation test: expiry-by-local-clock
     const expiryMs = () => member.mesh.time.expiryMs()
     const common = { clock, expiryMs, turn, random, logger, maybe }
-    const places = ({ name }: InternalTopic) => new PlacesOfTopic(name, partitions, topics)
-    const groupPlaces = places(OFFSETS_TOPIC)
-    this.groupPlaces = groupPlaces
+    const lookUp = ({ name }: InternalTopic) => new CoordinatorTopicLookup(name, partitions, topics)
+    const offsetsTopic = lookUp(OFFSETS_TOPIC)
+    this.offsetsTopic = offsetsTopic
     const markers = new TransactionMarkers(clock, logger, partitions, (name) =>
       this.#byTopic.get(name),
     )
@@ -112,14 +112,14 @@ export class Coordinators {
       () => partitions.image,
       () => member.settings(),
     )
-    const sharePlaces = places(SHARE_STATE_TOPIC)
-    this.shares = new Shares({ ...deps, ...common, cluster: this.cluster, places: sharePlaces })
+    const shareTopic = lookUp(SHARE_STATE_TOPIC)
+    this.shares = new Shares({ ...deps, ...common, cluster: this.cluster, stateTopic: shareTopic })
     this.groups = new GroupCoordinator({
       ...common,
       share: { states: this.shares.calls, measure: (positions) => deps.lags.measure(positions) },
       options: groupOptions(settings),
       cluster: this.cluster,
-      places: groupPlaces,
+      stateTopic: offsetsTopic,
       admit,
     })
     this.transactionCalls = new TransactionCalls({
@@ -134,13 +134,13 @@ export class Coordinators {
     this.transactions = new TransactionCoordinator({
       ...common,
       options: transactionOptions(settings),
-      places: places(TRANSACTIONS_TOPIC),
+      stateTopic: lookUp(TRANSACTIONS_TOPIC),
       markers: this.transactionCalls,
       admit,
       writeMarkers: (request) => markers.write(request),
       offsetsOf: async (groupId) => {
-        if (groupPlaces.partitionCount() === 0) await groupPlaces.create()
-        const count = groupPlaces.partitionCount()
+        if (offsetsTopic.partitionCount() === 0) await offsetsTopic.create()
+        const count = offsetsTopic.partitionCount()
         if (count === 0) return undefined
         return { topic: OFFSETS_TOPIC.name, partition: partitionOf(groupId, count) }
       },

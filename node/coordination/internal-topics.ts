@@ -1,6 +1,6 @@
 /** Automatic creation of internal topics and of topics that clients request by name. */
 import type { Settings } from '../../config/settings.ts'
-import type { CoordinatorPlaces, InternalTopic } from '../../coordinator/coordinator.ts'
+import type { CoordinatorTopic, InternalTopic } from '../../coordinator/coordinator.ts'
 import type { AutoCreation, NodeTopics } from '../adapters/topics.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
@@ -66,7 +66,7 @@ function configsOf(
   return isSafe ? [...configs, { name: 'min.insync.replicas', value }] : configs
 }
 
-export class PlacesOfTopic implements CoordinatorPlaces {
+export class CoordinatorTopicLookup implements CoordinatorTopic {
   readonly #name: string
   readonly #partitions: Partitions
   readonly #topics: NodeTopics

@@ -8,7 +8,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import { FORWARD_BYTES_MAX } from '../../base/size-limits.ts'
-import type { CoordinatorPlaces } from '../../coordinator/coordinator.ts'
+import type { CoordinatorTopic } from '../../coordinator/coordinator.ts'
 import {
   emptyResult,
   type ShareStateClient,
@@ -74,7 +74,7 @@ export interface ShareCallsDeps {
   readonly clock: Clock
   readonly logger: Logger
   readonly partitions: Pick<Partitions, 'topic' | 'topicById' | 'leader' | 'find'>
-  readonly places: Pick<CoordinatorPlaces, 'create'>
+  readonly stateTopic: Pick<CoordinatorTopic, 'create'>
   peer(nodeId: number): RpcPeer
   /** Calls this node's share coordinator. */
   perform(operation: StateOperation): Promise<StateResult> | StateResult
@@ -143,10 +143,10 @@ export class ShareCalls implements ShareStateClient {
   }
 
   async #attempt(operation: StateOperation): Promise<StateResult> {
-    const { partitions, self, places } = this.#deps
+    const { partitions, self, stateTopic } = this.#deps
     const topic = partitions.topic(SHARE_STATE_TOPIC.name)
     if (topic === undefined) {
-      await places.create().catch((error: unknown) => {
+      await stateTopic.create().catch((error: unknown) => {
         if (!(error instanceof Unavailable)) throw error
       })
       return emptyResult(COORDINATOR_NOT_AVAILABLE)

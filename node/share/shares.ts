@@ -4,7 +4,7 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Turn } from '../../base/turn.ts'
-import type { CoordinatorPlaces } from '../../coordinator/coordinator.ts'
+import type { CoordinatorTopic } from '../../coordinator/coordinator.ts'
 import type { ClusterView } from '../../coordinator/group/cluster-view.ts'
 import { ShareFetches } from '../../coordinator/share/leader/share-fetches.ts'
 import { ShareCoordinator } from '../../coordinator/share/share-coordinator.ts'
@@ -24,8 +24,8 @@ export interface SharesDeps {
   readonly partitions: Partitions
   readonly cluster: ClusterView
   readonly controller: ControllerPort
-  /** The places of `__share_group_state`. */
-  readonly places: CoordinatorPlaces
+  /** The topic `__share_group_state`. */
+  readonly stateTopic: CoordinatorTopic
   readonly member: Pick<ClusterMember, 'self' | 'mesh' | 'settings' | 'authorizer'>
 }
 

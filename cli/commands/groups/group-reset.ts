@@ -86,13 +86,13 @@ export function addResetCommand(group: Command): void {
 }
 
 function targetOf({ to, shift }: ResetOptions): ResetTarget {
-  if (to !== undefined) return placeOf(to)
+  if (to !== undefined) return parseResetTarget(to)
   if (shift === undefined) throw new UserError('specify --to or --shift', EXIT.usage)
   return { shift: numberIn(shift, '--shift', -Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER) }
 }
 
 /** Parses the value of --to. Throws UserError. */
-export function placeOf(text: string): ResetTarget {
+export function parseResetTarget(text: string): ResetTarget {
   if (text === 'beginning') return 'earliest'
   if (text === 'end') return 'latest'
   if (/^\d+$/.test(text)) return { offset: wholeNumber(text, '--to') }

@@ -73,7 +73,7 @@ export class GroupWorld {
       options: { ...DEFAULT_GROUP_OPTIONS, initialRebalanceDelayMs: 0, ...rest },
       cluster: this.cluster,
       admit: async (admission) => this.admit(admission),
-      places: {
+      stateTopic: {
         partitionCount: () => this.partitions.length,
         create: async () => {
           this.partitions.push(new MemoryPartition())

@@ -37,7 +37,7 @@ export class TransactionWorld {
       turn: new Turn(this.clock),
       logger: SILENT,
       options: { ...DEFAULT_TRANSACTION_OPTIONS, ...options },
-      places: {
+      stateTopic: {
         partitionCount: () => 1,
         create: async () => {},
         leader: () => ({ nodeId: 1, host: 'localhost', port: 9092 }),
