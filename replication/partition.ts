@@ -307,6 +307,7 @@ export class Partition implements ServingReplica, SyncOwner, Led {
       followerId,
       subscribe,
     )
+    if (admission.kind === 'admitted') this.#handover.onAdmitted(followerId, subscribe.fetchOffset)
     const hasParted = admission.kind === 'diverged' || admission.kind === 'refused'
     const isFollower = hasParted && canServe && this.#leader?.remote(followerId) !== undefined
     if (!isFollower || subscribe.leaderEpoch !== this.leaderEpoch) return admission

@@ -124,9 +124,10 @@ export interface ReplicaDeps {
   onLeaderLacks(replica: Replica): Promise<boolean>
   /**
    * Offers leadership to a replica that appears to have all of this leader's records and more.
-   * Resolves with false if it does not have them or cannot lead in this epoch.
+   * Resolves with false if it does not have them or cannot lead in this epoch. With `endOffset`,
+   * the replica's log ends there, and the offer holds only if no later record is committed.
    */
-  onYield(replica: Replica, nodeId: number): Promise<boolean>
+  onYield(replica: Replica, nodeId: number, endOffset?: number): Promise<boolean>
 }
 
 export interface ProduceOptions {

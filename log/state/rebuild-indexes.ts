@@ -37,10 +37,17 @@ export async function rebuildEpochs(state: LogState): Promise<void> {
     epochs.assign(Math.min(last.epoch, epoch), last.baseOffset)
     last = { epoch, baseOffset, lastOffset }
   }
-  for (const segment of segments) corruptBytes += await scanIntact(segment, 0, visit)
-  // A wrong entry would make intact records look corrupt once they can be read again.
+  let unreadableBytes = 0
+  for (const segment of segments) {
+    const bytes = await scanIntact(segment, 0, visit)
+    if (segment.unreadableTo > 0) unreadableBytes += bytes
+    else corruptBytes += bytes
+  }
+  // A wrong entry would make intact records look corrupt once they can be read again. Otherwise the
+  // unreadable bytes are ordinary holes, which are reported too, and the log's end stays certain.
   if (mayHideEpoch || last.lastOffset + 1 < state.logEndOffset) {
     for (const segment of segments) segment.checkReadable(0)
+    corruptBytes += unreadableBytes
   }
   epochs.assign(last.epoch, last.baseOffset)
   epochs.truncateFromStart(state.logStartOffset)

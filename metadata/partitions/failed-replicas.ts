@@ -115,7 +115,7 @@ function afterLoss(
 ): Change {
   const isOther = (id: number) => id !== brokerId && isCounted(partition, id)
   if (!partition.replicas.some(isOther)) return undefined
-  return changePartition(topicId, partition, { lost: new Set([brokerId]) }, rules)
+  return changePartition(topicId, partition, { lost: new Set([brokerId]), isCovered: true }, rules)
 }
 
 /**

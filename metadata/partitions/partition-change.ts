@@ -87,6 +87,8 @@ export interface PartitionTarget {
   readonly suspect?: ReadonlySet<number>
   /** Replicas that are known to have lost records. */
   readonly lost?: ReadonlySet<number>
+  /** True if the `lost` replica has verified that the others have its committed records. */
+  readonly isCovered?: boolean
   /**
    * `preferred` elects the first replica if it is in sync. `unclean` elects any replica if no
    * eligible one is available. `staying` replaces a leader that is being removed, if a replica that
@@ -405,7 +407,9 @@ class PartitionChange {
     const resort = this.#lastResort()
     const unclean = resort ?? this.#uncleanLeader()
     if (unclean === undefined) return
-    const isBacked = this.#lastKnown.length >= Math.min(2, this.#replicas.length)
+    const isBacked =
+      this.#target.isCovered === true ||
+      this.#lastKnown.length >= Math.min(2, this.#replicas.length)
     this.isDurableResort = resort !== undefined && this.#rules.isDurable && isBacked
     this.#leader = unclean
     this.#isr = [unclean]

@@ -13,7 +13,7 @@ import { REPORTS_IN_FLIGHT_MAX } from '../../replication/controller-queue.ts'
 import type { Replica } from '../../replication/role.ts'
 import { ELIGIBLE_LEADERS_NOT_AVAILABLE, FENCED_LEADER_EPOCH, NONE } from '../../wire/errors.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
-import { type LogEnd, type LogEndQuery, NEWEST_EPOCH } from './log-ends.ts'
+import { type LogEnd, type LogEndQuery, NEWEST_EPOCH, provesUncommitted } from './log-ends.ts'
 
 const RETRY_BACKOFF_MS = 100
 /** How long to retry: a starting node is unfenced soon after its replicas begin to fetch. */
@@ -53,6 +53,12 @@ export class Yields {
     this.#deps = deps
   }
 
+  /** See `ReplicaDeps.onYield`. */
+  offer(partition: Replica, followerId: number, endOffset: number | undefined): Promise<boolean> {
+    if (endOffset === undefined) return this.yieldTo(partition, followerId)
+    return this.#yieldAt(partition, followerId, endOffset)
+  }
+
   /**
    * Resolves to true if the leader epoch has ended, or false if this replica remains the leader.
    */
@@ -63,6 +69,24 @@ export class Yields {
       this.#waiting.set(followerId, waiting)
       waiting.push({ partition, leaderEpoch: partition.leaderEpoch, isLacking: false, resolve })
     })
+  }
+
+  /**
+   * Like `yieldTo`, for a follower whose log ends at `endOffset`, inside a hole of the leader.
+   * Hands over only if the other replicas prove that no later record was committed.
+   */
+  async #yieldAt(partition: Replica, followerId: number, endOffset: number): Promise<boolean> {
+    const { nodeId, clock } = this.#deps
+    const { topicId, index, leaderEpoch, log } = partition
+    const question = { topicId, partition: index, epoch: log.latestEpoch }
+    const others = partition.replicas.filter((id) => id !== nodeId)
+    const responses = await Promise.all(others.map((id) => this.#deps.askLogEnds(id, [question])))
+    const ends = responses.flatMap((one) => one ?? []).filter(({ state }) => state === 'STORED')
+    // A longer log may be able to fill the hole.
+    const isLongest = ends.every((end) => end.endOffset <= endOffset)
+    if (!isLongest || !provesUncommitted(ends)) return false
+    const untilMs = clock.monotonicMs() + RETRY_TIMEOUT_MS
+    return this.#handOver({ partition, leaderEpoch, isLacking: false }, followerId, untilMs)
   }
 
   #ask(): void {
@@ -95,7 +119,7 @@ export class Yields {
   }
 
   async #handOver(
-    { partition, leaderEpoch, isLacking }: Waiting,
+    { partition, leaderEpoch, isLacking }: Omit<Waiting, 'resolve'>,
     successorId: number,
     untilMs: number,
   ): Promise<boolean> {
@@ -110,7 +134,7 @@ export class Yields {
         if (errorCode === NONE || errorCode === FENCED_LEADER_EPOCH) {
           const { topic } = partition
           const message =
-            'Transferred leadership to a follower that has more records than this restarted leader'
+            'Transferred leadership to a follower that has more intact records than this leader'
           logger.info(message, {
             event: 'replica.leadership_yielded',
             topic,

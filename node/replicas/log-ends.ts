@@ -106,7 +106,14 @@ export function endOfLog(log: PartitionLog): LogEnd {
   )
   const isEmpty = endOffset <= log.logStartOffset
   const epoch = isEmpty ? -1 : log.epochForOffset(endOffset - 1)
-  const isCorrupt = log.integrity.needsRepair
-  const isEndUncertain = log.integrity.has('uncertain-end')
-  return { ...NO_LOG, state: 'STORED', epoch, endOffset, isCorrupt, isEndUncertain }
+  return { ...NO_LOG, state: 'STORED', epoch, endOffset, isCorrupt: log.integrity.needsRepair }
+}
+
+/**
+ * Whether a record that all of these logs lack was never committed. One eligible log proves that,
+ * unless recovery has truncated it. Two truncated logs would both have to have lost the record.
+ */
+export function provesUncommitted(ends: readonly LogEnd[]): boolean {
+  const eligible = ends.filter(({ isEligible }) => isEligible)
+  return eligible.length > 1 || eligible.some(({ isEndUncertain }) => !isEndUncertain)
 }

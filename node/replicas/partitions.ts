@@ -202,7 +202,7 @@ export class Partitions implements DataPort {
       onFailure: (partition) => this.#onFailure(partition),
       onImpairment: (partition, reason) => this.#reportFailure(partition, reason),
       onLeaderLacks: (partition) => this.#objections.object(partition),
-      onYield: (partition, nodeId) => this.#yields.yieldTo(partition, nodeId),
+      onYield: (partition, nodeId, endOffset) => this.#yields.offer(partition, nodeId, endOffset),
       readRange: deps.readRange,
       currentLeaderEpoch: (topicId, index) => this.#currentLeaderEpoch(topicId, index),
       brokerIds: () => servingIds(this.#image),
@@ -262,6 +262,7 @@ export class Partitions implements DataPort {
     return new UnreadableLogs({
       ...{ nodeId, clock, logger, store, readRange },
       failures: this.#failures,
+      skippedRanges: (id, index) => this.#byId.get(id)?.settings.skippedRanges?.get(index) ?? [],
       image: () => this.#image,
       brokerEpoch: () => this.#brokerEpoch,
       askLogEnds: (id, questions) => this.#deps.askLogEnds(id, questions),
@@ -504,7 +505,12 @@ export class Partitions implements DataPort {
       const { nodeId } = this.#deps
       // The image shows the effect of this process's evidence once it shows the broker as unfenced.
       const isKnown = this.isRegistered && isEligible(this.#image, nodeId) && image !== undefined
-      return { ...endOfReplica(partition, epoch), isEligible: isKnown && isCounted(image, nodeId) }
+      return {
+        ...endOfReplica(partition, epoch),
+        isEligible: isKnown && isCounted(image, nodeId),
+        // A leader's log is the partition's history.
+        isEndUncertain: partition.end.isUncertain && !partition.isLeader,
+      }
     }
     if (hosted === undefined || image === undefined) return this.#disowned.endOf(topicId, index)
     const isMissing = this.#deps.store.isMissing(hosted.name, index)

@@ -2,11 +2,12 @@
  * The remedy `await-copy`, for a log that cannot be opened without dropping bytes that it cannot
  * read. Such a log has no known end offset, so it neither leads nor takes part in a comparison.
  *
- * 1. The node checks that other replicas can read every committed record that those bytes may hold.
+ * 1. The node checks that other replicas reach past every committed record that the bytes may hold.
  * 2. It tells the controller to stop relying on this replica, so that another one can be elected.
- * 3. It opens the log without the bytes. The readable records are then available to the others.
+ * 3. Once their copies are also intact, it opens the log without the bytes. Its readable records
+ *    are then available to the others.
  *
- * Invariant: the bytes are dropped only after steps 1 and 2, or after an operator has forced the
+ * Invariant: the bytes are dropped only in step 3, or after an operator has forced the
  * election of this replica.
  */
 
@@ -15,6 +16,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { UnreadablePart } from '../../log/files/unreadable.ts'
+import type { CorruptRange } from '../../log/partition-log.ts'
 import type { LogStore } from '../../log/store/store.ts'
 import {
   isActive,
@@ -25,7 +27,7 @@ import {
 import { LOST_DIRECTORY } from '../../metadata/partitions/cluster-rules.ts'
 import { isCounted } from '../../metadata/partitions/partition-change.ts'
 import type { PartitionDeps } from '../../replication/partition.ts'
-import { type LogEnd, type LogEndQuery, NEWEST_EPOCH } from './log-ends.ts'
+import { type LogEnd, type LogEndQuery, NEWEST_EPOCH, provesUncommitted } from './log-ends.ts'
 import type { ReplicaFailures } from './replica-failures.ts'
 
 const CHECK_MS = 250
@@ -42,6 +44,8 @@ export interface UnreadableLogsDeps {
   readonly failures: Pick<ReplicaFailures, 'report'>
   readonly readRange: PartitionDeps['readRange']
   image(): MetadataImage
+  /** The ranges that the operator has given up with `skip-corrupt`. */
+  skippedRanges(topicId: string, index: number): readonly CorruptRange[]
   /** This process's broker epoch, or -1 while it is not registered. */
   brokerEpoch(): number
   askLogEnds(
@@ -60,12 +64,8 @@ interface Waiting {
   offlineEpoch: number | undefined
 }
 
-/** A replica that should have every committed record. */
-interface Witness {
-  readonly nodeId: number
-  /** False if recovery has truncated its log, which may have removed committed records. */
-  readonly isEndCertain: boolean
-}
+/** How well other replicas cover an unreadable part. */
+type Cover = 'none' | 'has holes' | 'intact'
 
 export class UnreadableLogs {
   readonly #deps: UnreadableLogsDeps
@@ -136,7 +136,10 @@ export class UnreadableLogs {
     const { clock, logger, store } = this.#deps
     if (this.#deps.brokerEpoch() < 0 || clock.monotonicMs() < log.dueMs) return
     const isForced = this.#isForced(log)
-    if (!isForced && !((await this.#isCovered(log, part)) && (await this.#stepAside(log)))) return
+    if (!isForced) {
+      const cover = await this.#cover(log, part)
+      if (cover === 'none' || !(await this.#stepAside(log)) || cover === 'has holes') return
+    }
     const { topic, index: partition } = log
     const { fromOffset, bytes } = part
     if (!(await store.openWithout(topic, partition, fromOffset))) {
@@ -147,8 +150,8 @@ export class UnreadableLogs {
       const message = isForced
         ? 'Dropped the unreadable end of a log after an unclean election'
         : 'Dropped the unreadable end of a log, because other replicas have its records'
-      const fields = { event: 'replica.unreadable_dropped', topic, partition, fromOffset, bytes }
-      logger.warn(message, fields)
+      const fields = { topic, partition, fromOffset, bytes }
+      logger.warn(message, { event: 'replica.unreadable_dropped', ...fields })
     }
   }
 
@@ -171,44 +174,50 @@ export class UnreadableLogs {
 
   /**
    * Reads the witnesses' copies from the first unreadable offset on. They cover the unreadable part
-   * if they are at least as large, or if they are intact up to the end of the committed records.
-   * That end is proven by one log that was not truncated, or else by two that were, because a
-   * record is lost only if both truncations have removed it.
+   * if they are at least as large, or if they reach the end of the committed records.
    */
-  async #isCovered(log: Waiting, part: UnreadablePart): Promise<boolean> {
+  async #cover(log: Waiting, part: UnreadablePart): Promise<Cover> {
     const witnesses = await this.#witnesses(log)
     const range = { topicId: log.topicId, partition: log.index, isVerifyOnly: false }
     const toOffset = Number.MAX_SAFE_INTEGER
     let { fromOffset } = part
+    let cover: Cover = 'intact'
     for (let bytes = 0; bytes === 0 || bytes < part.bytes; ) {
       const before = fromOffset
-      const ended: Witness[] = []
-      for (const witness of witnesses) {
-        if (this.#isClosed) return false
-        const copy = await this.#deps.readRange(witness.nodeId, { ...range, fromOffset, toOffset })
-        if (copy.state === 'ABSENT') ended.push(witness)
+      const ended: LogEnd[] = []
+      let holeEnd = toOffset
+      for (const [nodeId, end] of witnesses) {
+        if (this.#isClosed) return 'none'
+        const copy = await this.#deps.readRange(nodeId, { ...range, fromOffset, toOffset })
+        if (copy.state === 'ABSENT') ended.push(end)
+        if (copy.state === 'CORRUPT') holeEnd = Math.min(holeEnd, copy.nextOffset)
         if (copy.state !== 'INTACT' && copy.state !== 'DELETED') continue
         bytes += copy.records.length
         fromOffset = copy.nextOffset
         break
       }
-      if (fromOffset <= before) return ended.length > 1 || ended[0]?.isEndCertain === true
+      if (fromOffset > before) continue
+      if (provesUncommitted(ended)) break
+      if (holeEnd === toOffset || holeEnd <= before) return 'none'
+      const skipped = this.#deps.skippedRanges(log.topicId, log.index)
+      const isSkipped = skipped.some((one) => one.fromOffset <= before && one.toOffset >= holeEnd)
+      if (!isSkipped) cover = 'has holes'
+      fromOffset = holeEnd
     }
-    return true
+    return cover
   }
 
-  async #witnesses(log: Waiting): Promise<Witness[]> {
+  /** The replicas that should have every committed record, by node ID. */
+  async #witnesses(log: Waiting): Promise<Map<number, LogEnd>> {
     const question = { topicId: log.topicId, partition: log.index, epoch: NEWEST_EPOCH }
-    const witnesses: Witness[] = []
+    const witnesses = new Map<number, LogEnd>()
     for (const nodeId of this.#imageOf(log)?.replicas ?? []) {
       if (nodeId === this.#deps.nodeId || !isActive(this.#deps.image(), nodeId)) continue
       const [end] = (await this.#deps.askLogEnds(nodeId, [question])) ?? []
-      // A leader's log is the partition's history, unless the leader has been replaced.
-      const isCurrent = end?.leaderEpoch === this.#imageOf(log)?.leaderEpoch
-      if (end?.state === 'LEADING' && isCurrent) witnesses.push({ nodeId, isEndCertain: true })
-      else if (end?.state === 'STORED' && end.isEligible && isCurrent) {
-        witnesses.push({ nodeId, isEndCertain: !end.isEndUncertain })
-      }
+      if (end === undefined || end.leaderEpoch !== this.#imageOf(log)?.leaderEpoch) continue
+      // An older release does not set `isEligible`, but its leader is a witness too.
+      const isEligible = end.isEligible || end.state === 'LEADING'
+      if (isEligible) witnesses.set(nodeId, { ...end, isEligible })
     }
     return witnesses
   }

@@ -29,11 +29,18 @@ export class LogEnd {
   readonly #objection: Objection
   /** Number of truncations in progress. */
   #changes = 0
+  /** The doubt `uncertain-end` was given up, because the leader could not replace that end. */
+  #isUnverified = false
 
   constructor(owner: Truncated, deps: ReplicaDeps) {
     this.#owner = owner
     this.#deps = deps
     this.#objection = new Objection(owner, deps)
+  }
+
+  /** Whether recovery may have truncated committed records that have not been fetched again. */
+  get isUncertain(): boolean {
+    return this.#isUnverified || this.#owner.log.integrity.has('uncertain-end')
   }
 
   /** A truncation is in progress, so the log end offset is not reliable. */
@@ -194,6 +201,7 @@ export class LogEnd {
       // The leader's copy is corrupt too. Keep the local records, because the leader may need them
       // for its own repair.
       const isOnlyUncertain = !integrity.has('unrepairable') && !integrity.has('lost-start')
+      this.#isUnverified ||= isOnlyUncertain
       if (isOnlyUncertain) await integrity.onApplied('follower', 'compare-and-refetch')
       return false
     }

@@ -4,8 +4,11 @@
  * therefore hands leadership over to any follower that has all of its records and more. After a
  * crash, the leader first gives the other replicas time to reconnect.
  *
+ * Such a leader also hands over if followers cannot get past a hole in records that were never
+ * committed, because no repair can fill it. The leader then truncates those records as a follower.
+ *
  * Invariant: the leader accepts no writes until the handover is decided, so the follower that takes
- * over has every record that the leader has.
+ * over has every record that the leader may have acknowledged.
  */
 
 import { assert } from '../../base/assert.ts'
@@ -120,16 +123,29 @@ export class Handover {
     if (this.#hasFollowed || endOffset <= log.logEndOffset) return false
     // This leader has already written in its epoch, and no other replica has those records.
     if (log.latestEpoch === leaderEpoch) return false
+    if (this.#epoch === leaderEpoch && this.#asked.has(followerId)) return false
+    this.#offer(followerId)
+    this.#asked.add(followerId)
+    return true
+  }
+
+  /** Called when a follower whose log matches this one resumes at `offset`. */
+  onAdmitted(followerId: number, offset: number): void {
+    const { log, leaderEpoch, watermark } = this.#owner
+    const isStuck = log.integrity.readLimit(offset) <= offset && offset >= watermark.sure
+    if (!isStuck || this.isInProgress || log.latestEpoch === leaderEpoch) return
+    this.#offer(followerId, offset)
+  }
+
+  #offer(followerId: number, endOffset?: number): void {
+    const { leaderEpoch } = this.#owner
     if (this.#epoch !== leaderEpoch) this.#asked.clear()
     this.#epoch = leaderEpoch
-    if (this.#asked.has(followerId)) return false
-    this.#asked.add(followerId)
     this.#isInProgress = true
-    void this.#deps.onYield(this.#owner, followerId).then((isDone) => {
+    void this.#deps.onYield(this.#owner, followerId, endOffset).then((isDone) => {
       if (isDone || this.#epoch !== leaderEpoch) return
       this.#isInProgress = false
       if (this.#owner.leaderEpoch === leaderEpoch) this.#onRejected()
     })
-    return true
   }
 }

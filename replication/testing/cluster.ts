@@ -228,7 +228,8 @@ export class TestNode {
           this.#cluster.controller.impaired(one.index, this.nodeId, one.leaderEpoch),
         onLeaderLacks: (one) =>
           this.#cluster.controller.objected(one.index, this.nodeId, one.leaderEpoch),
-        onYield: (one, nodeId) => this.#cluster.yieldTo(one, nodeId),
+        onYield: async (one, nodeId, endOffset) =>
+          endOffset === undefined && this.#cluster.yieldTo(one, nodeId),
         readRange: (nodeId, range) => this.#cluster.readRange(this, nodeId, range),
         onWaiting: (one) => this.#waiting.add(one),
         onWatch: (one) => this.#watched.add(one),

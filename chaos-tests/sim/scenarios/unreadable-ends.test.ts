@@ -4,7 +4,10 @@ import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { Producer } from '../../../client/producer.ts'
 import { electLeaders } from '../../../kafka/api/43-elect-leaders.ts'
+import { AppendOutcome } from '../../../log/write/append-outcome.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
+import { maxTimestampAt } from '../../../wire/batch/batch-layout.ts'
+import { recordBatch } from '../../cluster/frames.ts'
 import { breakEnds } from '../faults/unreadable-ends.ts'
 import { CorruptedTopic } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'
@@ -156,6 +159,32 @@ describe('chaos-tests/sim: unreadable log ends', () => {
     })
   }
 
+  for (const place of [5, 19]) {
+    story(`only uncommitted records are unreadable everywhere (${place})`, async (topic, all) => {
+      await topic.write(20)
+      all.kill(2, 3)
+      const leader = topic.replica(1)!
+      for (let i = 0; i < 10; i++) {
+        const batch = recordBatch({ values: [Buffer.alloc(1500, 'late')] })
+        const options = { acks: 1, nowMs: maxTimestampAt(batch, 0), allowsZstd: true } as const
+        const outcome = new AppendOutcome()
+        leader.writes.append(batch, 0, batch.length, options, outcome)
+        assert.equal(outcome.error, 0)
+      }
+      await all.cluster.sim.runFor(100)
+      await topic.stop(ALL, 'kill')
+      topic.breakBlock(1, 25)
+      topic.breakBlock(2, place)
+      topic.breakBlock(3, 10)
+      // The last replica to report its hole remains eligible, and is elected.
+      await all.start(2, 3)
+      await all.start(1)
+      // The followers copy the records before the hole.
+      topic.values.push(...Array.from({ length: 5 }, () => String(Buffer.alloc(1500, 'late'))))
+      await recovers(topic, 1)
+    })
+  }
+
   for (const offset of [11, 15]) {
     story(`a follower quarantines unreadable offset ${offset}`, async (topic, all) => {
       await topic.configure({ 'min.insync.replicas': '1' })
@@ -210,6 +239,7 @@ describe('chaos-tests/sim: unreadable log ends', () => {
       await all.start(...ALL)
       await topic.write(1)
       await topic.repaired()
+      for (const id of ALL) assert.deepEqual(topic.events(id, 'controller.unclean_election'), [])
       await topic.keepOnly(random.pick(ALL))
       const values = await topic.read()
       assert.deepEqual(
