@@ -21,11 +21,12 @@ export interface CopyDeps {
 const NOWHERE: Position = { source: '', offset: 0 }
 
 export class RegistryCopy {
-  state = new RegistryState('copy')
+  state = new RegistryState()
   position = NOWHERE
   readonly #deps: CopyDeps
   #running: Promise<boolean> = Promise.resolve(true)
   #next: Promise<boolean> | undefined
+  #offered: { readonly state: RegistryState; readonly position: Position } | undefined
 
   constructor(deps: CopyDeps) {
     this.#deps = deps
@@ -44,21 +45,34 @@ export class RegistryCopy {
     return this.#next
   }
 
+  /** Saves the next round from reading the log up to `position`, if that is still the source. */
+  offer(state: RegistryState, position: Position): void {
+    this.#offered = { state, position }
+  }
+
   async #round(): Promise<boolean> {
     if (await this.#deps.isAbsent()) {
-      if (this.position !== NOWHERE) this.state = new RegistryState('copy')
+      if (this.position !== NOWHERE) this.state = new RegistryState()
       this.position = NOWHERE
       return true
     }
     let { state, position } = this
     let endOffset = 0
+    let isFromStart = false
     for (;;) {
       const response = await this.#deps.ask({ type: 'read', from: position })
       if (response.type !== 'records') return false
+      const offered = this.#offered
+      this.#offered = undefined
       if (response.next.source !== position.source) {
-        state = new RegistryState('copy')
         endOffset = response.endOffset
-      } else if (response.hasGaps && state === this.state) {
+        isFromStart = offered?.position.source !== response.next.source
+        state = isFromStart ? new RegistryState() : offered!.state
+        if (!isFromStart) {
+          position = offered!.position
+          continue
+        }
+      } else if (response.hasGaps && !isFromStart) {
         position = NOWHERE
         continue
       }

@@ -48,7 +48,11 @@ export class SchemaRegistry {
   constructor(deps: RegistryDeps) {
     this.#deps = deps
     this.clock = deps.clock
-    this.writer = new RegistryWriter(deps)
+    this.writer = new RegistryWriter(deps, (state, position) => {
+      if (!this.isFollowing) return
+      this.#copy.offer(state.toCopy(), position)
+      this.#resume()
+    })
     this.#copy = new RegistryCopy({
       ask: (request) => this.#ask(request),
       isAbsent: async () => !this.exists && (await deps.refreshMetadata()) && !this.exists,
@@ -80,7 +84,7 @@ export class SchemaRegistry {
 
   close(): void {
     this.#phase = 'closed'
-    for (const resume of this.#pauses.values()) resume()
+    this.#resume()
   }
 
   /** Tries once to bring the copy up to date. Resolves to false if the leader is unreachable. */
@@ -147,6 +151,10 @@ export class SchemaRegistry {
   async #mayRetry(untilMs: number): Promise<boolean> {
     await this.#pause(RETRY_MS)
     return this.#phase !== 'closed' && this.clock.monotonicMs() < untilMs
+  }
+
+  #resume(): void {
+    for (const resume of this.#pauses.values()) resume()
   }
 
   async #pause(delayMs: number): Promise<void> {

@@ -2,6 +2,7 @@
  * The contents of the registry. Records are kept by key, and every index derives from single
  * records, so any compacted history replays to the same state.
  */
+import { assert } from '../base/assert.ts'
 import type { Metadata } from '../schemas/rest-types.ts'
 import type { Reference } from '../schemas/schema.ts'
 import {
@@ -30,7 +31,9 @@ const OVERHEAD_BYTES = 400
 const NONE: readonly never[] = []
 
 export const sizeOf = ({ text, references, metadata }: Schema): number =>
-  OVERHEAD_BYTES + text.length + JSON.stringify([references, metadata]).length
+  OVERHEAD_BYTES +
+  text.length +
+  (references.length === 0 && !metadata ? 0 : JSON.stringify([references, metadata]).length)
 
 /** A multimap that needs no array for a key with one value. */
 class Index<K, V extends number | Version> {
@@ -39,6 +42,12 @@ class Index<K, V extends number | Version> {
   get(key: K): readonly V[] {
     const found = this.#values.get(key)
     return found === undefined ? NONE : Array.isArray(found) ? found : [found]
+  }
+
+  fill(source: Index<K, V>): void {
+    for (const [key, found] of source.#values) {
+      this.#values.set(key, Array.isArray(found) ? [...found] : found)
+    }
   }
 
   add(key: K, value: V): void {
@@ -66,18 +75,28 @@ export class RegistryState {
   revision = 0
   readonly configs = new Map<string, Config>()
   readonly modes = new Map<string, Mode>()
-  readonly #role: 'writer' | 'copy'
+  #keepsTexts = true
   readonly #schemas = new Map<number, StoredSchema | Retired>()
   /** The versions of each subject in ascending order, including the soft-deleted ones. */
   readonly #subjects = new Map<string, Version[]>()
-  readonly #byHash = new Index<string, number>()
-  readonly #byGuid = new Index<string, number>()
+  /** Each is built on first use. A copy never looks up a hash, and few clients use GUIDs. */
+  readonly #ids: { hash?: Index<string, number>; guid?: Index<string, number> } = {}
   readonly #users = new Index<number, Version>()
   readonly #referrers = new Index<string, number>()
 
-  /** The writer drops the texts, which its node's copy has. Only the writer looks up hashes. */
-  constructor(role: 'writer' | 'copy') {
-    this.#role = role
+  /** Returns an independent state that shares the schemas and versions, which never change. */
+  toCopy(): RegistryState {
+    assert(this.#keepsTexts, 'a copy needs the texts of all schemas')
+    const copy = new RegistryState()
+    const { highestId, sizeBytes, schemaCount, versionCount, revision } = this
+    Object.assign(copy, { highestId, sizeBytes, schemaCount, versionCount, revision })
+    for (const [subject, config] of this.configs) copy.configs.set(subject, config)
+    for (const [subject, mode] of this.modes) copy.modes.set(subject, mode)
+    for (const [id, schema] of this.#schemas) copy.#schemas.set(id, schema)
+    for (const [subject, versions] of this.#subjects) copy.#subjects.set(subject, [...versions])
+    copy.#users.fill(this.#users)
+    copy.#referrers.fill(this.#referrers)
+    return copy
   }
 
   replay({ key, value }: RegistryRecord): void {
@@ -91,7 +110,10 @@ export class RegistryState {
     }
   }
 
-  activate(): void {}
+  /** The active writer drops the texts of new schemas, which its node's copy reads from the log. */
+  activate(): void {
+    this.#keepsTexts = false
+  }
 
   deactivate(): void {}
 
@@ -109,7 +131,7 @@ export class RegistryState {
         guid,
         metadata,
         sizeBytes: sizeOf(value),
-        text: this.#role === 'copy' ? value.text : '',
+        text: this.#keepsTexts ? value.text : '',
         references: value.references.length === 0 ? NONE : value.references,
         normalHash: value.normalHash === hash ? hash : value.normalHash,
       })
@@ -122,8 +144,9 @@ export class RegistryState {
     const { id } = schema
     this.sizeBytes += change === 'add' ? schema.sizeBytes : -schema.sizeBytes
     this.schemaCount += change === 'add' ? 1 : -1
-    if (this.#role === 'writer') this.#byHash[change](schema.hash, id)
-    this.#byGuid[change](schema.guid, id)
+    this.#ids.hash?.[change](schema.hash, id)
+    this.#ids.guid?.[change](schema.guid, id)
+    if (schema.references.length === 0) return
     for (const target of new Set(schema.references.map(targetOf)))
       this.#referrers[change](target, id)
   }
@@ -162,11 +185,22 @@ export class RegistryState {
   }
 
   idsWithHash(hash: string): readonly number[] {
-    return this.#byHash.get(hash)
+    return this.#idsBy('hash').get(hash)
   }
 
   idsWithGuid(guid: string): readonly number[] {
-    return this.#byGuid.get(guid)
+    return this.#idsBy('guid').get(guid)
+  }
+
+  #idsBy(field: 'hash' | 'guid'): Index<string, number> {
+    let index = this.#ids[field]
+    if (index !== undefined) return index
+    index = new Index()
+    for (const schema of this.#schemas.values()) {
+      if ('id' in schema) index.add(schema[field], schema.id)
+    }
+    this.#ids[field] = index
+    return index
   }
 
   /** The versions that have this schema. */

@@ -61,17 +61,22 @@ export interface WriterDeps {
   topicId(): string | undefined
 }
 
+/** Receives a state that the writer has loaded. It is valid only during the call. */
+type OnLoaded = (state: RegistryState, position: Position) => void
+
 const UNAVAILABLE = { type: 'unavailable' } as const
 
 export class RegistryWriter implements Coordinator {
   readonly topic = REGISTRY_TOPIC
   readonly #deps: WriterDeps
+  readonly #onLoaded: OnLoaded
   readonly #watchers = new Set<() => void>()
   #shard: Shard<RegistryState, RegistryRecord> | undefined
   #active: { readonly log: CoordinatorLog; readonly source: string } | undefined
 
-  constructor(deps: WriterDeps) {
+  constructor(deps: WriterDeps, onLoaded: OnLoaded) {
     this.#deps = deps
+    this.#onLoaded = onLoaded
   }
 
   onLeadership(partition: number, log: CoordinatorLog): void {
@@ -81,9 +86,12 @@ export class RegistryWriter implements Coordinator {
       probe: new CoordinatorProbe(),
       codec: registryRecords,
       appendTimeoutMs: WRITE_TIMEOUT_MS,
-      makeState: () => new RegistryState('writer'),
-      onActivated: (_partition, _state, active) => {
-        this.#active = { log: active, source: `${this.#deps.topicId()} ${active.leaderEpoch}` }
+      makeState: () => new RegistryState(),
+      onActivated: (_partition, state, active) => {
+        const source = `${this.#deps.topicId()} ${active.leaderEpoch}`
+        this.#active = { log: active, source }
+        // The state is now the replay of the whole log, and all of that is replicated.
+        this.#onLoaded(state, { source, offset: active.logEndOffset })
       },
       onDeactivated: () => {
         this.#active = undefined
