@@ -15,6 +15,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { ROOT } from '../deploy/tools.ts'
 import { writeCompiled } from './program.ts'
+import { recordStartCache } from './start-cache.ts'
 import { isCompiled, isUpToDate } from './up-to-date.ts'
 
 /** A preloaded script that prints whether V8 rejected the code cache. */
@@ -52,43 +53,64 @@ describe('tools/release/program', () => {
     return stdout
   }
 
-  it('uses the V8 code cache, and runs without it if V8 rejects it', () => {
-    writeCompiled(folder, codeThatPrints('one'))
+  it('uses the V8 code cache, and runs without it if V8 rejects it', async () => {
+    await writeCompiled(folder, codeThatPrints('one'))
     assert.equal(output(), 'rejected: false, one')
     assert.equal(output('--max-lazy'), 'rejected: true, one')
   })
 
-  it('uses the code cache when the source has non-ASCII characters', () => {
-    writeCompiled(
+  it('caches only the functions that a start runs, or all if that start is unusable', async () => {
+    const ready = 'if (process.send?.({})) setInterval(() => {}, 1000)'
+    const cases = [
+      [ready, 'start'],
+      ['if (process.send) process.exit(1)', 'all'],
+      [`require('node:v8').setFlagsFromString('--expose-gc'); ${ready}`, 'all'],
+    ]
+    for (const [start, expected] of cases) {
+      const code = `exports.other = () => 'unusedText'; exports.main = () => { ${start} }`
+      assert.equal(await writeCompiled(folder, code), expected)
+      const cache = readFileSync(join(folder, 'program.v8'))
+      assert.equal(cache.includes('unusedText'), expected === 'all')
+      assert.equal(output(), 'rejected: false, ')
+    }
+  })
+
+  it('can record the start of the real program', async () => {
+    const path = join(ROOT, 'dist/node/program.cjs')
+    assert.ok(await recordStartCache(readFileSync(path, 'latin1'), path))
+  }).timeout(30_000)
+
+  it('uses the code cache when the source has non-ASCII characters', async () => {
+    await writeCompiled(
       folder,
       `exports.main = () => { process.stdout.write('a“b'.replace(/[“”]/, 'é')) }`,
     )
     assert.equal(output(), 'rejected: false, aéb')
   })
 
-  it('appears by name in stack traces', () => {
-    writeCompiled(folder, `exports.main = () => { process.stdout.write(new Error().stack) }`)
+  it('appears by name in stack traces', async () => {
+    await writeCompiled(folder, `exports.main = () => { process.stdout.write(new Error().stack) }`)
     assert.match(output(), /^rejected: false, Error\n {4}at \w+\.main \(program\.cjs:1:/)
     rmSync(join(folder, 'program.v8'))
     assert.match(output(), /Error\n {4}at \w+\.main \(program\.cjs:1:/)
   })
 
-  it('ignores a code cache of another program or location', () => {
-    writeCompiled(folder, codeThatPrints('one'))
+  it('ignores a code cache of another program or location', async () => {
+    await writeCompiled(folder, codeThatPrints('one'))
     const compiled = join(folder, 'program.v8')
     copyFileSync(compiled, join(root, 'program.v8'))
-    writeCompiled(folder, codeThatPrints('two'))
+    await writeCompiled(folder, codeThatPrints('two'))
     copyFileSync(join(root, 'program.v8'), compiled)
     assert.equal(output(), 'rejected: undefined, two')
-    writeCompiled(folder, codeThatPrints('two'))
+    await writeCompiled(folder, codeThatPrints('two'))
     appendFileSync(compiled, '-of-another-kind')
     assert.equal(output(), 'rejected: undefined, two')
     rmSync(compiled)
     assert.equal(output(), 'rejected: undefined, two')
   })
 
-  it('ignores a corrupt code cache', () => {
-    writeCompiled(folder, codeThatPrints('intact'))
+  it('ignores a corrupt code cache', async () => {
+    await writeCompiled(folder, codeThatPrints('intact'))
     const compiled = join(folder, 'program.v8')
     const bytes = readFileSync(compiled)
     bytes.write('broken', bytes.indexOf('intact'))
@@ -107,20 +129,20 @@ describe('tools/release/program', () => {
     assert.match(stderr, /npm run build/)
   })
 
-  it('is not used if the compiler has run since it was built', () => {
+  it('is not used if the compiler has run since it was built', async () => {
     assert.equal(output(), 'modules')
-    writeCompiled(folder, codeThatPrints('one'))
+    await writeCompiled(folder, codeThatPrints('one'))
     assert.match(output(), /one/)
     mkdirSync(join(root, 'dist/log'))
     writeFileSync(join(root, 'dist/log/.tsbuildinfo'), '')
     assert.equal(output(), 'modules')
   })
 
-  it('is rebuilt after a compile, an install or a change of Node version', () => {
+  it('is rebuilt after a compile, an install or a change of Node version', async () => {
     const isWritten = () => !isUpToDate(root)
     assert.equal(isWritten(), true)
     writeFileSync(join(folder, 'program.licences.txt'), '')
-    writeCompiled(folder, codeThatPrints('one'))
+    await writeCompiled(folder, codeThatPrints('one'))
     assert.equal(isWritten(), false)
     const later = Date.now() / 1000 + 5
     for (const path of ['dist/log/.tsbuildinfo', 'node_modules/.package-lock.json']) {
@@ -157,8 +179,8 @@ describe('tools/release/program', () => {
     assert.deepEqual({ status, error }, { status: 0, error: undefined })
   })
 
-  it('ignores a stray file next to the source folders', () => {
-    writeCompiled(folder, codeThatPrints('one'))
+  it('ignores a stray file next to the source folders', async () => {
+    await writeCompiled(folder, codeThatPrints('one'))
     writeFileSync(join(root, 'dist/.DS_Store'), '')
     assert.equal(output(), 'rejected: false, one')
   })

@@ -4,13 +4,12 @@
  */
 import { createHash } from 'node:crypto'
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { Module } from 'node:module'
 import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
-import { Script } from 'node:vm'
 import { crc32 } from 'node:zlib'
 import { build } from 'esbuild'
 import { COMMON_JS, LIBZSTD_INPUT, lazyEntries } from './esbuild-options.ts'
+import { recordStartCache, scriptOf } from './start-cache.ts'
 
 const NATIVE = ['@node-rs/crc32', 'level', 'lz4-napi', 'snappy']
 const PACKAGE = /^node_modules\/(@[^/]+\/)?[^/]+/
@@ -34,7 +33,9 @@ export async function writeProgram(root: string): Promise<void> {
   })
   const inputs = [...Object.keys(metafile.inputs), ...(await writeDecoder(root)), LIBZSTD_INPUT]
   writeFileSync(join(folder, 'program.licences.txt'), licences(root, inputs))
-  writeCompiled(folder, outputFiles[0]!.text)
+  if ((await writeCompiled(folder, outputFiles[0]!.text)) === 'all') {
+    process.stderr.write('The build could not start a node, so it wrote a larger code cache.\n')
+  }
 }
 
 /**
@@ -77,16 +78,21 @@ export async function writeConsole(
   cpSync(join(root, 'console/static'), outdir, { recursive: true })
 }
 
-/** Writes the bundle and its code cache. `node/odradek.cts` matches the two by their digest. */
-export function writeCompiled(folder: string, code: string): void {
+/**
+ * Writes the bundle and its code cache, and returns which functions the cache has.
+ * `node/odradek.cts` matches the two by their digest.
+ */
+export async function writeCompiled(folder: string, code: string): Promise<'start' | 'all'> {
   const sum = createHash('sha256').update(code).digest('hex')
   const program = `${inAscii(code)}//${sum}`
   const mark = `${sum} ${process.version} ${process.platform} ${process.arch}`
-  const cache = compiled(program)
+  const recorded = await recordStartCache(program, join(folder, 'program.cjs'))
+  const cache = recorded ?? compiled(program)
   const crc = Buffer.alloc(4)
   crc.writeUInt32BE(crc32(cache))
   writeFileSync(join(folder, 'program.v8'), Buffer.concat([cache, crc, Buffer.from(mark)]))
   writeFileSync(join(folder, 'program.cjs'), program)
+  return recorded === undefined ? 'all' : 'start'
 }
 
 /**
@@ -103,7 +109,7 @@ function inAscii(code: string): string {
 /** Returns a code cache for all functions, not only those that run at load time. */
 function compiled(program: string): Buffer {
   setFlagsFromString('--no-lazy')
-  const script = new Script(Module.wrap(program), { filename: 'program.cjs' }) // for stack traces
+  const script = scriptOf(program)
   setFlagsFromString('--lazy') // restore the default: V8 compares flags when it loads the cache
   return script.createCachedData()
 }
