@@ -6,9 +6,11 @@
  * - PREVIOUS_PROGRAM is the `odradek.cjs` of a release without the registry.
  */
 import { spawn } from 'node:child_process'
-import { once } from 'node:events'
+import { on, once } from 'node:events'
 import { Agent, get } from 'node:http'
+import { createConnection, type Socket } from 'node:net'
 import { until } from '../../base/testing/until.ts'
+import { produceError, produceFrame } from '../../chaos-tests/cluster/frames.ts'
 import {
   freePorts,
   type ServerOptions,
@@ -22,8 +24,9 @@ import { connect } from '../../client/client.ts'
 import { httpTransport } from '../../schemas/http-transport.ts'
 import { RestClient } from '../../schemas/rest-client.ts'
 import type { LoadJob } from '../clients/load-job.ts'
+import { sampleBatch } from '../clients/sample-batches.ts'
 import type { Benchmark, BenchmarkContext, Results } from '../harness/benchmark.ts'
-import { cpuSeconds, residentBytes, runLoadProcess, spread } from '../harness/measure.ts'
+import { cpuSeconds, exactCpuSeconds, residentBytes, spread } from '../harness/measure.ts'
 
 type Load = Omit<LoadJob, 'port' | 'topic' | 'seconds' | 'warmSeconds'>
 
@@ -31,9 +34,12 @@ const LOOKED_UP = 100
 const CONNECTIONS = 16
 const VERSIONS = 50_000
 const SUBJECTS = 5000
-const STARTS = 5
+const STARTS = 15
 const IDLE_MS = 1500
-const VALIDATION_ROUNDS = 3
+const WARM_ROUNDS = 30
+const VALIDATION_ROUNDS = 600
+const SLICE_REQUESTS = 20
+const IN_FLIGHT = 5
 
 const clientOf = (url: string) => new RestClient(httpTransport({ urls: [url], timeoutMs: 30_000 }))
 const median = (values: readonly number[]) => spread(values).median
@@ -163,41 +169,75 @@ function manyVersions({ target }: BenchmarkContext): Promise<Results> {
   })
 }
 
-/** Loads a topic with validation and one without in turn, with the same records. */
-function validation({ target }: BenchmarkContext, load: Load): Promise<Results> {
-  return withRegistry(target.options, async ({ ports: { kafka: port }, pid }, url) => {
-    const { id: schemaId } = await clientOf(url).register('checked-value', schemaOf(0))
-    const configs = { 'segment.bytes': '67108864', 'retention.bytes': '67108864' }
-    for (const name of ['plain', 'checked']) {
-      await makeTopic(port, { name, partitions: load.partitions, configs })
+/** Sends the same batch to each partition of a topic, and returns the server's CPU time for that. */
+async function sliceCost(pid: number, sockets: readonly Socket[], frames: readonly Buffer[]) {
+  const before = exactCpuSeconds(pid)
+  const produce = async (socket: Socket, at: number) => {
+    let [sent, received, pending] = [0, 0, Buffer.alloc(0)]
+    for (; sent < IN_FLIGHT; sent++) socket.write(frames[at]!)
+    for await (const [chunk] of on(socket, 'data', { close: ['close'] })) {
+      pending = Buffer.concat([pending, chunk])
+      while (pending.length >= 4 && pending.length >= 4 + pending.readInt32BE()) {
+        const { error } = produceError(pending, 4)
+        if (error !== 0) throw new Error(`Produce failed with error code ${error}`)
+        pending = pending.subarray(4 + pending.readInt32BE())
+        if (++received === SLICE_REQUESTS) return
+        if (sent++ < SLICE_REQUESTS) socket.write(frames[at]!)
+      }
     }
+    throw new Error('the server closed a connection')
+  }
+  await Promise.all(sockets.map(produce))
+  return exactCpuSeconds(pid) - before
+}
+
+/**
+ * Loads a topic with validation and two without in turn, with the same records. The cost of a write
+ * drifts by more than that of validation, so each turn lasts only milliseconds. The second topic
+ * without validation shows the error of the method.
+ */
+function validation({ target }: BenchmarkContext, load: Load): Promise<Results> {
+  const properties = { ...target.options.properties, 'log.retention.check.interval.ms': '1000' }
+  return withRegistry({ ...target.options, properties }, async ({ ports, pid }, url) => {
+    const port = ports.kafka
+    const { id: schemaId } = await clientOf(url).register('checked-value', schemaOf(0))
+    const configs = { 'segment.bytes': '16777216', 'retention.bytes': '16777216' }
+    const topics = ['plain', 'checked', 'control']
+    for (const name of topics) await makeTopic(port, { name, partitions: load.partitions, configs })
     // Creating a topic writes a record without a schema, so validation is enabled afterwards.
     const client = await connect({ brokers: `127.0.0.1:${port}`, log() {} })
     const change = { 'confluent.value.schema.validation': 'true' }
     await client.admin.alterConfigs({ topic: 'checked' }, change).finally(() => client.close())
+    const sockets = Array.from({ length: load.partitions }, () =>
+      createConnection({ port, host: '127.0.0.1', noDelay: true }),
+    )
     const results: Results = {}
-    for (const [recordCount, valueBytes] of [
-      [64, 1000],
-      [160, 100],
-    ] as const) {
-      const job = { ...load, port, schemaId, recordCount, valueBytes, seconds: 1, warmSeconds: 0.2 }
-      const cost = async (topic: string) => {
-        const run = await runLoadProcess({ ...job, topic }, [pid])
-        if (run.error !== undefined) throw new Error(run.error)
-        return run.cpuSeconds / run.bytes
+    try {
+      for (const [recordCount, valueBytes] of [
+        [64, 1000],
+        [160, 100],
+      ] as const) {
+        const job = { ...load, port, topic: '', seconds: 0, warmSeconds: 0 }
+        const batch = sampleBatch({ ...job, schemaId, recordCount, valueBytes })
+        const frames = topics.map((topic) =>
+          sockets.map((_, partition) => produceFrame(topic, partition, batch, load.acks)),
+        )
+        const rounds: number[][] = []
+        for (let round = 0; round < WARM_ROUNDS + VALIDATION_ROUNDS; round++) {
+          const costs: number[] = []
+          // All six orders cancel out any cost that a turn leaves to the next.
+          for (const turn of round % 2 === 0 ? [0, 1, 2] : [2, 1, 0]) {
+            const at = (round + turn) % topics.length
+            costs[at] = await sliceCost(pid, sockets, frames[at]!)
+          }
+          if (round >= WARM_ROUNDS) rounds.push(costs)
+        }
+        const more = (at: number) => 100 * (median(rounds.map((one) => one[at]! / one[0]!)) - 1)
+        results[`more CPU % at ${valueBytes} B (target 5)`] = more(1)
+        results[`control % at ${valueBytes} B`] = more(2)
       }
-      const ratios = []
-      while (ratios.length <= VALIDATION_ROUNDS) {
-        // This order cancels out any drift, and any cost that a run leaves to the next.
-        const [first, plain, again, last] = [
-          await cost('checked'),
-          await cost('plain'),
-          await cost('plain'),
-          await cost('checked'),
-        ]
-        ratios.push((first + last) / (plain + again))
-      }
-      results[`more CPU % at ${valueBytes} B (target 5)`] = 100 * (median(ratios.slice(1)) - 1)
+    } finally {
+      for (const socket of sockets) socket.destroy()
     }
     return results
   })
