@@ -80,7 +80,7 @@ describe('registry/copy', () => {
     await fc.assert(check)
   })
 
-  it('reads the whole log if the offered state is of another leader or precedes a gap', async () => {
+  it('reads the log if the offered state is of another leader or precedes a gap', async () => {
     const check = fc.asyncProperty(records, records, fc.boolean(), async (log, other, hasGap) => {
       const copy = copyOf(log, hasGap ? 1 : -1)
       copy.offer(replayed(other), { source: hasGap ? 'now' : 'before', offset: 1 })

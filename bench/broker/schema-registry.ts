@@ -169,7 +169,7 @@ function manyVersions({ target }: BenchmarkContext): Promise<Results> {
   })
 }
 
-/** Sends the same batch to each partition of a topic, and returns the server's CPU time for that. */
+/** Sends the same batch to each partition of a topic, and returns the server's CPU time. */
 async function sliceCost(pid: number, sockets: readonly Socket[], frames: readonly Buffer[]) {
   const before = exactCpuSeconds(pid)
   const produce = async (socket: Socket, at: number) => {

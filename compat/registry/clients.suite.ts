@@ -7,13 +7,12 @@
  * `descriptor` registers that Protobuf file and serializes an empty `message` of it.
  */
 import assert from 'node:assert/strict'
-import fc from 'fast-check'
 import { type RegistryGroup, startRegistryGroup } from '../../chaos-tests/cluster/registry-group.ts'
 import { whenReady } from '../../client/topics/codec.ts'
 import { parseSchema } from '../../schemas/formats.ts'
 import { HEADER_NAMES } from '../../schemas/framing.ts'
 import { avro, jsonSchema, protobuf, schemaRegistry } from '../../schemas/schemas.ts'
-import { nestedMessages } from '../../schemas/testing/nested-messages.ts'
+import { smallSamples } from '../../schemas/testing/nested-messages.ts'
 import { driverOrSkip, type Language, outputOf } from './drivers.ts'
 
 const CLIENTS: readonly (readonly [title: string, Language, ...words: string[]])[] = [
@@ -76,8 +75,7 @@ describe('compat/registry: serializers', function () {
     it(`reads the nested messages of the ${language} client as ${mapEntries}`, async function () {
       const command = [...(await driverOrSkip(this, language)), ...words]
       const url = cluster.urls[0]!
-      const small = nestedMessages.filter(({ messages }) => messages.length < 10)
-      const files = fc.sample(small, { seed: 56, numRuns: 6 })
+      const files = smallSamples(6)
       const steps = files.flatMap(({ text, messages }, at) => {
         const descriptor = parseSchema({ format: 'PROTOBUF', text, imports: [] }).serialize()
         const file = {

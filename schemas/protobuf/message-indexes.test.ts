@@ -61,7 +61,7 @@ describe('schemas/protobuf/message-indexes', () => {
     fc.assert(check, { numRuns: 100 })
   })
 
-  it("does not take Python's first nested message for the second, however the map is written", () => {
+  it("does not take Python's first nested message for the second, in either map syntax", () => {
     const entry = 'option map_entry = true; optional bool key = 1; optional bool value = 2;'
     for (const map of ['map<bool, bool> m = 1;', `repeated E m = 1; message E { ${entry} }`]) {
       const schema = parse(`message O { ${map} message A {} message B {} }`)

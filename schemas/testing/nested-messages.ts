@@ -39,3 +39,9 @@ function fileOf(outermost: readonly Member[]) {
 }
 
 export const nestedMessages = fc.array(members(2), { minLength: 1, maxLength: 2 }).map(fileOf)
+
+/** Returns the same small files on every call. */
+export function smallSamples(count: number) {
+  const small = nestedMessages.filter(({ messages }) => messages.length < 10)
+  return fc.sample(small, { seed: 56, numRuns: count })
+}

@@ -28,8 +28,8 @@ export const scriptOf = (program: string): Script =>
   new Script(Module.wrap(program), { filename: 'program.cjs' })
 
 /**
- * Runs `program` as if it were stored at `path`. Returns undefined if the node does not start, as in
- * a sandbox without sockets.
+ * Runs `program` as if it were stored at `path`. Returns undefined if the node does not start, as
+ * in a sandbox without sockets.
  */
 export async function recordStartCache(program: string, path: string): Promise<Buffer | undefined> {
   const cwd = mkdtempSync(join(tmpdir(), 'odradek-build-'))

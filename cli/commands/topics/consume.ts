@@ -86,7 +86,7 @@ export function addConsumeCommand(program: Command): void {
     .addOption(
       new Option(
         '--map-entries <rule>',
-        'How the producer numbers nested Protobuf messages that follow a map field (implies --schema)',
+        'How the producer numbers nested Protobuf messages after a map field (implies --schema)',
       )
         .choices(MAP_ENTRIES)
         .implies({ schema: true }),
