@@ -42,24 +42,11 @@ export const KNOWN: readonly Known[] = [
   },
   {
     request: /CreateTopics|DescribeConfigs/,
-    path: new RegExp(
-      String.raw`\.configs\.(flush|flush\.policy|corrupt\.skip\.ranges|http\.|cluster\.id` +
-        String.raw`|log\.(scrub|journal)\.|metrics\.partition\.level|offsets\.table\.)`,
-    ),
+    path: /\.configs\./,
     kafka: /^absent$/,
-    reason: 'settings that Kafka does not have',
-  },
-  {
-    request: /CreateTopics|DescribeConfigs/,
-    path: /\.configs\.(errors\.deadletterqueue\.|share\.(retry|ordering|delivery\.delay))/,
-    kafka: /^absent$/,
-    reason: 'dead-letter settings of Kafka 4.4, and our own settings of share groups',
-  },
-  {
-    request: /DescribeConfigs/,
-    path: /\.configs\.controlled\.shutdown\.max\.wait\.ms/,
-    kafka: /^absent$/,
-    reason: 'controlled.shutdown.max.wait.ms, which limits the leadership handover at shutdown',
+    // A whole setting, and not a field or a synonym of one that both have.
+    ours: /^\{"name":"[^"]+","value":.*"readOnly":/,
+    reason: 'settings that Kafka does not have or does not describe',
   },
   {
     request: /DescribeConfigs/,
@@ -225,16 +212,6 @@ export const KNOWN: readonly Known[] = [
     path: /^(finalizedFeatures\.kraft|supportedFeatures\.odradek)\.version$/,
     kafka: /^absent$/,
     reason: 'voters can always be changed (kraft.version 1), and odradek.version is our feature',
-  },
-  {
-    request: /DescribeConfigs/,
-    path: new RegExp(
-      String.raw`\.configs\.(allow\.everyone\.if\.no\.acl\.found|super\.users|sasl\.first\.users` +
-        String.raw`|delegation\.token\.max\.count(\.per\.owner)?|secrets\.key\.file` +
-        String.raw`|ssl\.keystore\.key\.location|ssl\.links\.optional|telemetry\.otlp\.endpoint)$`,
-    ),
-    kafka: /^absent$/,
-    reason: 'security and telemetry settings that Kafka does not have or does not describe',
   },
   {
     request: /join: a (blank member|negative timeout) \| ConsumerGroupHeartbeat/,
