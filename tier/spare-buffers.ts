@@ -1,6 +1,6 @@
 /**
- * Keeps the buffers of finished uploads for the next ones. New buffers of that size would cause page
- * faults and full garbage collections, both of which delay producers.
+ * Keeps the buffers of finished uploads for the next ones. New buffers of that size would cause
+ * page faults and full garbage collections, both of which delay producers.
  */
 import type { Clock, Timer } from '../base/clock.ts'
 
