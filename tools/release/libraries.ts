@@ -17,6 +17,16 @@ const LIBRARIES = {
   queue: QUEUE,
   schemas: SCHEMAS,
 }
+/**
+ * Small modules that most libraries use. Each set of users would get a chunk of its own, and every
+ * file adds a millisecond to an import. They share one chunk if all entry points import them.
+ */
+const SHARED = [
+  'dist/base/bytes.js',
+  'dist/client/options/duration.js',
+  'dist/client/topics/codec.js',
+  'dist/client/topics/topic.js',
+]
 const FOLDER = 'dist/libraries'
 /** Matches the relative specifier of an import, a re-export or an import type in a declaration. */
 const IMPORTED = /(?:from |import\(|import )['"](\.[^'"]*)\.[jt]s['"]/g
@@ -44,6 +54,7 @@ async function writeEsModules(root: string): Promise<void> {
     outdir: FOLDER,
     chunkNames: 'part-[hash]',
     splitting: true,
+    inject: SHARED,
   })
 }
 
