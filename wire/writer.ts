@@ -6,6 +6,7 @@ import { WireError } from './reader.ts'
 import { ZERO_UUID } from './schema.ts'
 
 const TWO_32 = 0x1_0000_0000
+const UVARINT_BYTES_MAX = 5
 
 export class Writer {
   buffer: Buffer
@@ -115,7 +116,7 @@ export class Writer {
   }
 
   uvarint(value: number): void {
-    this.reserve(5)
+    this.reserve(UVARINT_BYTES_MAX)
     let rest = value
     while (rest >= 0x80) {
       this.buffer[this.position++] = (rest & 0x7f) | 0x80
@@ -174,7 +175,8 @@ export class Writer {
     const size = this.position - start
     let sizeBytes = 1
     for (let rest = size; rest >= 0x80; rest = rest >>> 7) sizeBytes++
-    this.reserve(sizeBytes)
+    // `uvarint` must not grow the buffer, because that copies only the bytes before `start`.
+    this.reserve(UVARINT_BYTES_MAX)
     this.buffer.copyWithin(start + sizeBytes, start, this.position)
     this.position = start
     this.uvarint(size)
