@@ -4,6 +4,7 @@ import type { Turn } from '../../base/turn.ts'
 import type { World } from '../../base/world.ts'
 import type { TopicValues } from '../../config/topic-log-config.ts'
 import { ANONYMOUS } from '../../kafka/client-permissions.ts'
+import { Unavailable } from '../../kafka/unavailable.ts'
 import { leaderOf } from '../../metadata/image/image.ts'
 import { REGISTRY_TOPIC } from '../../registry/records.ts'
 import { SchemaRegistry } from '../../registry/registry.ts'
@@ -40,7 +41,13 @@ export function schemaRegistryOf(deps: {
     call: (nodeId, body, timeoutMs) =>
       deps.relay().call({ nodeId, user: NO_USER, service: REGISTRY_SERVICE, body, timeoutMs }),
     createTopic: async () => {
-      const errorCode = (await topics.create(undefined, [name])).get(name) ?? NONE
+      const errorCode = await topics.create(undefined, [name]).then(
+        (errorCodes) => errorCodes.get(name) ?? NONE,
+        (error: unknown) => {
+          if (error instanceof Unavailable) return error.errorCode
+          throw error
+        },
+      )
       if ([UNSUPPORTED_VERSION, INVALID_CONFIG].includes(errorCode))
         return 'all nodes must be upgraded first'
       return errorCode === NONE ? undefined : `${name} was not created (${errorName(errorCode)})`
