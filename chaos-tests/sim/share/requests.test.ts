@@ -74,6 +74,19 @@ describe('chaos-tests/sim: share groups', () => {
     assert.equal(await all.ask(reconnected.acknowledge(1, [ack(0)])), errors.NONE)
   })
 
+  scenario('decides an acknowledgement that makes a new leader load the state', async (all) => {
+    all.kill(1)
+    await all.start(1)
+    const member = memberOf(all, 'a')
+    await all.ask(member.fetch(1, [], { keepsLocks: true, maxRecords: 0 }))
+    await all.cluster.sim.runFor(5000)
+    // The leader unloads a partition that is unused, so asking for a retry would never end.
+    assert.notEqual(
+      await all.ask(member.acknowledge(1, [ack(0)])),
+      errors.COORDINATOR_LOAD_IN_PROGRESS,
+    )
+  })
+
   scenario('acquires no records with MaxBytes 0, and a batch with 1', async (all, member) => {
     await all.write('jobs', 1)
     const count = async (maxBytes: number) =>

@@ -22,7 +22,13 @@ import {
   NOT_LEADER_OR_FOLLOWER,
 } from '../../../wire/errors.ts'
 import { ScheduledTask, type Timers } from '../../timers.ts'
-import { operation, type ShareStateClient, type StateOperation, WRITE } from '../operations.ts'
+import {
+  operation,
+  type ShareStateClient,
+  type StateOperation,
+  type StateResult,
+  WRITE,
+} from '../operations.ts'
 import type { ShareKey } from '../records.ts'
 import { ACQUIRED, ARCHIVING, AVAILABLE } from '../state-batches.ts'
 import type { Acknowledgement } from './acknowledgements.ts'
@@ -108,6 +114,7 @@ export class LedPartition implements Flushable, DataWaiter {
   #sessions = 0
   /** The acknowledgements that wait for the next write. */
   #replies: Reply[] = []
+  readonly #awaitingLoad: { member: Member; all: readonly Acknowledgement[]; reply: Reply }[] = []
   #needsWrite = false
   /** True until a write confirms that the state has been neither reset nor deleted. */
   #isInDoubt = false
@@ -226,8 +233,14 @@ export class LedPartition implements Flushable, DataWaiter {
 
   /** Calls `reply`, possibly synchronously, once the acknowledgements are replicated or fail. */
   acknowledge(member: Member, all: readonly Acknowledgement[], reply: Reply): void {
-    const state = this.#state
     if (member.keepsLocks) this.load()
+    // An unused state is unloaded again, so a retry might never find it loaded.
+    if (member.keepsLocks && this.#isLoading) this.#awaitingLoad.push({ member, all, reply })
+    else this.#decide(member, all, reply)
+  }
+
+  #decide(member: Member, all: readonly Acknowledgement[], reply: Reply): void {
+    const state = this.#state
     const unloaded = member.keepsLocks ? LOADING : LOCKS_LOST
     const failure = state === undefined ? unloaded : state.acknowledge(member.memberId, all)
     if (state !== undefined) this.#arm(state)
@@ -279,6 +292,7 @@ export class LedPartition implements Flushable, DataWaiter {
     }
     this.#deps.onClosed(this)
     for (const reply of this.#replies.splice(0)) reply(REPLACED)
+    for (const { reply } of this.#awaitingLoad.splice(0)) reply(REPLACED)
     for (const waiter of [...this.waiters]) waiter.onRecords(this)
   }
 
@@ -312,23 +326,27 @@ export class LedPartition implements Flushable, DataWaiter {
     if (this.#state !== undefined || this.#isLoading || this.#isClosed || this.#loadPause.isSet)
       return
     this.#isLoading = true
-    const { clock, states, probe, timers } = this.#deps
+    const { clock, states, timers } = this.#deps
     const { key, replica } = this
     const settings = this.#settings
     void loadState({ clock, states, key, replica, settings }).then((loaded) => {
       this.#isLoading = false
       if (this.#isClosed) return
-      if (loaded.errorCode !== NONE) {
-        timers.set(this.#loadPause, this.#loadBackoff.next())
-        return
-      }
-      this.#stateEpoch = loaded.stateEpoch
-      const onDropped = (range: OffsetRange) => this.#logDropped(range)
-      this.#state = new SharePartition({ clock, probe, settings, onDropped }, loaded)
-      this.#arm(this.#state)
-      this.#sendDeadLetters(this.#state)
-      this.#wake()
+      if (loaded.errorCode === NONE) this.#onLoaded(loaded)
+      else timers.set(this.#loadPause, this.#loadBackoff.next())
+      for (const one of this.#awaitingLoad.splice(0)) this.#decide(one.member, one.all, one.reply)
     })
+  }
+
+  #onLoaded(loaded: StateResult): void {
+    const { clock, probe } = this.#deps
+    const settings = this.#settings
+    this.#stateEpoch = loaded.stateEpoch
+    const onDropped = (range: OffsetRange) => this.#logDropped(range)
+    this.#state = new SharePartition({ clock, probe, settings, onDropped }, loaded)
+    this.#arm(this.#state)
+    this.#sendDeadLetters(this.#state)
+    this.#wake()
   }
 
   #changesOf(state: SharePartition): StateOperation {
