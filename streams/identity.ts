@@ -95,10 +95,10 @@ function parsed(bytes: Buffer): StoredIdentity | undefined {
   try {
     const { id, host, share } = JSON.parse(bytes.toString()) as StoredIdentity
     if (!ID.test(id)) return undefined
-    const isPlace = ({ topic, partition }: TopicPartition) => {
+    const isPartition = ({ topic, partition }: TopicPartition) => {
       return typeof topic === 'string' && Number.isSafeInteger(partition) && partition >= 0
     }
-    return { id, host, share: share.filter(isPlace) }
+    return { id, host, share: share.filter(isPartition) }
   } catch {
     return undefined
   }

@@ -421,13 +421,13 @@ export class Run implements Holder {
     this.#onOpened?.()
     this.#tasks.waiter.close()
     this.#membership.stop()
-    await this.#atMost(DRAIN_MS, Promise.all([this.#reader, this.#drain(this.#openPlaces)]))
+    await this.#atMost(DRAIN_MS, Promise.all([this.#reader, this.#drain(this.#openPartitions)]))
     // Do not wait long for unreachable brokers: uncommitted records are processed again.
     await this.#atMost(LAST_COMMIT_MS, this.#commitAll())
     await this.end()
   }
 
-  get #openPlaces(): TopicPartition[] {
+  get #openPartitions(): TopicPartition[] {
     return this.#tasks.partitions.map(({ topic, index }) => ({ topic, partition: index }))
   }
 
@@ -579,7 +579,7 @@ export class Run implements Holder {
   lose(): void {
     this.#tickets.clear()
     this.#results = undefined
-    this.#drop(this.#openPlaces)
+    this.#drop(this.#openPartitions)
   }
 
   #drop(places: readonly TopicPartition[]): void {

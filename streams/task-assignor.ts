@@ -193,7 +193,7 @@ function tasksOf(
   members: readonly Member[],
   partitionCounts: ReadonlyMap<string, number>,
 ): readonly Task[] {
-  const ownersOfPlace = ownersOf(members)
+  const ownersByPartition = ownersOf(members)
   const tasks: Task[] = []
   const add = (topics: readonly string[], kind: number): boolean => {
     const takers = new Set(members.filter((one) => topics.every((topic) => one.topics.has(topic))))
@@ -203,7 +203,7 @@ function tasksOf(
       const places = topics
         .filter((topic) => partition < countOf(topic))
         .map((topic) => ({ topic, partition }))
-      const owners = new Set(places.flatMap((place) => ownersOfPlace.get(nameOf(place)) ?? []))
+      const owners = new Set(places.flatMap((place) => ownersByPartition.get(nameOf(place)) ?? []))
       const former = [...takers].filter((one) => one.had(places))
       tasks.push({ places, kind, takers, former, owners })
     }

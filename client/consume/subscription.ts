@@ -146,7 +146,7 @@ export class Subscription {
     const limitMs = outlastsOutages ? OPEN_MS : Infinity
     if (this.isClosing) return this.done
     try {
-      const places = await this.#findPlaces()
+      const places = await this.#findPartitions()
       await within(
         this.#cluster.clock,
         limitMs,
@@ -228,7 +228,7 @@ export class Subscription {
     await persist(this.#cluster, deadlineMs, () => this.#cluster.refresh(topic))
   }
 
-  async #findPlaces(): Promise<Assigned[]> {
+  async #findPartitions(): Promise<Assigned[]> {
     const { topics, partitions, from, until } = this.#options
     const places: Assigned[] = []
     const deadlineMs = this.#cluster.clock.monotonicMs() + this.#cluster.options.timeoutMs

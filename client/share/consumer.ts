@@ -19,7 +19,12 @@ import { KafkaError } from '../errors.ts'
 import { delayMs, isTransient } from '../retry.ts'
 import { type Delivery, PartitionLocks } from './locks.ts'
 import { type ShareAssignment, ShareMember } from './member.ts'
-import { type LedPlace, type SessionResult, type SharePlace, ShareSession } from './session.ts'
+import {
+  type SessionPartition,
+  type SessionResult,
+  type SharePartitionId,
+  ShareSession,
+} from './session.ts'
 
 export interface ShareConsumerOptions {
   readonly group: string
@@ -177,7 +182,7 @@ export class ShareConsumer {
     const { topic } = this.#options
     try {
       const { id, partitions } = await this.#cluster.refresh(topic)
-      const byLeader = new Map<number, LedPlace[]>()
+      const byLeader = new Map<number, SessionPartition[]>()
       const assigned = new Set<number>()
       for (const { topicId, partitions: indexes } of this.#assignment) {
         for (const index of indexes) {
@@ -207,7 +212,7 @@ export class ShareConsumer {
   #addSource(nodeId: number): void {
     if (this.#sources.has(nodeId)) return
     const { group } = this.#options
-    const locksOf = ({ topicId, partition }: SharePlace) => {
+    const locksOf = ({ topicId, partition }: SharePartitionId) => {
       const key = `${topicId}/${partition}`
       if (!this.#locks.has(key)) this.#locks.set(key, new PartitionLocks(() => this.wake()))
       return this.#locks.get(key)!

@@ -23,13 +23,13 @@ import { ClientError, check, KafkaError } from '../errors.ts'
 import { type AcquiredRange, visitAcquired } from './acquired.ts'
 import { type Acknowledgement, batchesOf, type Delivery, type PartitionLocks } from './locks.ts'
 
-export interface SharePlace {
+export interface SharePartitionId {
   readonly topic: string
   readonly topicId: string
   readonly partition: number
 }
 
-export interface LedPlace extends SharePlace {
+export interface SessionPartition extends SharePartitionId {
   readonly isAssigned: boolean
 }
 
@@ -38,7 +38,7 @@ export interface SessionOptions {
   readonly memberId: string
   readonly nodeId: number
   /** Returns the locks of a partition, which all sessions of the member share. */
-  locksOf(place: SharePlace): PartitionLocks
+  locksOf(place: SharePartitionId): PartitionLocks
 }
 
 export interface SessionResult {
@@ -47,7 +47,7 @@ export interface SessionResult {
   readonly errors: unknown[]
 }
 
-interface Partition extends SharePlace {
+interface Partition extends SharePartitionId {
   readonly locks: PartitionLocks
   /** The acknowledgements of the request in flight. */
   sent: readonly Acknowledgement[]
@@ -121,7 +121,7 @@ export class ShareSession {
   }
 
   /** Takes over the locks of the partitions that the node leads, and fetches the assigned ones. */
-  lead(places: readonly LedPlace[]): void {
+  lead(places: readonly SessionPartition[]): void {
     for (const partition of this.#partitions.values()) {
       partition.isWanted = false
       partition.isLed = false
@@ -299,7 +299,7 @@ export class ShareSession {
   >(
     connection: BrokerConnection,
     asked: Promise<T>,
-    places: readonly SharePlace[],
+    places: readonly SharePartitionId[],
     waitMs: number,
   ): Promise<T> {
     const { nodeId, group } = this.#options
@@ -360,7 +360,7 @@ export class ShareSession {
     })
   }
 
-  #partitionAt(place: SharePlace): Partition {
+  #partitionAt(place: SharePartitionId): Partition {
     const key = `${place.topicId}/${place.partition}`
     let partition = this.#partitions.get(key)
     if (partition === undefined) {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import * as v from 'valibot'
-import { decodeAt, decodeText, encodeText, json, keptCodecOf } from './codec.ts'
+import { decodeAt, decodeText, encodeText, json, storedCodecOf } from './codec.ts'
 
 describe('client/topics/codec', () => {
   it('stores the same JSON bytes on the fast path and on the Buffer path', () => {
@@ -16,7 +16,7 @@ describe('client/topics/codec', () => {
   it('keeps every number in valid JSON, next to any other value', () => {
     const leaves = [Infinity, -Infinity, Number.NaN, null, 10, 'é', '0e999', '#0#', '"#0#1"', '\\']
     const pairs = leaves.flatMap((a) => leaves.flatMap((b) => [[a, b], { [String(a)]: [b] }]))
-    for (const codec of [json<unknown>(), json(v.unknown())].map(keptCodecOf)) {
+    for (const codec of [json<unknown>(), json(v.unknown())].map(storedCodecOf)) {
       for (const value of [...leaves, ...pairs]) {
         const bytes = Buffer.from(codec.encode(value))
         JSON.parse(bytes.toString())

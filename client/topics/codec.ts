@@ -99,7 +99,7 @@ export type NeedsCodec<T> = [T] extends [Jsonable<T>] ? [codec?: Codec<T>] : [co
 export function decodeAt<T>(codec: Codec<T>, bytes: Buffer, start: number, end: number): T {
   const decode: unknown = codec.decode
   if (decode === decodeJson) return JSON.parse(bytes.toString('utf8', start, end)) as T
-  if (decode === decodeKept) return parseExactJson(bytes.toString('utf8', start, end)) as T
+  if (decode === decodeStored) return parseExactJson(bytes.toString('utf8', start, end)) as T
   if (decode === decodeString) {
     const text = bytes.toString('utf8', start, end)
     // U+FFFD may mean invalid UTF-8, so leave that case to the strict decoder.
@@ -141,16 +141,16 @@ export function bytesOfView(view: ArrayBufferView): Uint8Array {
 
 /** Encodes a value in the stores' format, one character per byte. ASCII JSON needs no Buffer. */
 export function encodeText<T>(codec: Codec<T>, value: T): string {
-  const isKept = codec.encode === encodeKept
-  if (!isKept && codec.encode !== encodeJson) return textOf(codec.encode(value))
-  const text = isKept ? keptJsonOf(value) : jsonOf(value)
+  const isStored = codec.encode === encodeStored
+  if (!isStored && codec.encode !== encodeJson) return textOf(codec.encode(value))
+  const text = isStored ? storedJsonOf(value) : jsonOf(value)
   return NOT_ASCII.test(text) ? textOf(Buffer.from(text)) : text
 }
 
 /** The inverse of `encodeText`. Throws like `decode`. */
 export function decodeText<T>(codec: Codec<T>, text: string): T {
   if (codec.decode === decodeJson && !NOT_ASCII.test(text)) return JSON.parse(text) as T
-  if (codec.decode === decodeKept && !NOT_ASCII.test(text)) return parseExactJson(text) as T
+  if (codec.decode === decodeStored && !NOT_ASCII.test(text)) return parseExactJson(text) as T
   return codec.decode(bytesOf(text))
 }
 
@@ -166,9 +166,9 @@ const NOT_ASCII = /[\u0080-\uffff]/
 const encodeJson = (value: unknown): Buffer => Buffer.from(jsonOf(value))
 const decodeString = (bytes: Buffer): string => UTF8.decode(bytes)
 const decodeJson = (bytes: Buffer): unknown => JSON.parse(bytes.toString())
-const keptJsonOf = (value: unknown): string => exactJsonOf(value, jsonOf(value))
-const encodeKept = (value: unknown): Buffer => Buffer.from(keptJsonOf(value))
-const decodeKept = (bytes: Buffer): unknown => parseExactJson(bytes.toString())
+const storedJsonOf = (value: unknown): string => exactJsonOf(value, jsonOf(value))
+const encodeStored = (value: unknown): Buffer => Buffer.from(storedJsonOf(value))
+const decodeStored = (bytes: Buffer): unknown => parseExactJson(bytes.toString())
 
 /** The codec for UTF-8 strings. */
 export const string: Codec<string> = {
@@ -218,16 +218,20 @@ export function json<T>(...[schema]: readonly unknown[]): Codec<T> {
 const validators = new WeakMap<object, (value: unknown) => unknown>()
 
 /** The codec of JSON in stores and repartition topics, which preserves Infinity and NaN. */
-export const keptJson: Codec<unknown> = { name: 'json', encode: encodeKept, decode: decodeKept }
+export const storedJson: Codec<unknown> = {
+  name: 'json',
+  encode: encodeStored,
+  decode: decodeStored,
+}
 
 /** Returns the variant of a codec for the values in stores and repartition topics. */
-export function keptCodecOf<T>(codec: Codec<T>): Codec<T> {
-  if (codec.encode === encodeJson && codec.decode === decodeJson) return keptJson as Codec<T>
+export function storedCodecOf<T>(codec: Codec<T>): Codec<T> {
+  if (codec.encode === encodeJson && codec.decode === decodeJson) return storedJson as Codec<T>
   const validate = validators.get(codec)
   if (validate === undefined) return codec
-  const decode = (bytes: Buffer) => validate(decodeKept(bytes)) as T
+  const decode = (bytes: Buffer) => validate(decodeStored(bytes)) as T
   const encode = (value: T) => {
-    const bytes = encodeKept(value)
+    const bytes = encodeStored(value)
     decode(bytes)
     return bytes
   }
@@ -240,14 +244,14 @@ export function keptCodecOf<T>(codec: Codec<T>): Codec<T> {
  */
 export function keptValueOf<T>(topic: { name: string; value: Codec<T> }): Codec<T> {
   const validate = validators.get(topic.value)
-  const kept = keptCodecOf(topic.value)
+  const kept = storedCodecOf(topic.value)
   if (validate === undefined) return kept
   return {
     ...kept,
     encode: (value) => {
-      const text = keptJsonOf(value)
+      const text = storedJsonOf(value)
       const again = validate(parseExactJson(text))
-      const isSame = keptJsonOf(again) === text || sortedJsonOf(again) === sortedJsonOf(value)
+      const isSame = storedJsonOf(again) === text || sortedJsonOf(again) === sortedJsonOf(value)
       if (isSame) return Buffer.from(text)
       throw new UserError(
         `the schema of ${topic.name} changes a value that it has already returned, so the value ` +

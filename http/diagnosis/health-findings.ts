@@ -41,7 +41,7 @@ export interface Health {
 export function healthOf(node: Pick<NodeView, 'health' | 'partitions'>): Health {
   const { nodeId, findings: reported } = node.health.report()
   const stalls = reported.flatMap((finding) => {
-    const place = finding.kind === 'last-stable-offset-stuck' ? placeOf(finding) : undefined
+    const place = finding.kind === 'last-stable-offset-stuck' ? partitionOf(finding) : undefined
     const replica = place && node.partitions.find(place.topic, place.partition)
     if (place === undefined || replica === undefined) return []
     const { lastStableOffset: offset, highWatermark: endOffset } = replica
@@ -65,14 +65,14 @@ function warningOf(warning: Warning): Guarded<Finding> {
   }
 }
 
-function placeOf({ kind, resource }: HealthFinding) {
+function partitionOf({ kind, resource }: HealthFinding) {
   const match = ABOUT_NODES.includes(kind) ? null : /^([\w.-]+)-(\d+)$/.exec(resource)
   return match === null ? undefined : { topic: match[1]!, partition: Number(match[2]) }
 }
 
 function findingOf(finding: HealthFinding, node: number): Guarded<Finding> {
   const { kind, resource, evidence, action, offsets, durationMs } = finding
-  const place = placeOf(finding)
+  const place = partitionOf(finding)
   return {
     kind,
     severity: 'critical',

@@ -13,7 +13,7 @@ import { LEADER_EPOCHS, readChecked, readTopicIdFile } from '../files/checkpoint
 import { removedStem } from '../files/names.ts'
 import { LeaderEpochs } from '../state/leader-epochs.ts'
 import type { LogDirectory } from './log-directory.ts'
-import type { ListedLog, LogPlace } from './log-opener.ts'
+import type { ListedLog, LogLocation } from './log-opener.ts'
 
 /** Ranks a copy of a log. The numbers are compared in order, and the larger one wins. */
 export type CopyRank = (copy: ListedLog) => readonly number[]
@@ -88,7 +88,7 @@ export class MissingLogs {
    */
   scan(
     directories: readonly LogDirectory[],
-    listed: readonly LogPlace[],
+    listed: readonly LogLocation[],
     deletedStems: ReadonlySet<string>,
   ): void {
     const found = new Set<string>()
@@ -137,7 +137,7 @@ const NEVER_WRITTEN = /^\0*$/
  * with the first records, so such a log never had durable data. Without an ID, the log could also
  * belong to a deleted topic whose name has been reused.
  */
-export function isNeverSynced(disk: Disk, directory: LogDirectory, place: LogPlace): boolean {
+export function isNeverSynced(disk: Disk, directory: LogDirectory, place: LogLocation): boolean {
   const name = `${place.topic}-${place.partition}`
   const path = `${directory.path}/${name}`
   const id = readTopicIdFile(disk, path)

@@ -9,7 +9,7 @@ import type { LogProbe } from '../probe.ts'
 import { ForeignDirectories } from './foreign-files.ts'
 import { isNeverSynced } from './found-logs.ts'
 import type { LogDirectory } from './log-directory.ts'
-import type { ListedLog, LogPlace } from './log-opener.ts'
+import type { ListedLog, LogLocation } from './log-opener.ts'
 import { pathOf } from './log-paths.ts'
 import { REMOVED } from './removals.ts'
 
@@ -69,7 +69,7 @@ export class LogListing {
     this.#topicIds.delete(directory)
   }
 
-  #topicIdOf(parent: LogDirectory, place: LogPlace): string | undefined {
+  #topicIdOf(parent: LogDirectory, place: LogLocation): string | undefined {
     const { disk, logger, probe } = this.#deps
     const path = `${pathOf(place)}/${PARTITION_METADATA}`
     const text = readTopicIdFile(disk, pathOf(place))

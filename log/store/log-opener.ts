@@ -18,7 +18,7 @@ import { NO_RECORDS, UnreadableLogError } from '../files/unreadable.ts'
 import type { Doubt } from '../integrity/doubts.ts'
 import type { PartitionLog } from '../partition-log.ts'
 
-export interface LogPlace {
+export interface LogLocation {
   readonly topic: string
   readonly partition: number
   /** The log directory that contains this log. */
@@ -26,7 +26,7 @@ export interface LogPlace {
 }
 
 /** A log found on disk at startup. */
-export interface ListedLog extends LogPlace {
+export interface ListedLog extends LogLocation {
   /** 22 characters of base64url. Undefined if `partition.metadata` is missing or corrupt. */
   readonly topicId: string | undefined
 }

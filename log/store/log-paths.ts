@@ -3,13 +3,13 @@ import { parentOf } from '../../base/directories.ts'
 import type { Disk } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { PartitionLog } from '../partition-log.ts'
-import type { LogPlace } from './log-opener.ts'
+import type { LogLocation } from './log-opener.ts'
 
 export function nameOf(log: Pick<PartitionLog, 'topic' | 'partition'>): string {
   return `${log.topic}-${log.partition}`
 }
 
-export function pathOf({ parent, topic, partition }: LogPlace): string {
+export function pathOf({ parent, topic, partition }: LogLocation): string {
   return `${parent}/${topic}-${partition}`
 }
 

@@ -49,7 +49,7 @@ function hasFiles(disk: Disk, directory: string, names: RegExp): boolean {
     .some(({ name }) => names.test(name) && disk.sizeOf(`${directory}/${name}`) > 0)
 }
 
-export interface PlaceOptions extends Omit<RaftLogOptions, 'directory'> {
+export interface MetadataLocationOptions extends Omit<RaftLogOptions, 'directory'> {
   readonly nodeId: number
   /** All configured directories. */
   readonly directories: readonly string[]
@@ -60,7 +60,7 @@ export interface PlaceOptions extends Omit<RaftLogOptions, 'directory'> {
 }
 
 /** Returns `wanted`, unless the metadata log is found in another directory. */
-export async function findMetadataLog(options: PlaceOptions): Promise<string> {
+export async function findMetadataLog(options: MetadataLocationOptions): Promise<string> {
   const { disk, logger, directories, wanted } = options
   // List the configured directory first, so that it wins a tie.
   const all = [wanted, ...directories.filter((directory) => directory !== wanted)]
@@ -95,7 +95,7 @@ export async function findMetadataLog(options: PlaceOptions): Promise<string> {
  * Writes the log's voter ID to a file of its own, so that the ID stays the same when the log is, or
  * already has been, moved to another directory.
  */
-async function keepVoterId(found: string, options: PlaceOptions): Promise<void> {
+async function keepVoterId(found: string, options: MetadataLocationOptions): Promise<void> {
   const { disk, directories, wanted, nodeId } = options
   if (disk.exists(`${found}/${VOTER_ID}`)) return
   const own = readMetaProperties(disk, found)?.directoryId
@@ -118,7 +118,10 @@ interface Evidence {
 }
 
 /** Picks the newest metadata log by its contents rather than by directory order. */
-async function newestOf(places: readonly string[], options: PlaceOptions): Promise<string> {
+async function newestOf(
+  places: readonly string[],
+  options: MetadataLocationOptions,
+): Promise<string> {
   const topicIds = options.topicIds()
   let newest: Evidence | undefined
   for (const directory of places) {
@@ -131,7 +134,7 @@ async function newestOf(places: readonly string[], options: PlaceOptions): Promi
 async function inspect(
   directory: string,
   topicIds: ReadonlySet<string>,
-  options: PlaceOptions,
+  options: MetadataLocationOptions,
 ): Promise<Evidence> {
   const nothing = { directory, knownTopics: -1, term: -1, endOffset: -1 }
   try {

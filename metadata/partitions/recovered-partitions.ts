@@ -42,7 +42,7 @@ export interface StoredEnd {
   readonly endOffset: number
 }
 
-export interface LogPlace {
+export interface EpochEndQuery {
   readonly topicId: string
   readonly partition: number
   /** -1 asks for the log end offset. */
@@ -52,7 +52,7 @@ export interface LogPlace {
 /** Resolves with one result per entry of `places`, or undefined if the node does not respond. */
 export type AskLogEnds = (
   nodeId: number,
-  places: readonly LogPlace[],
+  places: readonly EpochEndQuery[],
 ) => Promise<readonly StoredEnd[] | undefined>
 
 export interface RecoveredPartitionsDeps {
@@ -339,5 +339,5 @@ function* unverified(
 
 const inOrder = (ids: ReadonlySet<number>) => [...ids].sort((one, other) => one - other).join(', ')
 
-const keyOf = ({ topicId, partition }: Pick<LogPlace, 'topicId' | 'partition'>) =>
+const keyOf = ({ topicId, partition }: Pick<EpochEndQuery, 'topicId' | 'partition'>) =>
   `${topicId}/${partition}`

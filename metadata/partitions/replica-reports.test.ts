@@ -4,7 +4,7 @@ import { ZERO_UUID } from '../../wire/schema.ts'
 import { ControllerFixture } from '../testing/controller-fixture.ts'
 import { idOf } from '../testing/records.ts'
 import { LOST_DIRECTORY } from './cluster-rules.ts'
-import type { LogPlace } from './recovered-partitions.ts'
+import type { EpochEndQuery } from './recovered-partitions.ts'
 import { type ReplicaState, reportReplicas } from './replica-apis.ts'
 
 const TWO = { 'min.insync.replicas': '2' }
@@ -83,7 +83,7 @@ describe('metadata/partitions/replica-reports', () => {
       [2, 30],
       [3, 20],
     ])
-    const askLogEnds = async (nodeId: number, places: readonly LogPlace[]) =>
+    const askLogEnds = async (nodeId: number, places: readonly EpochEndQuery[]) =>
       places.map(() => ({ state: 'STORED' as const, epoch: 0, endOffset: ends.get(nodeId) ?? 0 }))
     const fixture = await ControllerFixture.start({ brokers: 4, flags: TWO, askLogEnds })
     await fixture.create('a', [1, 2, 3])

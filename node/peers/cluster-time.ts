@@ -21,7 +21,7 @@ export interface ClusterTimeDeps {
   readonly lastTimeMs?: number | undefined
 }
 
-/** The value in heartbeats and responses from releases that do not send a time. */
+/** The value of a heartbeat or response that carries no time. */
 const NO_TIME = 0
 /** Clock skew threshold. Larger than any plausible network delay plus a pause at either end. */
 const SKEW_THRESHOLD_MS = 10_000
@@ -66,7 +66,7 @@ export class ClusterTime {
     const { clock } = this.#deps
     const nowMs = clock.monotonicMs()
     if (this.#agreed !== undefined) return at(this.#agreed, nowMs)
-    // The controller may be an older release that never sends the time.
+    // Without a controller, no node sends the time.
     return nowMs - this.#startedMs > JUMP_WAIT_MS ? clock.nowMs() : undefined
   }
 

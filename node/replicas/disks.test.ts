@@ -26,7 +26,7 @@ describe('disks that change between runs', () => {
     await bench.world.runFor(6000) // wait for the checkpoint files to be written
   }
 
-  const placeOf = (partition: number, id = 1) => {
+  const directoryOf = (partition: number, id = 1) => {
     const path = [A, B].find((one) => bench.disk(id).exists(`${one}/t-${partition}`))
     assert.ok(path !== undefined, `node ${id} has a log of partition ${partition}`)
     return path
@@ -65,7 +65,7 @@ describe('disks that change between runs', () => {
   it('all nodes restart, and the folder of a partition is missing on one', async () => {
     await filled(1, [ALL])
     bench.kill(...ALL)
-    bench.disk(1).rename(`${placeOf(0)}/t-0`, `${placeOf(0)}/elsewhere`)
+    bench.disk(1).rename(`${directoryOf(0)}/t-0`, `${directoryOf(0)}/elsewhere`)
     await bench.start(1, 2)
     await bench.start(3)
     await bench.healthy('t')
@@ -78,7 +78,7 @@ describe('disks that change between runs', () => {
       await bench.produce('t', RECORDS) // before the recovery point
       if (end === 'kill') bench.kill(...ALL)
       else await bench.stop(...ALL)
-      shorten(1, `${placeOf(0)}/t-0/${FILE}`)
+      shorten(1, `${directoryOf(0)}/t-0/${FILE}`)
       await bench.start(1, 2)
       await bench.start(3)
       await bench.healthy('t')
@@ -119,13 +119,13 @@ describe('disks that change between runs', () => {
     await bench.start(3)
     await bench.healthy('t')
     assert.deepEqual(await countAll(4), Array(4).fill(2 * RECORDS))
-    for (const index of [0, 1, 2, 3]) assert.equal(placeOf(index), B)
+    for (const index of [0, 1, 2, 3]) assert.equal(directoryOf(index), B)
   })
 
   for (const what of ['replaced', 'not mounted'] as const) {
     it(`one of two disks is ${what}: only its replicas are affected`, async () => {
       await filled(5, [[1], [1], [1], [1]])
-      const places = [0, 1, 2, 3].map((index) => placeOf(index))
+      const places = [0, 1, 2, 3].map((index) => directoryOf(index))
       assert.equal(new Set(places).size, 2)
       await bench.stop(1)
       bench.disk(1).rename(B, '/shelf')
@@ -171,7 +171,7 @@ describe('disks that change between runs', () => {
   it('the only copy of a partition is renamed: it waits for the log or an election', async () => {
     await filled(7, [[1], [1]])
     await bench.stop(1)
-    const places = [0, 1].map((index) => `${placeOf(index)}/t-${index}`)
+    const places = [0, 1].map((index) => `${directoryOf(index)}/t-${index}`)
     for (const path of places) bench.disk(1).rename(path, `${path}.bak`)
     await bench.start(1)
     const leaders = () => [0, 1].map((index) => bench.partition('t', index).leader)

@@ -6,7 +6,7 @@ import type { PartitionLog } from '../../log/partition-log.ts'
 import { type LeaderYield, yieldLeadership } from '../../metadata/partitions/replica-apis.ts'
 import { idOf } from '../../metadata/testing/records.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
-import { Yields } from './leader-handover.ts'
+import { LeaderHandover } from './leader-handover.ts'
 import { type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
 
 const FOLLOWER = 3
@@ -16,7 +16,7 @@ function start(ends: readonly Partial<LogEnd>[] | undefined) {
   const world = new SimWorld(1)
   const { clock } = world.host('n1').world
   const state = { answer: (): number => 0, asked: [] as LeaderYield[], questions: 0 }
-  const yields = new Yields({
+  const handover = new LeaderHandover({
     nodeId: 1,
     clock,
     logger: SILENT,
@@ -34,14 +34,14 @@ function start(ends: readonly Partial<LogEnd>[] | undefined) {
   const yieldOne = (index: number, latestEpoch: number, logEndOffset: number) => {
     const log = { latestEpoch, logEndOffset } as PartitionLog
     const partition = { topic: 't', topicId: idOf(1), index, leaderEpoch: 9, log }
-    return yields.yieldTo(partition, FOLLOWER)
+    return handover.yieldTo(partition, FOLLOWER)
   }
-  return { world, yields, state, yieldOne }
+  return { world, handover, state, yieldOne }
 }
 
 describe('node/replicas/leader-handover', () => {
   it('yields only where the follower has the whole log, using one query for all', async () => {
-    const { world, yields, state, yieldOne } = start([
+    const { world, handover, state, yieldOne } = start([
       { epoch: 4, endOffset: 20, highWatermark: 11 },
       { epoch: 3, endOffset: 20 }, // no records of epoch 4
       { epoch: 4, endOffset: 9 }, // diverged within the epoch
@@ -72,11 +72,11 @@ describe('node/replicas/leader-handover', () => {
     )
     state.answer = () => 83
     assert.equal(await world.complete(yieldOne(0, 4, 10)), false, 'another one is waited for')
-    yields.close()
+    handover.close()
   })
 
   it('waits a limited time for a successor that is still fenced', async () => {
-    const { world, yields, state, yieldOne } = start([{ epoch: 4, endOffset: 20 }])
+    const { world, handover, state, yieldOne } = start([{ epoch: 4, endOffset: 20 }])
     let left = 5
     state.answer = () => (left-- > 0 ? 107 : 0)
     assert.equal(await world.complete(yieldOne(0, 4, 10)), true)
@@ -86,17 +86,17 @@ describe('node/replicas/leader-handover', () => {
     assert.ok(world.scheduler.nowMs - sinceMs < 11_000)
     const closing = yieldOne(0, 4, 10)
     await world.runFor(250)
-    yields.close()
+    handover.close()
     assert.equal(await world.complete(closing), false)
   })
 
   it('stays the leader if the controller rejects the request', async () => {
-    const { world, yields, state, yieldOne } = start([{ epoch: 4, endOffset: 20 }])
+    const { world, handover, state, yieldOne } = start([{ epoch: 4, endOffset: 20 }])
     state.answer = () => {
       throw new ForwardFailure('a message of 0 bytes')
     }
     assert.equal(await world.complete(yieldOne(0, 4, 10)), false)
     assert.equal(state.asked.length, 1)
-    yields.close()
+    handover.close()
   })
 })

@@ -20,15 +20,15 @@ const RETRY_BACKOFF_MS = 100
 const RETRY_TIMEOUT_MS = 10_000
 
 /** The leader replica that yields. */
-export type Yielded = Pick<Replica, 'topic' | 'topicId' | 'index' | 'leaderEpoch' | 'log'>
+export type YieldingReplica = Pick<Replica, 'topic' | 'topicId' | 'index' | 'leaderEpoch' | 'log'>
 interface Waiting {
   isLacking: boolean
-  readonly partition: Yielded
+  readonly partition: YieldingReplica
   readonly leaderEpoch: number
   readonly resolve: (isDone: boolean) => void
 }
 
-export interface YieldsDeps {
+export interface LeaderHandoverDeps {
   readonly nodeId: number
   readonly clock: Clock
   readonly logger: Logger
@@ -41,15 +41,15 @@ export interface YieldsDeps {
   ): Promise<readonly LogEnd[] | undefined>
 }
 
-export class Yields {
-  readonly #deps: YieldsDeps
+export class LeaderHandover {
+  readonly #deps: LeaderHandoverDeps
   /** Requests of the current event loop turn, by follower ID. */
   #waiting = new Map<number, Waiting[]>()
   /** Maps each retry timer to the function that resumes the attempt. */
   readonly #pauses = new Map<Timer, () => void>()
   #isClosed = false
 
-  constructor(deps: YieldsDeps) {
+  constructor(deps: LeaderHandoverDeps) {
     this.#deps = deps
   }
 
@@ -62,7 +62,7 @@ export class Yields {
   /**
    * Resolves to true if the leader epoch has ended, or false if this replica remains the leader.
    */
-  yieldTo(partition: Yielded, followerId: number): Promise<boolean> {
+  yieldTo(partition: YieldingReplica, followerId: number): Promise<boolean> {
     return new Promise((resolve) => {
       if (this.#waiting.size === 0) this.#deps.clock.soon(() => this.#ask())
       const waiting = this.#waiting.get(followerId) ?? []

@@ -45,7 +45,7 @@ import { DirectoryMoves } from './directory-moves.ts'
 import { type Departure, DisownedLogs } from './disowned-logs.ts'
 import { FollowerThrottles, isListed } from './follower-throttles.ts'
 import { HostedTopic, type TopicSettings } from './hosted-topic.ts'
-import { Yields } from './leader-handover.ts'
+import { LeaderHandover } from './leader-handover.ts'
 import { endOfReplica, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
 import { PeriodicChecks } from './periodic-checks.ts'
 import { RebalanceThrottle } from './rebalance-throttle.ts'
@@ -119,7 +119,7 @@ export class Partitions implements DataPort {
   readonly #fetchers: Fetchers
   readonly #failures: ReplicaFailures
   readonly #objections: ObjectionQueue
-  readonly #yields: Yields
+  readonly #handover: LeaderHandover
   readonly #unreadable: UnreadableLogs
   /** Accepts replication streams from this node's followers. */
   readonly service: ReplicaService
@@ -183,7 +183,14 @@ export class Partitions implements DataPort {
     this.#failures = new ReplicaFailures({ nodeId, clock, logger, controller, brokerEpoch })
     this.#objections = this.#createObjectionQueue()
     const askLogEnds = deps.askLogEnds.bind(deps)
-    this.#yields = new Yields({ nodeId, clock, logger, controller, brokerEpoch, askLogEnds })
+    this.#handover = new LeaderHandover({
+      nodeId,
+      clock,
+      logger,
+      controller,
+      brokerEpoch,
+      askLogEnds,
+    })
     this.#unreadable = this.#createUnreadableLogs()
     const shared = { clock, turn, logger, probe }
     this.#partitionDeps = {
@@ -202,7 +209,7 @@ export class Partitions implements DataPort {
       onFailure: (partition) => this.#onFailure(partition),
       onImpairment: (partition, reason) => this.#reportFailure(partition, reason),
       onLeaderLacks: (partition) => this.#objections.object(partition),
-      onYield: (partition, nodeId, endOffset) => this.#yields.offer(partition, nodeId, endOffset),
+      onYield: (partition, nodeId, endOffset) => this.#handover.offer(partition, nodeId, endOffset),
       readRange: deps.readRange,
       currentLeaderEpoch: (topicId, index) => this.#currentLeaderEpoch(topicId, index),
       brokerIds: () => servingIds(this.#image),
@@ -537,7 +544,7 @@ export class Partitions implements DataPort {
     this.#fetchers.close()
     this.#failures.close()
     this.#objections.close()
-    this.#yields.close()
+    this.#handover.close()
     this.#evidence.close()
     if (slices.isOver()) await slices.rest()
     this.service.close()

@@ -78,7 +78,7 @@ interface TailBatch {
 }
 
 /** The offsets and leader epoch that the log assigned to a batch. */
-export interface BatchPlace {
+export interface AssignedOffsets {
   readonly firstOffset: number
   readonly lastOffset: number
   readonly leaderEpoch: number
@@ -101,7 +101,7 @@ export class LogTail {
    * Caches the appended batch source[start, end). The base offset and leader epoch in the cached
    * copy are taken from `place`, because the source may not contain them.
    */
-  append(source: Buffer, start: number, end: number, place: BatchPlace): void {
+  append(source: Buffer, start: number, end: number, place: AssignedOffsets): void {
     const { firstOffset, lastOffset, leaderEpoch, isFirstOfTurn = false } = place
     assert(lastOffset >= firstOffset, 'a batch has records')
     const size = end - start

@@ -1,6 +1,6 @@
 /** Stateless operators. */
 import { UserError } from '../../base/errors.ts'
-import { type Codec, encodeText, keptCodecOf } from '../../client/topics/codec.ts'
+import { type Codec, encodeText, storedCodecOf } from '../../client/topics/codec.ts'
 import type { Topic } from '../../client/topics/topic.ts'
 import type { Edge, Forward, Node, RecordInfo, Source, TaskContext } from './graph.ts'
 import type { Probe } from './tables/row-sample.ts'
@@ -140,7 +140,7 @@ export function sink(
   const { name: topic, key: keyCodec, value: valueCodec } = to
   // A value that comes straight from a topic is repartitioned without encoding it again.
   const { source: from, store } = input.node
-  const fromCodec = from && keptCodecOf(from.topic.value)
+  const fromCodec = from && storedCodecOf(from.topic.value)
   const isVerbatim = isOwn && !store && fromCodec === valueCodec && !valueCodec.framing
   const node: Node = {
     kind: isOwn ? 'keyBy' : 'to',

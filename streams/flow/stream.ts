@@ -7,10 +7,10 @@ import { type Duration, durationMs } from '../../client/options/duration.ts'
 import {
   type Codec,
   type Jsonable,
-  keptCodecOf,
-  keptJson,
   keptValueOf,
   type NeedsCodec,
+  storedCodecOf,
+  storedJson,
 } from '../../client/topics/codec.ts'
 import { checkTopicName, type Target, type Topic } from '../../client/topics/topic.ts'
 import {
@@ -470,7 +470,7 @@ export class Flow {
     this.#app = app
     this.wiring = {
       app,
-      json: keptJson,
+      json: storedJson,
       add: (node) => this.#add(node),
       guarded: (name, fold, codec) => this.#guarded(name, fold, codec),
       claim: (name) => this.#claim(name),
@@ -540,7 +540,7 @@ export class Flow {
     keepEveryUpdate(new Dataflow(partsOf(this.nodes)))
     return withPendingStores(partsOf(this.nodes), (name, { edge, table }) => {
       const codec = entryCodec(edge?.key, edge?.value ?? table?.store?.value)
-      const store = this.#store('pending', name, table?.store?.key ?? keptJson, codec)
+      const store = this.#store('pending', name, table?.store?.key ?? storedJson, codec)
       return { ...store, isPlaced: false }
     })
   }
@@ -584,7 +584,7 @@ export class Flow {
   }
 
   #streamFrom(output: Edge): AnyStream {
-    const value = output.value && keptCodecOf(output.value)
+    const value = output.value && storedCodecOf(output.value)
     const from: Edge = { ...output, value, serial: this.#streamCount++ }
     const { key } = from
     const next = (made: Node) => this.#streamOf(this.#add(made), key)
@@ -615,8 +615,8 @@ export class Flow {
       },
       // Merging a stream with itself does not duplicate records, as in Kafka Streams.
       merge: (other: AnyStream) => same(merge([...new Set([from, edgeOf(other)])])),
-      keyBy: (name: string, keyOf: Change, newKey: AnyCodec, given = value ?? keptJson) => {
-        const codec = keptCodecOf(given)
+      keyBy: (name: string, keyOf: Change, newKey: AnyCodec, given = value ?? storedJson) => {
+        const codec = storedCodecOf(given)
         const topic = { name: `${this.#app}-${name}-repartition`, key: newKey, value: codec }
         this.#claim(name)
         return this.#streamOf(this.#repartition(from, topic, keyOf), newKey, codec)
@@ -680,7 +680,7 @@ export class Flow {
 
   #distinct(from: Edge, name: string, options: Distinct): Edge {
     const own = {
-      ...this.#store('table', name, keyOf(from, name), keptJson),
+      ...this.#store('table', name, keyOf(from, name), storedJson),
       isPlaced: false,
       form: `the keys of distinct${options.by === undefined ? '' : ' with the results of by'}`,
     }
@@ -730,7 +730,7 @@ export class Flow {
 
   /** Wraps an aggregation function, so that a result that cannot be stored fails its record. */
   #guarded<F extends Fold>(name: string, fold: F, codec: AnyCodec): F {
-    const guard = new ValueGuard(keptCodecOf(codec))
+    const guard = new ValueGuard(storedCodecOf(codec))
     this.guards.set(name, guard)
     const add: Join = (sum, value, key) => guard.check(fold.add(sum, value, key), key)
     return Object.create(fold, { add: { value: add } }) as F
@@ -742,17 +742,17 @@ export class Flow {
     value?: AnyCodec,
   ) {
     return {
-      count: (name: string) => make(name, COUNT, keptJson, { detail: 'of counts' }),
-      reduce: (name: string, add: Join, codec = value ?? keptJson) => {
+      count: (name: string) => make(name, COUNT, storedJson, { detail: 'of counts' }),
+      reduce: (name: string, add: Join, codec = value ?? storedJson) => {
         const join: Join = (a, b, key) => (a === undefined ? b : add(a, b, key))
         const fold = { init: () => undefined, add: join, merge: join }
         return make(name, this.#guarded(name, fold, codec), codec)
       },
-      aggregate: (name: string, sum: SessionFold, codec = keptJson) => {
+      aggregate: (name: string, sum: SessionFold, codec = storedJson) => {
         return make(name, this.#guarded(name, sum, codec), codec)
       },
-      top: (name: string, count: number, score: Score, item = value ?? keptJson) => {
-        const codec = listCodec(keptCodecOf(item))
+      top: (name: string, count: number, score: Score, item = value ?? storedJson) => {
+        const codec = listCodec(storedCodecOf(item))
         const fold = this.#guarded(name, topFold(name, count, score), codec)
         return make(name, fold, codec, { detail: `of the top ${count}` })
       },
@@ -782,7 +782,7 @@ export class Flow {
         const rows = this.#add(byWindow({ node, port: 'final' }))
         const topic = {
           name: `${this.#app}-${name}-repartition`,
-          key: keptJson,
+          key: storedJson,
           value: rowCodec(key, node.store!.value),
         }
         const gathered = this.#repartition({ node: rows, port: 'results' }, topic)
@@ -795,7 +795,7 @@ export class Flow {
           },
         )
         const results = this.#add(ofWindow({ node: nodeOf(best), port: 'final' }))
-        return this.#streamOf(results, keptJson, listCodec(topic.value))
+        return this.#streamOf(results, storedJson, listCodec(topic.value))
       },
     }
     edges.set(windows, { node, port: 'results' })
@@ -807,7 +807,7 @@ export class Flow {
     this.#claim(name)
     const changelog = changelogOf(this.#app, name)
     const isPlaced = !('inner' in key)
-    const value = keptCodecOf(codec)
+    const value = storedCodecOf(codec)
     return { kind, name, key, value, changelog, isPlaced, isCopy: false, ...FOR_EVER }
   }
 

@@ -24,14 +24,14 @@ export class MemoryStore implements CommittedStore {
   /** Iterates over a snapshot taken when iteration starts. */
   async *entries({ from, to }: KeyRange = {}): AsyncGenerator<readonly [string, StoredValue]> {
     const keys = this.#keys()
-    const start = from === undefined ? 0 : placeOf(keys, from)
-    const end = to === undefined ? keys.length : placeOf(keys, to)
+    const start = from === undefined ? 0 : lowerBound(keys, from)
+    const end = to === undefined ? keys.length : lowerBound(keys, to)
     yield* keys.slice(start, end).map((key) => [key, this.#kept.get(key)!] as const)
   }
 
   async last(before?: string): Promise<readonly [string, StoredValue] | undefined> {
     const keys = this.#keys()
-    const key = keys[(before === undefined ? keys.length : placeOf(keys, before)) - 1]
+    const key = keys[(before === undefined ? keys.length : lowerBound(keys, before)) - 1]
     return key === undefined ? undefined : [key, this.#kept.get(key)!]
   }
 
@@ -50,7 +50,7 @@ export class MemoryStore implements CommittedStore {
   dropBefore(key: string): void {
     this.droppedTo = key
     const keys = this.#keys()
-    const end = placeOf(keys, key)
+    const end = lowerBound(keys, key)
     for (let at = 0; at < end; at++) this.#kept.delete(keys[at]!)
     this.#sorted = keys.slice(end)
   }
@@ -71,7 +71,7 @@ export class MemoryStore implements CommittedStore {
 }
 
 /** Returns the index of the first sorted key that is not less than `key`. */
-function placeOf(keys: readonly string[], key: string): number {
+function lowerBound(keys: readonly string[], key: string): number {
   let [from, to] = [0, keys.length]
   while (from < to) {
     const middle = (from + to) >> 1

@@ -53,10 +53,10 @@ export class StateDirectories {
       else number++
       lock = disk.lock(`${folder}/${number}.lock`)
     }
-    return this.#placeOf(folder, number, lock)
+    return this.#directoryOf(folder, number, lock)
   }
 
-  #placeOf(folder: string, number: number, lock: DiskLock): StateDirectory {
+  #directoryOf(folder: string, number: number, lock: DiskLock): StateDirectory {
     const { disk, random } = this.#deps
     const left = disk.list(folder).filter(({ name }) => name.startsWith(`${number}-`))
     const found = left.map(({ name }) => `${folder}/${name}`)

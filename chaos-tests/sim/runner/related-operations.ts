@@ -17,22 +17,22 @@ export function relatedOperations(history: History, { message }: Violation): Ent
   const words = new Set(message.split(/[\s,;()[\]{}"]+/).map((word) => word.replace(/[.:]+$/, '')))
   const numbers = new Set([...words].filter((word) => /^\d+$/.test(word)).map(Number))
   const byValue: Entry[] = []
-  const byPlace: Entry[] = []
+  const byPartition: Entry[] = []
   for (const entry of history) {
     if (byValue.length >= SHOWN_MAX) break
     if (entry.op === 'send') {
       if (entry.values.some((value) => words.has(value))) byValue.push(entry)
-      else if (isAt(entry, words, numbers)) byPlace.push(entry)
+      else if (isAt(entry, words, numbers)) byPartition.push(entry)
     } else if (entry.op === 'poll') {
       const isMeant = ([, value]: readonly [number, string]) => words.has(value)
       if (entry.records.some(isMeant))
         byValue.push({ ...entry, records: around(entry.records, isMeant) })
       else if (isAt({ ...entry, offset: entry.fromOffset }, words, numbers)) {
-        byPlace.push({ ...entry, records: entry.records.slice(0, RECORDS_AROUND) })
+        byPartition.push({ ...entry, records: entry.records.slice(0, RECORDS_AROUND) })
       }
-    } else if (entry.op === 'latest' && isAt(entry, words, numbers)) byPlace.push(entry)
+    } else if (entry.op === 'latest' && isAt(entry, words, numbers)) byPartition.push(entry)
   }
-  return (byValue.length > 0 ? byValue : byPlace).slice(0, SHOWN_MAX)
+  return (byValue.length > 0 ? byValue : byPartition).slice(0, SHOWN_MAX)
 }
 
 interface Placed {

@@ -99,7 +99,7 @@ async function live(
     if (member.mustRejoin) await commitRevoked(context, spec, { member, before, assignment })
     reading = new Reading(context, session, consumer)
     await reading.assign(
-      assignment.map((one) => (one.isKept === true ? (samePlace(before, one) ?? one) : one)),
+      assignment.map((one) => (one.isKept === true ? (findPartition(before, one) ?? one) : one)),
     )
     while (!member.mustRejoin && !context.isOver) {
       if (!(await reading.poll())) await context.pause(100)
@@ -146,11 +146,11 @@ async function commitRevoked(
     assignment: readonly CommittedPosition[]
   },
 ): Promise<void> {
-  const lost = deps.before.filter((one) => samePlace(deps.assignment, one) === undefined)
+  const lost = deps.before.filter((one) => findPartition(deps.assignment, one) === undefined)
   await commit(context, spec, deps.member, lost)
 }
 
-function samePlace<T extends Pick<PartitionOffset, 'topic' | 'partition'>>(
+function findPartition<T extends Pick<PartitionOffset, 'topic' | 'partition'>>(
   places: readonly T[],
   { topic, partition }: Pick<PartitionOffset, 'topic' | 'partition'>,
 ): T | undefined {

@@ -30,9 +30,9 @@ export function inputOf(
   partitions: number,
   mayBeQuiet: boolean,
 ): InputRecord[] {
-  const placeOf = (key: string) => partitionForKey(Buffer.from(key), partitions)
+  const partitionOf = (key: string) => partitionForKey(Buffer.from(key), partitions)
   const lastKeys = Array.from({ length: partitions }, (_, partition) => {
-    for (let n = 0; ; n++) if (placeOf(`end-${n}`) === partition) return `end-${n}`
+    for (let n = 0; ; n++) if (partitionOf(`end-${n}`) === partition) return `end-${n}`
   })
   // If most partitions fall quiet, time has to follow one partition of each stream.
   const isQuiet = mayBeQuiet && random.chance(0.5)
@@ -52,7 +52,7 @@ export function inputOf(
       value: 1,
       timestampMs: END_MS,
     }))
-    return [...records, ...last].map((one) => ({ ...one, topic, partition: placeOf(one.key) }))
+    return [...records, ...last].map((one) => ({ ...one, topic, partition: partitionOf(one.key) }))
   })
 }
 

@@ -55,7 +55,7 @@ export class ConsumerSimulation implements Surroundings {
     this.lossPercent = 0
     await world.scheduler.runUntil(() => this.#isSettled(), SETTLE_MS).catch(() => {})
     assert.deepEqual(this.#violations, [])
-    assert.deepEqual(this.#ownedPlaces(), this.#subscribedPlaces())
+    assert.deepEqual(this.#ownedPartitions(), this.#subscribedPartitions())
     assert.ok(this.#isSettled(), 'the group must become stable')
     for (const consumer of this.#consumers) consumer.stop(true)
     world.coordinator.close()
@@ -130,11 +130,11 @@ export class ConsumerSimulation implements Surroundings {
     void consumer.run()
   }
 
-  #ownedPlaces(): PartitionName[] {
+  #ownedPartitions(): PartitionName[] {
     return [...this.#consumers].flatMap(({ owned }) => [...owned]).sort()
   }
 
-  #subscribedPlaces(): PartitionName[] {
+  #subscribedPartitions(): PartitionName[] {
     const names = new Set([...this.#consumers].flatMap(({ topics }) => topics))
     const placesOf = (name: string) =>
       Array.from({ length: this.world.topics.get(name)!.partitionCount }, (_, i) => `${name}/${i}`)
@@ -145,6 +145,6 @@ export class ConsumerSimulation implements Surroundings {
     const [group] = this.world.coordinator.stats()
     if ((group?.memberCount ?? 0) !== this.#consumers.size) return false
     if (group !== undefined && group.state !== 'Stable' && group.state !== 'Empty') return false
-    return this.#ownedPlaces().join() === this.#subscribedPlaces().join()
+    return this.#ownedPartitions().join() === this.#subscribedPartitions().join()
   }
 }

@@ -163,7 +163,7 @@ export class SortedKeys {
     const first = this.#pageOf(from)
     for (let index = first; index < this.#pages.length; index++) {
       const page = this.#pages[index]!
-      for (let at = index === first ? placeOf(page, from) : 0; at < page.count; at++) {
+      for (let at = index === first ? lowerBound(page, from) : 0; at < page.count; at++) {
         if (page.compare(at, to) >= 0 || keys.push(page.keyAt(at)) >= limit) return keys
       }
     }
@@ -173,7 +173,7 @@ export class SortedKeys {
   /** Returns the highest key that is less than `key`. */
   before(key: string): string | undefined {
     const index = this.#pageOf(key)
-    const at = placeOf(this.#pages[index]!, key)
+    const at = lowerBound(this.#pages[index]!, key)
     if (at > 0) return this.#pages[index]!.keyAt(at - 1)
     const previous = this.#pages[index - 1]
     return previous?.keyAt(previous.count - 1)
@@ -197,7 +197,7 @@ export class SortedKeys {
 }
 
 /** Returns the position of the first key of a page that is not less than `key`. */
-function placeOf(page: Page, key: string): number {
+function lowerBound(page: Page, key: string): number {
   const at = page.search(key)
   return at < 0 ? ~at : at
 }
