@@ -184,7 +184,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       const logs = () => [...this.logs()].filter((log) => !this.mover.isMoving(log))
       // Use the checkpointed high watermark, so that compaction is still valid after a crash.
       const watermarkOf = (log: PartitionLog) => {
-        const { parent, name } = this.#locationOf(log.directory)
+        const { parent, name } = this.#locate(log.directory)
         return Math.min(this.#watermarkOf(log) ?? 0, parent.watermarks.get(name) ?? 0)
       }
       const expiryTimeMs = () => this.#expiryTimeMs()
@@ -202,7 +202,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
       opener: this.#openings,
       withdraw: async (log) => {
         this.#logs.delete(nameOf(log))
-        this.#locationOf(log.directory).parent.logCount--
+        this.#locate(log.directory).parent.logCount--
         this.#listing.forget(log.directory)
         await this.#cleaning?.leave(log)
       },
@@ -376,7 +376,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   #adopt(log: PartitionLog): void {
     const name = nameOf(log)
     this.#logs.set(name, log)
-    const { parent } = this.#locationOf(log.directory)
+    const { parent } = this.#locate(log.directory)
     parent.logCount++
     const { integrity, logEndOffset } = log
     if (integrity.has('lost-start')) this.#logFrontLost(log)
@@ -466,9 +466,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
   checkpointedWatermark(topic: string, partition: number): number {
     const name = `${topic}-${partition}`
     const log = this.#logs.get(name)
-    return log === undefined
-      ? 0
-      : (this.#locationOf(log.directory).parent.watermarks.get(name) ?? 0)
+    return log === undefined ? 0 : (this.#locate(log.directory).parent.watermarks.get(name) ?? 0)
   }
 
   /**
@@ -745,7 +743,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
           return
         }
       }
-      await this.#locationOf(log.directory).parent.withFreedSpace(() => log.upkeep.checkpoint())
+      await this.#locate(log.directory).parent.withFreedSpace(() => log.upkeep.checkpoint())
     })
     await Promise.all(this.#directories.map((directory) => this.#save(directory)))
   }
@@ -791,13 +789,13 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /** See `CheckpointKeeper.lower`. */
   async lower(directory: string, offset: number): Promise<void> {
-    const { parent, name } = this.#locationOf(directory)
+    const { parent, name } = this.#locate(directory)
     await parent.lower(name, offset)
   }
 
   /** See `CheckpointKeeper.markDirty`. */
   async markDirty(directory: string, offset: number): Promise<void> {
-    const { parent, name } = this.#locationOf(directory)
+    const { parent, name } = this.#locate(directory)
     const cleanedTo = parent.cleaned.get(name)
     if (cleanedTo === undefined) return
     parent.cleaned.set(name, Math.min(cleanedTo, offset))
@@ -806,7 +804,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /** See `CheckpointKeeper.saveStart`. */
   async saveStart(directory: string, offset: number): Promise<boolean> {
-    const { parent, name } = this.#locationOf(directory)
+    const { parent, name } = this.#locate(directory)
     const isOurs = () => this.#logs.get(name)?.directory === directory
     if (!isOurs()) return false
     const { logStarts } = parent
@@ -817,7 +815,7 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
 
   /** See `CheckpointKeeper.restart`. */
   async restart(directory: string, offset: number): Promise<void> {
-    const { parent, name } = this.#locationOf(directory)
+    const { parent, name } = this.#locate(directory)
     if (this.#logs.get(name)?.directory !== directory) return // it was deleted meanwhile
     await parent.restart(name, offset)
   }
@@ -827,16 +825,16 @@ export class LogStore implements CheckpointKeeper, CleanerCheckpoint {
     const log = this.get(topic, partition)
     return log === undefined
       ? undefined
-      : this.#locationOf(log.directory).parent.cleaned.get(nameOf(log))
+      : this.#locate(log.directory).parent.cleaned.get(nameOf(log))
   }
 
   /** Implements `CleanerCheckpoint`. */
   setFirstDirtyOffset(topic: string, partition: number, offset: number): void {
     const log = this.get(topic, partition)
-    if (log !== undefined) this.#locationOf(log.directory).parent.cleaned.set(nameOf(log), offset)
+    if (log !== undefined) this.#locate(log.directory).parent.cleaned.set(nameOf(log), offset)
   }
 
-  #locationOf(directory: string): { parent: LogDirectory; name: string } {
+  #locate(directory: string): { parent: LogDirectory; name: string } {
     const parent = this.#directories.find((one) => one.holds(directory))
     assert(parent !== undefined, 'the log is in one of the log directories')
     return { parent, name: directory.slice(parent.path.length + 1) }

@@ -180,23 +180,17 @@ export class Partitions implements DataPort {
     })
     this.#evidence = this.#createEvidence()
     this.moves = this.#createMoves()
-    this.#failures = new ReplicaFailures({ nodeId, clock, logger, controller, brokerEpoch })
+    const reporting = { nodeId, clock, logger, controller, brokerEpoch }
+    this.#failures = new ReplicaFailures(reporting)
     this.#objections = this.#createObjectionQueue()
     const askLogEnds = deps.askLogEnds.bind(deps)
-    this.#handover = new LeaderHandover({
-      nodeId,
-      clock,
-      logger,
-      controller,
-      brokerEpoch,
-      askLogEnds,
-    })
+    this.#handover = new LeaderHandover({ ...reporting, askLogEnds })
     this.#unreadable = this.#createUnreadableLogs()
     const shared = { clock, turn, logger, probe }
     this.#partitionDeps = {
       ...shared,
       nodeId,
-      isr: new ControllerIsr({ nodeId, clock, logger, controller, brokerEpoch }),
+      isr: new ControllerIsr(reporting),
       tails: new TailMemory(),
       tier: deps.tier,
       hasCrashed: deps.store.lastEnd === 'crashed',
