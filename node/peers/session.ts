@@ -368,9 +368,12 @@ export class BrokerSession {
   }
 
   #logFenceReason(reason: string): void {
-    const message = 'The controller is keeping this broker fenced'
-    if (reason !== '')
-      this.#fenceWarnings.warn('', { event: 'broker.kept_fenced', message, reason })
+    if (reason === '') return
+    this.#fenceWarnings.warn('', {
+      event: 'broker.kept_fenced',
+      message: 'The controller is keeping this broker fenced',
+      reason,
+    })
   }
 
   async #registerAgain(): Promise<void> {

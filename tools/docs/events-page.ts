@@ -10,9 +10,10 @@ const FOLDERS = 'base cli coordinator http kafka log metadata node proto raft re
 /** Tests, and the timeline and audit log, whose events are not log lines. */
 const OTHER = /\.(test|suite)\.ts$|\/testing\/|^base\/sim\/|^http\/diagnosis\//
 const EVENT = /\bevent: '([a-z_]+\.[a-z_.]+)'/g
-const CALL = /\.(debug|info|warn|error)\(/g
+/** A logging call. Its level is unknown if it is computed, as in `logger[level](`. */
+const CALL = /(?:\.#?(debug|info|warn|error)|\blogger\[[^\]]+\])\(/g
 /** A log message is a string literal that starts as a sentence does. */
-const MESSAGE = /(['"`])([A-Z][A-Za-z]*[ -](?:(?!\1).)+)\1(?: \+\s+(['"`])((?:(?!\3).)+)\3)?/g
+const MESSAGE = /(['"`])([A-Z][A-Za-z]*(?:[ -](?:(?!\1).)+)?)\1(?: \+\s+(['"`])((?:(?!\3).)+)\3)?/g
 /** How far the level and the message may be from their event, in characters. */
 const NEARBY = 420
 
