@@ -39,7 +39,10 @@ export interface ObjectPage {
 export interface ObjectStore {
   /** Names the store in messages. It contains no credentials. */
   readonly name: string
-  /** Stores the object atomically and durably. `bytes` must not change until this settles. */
+  /**
+   * Stores the object atomically and durably. `bytes` must not change until this settles. A put
+   * that takes effect after it has failed never stores what the caller has written to them since.
+   */
   put(key: string, bytes: Buffer): Promise<void>
   /** The caller owns the result. It is shorter than `range` if the object ends earlier. */
   get(key: string, range?: ByteRange): Promise<Buffer>

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { EventEmitter, once } from 'node:events'
+import { mkdtempSync, promises, readdirSync, rmSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 import { DirectoryStore } from './directory-store.ts'
 
 describe('base/real/directory-store', () => {
@@ -19,6 +22,32 @@ describe('base/real/directory-store', () => {
     assert.deepEqual((await store.list('a/', 'a/1/')).keys, ['a/10/y'])
     await store.delete('a/z')
     await assert.rejects(store.get('a/z'), { code: 'missing' })
+  })
+
+  it('does not replace an object with the reused buffer of a put that has failed', async () => {
+    const { open } = promises
+    const hang = new EventEmitter()
+    promises.open = async (path, flags) => {
+      promises.open = open
+      syncBuiltinESMExports()
+      const file = await open(path, flags)
+      hang.emit('begun')
+      await once(hang, 'over')
+      return file
+    }
+    syncBuiltinESMExports()
+    const store = new DirectoryStore(root)
+    const bytes = Buffer.from('first')
+    const put = store.put('x', bytes)
+    await once(hang, 'begun')
+    // This fails the operation as its timeout would.
+    store.close()
+    await assert.rejects(put, { code: 'unavailable' })
+    await store.put('x', bytes)
+    bytes.write('other')
+    hang.emit('over')
+    while (readdirSync(root).length > 1) await setTimeout(5)
+    assert.equal(String(await store.get('x')), 'first')
   })
 
   it('does not take a missing root for a missing object', async () => {

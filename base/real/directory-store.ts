@@ -37,7 +37,7 @@ export class DirectoryStore implements ObjectStore {
 
   put(key: string, bytes: Buffer): Promise<void> {
     const path = join(this.#root, key)
-    return this.#run(`write ${key} to`, async () => {
+    return this.#run(`write ${key} to`, async (isAwaited) => {
       await this.#makeDirectory(dirname(path))
       // A temporary file that a crash leaves behind is listed, so that a sweep deletes it.
       const temporary = `${path}.${randomUUID()}.tmp`
@@ -49,6 +49,8 @@ export class DirectoryStore implements ObjectStore {
         } finally {
           await file.close()
         }
+        // The caller may have reused `bytes` since, and another attempt may have stored the object.
+        if (!isAwaited()) throw new Error('the write was abandoned')
         await rename(temporary, path)
       } catch (error) {
         await rm(temporary, { force: true })
@@ -147,8 +149,11 @@ export class DirectoryStore implements ObjectStore {
     await syncDirectory(dirname(path))
   }
 
-  /** An operation that times out keeps its thread until the file system responds. */
-  #run<T>(action: string, operation: () => Promise<T>): Promise<T> {
+  /**
+   * An operation that times out keeps its thread until the file system responds. `isAwaited`
+   * returns false once its caller has received an error.
+   */
+  #run<T>(action: string, operation: (isAwaited: () => boolean) => Promise<T>): Promise<T> {
     return new Promise((done, reject) => {
       const end = () => {
         clearTimeout(timer)
@@ -167,7 +172,7 @@ export class DirectoryStore implements ObjectStore {
       const start = () => {
         this.#waiting.delete(start)
         this.#running++
-        void operation()
+        void operation(() => this.#unfinished.has(fail))
           .then(done, onError)
           .finally(() => {
             end()
