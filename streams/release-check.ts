@@ -56,7 +56,8 @@ export async function checkKeyFunctions(
       const isDecided =
         (await compareAt(deps, subject, position, before[at]!)) ||
         (await compareAt(deps, subject, position, after[at]!))
-      if (!isDecided) undecided.push(subject)
+      if (isDecided) subject.rows.clear()
+      else undecided.push(subject)
     }
     pending = undecided
   }

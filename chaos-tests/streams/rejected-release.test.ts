@@ -1,5 +1,7 @@
 /** Tests on real nodes that a release with a changed key function changes nothing. */
 import assert from 'node:assert/strict'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { partitionForKey } from '../../client/partitioner.ts'
@@ -24,6 +26,13 @@ const release = (movedKey?: string) =>
     )
     return { sums }
   })
+
+function liveHeapBytes(): number {
+  setFlagsFromString('--expose-gc')
+  runInNewContext('gc()')
+  setFlagsFromString('--no-expose-gc')
+  return process.memoryUsage().heapUsed
+}
 
 describe('chaos-tests/streams: a release with a changed key function', () => {
   it('is rejected beside a running process, whichever partition has the row', async () => {
@@ -55,5 +64,31 @@ describe('chaos-tests/streams: a release with a changed key function', () => {
     await first.close()
     await using second = await release().start(options)
     await setAll(second, 3)
+  })
+
+  it('is checked without keeping the rows of all partitions in memory', async () => {
+    const [count, rowBytes] = [64, 400_000]
+    await using nodes = await startCluster({ nodes: 1 })
+    const client = new Client(nodes.brokers)
+    await using _ = { [Symbol.asyncDispose]: () => client.close() }
+    await client.make('wide', 8)
+    const row = 'x'.repeat(rowBytes)
+    for (let key = 0; key < count; key++) await client.send('wide', [[`${key}`, row]])
+    const wide = topic('wide', { key: string, value: string })
+    const start = (groupOf: () => string) =>
+      app('wide', (t) => ({
+        counts: t.table('rows', wide).groupBy('groups', groupOf, string).count('counts'),
+      })).start({ brokers: nodes.bootstrap, log: () => {} })
+    await using first = await start(() => 'all')
+    while ((await first.stores.counts.get('all')) !== count) await delay(realClock, 20)
+    await first.close()
+    let calls = 0
+    const heapBytes: number[] = []
+    await using _second = await start(() => {
+      if (++calls === 1 || calls === count) heapBytes.push(liveHeapBytes())
+      return 'all'
+    })
+    const growthBytes = heapBytes[1]! - heapBytes[0]!
+    assert.ok(growthBytes < (count * rowBytes) / 3, `the heap grew by ${growthBytes} bytes`)
   })
 })

@@ -29,10 +29,15 @@ export class FirstRows {
       }
       // So many rows were deleted that some of the discarded ones are needed.
       this.#limit *= 4
-      this.#rows.clear()
-      this.#endKey = undefined
-      this.#offset = undefined
+      this.clear()
     }
+  }
+
+  /** Releases the rows. A later call of `before` reads the changelog from its start. */
+  clear(): void {
+    this.#rows.clear()
+    this.#endKey = undefined
+    this.#offset = undefined
   }
 
   async #readTo(end: number): Promise<void> {
