@@ -41,6 +41,7 @@ export const PARTS: readonly Part[] = [
     name: 'sim-suites',
     description: "The simulation's saved plans, regression seeds, coverage goals and scenarios",
     suites: /^chaos-tests\/sim\//,
+    commands: ['SEEDS=100 node dist/tools/test/run.js chaos-tests/sim/scenarios/tier.test.ts'],
   },
   ...Array.from({ length: CROWDED_HOURS }, (_, index) => ({
     name: `sim-crowded-${index + 1}`,
