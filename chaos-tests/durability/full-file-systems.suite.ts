@@ -5,12 +5,15 @@
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { realClock } from '../../base/real/clock.ts'
+import { RealDisk } from '../../base/real/disk.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { Producer } from '../../client/producer.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { deleteRecords } from '../../kafka/api/21-delete-records.ts'
+import { Shortages } from '../../node/health/shortages.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { produceError, produceFrame, recordBatch } from '../cluster/frames.ts'
 import { FILE_SYSTEMS, type FileSystem, LoopDisk, whyNotFileSystem } from '../cluster/machine.ts'
@@ -87,6 +90,25 @@ for (const kind of Object.keys(FILE_SYSTEMS) as FileSystem[]) {
       const response = await ask(server.ports.kafka, frame)
       return response !== undefined && produceError(response, 0).error === 0
     }
+
+    it('reports the full disk before any write has failed, until it has space', async () => {
+      const disks = { clock: realClock, disk: new RealDisk(), directories: [disk.directory] }
+      const shortages = new Shortages({
+        ...disks,
+        nodeId: 1,
+        probe: { fullDiskRejections: 0 },
+        isRejectingClients: () => false,
+      })
+      const isReported = () => {
+        shortages.sample()
+        return [...shortages.symptoms()].some(({ kind }) => kind === 'disk-full')
+      }
+      await server.kill()
+      disk.exhaust()
+      await until('the disk is reported as full', isReported, { timeoutMs: 5000 })
+      disk.free()
+      await until('the disk is no longer reported', () => !isReported(), WAIT)
+    })
 
     for (const [what, remove] of Object.entries(DELETIONS)) {
       for (const end of ['kill', 'stop'] as const) {
