@@ -144,6 +144,11 @@ export class Partition implements ServingReplica, SyncOwner, Led {
     return this.#leader === undefined ? 'following' : 'leading'
   }
 
+  /** See `Handover.hasGivenUpEnd`. */
+  get hasGivenUpEnd(): boolean {
+    return !this.isLeader && this.#handover.hasGivenUpEnd
+  }
+
   /** Whether other nodes may read the log and ask where it ends. */
   get isLogReadable(): boolean {
     const { state } = this

@@ -5,7 +5,7 @@ import type { DiskEntry } from '../../base/disk.ts'
 export const FAILED_SYNC_MARKER = 'sync-failed'
 /**
  * Made durable before recovery truncates a log, and holds the number of bytes. It keeps the doubts
- * `truncated` and `uncertain-end` across a crash.
+ * `truncated`, `uncertain-end` and `unverified-end` across a crash.
  */
 export const TRUNCATION_MARKER = 'end-cut'
 

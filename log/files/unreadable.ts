@@ -54,6 +54,22 @@ export function readAround(
   return target.length
 }
 
+/** Like `readAround`, but returns the start and end positions of the ranges that it has read. */
+export function readableRanges(
+  file: DiskFile,
+  target: Uint8Array,
+  position: number,
+): [number, number][] {
+  const ranges: [number, number][] = []
+  let start = position
+  const length = readAround(file, target, position, (from, to) => {
+    ranges.push([start, from])
+    start = to
+  })
+  ranges.push([start, position + length])
+  return ranges.filter(([from, to]) => from < to)
+}
+
 /** Repeats, on the thread pool, a read that has failed. */
 export async function readBlocks(
   file: DiskFile,

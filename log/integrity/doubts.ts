@@ -20,6 +20,8 @@ export type Doubt =
   | { readonly kind: 'truncated'; readonly bytes: number }
   /** The last batches before that truncation may be misdirected writes of another log. */
   | { readonly kind: 'uncertain-end' }
+  /** The leader could not replace that end, and the follower has not caught up with it since. */
+  | { readonly kind: 'unverified-end' }
   /** Recovery kept these intact batches from after a torn write. */
   | { readonly kind: 'salvage'; readonly pieces: readonly SalvagedPiece[] }
   /** At startup, the last batch has a leader epoch that has not begun. */
@@ -54,6 +56,8 @@ export type Remedy =
   | 'refetch'
   /** Like `refetch`, but stay in the ISR until the leader has compared the two logs. */
   | 'compare-and-refetch'
+  /** Keep fetching until the replica is in the ISR. */
+  | 'catch-up'
   /** Ask the controller to elect another in-sync replica. */
   | 'hand-over'
   /** Accept neither producers nor followers. */
@@ -94,6 +98,7 @@ export const RULES: Readonly<Record<DoubtKind, Rule>> = {
   unrepairable: rule('hand-over', 'refetch', 'whole'),
   truncated: rule('report', 'report', 'cut'),
   'uncertain-end': rule('accept', 'compare-and-refetch', 'cut'),
+  'unverified-end': rule('accept', 'catch-up', 'cut'),
   salvage: rule('restore-tail', 'restore-tail', 'whole'),
   'epoch-ahead': rule('restore-tail', 'restore-tail', 'whole'),
   'future-epochs': rule('reject-writes', 'refetch', 'whole', 'next epoch'),

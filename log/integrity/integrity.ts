@@ -35,6 +35,9 @@ interface Damage {
   isUnsound: boolean
 }
 
+/** The doubts that the truncation marker keeps across a restart. */
+const MARKED = ['truncated', 'uncertain-end', 'unverified-end'] as const
+
 const NONE: readonly never[] = []
 
 export class Integrity {
@@ -115,8 +118,8 @@ export class Integrity {
     return total
   }
 
-  /** Ends a doubt. The two doubts about a truncation end only through `onApplied`. */
-  settle(kind: Exclude<LogDoubtKind, 'truncated' | 'uncertain-end'>): void {
+  /** Ends a doubt. The doubts about a truncation end only through `onApplied`. */
+  settle(kind: Exclude<LogDoubtKind, (typeof MARKED)[number]>): void {
     this.#settleWhere((one) => one === kind)
   }
 
@@ -126,7 +129,7 @@ export class Integrity {
 
   /** Ends the doubts for which `remedies` were chosen. Never rejects. */
   async onApplied(role: Role, ...remedies: Remedy[]): Promise<void> {
-    const isMarked = () => this.has('truncated') || this.has('uncertain-end')
+    const isMarked = () => MARKED.some((kind) => this.has(kind))
     const wasMarked = isMarked()
     this.#settleWhere((kind) => remedies.includes(RULES[kind][role]))
     if (wasMarked && !isMarked()) await this.#log.removeTruncationMarker()

@@ -292,6 +292,8 @@ class Tail {
     const later = state.segmentsFrom(segment.baseOffset).slice(1)
     const sources = [{ segment, position }, ...later.map((one) => ({ segment: one, position: 0 }))]
     const lostBytes = sizeOf(sources)
+    // The error may be temporary, and must not leave the mark of a truncation that never happened.
+    segment.checkReadable(position, { fromOffset: offset, bytes: lostBytes })
     // Even an empty later segment proves that there were more records.
     await markTruncation(state, Math.max(1, lostBytes))
     await saveSalvage(state, sources, offset)

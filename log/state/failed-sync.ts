@@ -11,6 +11,7 @@
 import { StorageError } from '../../base/errors.ts'
 import { FAILED_SYNC_MARKER } from '../files/names.ts'
 import { rewrite } from '../files/rewrite.ts'
+import { readableRanges } from '../files/unreadable.ts'
 import type { Segment } from '../segment/segment.ts'
 import type { LogState } from './log-state.ts'
 import { removeIfThere } from './segment-files.ts'
@@ -38,7 +39,7 @@ export function hasFailedSync(state: LogState): boolean {
 
 /**
  * Rewrites the log from `position` in segment `first` on, so that the kernel marks those pages
- * dirty again. The caller fsyncs.
+ * dirty again. An unreadable block is not in the page cache, and is skipped. The caller fsyncs.
  */
 export async function rewriteFrom(
   state: LogState,
@@ -55,9 +56,11 @@ export async function rewriteFrom(
       const opened = disk.open(file.path, 'write')
       try {
         for (let at = from; at < writtenBytes; at += CHUNK_BYTES) {
-          const length = opened.read(chunk, 0, Math.min(CHUNK_BYTES, writtenBytes - at), at)
-          await rewrite(state.deps, opened, chunk.subarray(0, length), at)
-          bytes += length
+          const target = chunk.subarray(0, Math.min(CHUNK_BYTES, writtenBytes - at))
+          for (const [start, end] of readableRanges(opened, target, at)) {
+            await rewrite(state.deps, opened, chunk.subarray(start - at, end - at), start)
+            bytes += end - start
+          }
         }
       } finally {
         opened.close()

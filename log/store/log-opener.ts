@@ -1,7 +1,7 @@
 /**
  * Opens the logs found at startup and tracks those that fail. Transient failures (no disk space or
- * file descriptors) are retried with exponential backoff. A log that could open only by dropping
- * unreadable bytes waits until its owner allows that.
+ * file descriptors, or a read error) are retried with exponential backoff. Unreadable bytes are
+ * dropped only if the log's owner allows that.
  *
  * Invariant: only one attempt to open a log runs at a time, and none runs after `giveUp`, because
  * the directory may then be renamed.
@@ -111,6 +111,7 @@ export class LogOpener {
 
   /** Opens a failed log again, and drops its end from `offset` on if that is still unreadable. */
   async openWithout(name: string, offset: number): Promise<boolean> {
+    await this.#tries.get(name)
     const failure = this.#failures.get(name)
     if (failure === undefined || this.#tries.has(name)) return false
     await this.#try(failure.listed, failure, offset)
@@ -157,7 +158,7 @@ export class LogOpener {
       // the failed fsync covered.
       const isShort = error instanceof StorageError && ['ENOSPC', 'EMFILE'].includes(error.code)
       const isTriedAgain = isShort || isUnreadable(error)
-      const dueMs = isShort ? this.#deps.clock.monotonicMs() + backoff.next() : undefined
+      const dueMs = isTriedAgain ? this.#deps.clock.monotonicMs() + backoff.next() : undefined
       const directory = `${parent}/${name}`
       this.#failures.set(name, { listed, topic, partition, directory, error, backoff, dueMs })
       const fields = { name, error: String(error), isTriedAgain }
@@ -208,7 +209,8 @@ export class LogOpener {
 
   /** Whether the log failed to open for lack of disk space or descriptors, and will be retried. */
   isAwaited(name: string): boolean {
-    return this.#failures.get(name)?.dueMs !== undefined
+    const failure = this.#failures.get(name)
+    return failure?.dueMs !== undefined && !isUnreadable(failure.error)
   }
 
   /** Stops retrying a log that this node no longer hosts, and waits for any attempt in flight. */

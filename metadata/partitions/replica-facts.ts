@@ -35,6 +35,11 @@ export function knownDirectory(partition: PartitionImage, nodeId: number): strin
   return id === undefined || id === ZERO_UUID || id === LOST_DIRECTORY ? undefined : id
 }
 
+/** Whether the metadata shows the replica as failed. */
+export function isOffline(partition: PartitionImage, nodeId: number): boolean {
+  return partition.directories[partition.replicas.indexOf(nodeId)] === LOST_DIRECTORY
+}
+
 /**
  * Returns true if a replica that has no log on disk has lost one that the metadata relies on.
  * `isRemembered` is true if the checkpoint files list the log.

@@ -84,7 +84,9 @@ export class LeaderHandover {
     const ends = responses.flatMap((one) => one ?? []).filter(({ state }) => state === 'STORED')
     // A longer log may be able to fill the hole.
     const isLongest = ends.every((end) => end.endOffset <= endOffset)
-    if (!isLongest || !provesUncommitted(ends)) return false
+    // A node with outdated metadata may not know that it has left the ISR.
+    const current = ends.filter((end) => end.leaderEpoch === leaderEpoch)
+    if (!isLongest || !provesUncommitted(current)) return false
     const untilMs = clock.monotonicMs() + RETRY_TIMEOUT_MS
     return this.#handOver({ partition, leaderEpoch, isLacking: false }, followerId, untilMs)
   }

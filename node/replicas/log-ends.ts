@@ -84,7 +84,7 @@ export const NO_LOG: LogEnd = {
 /** Returns the log end of a hosted replica. */
 export function endOfReplica(partition: Partition, epoch: number): LogEnd {
   const { log, leaderEpoch, highWatermark } = partition
-  if (!partition.isLogReadable) return { ...NO_LOG, state: 'UNREADABLE' }
+  if (!partition.isLogReadable || partition.hasGivenUpEnd) return { ...NO_LOG, state: 'UNREADABLE' }
   const state = partition.isLeader ? 'LEADING' : 'STORED'
   if (epoch === NEWEST_EPOCH) return { ...endOfLog(log), state, leaderEpoch, highWatermark }
   const isCorrupt = log.integrity.needsRepair

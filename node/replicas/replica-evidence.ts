@@ -28,6 +28,7 @@ import {
 } from '../../metadata/partitions/replica-apis.ts'
 import {
   isLogGone,
+  isOffline,
   knownDirectory,
   type NodeFacts,
   stateOfLog,
@@ -299,9 +300,15 @@ export class ReplicaEvidence {
       if (topic === undefined || image === undefined || directoryId === undefined) return []
       return [{ topic, image, replica, state: 'whole', directoryId }]
     })
-    const reason = await this.#trySend(findings)
+    // The directory brings an offline replica back online, so its evidence has to come first.
+    const offline = findings.filter(({ image }) => isOffline(image, this.#deps.nodeId))
+    const flaws = offline
+      .map((one) => ({ ...one, state: this.#stateOf(one.image, one.replica!) }))
+      .filter(({ state }) => state !== 'whole')
+    const reason = (await this.#trySend(flaws)) ?? (await this.#trySend(findings))
     if (reason === undefined || this.#isClosed) return
     for (const replica of replicas) if (this.#moved.has(replica)) this.#unplaced.add(replica)
+    for (const { replica } of offline) this.#unplaced.add(replica!)
     this.#deps.logger.info('Failed to report the directories of new logs to the controller', {
       event: 'replica.directory_report_failed',
       reason,

@@ -7,6 +7,8 @@
  * 3. Once their copies are also intact, it opens the log without the bytes. Its readable records
  *    are then available to the others.
  *
+ * Meanwhile the log store keeps trying to open the whole log, since a read error can be temporary.
+ *
  * Invariant: the bytes are dropped only in step 3, or after an operator has forced the
  * election of this replica.
  */
@@ -24,8 +26,8 @@ import {
   type PartitionImage,
   topicById,
 } from '../../metadata/image/image.ts'
-import { LOST_DIRECTORY } from '../../metadata/partitions/cluster-rules.ts'
 import { isCounted } from '../../metadata/partitions/partition-change.ts'
+import { isOffline } from '../../metadata/partitions/replica-facts.ts'
 import type { PartitionDeps } from '../../replication/partition.ts'
 import { type LogEnd, type LogEndQuery, NEWEST_EPOCH, provesUncommitted } from './log-ends.ts'
 import type { ReplicaFailures } from './replica-failures.ts'
@@ -127,9 +129,8 @@ export class UnreadableLogs {
     const image = this.#imageOf(log)
     const brokerEpoch = this.#deps.brokerEpoch()
     if (image === undefined || brokerEpoch < 0) return false
-    const isOffline = image.directories[image.replicas.indexOf(nodeId)] === LOST_DIRECTORY
-    if (isOffline) log.offlineEpoch = brokerEpoch
-    return !isOffline && image.leader === nodeId && log.offlineEpoch === brokerEpoch
+    if (isOffline(image, nodeId)) log.offlineEpoch = brokerEpoch
+    return !isOffline(image, nodeId) && image.leader === nodeId && log.offlineEpoch === brokerEpoch
   }
 
   async #check(log: Waiting, part: UnreadablePart): Promise<void> {
@@ -149,7 +150,7 @@ export class UnreadableLogs {
     } else if (bytes > 0 && this.#imageOf(log) !== undefined) {
       const message = isForced
         ? 'Dropped the unreadable end of a log after an unclean election'
-        : 'Dropped the unreadable end of a log, because other replicas have its records'
+        : 'Dropped the unreadable end of a log, which now continues as the other replicas do'
       const fields = { topic, partition, fromOffset, bytes }
       logger.warn(message, { event: 'replica.unreadable_dropped', ...fields })
     }

@@ -65,10 +65,15 @@ export class Objection {
     const { leaderEpoch } = this.#owner
     assert(this.#owner.state !== 'leading', 'a leader must not truncate its log')
     if (this.#rejectedEpoch !== leaderEpoch && !(await this.#isRejected(offset))) return false
-    if (this.#isCopying || !this.#stillFollows(leaderEpoch)) return false
+    return this.#stillFollows(leaderEpoch) && this.quarantine(offset)
+  }
+
+  /** Resolves with true once the records from `offset` on have a durable copy. */
+  async quarantine(offset: number, isAtHole = false): Promise<boolean> {
+    if (this.#isCopying || this.#owner.state !== 'following') return false
     this.#isCopying = true
     try {
-      return await this.#copy(offset)
+      return await this.#copy(offset, isAtHole)
     } finally {
       this.#isCopying = false
     }
@@ -93,7 +98,7 @@ export class Objection {
     return isRejected
   }
 
-  async #copy(offset: number): Promise<boolean> {
+  async #copy(offset: number, isAtHole: boolean): Promise<boolean> {
     const { log, leaderEpoch } = this.#owner
     const from = Math.max(offset, log.logStartOffset)
     // Mutation test: truncate-without-copy
@@ -101,7 +106,7 @@ export class Objection {
     const nowMs = this.#deps.clock.monotonicMs()
     if (nowMs < this.#copyAtMs) return false
     const fields = { ...this.#fields(offset), endOffset: log.logEndOffset }
-    const isIncomplete = this.#readFailures >= READ_FAILURES_MAX
+    const isIncomplete = isAtHole || this.#readFailures >= READ_FAILURES_MAX
     try {
       const isWanted = () => this.#stillFollows(leaderEpoch)
       const copy = await log.upkeep.copyToQuarantine(from, isWanted, isIncomplete)
@@ -111,7 +116,7 @@ export class Objection {
       this.#copyAtMs = Number.NEGATIVE_INFINITY
       this.#deps.probe.quarantineCopies++
       const message =
-        'Truncating committed records that the leader is missing; a copy is in quarantine'
+        'Truncating possibly acknowledged records that the leader lacks; a copy is in quarantine'
       this.#deps.logger.error(message, {
         event: 'replica.records_quarantined',
         ...fields,

@@ -29,8 +29,6 @@ export class LogEnd {
   readonly #objection: Objection
   /** Number of truncations in progress. */
   #changes = 0
-  /** The doubt `uncertain-end` was given up, because the leader could not replace that end. */
-  #isUnverified = false
 
   constructor(owner: Truncated, deps: ReplicaDeps) {
     this.#owner = owner
@@ -40,7 +38,8 @@ export class LogEnd {
 
   /** Whether recovery may have truncated committed records that have not been fetched again. */
   get isUncertain(): boolean {
-    return this.#isUnverified || this.#owner.log.integrity.has('uncertain-end')
+    const { integrity } = this.#owner.log
+    return integrity.has('uncertain-end') || integrity.has('unverified-end')
   }
 
   /** A truncation is in progress, so the log end offset is not reliable. */
@@ -72,6 +71,9 @@ export class LogEnd {
     }
     // Mutation test: truncate-without-objection
     if (isCommitted && !(await this.#objection.allowsCut(from))) return false
+    // No follower could fetch past a hole, so the records after it may exist only in this log.
+    const isAtHole = !isCommitted && log.integrity.readLimit(offset) <= offset
+    if (isAtHole && !(await this.#objection.quarantine(offset, true))) return false
     if (refetches && !((await this.#deps.onImpairment(owner, 'dropping')) && isStill()))
       return false
     if (isAllOutdated || (refetches && from < log.logStartOffset)) return this.restartAt(from)
@@ -200,9 +202,9 @@ export class LogEnd {
     if (leaderCopy === 'corrupt') {
       // The leader's copy is corrupt too. Keep the local records, because the leader may need them
       // for its own repair.
-      const isOnlyUncertain = !integrity.has('unrepairable') && !integrity.has('lost-start')
-      this.#isUnverified ||= isOnlyUncertain
-      if (isOnlyUncertain) await integrity.onApplied('follower', 'compare-and-refetch')
+      if (integrity.has('unrepairable') || integrity.has('lost-start')) return false
+      integrity.report({ kind: 'unverified-end' })
+      await integrity.onApplied('follower', 'compare-and-refetch')
       return false
     }
     if (!(await this.#deps.onImpairment(owner, 'dropping')) || !isStill()) return false

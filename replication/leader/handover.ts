@@ -37,6 +37,8 @@ export class Handover {
   /** The epoch in which a consumer first asked for an offset past the log end. */
   #questionedEpoch = -1
   #questionedMs = 0
+  /** The epoch in which this leader offered to give up the records after a hole. */
+  #givenUpEpoch: number | undefined
   #hasLed = false
   #awaited: Awaited | undefined
 
@@ -49,6 +51,14 @@ export class Handover {
 
   get isInProgress(): boolean {
     return this.#isInProgress && this.#epoch === this.#owner.leaderEpoch
+  }
+
+  /**
+   * Whether this log is about to be truncated to match the successor's. Until then it is the longer
+   * one, and the successor must not hand the leadership back.
+   */
+  get hasGivenUpEnd(): boolean {
+    return this.#givenUpEpoch === this.#owner.leaderEpoch - 1
   }
 
   /**
@@ -109,6 +119,7 @@ export class Handover {
   /** Called once this replica's log has been checked against a leader's. */
   onFollowed(): void {
     this.#hasFollowed = true
+    this.#givenUpEpoch = undefined
     this.#awaited = undefined
   }
 
@@ -142,9 +153,11 @@ export class Handover {
     if (this.#epoch !== leaderEpoch) this.#asked.clear()
     this.#epoch = leaderEpoch
     this.#isInProgress = true
+    this.#givenUpEpoch = endOffset === undefined ? undefined : leaderEpoch
     void this.#deps.onYield(this.#owner, followerId, endOffset).then((isDone) => {
       if (isDone || this.#epoch !== leaderEpoch) return
       this.#isInProgress = false
+      this.#givenUpEpoch = undefined
       if (this.#owner.leaderEpoch === leaderEpoch) this.#onRejected()
     })
   }

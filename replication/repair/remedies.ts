@@ -99,6 +99,11 @@ export class Remedies {
       case 'accept':
         void log.integrity.onApplied('leader', remedy)
         break
+      case 'catch-up':
+        // The controller has nothing left to learn about a replica that is in sync again.
+        if (isr.includes(this.#deps.nodeId))
+          void log.integrity.onApplied('follower', remedy, 'report')
+        break
       case 'compare-and-refetch': // The fetcher checks `needsRefetch` once the leader responds.
       case 'reject-writes': // Appends and subscriptions check `rejectsWrites`.
       case 'report': // See node/replicas/replica-evidence.ts.

@@ -20,7 +20,7 @@ const [FIRST = 0, LAST = 11] = process.env['UNREADABLE_SEEDS']?.split('-').map(N
 function story(
   name: string,
   play: (topic: CorruptedTopic, all: Operated) => Promise<void>,
-  { replicas = ALL, hasJournal = false } = {},
+  { replicas = ALL, hasJournal = false, voterIds = ALL } = {},
 ): void {
   it(name, async () => {
     const settingsOf = () => ({
@@ -40,7 +40,7 @@ function story(
         throw error
       }
     }
-    await Operated.play(name, begin, { nodes: 3, settingsOf })
+    await Operated.play(name, begin, { nodes: Math.max(...voterIds), voterIds, settingsOf })
   })
 }
 
@@ -48,6 +48,22 @@ function electUnclean(all: Operated) {
   const topicPartitions = [{ topic: 't', partitions: [0] }]
   const request = { electionType: UNCLEAN, topicPartitions, timeoutMs: 5000 }
   return all.withClient((client) => client.request(undefined, electLeaders, request))
+}
+
+function appendUncommitted(topic: CorruptedTopic, id: number, count: number): void {
+  for (let i = 0; i < count; i++) {
+    const batch = recordBatch({ values: [Buffer.alloc(1500, 'late')] })
+    const options = { acks: 1, nowMs: maxTimestampAt(batch, 0), allowsZstd: true } as const
+    const outcome = new AppendOutcome()
+    topic.replica(id)!.writes.append(batch, 0, batch.length, options, outcome)
+    assert.equal(outcome.error, 0)
+  }
+}
+
+/** Makes the log end in a torn write at `offset`. */
+function tear(topic: CorruptedTopic, id: number, offset: number): void {
+  topic.shorten(id, offset)
+  topic.appendGarbage(id, 0)
 }
 
 /** Checks that the partition accepts writes, and that one replica alone then has every record. */
@@ -163,14 +179,7 @@ describe('chaos-tests/sim: unreadable log ends', () => {
     story(`only uncommitted records are unreadable everywhere (${place})`, async (topic, all) => {
       await topic.write(20)
       all.kill(2, 3)
-      const leader = topic.replica(1)!
-      for (let i = 0; i < 10; i++) {
-        const batch = recordBatch({ values: [Buffer.alloc(1500, 'late')] })
-        const options = { acks: 1, nowMs: maxTimestampAt(batch, 0), allowsZstd: true } as const
-        const outcome = new AppendOutcome()
-        leader.writes.append(batch, 0, batch.length, options, outcome)
-        assert.equal(outcome.error, 0)
-      }
+      appendUncommitted(topic, 1, 10)
       await all.cluster.sim.runFor(100)
       await topic.stop(ALL, 'kill')
       topic.breakBlock(1, 25)
@@ -184,6 +193,92 @@ describe('chaos-tests/sim: unreadable log ends', () => {
       await recovers(topic, 1)
     })
   }
+
+  story('an end before the recovery point is unreadable', async (topic, all) => {
+    await topic.write(20)
+    await topic.stop(ALL, 'kill-late')
+    topic.breakBlock(1, 19)
+    await all.start(...ALL)
+    await recovers(topic, 1)
+  })
+
+  story('one log has a hole and an unreadable end', async (topic, all) => {
+    await topic.write(20)
+    await topic.stop(ALL, 'kill')
+    for (const offset of [5, 19]) topic.breakBlock(1, offset)
+    await all.start(...ALL)
+    await recovers(topic, 1)
+  })
+
+  for (const replicas of [[1], ALL]) {
+    const play = async (topic: CorruptedTopic, all: Operated) => {
+      await topic.write(20)
+      await topic.stop(ALL, 'kill')
+      const paths = replicas.map((id) => topic.breakBlock(id, 19))
+      await all.start(...ALL)
+      await waits(topic, all, replicas)
+      all.node(1).host.disk.restoreSectors(paths[0]!)
+      await all.until('it has a leader', () => all.partition('t')!.leader !== -1)
+      await recovers(topic, replicas.at(-1)!)
+    }
+    story(`one of ${replicas.length} ends becomes readable without a restart`, play, { replicas })
+  }
+
+  story(
+    'the leadership does not alternate when a hole begins where the follower ends',
+    async (topic, all) => {
+      await topic.write(20)
+      all.kill(2)
+      appendUncommitted(topic, 1, 10)
+      await all.cluster.sim.runFor(100)
+      await topic.stop([1, 3], 'kill')
+      topic.flip(1, 20)
+      await all.start(1, 3)
+      await all.start(2)
+      await all.cluster.sim.runFor(500)
+      assert.ok(all.partition('t')!.leaderEpoch < 10)
+      await recovers(topic, 1)
+    },
+    { replicas: [1, 2] },
+  )
+
+  story('records after a hole are quarantined if both followers lost them', async (topic, all) => {
+    topic.valueBytes = 5000
+    await topic.write(20)
+    await topic.stop(ALL, 'kill')
+    topic.breakBlock(1, 14)
+    for (const id of [2, 3]) tear(topic, id, 7 + id)
+    await all.start(2, 3)
+    await all.start(1)
+    topic.values.length = 14
+    await recovers(topic, 1)
+    const [{ offset, endOffset } = {}] = topic.events(1, 'replica.records_quarantined')
+    assert.deepEqual([offset, endOffset], [14, 20])
+    assert.ok(all.logs(1).includes('t-0-stray'))
+  })
+
+  story(
+    'a truncated log proves nothing after another restart',
+    async (topic, all) => {
+      topic.valueBytes = 5000
+      await topic.write(20)
+      await topic.stop([3], 'clean')
+      await topic.stop([1, 2], 'kill')
+      topic.breakBlock(1, 14)
+      tear(topic, 2, 9)
+      await all.start(1)
+      for (let i = 0; i < 2; i++) {
+        all.kill(2)
+        await all.start(2)
+        await all.cluster.sim.runFor(2000)
+        assert.deepEqual(topic.events(1, 'replica.leadership_yielded'), [])
+      }
+      await all.start(3)
+      await recovers(topic, 2)
+      assert.deepEqual(topic.replica(2)!.log.integrity.doubts, [])
+    },
+    { voterIds: [4] },
+  )
 
   for (const offset of [11, 15]) {
     story(`a follower quarantines unreadable offset ${offset}`, async (topic, all) => {
