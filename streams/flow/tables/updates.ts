@@ -1,7 +1,7 @@
 /** Delivers the updates of a table to downstream operators. */
 
 import { type Dataflow, memoized } from '../dataflow.ts'
-import type { Forward, Node, Outputs, TaskContext } from '../graph.ts'
+import type { Edge, Forward, Node, Outputs, TaskContext } from '../graph.ts'
 import type { Change } from '../stores/store-cache.ts'
 
 /** The output with every update. The output 'results' has the last one before each commit. */
@@ -28,6 +28,11 @@ export function keepEveryUpdate(flow: Dataflow): void {
     })
     Object.assign(node, { inputs })
   }
+}
+
+/** An eager task emits every update on one output, so that its operators keep their order. */
+export function eagerPortOf({ port, isUpdates }: Edge): string {
+  return isUpdates === true && port === 'results' ? EVERY_UPDATE : port
 }
 
 export class Updates {

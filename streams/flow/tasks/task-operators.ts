@@ -8,6 +8,7 @@ import type { Partitioner } from '../key-rules.ts'
 import { SortedKeys } from '../stores/sorted-keys.ts'
 import type { Store } from '../stores/store.ts'
 import { ROW_CHANGES, type RowChange } from '../tables/table.ts'
+import { eagerPortOf } from '../tables/updates.ts'
 import { OperatorClock } from '../time/clock.ts'
 import type { Lane } from '../time/lane.ts'
 import { type Entry, entryCodec } from '../time/pending.ts'
@@ -160,7 +161,10 @@ export class Operators {
     const { flow, stageOf } = this.#host.plan
     const own = stageOf(node)
     // Merging two `updates()` streams of one table delivers each record twice.
-    const takers = flow.takers(node).filter(({ edge }) => edge.port === port)
+    const takers = flow.takers(node).filter((taker) => {
+      const isEager = this.#deps.isEager && stageOf(taker.node).lane === own.lane
+      return (isEager ? eagerPortOf(taker.edge) : taker.edge.port) === port
+    })
     takers.sort((a, b) => (a.edge.serial ?? 0) - (b.edge.serial ?? 0))
     const direct: Forward[] = []
     const lanes = new Map<number, Map<number, Forward[]>>()
