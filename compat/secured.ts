@@ -136,6 +136,6 @@ function linesByHeading(said: string): Map<string, string> {
 }
 
 function linesOfPage(): string[] {
-  const page = readFileSync(join(COMPAT_SOURCES, '../../docs/operate/security.md'), 'utf8')
+  const page = readFileSync(join(COMPAT_SOURCES, '../docs/operate/security.md'), 'utf8')
   return page.split('\n').filter((line) => /^kafka-(configs|acls)\.sh /.test(line))
 }

@@ -8,7 +8,9 @@ import { createHash } from 'node:crypto'
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, homedir, tmpdir } from 'node:os'
 import { basename, delimiter, dirname, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { lockFile } from '../../base/real/lock.ts'
 
 /** Drivers in other languages are read from the repository, because they are not in `dist`. */
 export const COMPAT_SOURCES = fileURLToPath(new URL('../../../compat/', import.meta.url))
@@ -96,10 +98,19 @@ async function makeOnce(
 ): Promise<void> {
   const marker = join(directory, '.ready')
   if (existsSync(marker)) return
-  rmSync(directory, { recursive: true, force: true })
-  mkdirSync(directory, { recursive: true })
-  await make(directory)
-  writeFileSync(marker, `${new Date().toISOString()}\n`)
+  // Suites run in several processes, which may need the same directory at the same time.
+  mkdirSync(dirname(directory), { recursive: true })
+  const lock = lockFile(`${directory}.lock`)
+  if (lock === undefined) return sleep(500).then(() => makeOnce(directory, make))
+  try {
+    if (existsSync(marker)) return
+    rmSync(directory, { recursive: true, force: true })
+    mkdirSync(directory, { recursive: true })
+    await make(directory)
+    writeFileSync(marker, `${new Date().toISOString()}\n`)
+  } finally {
+    lock.release()
+  }
 }
 
 /** Returns the path of a Python interpreter that has the clients installed. */
