@@ -40,8 +40,9 @@ export interface ObjectStore {
   /** Names the store in messages. It contains no credentials. */
   readonly name: string
   /**
-   * Stores the object atomically and durably. `bytes` must not change until this settles. A put
-   * that takes effect after it has failed never stores what the caller has written to them since.
+   * Stores the object atomically and durably, and verifies all of its bytes. They must not change
+   * until this settles. A put that takes effect after it has failed never stores what the caller
+   * has written to them since.
    */
   put(key: string, bytes: Buffer): Promise<void>
   /** The caller owns the result. It is shorter than `range` if the object ends earlier. */

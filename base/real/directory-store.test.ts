@@ -50,6 +50,27 @@ describe('base/real/directory-store', () => {
     assert.equal(String(await store.get('x')), 'first')
   })
 
+  it('stores nothing if any part of the file differs from what was written', async () => {
+    const { open } = promises
+    const store = new DirectoryStore(root)
+    const bytes = Buffer.alloc(3_000_001, 'record')
+    const flipped = [0, 1_048_576, 3_000_000].map((at) => Buffer.from(bytes).fill(0, at, at + 1))
+    for (const written of [...flipped, bytes.subarray(1), bytes.subarray(0, 1_048_576)]) {
+      promises.open = async (path, flags) => {
+        promises.open = open
+        syncBuiltinESMExports()
+        const file = await open(path, flags)
+        const write = file.writeFile.bind(file)
+        return Object.assign(file, { writeFile: () => write(written) })
+      }
+      syncBuiltinESMExports()
+      await assert.rejects(store.put('x', bytes), { code: 'unavailable', message: /differs/ })
+      assert.deepEqual(readdirSync(root), [])
+    }
+    await store.put('x', bytes)
+    assert.ok(bytes.equals(await store.get('x')))
+  })
+
   it('does not take a missing root for a missing object', async () => {
     const store = new DirectoryStore(join(root, 'unmounted'))
     await assert.rejects(store.get('a/x'), { code: 'rejected' })

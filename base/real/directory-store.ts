@@ -3,6 +3,7 @@
  * synchronously, so a hung mount stalls only this store and at most two threads of the pool.
  */
 import { randomUUID } from 'node:crypto'
+import { constants } from 'node:fs'
 import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { messageOf } from '../errors.ts'
@@ -13,10 +14,12 @@ import {
   type ObjectStore,
   ObjectStoreError,
 } from '../object-store.ts'
+import { alignedBuffer } from './direct-io.ts'
 
 const THREADS_MAX = 2
 const TIMEOUT_MS = 30_000
 const PAGE_KEYS = 1000
+const CHUNK_BYTES = 1024 * 1024
 const PERMANENT: ReadonlySet<string> = new Set(['EACCES', 'EPERM', 'EROFS', 'ENOSPC', 'ENOTDIR'])
 
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? ''
@@ -28,6 +31,8 @@ export class DirectoryStore implements ObjectStore {
   readonly #waiting = new Set<() => void>()
   /** The functions that fail the unfinished operations. */
   readonly #unfinished = new Set<(reason: string) => void>()
+  /** Aligned buffers that no running operation uses. */
+  readonly #buffers: Uint8Array[] = []
   #running = 0
 
   constructor(root: string) {
@@ -49,6 +54,7 @@ export class DirectoryStore implements ObjectStore {
         } finally {
           await file.close()
         }
+        await this.#verify(temporary, bytes)
         // The caller may have reused `bytes` since, and another attempt may have stored the object.
         if (!isAwaited()) throw new Error('the write was abandoned')
         await rename(temporary, path)
@@ -149,6 +155,20 @@ export class DirectoryStore implements ObjectStore {
     await syncDirectory(dirname(path))
   }
 
+  /** Reads a file back, from the disk itself where the file system has direct I/O. */
+  async #verify(path: string, bytes: Buffer): Promise<void> {
+    const aligned = this.#buffers.pop() ?? alignedBuffer()
+    if (aligned === null) return compare(path, 0, bytes, Buffer.allocUnsafe(CHUNK_BYTES))
+    try {
+      await compare(path, constants.O_DIRECT, bytes, aligned)
+    } catch (error) {
+      if (codeOf(error) !== 'EINVAL') throw error
+      await compare(path, 0, bytes, aligned)
+    } finally {
+      this.#buffers.push(aligned)
+    }
+  }
+
   /**
    * An operation that times out keeps its thread until the file system responds. `isAwaited`
    * returns false once its caller has received an error.
@@ -196,5 +216,21 @@ async function syncDirectory(path: string): Promise<void> {
     await directory.sync()
   } finally {
     await directory.close()
+  }
+}
+
+/** Throws unless the file contains exactly `bytes`. */
+async function compare(path: string, flags: number, bytes: Buffer, chunk: Uint8Array) {
+  const file = await open(path, constants.O_RDONLY | flags)
+  try {
+    for (let position = 0; position <= bytes.length; position += chunk.length) {
+      const { bytesRead } = await file.read(chunk, 0, chunk.length, position)
+      const expected = bytes.subarray(position, position + chunk.length)
+      if (!expected.equals(chunk.subarray(0, bytesRead))) {
+        throw new Error('the file differs from what was written')
+      }
+    }
+  } finally {
+    await file.close()
   }
 }

@@ -11,6 +11,7 @@ import { assert } from '../assert.ts'
 import type { Disk, DiskEntry, DiskFile, DiskLock, DiskSpace, RemovalOptions } from '../disk.ts'
 import { isError, type StorageCode, StorageError } from '../errors.ts'
 import { BoundedQueue } from '../queue.ts'
+import { alignedBuffer, DIRECT_BLOCK_BYTES } from './direct-io.ts'
 import { spaceOf } from './disk-space.ts'
 import { lockFile } from './lock.ts'
 
@@ -164,27 +165,6 @@ class RealFile implements DiskFile {
 
   #checkOpen(): void {
     assert(!this.#isClosed, 'the file is open')
-  }
-}
-
-/** Direct I/O needs the position, the length and the memory to be aligned to a block. */
-const DIRECT_BLOCK_BYTES = 4096
-/** WebAssembly pages have 64 KiB. */
-const DIRECT_BUFFER_PAGES = 16
-
-declare const WebAssembly:
-  | { Memory: new (limits: { initial: number; maximum: number }) => { buffer: ArrayBuffer } }
-  | undefined
-
-/** Node aligns no memory to pages, except that of WebAssembly. Returns null if there is none. */
-function alignedBuffer(): Uint8Array | null {
-  if (typeof WebAssembly === 'undefined' || fs.constants.O_DIRECT === undefined) return null
-  try {
-    const limits = { initial: DIRECT_BUFFER_PAGES, maximum: DIRECT_BUFFER_PAGES }
-    return new Uint8Array(new WebAssembly.Memory(limits).buffer)
-  } catch (error) {
-    if (!(error instanceof RangeError)) throw error
-    return null // The process has a limit on its address space.
   }
 }
 

@@ -146,6 +146,18 @@ describe('base/real/s3-store', () => {
     assert.match((await failureOf(open().get('key'))).message, /eu-central-1, not eu-west-1/)
   })
 
+  it('fails a put that is confirmed before its body was sent, or gets status 416', async () => {
+    failWith(416, 'InvalidRange')
+    assert.match((await failureOf(open().put('key', Buffer.from('abc')))).message, /HTTP 416/)
+    server.removeAllListeners('request')
+    server.on('request', (request, response) => {
+      request.socket.pause()
+      response.writeHead(200, { 'content-length': 0 }).flushHeaders()
+    })
+    const failure = await failureOf(open().put('key', Buffer.alloc(32 * 1024 * 1024)))
+    assert.equal(failure.code, 'unavailable')
+  })
+
   it('checksums a put, follows a list, and cuts out a range that was ignored', async () => {
     const store = open()
     await store.put('a=b/c', Buffer.from('abc'))

@@ -156,7 +156,7 @@ export class S3Store implements ObjectStore {
       },
     )
     const { status } = response
-    if ((status >= 200 && status < 300) || status === 416) return response
+    if ((status >= 200 && status < 300) || (status === 416 && method === 'GET')) return response
     const code = /^\w{1,64}$/.exec(elements(response.body.toString(), 'Code')[0] ?? '')?.[0] ?? ''
     if (code === 'NoSuchKey' && method === 'DELETE') return response
     if (code === 'NoSuchKey' && key !== '') throw missingObject(this.name, key)
@@ -201,9 +201,11 @@ export class S3Store implements ObjectStore {
         response.on('end', () => {
           const { statusCode: status = 0, headers } = response
           trackAllocation(2 * sizeBytes) // allocated once by the socket and once for the body
+          // The caller may reuse the body once this settles, so none of it may be sent later.
+          const isSending = body !== undefined && request.writableLength > 0
+          if (isSending && status < 300) return abort('the service confirmed an unfinished upload')
           resolve({ status, headers, body: Buffer.concat(chunks, sizeBytes) })
-          // A service may reject an upload without reading its body.
-          if (!request.writableFinished && status >= 300) request.destroy()
+          if (isSending) request.destroy()
         })
       })
       request.end(body)
