@@ -24,6 +24,7 @@ import type { LogWork } from '../write/log-work.ts'
 import { discard, Replacement } from '../write/replacement.ts'
 import { trustedEnd } from '../write/truncation.ts'
 import { type Donor, Donors } from './donors.ts'
+import { restoreFirstEpochs } from './first-epochs.ts'
 import { type ScrubPace, scrubSegments } from './scrubber.ts'
 import { HoleTooWide, RewriteAbandoned, SegmentRewrite } from './segment-rewrite.ts'
 
@@ -84,6 +85,7 @@ export class LogRepair {
     // Verify all segments first. Other replicas cannot repair their logs from this one until it
     // knows its own corrupt ranges.
     for (const segment of state.integrity.damagedSegments) await this.#verified(segment)
+    await restoreFirstEpochs(state, this.#work, options.donors)
     for (const segment of state.integrity.damagedSegments) {
       const verification = await this.#sealed(segment)
       if (verification === undefined || segment.verification === undefined) continue

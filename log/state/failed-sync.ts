@@ -68,7 +68,7 @@ export async function rewriteFrom(
     }
     from = 0
   }
-  logger.warn('Rewrote the end of the log because an earlier fsync failed', {
+  logger.warn('Rewrote the end of the log because an earlier fsync or recovery failed', {
     event: 'log.tail_rewritten',
     ...state.fields(),
     bytes,

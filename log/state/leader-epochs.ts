@@ -54,6 +54,16 @@ export class LeaderEpochs {
     assert(count < 2 || this.#entries[count - 2]!.epoch < epoch, 'leader epochs increase')
   }
 
+  /** Adds the history before the first entry. `earlier` must end with that entry's epoch. */
+  prepend(earlier: readonly EpochStart[]): void {
+    const [first, ...later] = this.#entries
+    const last = earlier.at(-1)
+    assert(last !== undefined && last.epoch === first?.epoch, 'the histories share an epoch')
+    assert(last.startOffset <= first.startOffset, 'the shared epoch does not start later')
+    this.#entries = [...earlier, ...later]
+    this.#markUnsaved(earlier[0]!.startOffset)
+  }
+
   /** The epoch of the record at `offset`, or -1 if it is unknown. */
   at(offset: number): number {
     for (let i = this.#entries.length - 1; i >= 0; i--) {

@@ -109,6 +109,38 @@ describe('chaos-tests/sim: unreadable log ends', () => {
     await recovers(topic, 2)
   })
 
+  for (const elections of [0, 2]) {
+    for (const replicas of [[1], ALL]) {
+      const play = async (topic: CorruptedTopic, all: Operated) => {
+        topic.valueBytes = 20
+        for (let i = 0; i < elections; i++) {
+          await topic.write(3)
+          const { leader } = all.partition('t')!
+          await topic.stop([leader], 'clean')
+          await all.start(leader)
+          await all.until('all are in sync', () => all.partition('t')!.isr.includes(leader))
+        }
+        await topic.write(3)
+        topic.valueBytes = 1500
+        await topic.write(10)
+        await all.cluster.sim.runFor(10_000)
+        await topic.write(10)
+        await topic.stop(ALL, 'kill')
+        topic.flipEpochCheckpoint(1)
+        const path = topic.breakBlock(1, 0)
+        for (const id of replicas.slice(1)) topic.breakBlock(id, topic.values.length - 1)
+        await all.start(...ALL)
+        await all.cluster.sim.runFor(1000)
+        assert.equal(topic.events(1, 'log.epochs_rebuilt').length, 1)
+        if (replicas.length === 1) all.node(1).host.disk.restoreSectors(path)
+        else await all.until('it repairs', () => topic.events(1, 'log.range_repaired').length > 0)
+        await recovers(topic, 1)
+      }
+      const name = `the first block hides ${elections + 1} epochs of ${replicas.length} replicas`
+      story(name, play, { replicas })
+    }
+  }
+
   story('records full of zeros do not make a bad block a torn write', async (topic, all) => {
     topic.filler = '\0'
     await topic.write(20)
