@@ -75,7 +75,7 @@ export const BUGS: readonly Bug[] = [
     name: 'transactions commit while a backup chooses its ends',
     file: 'coordinator/transaction/transaction-coordinator.js',
     mutation: never,
-    test: 'chaos-tests/sim/scenarios/backup.suite.js',
+    test: BACKUP,
   },
   {
     id: 'registry-forgets-deleted-id',
@@ -234,7 +234,7 @@ export const BUGS: readonly Bug[] = [
     name: 'a truncation at startup is not reported to the controller',
     file: 'metadata/partitions/replica-facts.js',
     mutation: rewrite('@ ? ', 'false ? '),
-    faults: ['flip', 'kill', 'kill-all', 'power-loss-all'],
+    test: CORRUPTION,
   },
   {
     id: 'missing-log-leads',
@@ -333,7 +333,7 @@ export const BUGS: readonly Bug[] = [
     file: 'replication/follower/follower.js',
     mutation: rewrite('(@));', '(this.partition.highWatermark));'),
     namesFrom: 'replication/partition.js',
-    faults: ['kill-all', 'power-loss-all', 'jitter'],
+    test: 'replication/follower/divergence.test.js',
   },
   {
     id: 'admit-stale-epoch',
@@ -375,7 +375,7 @@ export const BUGS: readonly Bug[] = [
     name: 'a changed reassignment drops the replicas that it had added',
     file: 'metadata/partitions/partition-change.js',
     mutation: rewrite('@ = [...@, ...@]', '$3 = $3.filter((id) => settled.includes(id)); $&'),
-    test: MODEL,
+    test: 'metadata/partitions/reassignments.test.js',
   },
   {
     id: 'cancel-drops-complete',

@@ -95,6 +95,31 @@ describe('replication of divergent logs', () => {
     assert.deepEqual([...readAll(cluster.node(0).partition()).values()], ['m1'])
   })
 
+  it('keeps acknowledged records above its watermark when it truncates', async () => {
+    const cluster = await TestCluster.start({ seed: 6 })
+    const { controller, world } = cluster
+    const [next, last] = [cluster.node(1).partition(), cluster.node(2).partition()]
+    await cluster.run(50) // until both have subscribed
+    // Both followers get m1, and only node 2 gets m2. Neither learns that m1 is committed.
+    world.links.cutOneWay('n2', 'n0')
+    const sent = send(cluster.leaderOf()!, ['m1'])
+    await world.runUntil(() => next.position === 1, 1000)
+    world.links.cutOneWay('n0', 'n1')
+    send(cluster.leaderOf()!, ['m2'])
+    await world.runUntil(() => last.position === 2, 1000)
+    world.links.heal('n0', 'n2')
+    world.links.cutOneWay('n0', 'n2')
+    assert.equal(await acked(cluster, sent), 0)
+    assert.equal(last.highWatermark, 0)
+    cluster.node(0).kill()
+    controller.fence(0)
+    // Node 1 leads, and dies before node 2 can fetch again what it has truncated.
+    await world.runUntil(() => last.logEndOffset < 2, 1000)
+    cluster.node(1).kill()
+    controller.fence(1)
+    assert.deepEqual([...readAll(await cluster.settled()).values()], ['m1'])
+  })
+
   it('truncates records that only a dead leader had (KIP-101, 2)', async () => {
     const cluster = await TestCluster.start({ seed: 2, nodes: 2 })
     assert.equal(await acked(cluster, send(cluster.leaderOf()!, ['m1'])), 0)

@@ -1,4 +1,4 @@
-/** Restores of single topics, the expiry of backups, and missing objects. */
+/** Restores of single topics and whole transactions, the expiry of backups, and missing objects. */
 import assert from 'node:assert/strict'
 import { BackedUp, topicOf } from './backed-up-cluster.ts'
 
@@ -26,6 +26,49 @@ describe('chaos-tests/sim/scenarios/backup', () => {
         [1, 'a', 'new'],
       ])
     }))
+
+  it('restores whole transactions although one node chooses its ends late', () =>
+    BackedUp.play(
+      'late node',
+      async (one) => {
+        const { all } = one
+        const { sim, nodes, usualLatencyUs } = all.cluster
+        const controller = all.cluster.controller()!
+        const [early, late] = nodes.filter((node) => node !== controller)
+        await all.make('early', [early!.id])
+        await all.make('late', [late!.id])
+        const topics = ['early', 'late']
+        const producer = one.client.transactional('writer')
+        let step = 0
+        const commit = () =>
+          producer.transaction(async (transaction) => {
+            const record = { key: 'k', value: `${step++}` }
+            await Promise.all(topics.map((name) => transaction.send(topicOf(name), record)))
+          })
+        await one.wait(commit())
+        // Transactions do not use the slow link, so several fit between the two nodes' ends.
+        await all.moved('__transaction_state', [early!.id])
+        await one.wait(commit())
+        sim.links.latencyUs = (random, from, to) =>
+          from === controller.name && to === late!.name ? 150_000 : usualLatencyUs(random, from, to)
+        let isOver = false
+        const write = async () => {
+          while (!isOver) await commit()
+        }
+        const writing = write()
+        await one.wait(one.admin.createBackup())
+        isOver = true
+        await one.wait(writing)
+        sim.links.latencyUs = usualLatencyUs
+        await one.wait(one.admin.deleteTopics(topics))
+        await one.wait(one.admin.restoreBackup({ topics }))
+        const valuesOf = async (name: string) => (await one.read(name)).map(([, , value]) => value)
+        const values = await valuesOf('early')
+        assert.deepEqual(await valuesOf('late'), values)
+        assert.ok(values.length >= 2 && values.length < step, `${values.length} of ${step}`)
+      },
+      { 'transaction.state.log.num.partitions': '1' },
+    ))
 
   it('does not revive a key whose tombstone was removed between two backups', () =>
     BackedUp.play('tombstones', async (one) => {

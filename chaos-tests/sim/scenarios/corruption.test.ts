@@ -486,6 +486,24 @@ describe('chaos-tests/sim: corruption', () => {
     assert.deepEqual((await topic.read()).slice(0, 45), topic.values.slice(0, 45))
   })
 
+  story('a truncated log does not lead while a complete one may return', async (topic, all) => {
+    await topic.configure({ 'segment.ms': '600000' })
+    await topic.write(10)
+    all.kill(3)
+    await topic.write(40, 100)
+    await topic.stop([1, 2], 'kill')
+    topic.zeroSector(1, 40)
+    // Nodes 1 and 3 are enough to acknowledge a write, which would reuse the truncated offsets.
+    // Node 2 returns long after a new leader has stopped waiting for other replicas.
+    await all.start(1, 3)
+    assert.equal(topic.events(1, 'log.torn_write').length, 1)
+    all.cluster.sim.scheduler.after(20_000_000, 'late start', () => all.boot(2))
+    await topic.write(1)
+    await all.start(2)
+    await all.until('all are in sync', () => all.partition('t')?.isr.length === 3)
+    assert.deepEqual(await topic.read(), topic.values)
+  })
+
   story('a single replica truncates a torn write without waiting', async (topic, all) => {
     await topic.keepOnly(1)
     await topic.write(50, 100)
