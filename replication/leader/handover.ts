@@ -102,15 +102,21 @@ export class Handover {
   /** Called on the leader when a follower reports its log end offset. */
   onEndReported(followerId: number): void {
     const awaited = this.#awaited
-    if (awaited?.ids.delete(followerId) === true && awaited.isOneEnough) this.#awaited = undefined
+    if (awaited?.ids.delete(followerId) === true && awaited.isOneEnough) awaited.ids.clear()
   }
 
-  /** Whether writes must be rejected, because they could reuse offsets that another replica has. */
+  /**
+   * Whether writes must be rejected, because they could reuse offsets that another replica has, or
+   * would rule out a handover at a hole that the followers have yet to reach.
+   */
   holdsWrites(): boolean {
     const awaited = this.#awaited
     if (awaited !== undefined) {
+      const { log, watermark } = this.#owner
+      const isUndecided =
+        awaited.ids.size > 0 || log.integrity.readLimit(watermark.sure) < log.logEndOffset
       // Mutation test: ack-before-replicas-return
-      if (awaited.ids.size > 0 && this.#deps.clock.monotonicMs() < awaited.untilMs) return true
+      if (isUndecided && this.#deps.clock.monotonicMs() < awaited.untilMs) return true
       this.#awaited = undefined
     }
     return this.isInProgress
