@@ -269,11 +269,11 @@ export class ReplicaEvidence {
     })
   }
 
-  /** Schedules a directory report for a log that was created or found after the first report. */
+  /** Schedules a report for a log that was created or opened after the first report. */
   place(replica: Partition, image: PartitionImage, isMoved = false): void {
     const id = this.#deps.directories.ids.get(parentOf(replica.log.directory))
     // After a move, the image may not show the report of the previous move yet.
-    if (id === undefined || (this.#isIn(image, id) && !isMoved)) return
+    if (id === undefined || (this.#isIn(image, id) && !isMoved && !isUnreported(replica))) return
     if (isMoved) this.#moved.add(replica)
     this.#unplaced.add(replica)
     this.#reportDirectoriesLater()
@@ -306,8 +306,16 @@ export class ReplicaEvidence {
       .map((one) => ({ ...one, state: this.#stateOf(one.image, one.replica!) }))
       .filter(({ state }) => state !== 'whole')
     const reason = (await this.#trySend(flaws)) ?? (await this.#trySend(findings))
-    if (reason === undefined || this.#isClosed) return
-    for (const replica of replicas) if (this.#moved.has(replica)) this.#unplaced.add(replica)
+    if (this.#isClosed) return
+    if (reason === undefined) {
+      for (const replica of replicas) {
+        if (replica.state !== 'closed') await replica.log.integrity.onApplied('follower', 'report')
+      }
+      return
+    }
+    for (const replica of replicas) {
+      if (this.#moved.has(replica) || isUnreported(replica)) this.#unplaced.add(replica)
+    }
     for (const { replica } of offline) this.#unplaced.add(replica!)
     this.#deps.logger.info('Failed to report the directories of new logs to the controller', {
       event: 'replica.directory_report_failed',
@@ -319,6 +327,10 @@ export class ReplicaEvidence {
     this.#isClosed = true
     this.#timer?.cancel()
   }
+}
+
+function isUnreported({ log }: Partition): boolean {
+  return log.integrity.remedies('follower').has('report')
 }
 
 const RECORDS_LOST = {
