@@ -78,6 +78,7 @@ import { BALANCE_MAX, balanceRecords, decideElectLeaders } from '../partitions/e
 import { decideFailedReplica } from '../partitions/failed-replicas.ts'
 import { decideAlterPartition } from '../partitions/isr-changes.ts'
 import { decideObjection, decideYield } from '../partitions/leader-objections.ts'
+import { findOfflineLeaders } from '../partitions/readable-ends.ts'
 import {
   absentNodes,
   decideReassignments,
@@ -484,8 +485,16 @@ export class Controller implements ControllerPort {
   }
 
   async #elect(request: ElectLeadersRequest) {
-    if (request.electionType === UNCLEAN_ELECTION) await this.#recovered.prepare()
-    return this.#decisions.add((view) => decideElectLeaders(view, request, this.#recovered))
+    const { quorum, askLogEnds } = this.#deps
+    const isUnclean = request.electionType === UNCLEAN_ELECTION
+    if (isUnclean) await this.#recovered.prepare()
+    const offline =
+      isUnclean && askLogEnds !== undefined
+        ? await findOfflineLeaders(quorum.image, request, askLogEnds)
+        : undefined
+    return this.#decisions.add((view) =>
+      decideElectLeaders(view, request, this.#recovered, offline),
+    )
   }
 
   async #listReassignments(request: ListPartitionReassignmentsRequest) {

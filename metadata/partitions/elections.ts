@@ -14,7 +14,8 @@ import { leaderOf, type PartitionImage, type TopicImage } from '../image/image.t
 import { type MetadataRecord, NO_LEADER } from '../image/records.ts'
 import { ClusterRules } from './cluster-rules.ts'
 import { CHANGES_PER_BATCH } from './leadership.ts'
-import { changePartition, isLeaderUnknown } from './partition-change.ts'
+import { changePartition, isLeaderUnknown, RECOVERING } from './partition-change.ts'
+import type { OfflineLeaders } from './readable-ends.ts'
 import type { RecoveredPartitions } from './recovered-partitions.ts'
 
 interface Outcome {
@@ -42,12 +43,13 @@ export function decideElectLeaders(
   view: View,
   request: ElectLeadersRequest,
   recovered?: Pick<RecoveredPartitions, 'elected'>,
+  offlineLeaders: OfflineLeaders = new Map(),
 ): Decision<ElectLeadersResponse> {
   const { electionType } = request
   if (electionType !== PREFERRED_ELECTION && electionType !== UNCLEAN_ELECTION) {
     return { records: [], result: { errorCode: INVALID_REQUEST, replicaElectionResults: [] } }
   }
-  const election = new Election(view, electionType === UNCLEAN_ELECTION, recovered)
+  const election = new Election(view, electionType === UNCLEAN_ELECTION, recovered, offlineLeaders)
   const replicaElectionResults =
     request.topicPartitions === null
       ? election.all()
@@ -67,13 +69,16 @@ class Election {
   readonly #isUnclean: boolean
   readonly #rules: ClusterRules
   readonly #recovered: Pick<RecoveredPartitions, 'elected'> | undefined
+  readonly #offlineLeaders: OfflineLeaders
   readonly #done = new Set<string>()
 
   constructor(
     view: View,
     isUnclean: boolean,
     recovered: Pick<RecoveredPartitions, 'elected'> | undefined,
+    offlineLeaders: OfflineLeaders,
   ) {
+    this.#offlineLeaders = offlineLeaders
     this.#view = view
     this.#recovered = recovered
     this.#isUnclean = isUnclean
@@ -115,7 +120,13 @@ class Election {
       return this.#recovered?.elected(topic, partition, rules)
     }
     const election = this.#isUnclean ? 'unclean' : 'preferred'
-    return changePartition(topic.id, partition, { election }, rules)
+    const id = this.#offlineLeaders.get(`${topic.id}/${partition.index}`)
+    // A directory brings the replica online, and it is eligible, so it wins the election.
+    const revival = id !== undefined && {
+      directories: new Map([[id, rules.directoryOf(id)]]),
+      leaderRecoveryState: RECOVERING,
+    }
+    return changePartition(topic.id, partition, { election, ...revival }, rules)
   }
 
   #elect(topic: TopicImage, partition: PartitionImage): Outcome {

@@ -514,8 +514,10 @@ export class Partitions implements DataPort {
       }
     }
     if (hosted === undefined || image === undefined) return this.#disowned.endOf(topicId, index)
-    const isMissing = this.#deps.store.isMissing(hosted.name, index)
-    return { ...NO_LOG, state: isMissing ? 'MISSING' : 'UNREADABLE' }
+    const [doubt] = this.#deps.store.doubtsOf(hosted.name, index)
+    if (doubt?.kind === 'missing-log') return { ...NO_LOG, state: 'MISSING' }
+    const endOffset = doubt?.kind === 'unreadable' && doubt.bytes > 0 ? doubt.fromOffset : 0
+    return { ...NO_LOG, state: 'UNREADABLE', endOffset }
   }
 
   /** Number of reassigned logs that are kept until the new replicas catch up. */
