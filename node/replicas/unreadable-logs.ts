@@ -42,7 +42,7 @@ export interface UnreadableLogsDeps {
   readonly nodeId: number
   readonly clock: Clock
   readonly logger: Logger
-  readonly store: Pick<LogStore, 'doubtsOf' | 'openWithout'>
+  readonly store: Pick<LogStore, 'doubtsOf' | 'isAwaited' | 'openWithout'>
   readonly failures: Pick<ReplicaFailures, 'report'>
   readonly readRange: PartitionDeps['readRange']
   image(): MetadataImage
@@ -88,10 +88,10 @@ export class UnreadableLogs {
     const backoff = new Backoff(REOPEN_MS, REOPEN_MAX_MS)
     const fresh = { topic, topicId, index, backoff, dueMs: 0, offlineEpoch: undefined }
     const log = this.#waiting.get(key) ?? fresh
-    if (this.#partOf(log) === undefined) return false
+    if (!this.#isRetried(log)) return false
     this.#waiting.set(key, log)
     this.#schedule()
-    return this.#isForced(log)
+    return this.#partOf(log) !== undefined && this.#isForced(log)
   }
 
   close(): void {
@@ -104,8 +104,8 @@ export class UnreadableLogs {
     this.#timer ??= this.#deps.clock.after(CHECK_MS, async () => {
       await forEachConcurrently([...this.#waiting], CHECKS_IN_FLIGHT_MAX, async ([key, log]) => {
         const part = this.#partOf(log)
-        if (part === undefined) this.#waiting.delete(key)
-        else await this.#check(log, part)
+        if (part !== undefined) await this.#check(log, part)
+        else if (!this.#isRetried(log)) this.#waiting.delete(key)
       })
       this.#timer = undefined
       this.#schedule()
@@ -123,6 +123,12 @@ export class UnreadableLogs {
     return this.#deps.store.doubtsOf(log.topic, log.index).find((one) => one.kind === 'unreadable')
   }
 
+  /** Whether the store will try to open the log again. Any attempt may find it unreadable. */
+  #isRetried(log: Waiting): boolean {
+    if (this.#imageOf(log) === undefined) return false
+    return this.#partOf(log) !== undefined || this.#deps.store.isAwaited(log.topic, log.index)
+  }
+
   /** Only an operator can elect a replica that has been offline since its broker registered. */
   #isForced(log: Waiting): boolean {
     const { nodeId } = this.#deps
@@ -138,6 +144,8 @@ export class UnreadableLogs {
     if (this.#deps.brokerEpoch() < 0 || clock.monotonicMs() < log.dueMs) return
     const isForced = this.#isForced(log)
     if (!isForced) {
+      // After a shortage, the last in-sync replica is still online.
+      if (log.offlineEpoch !== this.#deps.brokerEpoch()) await this.#report(log, 'storage')
       const cover = await this.#cover(log, part)
       if (cover === 'none' || !(await this.#stepAside(log)) || cover === 'has holes') return
     }

@@ -50,14 +50,17 @@ function electUnclean(all: Operated) {
   return all.withClient((client) => client.request(undefined, electLeaders, request))
 }
 
+/** Writes one record with acks=1, and returns the error code. */
+function append(topic: CorruptedTopic, id: number): number {
+  const batch = recordBatch({ values: [Buffer.alloc(1500, 'late')] })
+  const options = { acks: 1, nowMs: maxTimestampAt(batch, 0), allowsZstd: true } as const
+  const outcome = new AppendOutcome()
+  topic.replica(id)!.writes.append(batch, 0, batch.length, options, outcome)
+  return outcome.error
+}
+
 function appendUncommitted(topic: CorruptedTopic, id: number, count: number): void {
-  for (let i = 0; i < count; i++) {
-    const batch = recordBatch({ values: [Buffer.alloc(1500, 'late')] })
-    const options = { acks: 1, nowMs: maxTimestampAt(batch, 0), allowsZstd: true } as const
-    const outcome = new AppendOutcome()
-    topic.replica(id)!.writes.append(batch, 0, batch.length, options, outcome)
-    assert.equal(outcome.error, 0)
-  }
+  for (let i = 0; i < count; i++) assert.equal(append(topic, id), 0)
 }
 
 /** Makes the log end in a torn write at `offset`. */
@@ -233,6 +236,57 @@ describe('chaos-tests/sim: unreadable log ends', () => {
     await all.start(...ALL)
     await recovers(topic, 1)
   })
+
+  for (const [code, file] of [
+    ['EMFILE', /t-0\/\d+\.log/],
+    ['ENOSPC', /t-0\/end-cut/],
+  ] as const) {
+    for (const replicas of [[1], ALL]) {
+      const play = async (topic: CorruptedTopic, all: Operated) => {
+        await topic.write(20)
+        await topic.stop([1], 'kill')
+        topic.breakBlock(1, 19)
+        const { disk } = all.node(1).host
+        disk.fault = (_, path) => (file.test(path) ? code : undefined)
+        await all.start(1)
+        await all.cluster.sim.runFor(3000)
+        disk.fault = () => undefined
+        if (replicas.length === 1) {
+          await waits(topic, all, replicas)
+          await electUnclean(all)
+          topic.values.length = 18
+        }
+        await recovers(topic, 1)
+      }
+      story(`${code} hides that one of ${replicas.length} ends is unreadable`, play, { replicas })
+    }
+  }
+
+  story(
+    'writes with acks=1 do not prevent the handover at a hole',
+    async (topic, all) => {
+      await topic.write(20)
+      all.kill(2, 3)
+      for (let i = 0; i < 3; i++) {
+        await all.cluster.sim.runFor(150)
+        appendUncommitted(topic, 1, 4)
+      }
+      await topic.stop([1], 'kill-late')
+      topic.flip(1, 25)
+      await all.start(1)
+      await all.cluster.sim.runFor(500)
+      all.boot(2, 3)
+      for (let i = 0; i < 300; i++) {
+        await all.cluster.sim.runFor(10)
+        if (topic.replica(1)?.isLeader) append(topic, 1)
+      }
+      await topic.write(1)
+      await topic.repaired()
+      const values = (await topic.read()).filter((one) => !one.startsWith('late'))
+      assert.deepEqual(values, topic.values)
+    },
+    { voterIds: [4] },
+  )
 
   story('one log has a hole and an unreadable end', async (topic, all) => {
     await topic.write(20)
