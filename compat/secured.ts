@@ -60,7 +60,7 @@ async function checkPage(report: Report, cluster: DevCluster, producer: string):
     const line = shown.replace('HOST:9092', `127.0.0.1:${PORT}`)
     return cluster.accepts(kafkaTool, line.replace(CLIENT_FILE, `"${cluster.clientFile}"`))
   }
-  for (const shown of linesOfPage()) {
+  for (const shown of linesOfPages()) {
     await report.check('java', shown.replace(/ .*client.properties/, ''), () => type(shown))
   }
   await report.check('java', 'AclCommand grants and revokes access for kafka-python', async () => {
@@ -135,7 +135,11 @@ function linesByHeading(said: string): Map<string, string> {
   return new Map(blocks.map(([, heading, lines]) => [heading!, lines!.trim()]))
 }
 
-function linesOfPage(): string[] {
-  const page = readFileSync(join(COMPAT_SOURCES, '../docs/operate/security.md'), 'utf8')
-  return page.split('\n').filter((line) => /^kafka-(configs|acls)\.sh /.test(line))
+function linesOfPages(): string[] {
+  return ['authentication', 'authorization'].flatMap((name) => {
+    const page = readFileSync(join(COMPAT_SOURCES, `../docs/operate/${name}.md`), 'utf8')
+    const lines = page.split('\n').filter((line) => /^kafka-(configs|acls)\.sh /.test(line))
+    assert.ok(lines.length > 0, `${name}.md has no example of Kafka's tools`)
+    return lines
+  })
 }

@@ -115,7 +115,9 @@ final class ConsumerProtocolChecks {
 
     @Override
     public void onPartitionsLost(Collection<TopicPartition> partitions) {
-      failure = new AssertionError("a member was fenced and lost " + partitions);
+      // A classic consumer also reports a loss if it is closed during a rebalance.
+      if (isStopped) onPartitionsRevoked(partitions);
+      else failure = new AssertionError("a member was fenced and lost " + partitions);
     }
   }
 
