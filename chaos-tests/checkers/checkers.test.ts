@@ -1,7 +1,7 @@
 /** Tests each checker with a history that violates it, and with a valid history. */
 import assert from 'node:assert/strict'
 import { CHECKERS, checkAll } from './all.ts'
-import { doubleOwners, staleCommits } from './groups.ts'
+import { doubleOwners, groupExpiry, staleCommits } from './groups.ts'
 import {
   type Entry,
   type Poll,
@@ -442,6 +442,9 @@ describe('chaos-tests/checkers', () => {
     assert.deepEqual([...doubleOwners(history), ...staleCommits(history)], [])
     const first = [at(assign('m', 1, -1), 1), at(assign('n', 1, -1), day)]
     assert.deepEqual(doubleOwners(first), [])
+    const early = [at(assign('m', 1, -1), 1), at(assign('n', 1, -1), 1000)]
+    assert.equal(doubleOwners(early).length, 1)
+    assert.deepEqual(doubleOwners([groupExpiry(500), ...early]), [])
     const meanwhile = { ...assign('o', 1, -1), startMs: 599_000, endMs: 601_000 } as Entry
     assert.deepEqual(doubleOwners([...history.slice(0, 2), meanwhile]), [])
     const together = [at(assign('m', 1, -1), day), at(assign('n', 1, -1), day)]

@@ -4,14 +4,21 @@ import {
   type Bookmark,
   type Commit,
   entriesOf,
+  type Fault,
   type History,
   type Violation,
 } from './history.ts'
 import { indexPartitions } from './log-index.ts'
 import { trimmedTo, trimsOf } from './trims.ts'
 
-/** The value of `offsets.retention.check.interval.ms`. No group can expire before this time. */
+/** The default of `offsets.retention.check.interval.ms`. No group can expire before this time. */
 const GROUP_EXPIRY_MS = 600_000
+const GROUP_EXPIRY = 'group-expiry'
+
+/** Returns the marker for the history of a run that has another value of that setting. */
+export function groupExpiry(atMs: number): Fault {
+  return { op: 'fault', name: GROUP_EXPIRY, target: 'all', atMs, forMs: 0 }
+}
 
 /** An assignment, tagged with the incarnation of its group. */
 interface Assignment extends Assign {
@@ -28,6 +35,7 @@ function assignmentsOf(history: History): Assignment[] {
     if (outcome !== 'ok') continue
     keptSinceMs.set(group, Math.min(endMs!, keptSinceMs.get(group) ?? Number.POSITIVE_INFINITY))
   }
+  const marker = entriesOf(history, 'fault').find(({ name }) => name === GROUP_EXPIRY)
   const last = new Map<string, Assignment>()
   // Generation -1 means that the member was removed before it had fetched its committed offsets.
   const inOrder = entriesOf(history, 'assign')
@@ -37,7 +45,7 @@ function assignmentsOf(history: History): Assignment[] {
     const { group, startMs, endMs } = assign
     const before = last.get(group)
     const isExpired =
-      endMs! >= GROUP_EXPIRY_MS &&
+      endMs! >= (marker?.atMs ?? GROUP_EXPIRY_MS) &&
       (keptSinceMs.get(group) ?? Number.POSITIVE_INFINITY) >= startMs &&
       isFirstAgain(assign, before)
     const assignment = { ...assign, incarnation: (before?.incarnation ?? 1) + (isExpired ? 1 : 0) }

@@ -14,6 +14,7 @@ import { join } from 'node:path'
 import { stackOf } from '../../base/errors.ts'
 import { checkedArgs, exitWithUsage, POSITIVE, whole } from '../../base/testing/flags.ts'
 import { checkAll } from '../checkers/all.ts'
+import { groupExpiry } from '../checkers/groups.ts'
 import { entriesOf, serialize, type Violation } from '../checkers/history.ts'
 import { reportPage } from '../sim/runner/report.ts'
 import { ClusterRun, TARGETS } from './cluster-run.ts'
@@ -261,7 +262,8 @@ async function play(flags: Flags): Promise<Played> {
     try {
       await run.play()
       print('checking the history')
-      violations.push(...checkAll(run.recorder.entries))
+      const expiry = groupExpiry(Number(RETENTION['offsets.retention.check.interval.ms']))
+      violations.push(...checkAll([expiry, ...run.recorder.entries]))
       if (run.schedule.length === 0) {
         const message = 'no fault was injected; raise --minutes, or check --nodes and --targets'
         violations.push({ checker: 'run', message })

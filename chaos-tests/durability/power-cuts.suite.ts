@@ -10,6 +10,7 @@ import { until } from '../../base/testing/until.ts'
 import { Producer } from '../../client/producer.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { decodeBatches } from '../../wire/batch/records.ts'
+import { NONE, TOPIC_ALREADY_EXISTS } from '../../wire/errors.ts'
 import { FILE_SYSTEMS, type FileSystem, LoopDisk, whyNotFileSystem } from '../cluster/machine.ts'
 import { temporaryDirectory } from '../cluster/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../cluster/server-group.ts'
@@ -50,7 +51,8 @@ class Site {
         ...request,
         validateOnly: false,
       }))
-      assert.equal(topics[0]?.errorCode, 0)
+      // The request is repeated if the controller changes, and may have succeeded already.
+      assert.ok([NONE, TOPIC_ALREADY_EXISTS].includes(topics[0]!.errorCode))
     })
   }
 
