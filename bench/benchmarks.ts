@@ -46,19 +46,19 @@ import { simulationBenchmark } from './cluster/simulation.ts'
 import { timelineBenchmark } from './cluster/timeline.ts'
 import {
   delayedEndBenchmark,
+  prepareTransactions,
   transactionCostBenchmark,
-  transactionsBenchmark,
 } from './cluster/transactions.ts'
 import {
   alternating,
   type Benchmark,
   type BenchmarkContext,
-  FRESH_WARM_SECONDS,
   type Results,
 } from './harness/benchmark.ts'
 import { peakResidentBytes, type Run, residentBytes, runLoadProcess } from './harness/measure.ts'
 import { dropPageCache } from './harness/page-cache.ts'
 import { startSecured } from './harness/tls-server.ts'
+import { FRESH_WARM_SECONDS, usageOf, warmUp } from './harness/warm-up.ts'
 import { queueBenchmark } from './queue/queue.ts'
 import { QUERIES, type Query } from './streams/nexmark-queries.ts'
 import { nexmarkBenchmark, type StreamsWork, streamsBenchmark } from './streams/streams.ts'
@@ -280,10 +280,6 @@ function manyBenchmark(name: string, topics: readonly NewTopic[], inShort: boole
   }
 }
 
-/**
- * Warm-up time for a newly started server, whose first seconds are dominated by JIT compilation.
- */
-
 /** Produces with three replicas. The first node leads all partitions and takes all the load. */
 function replicatedBenchmark(
   name: string,
@@ -303,7 +299,9 @@ function replicatedBenchmark(
         const known = Object.entries(configs).filter(([name]) => isOurs || name !== 'flush')
         const options = { partitions: job.partitions, configs: Object.fromEntries(known) }
         await makeReplicatedTopic(group, topic, options)
-        await runLoadProcess({ ...job, seconds: FRESH_WARM_SECONDS[target.options.peer] }, pids)
+        await warmUp(usageOf(pids), FRESH_WARM_SECONDS[target.options.peer], (seconds) =>
+          runLoadProcess({ ...job, seconds, warmSeconds: 0 }, pids),
+        )
       } catch (error) {
         await group.remove()
         throw error
@@ -557,13 +555,7 @@ export const BENCHMARKS: readonly Benchmark[] = [
     inShort: false,
     run: (context) => authenticationBenchmark(context, 200),
   },
-  {
-    name: 'transactions',
-    startsOwnServers: true,
-    runs: 3,
-    inShort: false,
-    run: transactionsBenchmark,
-  },
+  alternating({ name: 'transactions', prepare: prepareTransactions }),
   { name: 'group-join', startsOwnServers: true, runs: 1, inShort: false, run: groupJoinBenchmark },
   {
     name: 'many-groups',

@@ -4,6 +4,8 @@ import type { Measured } from './harness/benchmark.ts'
 /** The Node.js version of the container image. */
 export const HEADLINE_NODE = 24
 export const HEADLINE_RUNS = 5
+/** A run must be much longer than the latency at the maximum rate, which reaches 3 s. */
+export const HEADLINE_SECONDS = 10
 
 const ROWS = [
   ['Producer p99 latency at 3,000 records/s, in ms', 'keyed-100p', 'p99 ms'],

@@ -33,7 +33,13 @@ import type {
 } from './harness/benchmark.ts'
 import { calibrate, spread } from './harness/measure.ts'
 import { fillPageCache, flushPageCache } from './harness/page-cache.ts'
-import { HEADLINE_BENCHMARKS, HEADLINE_NODE, HEADLINE_RUNS, headlineTable } from './headlines.ts'
+import {
+  HEADLINE_BENCHMARKS,
+  HEADLINE_NODE,
+  HEADLINE_RUNS,
+  HEADLINE_SECONDS,
+  headlineTable,
+} from './headlines.ts'
 
 const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
 
@@ -41,11 +47,11 @@ const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
   --peer kafka     Also run each benchmark against Apache Kafka, from its published jars
   --node MAJOR     Run Odradek on this version of Node.js, which is installed from npm
   --only-peer      Run against the peer only
-  --seconds S      Duration of each measurement (default: 4)
-  --runs N         Repetitions of each benchmark (default: 3)
+  --seconds S      Duration of each run (default: 4, or ${HEADLINE_SECONDS} with --headlines)
+  --runs N         Repetitions of each benchmark (default: 3, or ${HEADLINE_RUNS} with --headlines)
   --faults N       Faults per failover benchmark (default: 20 or 10)
-  --warm S         Seconds to warm up Kafka before the first benchmark (default: 30);
-                   Odradek is warmed up for 10 seconds
+  --warm S         Seconds to warm up the Kafka node that single-node benchmarks share
+                   (default: 30); Odradek's is warmed up for 10 seconds
   --fresh-memory   Do not fill the page cache first. Untouched memory can double the CPU
                    usage of the first server.
   --short          Run a subset once, for a few seconds each, as a smoke test
@@ -83,7 +89,7 @@ function parseFlags() {
         peer: { type: 'string' },
         node: { type: 'string' },
         'only-peer': { type: 'boolean' },
-        seconds: { type: 'string', default: '4' },
+        seconds: { type: 'string' },
         runs: { type: 'string' },
         headlines: { type: 'boolean' },
         faults: { type: 'string' },
@@ -115,7 +121,7 @@ function parseFlags() {
     hasHeadlines,
     peers: peersOf(hasHeadlines ? 'kafka' : values.peer, values['only-peer'] === true),
     benchmarks: BENCHMARKS.filter(isWanted),
-    seconds: isShort ? 1 : Number(values.seconds),
+    seconds: isShort ? 1 : Number(values.seconds ?? (hasHeadlines ? HEADLINE_SECONDS : 4)),
     warmSeconds: isShort ? 0.5 : 1.5,
     runs: isShort ? 1 : Number(values.runs ?? (hasHeadlines ? HEADLINE_RUNS : 3)),
     warmUpSeconds: {

@@ -12,14 +12,14 @@ import {
   alternating,
   type Benchmark,
   type BenchmarkContext,
-  FRESH_WARM_SECONDS,
   type Prepared,
   type Results,
 } from '../harness/benchmark.ts'
-import { cpuSeconds, cpuSecondsOf, peakResidentBytes } from '../harness/measure.ts'
+import { cpuSeconds, peakResidentBytes } from '../harness/measure.ts'
+import { compilingShare, FRESH_WARM_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
-/** A new topic is loaded for this long, because its first writes create files. */
+/** A new topic is loaded for at least this long, because its first writes create files. */
 const TOPIC_WARM_SECONDS = 5
 /** At the workload's rate, this stays within the topic's retention. */
 const BACKLOG_SECONDS = 15
@@ -52,7 +52,8 @@ async function load(group: ServerGroup, job: Load): Promise<Results> {
   })
   const exited = once(child, 'close')
   const pids = group.nodes.map(({ pid }) => pid)
-  const used = () => [cpuSecondsOf(pids), cpuSeconds(child.pid!)] as const
+  const usage = usageOf(pids)
+  const used = () => [usage(), cpuSeconds(child.pid!)] as const
   let before = used()
   let results: Results | undefined
   for await (const line of createInterface(child.stdout)) {
@@ -61,12 +62,14 @@ async function load(group: ServerGroup, job: Load): Promise<Results> {
       continue
     }
     const [brokers, client] = used()
+    const brokerSeconds = brokers.totalSeconds - before[0].totalSeconds
     const { records, bytes, p50Ms, p99Ms } = JSON.parse(line) as Results
     results = {
       'records/s': records! / job.seconds,
       ...(p50Ms !== undefined && { 'p50 ms': p50Ms, 'p99 ms': p99Ms! }),
-      'CPU s/GB': (brokers - before[0]) / (bytes! / 1e9),
-      cores: (brokers - before[0]) / job.seconds,
+      'CPU s/GB': brokerSeconds / (bytes! / 1e9),
+      cores: brokerSeconds / job.seconds,
+      'JVM compiling %': 100 * compilingShare(before[0], brokers),
       'client cores': (client - before[1]) / job.seconds,
       'peak MB': Math.max(...pids.map(peakResidentBytes)) / 1e6,
     }
@@ -74,6 +77,11 @@ async function load(group: ServerGroup, job: Load): Promise<Results> {
   const [code] = await exited
   if (code !== 0 || results === undefined) throw new Error(`the client exited with code ${code}`)
   return results
+}
+
+function warmUpWith(group: ServerGroup, job: Load): Promise<void> {
+  const usage = usageOf(group.nodes.map(({ pid }) => pid))
+  return warmUp(usage, job.seconds, (seconds) => load(group, { ...job, seconds }))
 }
 
 /** Creates a topic whose segments roll and are deleted, so that the page cache stops growing. */
@@ -100,7 +108,7 @@ async function startWarmedUp({ target }: BenchmarkContext): Promise<ServerGroup>
   const job = { topic: 'warm-up', partitions: 100, warmSeconds: 0 }
   try {
     await createTopic(group, job.topic, job)
-    await load(group, { ...job, seconds: FRESH_WARM_SECONDS[target.options.peer] })
+    await warmUpWith(group, { ...job, seconds: FRESH_WARM_SECONDS[target.options.peer] })
     await deleteTopic(group, job.topic)
   } catch (error) {
     await group.remove()
@@ -123,7 +131,7 @@ async function prepare(
     const written = await load(group, { ...job, seconds: BACKLOG_SECONDS })
     job = { ...job, records: Math.floor(written['records/s']! * BACKLOG_SECONDS) }
   }
-  await load(group, job)
+  await warmUpWith(group, job)
   return {
     measure: () => load(group, { ...job, seconds, warmSeconds }),
     close: () => deleteTopic(group, topic),

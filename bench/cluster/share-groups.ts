@@ -10,11 +10,11 @@ import { prepareJava } from '../../chaos-tests/cluster/toolchains.ts'
 import {
   alternating,
   type BenchmarkContext,
-  FRESH_WARM_SECONDS,
   type Prepared,
   type Results,
 } from '../harness/benchmark.ts'
 import { cpuSecondsOf } from '../harness/measure.ts'
+import { FRESH_WARM_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
 const TOPIC = 'jobs'
@@ -24,7 +24,7 @@ const VALUE_BYTES = 100
 const BACKLOG_RECORDS = 1_000_000
 const STEP_LIMIT_MS = 180_000
 
-async function prepare({ target, seconds, warmSeconds }: BenchmarkContext): Promise<Prepared> {
+async function prepare({ target, seconds }: BenchmarkContext): Promise<Prepared> {
   const classPath = await prepareJava()
   const group = await ServerGroup.start({ ...target.options, count: 3 })
   const pids = group.nodes.map((node) => node.pid)
@@ -67,7 +67,7 @@ async function prepare({ target, seconds, warmSeconds }: BenchmarkContext): Prom
     await group.remove()
   }
   try {
-    await run(warmSeconds === 0 ? 0 : FRESH_WARM_SECONDS[target.options.peer])
+    await warmUp(usageOf(pids), FRESH_WARM_SECONDS[target.options.peer], run)
   } catch (error) {
     await close()
     throw error

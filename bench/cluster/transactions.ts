@@ -25,8 +25,9 @@ import {
   NOT_COORDINATOR,
   NOT_ENOUGH_REPLICAS,
 } from '../../wire/errors.ts'
-import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
+import type { BenchmarkContext, Prepared, Results } from '../harness/benchmark.ts'
 import { cpuSecondsOf, stealSeconds } from '../harness/measure.ts'
+import { FRESH_WARM_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
 
 const TIMEOUT_MS = 20_000
 const RETRY_BACKOFF_MS = 2
@@ -195,24 +196,25 @@ async function withRetries<T extends { readonly errorCode: number }>(
   }
 }
 
-async function withNodes<T>(
-  { target }: BenchmarkContext,
-  count: number,
-  run: (cluster: Cluster, pids: readonly number[]) => Promise<T>,
-): Promise<T> {
+async function startNodes({ target }: BenchmarkContext, count: number) {
   const group = await ServerGroup.start({ ...target.options, count, readyTimeoutMs: 180_000 })
   const bootstrap = group.nodes.map((node) => node.bootstrap)
   const world = { network: realNetwork, clock: realClock }
   const cluster = new Cluster(world, { bootstrap, clientId: 'bench', timeoutMs: TIMEOUT_MS })
-  try {
-    return await run(
-      cluster,
-      group.nodes.map((node) => node.pid),
-    )
-  } finally {
+  const close = async () => {
     await cluster.close()
     await group.remove()
   }
+  return { cluster, pids: group.nodes.map((node) => node.pid), close }
+}
+
+async function withNodes<T>(
+  context: BenchmarkContext,
+  count: number,
+  run: (cluster: Cluster, pids: readonly number[]) => Promise<T>,
+): Promise<T> {
+  const { cluster, pids, close } = await startNodes(context, count)
+  return await run(cluster, pids).finally(close)
 }
 
 async function createAll(
@@ -272,15 +274,26 @@ async function openProducers(cluster: Cluster, count: number, prefix: string | n
 }
 
 /** Measures single-record transactions on three nodes. */
-export function transactionsBenchmark(context: BenchmarkContext): Promise<Results> {
-  return withNodes(context, 3, async (cluster, pids) => {
+export async function prepareTransactions(context: BenchmarkContext): Promise<Prepared> {
+  const { cluster, pids, close } = await startNodes(context, 3)
+  const work = async (producer: ThinProducer, partition: number) => {
+    await producer.write({ topic: 'single', partition }, [VALUE])
+    await producer.end(true)
+  }
+  try {
     await createAll(cluster, ['single'], PRODUCERS)
     const producers = await openProducers(cluster, PRODUCERS, 'single')
+    await warmUp(usageOf(pids), FRESH_WARM_SECONDS[context.target.options.peer], (seconds) =>
+      measure(producers, work, { seconds, warmSeconds: 0, pids }),
+    )
+  } catch (error) {
+    await close()
+    throw error
+  }
+  const run = async (): Promise<Results> => {
+    // The connections of earlier producers may have expired while the peer was warmed up.
+    const producers = await openProducers(cluster, PRODUCERS, 'single')
     const stealBefore = stealSeconds()
-    const work = async (producer: ThinProducer, partition: number) => {
-      await producer.write({ topic: 'single', partition }, [VALUE])
-      await producer.end(true)
-    }
     const { perSecond, cpuUs, tookMs } = await measure(producers, work, { ...context, pids })
     return {
       'transactions/s': perSecond,
@@ -289,7 +302,8 @@ export function transactionsBenchmark(context: BenchmarkContext): Promise<Result
       'p99 ms': tookMs[Math.floor(tookMs.length * 0.99)] ?? 0,
       'steal s': stealSeconds() - stealBefore,
     }
-  })
+  }
+  return { measure: run, close }
 }
 
 /** Returns the CPU seconds per second that all nodes together use when idle. */

@@ -61,9 +61,6 @@ export interface AlternatingBenchmark {
   prepare: (context: BenchmarkContext) => Promise<Prepared>
 }
 
-/** How long new servers are loaded before they are measured, while their JIT compilers work. */
-export const FRESH_WARM_SECONDS = { odradek: 40, kafka: 60 }
-
 /** Turns an alternating benchmark into an entry of the benchmark list. */
 export function alternating({ name, prepare }: AlternatingBenchmark): Benchmark {
   const run = async (context: BenchmarkContext): Promise<Results> => {
