@@ -15,10 +15,16 @@ export interface UnreadablePart {
   /** The offset after the last batch that recovery would keep. */
   readonly fromOffset: number
   readonly bytes: number
+  /** The leader epoch of that batch, or -1 if it is unknown. */
+  readonly epoch: number
 }
 
 /** Stands for a read error that does not affect where the log ends. */
-export const NO_RECORDS: UnreadablePart = { fromOffset: Number.MAX_SAFE_INTEGER - 1, bytes: 0 }
+export const NO_RECORDS: UnreadablePart = {
+  fromOffset: Number.MAX_SAFE_INTEGER - 1,
+  bytes: 0,
+  epoch: -1,
+}
 
 export class UnreadableLogError extends StorageError {
   readonly part: UnreadablePart

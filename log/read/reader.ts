@@ -414,11 +414,8 @@ export class LogReader {
     if (!isInOrder) return 'a batch is out of order'
     if (!segment.agreesWithIndex(position, lastOffset))
       return 'the offset of a batch does not match the index'
-    if (leaderEpochAt(source, at) !== this.#state.epochs.at(baseOffset)) {
-      const isBeforeStart = baseOffset < this.#state.logStartOffset
-      if (!isBeforeStart) return 'a batch has an unexpected leader epoch'
-    }
-    return undefined
+    const isExpected = this.#state.epochs.allows(leaderEpochAt(source, at), baseOffset)
+    return isExpected ? undefined : 'a batch has an unexpected leader epoch'
   }
 }
 

@@ -29,7 +29,7 @@ import {
   writeSnapshot,
 } from '../state/segment-files.ts'
 import { placeholder } from './missing-segments.ts'
-import { saveSalvage, sizeOf } from './salvage.ts'
+import { partOf, saveSalvage } from './salvage.ts'
 import { isTornWrite } from './torn-write.ts'
 
 interface TailStart {
@@ -236,7 +236,7 @@ class Tail {
       }
       if (next === undefined) {
         // Nothing shows where the log ends, so it must not continue at an offset it may have used.
-        const part = { fromOffset: end.offset, bytes: segment.writtenBytes - end.position }
+        const part = partOf(this.#state, [{ segment, position: end.position }], end.offset)
         if (isLast) segment.checkReadable(end.position, part)
         const endOffset = isLast ? this.#recoveryPoint : segment.nextOffset
         this.#reportCorrupt(end.offset, Math.max(endOffset, end.offset))
@@ -291,9 +291,10 @@ class Tail {
     const { probe, logger } = state.deps
     const later = state.segmentsFrom(segment.baseOffset).slice(1)
     const sources = [{ segment, position }, ...later.map((one) => ({ segment: one, position: 0 }))]
-    const lostBytes = sizeOf(sources)
+    const part = partOf(state, sources, offset)
+    const lostBytes = part.bytes
     // The error may be temporary, and must not leave the mark of a truncation that never happened.
-    segment.checkReadable(position, { fromOffset: offset, bytes: lostBytes })
+    segment.checkReadable(position, part)
     // Even an empty later segment proves that there were more records.
     await markTruncation(state, Math.max(1, lostBytes))
     await saveSalvage(state, sources, offset)

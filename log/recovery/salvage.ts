@@ -11,6 +11,7 @@
  */
 import { isShortage } from '../../base/errors.ts'
 import { batchSizeAt, leaderEpochAt } from '../../wire/batch/batch-layout.ts'
+import type { UnreadablePart } from '../files/unreadable.ts'
 import type { SalvagedPiece } from '../segment/corrupt-ranges.ts'
 import { scanIntact, type VisitBatch } from '../segment/scan.ts'
 import type { Segment } from '../segment/segment.ts'
@@ -56,11 +57,20 @@ export async function saveSalvage(
     })
     await removeIfThere(state, temporary)
   }
-  const part = { fromOffset: offset, bytes: sizeOf(sources) }
+  const part = partOf(state, sources, offset)
   for (const { segment, position } of sources) segment.checkReadable(position, part)
 }
 
-export function sizeOf(sources: readonly SalvageSource[]): number {
+/** Describes the end of a log that is about to be dropped. */
+export function partOf(
+  { epochs }: LogState,
+  sources: readonly SalvageSource[],
+  fromOffset: number,
+): UnreadablePart {
+  return { fromOffset, bytes: sizeOf(sources), epoch: epochs.at(fromOffset - 1) }
+}
+
+function sizeOf(sources: readonly SalvageSource[]): number {
   return sources.reduce((sum, { segment, position }) => sum + segment.writtenBytes - position, 0)
 }
 

@@ -72,6 +72,12 @@ export class LeaderEpochs {
     return -1
   }
 
+  /** Checks a stored batch's epoch, which its CRC does not cover, as far as it is known. */
+  allows(epoch: number, baseOffset: number): boolean {
+    const expected = this.at(baseOffset)
+    return expected === epoch || expected === -1
+  }
+
   /** Returns the largest epoch at or below the requested one, and its end offset. */
   endOf(requestedEpoch: number, logEndOffset: number): EpochEnd {
     if (requestedEpoch < 0 || this.#entries.length === 0) return UNKNOWN

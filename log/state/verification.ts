@@ -53,7 +53,7 @@ export async function verifySegment(
         // Batches that were appended during the scan are not part of this result.
         if (position >= writtenBytes || !isCurrent()) return true
         isMisplaced =
-          !hasExpectedEpoch(state, leaderEpochAt(buffer, at), baseOffset) ||
+          !state.epochs.allows(leaderEpochAt(buffer, at), baseOffset) ||
           segment.contradictsIndex(position, lastOffset)
         if (!isMisplaced) map.addBatch(position + next - at, lastOffset + 1)
         return isMisplaced
@@ -109,12 +109,6 @@ export async function examine(
   }
   state.integrity.onVerified(segment, verification)
   return verification
-}
-
-/** Checks a batch's leader epoch against the epoch cache, because the CRC does not cover it. */
-function hasExpectedEpoch(state: LogState, epoch: number, baseOffset: number): boolean {
-  const expected = state.epochs.at(baseOffset)
-  return expected === epoch || expected === -1
 }
 
 /**

@@ -78,7 +78,7 @@ import { BALANCE_MAX, balanceRecords, decideElectLeaders } from '../partitions/e
 import { decideFailedReplica } from '../partitions/failed-replicas.ts'
 import { decideAlterPartition } from '../partitions/isr-changes.ts'
 import { decideObjection, decideYield } from '../partitions/leader-objections.ts'
-import { findOfflineLeaders } from '../partitions/readable-ends.ts'
+import { findFavorites } from '../partitions/readable-ends.ts'
 import {
   absentNodes,
   decideReassignments,
@@ -488,12 +488,12 @@ export class Controller implements ControllerPort {
     const { quorum, askLogEnds } = this.#deps
     const isUnclean = request.electionType === UNCLEAN_ELECTION
     if (isUnclean) await this.#recovered.prepare()
-    const offline =
+    const favorites =
       isUnclean && askLogEnds !== undefined
-        ? await findOfflineLeaders(quorum.image, request, askLogEnds)
+        ? await findFavorites(quorum.image, request, askLogEnds)
         : undefined
     return this.#decisions.add((view) =>
-      decideElectLeaders(view, request, this.#recovered, offline),
+      decideElectLeaders(view, request, this.#recovered, favorites),
     )
   }
 

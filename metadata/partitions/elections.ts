@@ -15,8 +15,9 @@ import { type MetadataRecord, NO_LEADER } from '../image/records.ts'
 import { ClusterRules } from './cluster-rules.ts'
 import { CHANGES_PER_BATCH } from './leadership.ts'
 import { changePartition, isLeaderUnknown, RECOVERING } from './partition-change.ts'
-import type { OfflineLeaders } from './readable-ends.ts'
+import type { Favorites } from './readable-ends.ts'
 import type { RecoveredPartitions } from './recovered-partitions.ts'
+import { revival } from './replica-facts.ts'
 
 interface Outcome {
   readonly errorCode: number
@@ -43,13 +44,13 @@ export function decideElectLeaders(
   view: View,
   request: ElectLeadersRequest,
   recovered?: Pick<RecoveredPartitions, 'elected'>,
-  offlineLeaders: OfflineLeaders = new Map(),
+  favorites: Favorites = new Map(),
 ): Decision<ElectLeadersResponse> {
   const { electionType } = request
   if (electionType !== PREFERRED_ELECTION && electionType !== UNCLEAN_ELECTION) {
     return { records: [], result: { errorCode: INVALID_REQUEST, replicaElectionResults: [] } }
   }
-  const election = new Election(view, electionType === UNCLEAN_ELECTION, recovered, offlineLeaders)
+  const election = new Election(view, electionType === UNCLEAN_ELECTION, recovered, favorites)
   const replicaElectionResults =
     request.topicPartitions === null
       ? election.all()
@@ -69,16 +70,16 @@ class Election {
   readonly #isUnclean: boolean
   readonly #rules: ClusterRules
   readonly #recovered: Pick<RecoveredPartitions, 'elected'> | undefined
-  readonly #offlineLeaders: OfflineLeaders
+  readonly #favorites: Favorites
   readonly #done = new Set<string>()
 
   constructor(
     view: View,
     isUnclean: boolean,
     recovered: Pick<RecoveredPartitions, 'elected'> | undefined,
-    offlineLeaders: OfflineLeaders,
+    favorites: Favorites,
   ) {
-    this.#offlineLeaders = offlineLeaders
+    this.#favorites = favorites
     this.#view = view
     this.#recovered = recovered
     this.#isUnclean = isUnclean
@@ -120,13 +121,13 @@ class Election {
       return this.#recovered?.elected(topic, partition, rules)
     }
     const election = this.#isUnclean ? 'unclean' : 'preferred'
-    const id = this.#offlineLeaders.get(`${topic.id}/${partition.index}`)
-    // A directory brings the replica online, and it is eligible, so it wins the election.
-    const revival = id !== undefined && {
-      directories: new Map([[id, rules.directoryOf(id)]]),
+    const favorite = this.#favorites.get(`${topic.id}/${partition.index}`)
+    const forced = favorite !== undefined && {
+      favorite,
       leaderRecoveryState: RECOVERING,
+      ...revival(partition, favorite, rules),
     }
-    return changePartition(topic.id, partition, { election, ...revival }, rules)
+    return changePartition(topic.id, partition, { election, ...forced }, rules)
   }
 
   #elect(topic: TopicImage, partition: PartitionImage): Outcome {

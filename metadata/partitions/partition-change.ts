@@ -95,6 +95,8 @@ export interface PartitionTarget {
    * stays is in sync.
    */
   readonly election?: 'preferred' | 'unclean' | 'staying'
+  /** The replica that an unclean election prefers. */
+  readonly favorite?: number
 }
 
 type Change = RecordOf<'PartitionChangeRecord'>
@@ -458,7 +460,8 @@ class PartitionChange {
     // Mutation test: unclean-election
     if (!this.#rules.isUncleanAllowed && this.#target.election !== 'unclean') return undefined
     const isActive = (id: number) => this.#rules.isActive(this.#seen, id)
-    const known = this.#lastKnown.find(isActive)
+    const { favorite } = this.#target
+    const known = (favorite === undefined ? this.#lastKnown : [favorite]).find(isActive)
     if (known !== undefined) return known
     const candidates = this.#replicas.filter(isActive)
     const settled = candidates.find((id) => !this.#adding.includes(id))

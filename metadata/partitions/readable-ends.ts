@@ -1,58 +1,76 @@
 /**
- * Prepares an operator's unclean election. A replica that cannot read the end of its log is
- * offline, but may still have far more records than the replicas that are online. It is then
- * elected instead, and drops only that end (node/replicas/unreadable-logs.ts).
+ * Prepares an operator's unclean election where a replica that should have every committed record
+ * cannot read the end of its log. The election gives up only that end: it chooses an online replica
+ * that has all of the readable records, or else the unreadable replica itself, which then drops its
+ * end (node/replicas/unreadable-logs.ts).
+ *
+ * Neither a longer log nor a newer epoch shows that a replica has those records, because it may
+ * have diverged. It is therefore asked where the epoch of the last readable record ends in its log.
  */
 import type { ElectLeadersRequest } from '../../kafka/api/43-elect-leaders.ts'
 import { isActive, type MetadataImage, type PartitionImage } from '../image/image.ts'
 import { NO_LEADER } from '../image/records.ts'
 import { isCounted } from './partition-change.ts'
-import type { AskLogEnds, EpochEndQuery } from './recovered-partitions.ts'
+import { type AskLogEnds, isNewer, type StoredEnd } from './recovered-partitions.ts'
 import { isOffline } from './replica-facts.ts'
 
-/** The offline replica to elect, by `topicId/index`. */
-export type OfflineLeaders = ReadonlyMap<string, number>
+/** The replica to elect, by `topicId/index`. */
+export type Favorites = ReadonlyMap<string, number>
 
-/** Asks the brokers how far the logs of the request's partitions can be read. Never rejects. */
-export async function findOfflineLeaders(
+interface Contest {
+  readonly topicId: string
+  readonly partition: PartitionImage
+  /** The unreadable replica with the most readable records. */
+  unreadable?: Answer
+  /** An online replica that has all of them. */
+  online?: Answer
+}
+
+type Answer = StoredEnd & { readonly nodeId: number }
+
+/** Asks the brokers about the logs of the request's partitions. Never rejects. */
+export async function findFavorites(
   image: MetadataImage,
   request: ElectLeadersRequest,
   ask: AskLogEnds,
-): Promise<OfflineLeaders> {
-  const contested = [...requested(image, request)].filter(({ partition }) => {
-    const running = partition.replicas.filter((id) => isActive(image, id))
-    const isOnline = (id: number) => !isOffline(partition, id)
-    const hasBoth = running.some(isOnline) && running.some((id) => isCandidate(partition, id))
-    return partition.leader === NO_LEADER && hasBoth
-  })
-  const best = new Map<string, number>()
-  const leaders = new Map<string, number>()
-  const askOne = async (id: number) => {
-    const own = contested.filter(({ partition }) => partition.replicas.includes(id))
-    if (own.length === 0 || !isActive(image, id)) return
-    const queries = own.map(({ topicId, partition }): EpochEndQuery => {
-      return { topicId, partition: partition.index, epoch: -1 }
-    })
-    const ends = await ask(id, queries)
-    for (const [at, { topicId, partition }] of own.entries()) {
-      const key = `${topicId}/${partition.index}`
-      const { state, endOffset = 0 } = ends?.[at] ?? {}
-      const isUnreadable = isCandidate(partition, id) && state === 'UNREADABLE' && endOffset > 0
-      if (isOffline(partition, id) && !isUnreadable) continue
-      // An online replica wins a tie.
-      const rank = isUnreadable ? endOffset - 0.5 : endOffset
-      if (rank <= (best.get(key) ?? -1)) continue
-      best.set(key, rank)
-      if (isUnreadable) leaders.set(key, id)
-      else leaders.delete(key)
+): Promise<Favorites> {
+  const contests: Contest[] = [...requested(image, request)].filter(
+    ({ partition }) => partition.leader === NO_LEADER,
+  )
+  const poll = async (isAsked: (contest: Contest, nodeId: number) => boolean) => {
+    const askOne = async (nodeId: number) => {
+      const own = contests.filter((one) => {
+        return one.partition.replicas.includes(nodeId) && isAsked(one, nodeId)
+      })
+      if (own.length === 0 || !isActive(image, nodeId)) return []
+      const queries = own.map(({ topicId, partition, unreadable }) => {
+        return { topicId, partition: partition.index, epoch: unreadable?.epoch ?? -1 }
+      })
+      const ends = (await ask(nodeId, queries)) ?? []
+      return ends.map((end, at): [Contest, Answer] => [own[at]!, { ...end, nodeId }])
     }
+    return (await Promise.all([...image.brokers.keys()].map(askOne))).flat()
   }
-  await Promise.all([...image.brokers.keys()].map(askOne))
-  return leaders
-}
-
-function isCandidate(partition: PartitionImage, id: number): boolean {
-  return isOffline(partition, id) && isCounted(partition, id)
+  const isCandidate = ({ partition }: Contest, id: number) =>
+    isOffline(partition, id) && isCounted(partition, id)
+  for (const [contest, end] of await poll(isCandidate)) {
+    if (end.state !== 'UNREADABLE' || end.endOffset === 0) continue
+    if (!contest.unreadable || isNewer(end, contest.unreadable)) contest.unreadable = end
+  }
+  const isRival = ({ partition, unreadable }: Contest, id: number) =>
+    unreadable !== undefined && !isOffline(partition, id)
+  for (const [contest, end] of await poll(isRival)) {
+    const { epoch, endOffset } = contest.online ?? contest.unreadable!
+    const isIntact = end.state === 'STORED' && end.isCorrupt !== true
+    const isSameEpoch = end.epoch === epoch || contest.unreadable!.epoch < 0
+    if (isIntact && isSameEpoch && end.endOffset >= endOffset) contest.online = end
+  }
+  return new Map(
+    contests.flatMap(({ topicId, partition, online, unreadable }) => {
+      const best = online ?? unreadable
+      return best === undefined ? [] : [[`${topicId}/${partition.index}`, best.nodeId] as const]
+    }),
+  )
 }
 
 function* requested({ topics }: MetadataImage, { topicPartitions }: ElectLeadersRequest) {

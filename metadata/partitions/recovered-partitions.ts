@@ -32,14 +32,16 @@ import {
   RECOVERING,
   UNVERIFIED,
 } from './partition-change.ts'
+import { revival } from './replica-facts.ts'
 
 /** The state of a partition's log on one broker. */
 export interface StoredEnd {
   /** UNREADABLE: the log cannot be opened at present. MISSING: it existed but is gone. */
   readonly state: 'NONE' | 'UNREADABLE' | 'MISSING' | 'STORED' | 'LEADING'
-  /** Leader epoch of the last record, or -1 if the log is empty. */
+  /** Leader epoch of the last readable record, or -1 if there is none. */
   readonly epoch: number
   readonly endOffset: number
+  readonly isCorrupt?: boolean
 }
 
 export interface EpochEndQuery {
@@ -296,7 +298,7 @@ export class RecoveredPartitions {
     const target = {
       isr: [leader],
       leaderRecoveryState,
-      ...(!replicas.includes(leader) && { source: leader }),
+      ...(replicas.includes(leader) ? revival(partition, leader, rules) : { source: leader }),
     }
     return changePartition(topicId, partition, target, rules)
   }
@@ -309,6 +311,9 @@ export class RecoveredPartitions {
       .filter((id) => isAnybody && !replicas.includes(id))
       .sort((one, other) => one - other)
     const here = [...replicas, ...others].filter((id) => {
+      // A log with an unreadable end is offline, and blocks every election that is not forced.
+      const { state, epoch } = this.#endOf(id, key)
+      if (state === 'UNREADABLE' && epoch >= 0) return isActive(this.#deps.image(), id)
       return this.#reports.has(id) && rules.isActive(partition, id)
     })
     let best = here.find((id) => replicas.includes(id))
@@ -322,7 +327,8 @@ export class RecoveredPartitions {
 
 const NOTHING: StoredEnd = { state: 'NONE', epoch: -1, endOffset: 0 }
 
-function isNewer(one: StoredEnd, other: StoredEnd): boolean {
+/** Compares two logs as Raft does. */
+export function isNewer(one: StoredEnd, other: StoredEnd): boolean {
   if (one.epoch !== other.epoch) return one.epoch > other.epoch
   return one.endOffset > other.endOffset
 }

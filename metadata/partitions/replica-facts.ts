@@ -5,7 +5,7 @@
 import { ZERO_UUID } from '../../wire/schema.ts'
 import type { PartitionImage } from '../image/image.ts'
 import { LOST_DIRECTORY } from './cluster-rules.ts'
-import { isCounted } from './partition-change.ts'
+import { isCounted, type PartitionRules, type PartitionTarget } from './partition-change.ts'
 import type { ReplicaState } from './replica-apis.ts'
 
 export interface NodeFacts {
@@ -38,6 +38,16 @@ export function knownDirectory(partition: PartitionImage, nodeId: number): strin
 /** Whether the metadata shows the replica as failed. */
 export function isOffline(partition: PartitionImage, nodeId: number): boolean {
   return partition.directories[partition.replicas.indexOf(nodeId)] === LOST_DIRECTORY
+}
+
+/** The change that brings a replica online, so that an operator can force its election. */
+export function revival(
+  partition: PartitionImage,
+  nodeId: number,
+  rules: PartitionRules,
+): PartitionTarget {
+  if (!isOffline(partition, nodeId)) return {}
+  return { directories: new Map([[nodeId, rules.directoryOf(nodeId)]]) }
 }
 
 /**

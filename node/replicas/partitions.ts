@@ -516,8 +516,8 @@ export class Partitions implements DataPort {
     if (hosted === undefined || image === undefined) return this.#disowned.endOf(topicId, index)
     const [doubt] = this.#deps.store.doubtsOf(hosted.name, index)
     if (doubt?.kind === 'missing-log') return { ...NO_LOG, state: 'MISSING' }
-    const endOffset = doubt?.kind === 'unreadable' && doubt.bytes > 0 ? doubt.fromOffset : 0
-    return { ...NO_LOG, state: 'UNREADABLE', endOffset }
+    if (doubt?.kind !== 'unreadable' || doubt.bytes === 0) return { ...NO_LOG, state: 'UNREADABLE' }
+    return { ...NO_LOG, state: 'UNREADABLE', epoch: doubt.epoch, endOffset: doubt.fromOffset }
   }
 
   /** Number of reassigned logs that are kept until the new replicas catch up. */
