@@ -138,9 +138,15 @@ export const PARTS: readonly Part[] = [
   },
   {
     name: 'deploy',
-    description: 'The unit, the chart, the image, Compose, the alerts and the dashboards',
+    description: "The unit, the chart's files, the image, Compose, the alerts and the dashboards",
     needsTools: true,
-    commands: ['npm run deploy:check'],
+    commands: ['npm run deploy:check -- --except kubernetes'],
+  },
+  {
+    name: 'kubernetes',
+    description: 'The chart and its operator on a real Kubernetes',
+    needsTools: true,
+    commands: ['npm run deploy:check -- kubernetes'],
   },
 ]
 

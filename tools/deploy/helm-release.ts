@@ -1,11 +1,17 @@
 /** A release of the chart, named `odradek`, in a namespace of the lab's Kubernetes. */
 import assert from 'node:assert/strict'
+import { messageOf } from '../../base/errors.ts'
 import { CHART } from './chart.ts'
 import { eventually, must, pause, run } from './tools.ts'
 
 const WAIT_MS = 300_000
 /** The lab's only machine may have few cores. */
 const SMALL = 'resources.requests.cpu=10m'
+const DIAGNOSTICS = [
+  'get pods',
+  'logs deployment/odradek-operator --tail=40',
+  'logs -l app.kubernetes.io/name=odradek --prefix --tail=20',
+]
 
 const wordsOf = (line: string) => line.trim().split(/ +/)
 
@@ -35,8 +41,14 @@ export class HelmRelease {
     return must('kubectl', ['-n', this.namespace, ...wordsOf(line)], { input })
   }
 
+  /** A timeout of Helm names no cause, so its error includes the state of the release. */
   helm(line: string): Promise<string> {
-    return must('helm', ['-n', this.namespace, ...wordsOf(line)])
+    return must('helm', ['-n', this.namespace, ...wordsOf(line)]).catch(async (error: Error) => {
+      for (const query of DIAGNOSTICS) {
+        error.message += `\n${query}:\n${await this.kubectl(query).catch(messageOf)}`
+      }
+      throw error
+    })
   }
 
   odradek(line: string, pod = 0): Promise<string> {

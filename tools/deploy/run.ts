@@ -2,7 +2,8 @@
  * `npm run deploy:check` tests the deployments in deploy/. Checks whose tools are missing are
  * skipped with the reason, but the run fails if it, or a part that was named, checked nothing.
  *
- *   npm run deploy:check -- image compose    runs only these parts
+ *   npm run deploy:check -- image compose          runs only these parts
+ *   npm run deploy:check -- --except kubernetes    runs all other parts
  */
 
 import { fileURLToPath } from 'node:url'
@@ -95,15 +96,18 @@ const args = process.argv.slice(2)
 if (args[0] === '--inside') await report.part(args[1]!, false, () => INSIDE[args[1]!]!(report))
 else {
   const names = Object.keys(PARTS)
-  const unknown = args.find((arg) => !names.includes(arg))
+  const isExcept = args[0] === '--except'
+  const named = args.slice(isExcept ? 1 : 0)
+  const unknown = named.find((arg) => !names.includes(arg))
   if (unknown !== undefined) {
     process.stderr.write(
       `deploy:check: unknown part '${unknown}'; choose from ${names.join(', ')}\n`,
     )
     process.exit(2)
   }
-  for (const name of args.length === 0 ? names : args) {
-    await report.part(name, args.length > 0, () => PARTS[name]!(report))
+  const isChosen = !isExcept && named.length > 0
+  for (const name of isChosen ? named : names.filter((one) => !named.includes(one))) {
+    await report.part(name, isChosen, () => PARTS[name]!(report))
   }
   if (dockerImage !== undefined) await tryDocker(['rmi', '-f', NAME])
   process.exitCode = report.end()
