@@ -294,22 +294,21 @@ function replicatedBenchmark(
       const port = group.nodes[0]!.ports.kafka
       const job = { ...LOAD, acks: -1, ...part, topic, port, seconds, warmSeconds }
       const pids = group.nodes.map((node) => node.pid)
+      const run = async (times?: Pick<LoadJob, 'seconds' | 'warmSeconds'>) =>
+        resultsOf(await runLoadProcess({ ...job, ...times }, pids), job.recordCount > 1)
       try {
         const isOurs = target.options.peer === 'odradek'
         const known = Object.entries(configs).filter(([name]) => isOurs || name !== 'flush')
         const options = { partitions: job.partitions, configs: Object.fromEntries(known) }
         await makeReplicatedTopic(group, topic, options)
         await warmUp(usageOf(pids), FRESH_WARM_SECONDS[target.options.peer], (seconds) =>
-          runLoadProcess({ ...job, seconds, warmSeconds: 0 }, pids),
+          run({ seconds, warmSeconds: 0 }),
         )
       } catch (error) {
         await group.remove()
         throw error
       }
-      return {
-        measure: async () => resultsOf(await runLoadProcess(job, pids), job.recordCount > 1),
-        close: () => group.remove(),
-      }
+      return { measure: () => run(), close: () => group.remove() }
     },
   })
 }

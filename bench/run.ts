@@ -1,7 +1,7 @@
 /**
  * Runs the benchmarks against Odradek and, on request, against Apache Kafka. Prints a table and
  * writes the results as JSON. To show how noisy the machine was, the output includes a calibration
- * before and after, and the CPU steal time of each run.
+ * before and after.
  */
 
 import { mkdirSync, writeFileSync } from 'node:fs'
@@ -24,15 +24,10 @@ import {
 import type { ServerGroup } from '../chaos-tests/cluster/server-group.ts'
 import { prepareKafkaLibs, prepareNode } from '../chaos-tests/cluster/toolchains.ts'
 import { BENCHMARKS } from './benchmarks.ts'
-import type {
-  Benchmark,
-  BenchmarkContext,
-  Measured,
-  Prepared,
-  Results,
-} from './harness/benchmark.ts'
-import { calibrate, spread } from './harness/measure.ts'
+import type { Benchmark, BenchmarkContext, Measured } from './harness/benchmark.ts'
+import { calibrate } from './harness/measure.ts'
 import { fillPageCache, flushPageCache } from './harness/page-cache.ts'
+import { repeat } from './harness/repeat.ts'
 import {
   HEADLINE_BENCHMARKS,
   HEADLINE_NODE,
@@ -60,14 +55,6 @@ const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
 Benchmarks: BENCHMARKS`
 
 const ODRADEK_WARM_SECONDS = 10
-
-/** The runs of one benchmark on one system. */
-interface Side {
-  readonly context: BenchmarkContext
-  readonly seen: Results[]
-  prepared?: Prepared | undefined
-  error?: string
-}
 
 const print = (line: string): void => {
   process.stdout.write(`${line}\n`)
@@ -147,41 +134,6 @@ async function optionsOf(peer: Peer, nodeMajor: number): Promise<ServerOptions> 
   return { peer, properties, kafkaLibs: await prepareKafkaLibs() }
 }
 
-/**
- * Repeats a benchmark on each system in turn. An error fails the benchmark for that system, and
- * everything else still runs.
- */
-async function measure(
-  benchmark: Benchmark,
-  contexts: readonly BenchmarkContext[],
-  runs: number,
-): Promise<Measured[]> {
-  const { name: row, prepare, startsOwnServers } = benchmark
-  const isRestarted = startsOwnServers && prepare === undefined
-  const count = isRestarted ? Math.min(runs, benchmark.runs ?? 1) : runs
-  const sides: Side[] = contexts.map((context) => ({ context, seen: [] }))
-  for (let i = 0; i < count; i++) {
-    for (const side of sides) {
-      if (side.error !== undefined) continue
-      try {
-        side.prepared ??= await prepare?.(side.context)
-        flushPageCache()
-        side.seen.push(await (side.prepared?.measure() ?? benchmark.run(side.context)))
-      } catch (error) {
-        side.error = String(error)
-      }
-    }
-  }
-  for (const { prepared } of sides) await prepared?.close()
-  return sides.map(({ context, seen, error }) => {
-    const { peer } = context.target.options
-    if (error !== undefined) return { row, peer, figures: {}, error }
-    const names = Object.keys(seen[0] ?? {})
-    const figures = names.map((name) => [name, spread(seen.map((run) => run[name]!))])
-    return { row, peer, figures: Object.fromEntries(figures) }
-  })
-}
-
 function show(value: number): string {
   if (value >= 1000) return Math.round(value).toLocaleString('en-US')
   return value >= 100 ? value.toFixed(0) : value >= 10 ? value.toFixed(1) : value.toPrecision(2)
@@ -253,7 +205,7 @@ async function main(): Promise<void> {
     }
     for (const benchmark of flags.benchmarks) {
       if (benchmark.usesSharedCluster !== true) await removeClusters()
-      for (const measured of await measure(benchmark, contexts, flags.runs)) {
+      for (const measured of await repeat(benchmark, contexts, flags.runs, flushPageCache)) {
         printMeasured(measured)
         results.push(measured)
       }

@@ -4,7 +4,9 @@
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { readdirSync } from 'node:fs'
 import { createInterface } from 'node:readline'
+import { until } from '../../base/testing/until.ts'
 import { ServerGroup } from '../../chaos-tests/cluster/server-group.ts'
 import { prepareGo } from '../../chaos-tests/cluster/toolchains.ts'
 import { connect } from '../../client/client.ts'
@@ -16,11 +18,18 @@ import {
   type Results,
 } from '../harness/benchmark.ts'
 import { cpuSeconds, peakResidentBytes } from '../harness/measure.ts'
-import { compilingShare, FRESH_WARM_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'
+import {
+  compilingShare,
+  FRESH_WARM_SECONDS,
+  STEP_SECONDS,
+  usageOf,
+  warmUp,
+} from '../harness/warm-up.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
 /** A new topic is loaded for at least this long, because its first writes create files. */
-const TOPIC_WARM_SECONDS = 5
+const TOPIC_WARM_SECONDS = STEP_SECONDS
+const DELETION_LIMIT_MS = 600_000
 /** At the workload's rate, this stays within the topic's retention. */
 const BACKLOG_SECONDS = 15
 
@@ -98,9 +107,21 @@ async function createTopic(
   })
 }
 
+/**
+ * Deletes a topic and waits until its files are gone. Kafka removes them a minute later, which
+ * would otherwise load the disk during the next benchmark.
+ */
 async function deleteTopic(group: ServerGroup, topic: string): Promise<void> {
   const client = await connect({ brokers: group.bootstrap })
   await client.admin.deleteTopics([topic]).finally(() => client.close())
+  const isGone = () =>
+    group.nodes.every(({ dataDirectory }) =>
+      readdirSync(dataDirectory).every((name) => !name.startsWith(`${topic}-`)),
+    )
+  await until(`the files of topic ${topic} are deleted`, isGone, {
+    timeoutMs: DELETION_LIMIT_MS,
+    intervalMs: 500,
+  })
 }
 
 async function startWarmedUp({ target }: BenchmarkContext): Promise<ServerGroup> {

@@ -248,7 +248,6 @@ async function measure(
   const tookMs: number[] = []
   const fromMs = performance.now() + warmSeconds * 1000
   const untilMs = fromMs + seconds * 1000
-  let cpuBefore = cpuSecondsOf(pids)
   const lanes = producers.map(async (producer, partition) => {
     for (let beganMs = performance.now(); beganMs < untilMs; ) {
       await work(producer, partition)
@@ -257,11 +256,13 @@ async function measure(
       beganMs = nowMs
     }
   })
-  await sleep(warmSeconds * 1000)
-  cpuBefore = cpuSecondsOf(pids)
-  await sleep(seconds * 1000)
-  const cpu = cpuSecondsOf(pids) - cpuBefore
-  await Promise.all(lanes)
+  const measureCpu = async () => {
+    await sleep(warmSeconds * 1000)
+    const before = cpuSecondsOf(pids)
+    await sleep(seconds * 1000)
+    return cpuSecondsOf(pids) - before
+  }
+  const [cpu] = await Promise.all([measureCpu(), ...lanes])
   tookMs.sort((a, b) => a - b)
   return { perSecond: tookMs.length / seconds, cpuUs: (cpu * 1e6) / tookMs.length, tookMs }
 }

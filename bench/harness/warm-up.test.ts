@@ -17,7 +17,23 @@ async function warmedSeconds(compilingSeconds: number): Promise<number> {
 describe('bench/harness/warm-up', () => {
   it('does not end while a server is still compiling', async () => {
     for (let compilingSeconds = 0; compilingSeconds <= 600; compilingSeconds += 25) {
-      assert.equal(await warmedSeconds(compilingSeconds), Math.max(60, compilingSeconds + 5))
+      const seconds = await warmedSeconds(compilingSeconds)
+      assert.ok(seconds >= Math.max(60, compilingSeconds + 5), `${seconds} s`)
+      assert.ok(seconds <= compilingSeconds + 60, `${seconds} s`)
+    }
+  })
+
+  it('does not end during a pause between bursts of compilation', async () => {
+    for (let pauseSeconds = 5; pauseSeconds <= 20; pauseSeconds += 5) {
+      let totalSeconds = 0
+      let compiled = 0
+      const usage = () => ({ totalSeconds, compilerSeconds: new Map([['1', compiled]]) })
+      await warmUp(usage, 60, async (seconds) => {
+        for (const end = totalSeconds + seconds; totalSeconds < end; totalSeconds++) {
+          if (totalSeconds < 300 && totalSeconds % 30 >= pauseSeconds) compiled += 0.2
+        }
+      })
+      assert.ok(totalSeconds > 300, `${totalSeconds} s`)
     }
   })
 
