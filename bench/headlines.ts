@@ -13,7 +13,7 @@ const ROWS = [
   ['Maximum produce rate, in records/s', 'keyed-max-100p', 'records/s'],
   ['The same on 1,000 partitions', 'keyed-max-1000p', 'records/s'],
   ['One consumer reading a backlog, in records/s', 'keyed-consume-100p', 'records/s'],
-  ['Peak memory per node, in MB', 'keyed-max-100p', 'peak MB'],
+  ['Peak memory per node on 100 partitions, in MB', 'keyed-max-100p', 'peak MB'],
 ] as const
 
 export const HEADLINE_BENCHMARKS: ReadonlySet<string> = new Set(ROWS.map(([, name]) => name))
@@ -27,6 +27,8 @@ export function headlineTable(results: readonly Measured[]): string {
     const cells = ['odradek', 'kafka'].map((peer) => {
       const found = results.find((one) => one.row === name && one.peer === peer)?.figures[figure]
       if (found === undefined) return 'failed'
+      // Memory is one high-water mark, so it has no range.
+      if (figure === 'peak MB') return rounded(found.max)
       return `${rounded(found.median)} (${rounded(found.min)} to ${rounded(found.max)})`
     })
     return `| ${label} | ${cells.join(' | ')} |`
