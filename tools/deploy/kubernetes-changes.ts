@@ -47,7 +47,11 @@ async function growsQuorum(release: HelmRelease): Promise<undefined> {
   await release.install('nodes=1,config.http\\.hosts=console.example.com')
   await release.odradek('produce single hello')
   await release.odradek('consume single --from-beginning --exit --group readers')
-  await release.upgrade('nodes=3')
+  await release.upgrade('nodes=3', '')
+  // The first node needs a restart for its new settings, and has the only replica of the topic.
+  await release.operatorLogs(/odradek-0 must keep running.*Topics: single/)
+  await release.odradek('cluster rebalance --replication-factor 3 --yes', 1)
+  await release.kubectl('rollout status deployment/odradek-operator --timeout=300s')
   assert.deepEqual(await votersOf(release), [1, 2, 3])
   assert.match(await release.odradek('topic describe __consumer_offsets'), /\d,\d,\d/)
   await release.odradek('topic create kept --partitions 6')
@@ -68,9 +72,10 @@ async function acceptsHosts(release: HelmRelease): Promise<undefined> {
 
 async function waitsForSingleReplica(release: HelmRelease): Promise<undefined> {
   const before = await release.podIds()
-  await release.upgrade('podAnnotations.change=single', '')
-  await release.operatorLogs(/must keep running.*Topics: single/)
-  await release.odradek('topic delete single --yes')
+  await release.odradek('topic create lone --replication-factor 1')
+  await release.upgrade('podAnnotations.change=lone', '')
+  await release.operatorLogs(/must keep running.*Topics: lone/)
+  await release.odradek('topic delete lone --yes')
   await release.allReplaced(before)
 }
 
