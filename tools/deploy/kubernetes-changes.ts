@@ -72,7 +72,7 @@ async function acceptsHosts(release: HelmRelease): Promise<undefined> {
 
 async function waitsForSingleReplica(release: HelmRelease): Promise<undefined> {
   const before = await release.podIds()
-  await release.odradek('topic create lone --replication-factor 1')
+  await release.odradek('topic create lone --replicas 1')
   await release.upgrade('podAnnotations.change=lone', '')
   await release.operatorLogs(/must keep running.*Topics: lone/)
   await release.odradek('topic delete lone --yes')
