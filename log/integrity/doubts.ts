@@ -41,7 +41,12 @@ export type Doubt =
   /** The log can be opened only without bytes that cannot be read, so its end is not known. */
   | ({ readonly kind: 'unreadable'; readonly error: unknown } & UnreadablePart)
   /** A write or an fsync failed, or the log cannot be opened. */
-  | { readonly kind: 'storage-failed'; readonly error: unknown }
+  | {
+      readonly kind: 'storage-failed'
+      readonly error: unknown
+      /** The end that could not be read before a shortage made the attempts fail earlier. */
+      readonly part?: UnreadablePart | undefined
+    }
   /** The log had durable records, and its directory is gone. */
   | { readonly kind: 'missing-log' }
 

@@ -212,6 +212,18 @@ export class Integrity {
     return this.damagedSegments.flatMap((segment) => this.#holesOf(segment))
   }
 
+  /**
+   * The first range that a repair can drop on its own. A segment with unreadable blocks is replaced
+   * only once none of its holes remains, so the range then spans all of them.
+   */
+  get firstSkippable(): CorruptRange | undefined {
+    const segment = this.damagedSegments.find((one) => this.#holesOf(one).length > 0)
+    if (segment === undefined) return undefined
+    const holes = this.#holesOf(segment)
+    const { toOffset } = holes.at(segment.unreadableTo > 0 ? -1 : 0)!
+    return { fromOffset: holes[0]!.fromOffset, toOffset }
+  }
+
   #holesOf({ holes }: Segment): CorruptRange[] {
     const { logStartOffset } = this.#log
     return holes

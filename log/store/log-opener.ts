@@ -14,7 +14,7 @@ import { isUnreadable, StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { Slices } from '../concurrency.ts'
 import type { LogConfig } from '../config.ts'
-import { NO_RECORDS, UnreadableLogError } from '../files/unreadable.ts'
+import { NO_RECORDS, UnreadableLogError, type UnreadablePart } from '../files/unreadable.ts'
 import type { Doubt } from '../integrity/doubts.ts'
 import type { PartitionLog } from '../partition-log.ts'
 
@@ -67,6 +67,8 @@ interface Failure extends FailedLog {
   readonly backoff: Backoff
   /** When to retry, or undefined if no retry is scheduled. */
   readonly dueMs: number | undefined
+  /** The end that could not be read. An attempt that fails for a shortage does not change it. */
+  readonly part?: UnreadablePart | undefined
   /** The log must not be opened again by this process. */
   readonly isFinal?: true
 }
@@ -160,7 +162,9 @@ export class LogOpener {
       const isTriedAgain = isShort || isUnreadable(error)
       const dueMs = isTriedAgain ? this.#deps.clock.monotonicMs() + backoff.next() : undefined
       const directory = `${parent}/${name}`
-      this.#failures.set(name, { listed, topic, partition, directory, error, backoff, dueMs })
+      const found = error instanceof UnreadableLogError ? error.part : undefined
+      const part = isShort ? before?.part : found
+      this.#failures.set(name, { listed, topic, partition, directory, error, backoff, dueMs, part })
       const fields = { name, error: String(error), isTriedAgain }
       if (before === undefined || !isTriedAgain)
         logger.error('Failed to open a log', { event: 'log.open_failed', ...fields })
@@ -197,10 +201,9 @@ export class LogOpener {
   doubtsOf(name: string): Doubt[] {
     const failure = this.#failures.get(name)
     if (failure === undefined) return []
-    const { error, isFinal } = failure
-    if (isFinal || !isUnreadable(error)) return [{ kind: 'storage-failed', error }]
-    const part = error instanceof UnreadableLogError ? error.part : NO_RECORDS
-    return [{ kind: 'unreadable', error, ...part }]
+    const { error, isFinal, part } = failure
+    if (isFinal || !isUnreadable(error)) return [{ kind: 'storage-failed', error, part }]
+    return [{ kind: 'unreadable', error, ...(part ?? NO_RECORDS) }]
   }
 
   failure(name: string): FailedLog | undefined {

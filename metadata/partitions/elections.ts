@@ -115,13 +115,12 @@ class Election {
     return results
   }
 
-  #change(topic: TopicImage, partition: PartitionImage) {
+  #change(topic: TopicImage, partition: PartitionImage, favorite: number | undefined) {
     const rules = this.#rules.of(topic.name)
     if (this.#isUnclean && isLeaderUnknown(partition.leaderRecoveryState)) {
       return this.#recovered?.elected(topic, partition, rules)
     }
     const election = this.#isUnclean ? 'unclean' : 'preferred'
-    const favorite = this.#favorites.get(`${topic.id}/${partition.index}`)
     const forced = favorite !== undefined && {
       favorite,
       leaderRecoveryState: RECOVERING,
@@ -136,7 +135,15 @@ class Election {
       ? leaderOf(image, partition) === NO_LEADER
       : partition.leader !== partition.replicas[0]
     if (!isNeeded) return rejected(ELECTION_NOT_NEEDED)
-    const record = this.#change(topic, partition)
+    const favorite = this.#favorites.get(`${topic.id}/${partition.index}`)
+    if (favorite !== undefined && 'silentId' in favorite) {
+      return rejected(
+        ELIGIBLE_LEADERS_NOT_AVAILABLE,
+        `Node ${favorite.silentId} may have the most records, but has not responded. Try again, ` +
+          'or stop that node to elect a leader without it.',
+      )
+    }
+    const record = this.#change(topic, partition, favorite?.nodeId)
     const hasWon =
       record !== undefined &&
       record.leader >= 0 &&

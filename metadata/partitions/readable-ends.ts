@@ -6,6 +6,7 @@
  *
  * Neither a longer log nor a newer epoch shows that a replica has those records, because it may
  * have diverged. It is therefore asked where the epoch of the last readable record ends in its log.
+ * If a running node does not respond, the choice would be a guess, and the election is rejected.
  */
 import type { ElectLeadersRequest } from '../../kafka/api/43-elect-leaders.ts'
 import { isActive, type MetadataImage, type PartitionImage } from '../image/image.ts'
@@ -14,8 +15,11 @@ import { isCounted } from './partition-change.ts'
 import { type AskLogEnds, isNewer, type StoredEnd } from './recovered-partitions.ts'
 import { isOffline } from './replica-facts.ts'
 
-/** The replica to elect, by `topicId/index`. */
-export type Favorites = ReadonlyMap<string, number>
+/** The replica to elect, or a node without whose response that is unknown. */
+export type Favorite = { readonly nodeId: number } | { readonly silentId: number }
+
+/** Keyed by `topicId/index`. */
+export type Favorites = ReadonlyMap<string, Favorite>
 
 interface Contest {
   readonly topicId: string
@@ -24,6 +28,8 @@ interface Contest {
   unreadable?: Answer
   /** An online replica that has all of them. */
   online?: Answer
+  /** A node that was asked and has not responded. */
+  silentId?: number
 }
 
 type Answer = StoredEnd & { readonly nodeId: number }
@@ -46,8 +52,9 @@ export async function findFavorites(
       const queries = own.map(({ topicId, partition, unreadable }) => {
         return { topicId, partition: partition.index, epoch: unreadable?.epoch ?? -1 }
       })
-      const ends = (await ask(nodeId, queries)) ?? []
-      return ends.map((end, at): [Contest, Answer] => [own[at]!, { ...end, nodeId }])
+      const ends = await ask(nodeId, queries)
+      if (ends === undefined) for (const one of own) one.silentId = nodeId
+      return (ends ?? []).map((end, at): [Contest, Answer] => [own[at]!, { ...end, nodeId }])
     }
     return (await Promise.all([...image.brokers.keys()].map(askOne))).flat()
   }
@@ -65,12 +72,12 @@ export async function findFavorites(
     const isSameEpoch = end.epoch === epoch || contest.unreadable!.epoch < 0
     if (isIntact && isSameEpoch && end.endOffset >= endOffset) contest.online = end
   }
-  return new Map(
-    contests.flatMap(({ topicId, partition, online, unreadable }) => {
-      const best = online ?? unreadable
-      return best === undefined ? [] : [[`${topicId}/${partition.index}`, best.nodeId] as const]
-    }),
-  )
+  const favorites = new Map<string, Favorite>()
+  for (const { topicId, partition, online, unreadable, silentId } of contests) {
+    const favorite = silentId === undefined ? (online ?? unreadable) : { silentId }
+    if (favorite !== undefined) favorites.set(`${topicId}/${partition.index}`, favorite)
+  }
+  return favorites
 }
 
 function* requested({ topics }: MetadataImage, { topicPartitions }: ElectLeadersRequest) {

@@ -141,13 +141,16 @@ function stalledRepair(replica: Partition, doubts: readonly Doubt[]): Symptom | 
   return { kind: 'corrupt-records', resource: nameOf(replica), graceMs: REPAIR_MS, explain }
 }
 
+function formatRange({ fromOffset, toOffset }: CorruptRange): string {
+  return toOffset - fromOffset > 1 ? `${fromOffset}-${toOffset - 1}` : `${fromOffset}`
+}
+
 function corruption(replica: Partition, ranges: readonly CorruptRange[]): Symptom | undefined {
   const { topic, index, log } = replica
   if (ranges.length === 0) return undefined
   const explain = (): Explanation => {
-    const listed = ranges.slice(0, LISTED_RANGES_MAX).map(({ fromOffset, toOffset }) => {
-      return toOffset - fromOffset > 1 ? `${fromOffset}-${toOffset - 1}` : `${fromOffset}`
-    })
+    const listed = ranges.slice(0, LISTED_RANGES_MAX).map(formatRange)
+    const skipped = formatRange(log.integrity.firstSkippable ?? ranges[0]!)
     const offsets = listed.join(',') + (ranges.length > listed.length ? ',...' : '')
     const subject = /^\d+$/.test(offsets) ? `Offset ${offsets} is` : `Offsets ${offsets} are`
     return {
@@ -158,7 +161,7 @@ function corruption(replica: Partition, ranges: readonly CorruptRange[]): Sympto
         'that it can use their copies. Only ' +
         'if every replica reports the same offsets or has not reached them, ' +
         'restore a backup or give them up with ' +
-        `\`odradek partition skip-corrupt ${topic}:${index} --offsets ${listed[0]}\`.`,
+        `\`odradek partition skip-corrupt ${topic}:${index} --offsets ${skipped}\`.`,
     }
   }
   return { kind: 'corrupt-records', resource: nameOf(replica), graceMs: 0, explain }

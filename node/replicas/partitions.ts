@@ -516,8 +516,10 @@ export class Partitions implements DataPort {
     if (hosted === undefined || image === undefined) return this.#disowned.endOf(topicId, index)
     const [doubt] = this.#deps.store.doubtsOf(hosted.name, index)
     if (doubt?.kind === 'missing-log') return { ...NO_LOG, state: 'MISSING' }
-    if (doubt?.kind !== 'unreadable' || doubt.bytes === 0) return { ...NO_LOG, state: 'UNREADABLE' }
-    return { ...NO_LOG, state: 'UNREADABLE', epoch: doubt.epoch, endOffset: doubt.fromOffset }
+    const earlier = doubt?.kind === 'storage-failed' ? doubt.part : undefined
+    const part = doubt?.kind === 'unreadable' ? doubt : earlier
+    if (part === undefined || part.bytes === 0) return { ...NO_LOG, state: 'UNREADABLE' }
+    return { ...NO_LOG, state: 'UNREADABLE', epoch: part.epoch, endOffset: part.fromOffset }
   }
 
   /** Number of reassigned logs that are kept until the new replicas catch up. */
