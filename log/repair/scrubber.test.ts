@@ -116,6 +116,18 @@ describe('scrubber', () => {
     }
   })
 
+  it('finds damage in any segment while a replacement is being written', async () => {
+    for (let index = 0; index < 3; index++) {
+      const bench = new Bench()
+      await bench.open()
+      const path = bench.segments()[index]!
+      bench.log.compaction.startCleaned(0)
+      bench.disk.flip(path, HEADER_BYTES + 2)
+      await bench.scheduler.runFor(15_000)
+      assert.deepEqual(bench.found, [Number(path.slice(-24, -4))])
+    }
+  })
+
   it('finds a flipped bit in the active segment of a log without closed segments', async () => {
     const bench = new Bench()
     await bench.open({ segmentBytes: 1_000_000 })

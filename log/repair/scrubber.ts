@@ -39,8 +39,7 @@ export async function scrubSegments(state: LogState, pace: ScrubPace): Promise<v
       if (isRead) segment.scrubbedMs = state.deps.clock.monotonicMs()
       continue
     }
-    // A replacement renames the segment's file before the segment is gone.
-    if (isIntact && state.openReplacements > 0) continue
+    if (isIntact && state.swappedOut.includes(segment)) continue
     state.deps.probe.corruptReads++
     if (isIntact) state.integrity.suspect(segment, true)
     if (JSON.stringify(verification.holes) !== JSON.stringify(known)) await examine(state, segment)

@@ -84,7 +84,7 @@ export interface SegmentDeps {
   readonly log: {
     readonly mayHaveGaps: boolean
     readonly dropsUnreadableFrom: number
-    readonly openReplacements: number
+    readonly swappedOut: readonly Segment[]
     readonly integrity: {
       suspect(segment: Segment, isUnsound: boolean): void
       isUnsound(segment: Segment): boolean
@@ -161,8 +161,7 @@ export class Segment {
   checkFile(): void {
     const { log } = this.#deps
     const { open } = this.file
-    // A replacement renames the segment's file before the segment is gone.
-    if (open === undefined || this.writtenBytes === 0 || log.openReplacements > 0) return
+    if (open === undefined || this.writtenBytes === 0 || log.swappedOut.includes(this)) return
     if (!log.integrity.isUnsound(this) && !open.isAtPath(this.writtenBytes)) {
       log.integrity.suspect(this, true)
     }

@@ -103,6 +103,8 @@ export class LogState {
   wasCompacted = false
   /** Replacement segments that are being written, by compaction or by a repair. */
   openReplacements = 0
+  /** The segments whose files a replacement is renaming. They are gone once it has finished. */
+  swappedOut: readonly Segment[] = []
   /** Files were created or removed since the directory was last fsynced. */
   isDirectoryDirty = false
   /** Number of truncations. Data read before a truncation may belong to a divergent history. */

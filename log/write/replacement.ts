@@ -177,6 +177,7 @@ export async function swapIn(
   // Readers keep using the old files until the new one is in place.
   for (const gone of old) await retries.run(() => gone.file.pin())
   const slices = new Slices(state.deps.clock)
+  state.swappedOut = old
   try {
     for (const { stem } of old) {
       if (slices.isOver()) await slices.rest()
@@ -190,6 +191,7 @@ export async function swapIn(
     state.deps.probe.deletedSegments.compaction += old.length - 1
   } finally {
     cleaned.finish(state)
+    state.swappedOut = []
     for (const gone of old) {
       gone.file.unpin()
       gone.become('gone')
