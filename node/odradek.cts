@@ -40,23 +40,32 @@ function writtenAtMs(path: string): number {
 
 function run(): void {
   const source = readFileSync(PROGRAM, 'latin1') // fast, and the bundle is pure ASCII
-  const cachedData = compiled(source.slice(-SUM_LENGTH))
+  const file = readCompiled()
+  const cachedData = cacheIn(file, source.slice(-SUM_LENGTH))
   const options = { filename: 'program.cjs', ...(cachedData && { cachedData }) }
   const load = new Script(Module.wrap(source), options).runInThisContext()
-  if (cachedData !== undefined) release(cachedData)
+  release(file)
   const program = { exports: {} as { main(): void } }
   load(program.exports, createRequire(PROGRAM), program, PROGRAM, __dirname)
   program.exports.main()
 }
 
 /**
- * Moves a buffer's memory to a new object, which the next minor garbage collection frees. The cache
- * would otherwise stay in memory until a major one, and an idle node has none for a long time.
+ * Does what `base/free-buffer.ts` does, which cannot be imported before the bundle. The cache would
+ * otherwise stay in memory until a major garbage collection, and an idle node rarely has one.
  */
-function release({ buffer }: Buffer): void {
-  // A small buffer may be part of Node's shared pool.
-  if (buffer.byteLength <= Buffer.poolSize) return
-  structuredClone(buffer, { transfer: [buffer as ArrayBuffer] })
+function release({ buffer, length }: Buffer): void {
+  const ownsMemory = length > 0 && length === buffer.byteLength
+  if (ownsMemory) structuredClone(buffer, { transfer: [buffer as ArrayBuffer] })
+}
+
+/** Returns the file with the code cache, or no bytes if it is unreadable. */
+function readCompiled(): Buffer {
+  try {
+    return readFileSync(COMPILED)
+  } catch {
+    return Buffer.alloc(0)
+  }
 }
 
 /**
@@ -65,15 +74,10 @@ function release({ buffer }: Buffer): void {
  * Nor does it check the contents, and would execute a corrupt cache. The file holds the cache, its
  * CRC-32 and the mark.
  */
-function compiled(sum: string): Buffer | undefined {
+function cacheIn(file: Buffer, sum: string): Buffer | undefined {
   const mark = `${sum} ${process.version} ${process.platform} ${process.arch}`
-  try {
-    const bytes = readFileSync(COMPILED)
-    const isOfProgram = bytes.toString('latin1', bytes.length - mark.length) === mark
-    if (!isOfProgram) return undefined
-    const cache = bytes.subarray(0, -mark.length - CRC_BYTES)
-    return crc32(cache) === bytes.readUInt32BE(cache.length) ? cache : undefined
-  } catch {
-    return undefined
-  }
+  const cacheBytes = file.length - mark.length - CRC_BYTES
+  if (cacheBytes < 0 || file.toString('latin1', cacheBytes + CRC_BYTES) !== mark) return undefined
+  const cache = file.subarray(0, cacheBytes)
+  return crc32(cache) === file.readUInt32BE(cacheBytes) ? cache : undefined
 }
