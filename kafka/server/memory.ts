@@ -7,6 +7,7 @@
  * always makes progress.
  */
 import { assert } from '../../base/assert.ts'
+import { freeBuffer } from '../../base/free-buffer.ts'
 import type { Flushable, Turn } from '../../base/turn.ts'
 
 /** Waits for memory to be released. */
@@ -172,7 +173,7 @@ export class ConnectionBufferPool {
     this.memory.release(sizeBytes)
     if (this.#poisons) buffer.fill(POISON)
     if (sizeBytes > LARGEST_KEPT_BYTES) {
-      free(buffer)
+      freeBuffer(buffer)
       return
     }
     this.freeBytes += sizeBytes
@@ -213,17 +214,8 @@ export class ConnectionBufferPool {
   }
 
   #drop(index: number, count: number): void {
-    for (let left = count; left > 0; left--) free(this.#takeFree(index)!)
+    for (let left = count; left > 0; left--) freeBuffer(this.#takeFree(index)!)
   }
-}
-
-/**
- * Detaches the buffer and transfers its memory to a young object, which the next minor GC frees.
- * Freeing an old object would take a major GC, which an idle node never runs.
- */
-function free(buffer: Buffer): void {
-  const bytes = buffer.buffer as ArrayBuffer
-  structuredClone(bytes, { transfer: [bytes] })
 }
 
 /** Returns the size of the buffer that `lend` provides for `sizeBytes`. */
