@@ -101,10 +101,12 @@ class Side {
   }
 
   /** Reads a topic, and returns its records by partition. */
-  async read(topic: string): Promise<number[][]> {
+  async read(topic: string, from: readonly number[] = []): Promise<number[][]> {
     const partitions = Array.from({ length: PARTITIONS }, async (_, partition) => {
       const records = await readCommitted(this.#client, topic, partition)
-      return records.map(({ value }) => Number(textOf(value)))
+      return records
+        .filter(({ offset }) => offset >= (from[partition] ?? 0))
+        .map(({ value }) => Number(textOf(value)))
     })
     return Promise.all(partitions)
   }
@@ -182,10 +184,17 @@ await check('MirrorMaker copies records once, configs and groups, in and out aga
   for (const [side, topic] of COPIES) {
     await waitForEqual(topic, () => side.read(topic), expected(0, RECORDS))
     await waitForEqual(`configs of ${topic}`, () => side.configs(topic), configs)
-    // MirrorMaker has at most ten offset syncs in flight, and may hold back the rest while a topic
-    // is idle. A translated offset can therefore be behind.
-    const hasAdvanced = async () => (await side.positions(topic)).map((offset) => offset > 0)
-    await waitForEqual(`the group's progress in ${topic}`, hasAdvanced, [true, true])
+  }
+  // MirrorMaker drops offset syncs in a burst, so it translates an offset exactly only if that
+  // record was copied on its own. The group must resume at this one, and not before or after it.
+  await far.write(RECORDS, RECORDS + PARTITIONS)
+  const last = expected(RECORDS, RECORDS + PARTITIONS)
+  for (const [side, topic] of COPIES) {
+    const unread = async () => {
+      const positions = await side.positions(topic)
+      return positions.includes(-1) ? positions : side.read(topic, positions)
+    }
+    await waitForEqual(`what the group has not read of ${topic}`, unread, last)
   }
   return `${RECORDS} records`
 })
