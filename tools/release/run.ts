@@ -14,7 +14,6 @@ import { billOfMaterials } from './bill-of-materials.ts'
 import { problemsWith } from './changelog.ts'
 
 const TARGET = join(ROOT, 'dist/release')
-/** Read by node/version.ts. It exists only in the package, because a clone's revision changes. */
 const FIXTURES = 'chaos-tests/upgrade/fixtures'
 const say = (line: string) => process.stdout.write(`${line}\n`)
 
