@@ -32,6 +32,8 @@ export interface Fixture {
   readonly contents: unknown
   readonly clean: Files
   readonly killed: Files
+  /** The object store, from format 4. */
+  readonly store?: Files
   /** In the order in which they were sent. */
   readonly exchanges: readonly Exchange[]
 }
@@ -40,7 +42,7 @@ export interface Fixture {
  * Matches the files that reserve disk space. Fixtures omit them, because they hold no data and the
  * node recreates them.
  */
-const RESERVE = /^reserve\//
+const RESERVE = /^(reserve\/|\.reserve-)/
 
 export function readFiles(directory: string): Files {
   const files: Record<string, string> = {}

@@ -11,13 +11,13 @@ import { GroupMember } from '../../client/group-member.ts'
 import { Producer } from '../../client/producer.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { VERSION } from '../../node/version.ts'
-import { prepareServer } from '../cluster/processes.ts'
 import { prepareRelease } from '../cluster/toolchains.ts'
-import { contentsOf, fill, firstUserFor, settingsFor } from './contents.ts'
+import { contentsOf, fill, firstUserFor } from './contents.ts'
 import { Tap } from './exchange.ts'
 import { type Fixture, readFiles, writeFixture } from './fixture.ts'
-import { clientOf } from './node.ts'
-import { PREVIOUS_RELEASE, RELEASES, type Release } from './releases.ts'
+import { clientOf, prepareNode } from './node.ts'
+import { CURRENT_FORMAT, RELEASES, type Release } from './releases.ts'
+import { fillServices } from './services.ts'
 
 const TIMEOUT_MS = 10_000
 const PARTITIONS = 2
@@ -77,22 +77,22 @@ async function read(cluster: Cluster): Promise<void> {
 }
 
 async function make(release: Release | undefined): Promise<Fixture> {
-  const { format } = release ?? PREVIOUS_RELEASE
+  const format = release?.format ?? CURRENT_FORMAT
   const tap = new Tap()
   await tap.listen()
-  const node = await prepareServer({
-    peer: 'odradek',
-    program: release && (await prepareRelease(release.commit)),
-    properties: {
-      ...settingsFor(format),
-      ...firstUserFor(format),
-      'advertised.listeners': `PLAINTEXT://127.0.0.1:${tap.port}`,
-    },
-  })
-  tap.targetPort = node.ports.kafka
+  const properties = {
+    ...firstUserFor(format),
+    'advertised.listeners': `PLAINTEXT://127.0.0.1:${tap.port}`,
+    'log.retention.check.interval.ms': '200',
+  }
+  const program = release && (await prepareRelease(release.commit))
+  const node = await prepareNode(format, properties, program)
+  const { server } = node
+  tap.targetPort = server.ports.kafka
   try {
-    await node.start()
-    await fill(node.bootstrap, format)
+    await server.start()
+    await fill(server.bootstrap, format)
+    if (format >= 4) await fillServices(node)
     const writer = clientOf(tap.port)
     await makeTopics(writer)
     tap.isKeeping = true
@@ -105,16 +105,17 @@ async function make(release: Release | undefined): Promise<Fixture> {
     await read(reader)
     await reader.close()
     tap.isKeeping = false
-    const contents = await contentsOf(node.bootstrap, format)
-    await node.kill()
-    const killed = readFiles(node.dataDirectory)
-    await node.start()
-    await node.stop()
-    const clean = readFiles(node.dataDirectory)
+    const contents = await contentsOf(server.bootstrap, format)
+    await server.kill()
+    const killed = readFiles(server.dataDirectory)
+    await server.start()
+    await server.stop()
+    const clean = readFiles(server.dataDirectory)
     const { exchanges } = tap
-    return { release: release?.name ?? VERSION, format, clean, killed, exchanges, contents }
+    const store = readFiles(node.store)
+    return { release: release?.name ?? VERSION, format, clean, killed, store, exchanges, contents }
   } finally {
-    await node.remove()
+    await server.remove()
     await tap.close()
   }
 }

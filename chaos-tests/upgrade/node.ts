@@ -1,30 +1,46 @@
-/** Runs a single node of the current code in this process. */
-import { SILENT } from '../../base/logger.ts'
-import { UNSCRAPED } from '../../base/metrics.ts'
+/** The single node that writes or opens a fixture, and a client for it. */
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
 import { realClock } from '../../base/real/clock.ts'
-import { realWorld } from '../../base/real/world.ts'
+import { realNetwork } from '../../base/real/network.ts'
 import { Cluster } from '../../client/cluster.ts'
-import { nodeSettings } from '../../config/testing/node-settings.ts'
-import { Node } from '../../node/node.ts'
-import { GrpcRpc } from '../../proto/rpc.ts'
+import { freePorts, prepareServer, type ServerProcess } from '../cluster/processes.ts'
 import { settingsFor } from './contents.ts'
 
-export const CLIENT_ID = 'upgrade'
+export interface FixtureNode {
+  readonly server: ServerProcess
+  /** The directory of the object store, which is used from format 4, like the registry. */
+  readonly store: string
+  /** Has the name and password of the first user. */
+  readonly registryUrl: string
+}
 
-const world = realWorld({
-  logger: SILENT,
-  metrics: UNSCRAPED,
-  rpc: new GrpcRpc({ clock: realClock }),
-})
-
-export function startNode(directory: string, format: number): Promise<Node> {
-  const settings = nodeSettings({ 'log.dirs': directory, ...settingsFor(format) })
-  return Node.start(world, settings, (error) => {
-    throw error
-  })
+/** Creates the node without starting it. Without `program`, it runs the current code. */
+export async function prepareNode(
+  format: number,
+  properties: Record<string, string> = {},
+  program?: string,
+): Promise<FixtureNode> {
+  const server = await prepareServer({ peer: 'odradek', program })
+  const store = join(server.directory, 'store')
+  mkdirSync(store)
+  const registryAddress = `127.0.0.1:${(await freePorts(1))[0]}`
+  server.options.properties = {
+    ...settingsFor(format),
+    ...(format >= 4 && {
+      'remote.log.storage.system.enable': 'true',
+      'rsm.config.storage.root': store,
+      'schema.registry.address': registryAddress,
+      'http.login': 'true',
+      'super.users': 'User:ANONYMOUS;User:ann',
+    }),
+    ...properties,
+  }
+  return { server, store, registryUrl: `http://ann:secret@${registryAddress}` }
 }
 
 export function clientOf(port: number): Cluster {
+  const world = { clock: realClock, network: realNetwork }
   const bootstrap = [`127.0.0.1:${port}`]
-  return new Cluster(world, { bootstrap, clientId: CLIENT_ID, timeoutMs: 10_000 })
+  return new Cluster(world, { bootstrap, clientId: 'upgrade', timeoutMs: 10_000 })
 }

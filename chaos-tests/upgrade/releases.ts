@@ -3,9 +3,15 @@ export interface Release {
   /** The name of its fixture. */
   readonly name: string
   readonly commit: string
-  /** 2 adds transactions, users, ACLs and quotas, and 3 the journal and new kinds of group. */
+  /**
+   * 2 adds transactions, users, ACLs and quotas, 3 the journal and new kinds of group, and 4 the
+   * tier, backups, schemas and the timers of queues.
+   */
   readonly format: number
 }
+
+/** The format that the current code writes. */
+export const CURRENT_FORMAT = 4
 
 export const RELEASES: readonly Release[] = [
   { name: 'ce0105f', commit: 'ce0105f', format: 1 },

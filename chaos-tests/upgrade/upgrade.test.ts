@@ -2,15 +2,15 @@
  * Starts the current code on the data of every earlier release and replays the recorded requests.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { Producer } from '../../client/producer.ts'
 import { contentsOf, expectFirstUser, runJobs } from './contents.ts'
 import { keyOf, meaningOf, requestOf, sendAgain } from './exchange.ts'
 import { FIXTURES, type Fixture, readFixture, writeFiles } from './fixture.ts'
-import { clientOf, startNode } from './node.ts'
+import { clientOf, prepareNode } from './node.ts'
 import { RELEASES } from './releases.ts'
+import { expectServices } from './services.ts'
 
 const PRODUCE = 0
 const FETCH = 1
@@ -44,7 +44,9 @@ async function assertSameResponses(port: number, frames: readonly Frames[]): Pro
   }
 }
 
-describe('chaos-tests/upgrade', () => {
+describe('chaos-tests/upgrade', function () {
+  this.timeout('2m')
+
   it('has a fixture of every release', () => {
     for (const { name } of RELEASES) assert.ok(readdirSync(FIXTURES).includes(`${name}.json.gz`))
   })
@@ -55,12 +57,14 @@ describe('chaos-tests/upgrade', () => {
         const fixture = readFixture(join(FIXTURES, file))
         const frames = replayableFrames(fixture)
         assert.ok(frames.length >= EXCHANGES_MIN, `${frames.length} exchanges`)
-        const directory = mkdtempSync(join(tmpdir(), 'odradek-upgrade-'))
-        writeFiles(fixture[how], directory)
-        const node = await startNode(directory, fixture.format)
-        const { port } = node.endpoints[0]!
+        const node = await prepareNode(fixture.format)
+        const { server } = node
+        writeFiles(fixture[how], server.dataDirectory)
+        writeFiles(fixture.store ?? {}, node.store)
+        const port = server.ports.kafka
         const client = clientOf(port)
         try {
+          await server.start()
           // These batches are duplicates, so the node must return their original offsets.
           await assertSameResponses(
             port,
@@ -74,15 +78,15 @@ describe('chaos-tests/upgrade', () => {
             { value: Buffer.from('more'), partition: 0 },
           ])
           assert.equal(more?.offset, 40)
-          const brokers = `127.0.0.1:${port}`
+          const brokers = server.bootstrap
           assert.deepEqual(await contentsOf(brokers, fixture.format), fixture.contents)
           await expectFirstUser(brokers, fixture.format)
           if (fixture.format >= 3)
             assert.deepEqual(await runJobs(brokers, ['new']), ['waiting', 'new'])
+          if (fixture.format >= 4) await expectServices(node)
         } finally {
           await client.close()
-          await node.stop()
-          rmSync(directory, { recursive: true, force: true })
+          await server.remove()
         }
       })
     }

@@ -1,0 +1,83 @@
+/**
+ * Stores and checks what format 4 adds: a schema, a tiered topic, a backup and a queue's timers. No
+ * check depends on the date, so the fixture outlives the delay of its job.
+ */
+import assert from 'node:assert/strict'
+import { until } from '../../base/testing/until.ts'
+import { type Client, connect, string, topic } from '../../client/client.ts'
+import { Consumer } from '../../client/consumer.ts'
+import { queue } from '../../queue/queue.ts'
+import { avro, schemaRegistry } from '../../schemas/schemas.ts'
+import { runCommand } from '../operations/command.ts'
+import { clientOf, type FixtureNode } from './node.ts'
+
+interface Parcel {
+  readonly grams: number
+}
+
+const PARCEL = { type: 'record', name: 'Parcel', fields: [{ name: 'grams', type: 'int' }] }
+const PARCELS: readonly Parcel[] = [{ grams: 120 }, { grams: 4500 }]
+const NEW_YEAR = { cron: '0 8 1 1 *', timeZone: 'Europe/Prague' }
+/** The timestamp with which ListOffsets asks for the first offset on the node's disk. */
+const EARLIEST_LOCAL = -4
+const quiet = { handleSignals: false, log: () => {} }
+
+async function parcelsOf({ registryUrl }: FixtureNode, options: { schema?: object } = {}) {
+  const registry = schemaRegistry({ url: registryUrl })
+  const register = options.schema !== undefined
+  const value = await avro<Parcel>(registry, { subject: 'parcels-value', register, ...options })
+  return topic('parcels', { value })
+}
+
+const queueOf = (node: FixtureNode, name: string) =>
+  queue(name, string, { brokers: node.server.bootstrap, partitions: 1, ...quiet })
+
+async function firstLocalOffset({ server }: FixtureNode): Promise<number> {
+  const cluster = clientOf(server.ports.kafka)
+  const consumer = new Consumer(cluster, { startAt: 'earliest' })
+  return await consumer.offset('parcels', 0, EARLIEST_LOCAL).finally(() => cluster.close())
+}
+
+async function backup({ server }: FixtureNode, words: readonly string[]): Promise<void> {
+  const { code, output } = await runCommand(['backup', ...words, '-b', server.bootstrap])
+  assert.equal(code, 0, output)
+}
+
+async function expectParcels(node: FixtureNode, client: Client): Promise<void> {
+  const values = []
+  for await (const { value } of client.read(await parcelsOf(node), { until: 'latest' }))
+    values.push(value)
+  assert.deepEqual(values, PARCELS)
+}
+
+/** The node must check retention often, or the records stay on its disk for minutes. */
+export async function fillServices(node: FixtureNode): Promise<void> {
+  await using client = await connect({ brokers: node.server.bootstrap, ...quiet })
+  const parcels = await parcelsOf(node, { schema: PARCEL })
+  const configs = { 'remote.storage.enable': true, 'retention.ms': -1, 'local.retention.ms': 1 }
+  await client.admin.createTopics([parcels], { partitions: 1, configs })
+  for (const value of PARCELS) await client.send(parcels, { value })
+  await until('only the tier has the records', async () => {
+    return (await firstLocalOffset(node)) === PARCELS.length
+  })
+  await using reminders = queueOf(node, 'reminders')
+  await reminders.add('renew', { id: 'ann', delay: '366d' })
+  await reminders.schedule('greeting', NEW_YEAR, 'greet')
+  await reminders.pause()
+  await backup(node, ['create'])
+}
+
+export async function expectServices(node: FixtureNode): Promise<void> {
+  await using client = await connect({ brokers: node.server.bootstrap, ...quiet })
+  assert.equal(await firstLocalOffset(node), PARCELS.length)
+  await expectParcels(node, client)
+  await using reminders = queueOf(node, 'reminders')
+  assert.equal((await reminders.add('again', { id: 'ann' })).isDuplicate, true)
+  const schedules = (await reminders.schedules()).map(({ next: _, ...rest }) => rest)
+  assert.deepEqual(schedules, [{ name: 'greeting', ...NEW_YEAR }])
+  assert.equal(await reminders.isPaused(), true)
+  await backup(node, ['verify'])
+  await client.admin.deleteTopics(['parcels'])
+  await backup(node, ['restore', '--topic', 'parcels', '--yes'])
+  await expectParcels(node, client)
+}
