@@ -124,13 +124,6 @@ export const KNOWN: readonly Known[] = [
     reason: 'null records are rejected, where Kafka never responds',
   },
   {
-    request: /no time \| Produce/,
-    path: /errorCode$/,
-    kafka: /^NONE$/,
-    ours: /^REQUEST_TIMED_OUT$/,
-    reason: 'acks=all waits for an fsync, which exceeds a zero timeout',
-  },
-  {
     request: /record-offset-delta-(one|negative) \| Produce/,
     path: /./,
     reason: 'records whose offsets contradict their batch are not stored',

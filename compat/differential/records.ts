@@ -46,7 +46,9 @@ const PRODUCED: readonly NewTopic[] = [
 ]
 
 export async function producing(side: Side): Promise<void> {
-  await side.makeTopics(PRODUCED)
+  // Kafka does not wait for an fsync. With one, a zero timeout would race with the disk.
+  const unsynced = { name: 'p-unsynced', configs: side.name === 'Kafka' ? {} : { flush: 'none' } }
+  await side.makeTopics([...PRODUCED, unsynced])
   for (const at of versionsOf(produce)) {
     const into = (
       name: string,
@@ -71,7 +73,7 @@ export async function producing(side: Side): Promise<void> {
       well: into('p', batch()),
       'acks of the leader': into('p', batch(), 0, { acks: 1 }),
       'odd acks': into('p', batch(), 0, { acks: 2 }),
-      'no time': into('p', batch(), 0, { timeoutMs: 0 }),
+      'no time': into('p-unsynced', batch(), 0, { timeoutMs: 0 }),
       'unknown topic': into('nope', batch()),
       'unknown partition': into('p', batch(), 9),
       'a partition below zero': into('p', batch(), -1),
