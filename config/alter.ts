@@ -3,8 +3,8 @@
  * These functions have no side effects.
  */
 
-import { SHARE_TOPICS, shareTopicsOf } from '../base/share-topics.ts'
 import { INVALID_CONFIG, INVALID_REQUEST } from '../wire/errors.ts'
+import { SHARE_TOPICS, shareTopicsOf } from '../wire/queue/share-topics.ts'
 import { CLIENT_METRICS_SETTINGS, checkSubscription } from './client-metrics-settings.ts'
 import type { Setting } from './definition.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'

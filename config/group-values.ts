@@ -1,6 +1,6 @@
 /** Resolves the value of a group setting from the group's overrides and the broker's settings. */
 import { assert } from '../base/assert.ts'
-import { SHARE_TOPICS, topicOverridesOf } from '../base/share-topics.ts'
+import { SHARE_TOPICS, topicOverridesOf } from '../wire/queue/share-topics.ts'
 import type { Setting } from './definition.ts'
 import { GROUP_SETTINGS } from './group-settings.ts'
 import { brokerSetting, type Settings } from './settings.ts'

@@ -3,8 +3,9 @@
  * valid. The messages resemble Kafka's, since tools display them. `describe` returns the rule as it
  * appears in the documentation.
  */
-import { parseShareTopic } from '../base/share-topics.ts'
+
 import { normalAddress } from '../security/quotas.ts'
+import { parseShareTopic } from '../wire/queue/share-topics.ts'
 import type { ParsedValue, SettingType, Validator } from './definition.ts'
 
 const invalid = (name: string, value: unknown, reason: string) =>

@@ -4,8 +4,8 @@
  * transactional ID) runs on the leader of that key's partition.
  */
 import type { FindCoordinatorResponse } from '../kafka/api/10-find-coordinator.ts'
-import { partitionOf } from '../kafka/coordinator-partition.ts'
 import type { Marker } from '../log/producers/transaction-index.ts'
+import { partitionOf } from '../wire/coordinator-partition.ts'
 import { COORDINATOR_NOT_AVAILABLE, NONE } from '../wire/errors.ts'
 import type { CoordinatorLog } from './log.ts'
 import type { Phase } from './shard.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { partitionOf } from '../kafka/coordinator-partition.ts'
+import { partitionOf } from '../wire/coordinator-partition.ts'
 
 describe('the partition of a key', () => {
   it('follows the hash of a Java string', () => {

@@ -5,7 +5,7 @@
  */
 
 import type { AppendOutcome, ReadPlan } from '../log/partition-log.ts'
-import type { BackupsPort } from './api/messages/backups.ts'
+import type { BackupsPort } from '../wire/messages/backups.ts'
 import type {
   AuthorizerPort,
   ClusterPort,

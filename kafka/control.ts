@@ -9,85 +9,97 @@
 import type { ScramMechanism } from '../security/mechanisms.ts'
 import type { SaltShape } from '../security/salt-shapes.ts'
 import type { ScramCredential } from '../security/scram.ts'
-import type { Infer, Struct, Written } from '../wire/schema.ts'
-import type { OffsetCommitRequest, OffsetCommitResponse } from './api/messages/08-offset-commit.ts'
-import type { OffsetFetchRequest, OffsetFetchResponse } from './api/messages/09-offset-fetch.ts'
+import type {
+  OffsetCommitRequest,
+  OffsetCommitResponse,
+} from '../wire/messages/08-offset-commit.ts'
+import type { OffsetFetchRequest, OffsetFetchResponse } from '../wire/messages/09-offset-fetch.ts'
 import type {
   FindCoordinatorRequest,
   FindCoordinatorResponse,
-} from './api/messages/10-find-coordinator.ts'
-import type { JoinGroupRequest, JoinGroupResponse } from './api/messages/11-join-group.ts'
-import type { HeartbeatRequest, HeartbeatResponse } from './api/messages/12-heartbeat.ts'
-import type { LeaveGroupRequest, LeaveGroupResponse } from './api/messages/13-leave-group.ts'
-import type { SyncGroupRequest, SyncGroupResponse } from './api/messages/14-sync-group.ts'
+} from '../wire/messages/10-find-coordinator.ts'
+import type { JoinGroupRequest, JoinGroupResponse } from '../wire/messages/11-join-group.ts'
+import type { HeartbeatRequest, HeartbeatResponse } from '../wire/messages/12-heartbeat.ts'
+import type { LeaveGroupRequest, LeaveGroupResponse } from '../wire/messages/13-leave-group.ts'
+import type { SyncGroupRequest, SyncGroupResponse } from '../wire/messages/14-sync-group.ts'
 import type {
   DescribeGroupsRequest,
   DescribeGroupsResponse,
-} from './api/messages/15-describe-groups.ts'
-import type { ListGroupsRequest, ListGroupsResponse } from './api/messages/16-list-groups.ts'
+} from '../wire/messages/15-describe-groups.ts'
+import type { ListGroupsRequest, ListGroupsResponse } from '../wire/messages/16-list-groups.ts'
 import type {
   DeleteRecordsRequest,
   DeleteRecordsResponse,
-} from './api/messages/21-delete-records.ts'
+} from '../wire/messages/21-delete-records.ts'
 import type {
   InitProducerIdRequest,
   InitProducerIdResponse,
-} from './api/messages/22-init-producer-id.ts'
-import type { AddedTransaction } from './api/messages/24-add-partitions-to-txn.ts'
-import type { AddOffsetsToTxnRequest } from './api/messages/25-add-offsets-to-txn.ts'
-import type { EndTxnRequest, EndTxnResponse } from './api/messages/26-end-txn.ts'
+} from '../wire/messages/22-init-producer-id.ts'
+import type { AddedTransaction } from '../wire/messages/24-add-partitions-to-txn.ts'
+import type { AddOffsetsToTxnRequest } from '../wire/messages/25-add-offsets-to-txn.ts'
+import type { EndTxnRequest, EndTxnResponse } from '../wire/messages/26-end-txn.ts'
 import type {
   WriteTxnMarkersRequest,
   WriteTxnMarkersResponse,
-} from './api/messages/27-write-txn-markers.ts'
+} from '../wire/messages/27-write-txn-markers.ts'
 import type {
   TxnOffsetCommitRequest,
   TxnOffsetCommitResponse,
-} from './api/messages/28-txn-offset-commit.ts'
-import type { DescribeAclsRequest, DescribeAclsResponse } from './api/messages/29-describe-acls.ts'
+} from '../wire/messages/28-txn-offset-commit.ts'
+import type {
+  DescribeAclsRequest,
+  DescribeAclsResponse,
+} from '../wire/messages/29-describe-acls.ts'
 import type {
   DescribeConfigsRequest,
   DescribeConfigsResponse,
-} from './api/messages/32-describe-configs.ts'
+} from '../wire/messages/32-describe-configs.ts'
 import type {
   DescribeLogDirsRequest,
   DescribeLogDirsResponse,
-} from './api/messages/35-describe-log-dirs.ts'
-import type { DescribedToken } from './api/messages/41-describe-delegation-token.ts'
-import type { DeleteGroupsRequest, DeleteGroupsResponse } from './api/messages/42-delete-groups.ts'
-import type { OffsetDeleteRequest, OffsetDeleteResponse } from './api/messages/47-offset-delete.ts'
+} from '../wire/messages/35-describe-log-dirs.ts'
+import type { DescribedToken } from '../wire/messages/41-describe-delegation-token.ts'
+import type {
+  DeleteGroupsRequest,
+  DeleteGroupsResponse,
+} from '../wire/messages/42-delete-groups.ts'
+import type {
+  OffsetDeleteRequest,
+  OffsetDeleteResponse,
+} from '../wire/messages/47-offset-delete.ts'
 import type {
   DescribeQuotasRequest,
   DescribeQuotasResponse,
-} from './api/messages/48-describe-client-quotas.ts'
+} from '../wire/messages/48-describe-client-quotas.ts'
 import type {
   DescribeUsersRequest,
   DescribeUsersResponse,
-} from './api/messages/50-describe-user-scram-credentials.ts'
+} from '../wire/messages/50-describe-user-scram-credentials.ts'
 import type {
   DescribeProducersRequest,
   DescribeProducersResponse,
-} from './api/messages/61-describe-producers.ts'
+} from '../wire/messages/61-describe-producers.ts'
 import type {
   DescribeTransactionsRequest,
   DescribeTransactionsResponse,
-} from './api/messages/65-describe-transactions.ts'
+} from '../wire/messages/65-describe-transactions.ts'
 import type {
   ListTransactionsRequest,
   ListTransactionsResponse,
-} from './api/messages/66-list-transactions.ts'
+} from '../wire/messages/66-list-transactions.ts'
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,
-} from './api/messages/68-consumer-group-heartbeat.ts'
+} from '../wire/messages/68-consumer-group-heartbeat.ts'
 import type {
   ConsumerGroupDescribeRequest,
   ConsumerGroupDescribeResponse,
-} from './api/messages/69-consumer-group-describe.ts'
+} from '../wire/messages/69-consumer-group-describe.ts'
 import type {
   ListConfigResourcesRequest,
   ListConfigResourcesResponse,
-} from './api/messages/74-list-config-resources.ts'
+} from '../wire/messages/74-list-config-resources.ts'
+import type { Infer, Struct, Written } from '../wire/schema.ts'
 import type { RequestContext } from './api/request-context.ts'
 import type { ApiSpec } from './api/spec.ts'
 import type { AclChecks } from './client-permissions.ts'

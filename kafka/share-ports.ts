@@ -6,26 +6,26 @@ import { UNSUPPORTED_VERSION } from '../wire/errors.ts'
 import type {
   ShareGroupHeartbeatRequest,
   ShareGroupHeartbeatResponse,
-} from './api/messages/76-share-group-heartbeat.ts'
-import type { ShareGroupDescribeResponse } from './api/messages/77-share-group-describe.ts'
-import type { ShareFetchRequest, ShareFetchResponse } from './api/messages/78-share-fetch.ts'
+} from '../wire/messages/76-share-group-heartbeat.ts'
+import type { ShareGroupDescribeResponse } from '../wire/messages/77-share-group-describe.ts'
+import type { ShareFetchRequest, ShareFetchResponse } from '../wire/messages/78-share-fetch.ts'
 import type {
   ShareAcknowledgeRequest,
   ShareAcknowledgeResponse,
-} from './api/messages/79-share-acknowledge.ts'
+} from '../wire/messages/79-share-acknowledge.ts'
 import type {
   DescribeShareGroupOffsetsRequest,
   DescribeShareGroupOffsetsResponse,
-} from './api/messages/90-describe-share-group-offsets.ts'
+} from '../wire/messages/90-describe-share-group-offsets.ts'
 import type {
   AlterShareGroupOffsetsRequest,
   AlterShareGroupOffsetsResponse,
-} from './api/messages/91-alter-share-group-offsets.ts'
+} from '../wire/messages/91-alter-share-group-offsets.ts'
 import type {
   DeleteShareGroupOffsetsRequest,
   DeleteShareGroupOffsetsResponse,
-} from './api/messages/92-delete-share-group-offsets.ts'
-import type { QueueJobsRequest, QueueJobsResponse } from './api/messages/1000-queue-jobs.ts'
+} from '../wire/messages/92-delete-share-group-offsets.ts'
+import type { QueueJobsRequest, QueueJobsResponse } from '../wire/messages/1000-queue-jobs.ts'
 import type { RequestContext } from './api/request-context.ts'
 import type { Failure } from './api/spec.ts'
 

@@ -3,7 +3,6 @@
 import type { Clock } from '../base/clock.ts'
 import type { Disk } from '../base/disk.ts'
 import type { Settings } from '../config/settings.ts'
-import type { BackupsPort } from '../kafka/api/messages/backups.ts'
 import type { Broker, DataPort } from '../kafka/broker.ts'
 import type {
   AuthorizerPort,
@@ -15,6 +14,7 @@ import type { QueuesPort, ShareFetchesPort, ShareGroupsPort } from '../kafka/sha
 import type { TelemetryPort } from '../kafka/telemetry-port.ts'
 import type { LogStore } from '../log/store/store.ts'
 import type { MetadataQuorum } from '../metadata/quorum/quorum.ts'
+import type { BackupsPort } from '../wire/messages/backups.ts'
 import { NodeCluster } from './adapters/cluster.ts'
 import { NodeConfigs } from './adapters/configs.ts'
 import { NodeProducers } from './adapters/producers.ts'

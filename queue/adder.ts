@@ -22,14 +22,6 @@ import type { Producer, ProducerRecord } from '../client/producer.ts'
 import { isTransient, persist } from '../client/retry.ts'
 import { queueJobs } from '../kafka/api/1000-queue-jobs.ts'
 import {
-  ADD,
-  type CANCEL,
-  DECLARE,
-  type JobOperation,
-  SCHEDULE,
-  type UNSCHEDULE,
-} from '../kafka/api/messages/1000-queue-jobs.ts'
-import {
   CLUSTER_AUTHORIZATION_FAILED,
   INVALID_REQUEST,
   INVALID_TOPIC_EXCEPTION,
@@ -37,6 +29,14 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION,
   UNSUPPORTED_VERSION,
 } from '../wire/errors.ts'
+import {
+  ADD,
+  type CANCEL,
+  DECLARE,
+  type JobOperation,
+  SCHEDULE,
+  type UNSCHEDULE,
+} from '../wire/messages/1000-queue-jobs.ts'
 import { explained } from './error-messages.ts'
 import type { AddedJob } from './job.ts'
 import { DELIVERY_TIMEOUT_MS, jobProducer } from './job-producer.ts'

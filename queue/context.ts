@@ -1,6 +1,6 @@
 /** What a handler is told about its job. The costly parts are created only if they are used. */
 import type { Delivery } from '../client/share/locks.ts'
-import { ID_HEADER, RECEIPT_HEADER } from '../kafka/api/messages/1000-queue-jobs.ts'
+import { ID_HEADER, RECEIPT_HEADER } from '../wire/messages/1000-queue-jobs.ts'
 import type { JobContext } from './job.ts'
 
 /** The header of a job that has its own timeout, in milliseconds. */

@@ -16,7 +16,7 @@ import type { Cluster } from '../client/cluster.ts'
 import { between, text, wholeMs } from '../client/options/values.ts'
 import { withoutOrigin } from '../client/share/dead-letters.ts'
 import type { Codec } from '../client/topics/codec.ts'
-import { ID_HEADER } from '../kafka/api/messages/1000-queue-jobs.ts'
+import { ID_HEADER } from '../wire/messages/1000-queue-jobs.ts'
 import { headerOf, headersOf } from './context.ts'
 import type {
   DeadLetterOptions,

@@ -5,7 +5,7 @@ import { durationMs } from '../client/options/duration.ts'
 import { LIBRARY_OPTIONS } from '../client/options/host.ts'
 import { between, text, wholeMs } from '../client/options/values.ts'
 import { checkTopicName } from '../client/topics/topic.ts'
-import { DELAY_MS_MAX, ID_LENGTH_MAX } from '../kafka/api/messages/1000-queue-jobs.ts'
+import { DELAY_MS_MAX, ID_LENGTH_MAX } from '../wire/messages/1000-queue-jobs.ts'
 import { TIMEOUT_HEADER } from './context.ts'
 import type {
   AddOptions,

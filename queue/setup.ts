@@ -1,6 +1,5 @@
 /** Creates a queue's topics, and applies a worker's options as the settings of its share group. */
 import { UserError } from '../base/errors.ts'
-import { SHARE_TOPICS, topicOverridesOf } from '../base/share-topics.ts'
 import * as configs from '../client/admin/configs.ts'
 import {
   brokerDefaultOf,
@@ -32,6 +31,7 @@ import {
   TOPIC_AUTHORIZATION_FAILED,
   UNSUPPORTED_VERSION,
 } from '../wire/errors.ts'
+import { SHARE_TOPICS, topicOverridesOf } from '../wire/queue/share-topics.ts'
 import { messageOf } from './error-messages.ts'
 import type { GroupPlan, Plan } from './options.ts'
 

@@ -4,10 +4,10 @@
  */
 import type { InternalTopic } from '../coordinator/coordinator.ts'
 import type { RecordCodec } from '../coordinator/shard.ts'
-import { SCHEMA_REGISTRY_TOPIC } from '../kafka/api/topic-names.ts'
 import type { Metadata } from '../schemas/rest-types.ts'
 import type { Format, Reference } from '../schemas/schema.ts'
 import { WireError } from '../wire/reader.ts'
+import { SCHEMA_REGISTRY_TOPIC } from '../wire/topic-names.ts'
 
 export const REGISTRY_TOPIC: InternalTopic = {
   name: SCHEMA_REGISTRY_TOPIC,

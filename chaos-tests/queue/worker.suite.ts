@@ -337,8 +337,7 @@ function optionTests(): void {
 }
 
 function processTests(): void {
-  const programsOf = (q: QueueFixture) =>
-    new Programs('../queue/crashing-worker.js', q.brokers, q.name)
+  const programsOf = (q: QueueFixture) => new Programs('../queue/crashing-worker.js', q.brokers, q.name)
 
   it('finishes the running job on SIGTERM', async () => {
     await using q = fixture()

@@ -1,5 +1,5 @@
 /** The public types of the backup methods of `client.admin`. */
-import type { BackupProgress } from '../../kafka/api/messages/backup-results.ts'
+import type { BackupProgress } from '../../wire/messages/backup-results.ts'
 
 export type {
   Backup,
@@ -10,7 +10,7 @@ export type {
   RestoredTopic,
   RestorePlan,
   UnfinishedTransaction,
-} from '../../kafka/api/messages/backup-results.ts'
+} from '../../wire/messages/backup-results.ts'
 
 export interface BackupJobOptions {
   /** Called about twice a second. */

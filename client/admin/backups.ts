@@ -3,15 +3,15 @@
 import { UserError } from '../../base/errors.ts'
 import { describeBackups } from '../../kafka/api/1001-describe-backups.ts'
 import { startBackupJob } from '../../kafka/api/1002-start-backup-job.ts'
+import { POLICY_VIOLATION, RESOURCE_NOT_FOUND, UNKNOWN_SERVER_ERROR } from '../../wire/errors.ts'
 import type {
   BackupList,
   BackupVerification,
   CreatedBackup,
   JobStatus,
   RestorePlan,
-} from '../../kafka/api/messages/backup-results.ts'
-import type { BackupResponse, StartRequest } from '../../kafka/api/messages/backups.ts'
-import { POLICY_VIOLATION, RESOURCE_NOT_FOUND, UNKNOWN_SERVER_ERROR } from '../../wire/errors.ts'
+} from '../../wire/messages/backup-results.ts'
+import type { BackupResponse, StartRequest } from '../../wire/messages/backups.ts'
 import type {
   BackupJobOptions,
   CreateBackupOptions,

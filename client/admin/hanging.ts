@@ -6,7 +6,7 @@
 import { writeTxnMarkers } from '../../kafka/api/27-write-txn-markers.ts'
 import { describeProducers } from '../../kafka/api/61-describe-producers.ts'
 import { describeTransactions } from '../../kafka/api/65-describe-transactions.ts'
-import { partitionOf } from '../../kafka/coordinator-partition.ts'
+import { partitionOf } from '../../wire/coordinator-partition.ts'
 import {
   LEADER_NOT_AVAILABLE,
   NONE,

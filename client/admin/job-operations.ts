@@ -3,6 +3,7 @@
  * because it may have come with another key or partition count.
  */
 import { queueJobs, sizeOf } from '../../kafka/api/1000-queue-jobs.ts'
+import { CONCURRENT_TRANSACTIONS, LEADER_NOT_AVAILABLE } from '../../wire/errors.ts'
 import {
   ADD,
   CLAIM,
@@ -14,8 +15,7 @@ import {
   type response,
   SCHEDULE,
   UNCLAIM,
-} from '../../kafka/api/messages/1000-queue-jobs.ts'
-import { CONCURRENT_TRANSACTIONS, LEADER_NOT_AVAILABLE } from '../../wire/errors.ts'
+} from '../../wire/messages/1000-queue-jobs.ts'
 import type { Infer } from '../../wire/schema.ts'
 import { check, KafkaError } from '../errors.ts'
 import { partitionForKey } from '../partitioner.ts'

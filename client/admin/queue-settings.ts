@@ -2,9 +2,10 @@
  * Reads and writes the settings with which a share group serves one queue. They are the group's
  * own, unless it has other queues or the value needs an entry in `share.topics`.
  */
-import { SHARE_TOPICS, shareTopicsOf, topicOverridesOf } from '../../base/share-topics.ts'
+
 import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
 import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
+import { SHARE_TOPICS, shareTopicsOf, topicOverridesOf } from '../../wire/queue/share-topics.ts'
 import type { Cluster } from '../cluster.ts'
 import { hasCode } from '../errors.ts'
 import { isTransient } from '../retry.ts'

@@ -1,9 +1,9 @@
 /** Counts and pauses the jobs of a queue, for the library, the command line and the HTTP API. */
 import { UserError } from '../../base/errors.ts'
-import { SHARE_TOPICS } from '../../base/share-topics.ts'
 import { queueJobs } from '../../kafka/api/1000-queue-jobs.ts'
-import type { request, response } from '../../kafka/api/messages/1000-queue-jobs.ts'
 import { LEADER_NOT_AVAILABLE } from '../../wire/errors.ts'
+import type { request, response } from '../../wire/messages/1000-queue-jobs.ts'
+import { SHARE_TOPICS } from '../../wire/queue/share-topics.ts'
 import type { Infer, Written } from '../../wire/schema.ts'
 import { ClientError, check } from '../errors.ts'
 import { alterConfigs, type ListChange, readConfigs } from './configs.ts'

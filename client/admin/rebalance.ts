@@ -11,7 +11,7 @@ import type {
   RebalancePlan,
   RebalancePlanRequest,
   RebalanceStatus,
-} from '../../kafka/api/messages/rebalance.ts'
+} from '../../wire/messages/rebalance.ts'
 import { type AdminRequests, ask, succeeded } from './requests.ts'
 
 /** The bytes per second that each node may send and receive, unless the user chooses a rate. */

@@ -3,15 +3,8 @@
  * consumer group `GROUP.replay.QUEUE` record which have been replayed.
  */
 import { crc32c } from '../../base/crc32c.ts'
-import { replayGroupOf } from '../../base/replay-groups.ts'
 import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
 import { offsetFetch } from '../../kafka/api/09-offset-fetch.ts'
-import {
-  CONFIRM,
-  ID_HEADER,
-  ID_LENGTH_MAX,
-  REPLAY,
-} from '../../kafka/api/messages/1000-queue-jobs.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../security/acls.ts'
 import type { LogRecord } from '../../wire/batch/records.ts'
 import {
@@ -22,6 +15,8 @@ import {
   SECURITY_DISABLED,
   UNSUPPORTED_VERSION,
 } from '../../wire/errors.ts'
+import { CONFIRM, ID_HEADER, ID_LENGTH_MAX, REPLAY } from '../../wire/messages/1000-queue-jobs.ts'
+import { replayGroupOf } from '../../wire/queue/replay-groups.ts'
 import { ClientError, hasCode } from '../errors.ts'
 import { type Origin, replayOf, verify } from '../share/dead-letters.ts'
 import { ReplayProgress } from '../share/replay-progress.ts'

@@ -1,6 +1,7 @@
 /** A share group's dead-letter records (KIP-1191): their headers, and what a replay writes. */
-import { RECEIPT_HEADER } from '../../kafka/api/messages/1000-queue-jobs.ts'
+
 import type { LogRecord } from '../../wire/batch/records.ts'
+import { RECEIPT_HEADER } from '../../wire/messages/1000-queue-jobs.ts'
 import { partitionForKey } from '../partitioner.ts'
 import type { ProducerRecord } from '../producer.ts'
 

@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import type { Overview, OverviewPartition } from '../../http/api/cluster.ts'
-import { isInternalTopic } from '../../kafka/api/topic-names.ts'
+import { isInternalTopic } from '../../wire/topic-names.ts'
 import { count, plural, rate } from '../format.ts'
 import { href } from '../route.ts'
 import { HEALTH } from '../ui/cluster.tsx'

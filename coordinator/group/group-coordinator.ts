@@ -43,8 +43,8 @@ import type {
 } from '../../kafka/api/69-consumer-group-describe.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
 import type { Admission, GroupsPort } from '../../kafka/control.ts'
-import { partitionOf } from '../../kafka/coordinator-partition.ts'
 import type { Marker } from '../../log/producers/transaction-index.ts'
+import { partitionOf } from '../../wire/coordinator-partition.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,

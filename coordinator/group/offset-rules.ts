@@ -3,8 +3,8 @@
  * of each other, so they may be split across batches.
  */
 import { assert } from '../../base/assert.ts'
-import { isReplayGroup } from '../../base/replay-groups.ts'
 import { GROUP_SUBSCRIBED_TO_TOPIC, NONE, OFFSET_METADATA_TOO_LARGE } from '../../wire/errors.ts'
+import { isReplayGroup } from '../../wire/queue/replay-groups.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import type { Decision } from '../decision.ts'
 import type { CommitTopic, Group } from './group.ts'

@@ -4,7 +4,7 @@
  */
 import type { Logger } from '../../base/logger.ts'
 import type { Turn } from '../../base/turn.ts'
-import { partitionOf } from '../../kafka/coordinator-partition.ts'
+import { partitionOf } from '../../wire/coordinator-partition.ts'
 import { NOT_COORDINATOR } from '../../wire/errors.ts'
 import type { Coordinator, CoordinatorTopic } from '../coordinator.ts'
 import type { CoordinatorLog } from '../log.ts'

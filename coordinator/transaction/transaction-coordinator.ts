@@ -34,7 +34,7 @@ import type {
 } from '../../kafka/api/66-list-transactions.ts'
 import type { Failure, RequestContext } from '../../kafka/api/define.ts'
 import type { Admission, TransactionsPort } from '../../kafka/control.ts'
-import { partitionOf } from '../../kafka/coordinator-partition.ts'
+import { partitionOf } from '../../wire/coordinator-partition.ts'
 import {
   CONCURRENT_TRANSACTIONS,
   COORDINATOR_LOAD_IN_PROGRESS,

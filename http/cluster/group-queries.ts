@@ -2,12 +2,13 @@
  * The queries that a group coordinator answers. As in Kafka's protocol, a group needs Describe, and
  * its offsets and assignments also need Describe on their topics.
  */
-import { isReplayGroup } from '../../base/replay-groups.ts'
+
 import { groupSettingValue } from '../../config/group-values.ts'
 import type { GroupSnapshot } from '../../coordinator/group/group-reads.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
-import { partitionOf } from '../../kafka/coordinator-partition.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../metadata/image/image.ts'
+import { partitionOf } from '../../wire/coordinator-partition.ts'
+import { isReplayGroup } from '../../wire/queue/replay-groups.ts'
 import type { GroupDetail, GroupMember, GroupSummary, GroupType } from '../api/groups.ts'
 import type { NodeView } from '../node-view.ts'
 import { compare, int64Of, sumOf } from './lists.ts'

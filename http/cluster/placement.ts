@@ -1,7 +1,6 @@
 /** Derives the health of partitions and the state of nodes from the metadata. */
 
 import { effectiveValue, topicSetting } from '../../config/topic-log-config.ts'
-import { isUnderReplicated } from '../../kafka/replication-factor.ts'
 import {
   leaderOf,
   type MetadataImage,
@@ -10,6 +9,7 @@ import {
   RESOURCE,
 } from '../../metadata/image/image.ts'
 import { requiredIsr } from '../../metadata/partitions/partition-change.ts'
+import { isUnderReplicated } from '../../wire/replication-factor.ts'
 import type { NodeSummary, PartitionHealth } from '../api/cluster.ts'
 import type { Rates } from './rates.ts'
 import type { UserCluster } from './user-cluster.ts'

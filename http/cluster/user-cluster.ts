@@ -7,13 +7,12 @@
  */
 import { type Clock, delay } from '../../base/clock.ts'
 import type { Api } from '../../kafka/api/define.ts'
-import { requestFrame } from '../../kafka/api/request-frame.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
-import { partitionOf } from '../../kafka/coordinator-partition.ts'
 import { leaderOf, type MetadataImage, type TopicImage } from '../../metadata/image/image.ts'
 import { KAFKA_SERVICE } from '../../node/relay/relay.ts'
 import type { Operation } from '../../security/acls.ts'
 import type { Subject } from '../../security/authorizer.ts'
+import { partitionOf } from '../../wire/coordinator-partition.ts'
 import {
   COORDINATOR_NOT_AVAILABLE,
   GROUP_ID_NOT_FOUND,
@@ -21,6 +20,7 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
 import { responseHeaderBytes } from '../../wire/frame.ts'
+import { requestFrame } from '../../wire/request-frame.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import type { NodeView } from '../node-view.ts'
 import { expectPermission, HttpError, kafkaError, unreachable } from '../server/errors.ts'

@@ -1,6 +1,6 @@
 /** Starts sampling, and provides the routes for findings, the lag trend and the timeline. */
 import type { World } from '../../base/world.ts'
-import { partitionOf } from '../../kafka/coordinator-partition.ts'
+import { partitionOf } from '../../wire/coordinator-partition.ts'
 import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
 import type { LagTrend } from '../api/diagnosis.ts'
 import { GROUP_DETAIL } from '../cluster/group-queries.ts'

@@ -4,7 +4,6 @@
  */
 
 import type { MetricType } from '../../base/metrics.ts'
-import { isUnderReplicated } from '../../kafka/replication-factor.ts'
 import {
   CORRUPT_MESSAGE,
   DUPLICATE_SEQUENCE_NUMBER,
@@ -15,6 +14,7 @@ import {
   NOT_LEADER_OR_FOLLOWER,
   RECORD_LIST_TOO_LARGE,
 } from '../../wire/errors.ts'
+import { isUnderReplicated } from '../../wire/replication-factor.ts'
 import { type Family, type ScrapedPartition, type Source, single } from './source.ts'
 
 type Reading = readonly [

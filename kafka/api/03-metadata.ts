@@ -29,6 +29,7 @@ import {
   type Written,
   ZERO_UUID,
 } from '../../wire/schema.ts'
+import { isInternalTopic, topicNameFault } from '../../wire/topic-names.ts'
 import type { PartitionDescription, TopicDescription } from '../control.ts'
 import { mayTakeEffect } from '../gate.ts'
 import { Unavailable } from '../unavailable.ts'
@@ -41,7 +42,6 @@ import {
   reportedLeader,
   reportedOfflineReplicas,
 } from './leaders.ts'
-import { isInternalTopic, topicNameFault } from './topic-names.ts'
 
 const request = struct({
   topics: array(

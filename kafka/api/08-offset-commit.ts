@@ -8,18 +8,18 @@ import {
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
-import type { DataPort } from '../broker.ts'
-import { defineApi } from './define.ts'
 import {
   type OffsetCommitRequest,
   type OffsetCommitResponse,
   request,
   response,
-} from './messages/08-offset-commit.ts'
+} from '../../wire/messages/08-offset-commit.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
+import type { DataPort } from '../broker.ts'
+import { defineApi } from './define.ts'
 import { topicName } from './required-acls.ts'
 
-export type * from './messages/08-offset-commit.ts'
+export type * from '../../wire/messages/08-offset-commit.ts'
 
 /** The last version that identifies topics by name rather than by ID. */
 export const COMMIT_BY_NAME = 9

@@ -2,19 +2,19 @@
 // v2 null for all partitions, top-level error; v5 leader epoch; v6 flexible; v7 require stable
 // (KIP-447); v8 multiple groups; v9 member epochs (KIP-848); v10 topic IDs
 import { NONE, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_ID } from '../../wire/errors.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
-import type { DataPort } from '../broker.ts'
-import { ALLOW_ALL } from '../client-permissions.ts'
-import { defineApi, type HandlerContext } from './define.ts'
 import {
   type OffsetFetchRequest,
   type OffsetFetchResponse,
   request,
   response,
-} from './messages/09-offset-fetch.ts'
+} from '../../wire/messages/09-offset-fetch.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
+import type { DataPort } from '../broker.ts'
+import { ALLOW_ALL } from '../client-permissions.ts'
+import { defineApi, type HandlerContext } from './define.ts'
 import { excessRepeats, partitionKeys } from './request-limits.ts'
 
-export type * from './messages/09-offset-fetch.ts'
+export type * from '../../wire/messages/09-offset-fetch.ts'
 
 export const offsetFetch = defineApi({
   key: 9,

@@ -8,15 +8,15 @@ import {
   INVALID_REQUEST,
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 } from '../../wire/errors.ts'
-import { defineApi, type HandlerContext } from './define.ts'
 import {
   type FindCoordinatorRequest,
   type FindCoordinatorResponse,
   request,
   response,
-} from './messages/10-find-coordinator.ts'
+} from '../../wire/messages/10-find-coordinator.ts'
+import { defineApi, type HandlerContext } from './define.ts'
 
-export type * from './messages/10-find-coordinator.ts'
+export type * from '../../wire/messages/10-find-coordinator.ts'
 
 /** Indexed by key type. */
 const KINDS: readonly {

@@ -1,8 +1,14 @@
 // QueueJobs, v0
 // Odradek's own API, for the delayed jobs, job IDs and schedules of `odradek/queue`
+
+import {
+  type JobOperation,
+  OPERATIONS_MAX,
+  request,
+  response,
+} from '../../wire/messages/1000-queue-jobs.ts'
 import { isFailure, SHARE_GROUPS_DISABLED } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
-import { type JobOperation, OPERATIONS_MAX, request, response } from './messages/1000-queue-jobs.ts'
 
 export const queueJobs = defineApi({
   // The key is far above Kafka's, but low enough for the tables by key to remain plain arrays.

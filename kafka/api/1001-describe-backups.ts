@@ -1,7 +1,8 @@
 // DescribeBackups, v0
 // Odradek's own API, which lists the backups or returns the status of a backup job
+
+import { type BackupResponse, describeRequest, response } from '../../wire/messages/backups.ts'
 import { defineApi, type Failure } from './define.ts'
-import { type BackupResponse, describeRequest, response } from './messages/backups.ts'
 
 export const describeBackups = defineApi({
   key: 1001,

@@ -1,8 +1,9 @@
 // StartBackupJob, v0
 // Odradek's own API, which makes the controller create, restore or verify a backup
+
+import { response, startRequest } from '../../wire/messages/backups.ts'
 import { backupFailure } from './1001-describe-backups.ts'
 import { defineApi } from './define.ts'
-import { response, startRequest } from './messages/backups.ts'
 
 const TOPICS_MAX = 10_000
 

@@ -1,10 +1,11 @@
 // JoinGroup, v0-9
 // v1 rebalance timeout; v4 member id required (KIP-394); v5 static members (KIP-345); v6 flexible;
 // v7 protocol type; v8 reason (KIP-800); v9 skip assignment
-import { defineApi } from './define.ts'
-import { request, response } from './messages/11-join-group.ts'
 
-export type * from './messages/11-join-group.ts'
+import { request, response } from '../../wire/messages/11-join-group.ts'
+import { defineApi } from './define.ts'
+
+export type * from '../../wire/messages/11-join-group.ts'
 
 export const joinGroup = defineApi({
   key: 11,

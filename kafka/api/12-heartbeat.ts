@@ -1,9 +1,10 @@
 // Heartbeat, v0-4
 // v3 static members (KIP-345); v4 flexible
-import { defineApi } from './define.ts'
-import { request, response } from './messages/12-heartbeat.ts'
 
-export type * from './messages/12-heartbeat.ts'
+import { request, response } from '../../wire/messages/12-heartbeat.ts'
+import { defineApi } from './define.ts'
+
+export type * from '../../wire/messages/12-heartbeat.ts'
 
 export const heartbeat = defineApi({
   key: 12,

@@ -1,10 +1,10 @@
 // LeaveGroup, v0-5
 // v3 many members (KIP-345); v4 flexible; v5 reason (KIP-800)
 import { NONE } from '../../wire/errors.ts'
+import { request, response } from '../../wire/messages/13-leave-group.ts'
 import { defineApi } from './define.ts'
-import { request, response } from './messages/13-leave-group.ts'
 
-export type * from './messages/13-leave-group.ts'
+export type * from '../../wire/messages/13-leave-group.ts'
 
 export const leaveGroup = defineApi({
   key: 13,

@@ -1,11 +1,11 @@
 // SyncGroup, v0-5
 // v3 static members (KIP-345); v4 flexible; v5 protocol type and name
 import { INCONSISTENT_GROUP_PROTOCOL } from '../../wire/errors.ts'
+import { request, response } from '../../wire/messages/14-sync-group.ts'
 import { EMPTY_BYTES } from '../../wire/reader.ts'
 import { defineApi } from './define.ts'
-import { request, response } from './messages/14-sync-group.ts'
 
-export type * from './messages/14-sync-group.ts'
+export type * from '../../wire/messages/14-sync-group.ts'
 
 export const syncGroup = defineApi({
   key: 14,

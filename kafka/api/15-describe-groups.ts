@@ -2,12 +2,12 @@
 // v3 authorized operations (KIP-430); v4 static members; v5 flexible; v6 error message, and
 // GROUP_ID_NOT_FOUND for a group that does not exist (KIP-1043)
 import { GROUP_ID_NOT_FOUND, NONE } from '../../wire/errors.ts'
+import { request, response } from '../../wire/messages/15-describe-groups.ts'
 import { NOT_REQUESTED, operationsOn } from './authorized-operations.ts'
 import { defineApi } from './define.ts'
-import { request, response } from './messages/15-describe-groups.ts'
 import { excessRepeats } from './request-limits.ts'
 
-export type * from './messages/15-describe-groups.ts'
+export type * from '../../wire/messages/15-describe-groups.ts'
 
 export const describeGroups = defineApi({
   key: 15,

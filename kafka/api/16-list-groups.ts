@@ -1,9 +1,10 @@
 // ListGroups, v0-5
 // v3 flexible; v4 filter by state (KIP-518); v5 filter by type (KIP-848)
-import { defineApi } from './define.ts'
-import { request, response } from './messages/16-list-groups.ts'
 
-export type * from './messages/16-list-groups.ts'
+import { request, response } from '../../wire/messages/16-list-groups.ts'
+import { defineApi } from './define.ts'
+
+export type * from '../../wire/messages/16-list-groups.ts'
 
 export const listGroups = defineApi({
   key: 16,

@@ -1,10 +1,11 @@
 // DeleteRecords, v0-2
 // v2 flexible
+
+import { request, response } from '../../wire/messages/21-delete-records.ts'
 import { defineApi } from './define.ts'
-import { request, response } from './messages/21-delete-records.ts'
 import { excessRepeats } from './request-limits.ts'
 
-export type * from './messages/21-delete-records.ts'
+export type * from '../../wire/messages/21-delete-records.ts'
 
 export const deleteRecords = defineApi({
   key: 21,

@@ -6,10 +6,14 @@ import {
   COORDINATOR_NOT_AVAILABLE,
   INVALID_REQUEST,
 } from '../../wire/errors.ts'
+import {
+  type InitProducerIdResponse,
+  request,
+  response,
+} from '../../wire/messages/22-init-producer-id.ts'
 import { defineApi } from './define.ts'
-import { type InitProducerIdResponse, request, response } from './messages/22-init-producer-id.ts'
 
-export type * from './messages/22-init-producer-id.ts'
+export type * from '../../wire/messages/22-init-producer-id.ts'
 
 export const initProducerId = defineApi({
   key: 22,

@@ -9,17 +9,17 @@ import {
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
-import type { DataPort } from '../broker.ts'
-import { defineApi } from './define.ts'
 import {
   type AddedTransaction,
   type AddPartitionsToTxnRequest,
   request,
   response,
-} from './messages/24-add-partitions-to-txn.ts'
-import { isInternalTopic } from './topic-names.ts'
+} from '../../wire/messages/24-add-partitions-to-txn.ts'
+import { isInternalTopic } from '../../wire/topic-names.ts'
+import type { DataPort } from '../broker.ts'
+import { defineApi } from './define.ts'
 
-export type * from './messages/24-add-partitions-to-txn.ts'
+export type * from '../../wire/messages/24-add-partitions-to-txn.ts'
 
 export const addPartitionsToTxn = defineApi({
   key: 24,

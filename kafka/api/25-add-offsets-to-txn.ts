@@ -1,10 +1,10 @@
 // AddOffsetsToTxn, v0-4
 // v2 PRODUCER_FENCED; v3 flexible; v4 TRANSACTION_ABORTABLE
 import { COORDINATOR_NOT_AVAILABLE } from '../../wire/errors.ts'
+import { request, response } from '../../wire/messages/25-add-offsets-to-txn.ts'
 import { defineApi } from './define.ts'
-import { request, response } from './messages/25-add-offsets-to-txn.ts'
 
-export type * from './messages/25-add-offsets-to-txn.ts'
+export type * from '../../wire/messages/25-add-offsets-to-txn.ts'
 
 export const addOffsetsToTxn = defineApi({
   key: 25,

@@ -1,10 +1,11 @@
 // EndTxn, v0-5
 // v2 PRODUCER_FENCED; v3 flexible; v4 TRANSACTION_ABORTABLE; v5 epoch bump on every commit or abort
 // (KIP-890)
-import { defineApi } from './define.ts'
-import { request, response } from './messages/26-end-txn.ts'
 
-export type * from './messages/26-end-txn.ts'
+import { request, response } from '../../wire/messages/26-end-txn.ts'
+import { defineApi } from './define.ts'
+
+export type * from '../../wire/messages/26-end-txn.ts'
 
 export const endTxn = defineApi({
   key: 26,

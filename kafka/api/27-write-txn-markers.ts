@@ -8,15 +8,15 @@ import {
   NOT_COORDINATOR,
   NOT_LEADER_OR_FOLLOWER,
 } from '../../wire/errors.ts'
-import { defineApi } from './define.ts'
 import {
   request,
   response,
   type WriteTxnMarkersRequest,
   type WriteTxnMarkersResponse,
-} from './messages/27-write-txn-markers.ts'
+} from '../../wire/messages/27-write-txn-markers.ts'
+import { defineApi } from './define.ts'
 
-export type * from './messages/27-write-txn-markers.ts'
+export type * from '../../wire/messages/27-write-txn-markers.ts'
 
 export const writeTxnMarkers = defineApi({
   key: 27,

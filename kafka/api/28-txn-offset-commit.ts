@@ -2,12 +2,16 @@
 // v2 leader epoch; v3 flexible, group member (KIP-447); v4 TRANSACTION_ABORTABLE; v5 implicitly
 // adds the group to the transaction (KIP-890)
 import { INVALID_GROUP_ID } from '../../wire/errors.ts'
+import {
+  request,
+  response,
+  type TxnOffsetCommitRequest,
+} from '../../wire/messages/28-txn-offset-commit.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { answer, screen } from './08-offset-commit.ts'
 import { defineApi } from './define.ts'
-import { request, response, type TxnOffsetCommitRequest } from './messages/28-txn-offset-commit.ts'
 
-export type * from './messages/28-txn-offset-commit.ts'
+export type * from '../../wire/messages/28-txn-offset-commit.ts'
 
 export const txnOffsetCommit = defineApi({
   key: 28,

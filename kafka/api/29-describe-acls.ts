@@ -1,10 +1,10 @@
 // DescribeAcls, v1-3
 // v1 resource patterns (KIP-290); v2 flexible; v3 user resources (KIP-373)
 import { SECURITY_DISABLED } from '../../wire/errors.ts'
+import { request, response } from '../../wire/messages/29-describe-acls.ts'
 import { defineApi } from './define.ts'
-import { request, response } from './messages/29-describe-acls.ts'
 
-export type * from './messages/29-describe-acls.ts'
+export type * from '../../wire/messages/29-describe-acls.ts'
 
 export const describeAcls = defineApi({
   key: 29,

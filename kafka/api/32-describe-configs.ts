@@ -1,11 +1,12 @@
 // DescribeConfigs, v1-4
 // v1 synonyms (KIP-226); v3 types and documentation (KIP-569); v4 flexible
+
+import { request, response } from '../../wire/messages/32-describe-configs.ts'
 import { defineApi } from './define.ts'
-import { request, response } from './messages/32-describe-configs.ts'
 import { excessRepeats } from './request-limits.ts'
 import { configNeeds } from './required-acls.ts'
 
-export type * from './messages/32-describe-configs.ts'
+export type * from '../../wire/messages/32-describe-configs.ts'
 
 const TOPIC = 2
 /**

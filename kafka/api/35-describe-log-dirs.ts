@@ -1,9 +1,10 @@
 // DescribeLogDirs, v1-5
 // v2 flexible; v3 top-level error; v4 volume sizes (KIP-827); v5 cordoned directories (KIP-1066)
-import { defineApi } from './define.ts'
-import { request, response } from './messages/35-describe-log-dirs.ts'
 
-export type * from './messages/35-describe-log-dirs.ts'
+import { request, response } from '../../wire/messages/35-describe-log-dirs.ts'
+import { defineApi } from './define.ts'
+
+export type * from '../../wire/messages/35-describe-log-dirs.ts'
 
 export const describeLogDirs = defineApi({
   key: 35,

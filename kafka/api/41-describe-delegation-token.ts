@@ -1,11 +1,11 @@
 // DescribeDelegationToken, v1-3
 // v2 flexible; v3 token requester (KIP-373)
 import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, NONE } from '../../wire/errors.ts'
+import { request, response } from '../../wire/messages/41-describe-delegation-token.ts'
 import { tokenForVersion } from './38-create-delegation-token.ts'
 import { defineApi } from './define.ts'
-import { request, response } from './messages/41-describe-delegation-token.ts'
 
-export type * from './messages/41-describe-delegation-token.ts'
+export type * from '../../wire/messages/41-describe-delegation-token.ts'
 
 export const describeDelegationToken = defineApi({
   key: 41,

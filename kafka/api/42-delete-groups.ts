@@ -1,9 +1,10 @@
 // DeleteGroups, v0-2
 // v2 flexible
-import { defineApi } from './define.ts'
-import { request, response } from './messages/42-delete-groups.ts'
 
-export type * from './messages/42-delete-groups.ts'
+import { request, response } from '../../wire/messages/42-delete-groups.ts'
+import { defineApi } from './define.ts'
+
+export type * from '../../wire/messages/42-delete-groups.ts'
 
 export const deleteGroups = defineApi({
   key: 42,

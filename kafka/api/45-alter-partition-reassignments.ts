@@ -1,6 +1,8 @@
 // AlterPartitionReassignments, v0-1 (KIP-455)
 // v1 may reject a change of the replication factor (KIP-860)
 // The tagged fields are Odradek extensions; see messages/rebalance.ts.
+
+import { rebalanceChange, rebalanceOutcome } from '../../wire/messages/rebalance.ts'
 import {
   array,
   bool,
@@ -13,7 +15,6 @@ import {
   type Written,
 } from '../../wire/schema.ts'
 import { type Api, defineApi } from './define.ts'
-import { rebalanceChange, rebalanceOutcome } from './messages/rebalance.ts'
 
 const request = struct({
   timeoutMs: int32({ default: 60_000 }),

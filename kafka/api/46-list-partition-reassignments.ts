@@ -1,5 +1,12 @@
 // ListPartitionReassignments, v0 (KIP-455)
 // The tagged fields are Odradek extensions; see messages/rebalance.ts.
+
+import {
+  includeRebalance,
+  planRequest,
+  planResponse,
+  rebalanceStatus,
+} from '../../wire/messages/rebalance.ts'
 import {
   array,
   type Infer,
@@ -11,12 +18,6 @@ import {
   type Written,
 } from '../../wire/schema.ts'
 import { type Api, defineApi } from './define.ts'
-import {
-  includeRebalance,
-  planRequest,
-  planResponse,
-  rebalanceStatus,
-} from './messages/rebalance.ts'
 import { excessRepeats } from './request-limits.ts'
 
 const request = struct({

@@ -1,10 +1,10 @@
 // OffsetDelete, v0
 // KIP-496
 import { NONE, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
+import { request, response } from '../../wire/messages/47-offset-delete.ts'
 import { defineApi } from './define.ts'
-import { request, response } from './messages/47-offset-delete.ts'
 
-export type * from './messages/47-offset-delete.ts'
+export type * from '../../wire/messages/47-offset-delete.ts'
 
 export const offsetDelete = defineApi({
   key: 47,

@@ -1,9 +1,10 @@
 // DescribeClientQuotas, v0-1
 // v1 flexible
-import { type Api, defineApi } from './define.ts'
-import { request, response } from './messages/48-describe-client-quotas.ts'
 
-export type * from './messages/48-describe-client-quotas.ts'
+import { request, response } from '../../wire/messages/48-describe-client-quotas.ts'
+import { type Api, defineApi } from './define.ts'
+
+export type * from '../../wire/messages/48-describe-client-quotas.ts'
 
 export const describeClientQuotas: Api<typeof request, typeof response> = defineApi({
   key: 48,

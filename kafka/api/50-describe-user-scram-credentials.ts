@@ -1,9 +1,9 @@
 // DescribeUserScramCredentials, v0
 
+import { request, response } from '../../wire/messages/50-describe-user-scram-credentials.ts'
 import { defineApi } from './define.ts'
-import { request, response } from './messages/50-describe-user-scram-credentials.ts'
 
-export type * from './messages/50-describe-user-scram-credentials.ts'
+export type * from '../../wire/messages/50-describe-user-scram-credentials.ts'
 
 export const describeUserScramCredentials = defineApi({
   key: 50,

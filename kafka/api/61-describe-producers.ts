@@ -1,16 +1,16 @@
 // DescribeProducers, v0
 // KIP-664
 import { INVALID_TOPIC_EXCEPTION } from '../../wire/errors.ts'
-import { defineApi } from './define.ts'
 import {
   type DescribeProducersResponse,
   request,
   response,
-} from './messages/61-describe-producers.ts'
+} from '../../wire/messages/61-describe-producers.ts'
+import { topicNameFault } from '../../wire/topic-names.ts'
+import { defineApi } from './define.ts'
 import { excessRepeats, partitionKeys } from './request-limits.ts'
-import { topicNameFault } from './topic-names.ts'
 
-export type * from './messages/61-describe-producers.ts'
+export type * from '../../wire/messages/61-describe-producers.ts'
 
 export const describeProducers = defineApi({
   key: 61,

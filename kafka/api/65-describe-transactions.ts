@@ -1,9 +1,10 @@
 // DescribeTransactions, v0 (KIP-664)
+
+import { request, response } from '../../wire/messages/65-describe-transactions.ts'
 import { defineApi } from './define.ts'
-import { request, response } from './messages/65-describe-transactions.ts'
 import { excessRepeats } from './request-limits.ts'
 
-export type * from './messages/65-describe-transactions.ts'
+export type * from '../../wire/messages/65-describe-transactions.ts'
 
 export const describeTransactions = defineApi({
   key: 65,

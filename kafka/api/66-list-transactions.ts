@@ -1,9 +1,10 @@
 // ListTransactions, v0-2 (KIP-664)
 // v1 duration filter; v2 transactional ID pattern (KIP-1152)
-import { defineApi } from './define.ts'
-import { request, response } from './messages/66-list-transactions.ts'
 
-export type * from './messages/66-list-transactions.ts'
+import { request, response } from '../../wire/messages/66-list-transactions.ts'
+import { defineApi } from './define.ts'
+
+export type * from '../../wire/messages/66-list-transactions.ts'
 
 export const listTransactions = defineApi({
   key: 66,

@@ -1,12 +1,12 @@
 // ConsumerGroupDescribe, v0-1 (KIP-848)
 // v1 member type (KIP-1099)
 import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+import { request, response } from '../../wire/messages/69-consumer-group-describe.ts'
 import { operationsOn } from './authorized-operations.ts'
 import { defineApi, type Failure } from './define.ts'
-import { request, response } from './messages/69-consumer-group-describe.ts'
 import { excessRepeats } from './request-limits.ts'
 
-export type * from './messages/69-consumer-group-describe.ts'
+export type * from '../../wire/messages/69-consumer-group-describe.ts'
 
 export const consumerGroupDescribe = defineApi({
   key: 69,

@@ -1,10 +1,10 @@
 // ListConfigResources, v0-1
 // v1 resource types (KIP-1142); v0 lists client metrics only (KIP-714)
 import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
+import { request, response } from '../../wire/messages/74-list-config-resources.ts'
 import { defineApi } from './define.ts'
-import { request, response } from './messages/74-list-config-resources.ts'
 
-export type * from './messages/74-list-config-resources.ts'
+export type * from '../../wire/messages/74-list-config-resources.ts'
 
 const CLIENT_METRICS = 16
 /** Topics, brokers, broker loggers, client metrics, groups. */

@@ -20,11 +20,11 @@ import {
   type Written,
   ZERO_UUID,
 } from '../../wire/schema.ts'
+import { isInternalTopic, topicNameFault } from '../../wire/topic-names.ts'
 import type { PartitionDescription, TopicDescription } from '../control.ts'
 import { NOT_REQUESTED, operationsOn } from './authorized-operations.ts'
 import { defineApi, type HandlerContext } from './define.ts'
 import { type Liveness, livenessOf, reportedLeader, reportedOfflineReplicas } from './leaders.ts'
-import { isInternalTopic, topicNameFault } from './topic-names.ts'
 
 const request = struct({
   topics: array({

@@ -1,16 +1,16 @@
 // ShareGroupHeartbeat, v1
 // KIP-932
 import { TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { isFailure } from '../share-ports.ts'
-import { defineApi, type Failure, type HandlerContext } from './define.ts'
 import {
   request,
   response,
   type ShareGroupHeartbeatRequest,
-} from './messages/76-share-group-heartbeat.ts'
+} from '../../wire/messages/76-share-group-heartbeat.ts'
+import { isFailure } from '../share-ports.ts'
+import { defineApi, type Failure, type HandlerContext } from './define.ts'
 import { checkMember, invalid } from './share-requests.ts'
 
-export type * from './messages/76-share-group-heartbeat.ts'
+export type * from '../../wire/messages/76-share-group-heartbeat.ts'
 
 /** Each heartbeat compares a member's topics with those of all other members. */
 const TOPICS_MAX = 1000

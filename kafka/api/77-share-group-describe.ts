@@ -1,13 +1,13 @@
 // ShareGroupDescribe, v1
 // KIP-932
 import { TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+import { request, response } from '../../wire/messages/77-share-group-describe.ts'
 import { type DescribedShareGroup, isFailure, SHARE_GROUPS_DISABLED } from '../share-ports.ts'
 import { operationsOn } from './authorized-operations.ts'
 import { defineApi, type Failure } from './define.ts'
-import { request, response } from './messages/77-share-group-describe.ts'
 import { excessRepeats } from './request-limits.ts'
 
-export type * from './messages/77-share-group-describe.ts'
+export type * from '../../wire/messages/77-share-group-describe.ts'
 
 const HIDDEN_TOPICS: Failure = {
   errorCode: TOPIC_AUTHORIZATION_FAILED,

@@ -1,11 +1,12 @@
 // ShareFetch, v1-2
 // KIP-932; v2 strict record limit (KIP-1206), lock renewal (KIP-1222)
+
+import { request, response, type ShareFetchRequest } from '../../wire/messages/78-share-fetch.ts'
 import { isFailure } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
-import { request, response, type ShareFetchRequest } from './messages/78-share-fetch.ts'
 import { checkMember, invalid, readerOf } from './share-requests.ts'
 
-export type * from './messages/78-share-fetch.ts'
+export type * from '../../wire/messages/78-share-fetch.ts'
 
 export const shareFetch = defineApi({
   key: 78,

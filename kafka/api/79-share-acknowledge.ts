@@ -1,11 +1,12 @@
 // ShareAcknowledge, v1-2
 // KIP-932; v2 lock renewal (KIP-1222)
+
+import { request, response } from '../../wire/messages/79-share-acknowledge.ts'
 import { isFailure } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
-import { request, response } from './messages/79-share-acknowledge.ts'
 import { checkMember, readerOf } from './share-requests.ts'
 
-export type * from './messages/79-share-acknowledge.ts'
+export type * from '../../wire/messages/79-share-acknowledge.ts'
 
 export const shareAcknowledge = defineApi({
   key: 79,

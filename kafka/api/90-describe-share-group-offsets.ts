@@ -1,13 +1,13 @@
 // DescribeShareGroupOffsets, v0-1
 // KIP-932; v1 lag (KIP-1226)
 import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+import { request, response } from '../../wire/messages/90-describe-share-group-offsets.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { isFailure, SHARE_GROUPS_DISABLED, type ShareOffsetsQuery } from '../share-ports.ts'
 import { defineApi, type Failure, type HandlerContext } from './define.ts'
-import { request, response } from './messages/90-describe-share-group-offsets.ts'
 import { excessRepeats, partitionKeys } from './request-limits.ts'
 
-export type * from './messages/90-describe-share-group-offsets.ts'
+export type * from '../../wire/messages/90-describe-share-group-offsets.ts'
 
 export const describeShareGroupOffsets = defineApi({
   key: 90,

@@ -1,13 +1,13 @@
 // DeleteShareGroupOffsets, v0
 // KIP-932
 import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+import { request, response } from '../../wire/messages/92-delete-share-group-offsets.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { isFailure } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
-import { request, response } from './messages/92-delete-share-group-offsets.ts'
 import { checkGroup } from './share-requests.ts'
 
-export type * from './messages/92-delete-share-group-offsets.ts'
+export type * from '../../wire/messages/92-delete-share-group-offsets.ts'
 
 export const deleteShareGroupOffsets = defineApi({
   key: 92,

@@ -12,7 +12,6 @@ import {
 import { parseOverride } from '../../config/listener-overrides.ts'
 import type { AlterConfigsRequest } from '../../kafka/api/33-alter-configs.ts'
 import type { IncrementalAlterConfigsRequest } from '../../kafka/api/44-incremental-alter-configs.ts'
-import { isInternalTopic } from '../../kafka/api/topic-names.ts'
 import {
   BROKER_ID_NOT_REGISTERED,
   INVALID_CONFIG,
@@ -20,6 +19,7 @@ import {
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import { isInternalTopic } from '../../wire/topic-names.ts'
 import { replay } from '../image/apply.ts'
 import { ELR_FEATURE } from '../image/features.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../image/image.ts'

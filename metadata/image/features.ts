@@ -4,10 +4,10 @@
  */
 
 import { enablesTier } from '../../config/topic-log-config.ts'
-import { SCHEMA_REGISTRY_TOPIC } from '../../kafka/api/topic-names.ts'
 import type { FeatureRange } from '../../kafka/control.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
+import { SCHEMA_REGISTRY_TOPIC } from '../../wire/topic-names.ts'
 import { hasSealed } from '../security/secrets.ts'
 import type { BrokerImage, MetadataImage } from './image.ts'
 import { limitsDelivery } from './queues.ts'

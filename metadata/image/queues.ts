@@ -1,5 +1,5 @@
 /** What the settings of topics and share groups say about job queues. */
-import { SHARE_TOPICS, shareTopicsOf, topicOverridesOf } from '../../base/share-topics.ts'
+import { SHARE_TOPICS, shareTopicsOf, topicOverridesOf } from '../../wire/queue/share-topics.ts'
 import { type MetadataImage, overridesOf, parseConfigKey, RESOURCE } from './image.ts'
 
 const ORDERING = 'share.ordering'

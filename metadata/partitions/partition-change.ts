@@ -24,7 +24,7 @@
  * - A new leader or the removal of a replica bumps the leader epoch (KIP-320).
  */
 import { assert } from '../../base/assert.ts'
-import { replicationFactorOf } from '../../kafka/replication-factor.ts'
+import { replicationFactorOf } from '../../wire/replication-factor.ts'
 import type { PartitionImage } from '../image/image.ts'
 import { NO_LEADER, partitionChangeRecord, type RecordOf } from '../image/records.ts'
 

@@ -4,8 +4,8 @@
  */
 
 import type { AlterPartitionReassignmentsResponse } from '../../kafka/api/45-alter-partition-reassignments.ts'
-import type { RebalanceChange, RebalanceStatus } from '../../kafka/api/messages/rebalance.ts'
 import { NONE } from '../../wire/errors.ts'
+import type { RebalanceChange, RebalanceStatus } from '../../wire/messages/rebalance.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { isActive, leaderOf, type MetadataImage, type PartitionImage } from '../image/image.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'

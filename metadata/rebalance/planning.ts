@@ -1,7 +1,7 @@
 /** Plans a rebalance, or the emptying of nodes, for a metadata image. */
 
 import type { Settings } from '../../config/settings.ts'
-import type { RebalancePlan, RebalancePlanRequest } from '../../kafka/api/messages/rebalance.ts'
+import type { RebalancePlan, RebalancePlanRequest } from '../../wire/messages/rebalance.ts'
 import { supportsRebalancing } from '../image/features.ts'
 import { leaderOf, type MetadataImage, type PartitionImage } from '../image/image.ts'
 import { settledReplicas, wantedReplicas } from '../partitions/partition-change.ts'

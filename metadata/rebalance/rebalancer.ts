@@ -9,7 +9,7 @@ import type {
   RebalanceChange,
   RebalancePlan,
   RebalancePlanRequest,
-} from '../../kafka/api/messages/rebalance.ts'
+} from '../../wire/messages/rebalance.ts'
 import type { BrokerSessions } from '../brokers/broker-sessions.ts'
 import type { Decisions } from '../controller/decision.ts'
 import type { MetadataImage } from '../image/image.ts'

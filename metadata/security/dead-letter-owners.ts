@@ -6,9 +6,10 @@
  * The owners are a config resource of a type that no client can name. A release that does not know
  * the type keeps and ignores it.
  */
-import { SHARE_TOPICS, shareTopicsOf } from '../../base/share-topics.ts'
+
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
 import type { Subject } from '../../security/authorizer.ts'
+import { SHARE_TOPICS, shareTopicsOf } from '../../wire/queue/share-topics.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'
 

@@ -1,5 +1,5 @@
 /** Completes requests that tests pass to the controller without encoding them. */
-import type { RebalanceChange, RebalancePlanRequest } from '../../kafka/api/messages/rebalance.ts'
+import type { RebalanceChange, RebalancePlanRequest } from '../../wire/messages/rebalance.ts'
 
 const nodes = { leavingNodes: [], joiningNodes: [] }
 const rebalance: RebalanceChange = { ...nodes, action: '', throttleBytesPerSecond: 0, moves: [] }

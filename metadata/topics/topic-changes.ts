@@ -13,7 +13,6 @@ import type {
   CreatePartitionsRequest,
   CreatePartitionsResponse,
 } from '../../kafka/api/37-create-partitions.ts'
-import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../kafka/api/topic-names.ts'
 import {
   INVALID_PARTITIONS,
   INVALID_REPLICA_ASSIGNMENT,
@@ -24,6 +23,7 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
+import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../wire/topic-names.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { UNLIMITED } from '../controller/mutation-quotas.ts'
 import { newUuid } from '../identity/meta-properties.ts'

@@ -1,8 +1,8 @@
 /** Validates topic names. */
 
 import type { Refused } from '../../config/alter.ts'
-import { TOPIC_LENGTH_MAX } from '../../kafka/api/topic-names.ts'
 import { INVALID_REQUEST, INVALID_TOPIC_EXCEPTION } from '../../wire/errors.ts'
+import { TOPIC_LENGTH_MAX } from '../../wire/topic-names.ts'
 import { normalizeTopicName } from '../image/image.ts'
 
 const METADATA_TOPIC = '__cluster_metadata'

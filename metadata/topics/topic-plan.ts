@@ -5,7 +5,6 @@ import { checkInternalTopic, checkNewTopicConfigs, type Refused } from '../../co
 import { type DescribedSetting, describeTopic } from '../../config/describe.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { CreateTopicsRequest } from '../../kafka/api/19-create-topics.ts'
-import { isInternalTopic } from '../../kafka/api/topic-names.ts'
 import {
   INVALID_PARTITIONS,
   INVALID_REPLICA_ASSIGNMENT,
@@ -14,6 +13,7 @@ import {
   POLICY_VIOLATION,
   TOPIC_ALREADY_EXISTS,
 } from '../../wire/errors.ts'
+import { isInternalTopic } from '../../wire/topic-names.ts'
 import { isActive, type MetadataImage, RESOURCE } from '../image/image.ts'
 import { type MetadataRecord, NO_LEADER } from '../image/records.ts'
 import { directoryOn } from '../partitions/cluster-rules.ts'

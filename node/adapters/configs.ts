@@ -16,7 +16,6 @@ import type {
   ListConfigResourcesResponse,
 } from '../../kafka/api/74-list-config-resources.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
-import { topicNameFault } from '../../kafka/api/topic-names.ts'
 import type { ConfigsPort } from '../../kafka/control.ts'
 import { overridesOf, parseConfigKey, RESOURCE } from '../../metadata/image/image.ts'
 import {
@@ -24,6 +23,7 @@ import {
   INVALID_TOPIC_EXCEPTION,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import { topicNameFault } from '../../wire/topic-names.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
 interface ResourceError {

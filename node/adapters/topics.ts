@@ -6,7 +6,6 @@ import type {
   DeleteRecordsResponse,
 } from '../../kafka/api/21-delete-records.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
-import { isInternalTopic } from '../../kafka/api/topic-names.ts'
 import type {
   Caller,
   ControllerPort,
@@ -30,6 +29,7 @@ import {
   POLICY_VIOLATION,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import { isInternalTopic } from '../../wire/topic-names.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import type { LeaderTerm } from '../tier/terms.ts'
 

@@ -5,10 +5,10 @@
 import { isDamage, isMissing } from '../../base/object-store.ts'
 import type { Random } from '../../base/random.ts'
 import type { StateBatch } from '../../coordinator/share/state-batches.ts'
-import type { Backup } from '../../kafka/api/messages/backup-results.ts'
 import type { BackupName, TopicCopy } from '../../metadata/tier/restores.ts'
 import type { Bucket } from '../../tier/bucket.ts'
 import type { PartitionCopy, StoredRange } from '../../tier/format.ts'
+import type { Backup } from '../../wire/messages/backup-results.ts'
 
 export interface SavedOffset {
   readonly groupId: string

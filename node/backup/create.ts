@@ -1,9 +1,5 @@
 /** The controller's side of a backup: it leads the nodes through a cut, and writes the catalog. */
-import type {
-  CreatedBackup,
-  UnfinishedTransaction,
-} from '../../kafka/api/messages/backup-results.ts'
-import { replicationFactorOf } from '../../kafka/replication-factor.ts'
+
 import { allOf } from '../../log/concurrency.ts'
 import {
   leaderOf,
@@ -15,6 +11,8 @@ import {
 import { encodeRecord } from '../../metadata/image/records.ts'
 import { isUser, savedMetadata } from '../../metadata/tier/restored-metadata.ts'
 import { isRestoring } from '../../metadata/tier/restores.ts'
+import type { CreatedBackup, UnfinishedTransaction } from '../../wire/messages/backup-results.ts'
+import { replicationFactorOf } from '../../wire/replication-factor.ts'
 import { type BackupDeps, type CopyRequest, failed, failureOf, partitionKey } from './calls.ts'
 import {
   type Catalog,

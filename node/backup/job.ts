@@ -2,9 +2,10 @@
  * A job of the controller that clients follow by polling. Jobs exist only in memory. After a
  * failover the client starts its job again, which every kind of job allows.
  */
-import type { JobStatus } from '../../kafka/api/messages/backup-results.ts'
+
 import type { Unavailable } from '../../kafka/unavailable.ts'
 import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
+import type { JobStatus } from '../../wire/messages/backup-results.ts'
 import { type BackupDeps, failureOf } from './calls.ts'
 
 const POLL_MS = 25

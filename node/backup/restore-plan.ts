@@ -1,7 +1,5 @@
 /** Chooses the backup for a restore, and checks that restoring it replaces nothing. */
 import { topicLogConfig } from '../../config/topic-log-config.ts'
-import type { Backup, RestoredTopic, RestorePlan } from '../../kafka/api/messages/backup-results.ts'
-import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../kafka/api/topic-names.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { levelFor } from '../../metadata/image/features.ts'
 import type { MetadataImage, TopicImage } from '../../metadata/image/image.ts'
@@ -9,6 +7,8 @@ import { decodeRecord, type MetadataRecord } from '../../metadata/image/records.
 import { canOpen, isAbsent, isUser } from '../../metadata/tier/restored-metadata.ts'
 import { decideRestoreTopic, isRestoring, restoredReplicas } from '../../metadata/tier/restores.ts'
 import { POLICY_VIOLATION, RESOURCE_NOT_FOUND } from '../../wire/errors.ts'
+import type { Backup, RestoredTopic, RestorePlan } from '../../wire/messages/backup-results.ts'
+import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../wire/topic-names.ts'
 import { type BackupDeps, failed } from './calls.ts'
 import {
   type Catalog,

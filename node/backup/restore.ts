@@ -3,7 +3,6 @@
  * the cluster finishes the restore of that topic by itself, through any failover.
  */
 import { isDamage } from '../../base/object-store.ts'
-import type { RestorePlan } from '../../kafka/api/messages/backup-results.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { allOf, Slots } from '../../log/concurrency.ts'
 import type { Decision, View } from '../../metadata/controller/decision.ts'
@@ -17,6 +16,7 @@ import {
   isRestoring,
 } from '../../metadata/tier/restores.ts'
 import { POLICY_VIOLATION } from '../../wire/errors.ts'
+import type { RestorePlan } from '../../wire/messages/backup-results.ts'
 import { type BackupDeps, failed, failureOf, type RestoreStatus } from './calls.ts'
 import { type Catalog, catalogKey, nameOf, readCatalog, type SavedTopic } from './catalog.ts'
 import type { Job } from './job.ts'

@@ -17,10 +17,10 @@ import { TransactionCoordinator } from '../../coordinator/transaction/transactio
 import { addPartitionsToTxn } from '../../kafka/api/24-add-partitions-to-txn.ts'
 import type { Failure } from '../../kafka/api/define.ts'
 import type { Admission, ControllerPort } from '../../kafka/control.ts'
-import { partitionOf } from '../../kafka/coordinator-partition.ts'
 import type { MetadataDelta } from '../../metadata/image/apply.ts'
 import { allowsTransactions } from '../../metadata/image/features.ts'
 import type { MetadataImage } from '../../metadata/image/image.ts'
+import { partitionOf } from '../../wire/coordinator-partition.ts'
 import {
   COORDINATOR_NOT_AVAILABLE,
   NONE,

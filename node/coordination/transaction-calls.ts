@@ -28,7 +28,6 @@ import {
 } from '../../kafka/api/27-write-txn-markers.ts'
 import type { Api } from '../../kafka/api/define.ts'
 import type { Admission } from '../../kafka/control.ts'
-import { partitionOf } from '../../kafka/coordinator-partition.ts'
 import {
   decodeRequest,
   decodeResponse,
@@ -39,6 +38,7 @@ import {
 import { ProtocolError, transactRequest, transactResponse } from '../../proto/codecs.ts'
 import type { Hello, TransactRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_TRANSACT } from '../../proto/methods.ts'
+import { partitionOf } from '../../wire/coordinator-partition.ts'
 import {
   CONCURRENT_TRANSACTIONS,
   COORDINATOR_LOAD_IN_PROGRESS,

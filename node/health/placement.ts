@@ -4,8 +4,6 @@
  */
 
 import type { Clock } from '../../base/clock.ts'
-import { isInternalTopic } from '../../kafka/api/topic-names.ts'
-import { replicationFactorOf } from '../../kafka/replication-factor.ts'
 import type { MetadataImage } from '../../metadata/image/image.ts'
 import { ClusterRules } from '../../metadata/partitions/cluster-rules.ts'
 import { placementNodes } from '../../metadata/placement/cluster-layout.ts'
@@ -20,6 +18,8 @@ import {
   planCluster,
 } from '../../metadata/rebalance/planning.ts'
 import { storedPlan } from '../../metadata/rebalance/stored-plan.ts'
+import { replicationFactorOf } from '../../wire/replication-factor.ts'
+import { isInternalTopic } from '../../wire/topic-names.ts'
 import type { Warning } from './findings.ts'
 
 /** The smallest quorum that survives a failure. */

@@ -8,7 +8,6 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { parentOf } from '../../base/directories.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import { TOPIC_LENGTH_MAX } from '../../kafka/api/topic-names.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
 import type { FutureLog } from '../../log/store/future-log.ts'
 import type { LogStore } from '../../log/store/store.ts'
@@ -22,6 +21,7 @@ import {
   REPLICA_NOT_AVAILABLE,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import { TOPIC_LENGTH_MAX } from '../../wire/topic-names.ts'
 
 /** The replica is closed once no more than this remains to be copied. */
 const SWITCH_BYTES_MAX = 4 * 1_048_576

@@ -14,18 +14,7 @@ import {
 } from '../../coordinator/share/queue/queue-partition.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import { UPGRADE, updateFeatures } from '../../kafka/api/57-update-features.ts'
-import {
-  ADD,
-  DECLARE,
-  type JobOperation,
-  type JobResult,
-  type QueueJobsRequest,
-  type QueueJobsResponse,
-  REPLAY,
-  SCHEDULE,
-} from '../../kafka/api/messages/1000-queue-jobs.ts'
 import type { Failure } from '../../kafka/api/spec.ts'
-import { isInternalTopic } from '../../kafka/api/topic-names.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import type { QueuesPort } from '../../kafka/share-ports.ts'
 import type { RetentionHold } from '../../log/retention.ts'
@@ -50,6 +39,17 @@ import {
   REQUEST_TIMED_OUT,
   UNSUPPORTED_VERSION,
 } from '../../wire/errors.ts'
+import {
+  ADD,
+  DECLARE,
+  type JobOperation,
+  type JobResult,
+  type QueueJobsRequest,
+  type QueueJobsResponse,
+  REPLAY,
+  SCHEDULE,
+} from '../../wire/messages/1000-queue-jobs.ts'
+import { isInternalTopic } from '../../wire/topic-names.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
 export interface QueuesDeps {

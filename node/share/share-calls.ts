@@ -19,13 +19,13 @@ import {
 } from '../../coordinator/share/operations.ts'
 import { keyText, SHARE_STATE_TOPIC } from '../../coordinator/share/records.ts'
 import { ScheduledTask, Timers } from '../../coordinator/timers.ts'
-import { partitionOf } from '../../kafka/coordinator-partition.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { AppendOutcome } from '../../log/partition-log.ts'
 import { ProtocolError, shareRequest, shareResponse } from '../../proto/codecs.ts'
 import type { ShareRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_SHARE } from '../../proto/methods.ts'
 import { compile } from '../../wire/compile.ts'
+import { partitionOf } from '../../wire/coordinator-partition.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,

@@ -4,7 +4,7 @@ import { SimRandom } from '../../../base/sim/random.ts'
 import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
 import { Producer } from '../../../client/producer.ts'
 import { TransactionalProducer } from '../../../client/transactional-producer.ts'
-import { partitionOf } from '../../../kafka/coordinator-partition.ts'
+import { partitionOf } from '../../../wire/coordinator-partition.ts'
 import { CorruptedTopic } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'
 

@@ -12,13 +12,13 @@ import { TransactionalProducer } from '../../../client/transactional-producer.ts
 import { sourceOf } from '../../../http/metrics/all.ts'
 import { HEALTH_FAMILIES } from '../../../http/metrics/health.ts'
 import { describeCluster } from '../../../kafka/api/60-describe-cluster.ts'
-import { partitionOf } from '../../../kafka/coordinator-partition.ts'
 import { AppendOutcome } from '../../../log/write/append-outcome.ts'
 import { noOpRecord } from '../../../metadata/image/records.ts'
 import { type FindingKind, LISTED_PER_KIND_MAX, Symptoms } from '../../../node/health/findings.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import { CLUSTER_OWNERS } from '../../../proto/methods.ts'
 import { encodeBatch } from '../../../wire/batch/records.ts'
+import { partitionOf } from '../../../wire/coordinator-partition.ts'
 import { Operated } from './operated-cluster.ts'
 
 /** Node 1, which the client asks first, holds no replica of `orders`. */

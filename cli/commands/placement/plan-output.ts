@@ -1,6 +1,6 @@
 /** Prints a rebalance plan: its moves, its bytes and the resulting spread. */
 import { bytesText, durationText } from '../../../http/diagnosis/units.ts'
-import type { RebalancePlan } from '../../../kafka/api/messages/rebalance.ts'
+import type { RebalancePlan } from '../../../wire/messages/rebalance.ts'
 import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'
 
 /** `-o wide` lists all moves. */

@@ -13,7 +13,7 @@ import {
 } from '../../../client/admin/rebalance.ts'
 import { remoteRequests } from '../../../client/admin/requests.ts'
 import type { Cluster } from '../../../client/cluster.ts'
-import type { RebalancePlan, RebalanceStatus } from '../../../kafka/api/messages/rebalance.ts'
+import type { RebalancePlan, RebalanceStatus } from '../../../wire/messages/rebalance.ts'
 import {
   EXIT,
   numberIn,

@@ -4,7 +4,6 @@ import { UserError } from '../../../base/errors.ts'
 import { addAcls, findAcls, removeAcls } from '../../../client/admin/acls.ts'
 import { remoteRequests } from '../../../client/admin/requests.ts'
 import type { Cluster } from '../../../client/cluster.ts'
-import { topicNameFault } from '../../../kafka/api/topic-names.ts'
 import {
   type Acl,
   type AclFilter,
@@ -20,6 +19,7 @@ import {
   WILDCARD,
 } from '../../../security/acls.ts'
 import { ROLE } from '../../../security/authorizer.ts'
+import { topicNameFault } from '../../../wire/topic-names.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, printRows, printStatus } from '../../output.ts'

@@ -1,11 +1,5 @@
 /** The group coordinator's interface to the request handlers of share groups. */
 
-import type {
-  ShareGroupHeartbeatRequest,
-  ShareGroupHeartbeatResponse,
-} from '../../../kafka/api/messages/76-share-group-heartbeat.ts'
-import type { AlterShareGroupOffsetsRequest } from '../../../kafka/api/messages/91-alter-share-group-offsets.ts'
-import type { DeleteShareGroupOffsetsRequest } from '../../../kafka/api/messages/92-delete-share-group-offsets.ts'
 import type { RequestContext } from '../../../kafka/api/request-context.ts'
 import type { Failure } from '../../../kafka/api/spec.ts'
 import type {
@@ -14,6 +8,12 @@ import type {
   ShareOffsetsQuery,
 } from '../../../kafka/share-ports.ts'
 import { INVALID_GROUP_ID, NON_EMPTY_GROUP, NONE, NOT_COORDINATOR } from '../../../wire/errors.ts'
+import type {
+  ShareGroupHeartbeatRequest,
+  ShareGroupHeartbeatResponse,
+} from '../../../wire/messages/76-share-group-heartbeat.ts'
+import type { AlterShareGroupOffsetsRequest } from '../../../wire/messages/91-alter-share-group-offsets.ts'
+import type { DeleteShareGroupOffsetsRequest } from '../../../wire/messages/92-delete-share-group-offsets.ts'
 import { confirm } from '../../decision.ts'
 import type { ClusterView } from '../cluster-view.ts'
 import { ASSIGNOR_NAME } from './assignor.ts'

@@ -1,16 +1,5 @@
 /** Describes, resets and deletes the start offsets of share groups. */
-import type {
-  DescribeShareGroupOffsetsRequest,
-  DescribeShareGroupOffsetsResponse,
-} from '../../../kafka/api/messages/90-describe-share-group-offsets.ts'
-import type {
-  AlterShareGroupOffsetsRequest,
-  AlterShareGroupOffsetsResponse,
-} from '../../../kafka/api/messages/91-alter-share-group-offsets.ts'
-import type {
-  DeleteShareGroupOffsetsRequest,
-  DeleteShareGroupOffsetsResponse,
-} from '../../../kafka/api/messages/92-delete-share-group-offsets.ts'
+
 import type { Failure } from '../../../kafka/api/spec.ts'
 import {
   GROUP_ID_NOT_FOUND,
@@ -19,6 +8,18 @@ import {
   NONE,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../../wire/errors.ts'
+import type {
+  DescribeShareGroupOffsetsRequest,
+  DescribeShareGroupOffsetsResponse,
+} from '../../../wire/messages/90-describe-share-group-offsets.ts'
+import type {
+  AlterShareGroupOffsetsRequest,
+  AlterShareGroupOffsetsResponse,
+} from '../../../wire/messages/91-alter-share-group-offsets.ts'
+import type {
+  DeleteShareGroupOffsetsRequest,
+  DeleteShareGroupOffsetsResponse,
+} from '../../../wire/messages/92-delete-share-group-offsets.ts'
 import { ZERO_UUID } from '../../../wire/schema.ts'
 import { response } from '../../decision.ts'
 import {

@@ -4,10 +4,7 @@
  *
  * Invariant: a partition is assigned only after the share coordinator has created its state.
  */
-import type {
-  ShareGroupHeartbeatRequest,
-  ShareGroupHeartbeatResponse,
-} from '../../../kafka/api/messages/76-share-group-heartbeat.ts'
+
 import type { Failure } from '../../../kafka/api/spec.ts'
 import {
   FENCED_MEMBER_EPOCH,
@@ -16,6 +13,10 @@ import {
   NONE,
   UNKNOWN_MEMBER_ID,
 } from '../../../wire/errors.ts'
+import type {
+  ShareGroupHeartbeatRequest,
+  ShareGroupHeartbeatResponse,
+} from '../../../wire/messages/76-share-group-heartbeat.ts'
 import { confirm, type Decision, response } from '../../decision.ts'
 import type { ShardPort } from '../../shard.ts'
 import { ScheduledTask } from '../../timers.ts'

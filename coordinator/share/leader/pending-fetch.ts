@@ -1,6 +1,7 @@
 /** The fetching half of a ShareFetch request, which waits until it has acquired records. */
-import type { ShareFetchRequest } from '../../../kafka/api/messages/78-share-fetch.ts'
+
 import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../../wire/errors.ts'
+import type { ShareFetchRequest } from '../../../wire/messages/78-share-fetch.ts'
 import { ScheduledTask, type Timers } from '../../timers.ts'
 import type { Delivery, FetchBudget } from './delivery.ts'
 import type { LedPartition, RecordWaiter } from './led-partition.ts'

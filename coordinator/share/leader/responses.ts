@@ -1,9 +1,10 @@
 /** Assembles the per-partition results of ShareFetch and ShareAcknowledge into a response. */
-import type { ShareFetchResponse } from '../../../kafka/api/messages/78-share-fetch.ts'
-import type { ShareAcknowledgeResponse } from '../../../kafka/api/messages/79-share-acknowledge.ts'
+
 import type { Failure } from '../../../kafka/api/spec.ts'
 import type { DataPort, NodeEndpoint } from '../../../kafka/broker.ts'
 import { NONE, NOT_LEADER_OR_FOLLOWER } from '../../../wire/errors.ts'
+import type { ShareFetchResponse } from '../../../wire/messages/78-share-fetch.ts'
+import type { ShareAcknowledgeResponse } from '../../../wire/messages/79-share-acknowledge.ts'
 import { EMPTY_BYTES } from '../../../wire/reader.ts'
 import type { ShareKey } from '../records.ts'
 import type { Delivery } from './delivery.ts'

@@ -4,14 +4,7 @@
  * A request's acknowledgements are replicated before it acquires records. It then does not wait for
  * new records, so that the client learns the result of its acknowledgements without delay.
  */
-import type {
-  ShareFetchRequest,
-  ShareFetchResponse,
-} from '../../../kafka/api/messages/78-share-fetch.ts'
-import type {
-  ShareAcknowledgeRequest,
-  ShareAcknowledgeResponse,
-} from '../../../kafka/api/messages/79-share-acknowledge.ts'
+
 import type { RequestContext } from '../../../kafka/api/request-context.ts'
 import type { Failure } from '../../../kafka/api/spec.ts'
 import type { Member, ShareFetchesPort, ShareReader } from '../../../kafka/share-ports.ts'
@@ -24,6 +17,14 @@ import {
   SHARE_SESSION_NOT_FOUND,
   TOPIC_AUTHORIZATION_FAILED,
 } from '../../../wire/errors.ts'
+import type {
+  ShareFetchRequest,
+  ShareFetchResponse,
+} from '../../../wire/messages/78-share-fetch.ts'
+import type {
+  ShareAcknowledgeRequest,
+  ShareAcknowledgeResponse,
+} from '../../../wire/messages/79-share-acknowledge.ts'
 import { ScheduledTask } from '../../timers.ts'
 import { sizeOf } from '../state-batches.ts'
 import { parseAcknowledgements } from './acknowledgements.ts'

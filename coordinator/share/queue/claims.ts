@@ -2,7 +2,7 @@
  * Keeps two jobs with one ID from being added to different partitions at the same time. Jobs for
  * the same partition share a claim, because that partition's leader decides between them.
  */
-import { CLAIM, type JobOperation } from '../../../kafka/api/messages/1000-queue-jobs.ts'
+import { CLAIM, type JobOperation } from '../../../wire/messages/1000-queue-jobs.ts'
 
 interface Claim {
   readonly home: number

@@ -3,6 +3,8 @@
  * and does no I/O. Only `replay` changes the jobs and schedules. Claims and confirmations are
  * not stored.
  */
+
+import { INVALID_REQUEST, NONE, POLICY_VIOLATION } from '../../../wire/errors.ts'
 import {
   ADD,
   CANCEL,
@@ -19,8 +21,7 @@ import {
   SCHEDULE,
   UNCLAIM,
   UNSCHEDULE,
-} from '../../../kafka/api/messages/1000-queue-jobs.ts'
-import { INVALID_REQUEST, NONE, POLICY_VIOLATION } from '../../../wire/errors.ts'
+} from '../../../wire/messages/1000-queue-jobs.ts'
 import { Claims } from './claims.ts'
 import { JobIndex } from './job-index.ts'
 import type { Progress } from './progress.ts'

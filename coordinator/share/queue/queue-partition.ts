@@ -9,7 +9,6 @@
 import type { Clock } from '../../../base/clock.ts'
 import type { Logger } from '../../../base/logger.ts'
 import { RepeatedLine } from '../../../base/repeated-line.ts'
-import type { JobOperation, JobResult } from '../../../kafka/api/messages/1000-queue-jobs.ts'
 import type { Failure } from '../../../kafka/api/spec.ts'
 import type { RetentionHold } from '../../../log/retention.ts'
 import {
@@ -21,6 +20,7 @@ import {
   NONE,
   NOT_ENOUGH_REPLICAS,
 } from '../../../wire/errors.ts'
+import type { JobOperation, JobResult } from '../../../wire/messages/1000-queue-jobs.ts'
 import { ScheduledTask, type Timers } from '../../timers.ts'
 import { loadState } from '../leader/load-state.ts'
 import type { ShareProbe } from '../leader/probe.ts'

@@ -4,7 +4,6 @@
  * A job has a receipt header that says which delay or tick it fulfils, so one append does both.
  */
 import { CorruptionError } from '../../../base/errors.ts'
-import { ID_HEADER, RECEIPT_HEADER, timing } from '../../../kafka/api/messages/1000-queue-jobs.ts'
 import { NO_PRODUCER_ID, producerIdAt } from '../../../wire/batch/batch-layout.ts'
 import {
   decodeBatch,
@@ -13,6 +12,7 @@ import {
   type RecordHeader,
 } from '../../../wire/batch/records.ts'
 import { compile } from '../../../wire/compile.ts'
+import { ID_HEADER, RECEIPT_HEADER, timing } from '../../../wire/messages/1000-queue-jobs.ts'
 import { WireError } from '../../../wire/reader.ts'
 import {
   type Infer,

@@ -1,7 +1,7 @@
 /** The problems that the metadata shows: nodes that are down, and the partitions they affect. */
 
-import { isUnderReplicated } from '../../../kafka/replication-factor.ts'
 import { leaderOf, type MetadataImage, type PartitionImage } from '../../../metadata/image/image.ts'
+import { isUnderReplicated } from '../../../wire/replication-factor.ts'
 import type { Finding } from '../../api/diagnosis.ts'
 import { groupBy } from '../../cluster/lists.ts'
 import { counted } from '../../cluster/wording.ts'

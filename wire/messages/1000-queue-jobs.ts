@@ -1,0 +1,100 @@
+/** The request and response schemas of QueueJobs. */
+import {
+  array,
+  bool,
+  type Infer,
+  int8,
+  int16,
+  int32,
+  int64,
+  nullableBytes,
+  nullableString,
+  string,
+  struct,
+  type Written,
+} from '../schema.ts'
+
+/** Adds a job, unless an unfinished one has its ID. */
+export const ADD = 0
+/** Looks for an unfinished job. */
+export const FIND = 1
+/** Removes a job that is not due yet. */
+export const CANCEL = 2
+/** Creates or replaces the schedule whose name is `id`. */
+export const SCHEDULE = 3
+export const UNSCHEDULE = 4
+export const FIND_SCHEDULE = 5
+/**
+ * Announces, in the partition that the ID hashes to, that a job is about to be added to `home`.
+ * The result has `existed` if another job with the ID is being added to a different partition.
+ */
+export const CLAIM = 6
+export const UNCLAIM = 7
+/** Like ADD, for a dead letter. Its token is remembered until a CONFIRM, or for a day. */
+export const REPLAY = 8
+export const CONFIRM = 9
+/** Sets `queue.enable`, unless the topic has a value for it. */
+export const DECLARE = 10
+
+/** The headers that the broker adds to a job. The receipt is not part of the job's contents. */
+export const ID_HEADER = 'odradek.id'
+export const RECEIPT_HEADER = 'odradek.receipt'
+
+export const ID_LENGTH_MAX = 250
+export const DELAY_MS_MAX = 366 * 86_400_000
+export const OPERATIONS_MAX = 2000
+
+/** A schedule ticks by `cron`, or else at each multiple of `everyMs`. */
+export const timing = {
+  cron: string({ default: '' }),
+  timeZone: string({ default: '' }),
+  everyMs: int64({ default: 0 }),
+}
+
+export const request = struct({
+  topic: string(),
+  partition: int32(),
+  operations: array({
+    kind: int8(),
+    id: string(),
+    /** A random number, by which the broker recognizes the retry of an ADD. */
+    token: int32({ default: 0 }),
+    home: int32({ default: -1 }),
+    /** The job is due after the delay, and not before the time. */
+    delayMs: int64({ default: 0 }),
+    runAtMs: int64({ default: 0 }),
+    ...timing,
+    key: nullableBytes({ default: null }),
+    value: nullableBytes({ default: null }),
+    headers: array({ key: string(), value: nullableBytes() }),
+  }),
+  /** The share group whose jobs the response counts. */
+  countedGroup: nullableString({ default: null }),
+  listsSchedules: bool({ default: false }),
+})
+
+export const response = struct({
+  throttleTimeMs: int32({ default: 0 }),
+  errorCode: int16(),
+  errorMessage: nullableString({ default: null }),
+  results: array({
+    errorCode: int16(),
+    errorMessage: nullableString({ default: null }),
+    /** Whether the partition already had the job or the schedule. */
+    existed: bool(),
+    offset: int64(),
+  }),
+  /** `queued` is an upper bound, and includes the jobs that are running or wait for a retry. */
+  queued: int64({ default: 0 }),
+  running: int64({ default: 0 }),
+  retrying: int64({ default: 0 }),
+  delayed: int64({ default: 0 }),
+  /** True if the topic is a queue of other groups only, and the counted one has never read it. */
+  hasOtherGroup: bool({ default: false }),
+  schedules: array({ name: string(), ...timing, nextMs: int64() }),
+})
+
+export type QueueJobsRequest = Infer<typeof request>
+export type QueueJobsResponse = Written<typeof response>
+export type JobOperation = QueueJobsRequest['operations'][number]
+export type JobResult = QueueJobsResponse['results'][number]

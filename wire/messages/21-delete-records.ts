@@ -1,0 +1,28 @@
+/** The request and response schemas of DeleteRecords. */
+import { array, type Infer, int16, int32, int64, string, struct, type Written } from '../schema.ts'
+
+export const request = struct({
+  topics: array({
+    name: string(),
+    partitions: array({
+      partitionIndex: int32(),
+      offset: int64({ saturates: true }),
+    }),
+  }),
+  timeoutMs: int32(),
+})
+
+export const response = struct({
+  throttleTimeMs: int32({ default: 0 }),
+  topics: array({
+    name: string(),
+    partitions: array({
+      partitionIndex: int32(),
+      lowWatermark: int64(),
+      errorCode: int16(),
+    }),
+  }),
+})
+
+export type DeleteRecordsRequest = Infer<typeof request>
+export type DeleteRecordsResponse = Written<typeof response>

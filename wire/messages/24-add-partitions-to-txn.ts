@@ -1,0 +1,40 @@
+/** The request and response schemas of AddPartitionsToTxn. */
+import { array, bool, type Infer, int16, int32, int64, string, struct } from '../schema.ts'
+
+const partitionResults = {
+  name: string(),
+  resultsByPartition: array({
+    partitionIndex: int32(),
+    partitionErrorCode: int16(),
+  }),
+}
+
+export const request = struct({
+  transactions: array(
+    {
+      transactionalId: string(),
+      producerId: int64(),
+      producerEpoch: int16(),
+      verifyOnly: bool(),
+      topics: array({ name: string(), partitions: array(int32()) }),
+    },
+    { since: 4 },
+  ),
+  v3AndBelowTransactionalId: string({ until: 3 }),
+  v3AndBelowProducerId: int64({ until: 3 }),
+  v3AndBelowProducerEpoch: int16({ until: 3 }),
+  v3AndBelowTopics: array({ name: string(), partitions: array(int32()) }, { until: 3 }),
+})
+
+export const response = struct({
+  throttleTimeMs: int32({ default: 0 }),
+  errorCode: int16({ since: 4, ignorable: true }),
+  resultsByTransaction: array(
+    { transactionalId: string(), topicResults: array(partitionResults) },
+    { since: 4 },
+  ),
+  resultsByTopicV3AndBelow: array(partitionResults, { until: 3 }),
+})
+
+export type AddPartitionsToTxnRequest = Infer<typeof request>
+export type AddedTransaction = AddPartitionsToTxnRequest['transactions'][number]

@@ -1,0 +1,53 @@
+/** The request and response schemas of DescribeConfigs. */
+import {
+  array,
+  bool,
+  type Infer,
+  int8,
+  int16,
+  int32,
+  nullableString,
+  string,
+  struct,
+  type Written,
+} from '../schema.ts'
+
+export const request = struct({
+  resources: array({
+    resourceType: int8(),
+    resourceName: string(),
+    configurationKeys: array(string(), { nullable: true }),
+  }),
+  includeSynonyms: bool(),
+  includeDocumentation: bool({ since: 3 }),
+})
+
+export const response = struct({
+  throttleTimeMs: int32({ default: 0 }),
+  results: array({
+    errorCode: int16(),
+    errorMessage: nullableString(),
+    resourceType: int8(),
+    resourceName: string(),
+    configs: array({
+      name: string(),
+      value: nullableString(),
+      readOnly: bool(),
+      configSource: int8({ default: -1, ignorable: true }),
+      isSensitive: bool(),
+      synonyms: array(
+        {
+          name: string(),
+          value: nullableString(),
+          source: int8(),
+        },
+        { ignorable: true },
+      ),
+      configType: int8({ since: 3, ignorable: true }),
+      documentation: nullableString({ since: 3, ignorable: true }),
+    }),
+  }),
+})
+
+export type DescribeConfigsRequest = Infer<typeof request>
+export type DescribeConfigsResponse = Written<typeof response>

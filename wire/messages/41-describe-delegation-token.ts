@@ -1,0 +1,22 @@
+/** The request and response schemas of DescribeDelegationToken. */
+import { array, bytes, int16, int32, int64, string, struct, type Written } from '../schema.ts'
+
+const principal = { principalType: string(), principalName: string() }
+export const request = struct({ owners: array(principal, { nullable: true }) })
+export const response = struct({
+  errorCode: int16(),
+  tokens: array({
+    ...principal,
+    tokenRequesterPrincipalType: string({ since: 3 }),
+    tokenRequesterPrincipalName: string({ since: 3 }),
+    issueTimestamp: int64(),
+    expiryTimestamp: int64(),
+    maxTimestamp: int64(),
+    tokenId: string(),
+    hmac: bytes(),
+    renewers: array(principal),
+  }),
+  throttleTimeMs: int32({ default: 0 }),
+})
+
+export type DescribedToken = Written<typeof response>['tokens'][number]

@@ -1,0 +1,35 @@
+/** The request and response schemas of DescribeClientQuotas. */
+import {
+  array,
+  bool,
+  float64,
+  type Infer,
+  int8,
+  int16,
+  int32,
+  nullableString,
+  string,
+  struct,
+  type Written,
+} from '../schema.ts'
+
+export const request = struct({
+  components: array({ entityType: string(), matchType: int8(), match: nullableString() }),
+  strict: bool(),
+})
+
+export const response = struct({
+  throttleTimeMs: int32({ default: 0 }),
+  errorCode: int16(),
+  errorMessage: nullableString(),
+  entries: array(
+    {
+      entity: array({ entityType: string(), entityName: nullableString() }),
+      values: array({ key: string(), value: float64() }),
+    },
+    { nullable: true },
+  ),
+})
+
+export type DescribeQuotasRequest = Infer<typeof request>
+export type DescribeQuotasResponse = Written<typeof response>

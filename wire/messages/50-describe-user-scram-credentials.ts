@@ -1,0 +1,29 @@
+/** The request and response schemas of DescribeUserScramCredentials. */
+import {
+  array,
+  type Infer,
+  int8,
+  int16,
+  int32,
+  nullableString,
+  string,
+  struct,
+  type Written,
+} from '../schema.ts'
+
+export const request = struct({ users: array({ name: string() }, { nullable: true }) })
+
+export const response = struct({
+  throttleTimeMs: int32({ default: 0 }),
+  errorCode: int16(),
+  errorMessage: nullableString(),
+  results: array({
+    user: string(),
+    errorCode: int16(),
+    errorMessage: nullableString(),
+    credentialInfos: array({ mechanism: int8(), iterations: int32() }),
+  }),
+})
+
+export type DescribeUsersRequest = Infer<typeof request>
+export type DescribeUsersResponse = Written<typeof response>

@@ -1,0 +1,42 @@
+/** The request and response schemas of DescribeProducers. */
+import {
+  array,
+  type Infer,
+  int16,
+  int32,
+  int64,
+  nullableString,
+  string,
+  struct,
+  type Written,
+} from '../schema.ts'
+
+export const request = struct({
+  topics: array({
+    name: string(),
+    partitionIndexes: array(int32()),
+  }),
+})
+
+export const response = struct({
+  throttleTimeMs: int32({ default: 0 }),
+  topics: array({
+    name: string(),
+    partitions: array({
+      partitionIndex: int32(),
+      errorCode: int16(),
+      errorMessage: nullableString({ default: null }),
+      activeProducers: array({
+        producerId: int64(),
+        producerEpoch: int32(),
+        lastSequence: int32({ default: -1 }),
+        lastTimestamp: int64({ default: -1 }),
+        coordinatorEpoch: int32(),
+        currentTxnStartOffset: int64({ default: -1 }),
+      }),
+    }),
+  }),
+})
+
+export type DescribeProducersRequest = Infer<typeof request>
+export type DescribeProducersResponse = Written<typeof response>

@@ -1,0 +1,23 @@
+/** The request and response schemas of DescribeTransactions. */
+import { array, type Infer, int16, int32, int64, string, struct, type Written } from '../schema.ts'
+
+export const request = struct({
+  transactionalIds: array(string()),
+})
+
+export const response = struct({
+  throttleTimeMs: int32({ default: 0 }),
+  transactionStates: array({
+    errorCode: int16(),
+    transactionalId: string(),
+    transactionState: string(),
+    transactionTimeoutMs: int32(),
+    transactionStartTimeMs: int64(),
+    producerId: int64(),
+    producerEpoch: int16(),
+    topics: array({ topic: string(), partitions: array(int32()) }),
+  }),
+})
+
+export type DescribeTransactionsRequest = Infer<typeof request>
+export type DescribeTransactionsResponse = Written<typeof response>

@@ -1,0 +1,53 @@
+/** The request and response schemas of ConsumerGroupDescribe. */
+import {
+  array,
+  bool,
+  type Infer,
+  int8,
+  int16,
+  int32,
+  nullableString,
+  string,
+  struct,
+  uuid,
+  type Written,
+} from '../schema.ts'
+
+const assignment = struct({
+  topicPartitions: array({ topicId: uuid(), topicName: string(), partitions: array(int32()) }),
+})
+
+export const request = struct({
+  groupIds: array(string()),
+  includeAuthorizedOperations: bool(),
+})
+
+export const response = struct({
+  throttleTimeMs: int32({ default: 0 }),
+  groups: array({
+    errorCode: int16(),
+    errorMessage: nullableString({ default: null }),
+    groupId: string(),
+    groupState: string(),
+    groupEpoch: int32(),
+    assignmentEpoch: int32(),
+    assignorName: string(),
+    members: array({
+      memberId: string(),
+      instanceId: nullableString({ default: null }),
+      rackId: nullableString({ default: null }),
+      memberEpoch: int32(),
+      clientId: string(),
+      clientHost: string(),
+      subscribedTopicNames: array(string()),
+      subscribedTopicRegex: nullableString({ default: null }),
+      assignment,
+      targetAssignment: assignment,
+      memberType: int8({ since: 1, default: -1, ignorable: true }),
+    }),
+    authorizedOperations: int32({ default: -2147483648 }),
+  }),
+})
+
+export type ConsumerGroupDescribeRequest = Infer<typeof request>
+export type ConsumerGroupDescribeResponse = Written<typeof response>

@@ -1,0 +1,92 @@
+/** The request and response schemas of ShareFetch. */
+import {
+  array,
+  bool,
+  type Infer,
+  int8,
+  int16,
+  int32,
+  int64,
+  nullableString,
+  records,
+  string,
+  struct,
+  uuid,
+  type Written,
+} from '../schema.ts'
+
+export const request = struct({
+  groupId: nullableString({ default: null }),
+  memberId: nullableString(),
+  shareSessionEpoch: int32(),
+  maxWaitMs: int32(),
+  minBytes: int32(),
+  maxBytes: int32({ default: 2147483647 }),
+  maxRecords: int32(),
+  batchSize: int32(),
+  shareAcquireMode: int8({ since: 2, ignorable: true }),
+  isRenewAck: bool({ since: 2 }),
+  topics: array({
+    topicId: uuid(),
+    partitions: array({
+      partitionIndex: int32(),
+      acknowledgementBatches: array({
+        firstOffset: int64(),
+        lastOffset: int64(),
+        acknowledgeTypes: array(int8()),
+        /** Odradek's own: the wait after a release, instead of the group's backoff. */
+        releaseDelayMs: int32({ tag: 10_000, default: -1 }),
+        /** Odradek's own: a release after which the delivery does not count. */
+        isPostponed: bool({ tag: 10_001, default: false }),
+        /** Odradek's own: a release of those records in the range that the member holds, if any. */
+        isDisowned: bool({ tag: 10_002, default: false }),
+      }),
+    }),
+  }),
+  forgottenTopicsData: array({
+    topicId: uuid(),
+    partitions: array(int32()),
+  }),
+  /** Odradek's own: asks that the session's locks outlast its connection and the leader. */
+  keepsLocks: bool({ tag: 10_000, default: false }),
+})
+
+export const response = struct({
+  throttleTimeMs: int32({ default: 0 }),
+  errorCode: int16(),
+  errorMessage: nullableString({ default: null }),
+  acquisitionLockTimeoutMs: int32(),
+  responses: array({
+    topicId: uuid(),
+    partitions: array({
+      partitionIndex: int32(),
+      errorCode: int16(),
+      errorMessage: nullableString({ default: null }),
+      acknowledgeErrorCode: int16(),
+      acknowledgeErrorMessage: nullableString({ default: null }),
+      currentLeader: struct({
+        leaderId: int32(),
+        leaderEpoch: int32(),
+      }),
+      records: records(),
+      acquiredRecords: array({
+        firstOffset: int64(),
+        lastOffset: int64(),
+        deliveryCount: int16(),
+        /** Odradek's own, with `keepsLocks`: the previous holder disappeared. */
+        wasAbandoned: bool({ tag: 10_000, default: false }),
+      }),
+    }),
+  }),
+  nodeEndpoints: array({
+    nodeId: int32(),
+    host: string(),
+    port: int32(),
+    rack: nullableString({ default: null }),
+  }),
+  /** Odradek's own: confirms `keepsLocks`, and that the broker knows all the other tags. */
+  keepsLocks: bool({ tag: 10_000, default: false }),
+})
+
+export type ShareFetchRequest = Infer<typeof request>
+export type ShareFetchResponse = Written<typeof response>

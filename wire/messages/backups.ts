@@ -1,0 +1,35 @@
+/**
+ * The schemas of DescribeBackups and StartBackupJob. Only Odradek's own clients send them, so a
+ * result is a JSON document, whose types are in backup-results.ts.
+ */
+import { array, bool, bytes, type Infer, int16, nullableString, string, struct } from '../schema.ts'
+
+/** Without a job ID the result is a `BackupList`. Otherwise it is a `JobStatus`, or null. */
+export const describeRequest = struct({ jobId: string() })
+
+/** The result is the job's ID. With `validateOnly`, nothing starts and it is a `RestorePlan`. */
+export const startRequest = struct({
+  /** `create`, `restore` or `verify`. */
+  kind: string(),
+  /** Empty for the newest backup. */
+  backupId: string(),
+  /** The topics to restore. Empty for the whole cluster. */
+  topics: array(string()),
+  /** Whether a new backup ignores the previous one. */
+  isFull: bool(),
+  validateOnly: bool(),
+})
+
+export const response = struct({
+  errorCode: int16(),
+  errorMessage: nullableString(),
+  result: bytes(),
+})
+
+export type StartRequest = Infer<typeof startRequest>
+export type BackupResponse = Infer<typeof response>
+
+export interface BackupsPort {
+  describe(jobId: string): Promise<BackupResponse>
+  start(request: StartRequest): Promise<BackupResponse>
+}
