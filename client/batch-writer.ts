@@ -2,7 +2,7 @@
  * Writes one batch to its partition's leader, and retries it. Sequence numbers let the leader, or
  * its successor, detect a retried batch (idempotence, KIP-98).
  */
-import { initProducerId } from '../kafka/api/22-init-producer-id.ts'
+
 import type { Codec } from '../wire/batch/compression.ts'
 import { encodeBatch, type NewRecord } from '../wire/batch/records.ts'
 import {
@@ -12,6 +12,7 @@ import {
   UNKNOWN_PRODUCER_ID,
   UNKNOWN_TOPIC_ID,
 } from '../wire/errors.ts'
+import { initProducerId } from '../wire/messages/22-init-producer-id.ts'
 import type { Cluster, TopicOptions } from './cluster.ts'
 import { ClientError, check, hasCode, KafkaError } from './errors.ts'
 import { PRODUCE_CHANNEL } from './observe/channels.ts'

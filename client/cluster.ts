@@ -3,13 +3,13 @@
  * error shows that it is stale. If a node fails, another one is tried.
  */
 import type { Clock, Timer } from '../base/clock.ts'
-import { metadata } from '../kafka/api/03-metadata.ts'
-import type { Api } from '../kafka/api/define.ts'
+import type { ApiSchema } from '../wire/api-schema.ts'
 import {
   LEADER_NOT_AVAILABLE,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../wire/errors.ts'
+import { metadata } from '../wire/messages/03-metadata.ts'
 import { type Infer, type Struct, type Written, ZERO_UUID } from '../wire/schema.ts'
 import type { BrokerConnection, ClientDeps } from './connection.ts'
 import { ClientError, check, KafkaError } from './errors.ts'
@@ -127,7 +127,7 @@ export class Cluster {
 
   async request<Q extends Struct, S extends Struct>(
     nodeId: number | undefined,
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     body: Written<Q>,
     timeoutMs: number = this.options.timeoutMs,
   ): Promise<Infer<S>> {
@@ -144,7 +144,7 @@ export class Cluster {
 
   /** Sends a request that is safe to retry, trying one node after another until the timeout. */
   async askAny<Q extends Struct, S extends Struct>(
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     bodyFor: (connection: BrokerConnection) => Written<Q>,
     exceptId?: number,
     timeoutMs: number = this.options.timeoutMs,

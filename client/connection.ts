@@ -8,13 +8,13 @@ import { assert } from '../base/assert.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { Connection, ConnectionHandler, Network } from '../base/network.ts'
 import type { Random } from '../base/random.ts'
-import { saslHandshake } from '../kafka/api/17-sasl-handshake.ts'
-import { apiVersions } from '../kafka/api/18-api-versions.ts'
-import { saslAuthenticate } from '../kafka/api/36-sasl-authenticate.ts'
-import type { Api } from '../kafka/api/define.ts'
 import type { PasswordMechanism, ScramMechanism } from '../security/mechanisms.ts'
 import { ScramClient, ScramKeys } from '../security/scram-client.ts'
 import { TokenSourceError } from '../security/token-source.ts'
+import type { ApiSchema } from '../wire/api-schema.ts'
+import { saslHandshake } from '../wire/messages/17-sasl-handshake.ts'
+import { apiVersions } from '../wire/messages/18-api-versions.ts'
+import { saslAuthenticate } from '../wire/messages/36-sasl-authenticate.ts'
 import { requestFrame } from '../wire/request-frame.ts'
 import type { Infer, Struct, Written } from '../wire/schema.ts'
 import { Writer } from '../wire/writer.ts'
@@ -150,7 +150,7 @@ export class BrokerConnection implements ConnectionHandler {
   }
 
   /** Returns the newest version that both sides support. Throws ClientError 'unsupported'. */
-  version(api: Api<Struct, Struct>): number {
+  version(api: ApiSchema<Struct, Struct>): number {
     const theirs = this.#versions.get(api.key)
     if (theirs === undefined) {
       throw new ClientError('unsupported', `the broker does not support ${api.name}`)
@@ -171,10 +171,10 @@ export class BrokerConnection implements ConnectionHandler {
    * only when it is sent.
    */
   async request<Q extends Struct, S extends Struct>(
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     body: Written<Q>,
     timeoutMs: number,
-    version: number = this.version(api as unknown as Api<Struct, Struct>),
+    version: number = this.version(api as unknown as ApiSchema<Struct, Struct>),
   ): Promise<Infer<S>> {
     while (this.#throttle !== undefined || this.#reauthentication !== undefined) {
       await (this.#throttle?.ended ?? this.#reauthentication)
@@ -183,10 +183,10 @@ export class BrokerConnection implements ConnectionHandler {
   }
 
   async #requestNow<Q extends Struct, S extends Struct>(
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     body: Written<Q>,
     timeoutMs: number,
-    version: number = this.version(api as unknown as Api<Struct, Struct>),
+    version: number = this.version(api as unknown as ApiSchema<Struct, Struct>),
   ): Promise<Infer<S>> {
     const answer = await this.#exchange(api, version, body, timeoutMs)
     const headerBytes = api.responseHeaderVersion(version) === 1 ? skipTags(answer, 4) : 4
@@ -216,9 +216,9 @@ export class BrokerConnection implements ConnectionHandler {
 
   /** Sends a request that has no response (Produce with acks=0). */
   send<Q extends Struct, S extends Struct>(
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     body: Written<Q>,
-    version: number = this.version(api as unknown as Api<Struct, Struct>),
+    version: number = this.version(api as unknown as ApiSchema<Struct, Struct>),
   ): void {
     if (this.#closed !== undefined) throw this.#closed
     const frame = this.#frame(api, version, this.#nextCorrelationId++, body)
@@ -339,7 +339,7 @@ export class BrokerConnection implements ConnectionHandler {
   }
 
   #exchange<Q extends Struct, S extends Struct>(
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     version: number,
     body: Written<Q>,
     timeoutMs: number,
@@ -376,7 +376,7 @@ export class BrokerConnection implements ConnectionHandler {
 
   /** The result must be written before the next call. */
   #frame<Q extends Struct, S extends Struct>(
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     version: number,
     correlationId: number,
     body: Written<Q>,

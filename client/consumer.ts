@@ -8,9 +8,6 @@
  */
 import { assert } from '../base/assert.ts'
 import type { Timer } from '../base/clock.ts'
-import { fetch } from '../kafka/api/01-fetch.ts'
-import { listOffsets } from '../kafka/api/02-list-offsets.ts'
-import { offsetForLeaderEpoch } from '../kafka/api/23-offset-for-leader-epoch.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -19,8 +16,10 @@ import {
   RECORDS_AT,
 } from '../wire/batch/batch-layout.ts'
 import { OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_ID } from '../wire/errors.ts'
-import type { Infer } from '../wire/schema.ts'
-import { ZERO_UUID } from '../wire/schema.ts'
+import { fetch } from '../wire/messages/01-fetch.ts'
+import { listOffsets } from '../wire/messages/02-list-offsets.ts'
+import { offsetForLeaderEpoch } from '../wire/messages/23-offset-for-leader-epoch.ts'
+import { type Infer, ZERO_UUID } from '../wire/schema.ts'
 import { listedOffsets, listOffsetsBody } from './admin/offset-lookup.ts'
 import type { Cluster } from './cluster.ts'
 import type { BrokerConnection } from './connection.ts'

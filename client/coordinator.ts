@@ -1,8 +1,8 @@
 /** Finds group and transaction coordinators, and fetches committed offsets in any API version. */
 
-import { offsetFetch } from '../kafka/api/09-offset-fetch.ts'
-import { findCoordinator } from '../kafka/api/10-find-coordinator.ts'
-import type { Api } from '../kafka/api/define.ts'
+import type { ApiSchema } from '../wire/api-schema.ts'
+import { offsetFetch } from '../wire/messages/09-offset-fetch.ts'
+import { findCoordinator } from '../wire/messages/10-find-coordinator.ts'
 import type { Infer, Struct, Written } from '../wire/schema.ts'
 import type { Cluster } from './cluster.ts'
 import type { BrokerConnection } from './connection.ts'
@@ -94,7 +94,7 @@ export class CoordinatorLink {
 
   /** Sends a request without retrying. After a ClientError, the coordinator is looked up again. */
   async ask<Q extends Struct, S extends Struct>(
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     bodyFor: (connection: BrokerConnection) => Written<Q>,
     options: { readonly timeoutMs: number; readonly newestVersion?: number },
   ): Promise<Infer<S>> {

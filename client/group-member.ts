@@ -6,11 +6,6 @@
  * With a cooperative assignor (KIP-429), it keeps its partitions and can commit while rejoining.
  */
 import type { Timer } from '../base/clock.ts'
-import { joinGroup } from '../kafka/api/11-join-group.ts'
-import { heartbeat } from '../kafka/api/12-heartbeat.ts'
-import { leaveGroup } from '../kafka/api/13-leave-group.ts'
-import { syncGroup } from '../kafka/api/14-sync-group.ts'
-import { describeGroups } from '../kafka/api/15-describe-groups.ts'
 import {
   GROUP_ID_NOT_FOUND,
   ILLEGAL_GENERATION,
@@ -21,6 +16,11 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION,
   UNSTABLE_OFFSET_COMMIT,
 } from '../wire/errors.ts'
+import { joinGroup } from '../wire/messages/11-join-group.ts'
+import { heartbeat } from '../wire/messages/12-heartbeat.ts'
+import { leaveGroup } from '../wire/messages/13-leave-group.ts'
+import { syncGroup } from '../wire/messages/14-sync-group.ts'
+import { describeGroups } from '../wire/messages/15-describe-groups.ts'
 import type { Cluster } from './cluster.ts'
 import type { BrokerConnection } from './connection.ts'
 import {

@@ -3,7 +3,7 @@
  * still responds, but with stale metadata, and admin requests that it accepts only time out.
  */
 import { hostPort } from '../base/address.ts'
-import { describeCluster } from '../kafka/api/60-describe-cluster.ts'
+import { describeCluster } from '../wire/messages/60-describe-cluster.ts'
 import type { Infer } from '../wire/schema.ts'
 import { BrokerConnection, type ClientDeps } from './connection.ts'
 import { ClientError } from './errors.ts'

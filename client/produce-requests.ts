@@ -1,6 +1,6 @@
 /** Sends the batches that become ready in one turn of the event loop in one request per broker. */
 
-import { produce } from '../kafka/api/00-produce.ts'
+import { produce } from '../wire/messages/00-produce.ts'
 import { type Infer, ZERO_UUID } from '../wire/schema.ts'
 import type { Cluster } from './cluster.ts'
 import { ClientError } from './errors.ts'

@@ -8,12 +8,7 @@
  * does not ask again once that has been rejected.
  */
 
-import { initProducerId } from '../kafka/api/22-init-producer-id.ts'
-import { addPartitionsToTxn } from '../kafka/api/24-add-partitions-to-txn.ts'
-import { addOffsetsToTxn } from '../kafka/api/25-add-offsets-to-txn.ts'
-import { endTxn } from '../kafka/api/26-end-txn.ts'
-import { txnOffsetCommit } from '../kafka/api/28-txn-offset-commit.ts'
-import type { Api } from '../kafka/api/define.ts'
+import type { ApiSchema } from '../wire/api-schema.ts'
 import {
   CONCURRENT_TRANSACTIONS,
   ILLEGAL_GENERATION,
@@ -23,6 +18,11 @@ import {
   PRODUCER_FENCED,
   UNKNOWN_SERVER_ERROR,
 } from '../wire/errors.ts'
+import { initProducerId } from '../wire/messages/22-init-producer-id.ts'
+import { addPartitionsToTxn } from '../wire/messages/24-add-partitions-to-txn.ts'
+import { addOffsetsToTxn } from '../wire/messages/25-add-offsets-to-txn.ts'
+import { endTxn } from '../wire/messages/26-end-txn.ts'
+import { txnOffsetCommit } from '../wire/messages/28-txn-offset-commit.ts'
 import type { Struct, Written } from '../wire/schema.ts'
 import type { Identity } from './batch-writer.ts'
 import type { Cluster } from './cluster.ts'
@@ -325,7 +325,7 @@ export class TransactionalProducer {
     })
   }
 
-  async #ask<Q extends Struct, S extends Struct>(api: Api<Q, S>, body: Written<Q>) {
+  async #ask<Q extends Struct, S extends Struct>(api: ApiSchema<Q, S>, body: Written<Q>) {
     return persist(this.#cluster, this.#deadlineMs(), async () => {
       const response = await this.#askOnce(api, body)
       this.#expect((response as { errorCode: number }).errorCode, this.#options.transactionalId)
@@ -333,7 +333,11 @@ export class TransactionalProducer {
     })
   }
 
-  #askOnce<Q extends Struct, S extends Struct>(api: Api<Q, S>, body: Written<Q>, version?: number) {
+  #askOnce<Q extends Struct, S extends Struct>(
+    api: ApiSchema<Q, S>,
+    body: Written<Q>,
+    version?: number,
+  ) {
     const { timeoutMs } = this.#cluster.options
     const options = { timeoutMs, ...(version !== undefined && { newestVersion: version }) }
     return this.#coordinator.ask(api, () => body, options)

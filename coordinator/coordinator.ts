@@ -3,10 +3,11 @@
  * records, and the cluster events that it receives. The coordinator for a key (a group ID or a
  * transactional ID) runs on the leader of that key's partition.
  */
-import type { FindCoordinatorResponse } from '../kafka/api/10-find-coordinator.ts'
+
 import type { Marker } from '../log/producers/transaction-index.ts'
 import { partitionOf } from '../wire/coordinator-partition.ts'
 import { COORDINATOR_NOT_AVAILABLE, NONE } from '../wire/errors.ts'
+import type { FindCoordinatorResponse } from '../wire/messages/10-find-coordinator.ts'
 import type { CoordinatorLog } from './log.ts'
 import type { Phase } from './shard.ts'
 

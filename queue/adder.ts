@@ -20,7 +20,6 @@ import { ClientError, hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Producer, ProducerRecord } from '../client/producer.ts'
 import { isTransient, persist } from '../client/retry.ts'
-import { queueJobs } from '../kafka/api/1000-queue-jobs.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   INVALID_REQUEST,
@@ -34,6 +33,7 @@ import {
   type CANCEL,
   DECLARE,
   type JobOperation,
+  queueJobs,
   SCHEDULE,
   type UNSCHEDULE,
 } from '../wire/messages/1000-queue-jobs.ts'

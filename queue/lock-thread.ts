@@ -21,7 +21,7 @@ const kept = new Map<string, Extender>()
 const loadClient = () =>
   Promise.all([
     import('../client/options/access.ts'),
-    import('../kafka/api/79-share-acknowledge.ts'),
+    import('../wire/messages/79-share-acknowledge.ts'),
   ])
 let client: ReturnType<typeof loadClient> | undefined
 

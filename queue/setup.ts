@@ -17,10 +17,6 @@ import { type Configs, createTopic, readConfigs, writeConfigs } from '../client/
 import type { Cluster } from '../client/cluster.ts'
 import { check, hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
-import { metadata } from '../kafka/api/03-metadata.ts'
-import { apiVersions } from '../kafka/api/18-api-versions.ts'
-import { shareFetch } from '../kafka/api/78-share-fetch.ts'
-import { queueJobs } from '../kafka/api/1000-queue-jobs.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   GROUP_AUTHORIZATION_FAILED,
@@ -31,6 +27,10 @@ import {
   TOPIC_AUTHORIZATION_FAILED,
   UNSUPPORTED_VERSION,
 } from '../wire/errors.ts'
+import { metadata } from '../wire/messages/03-metadata.ts'
+import { apiVersions } from '../wire/messages/18-api-versions.ts'
+import { shareFetch } from '../wire/messages/78-share-fetch.ts'
+import { queueJobs } from '../wire/messages/1000-queue-jobs.ts'
 import { SHARE_TOPICS, topicOverridesOf } from '../wire/queue/share-topics.ts'
 import { messageOf } from './error-messages.ts'
 import type { GroupPlan, Plan } from './options.ts'

@@ -1,6 +1,6 @@
 /** Encodes a request as a client sends it. */
 
-import type { ApiSpec } from '../kafka/api/spec.ts'
+import type { ApiSchema } from './api-schema.ts'
 import { SIZE_BYTES } from './frame.ts'
 import { requestHeaderCodecs } from './header.ts'
 import type { Struct, Written } from './schema.ts'
@@ -8,7 +8,7 @@ import { Writer } from './writer.ts'
 
 /** Returns the request's size, header and body, in the memory of `writer`. */
 export function requestFrame<Q extends Struct, S extends Struct>(
-  api: ApiSpec<Q, S>,
+  api: ApiSchema<Q, S>,
   version: number,
   sender: { readonly correlationId: number; readonly clientId: string | null },
   body: Written<Q>,

@@ -11,7 +11,7 @@ import { createTopics, waitUntilWritable } from '../../chaos-tests/cluster/wire.
 import { Cluster } from '../../client/cluster.ts'
 import { CoordinatorLink } from '../../client/coordinator.ts'
 import { CHROMIUM, launch, Tab } from '../../console/testing/browser.ts'
-import { COMMIT_BY_NAME, offsetCommit } from '../../kafka/api/08-offset-commit.ts'
+import { COMMIT_BY_NAME, offsetCommit } from '../../wire/messages/08-offset-commit.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 
 const TOPICS = Array.from({ length: 100 }, (_, at) => ({ name: `topic-${at}`, partitions: 100 }))

@@ -10,7 +10,7 @@ import { createTopics } from '../../chaos-tests/cluster/wire.ts'
 import { metric } from '../../chaos-tests/operations/nodes.ts'
 import { Cluster } from '../../client/cluster.ts'
 import { CoordinatorLink } from '../../client/coordinator.ts'
-import { COMMIT_BY_NAME, offsetCommit } from '../../kafka/api/08-offset-commit.ts'
+import { COMMIT_BY_NAME, offsetCommit } from '../../wire/messages/08-offset-commit.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSeconds, residentBytes } from '../harness/measure.ts'
 

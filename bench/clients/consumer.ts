@@ -4,8 +4,8 @@
  * of bytes returned for a partition determines its next offset.
  */
 import { connect, type Socket } from 'node:net'
-import { fetch } from '../../kafka/api/01-fetch.ts'
 import { requestHeaderCodecs } from '../../wire/header.ts'
+import { fetch } from '../../wire/messages/01-fetch.ts'
 import type { Written } from '../../wire/schema.ts'
 import { Writer } from '../../wire/writer.ts'
 import { FetchScan } from './fetch-scan.ts'

@@ -9,7 +9,7 @@ import { type ServerProcess, sleep } from '../../chaos-tests/cluster/processes.t
 import { ServerGroup, waitUntilInSync } from '../../chaos-tests/cluster/server-group.ts'
 import { Cluster, type ClusterOptions } from '../../client/cluster.ts'
 import { Producer } from '../../client/producer.ts'
-import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { createTopics } from '../../wire/messages/19-create-topics.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 
 export type Fault = 'kill' | 'stop' | 'restart'

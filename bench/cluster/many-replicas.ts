@@ -13,7 +13,7 @@ import { type ServerProcess, sleep } from '../../chaos-tests/cluster/processes.t
 import { ServerGroup, waitUntilInSync } from '../../chaos-tests/cluster/server-group.ts'
 import { sendAll } from '../../chaos-tests/cluster/wire.ts'
 import { Cluster } from '../../client/cluster.ts'
-import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { createTopics } from '../../wire/messages/19-create-topics.ts'
 import { removeTopics } from '../broker/deletions.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 

@@ -12,11 +12,6 @@ import { Cluster } from '../../client/cluster.ts'
 import type { BrokerConnection } from '../../client/connection.ts'
 import { lookUpCoordinator, TRANSACTION_KEY } from '../../client/coordinator.ts'
 import { check } from '../../client/errors.ts'
-import { produce } from '../../kafka/api/00-produce.ts'
-import { createTopics } from '../../kafka/api/19-create-topics.ts'
-import { initProducerId } from '../../kafka/api/22-init-producer-id.ts'
-import { addPartitionsToTxn } from '../../kafka/api/24-add-partitions-to-txn.ts'
-import { endTxn } from '../../kafka/api/26-end-txn.ts'
 import { encodeBatch } from '../../wire/batch/records.ts'
 import {
   CONCURRENT_TRANSACTIONS,
@@ -25,6 +20,11 @@ import {
   NOT_COORDINATOR,
   NOT_ENOUGH_REPLICAS,
 } from '../../wire/errors.ts'
+import { produce } from '../../wire/messages/00-produce.ts'
+import { createTopics } from '../../wire/messages/19-create-topics.ts'
+import { initProducerId } from '../../wire/messages/22-init-producer-id.ts'
+import { addPartitionsToTxn } from '../../wire/messages/24-add-partitions-to-txn.ts'
+import { endTxn } from '../../wire/messages/26-end-txn.ts'
 import type { BenchmarkContext, Prepared, Results } from '../harness/benchmark.ts'
 import { cpuSecondsOf, stealSeconds } from '../harness/measure.ts'
 import { FRESH_WARM_SECONDS, usageOf, warmUp } from '../harness/warm-up.ts'

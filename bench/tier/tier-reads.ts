@@ -3,8 +3,8 @@ import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { Cluster } from '../../client/cluster.ts'
 import { check } from '../../client/errors.ts'
-import { fetch } from '../../kafka/api/01-fetch.ts'
 import { batchSizeAt, lastOffsetAt } from '../../wire/batch/batch-layout.ts'
+import { fetch } from '../../wire/messages/01-fetch.ts'
 
 export const TOPIC = 'history'
 const FETCH_BYTES = 8 * 1024 * 1024

@@ -9,7 +9,7 @@ import { realNetwork } from '../../base/real/network.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { Cluster } from '../../client/cluster.ts'
 import { Producer } from '../../client/producer.ts'
-import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { createTopics } from '../../wire/messages/19-create-topics.ts'
 import { type ServerProcess, sleep } from './processes.ts'
 import { ServerGroup, waitUntilInSync } from './server-group.ts'
 

@@ -1,7 +1,7 @@
 /** Delays a leader's response to a worker's fetch until the partition has another leader. */
 import assert from 'node:assert/strict'
-import { electLeaders } from '../../kafka/api/43-elect-leaders.ts'
-import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-reassignments.ts'
+import { electLeaders } from '../../wire/messages/43-elect-leaders.ts'
+import { alterPartitionReassignments } from '../../wire/messages/45-alter-partition-reassignments.ts'
 import { Link } from '../cluster/link.ts'
 import { freePorts, sleep } from '../cluster/processes.ts'
 import { ServerGroup } from '../cluster/server-group.ts'

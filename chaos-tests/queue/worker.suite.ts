@@ -9,9 +9,9 @@ import { adminOf } from '../../client/admin/admin.ts'
 import { createTopic, topicExists, writeConfigs } from '../../client/admin/setup.ts'
 import { Producer } from '../../client/producer.ts'
 import { TransactionalProducer } from '../../client/transactional-producer.ts'
-import { deleteRecords } from '../../kafka/api/21-delete-records.ts'
-import { updateFeatures } from '../../kafka/api/57-update-features.ts'
 import { type JobContext, queue, Reject, string, type WorkOptions } from '../../queue/queue.ts'
+import { deleteRecords } from '../../wire/messages/21-delete-records.ts'
+import { updateFeatures } from '../../wire/messages/57-update-features.ts'
 import { type Peer, type ServerProcess, sleep, startServer } from '../cluster/processes.ts'
 import { prepareKafkaLibs, Unavailable } from '../cluster/toolchains.ts'
 import { Programs } from '../streams/programs.ts'
@@ -337,7 +337,8 @@ function optionTests(): void {
 }
 
 function processTests(): void {
-  const programsOf = (q: QueueFixture) => new Programs('../queue/crashing-worker.js', q.brokers, q.name)
+  const programsOf = (q: QueueFixture) =>
+    new Programs('../queue/crashing-worker.js', q.brokers, q.name)
 
   it('finishes the running job on SIGTERM', async () => {
     await using q = fixture()

@@ -4,8 +4,8 @@ import { realNetwork } from '../../base/real/network.ts'
 import { Cluster } from '../../client/cluster.ts'
 import { Consumer } from '../../client/consumer.ts'
 import { Producer } from '../../client/producer.ts'
-import { createTopics } from '../../kafka/api/19-create-topics.ts'
-import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
+import { createTopics } from '../../wire/messages/19-create-topics.ts'
+import { deleteTopics } from '../../wire/messages/20-delete-topics.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 
 export type Pair = readonly [key: string, value: unknown]

@@ -1,6 +1,6 @@
 /** A proxy for one Kafka listener that counts requests, and can alter requests and API versions. */
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { apiVersions } from '../../kafka/api/18-api-versions.ts'
+import { apiVersions } from '../../wire/messages/18-api-versions.ts'
 import { Writer } from '../../wire/writer.ts'
 
 const HOST = '127.0.0.1'

@@ -12,10 +12,10 @@ import { Consumer } from '../../client/consumer.ts'
 import { accessOf, clusterOf } from '../../client/options/access.ts'
 import { Producer } from '../../client/producer.ts'
 import { TransactionalProducer } from '../../client/transactional-producer.ts'
-import { produce } from '../../kafka/api/00-produce.ts'
-import { metadata } from '../../kafka/api/03-metadata.ts'
-import { addPartitionsToTxn } from '../../kafka/api/24-add-partitions-to-txn.ts'
 import { app, json, type StartOptions, string, topic, tumbling } from '../../streams/app.ts'
+import { produce } from '../../wire/messages/00-produce.ts'
+import { metadata } from '../../wire/messages/03-metadata.ts'
+import { addPartitionsToTxn } from '../../wire/messages/24-add-partitions-to-txn.ts'
 import {
   freePorts,
   prepareServer,

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
-import { deleteRecords } from '../../kafka/api/21-delete-records.ts'
-import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
 import { app, json, string, topic } from '../../streams/app.ts'
+import { deleteRecords } from '../../wire/messages/21-delete-records.ts'
+import { createPartitions } from '../../wire/messages/37-create-partitions.ts'
 import { Site } from './backlog/site.ts'
 
 const orders = topic('orders', { key: string, value: json<number>() })

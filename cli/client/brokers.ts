@@ -4,7 +4,7 @@ import { UserError } from '../../base/errors.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { check } from '../../client/errors.ts'
 import { isCutOff, viewAt } from '../../client/majority.ts'
-import { describeCluster } from '../../kafka/api/60-describe-cluster.ts'
+import { describeCluster } from '../../wire/messages/60-describe-cluster.ts'
 
 const BROKERS = 1
 

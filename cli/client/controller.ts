@@ -2,13 +2,13 @@
 import type { Cluster } from '../../client/cluster.ts'
 import { check } from '../../client/errors.ts'
 import { persist } from '../../client/retry.ts'
-import type { Api } from '../../kafka/api/define.ts'
+import type { ApiSchema } from '../../wire/api-schema.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 
 /** The request must be safe to repeat, and its response must have an error code at the top. */
 export function askController<Q extends Struct, S extends Struct>(
   cluster: Cluster,
-  api: Api<Q, S>,
+  api: ApiSchema<Q, S>,
   body: Written<Q>,
 ): Promise<Infer<S>> {
   const { timeoutMs } = cluster.options

@@ -3,7 +3,7 @@
 import type { Cluster } from '../../client/cluster.ts'
 import { ClientError, check, KafkaError } from '../../client/errors.ts'
 import { SCAN_READ_BYTES, UnreadRecords } from '../../client/unread-records.ts'
-import { fetch } from '../../kafka/api/01-fetch.ts'
+import { fetch } from '../../wire/messages/01-fetch.ts'
 
 /** The last version of Fetch that identifies topics by name. */
 const FETCH_VERSION = 12

@@ -2,8 +2,8 @@
 
 import type { Cluster } from '../../client/cluster.ts'
 import { ClientError, check } from '../../client/errors.ts'
-import { describeCluster } from '../../kafka/api/60-describe-cluster.ts'
 import { CLUSTER_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+import { describeCluster } from '../../wire/messages/60-describe-cluster.ts'
 
 const RESPONSE_TIMEOUT_MS = 5000
 /** The client allows one second for the first connection attempt, and doubles that each time. */

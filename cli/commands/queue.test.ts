@@ -5,9 +5,9 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { Producer } from '../../client/producer.ts'
 import { deadLetterOf } from '../../client/share/dead-letters.ts'
-import { deleteRecords } from '../../kafka/api/21-delete-records.ts'
 import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
 import { PROGRAM } from '../../node/version.ts'
+import { deleteRecords } from '../../wire/messages/21-delete-records.ts'
 import { withCluster } from '../client/session.ts'
 
 describe('cli/commands/queue', () => {

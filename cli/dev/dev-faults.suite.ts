@@ -10,7 +10,7 @@ import { Cluster } from '../../client/cluster.ts'
 import { REQUEST_HEADER } from '../../http/api/common.ts'
 import type { FaultAction } from '../../http/api/diagnosis.ts'
 import { ApiClient } from '../../http/testing/api-client.ts'
-import { deleteRecords } from '../../kafka/api/21-delete-records.ts'
+import { deleteRecords } from '../../wire/messages/21-delete-records.ts'
 import { planNodes } from './dev-node.ts'
 import { PROBE_TOPIC } from './loss-probe.ts'
 

@@ -1,8 +1,9 @@
 /** Finds, creates and deletes ACLs. All functions throw KafkaError or ClientError. */
-import { describeAcls } from '../../kafka/api/29-describe-acls.ts'
-import { createAcls } from '../../kafka/api/30-create-acls.ts'
-import { deleteAcls } from '../../kafka/api/31-delete-acls.ts'
+
 import type { Acl, AclFilter } from '../../security/acls.ts'
+import { describeAcls } from '../../wire/messages/29-describe-acls.ts'
+import { createAcls } from '../../wire/messages/30-create-acls.ts'
+import { deleteAcls } from '../../wire/messages/31-delete-acls.ts'
 import { type AdminRequests, ask, succeeded } from './requests.ts'
 
 export async function findAcls(

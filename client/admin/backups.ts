@@ -1,8 +1,6 @@
 /** Lists, creates, restores and verifies backups. The controller does the work. */
 
 import { UserError } from '../../base/errors.ts'
-import { describeBackups } from '../../kafka/api/1001-describe-backups.ts'
-import { startBackupJob } from '../../kafka/api/1002-start-backup-job.ts'
 import { POLICY_VIOLATION, RESOURCE_NOT_FOUND, UNKNOWN_SERVER_ERROR } from '../../wire/errors.ts'
 import type {
   BackupList,
@@ -11,7 +9,12 @@ import type {
   JobStatus,
   RestorePlan,
 } from '../../wire/messages/backup-results.ts'
-import type { BackupResponse, StartRequest } from '../../wire/messages/backups.ts'
+import {
+  type BackupResponse,
+  describeBackups,
+  type StartRequest,
+  startBackupJob,
+} from '../../wire/messages/backups.ts'
 import type {
   BackupJobOptions,
   CreateBackupOptions,

@@ -1,6 +1,6 @@
 /** Reads and changes the settings of topics, groups and brokers. */
-import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
-import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
+import { describeConfigs } from '../../wire/messages/32-describe-configs.ts'
+import { incrementalAlterConfigs } from '../../wire/messages/44-incremental-alter-configs.ts'
 import { type AdminRequests, ask, found, type Outcome, succeeded, type Target } from './requests.ts'
 import type { ConfigChanges, ConfigResource, ConfigValue } from './types.ts'
 

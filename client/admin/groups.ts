@@ -1,10 +1,11 @@
 /** Lists, describes and deletes groups. All functions throw KafkaError or ClientError. */
-import { describeGroups } from '../../kafka/api/15-describe-groups.ts'
-import { listGroups } from '../../kafka/api/16-list-groups.ts'
-import { deleteGroups } from '../../kafka/api/42-delete-groups.ts'
-import { consumerGroupDescribe } from '../../kafka/api/69-consumer-group-describe.ts'
-import { shareGroupDescribe } from '../../kafka/api/77-share-group-describe.ts'
+
 import { GROUP_ID_NOT_FOUND, UNSUPPORTED_VERSION } from '../../wire/errors.ts'
+import { describeGroups } from '../../wire/messages/15-describe-groups.ts'
+import { listGroups } from '../../wire/messages/16-list-groups.ts'
+import { deleteGroups } from '../../wire/messages/42-delete-groups.ts'
+import { consumerGroupDescribe } from '../../wire/messages/69-consumer-group-describe.ts'
+import { shareGroupDescribe } from '../../wire/messages/77-share-group-describe.ts'
 import { type Assigned, decodeAssignment } from '../consumer-protocol.ts'
 import { ClientError, hasCode } from '../errors.ts'
 import { type AdminRequests, ask, askOnce, ifMissing, succeeded } from './requests.ts'

@@ -3,9 +3,7 @@
  * partition but no coordinator will write its marker, for example after `__transaction_state` was
  * lost. It holds back the last stable offset forever.
  */
-import { writeTxnMarkers } from '../../kafka/api/27-write-txn-markers.ts'
-import { describeProducers } from '../../kafka/api/61-describe-producers.ts'
-import { describeTransactions } from '../../kafka/api/65-describe-transactions.ts'
+
 import { partitionOf } from '../../wire/coordinator-partition.ts'
 import {
   LEADER_NOT_AVAILABLE,
@@ -14,6 +12,9 @@ import {
   TRANSACTIONAL_ID_NOT_FOUND,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import { writeTxnMarkers } from '../../wire/messages/27-write-txn-markers.ts'
+import { describeProducers } from '../../wire/messages/61-describe-producers.ts'
+import { describeTransactions } from '../../wire/messages/65-describe-transactions.ts'
 import { check, KafkaError } from '../errors.ts'
 import { isAmong } from '../group/membership.ts'
 import { byTopic } from '../group/offsets.ts'

@@ -2,7 +2,7 @@
  * Performs operations of QueueJobs on a whole queue (decision 28). An ID may be in any partition,
  * because it may have come with another key or partition count.
  */
-import { queueJobs, sizeOf } from '../../kafka/api/1000-queue-jobs.ts'
+
 import { CONCURRENT_TRANSACTIONS, LEADER_NOT_AVAILABLE } from '../../wire/errors.ts'
 import {
   ADD,
@@ -11,9 +11,10 @@ import {
   FIND_SCHEDULE,
   type JobOperation,
   OPERATIONS_MAX,
+  queueJobs,
   REPLAY,
-  type response,
   SCHEDULE,
+  sizeOf,
   UNCLAIM,
 } from '../../wire/messages/1000-queue-jobs.ts'
 import type { Infer } from '../../wire/schema.ts'
@@ -66,7 +67,7 @@ export function roundSize(calls: readonly JobCall[]): number {
 export function outcomesOf(
   { topic, partition }: { readonly topic: string; readonly partition: number },
   operations: readonly JobOperation[],
-  { errorCode, errorMessage, results }: Infer<typeof response>,
+  { errorCode, errorMessage, results }: Infer<typeof queueJobs.response>,
 ): Outcomes {
   const what = `${topic}-${partition}`
   check(errorCode, errorMessage ?? what)

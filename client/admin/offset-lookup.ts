@@ -1,11 +1,12 @@
 /** Looks up the offsets of partitions with ListOffsets, in one request for each leader. */
-import { listOffsets } from '../../kafka/api/02-list-offsets.ts'
+
 import {
   LEADER_NOT_AVAILABLE,
   NONE,
   UNKNOWN_SERVER_ERROR,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import { listOffsets } from '../../wire/messages/02-list-offsets.ts'
 import type { Infer } from '../../wire/schema.ts'
 import { check, KafkaError } from '../errors.ts'
 import type { AdminRequests } from './requests.ts'

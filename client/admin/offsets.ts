@@ -1,14 +1,14 @@
 /** Reads and resets the offsets of groups. */
 import { UserError } from '../../base/errors.ts'
-import { COMMIT_BY_NAME, offsetCommit } from '../../kafka/api/08-offset-commit.ts'
-import { offsetFetch } from '../../kafka/api/09-offset-fetch.ts'
-import { describeShareGroupOffsets } from '../../kafka/api/90-describe-share-group-offsets.ts'
-import { alterShareGroupOffsets } from '../../kafka/api/91-alter-share-group-offsets.ts'
 import {
   NON_EMPTY_GROUP,
   UNKNOWN_MEMBER_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import { COMMIT_BY_NAME, offsetCommit } from '../../wire/messages/08-offset-commit.ts'
+import { offsetFetch } from '../../wire/messages/09-offset-fetch.ts'
+import { describeShareGroupOffsets } from '../../wire/messages/90-describe-share-group-offsets.ts'
+import { alterShareGroupOffsets } from '../../wire/messages/91-alter-share-group-offsets.ts'
 import type { Assigned } from '../consumer-protocol.ts'
 import { committedRequest, committedTopicsOf } from '../coordinator.ts'
 import { check, KafkaError } from '../errors.ts'

@@ -3,8 +3,8 @@
  * own, unless it has other queues or the value needs an entry in `share.topics`.
  */
 
-import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
 import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
+import { describeConfigs } from '../../wire/messages/32-describe-configs.ts'
 import { SHARE_TOPICS, shareTopicsOf, topicOverridesOf } from '../../wire/queue/share-topics.ts'
 import type { Cluster } from '../cluster.ts'
 import { hasCode } from '../errors.ts'

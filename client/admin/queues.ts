@@ -1,8 +1,7 @@
 /** Counts and pauses the jobs of a queue, for the library, the command line and the HTTP API. */
 import { UserError } from '../../base/errors.ts'
-import { queueJobs } from '../../kafka/api/1000-queue-jobs.ts'
 import { LEADER_NOT_AVAILABLE } from '../../wire/errors.ts'
-import type { request, response } from '../../wire/messages/1000-queue-jobs.ts'
+import { queueJobs } from '../../wire/messages/1000-queue-jobs.ts'
 import { SHARE_TOPICS } from '../../wire/queue/share-topics.ts'
 import type { Infer, Written } from '../../wire/schema.ts'
 import { ClientError, check } from '../errors.ts'
@@ -63,9 +62,9 @@ export async function countJobs(requests: AdminRequests, source: QueueGroup): Pr
 export function describeJobs(
   requests: AdminRequests,
   topic: string,
-  asked: Pick<Written<typeof request>, 'countedGroup' | 'listsSchedules'>,
+  asked: Pick<Written<typeof queueJobs.request>, 'countedGroup' | 'listsSchedules'>,
   partitionsMax?: number,
-): Promise<(Infer<typeof response> | undefined)[]> {
+): Promise<(Infer<typeof queueJobs.response> | undefined)[]> {
   const describe = async (nodeId: number, partition: number) => {
     const what = `jobs of ${topic}-${partition}`
     if (nodeId < 0) check(LEADER_NOT_AVAILABLE, what)

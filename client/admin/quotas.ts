@@ -1,6 +1,6 @@
 /** Lists and changes client quotas. */
-import { describeClientQuotas } from '../../kafka/api/48-describe-client-quotas.ts'
-import { alterClientQuotas } from '../../kafka/api/49-alter-client-quotas.ts'
+import { describeClientQuotas } from '../../wire/messages/48-describe-client-quotas.ts'
+import { alterClientQuotas } from '../../wire/messages/49-alter-client-quotas.ts'
 import { type AdminRequests, ask, succeeded } from './requests.ts'
 import type { Quota, QuotaChanges, QuotaEntity } from './types.ts'
 

@@ -1,11 +1,11 @@
 /** The requests that plan, start, follow and cancel a rebalance, which the controller runs. */
 import { UserError } from '../../base/errors.ts'
 
-import { metadata } from '../../kafka/api/03-metadata.ts'
+import { metadata } from '../../wire/messages/03-metadata.ts'
 
-import { describeLogDirs } from '../../kafka/api/35-describe-log-dirs.ts'
-import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-reassignments.ts'
-import { listPartitionReassignments } from '../../kafka/api/46-list-partition-reassignments.ts'
+import { describeLogDirs } from '../../wire/messages/35-describe-log-dirs.ts'
+import { alterPartitionReassignments } from '../../wire/messages/45-alter-partition-reassignments.ts'
+import { listPartitionReassignments } from '../../wire/messages/46-list-partition-reassignments.ts'
 import type {
   RebalanceChange,
   RebalancePlan,

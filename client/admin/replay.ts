@@ -3,8 +3,6 @@
  * consumer group `GROUP.replay.QUEUE` record which have been replayed.
  */
 import { crc32c } from '../../base/crc32c.ts'
-import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
-import { offsetFetch } from '../../kafka/api/09-offset-fetch.ts'
 import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../security/acls.ts'
 import type { LogRecord } from '../../wire/batch/records.ts'
 import {
@@ -15,6 +13,8 @@ import {
   SECURITY_DISABLED,
   UNSUPPORTED_VERSION,
 } from '../../wire/errors.ts'
+import { offsetCommit } from '../../wire/messages/08-offset-commit.ts'
+import { offsetFetch } from '../../wire/messages/09-offset-fetch.ts'
 import { CONFIRM, ID_HEADER, ID_LENGTH_MAX, REPLAY } from '../../wire/messages/1000-queue-jobs.ts'
 import { replayGroupOf } from '../../wire/queue/replay-groups.ts'
 import { ClientError, hasCode } from '../errors.ts'

@@ -1,6 +1,6 @@
 /** Describes how partitions and the metadata log are replicated. */
-import { listPartitionReassignments } from '../../kafka/api/46-list-partition-reassignments.ts'
-import { describeQuorum } from '../../kafka/api/55-describe-quorum.ts'
+import { listPartitionReassignments } from '../../wire/messages/46-list-partition-reassignments.ts'
+import { describeQuorum } from '../../wire/messages/55-describe-quorum.ts'
 import { isUnderReplicated } from '../../wire/replication-factor.ts'
 import { ClientError, KafkaError } from '../errors.ts'
 import { type AdminRequests, succeeded, type Target } from './requests.ts'

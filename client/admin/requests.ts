@@ -2,7 +2,7 @@
  * What an admin operation needs from a cluster. A remote client implements it here, and a node
  * implements it for the HTTP API, so that each operation is written once.
  */
-import type { Api } from '../../kafka/api/define.ts'
+import type { ApiSchema } from '../../wire/api-schema.ts'
 import { UNKNOWN_SERVER_ERROR, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import type { Cluster } from '../cluster.ts'
@@ -22,7 +22,7 @@ export type Target =
 
 export interface Request<Q extends Struct, S extends Struct> {
   readonly to: Target
-  readonly api: Api<Q, S>
+  readonly api: ApiSchema<Q, S>
   /** The body, or a function that returns it for the negotiated version. */
   readonly body: Written<Q> | ((version: number) => Written<Q>)
   readonly newestVersion?: number

@@ -1,8 +1,5 @@
 /** Creates, describes, grows and deletes topics. All functions throw KafkaError or ClientError. */
-import { metadata } from '../../kafka/api/03-metadata.ts'
-import { createTopics as createTopicsApi } from '../../kafka/api/19-create-topics.ts'
-import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
-import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
+
 import {
   INVALID_PARTITIONS,
   LEADER_NOT_AVAILABLE,
@@ -12,6 +9,10 @@ import {
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import { metadata } from '../../wire/messages/03-metadata.ts'
+import { createTopics as createTopicsApi } from '../../wire/messages/19-create-topics.ts'
+import { deleteTopics } from '../../wire/messages/20-delete-topics.ts'
+import { createPartitions } from '../../wire/messages/37-create-partitions.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { check, hasCode } from '../errors.ts'
 import { readConfigs } from './configs.ts'

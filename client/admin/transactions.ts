@@ -1,8 +1,9 @@
 /** Lists, describes and aborts the transactions that coordinators know. */
-import { initProducerId } from '../../kafka/api/22-init-producer-id.ts'
-import { describeTransactions } from '../../kafka/api/65-describe-transactions.ts'
-import { listTransactions } from '../../kafka/api/66-list-transactions.ts'
+
 import { INVALID_TXN_STATE } from '../../wire/errors.ts'
+import { initProducerId } from '../../wire/messages/22-init-producer-id.ts'
+import { describeTransactions } from '../../wire/messages/65-describe-transactions.ts'
+import { listTransactions } from '../../wire/messages/66-list-transactions.ts'
 import type { Infer } from '../../wire/schema.ts'
 import { check } from '../errors.ts'
 import { type AdminRequests, ask, succeeded } from './requests.ts'

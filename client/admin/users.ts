@@ -1,10 +1,5 @@
 /** Lists, sets and deletes the SCRAM credentials of users. */
 import type { Random } from '../../base/random.ts'
-import { describeUserScramCredentials } from '../../kafka/api/50-describe-user-scram-credentials.ts'
-import {
-  type AlterUsersRequest,
-  alterUserScramCredentials,
-} from '../../kafka/api/51-alter-user-scram-credentials.ts'
 import type { ScramMechanism } from '../../security/mechanisms.ts'
 import {
   ITERATIONS_MIN,
@@ -14,6 +9,11 @@ import {
   scramOfCode,
 } from '../../security/scram.ts'
 import { DUPLICATE_RESOURCE, RESOURCE_NOT_FOUND } from '../../wire/errors.ts'
+import { describeUserScramCredentials } from '../../wire/messages/50-describe-user-scram-credentials.ts'
+import {
+  type AlterUsersRequest,
+  alterUserScramCredentials,
+} from '../../wire/messages/51-alter-user-scram-credentials.ts'
 import { type AdminRequests, ask, askOnce, ifMissing, succeeded } from './requests.ts'
 import type { UserDescription } from './types.ts'
 

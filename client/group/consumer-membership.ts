@@ -5,7 +5,6 @@
  * Invariant: a partition is reported as owned until the holder has released it.
  */
 import type { Timer } from '../../base/clock.ts'
-import { consumerGroupHeartbeat } from '../../kafka/api/68-consumer-group-heartbeat.ts'
 import {
   FENCED_MEMBER_EPOCH,
   GROUP_ID_NOT_FOUND,
@@ -14,6 +13,7 @@ import {
   UNRELEASED_INSTANCE_ID,
   UNSUPPORTED_VERSION,
 } from '../../wire/errors.ts'
+import { consumerGroupHeartbeat } from '../../wire/messages/68-consumer-group-heartbeat.ts'
 import type { Cluster } from '../cluster.ts'
 import type { Assigned } from '../consumer-protocol.ts'
 import { CoordinatorLink } from '../coordinator.ts'

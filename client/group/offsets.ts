@@ -1,6 +1,7 @@
 /** Commits and fetches a consumer group's offsets. Both group protocols use the same requests. */
-import { COMMIT_BY_NAME, offsetCommit } from '../../kafka/api/08-offset-commit.ts'
+
 import { COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR } from '../../wire/errors.ts'
+import { COMMIT_BY_NAME, offsetCommit } from '../../wire/messages/08-offset-commit.ts'
 import type { Assigned } from '../consumer-protocol.ts'
 import { type CoordinatorLink, fetchCommitted } from '../coordinator.ts'
 import { check, KafkaError } from '../errors.ts'

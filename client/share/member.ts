@@ -1,7 +1,7 @@
 /** Membership of a share group (KIP-932): joins, sends heartbeats and reports the assignment. */
 import type { Timer } from '../../base/clock.ts'
-import { shareGroupHeartbeat } from '../../kafka/api/76-share-group-heartbeat.ts'
 import { FENCED_MEMBER_EPOCH, UNKNOWN_MEMBER_ID } from '../../wire/errors.ts'
+import { shareGroupHeartbeat } from '../../wire/messages/76-share-group-heartbeat.ts'
 import type { Cluster } from '../cluster.ts'
 import { CoordinatorLink } from '../coordinator.ts'
 import { KafkaError } from '../errors.ts'

@@ -4,8 +4,6 @@
  * records, whereas Odradek keeps the locks for a renewal, also on the partition's next leader.
  */
 
-import { shareFetch } from '../../kafka/api/78-share-fetch.ts'
-import { shareAcknowledge } from '../../kafka/api/79-share-acknowledge.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
@@ -16,6 +14,8 @@ import {
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import { shareFetch } from '../../wire/messages/78-share-fetch.ts'
+import { shareAcknowledge } from '../../wire/messages/79-share-acknowledge.ts'
 import type { Infer } from '../../wire/schema.ts'
 import type { Cluster } from '../cluster.ts'
 import type { BrokerConnection } from '../connection.ts'

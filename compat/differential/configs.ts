@@ -1,11 +1,11 @@
 /** Describes and alters topic, broker, group and logger configs, with both alter APIs. */
-import { apiVersions } from '../../kafka/api/18-api-versions.ts'
-import { describeConfigs } from '../../kafka/api/32-describe-configs.ts'
-import { alterConfigs } from '../../kafka/api/33-alter-configs.ts'
-import { describeLogDirs } from '../../kafka/api/35-describe-log-dirs.ts'
-import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
-import { describeCluster } from '../../kafka/api/60-describe-cluster.ts'
-import { listConfigResources } from '../../kafka/api/74-list-config-resources.ts'
+import { apiVersions } from '../../wire/messages/18-api-versions.ts'
+import { describeConfigs } from '../../wire/messages/32-describe-configs.ts'
+import { alterConfigs } from '../../wire/messages/33-alter-configs.ts'
+import { describeLogDirs } from '../../wire/messages/35-describe-log-dirs.ts'
+import { incrementalAlterConfigs } from '../../wire/messages/44-incremental-alter-configs.ts'
+import { describeCluster } from '../../wire/messages/60-describe-cluster.ts'
+import { listConfigResources } from '../../wire/messages/74-list-config-resources.ts'
 import { type Side, versionsOf } from './side.ts'
 
 const [TOPIC, BROKER, LOGGER, METRICS, GROUP] = [2, 4, 8, 16, 32]

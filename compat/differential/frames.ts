@@ -1,12 +1,12 @@
 /** Sends malformed frames, and compares whether a broker responds, disconnects or waits. */
 import { connect } from 'node:net'
-import { produce } from '../../kafka/api/00-produce.ts'
-import { fetch } from '../../kafka/api/01-fetch.ts'
-import { metadata } from '../../kafka/api/03-metadata.ts'
-import { findCoordinator } from '../../kafka/api/10-find-coordinator.ts'
-import { listGroups } from '../../kafka/api/16-list-groups.ts'
-import { apiVersions } from '../../kafka/api/18-api-versions.ts'
 import { registry } from '../../kafka/api/registry.ts'
+import { produce } from '../../wire/messages/00-produce.ts'
+import { fetch } from '../../wire/messages/01-fetch.ts'
+import { metadata } from '../../wire/messages/03-metadata.ts'
+import { findCoordinator } from '../../wire/messages/10-find-coordinator.ts'
+import { listGroups } from '../../wire/messages/16-list-groups.ts'
+import { apiVersions } from '../../wire/messages/18-api-versions.ts'
 import type { Side } from './side.ts'
 
 /** All frames are sent concurrently, and a busy machine needs seconds to accept the sockets. */

@@ -1,6 +1,6 @@
 /** Compares the responses to AlterReplicaLogDirs on a broker that has one log directory. */
-import { alterReplicaLogDirs } from '../../kafka/api/34-alter-replica-log-dirs.ts'
-import { describeLogDirs } from '../../kafka/api/35-describe-log-dirs.ts'
+import { alterReplicaLogDirs } from '../../wire/messages/34-alter-replica-log-dirs.ts'
+import { describeLogDirs } from '../../wire/messages/35-describe-log-dirs.ts'
 import { type Side, versionsOf } from './side.ts'
 
 const TOPIC = 'moved-topic'

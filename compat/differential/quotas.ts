@@ -1,6 +1,6 @@
 /** Alters user, client ID and IP quotas, and describes them with each kind of filter. */
-import { describeClientQuotas } from '../../kafka/api/48-describe-client-quotas.ts'
-import { alterClientQuotas } from '../../kafka/api/49-alter-client-quotas.ts'
+import { describeClientQuotas } from '../../wire/messages/48-describe-client-quotas.ts'
+import { alterClientQuotas } from '../../wire/messages/49-alter-client-quotas.ts'
 import { type Side, versionsOf } from './side.ts'
 
 type Entity = readonly (readonly [type: string, name: string | null])[]

@@ -6,10 +6,10 @@ import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { BrokerConnection } from '../../client/connection.ts'
 import { ClientError } from '../../client/errors.ts'
-import { listOffsets } from '../../kafka/api/02-list-offsets.ts'
-import { metadata } from '../../kafka/api/03-metadata.ts'
-import { createTopics } from '../../kafka/api/19-create-topics.ts'
-import type { Api } from '../../kafka/api/define.ts'
+import type { ApiSchema } from '../../wire/api-schema.ts'
+import { listOffsets } from '../../wire/messages/02-list-offsets.ts'
+import { metadata } from '../../wire/messages/03-metadata.ts'
+import { createTopics } from '../../wire/messages/19-create-topics.ts'
 import { WireError } from '../../wire/reader.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 
@@ -52,7 +52,7 @@ export class Side {
    */
   async ask<Q extends Struct, S extends Struct>(
     label: string,
-    [api, version]: readonly [Api<Q, S>, number],
+    [api, version]: readonly [ApiSchema<Q, S>, number],
     body: Written<Q>,
     lane = 'main',
   ): Promise<Infer<S> | undefined> {
@@ -82,7 +82,7 @@ export class Side {
 
   /** Sends a setup request without recording it. Throws if there is no response. */
   async probe<Q extends Struct, S extends Struct>(
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     body: Written<Q>,
     lane = 'probe',
   ): Promise<Infer<S>> {
@@ -188,8 +188,8 @@ export class Side {
 
 /** Returns each supported version of an API, oldest first. */
 export function versionsOf<Q extends Struct, S extends Struct>(
-  api: Api<Q, S>,
-): (readonly [api: Api<Q, S>, version: number])[] {
+  api: ApiSchema<Q, S>,
+): (readonly [api: ApiSchema<Q, S>, version: number])[] {
   const [first, last] = api.versions
   return Array.from({ length: last - first + 1 }, (_, at) => [api, first + at] as const)
 }

@@ -1,9 +1,9 @@
 /** Creates, describes, expands and deletes topics, with valid and invalid requests. */
-import { metadata } from '../../kafka/api/03-metadata.ts'
-import { createTopics } from '../../kafka/api/19-create-topics.ts'
-import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
-import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
-import { describeTopicPartitions } from '../../kafka/api/75-describe-topic-partitions.ts'
+import { metadata } from '../../wire/messages/03-metadata.ts'
+import { createTopics } from '../../wire/messages/19-create-topics.ts'
+import { deleteTopics } from '../../wire/messages/20-delete-topics.ts'
+import { createPartitions } from '../../wire/messages/37-create-partitions.ts'
+import { describeTopicPartitions } from '../../wire/messages/75-describe-topic-partitions.ts'
 import { type Written, ZERO_UUID } from '../../wire/schema.ts'
 import { type Side, versionsOf } from './side.ts'
 

@@ -1,15 +1,15 @@
 /** Compares the transaction APIs, including each error case. */
 
 import { TRANSACTION_KEY } from '../../client/coordinator.ts'
-import { produce } from '../../kafka/api/00-produce.ts'
-import { findCoordinator } from '../../kafka/api/10-find-coordinator.ts'
-import { initProducerId } from '../../kafka/api/22-init-producer-id.ts'
-import { addPartitionsToTxn } from '../../kafka/api/24-add-partitions-to-txn.ts'
-import { addOffsetsToTxn } from '../../kafka/api/25-add-offsets-to-txn.ts'
-import { endTxn } from '../../kafka/api/26-end-txn.ts'
-import { txnOffsetCommit } from '../../kafka/api/28-txn-offset-commit.ts'
-import { describeTransactions } from '../../kafka/api/65-describe-transactions.ts'
 import { encodeBatch } from '../../wire/batch/records.ts'
+import { produce } from '../../wire/messages/00-produce.ts'
+import { findCoordinator } from '../../wire/messages/10-find-coordinator.ts'
+import { initProducerId } from '../../wire/messages/22-init-producer-id.ts'
+import { addPartitionsToTxn } from '../../wire/messages/24-add-partitions-to-txn.ts'
+import { addOffsetsToTxn } from '../../wire/messages/25-add-offsets-to-txn.ts'
+import { endTxn } from '../../wire/messages/26-end-txn.ts'
+import { txnOffsetCommit } from '../../wire/messages/28-txn-offset-commit.ts'
+import { describeTransactions } from '../../wire/messages/65-describe-transactions.ts'
 import { type Side, versionsOf } from './side.ts'
 
 const TOPIC = 'tx'

@@ -8,9 +8,9 @@
  * is a member.
  */
 import { assert } from '../../base/assert.ts'
-import type { JoinGroupResponse } from '../../kafka/api/11-join-group.ts'
-import type { SyncGroupResponse } from '../../kafka/api/14-sync-group.ts'
 import { FENCED_INSTANCE_ID, NONE, UNKNOWN_MEMBER_ID } from '../../wire/errors.ts'
+import type { JoinGroupResponse } from '../../wire/messages/11-join-group.ts'
+import type { SyncGroupResponse } from '../../wire/messages/14-sync-group.ts'
 import { EMPTY_BYTES } from '../../wire/reader.ts'
 import type { ScheduledTask } from '../timers.ts'
 import { assignedTopics, CONSUMER_PROTOCOL_TYPE, subscribedTopics } from './consumer-protocol.ts'

@@ -1,15 +1,15 @@
 /** The classic groups of one shard, and the entry points of their membership requests. */
 import { assert } from '../../base/assert.ts'
-import type { JoinGroupRequest } from '../../kafka/api/11-join-group.ts'
-import type { HeartbeatRequest } from '../../kafka/api/12-heartbeat.ts'
-import type { LeaveGroupRequest } from '../../kafka/api/13-leave-group.ts'
-import type { SyncGroupRequest, SyncGroupResponse } from '../../kafka/api/14-sync-group.ts'
 import {
   NON_EMPTY_GROUP,
   NONE,
   REBALANCE_IN_PROGRESS,
   UNKNOWN_MEMBER_ID,
 } from '../../wire/errors.ts'
+import type { JoinGroupRequest } from '../../wire/messages/11-join-group.ts'
+import type { HeartbeatRequest } from '../../wire/messages/12-heartbeat.ts'
+import type { LeaveGroupRequest } from '../../wire/messages/13-leave-group.ts'
+import type { SyncGroupRequest, SyncGroupResponse } from '../../wire/messages/14-sync-group.ts'
 import { type Change, type Decision, response, UNCHANGED } from '../decision.ts'
 import type { ShardPort } from '../shard.ts'
 import { ClassicGroup } from './classic-group.ts'

@@ -12,35 +12,6 @@ import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Random } from '../../base/random.ts'
 import type { Turn } from '../../base/turn.ts'
-import type { OffsetCommitRequest, OffsetCommitResponse } from '../../kafka/api/08-offset-commit.ts'
-import type { OffsetFetchRequest, OffsetFetchResponse } from '../../kafka/api/09-offset-fetch.ts'
-import type {
-  FindCoordinatorRequest,
-  FindCoordinatorResponse,
-} from '../../kafka/api/10-find-coordinator.ts'
-import type { JoinGroupRequest, JoinGroupResponse } from '../../kafka/api/11-join-group.ts'
-import type { HeartbeatRequest, HeartbeatResponse } from '../../kafka/api/12-heartbeat.ts'
-import type { LeaveGroupRequest, LeaveGroupResponse } from '../../kafka/api/13-leave-group.ts'
-import type { SyncGroupRequest, SyncGroupResponse } from '../../kafka/api/14-sync-group.ts'
-import type {
-  DescribeGroupsRequest,
-  DescribeGroupsResponse,
-} from '../../kafka/api/15-describe-groups.ts'
-import type { ListGroupsRequest, ListGroupsResponse } from '../../kafka/api/16-list-groups.ts'
-import type {
-  TxnOffsetCommitRequest,
-  TxnOffsetCommitResponse,
-} from '../../kafka/api/28-txn-offset-commit.ts'
-import type { DeleteGroupsRequest, DeleteGroupsResponse } from '../../kafka/api/42-delete-groups.ts'
-import type { OffsetDeleteRequest, OffsetDeleteResponse } from '../../kafka/api/47-offset-delete.ts'
-import type {
-  ConsumerGroupHeartbeatRequest,
-  ConsumerGroupHeartbeatResponse,
-} from '../../kafka/api/68-consumer-group-heartbeat.ts'
-import type {
-  ConsumerGroupDescribeRequest,
-  ConsumerGroupDescribeResponse,
-} from '../../kafka/api/69-consumer-group-describe.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
 import type { Admission, GroupsPort } from '../../kafka/control.ts'
 import type { Marker } from '../../log/producers/transaction-index.ts'
@@ -55,6 +26,47 @@ import {
   NOT_COORDINATOR,
   NOT_ENOUGH_REPLICAS,
 } from '../../wire/errors.ts'
+import type {
+  OffsetCommitRequest,
+  OffsetCommitResponse,
+} from '../../wire/messages/08-offset-commit.ts'
+import type {
+  OffsetFetchRequest,
+  OffsetFetchResponse,
+} from '../../wire/messages/09-offset-fetch.ts'
+import type {
+  FindCoordinatorRequest,
+  FindCoordinatorResponse,
+} from '../../wire/messages/10-find-coordinator.ts'
+import type { JoinGroupRequest, JoinGroupResponse } from '../../wire/messages/11-join-group.ts'
+import type { HeartbeatRequest, HeartbeatResponse } from '../../wire/messages/12-heartbeat.ts'
+import type { LeaveGroupRequest, LeaveGroupResponse } from '../../wire/messages/13-leave-group.ts'
+import type { SyncGroupRequest, SyncGroupResponse } from '../../wire/messages/14-sync-group.ts'
+import type {
+  DescribeGroupsRequest,
+  DescribeGroupsResponse,
+} from '../../wire/messages/15-describe-groups.ts'
+import type { ListGroupsRequest, ListGroupsResponse } from '../../wire/messages/16-list-groups.ts'
+import type {
+  TxnOffsetCommitRequest,
+  TxnOffsetCommitResponse,
+} from '../../wire/messages/28-txn-offset-commit.ts'
+import type {
+  DeleteGroupsRequest,
+  DeleteGroupsResponse,
+} from '../../wire/messages/42-delete-groups.ts'
+import type {
+  OffsetDeleteRequest,
+  OffsetDeleteResponse,
+} from '../../wire/messages/47-offset-delete.ts'
+import type {
+  ConsumerGroupHeartbeatRequest,
+  ConsumerGroupHeartbeatResponse,
+} from '../../wire/messages/68-consumer-group-heartbeat.ts'
+import type {
+  ConsumerGroupDescribeRequest,
+  ConsumerGroupDescribeResponse,
+} from '../../wire/messages/69-consumer-group-describe.ts'
 import { type Coordinator, type CoordinatorTopic, findCoordinators } from '../coordinator.ts'
 import { LateRequestGuard } from '../late-requests.ts'
 import type { CoordinatorLog } from '../log.ts'

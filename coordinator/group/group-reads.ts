@@ -1,7 +1,8 @@
 /** Read-only views of groups for DescribeGroups, ListGroups, administration and metrics. */
-import type { DescribeGroupsResponse } from '../../kafka/api/15-describe-groups.ts'
-import type { ListGroupsResponse } from '../../kafka/api/16-list-groups.ts'
+
 import { GROUP_ID_NOT_FOUND, NONE } from '../../wire/errors.ts'
+import type { DescribeGroupsResponse } from '../../wire/messages/15-describe-groups.ts'
+import type { ListGroupsResponse } from '../../wire/messages/16-list-groups.ts'
 import { EMPTY_BYTES } from '../../wire/reader.ts'
 import type { Group, GroupDetails } from './group.ts'
 import type { Groups } from './groups.ts'

@@ -6,7 +6,7 @@
  * Invariant: once a shard is active, a group ID belongs to at most one store. During a load it may
  * be in several, because records can arrive in any order.
  */
-import type { OffsetCommitRequest } from '../../kafka/api/08-offset-commit.ts'
+import type { OffsetCommitRequest } from '../../wire/messages/08-offset-commit.ts'
 import type { ClusterChange, ClusterView } from './cluster-view.ts'
 import type { AssignedTopic } from './consumer-protocol.ts'
 import type { CommittedOffset } from './offsets.ts'

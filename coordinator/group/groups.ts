@@ -7,10 +7,6 @@
  */
 
 import { assert } from '../../base/assert.ts'
-import type { JoinGroupRequest } from '../../kafka/api/11-join-group.ts'
-import type { HeartbeatRequest } from '../../kafka/api/12-heartbeat.ts'
-import type { LeaveGroupRequest } from '../../kafka/api/13-leave-group.ts'
-import type { SyncGroupRequest, SyncGroupResponse } from '../../kafka/api/14-sync-group.ts'
 import {
   GROUP_ID_NOT_FOUND,
   ILLEGAL_GENERATION,
@@ -19,6 +15,10 @@ import {
   NONE,
   UNKNOWN_MEMBER_ID,
 } from '../../wire/errors.ts'
+import type { JoinGroupRequest } from '../../wire/messages/11-join-group.ts'
+import type { HeartbeatRequest } from '../../wire/messages/12-heartbeat.ts'
+import type { LeaveGroupRequest } from '../../wire/messages/13-leave-group.ts'
+import type { SyncGroupRequest, SyncGroupResponse } from '../../wire/messages/14-sync-group.ts'
 import {
   type Change,
   type Decision,

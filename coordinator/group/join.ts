@@ -4,7 +4,6 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
-import type { JoinGroupRequest, JoinGroupResponse } from '../../kafka/api/11-join-group.ts'
 import {
   FENCED_INSTANCE_ID,
   GROUP_MAX_SIZE_REACHED,
@@ -12,6 +11,7 @@ import {
   MEMBER_ID_REQUIRED,
   NONE,
 } from '../../wire/errors.ts'
+import type { JoinGroupRequest, JoinGroupResponse } from '../../wire/messages/11-join-group.ts'
 import { type Change, UNCHANGED } from '../decision.ts'
 import type { ClassicGroup, ClassicMember, MemberOptions } from './classic-group.ts'
 import type { Client, GroupDeps } from './options.ts'

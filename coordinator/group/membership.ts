@@ -3,9 +3,6 @@
  * OffsetCommit.
  */
 import { assert } from '../../base/assert.ts'
-import type { HeartbeatRequest } from '../../kafka/api/12-heartbeat.ts'
-import type { LeaveGroupRequest } from '../../kafka/api/13-leave-group.ts'
-import type { SyncGroupRequest, SyncGroupResponse } from '../../kafka/api/14-sync-group.ts'
 import {
   ILLEGAL_GENERATION,
   INCONSISTENT_GROUP_PROTOCOL,
@@ -13,6 +10,9 @@ import {
   REBALANCE_IN_PROGRESS,
   UNKNOWN_MEMBER_ID,
 } from '../../wire/errors.ts'
+import type { HeartbeatRequest } from '../../wire/messages/12-heartbeat.ts'
+import type { LeaveGroupRequest } from '../../wire/messages/13-leave-group.ts'
+import type { SyncGroupRequest, SyncGroupResponse } from '../../wire/messages/14-sync-group.ts'
 import { type Change, UNCHANGED } from '../decision.ts'
 import type { ClassicGroup } from './classic-group.ts'
 import type { MemberClaim } from './group.ts'

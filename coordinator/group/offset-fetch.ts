@@ -3,8 +3,12 @@
  * new topic with the same name. A client that requires stable offsets (KIP-447) gets
  * UNSTABLE_OFFSET_COMMIT for any offset that an open transaction may still change.
  */
-import type { OffsetFetchRequest, OffsetFetchResponse } from '../../kafka/api/09-offset-fetch.ts'
+
 import { NONE, UNSTABLE_OFFSET_COMMIT } from '../../wire/errors.ts'
+import type {
+  OffsetFetchRequest,
+  OffsetFetchResponse,
+} from '../../wire/messages/09-offset-fetch.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { type CommittedOffset, type GroupOffsets, hasStaleTopicId } from './offsets.ts'
 

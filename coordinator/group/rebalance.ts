@@ -6,9 +6,9 @@
  * Invariant: every pending JoinGroup or SyncGroup request gets exactly one response.
  */
 import { assert } from '../../base/assert.ts'
-import type { JoinGroupResponse } from '../../kafka/api/11-join-group.ts'
-import type { SyncGroupResponse } from '../../kafka/api/14-sync-group.ts'
 import { errorName, NONE, REBALANCE_IN_PROGRESS, UNKNOWN_MEMBER_ID } from '../../wire/errors.ts'
+import type { JoinGroupResponse } from '../../wire/messages/11-join-group.ts'
+import type { SyncGroupResponse } from '../../wire/messages/14-sync-group.ts'
 import { EMPTY_BYTES } from '../../wire/reader.ts'
 import { type Change, type Excess, UNCHANGED } from '../decision.ts'
 import type { RebalanceReason } from '../probe.ts'

@@ -9,29 +9,6 @@ import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import { type Pattern, patternOf } from '../../base/pattern.ts'
 import type { Turn } from '../../base/turn.ts'
-import type {
-  FindCoordinatorRequest,
-  FindCoordinatorResponse,
-} from '../../kafka/api/10-find-coordinator.ts'
-import type {
-  InitProducerIdRequest,
-  InitProducerIdResponse,
-} from '../../kafka/api/22-init-producer-id.ts'
-import type { AddedTransaction } from '../../kafka/api/24-add-partitions-to-txn.ts'
-import type { AddOffsetsToTxnRequest } from '../../kafka/api/25-add-offsets-to-txn.ts'
-import type { EndTxnRequest, EndTxnResponse } from '../../kafka/api/26-end-txn.ts'
-import type {
-  WriteTxnMarkersRequest,
-  WriteTxnMarkersResponse,
-} from '../../kafka/api/27-write-txn-markers.ts'
-import type {
-  DescribeTransactionsRequest,
-  DescribeTransactionsResponse,
-} from '../../kafka/api/65-describe-transactions.ts'
-import type {
-  ListTransactionsRequest,
-  ListTransactionsResponse,
-} from '../../kafka/api/66-list-transactions.ts'
 import type { Failure, RequestContext } from '../../kafka/api/define.ts'
 import type { Admission, TransactionsPort } from '../../kafka/control.ts'
 import { partitionOf } from '../../wire/coordinator-partition.ts'
@@ -49,6 +26,29 @@ import {
   PRODUCER_FENCED,
   TRANSACTION_ABORTABLE,
 } from '../../wire/errors.ts'
+import type {
+  FindCoordinatorRequest,
+  FindCoordinatorResponse,
+} from '../../wire/messages/10-find-coordinator.ts'
+import type {
+  InitProducerIdRequest,
+  InitProducerIdResponse,
+} from '../../wire/messages/22-init-producer-id.ts'
+import type { AddedTransaction } from '../../wire/messages/24-add-partitions-to-txn.ts'
+import type { AddOffsetsToTxnRequest } from '../../wire/messages/25-add-offsets-to-txn.ts'
+import type { EndTxnRequest, EndTxnResponse } from '../../wire/messages/26-end-txn.ts'
+import type {
+  WriteTxnMarkersRequest,
+  WriteTxnMarkersResponse,
+} from '../../wire/messages/27-write-txn-markers.ts'
+import type {
+  DescribeTransactionsRequest,
+  DescribeTransactionsResponse,
+} from '../../wire/messages/65-describe-transactions.ts'
+import type {
+  ListTransactionsRequest,
+  ListTransactionsResponse,
+} from '../../wire/messages/66-list-transactions.ts'
 import { type Coordinator, type CoordinatorTopic, findCoordinators } from '../coordinator.ts'
 import type { Decision } from '../decision.ts'
 import { LateRequestGuard, type RequestOrigin } from '../late-requests.ts'

@@ -1,7 +1,8 @@
 /** Helpers for DescribeTransactions and ListTransactions (KIP-664). */
-import type { DescribeTransactionsResponse } from '../../kafka/api/65-describe-transactions.ts'
-import type { ListTransactionsRequest } from '../../kafka/api/66-list-transactions.ts'
+
 import { NONE, TRANSACTIONAL_ID_NOT_FOUND } from '../../wire/errors.ts'
+import type { DescribeTransactionsResponse } from '../../wire/messages/65-describe-transactions.ts'
+import type { ListTransactionsRequest } from '../../wire/messages/66-list-transactions.ts'
 import { STATES, type Transaction, type TransactionState } from './records.ts'
 
 type Described = DescribeTransactionsResponse['transactionStates'][number]

@@ -6,12 +6,12 @@
  * comes from a `NodeQuery`, which the node that holds the state runs with the user's permissions.
  */
 import { type Clock, delay } from '../../base/clock.ts'
-import type { Api } from '../../kafka/api/define.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
 import { leaderOf, type MetadataImage, type TopicImage } from '../../metadata/image/image.ts'
 import { KAFKA_SERVICE } from '../../node/relay/relay.ts'
 import type { Operation } from '../../security/acls.ts'
 import type { Subject } from '../../security/authorizer.ts'
+import type { ApiSchema } from '../../wire/api-schema.ts'
 import { partitionOf } from '../../wire/coordinator-partition.ts'
 import {
   COORDINATOR_NOT_AVAILABLE,
@@ -177,7 +177,7 @@ export class UserCluster {
   /** Sends a Kafka request that changes nothing. Throws HttpError if there is no response. */
   read<Q extends Struct, S extends Struct>(
     nodeId: number,
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     version: number,
     body: Written<Q>,
   ): Promise<Infer<S>> {
@@ -187,7 +187,7 @@ export class UserCluster {
   /** Like `read`, with a longer timeout, after which the outcome is unknown. */
   change<Q extends Struct, S extends Struct>(
     nodeId: number,
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     version: number,
     body: Written<Q>,
   ): Promise<Infer<S>> {
@@ -196,7 +196,7 @@ export class UserCluster {
 
   async #request<Q extends Struct, S extends Struct>(
     nodeId: number,
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     version: number,
     body: Written<Q>,
     isChange: boolean,

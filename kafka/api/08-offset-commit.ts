@@ -1,6 +1,4 @@
-// OffsetCommit, v2-10
-// v2 retention time, until v4; v6 leader epoch; v7 static members (KIP-345); v8 flexible;
-// v9 member epochs (KIP-848); v10 topic ids
+/** The handler and required ACLs of OffsetCommit. */
 import {
   INVALID_REQUEST,
   NONE,
@@ -11,26 +9,14 @@ import {
 import {
   type OffsetCommitRequest,
   type OffsetCommitResponse,
-  request,
-  response,
+  offsetCommit as schema,
 } from '../../wire/messages/08-offset-commit.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import type { DataPort } from '../broker.ts'
 import { defineApi } from './define.ts'
 import { topicName } from './required-acls.ts'
 
-export type * from '../../wire/messages/08-offset-commit.ts'
-
-/** The last version that identifies topics by name rather than by ID. */
-export const COMMIT_BY_NAME = 9
-
-export const offsetCommit = defineApi({
-  key: 8,
-  name: 'OffsetCommit',
-  versions: [2, 10],
-  flexibleSince: 8,
-  request,
-  response,
+export const offsetCommit = defineApi(schema, {
   requiredAcls: {
     whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }],
     parts: [

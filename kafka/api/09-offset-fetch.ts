@@ -1,12 +1,9 @@
-// OffsetFetch, v1-10
-// v2 null for all partitions, top-level error; v5 leader epoch; v6 flexible; v7 require stable
-// (KIP-447); v8 multiple groups; v9 member epochs (KIP-848); v10 topic IDs
+/** The handler and required ACLs of OffsetFetch. */
 import { NONE, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_ID } from '../../wire/errors.ts'
 import {
   type OffsetFetchRequest,
   type OffsetFetchResponse,
-  request,
-  response,
+  offsetFetch as schema,
 } from '../../wire/messages/09-offset-fetch.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import type { DataPort } from '../broker.ts'
@@ -14,15 +11,7 @@ import { ALLOW_ALL } from '../client-permissions.ts'
 import { defineApi, type HandlerContext } from './define.ts'
 import { excessRepeats, partitionKeys } from './request-limits.ts'
 
-export type * from '../../wire/messages/09-offset-fetch.ts'
-
-export const offsetFetch = defineApi({
-  key: 9,
-  name: 'OffsetFetch',
-  versions: [1, 10],
-  flexibleSince: 6,
-  request,
-  response,
+export const offsetFetch = defineApi(schema, {
   requiredAcls: {
     // Up to v7, a request has a single group.
     whole: [

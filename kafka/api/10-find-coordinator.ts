@@ -1,6 +1,4 @@
-// FindCoordinator, v0-6
-// v1 key types, error message; v3 flexible; v4 batched keys (KIP-699); v5 transaction version 2; v6
-// share groups
+/** The handler and required ACLs of FindCoordinator. */
 import type { Resource } from '../../security/acls.ts'
 import {
   COORDINATOR_NOT_AVAILABLE,
@@ -11,12 +9,9 @@ import {
 import {
   type FindCoordinatorRequest,
   type FindCoordinatorResponse,
-  request,
-  response,
+  findCoordinator as schema,
 } from '../../wire/messages/10-find-coordinator.ts'
 import { defineApi, type HandlerContext } from './define.ts'
-
-export type * from '../../wire/messages/10-find-coordinator.ts'
 
 /** Indexed by key type. */
 const KINDS: readonly {
@@ -32,13 +27,7 @@ const KINDS: readonly {
   },
 ]
 
-export const findCoordinator = defineApi({
-  key: 10,
-  name: 'FindCoordinator',
-  versions: [0, 6],
-  flexibleSince: 3,
-  request,
-  response,
+export const findCoordinator = defineApi(schema, {
   requiredAcls: {
     within: [
       { to: 'describe', on: 'group' },

@@ -1,23 +1,9 @@
-// QueueJobs, v0
-// Odradek's own API, for the delayed jobs, job IDs and schedules of `odradek/queue`
-
-import {
-  type JobOperation,
-  OPERATIONS_MAX,
-  request,
-  response,
-} from '../../wire/messages/1000-queue-jobs.ts'
+/** The handler and required ACLs of QueueJobs. */
+import { OPERATIONS_MAX, queueJobs as schema, sizeOf } from '../../wire/messages/1000-queue-jobs.ts'
 import { isFailure, SHARE_GROUPS_DISABLED } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
 
-export const queueJobs = defineApi({
-  // The key is far above Kafka's, but low enough for the tables by key to remain plain arrays.
-  key: 1000,
-  name: 'QueueJobs',
-  versions: [0, 0],
-  flexibleSince: 0,
-  request,
-  response,
+export const queueJobs = defineApi(schema, {
   requiredAcls: {
     whole: [
       { to: 'describe', on: 'topic', name: ({ topic }) => topic },
@@ -45,19 +31,6 @@ export const queueJobs = defineApi({
       : undefined,
   errorResponse: (_context, _request, failure) => failed(failure),
 })
-
-export function sizeOf({
-  id,
-  key,
-  value,
-  headers,
-}: Pick<JobOperation, 'id' | 'key' | 'value' | 'headers'>): number {
-  const headerBytes = headers.reduce(
-    (sum, one) => sum + one.key.length + (one.value?.length ?? 0),
-    0,
-  )
-  return id.length + (key?.length ?? 0) + (value?.length ?? 0) + headerBytes
-}
 
 function failed({ errorCode, message }: Failure) {
   return { errorCode, errorMessage: message, results: [], schedules: [] }

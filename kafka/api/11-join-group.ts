@@ -1,19 +1,8 @@
-// JoinGroup, v0-9
-// v1 rebalance timeout; v4 member id required (KIP-394); v5 static members (KIP-345); v6 flexible;
-// v7 protocol type; v8 reason (KIP-800); v9 skip assignment
-
-import { request, response } from '../../wire/messages/11-join-group.ts'
+/** The handler and required ACLs of JoinGroup. */
+import { joinGroup as schema } from '../../wire/messages/11-join-group.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/11-join-group.ts'
-
-export const joinGroup = defineApi({
-  key: 11,
-  name: 'JoinGroup',
-  versions: [0, 9],
-  flexibleSince: 6,
-  request,
-  response,
+export const joinGroup = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
   async handle(context, request) {
     const { apiVersion } = context

@@ -1,18 +1,9 @@
-// LeaveGroup, v0-5
-// v3 many members (KIP-345); v4 flexible; v5 reason (KIP-800)
+/** The handler and required ACLs of LeaveGroup. */
 import { NONE } from '../../wire/errors.ts'
-import { request, response } from '../../wire/messages/13-leave-group.ts'
+import { leaveGroup as schema } from '../../wire/messages/13-leave-group.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/13-leave-group.ts'
-
-export const leaveGroup = defineApi({
-  key: 13,
-  name: 'LeaveGroup',
-  versions: [0, 5],
-  flexibleSince: 4,
-  request,
-  response,
+export const leaveGroup = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
   async handle(context, request) {
     if (context.apiVersion >= 3) return context.broker.groups.leaveGroup(context, request)

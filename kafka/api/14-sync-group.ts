@@ -1,19 +1,10 @@
-// SyncGroup, v0-5
-// v3 static members (KIP-345); v4 flexible; v5 protocol type and name
+/** The handler and required ACLs of SyncGroup. */
 import { INCONSISTENT_GROUP_PROTOCOL } from '../../wire/errors.ts'
-import { request, response } from '../../wire/messages/14-sync-group.ts'
+import { syncGroup as schema } from '../../wire/messages/14-sync-group.ts'
 import { EMPTY_BYTES } from '../../wire/reader.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/14-sync-group.ts'
-
-export const syncGroup = defineApi({
-  key: 14,
-  name: 'SyncGroup',
-  versions: [0, 5],
-  flexibleSince: 4,
-  request,
-  response,
+export const syncGroup = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }] },
   handle(context, request) {
     // From v5 on, members must send the protocol type and name (KIP-559).

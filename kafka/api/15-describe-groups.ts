@@ -1,21 +1,11 @@
-// DescribeGroups, v0-6
-// v3 authorized operations (KIP-430); v4 static members; v5 flexible; v6 error message, and
-// GROUP_ID_NOT_FOUND for a group that does not exist (KIP-1043)
+/** The handler and required ACLs of DescribeGroups. */
 import { GROUP_ID_NOT_FOUND, NONE } from '../../wire/errors.ts'
-import { request, response } from '../../wire/messages/15-describe-groups.ts'
+import { describeGroups as schema } from '../../wire/messages/15-describe-groups.ts'
 import { NOT_REQUESTED, operationsOn } from './authorized-operations.ts'
 import { defineApi } from './define.ts'
 import { excessRepeats } from './request-limits.ts'
 
-export type * from '../../wire/messages/15-describe-groups.ts'
-
-export const describeGroups = defineApi({
-  key: 15,
-  name: 'DescribeGroups',
-  versions: [0, 6],
-  flexibleSince: 5,
-  request,
-  response,
+export const describeGroups = defineApi(schema, {
   requiredAcls: {
     parts: [
       {

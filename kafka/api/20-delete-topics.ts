@@ -1,57 +1,18 @@
-// DeleteTopics, v1-6
-// v4 flexible; v5 error message, quota errors (KIP-599); v6 topic ids (KIP-516)
+/** The handler and required ACLs of DeleteTopics. */
 import { INVALID_REQUEST, TOPIC_DELETION_DISABLED } from '../../wire/errors.ts'
 import {
-  array,
-  type Infer,
-  int16,
-  int32,
-  nullableString,
-  string,
-  struct,
-  uuid,
-  type Written,
-  ZERO_UUID,
-} from '../../wire/schema.ts'
-import { type Api, defineApi, type HandlerContext, type RequestContext } from './define.ts'
+  type DeleteTopicsRequest,
+  deleteTopics as schema,
+} from '../../wire/messages/20-delete-topics.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
+import { type ApiOf, defineApi, type HandlerContext, type RequestContext } from './define.ts'
 import { type Naming, type Need, topicName } from './required-acls.ts'
-
-const request = struct({
-  topics: array(
-    {
-      name: nullableString({ default: null }),
-      topicId: uuid(),
-    },
-    { since: 6 },
-  ),
-  topicNames: array(string(), { until: 5, ignorable: true }),
-  timeoutMs: int32(),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0, ignorable: true }),
-  responses: array({
-    name: string({ nullableSince: 6 }),
-    topicId: uuid({ since: 6, ignorable: true }),
-    errorCode: int16(),
-    errorMessage: nullableString({ since: 5, default: null, ignorable: true }),
-  }),
-})
-
-export type DeleteTopicsRequest = Infer<typeof request>
-export type DeleteTopicsResponse = Written<typeof response>
 
 const same = (name: string) => name
 const givenName = ({ name, topicId }: DeleteTopicsRequest['topics'][number]) =>
   topicId === ZERO_UUID ? (name ?? undefined) : undefined
 
-export const deleteTopics: Api<typeof request, typeof response> = defineApi({
-  key: 20,
-  name: 'DeleteTopics',
-  versions: [1, 6],
-  flexibleSince: 4,
-  request,
-  response,
+export const deleteTopics: ApiOf<typeof schema> = defineApi(schema, {
   requiredAcls: {
     parts: [
       { list: 'topics', answers: 'responses', needs: deletion(topicName, givenName) },

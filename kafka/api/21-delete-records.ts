@@ -1,19 +1,9 @@
-// DeleteRecords, v0-2
-// v2 flexible
-
-import { request, response } from '../../wire/messages/21-delete-records.ts'
+/** The handler and required ACLs of DeleteRecords. */
+import { deleteRecords as schema } from '../../wire/messages/21-delete-records.ts'
 import { defineApi } from './define.ts'
 import { excessRepeats } from './request-limits.ts'
 
-export type * from '../../wire/messages/21-delete-records.ts'
-
-export const deleteRecords = defineApi({
-  key: 21,
-  name: 'DeleteRecords',
-  versions: [0, 2],
-  flexibleSince: 2,
-  request,
-  response,
+export const deleteRecords = defineApi(schema, {
   requiredAcls: {
     parts: [
       {

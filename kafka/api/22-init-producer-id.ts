@@ -1,5 +1,4 @@
-// InitProducerId, v0-5
-// v2 flexible; v3 epoch bump (KIP-360); v4 PRODUCER_FENCED; v5 transaction version 2
+/** The handler and required ACLs of InitProducerId. */
 import { CLUSTER_NAME } from '../../security/acls.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
@@ -8,20 +7,11 @@ import {
 } from '../../wire/errors.ts'
 import {
   type InitProducerIdResponse,
-  request,
-  response,
+  initProducerId as schema,
 } from '../../wire/messages/22-init-producer-id.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/22-init-producer-id.ts'
-
-export const initProducerId = defineApi({
-  key: 22,
-  name: 'InitProducerId',
-  versions: [0, 5],
-  flexibleSince: 2,
-  request,
-  response,
+export const initProducerId = defineApi(schema, {
   requiredAcls: {
     whole: [
       {

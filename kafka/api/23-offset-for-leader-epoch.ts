@@ -1,42 +1,10 @@
-// OffsetForLeaderEpoch, v2-4
-// v2 current leader epoch (KIP-320); v3 replica id; v4 flexible
+/** The handler and required ACLs of OffsetForLeaderEpoch. */
 import { NONE, NOT_LEADER_OR_FOLLOWER } from '../../wire/errors.ts'
-import { array, int16, int32, int64, string, struct } from '../../wire/schema.ts'
+import { offsetForLeaderEpoch as schema } from '../../wire/messages/23-offset-for-leader-epoch.ts'
 import { defineApi } from './define.ts'
 import { findPartition } from './partitions.ts'
 
-const request = struct({
-  replicaId: int32({ since: 3, default: -2, ignorable: true }),
-  topics: array({
-    topic: string(),
-    partitions: array({
-      partition: int32(),
-      currentLeaderEpoch: int32({ default: -1, ignorable: true }),
-      leaderEpoch: int32(),
-    }),
-  }),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0, ignorable: true }),
-  topics: array({
-    topic: string(),
-    partitions: array({
-      errorCode: int16(),
-      partition: int32(),
-      leaderEpoch: int32({ default: -1, ignorable: true }),
-      endOffset: int64({ default: -1 }),
-    }),
-  }),
-})
-
-export const offsetForLeaderEpoch = defineApi({
-  key: 23,
-  name: 'OffsetForLeaderEpoch',
-  versions: [2, 4],
-  flexibleSince: 4,
-  request,
-  response,
+export const offsetForLeaderEpoch = defineApi(schema, {
   requiredAcls: {
     parts: [
       {

@@ -1,6 +1,4 @@
-// AddPartitionsToTxn, v0-5
-// v2 PRODUCER_FENCED; v3 flexible; v4 batched transactions and verification (KIP-890), sent only by
-// brokers; v5 TRANSACTION_ABORTABLE
+/** The handler and required ACLs of AddPartitionsToTxn. */
 import { CLUSTER_NAME } from '../../security/acls.ts'
 import {
   INVALID_REQUEST,
@@ -12,22 +10,13 @@ import {
 import {
   type AddedTransaction,
   type AddPartitionsToTxnRequest,
-  request,
-  response,
+  addPartitionsToTxn as schema,
 } from '../../wire/messages/24-add-partitions-to-txn.ts'
 import { isInternalTopic } from '../../wire/topic-names.ts'
 import type { DataPort } from '../broker.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/24-add-partitions-to-txn.ts'
-
-export const addPartitionsToTxn = defineApi({
-  key: 24,
-  name: 'AddPartitionsToTxn',
-  versions: [0, 5],
-  flexibleSince: 3,
-  request,
-  response,
+export const addPartitionsToTxn = defineApi(schema, {
   requiredAcls: {
     whole: [
       {

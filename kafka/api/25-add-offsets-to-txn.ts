@@ -1,18 +1,9 @@
-// AddOffsetsToTxn, v0-4
-// v2 PRODUCER_FENCED; v3 flexible; v4 TRANSACTION_ABORTABLE
+/** The handler and required ACLs of AddOffsetsToTxn. */
 import { COORDINATOR_NOT_AVAILABLE } from '../../wire/errors.ts'
-import { request, response } from '../../wire/messages/25-add-offsets-to-txn.ts'
+import { addOffsetsToTxn as schema } from '../../wire/messages/25-add-offsets-to-txn.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/25-add-offsets-to-txn.ts'
-
-export const addOffsetsToTxn = defineApi({
-  key: 25,
-  name: 'AddOffsetsToTxn',
-  versions: [0, 4],
-  flexibleSince: 3,
-  request,
-  response,
+export const addOffsetsToTxn = defineApi(schema, {
   requiredAcls: {
     whole: [
       { to: 'write', on: 'transactionalId', name: ({ transactionalId }) => transactionalId },

@@ -1,19 +1,8 @@
-// EndTxn, v0-5
-// v2 PRODUCER_FENCED; v3 flexible; v4 TRANSACTION_ABORTABLE; v5 epoch bump on every commit or abort
-// (KIP-890)
-
-import { request, response } from '../../wire/messages/26-end-txn.ts'
+/** The handler and required ACLs of EndTxn. */
+import { endTxn as schema } from '../../wire/messages/26-end-txn.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/26-end-txn.ts'
-
-export const endTxn = defineApi({
-  key: 26,
-  name: 'EndTxn',
-  versions: [0, 5],
-  flexibleSince: 3,
-  request,
-  response,
+export const endTxn = defineApi(schema, {
   requiredAcls: {
     whole: [{ to: 'write', on: 'transactionalId', name: ({ transactionalId }) => transactionalId }],
   },

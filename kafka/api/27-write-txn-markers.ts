@@ -1,6 +1,4 @@
-// WriteTxnMarkers, v1-2: sent by a transaction coordinator to partition leaders, and by
-// administrators to abort a hanging transaction (KIP-664)
-// v2 transaction version (KIP-890)
+/** The handler and required ACLs of WriteTxnMarkers. */
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   COORDINATOR_LOAD_IN_PROGRESS,
@@ -9,22 +7,13 @@ import {
   NOT_LEADER_OR_FOLLOWER,
 } from '../../wire/errors.ts'
 import {
-  request,
-  response,
+  writeTxnMarkers as schema,
   type WriteTxnMarkersRequest,
   type WriteTxnMarkersResponse,
 } from '../../wire/messages/27-write-txn-markers.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/27-write-txn-markers.ts'
-
-export const writeTxnMarkers = defineApi({
-  key: 27,
-  name: 'WriteTxnMarkers',
-  versions: [1, 2],
-  flexibleSince: 1,
-  request,
-  response,
+export const writeTxnMarkers = defineApi(schema, {
   requiredAcls: {
     whole: [{ to: 'clusterAction', on: 'cluster', or: [{ to: 'alter', on: 'cluster' }] }],
   },

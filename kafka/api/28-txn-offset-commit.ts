@@ -1,25 +1,14 @@
-// TxnOffsetCommit, v0-5
-// v2 leader epoch; v3 flexible, group member (KIP-447); v4 TRANSACTION_ABORTABLE; v5 implicitly
-// adds the group to the transaction (KIP-890)
+/** The handler and required ACLs of TxnOffsetCommit. */
 import { INVALID_GROUP_ID } from '../../wire/errors.ts'
 import {
-  request,
-  response,
+  txnOffsetCommit as schema,
   type TxnOffsetCommitRequest,
 } from '../../wire/messages/28-txn-offset-commit.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { answer, screen } from './08-offset-commit.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/28-txn-offset-commit.ts'
-
-export const txnOffsetCommit = defineApi({
-  key: 28,
-  name: 'TxnOffsetCommit',
-  versions: [0, 5],
-  flexibleSince: 3,
-  request,
-  response,
+export const txnOffsetCommit = defineApi(schema, {
   requiredAcls: {
     whole: [
       { to: 'write', on: 'transactionalId', name: ({ transactionalId }) => transactionalId },

@@ -1,18 +1,9 @@
-// DescribeAcls, v1-3
-// v1 resource patterns (KIP-290); v2 flexible; v3 user resources (KIP-373)
+/** The handler and required ACLs of DescribeAcls. */
 import { SECURITY_DISABLED } from '../../wire/errors.ts'
-import { request, response } from '../../wire/messages/29-describe-acls.ts'
+import { describeAcls as schema } from '../../wire/messages/29-describe-acls.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/29-describe-acls.ts'
-
-export const describeAcls = defineApi({
-  key: 29,
-  name: 'DescribeAcls',
-  versions: [1, 3],
-  flexibleSince: 2,
-  request,
-  response,
+export const describeAcls = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'describe', on: 'cluster' }] },
   handle(context, request) {
     const { authorizer } = context.broker

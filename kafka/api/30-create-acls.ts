@@ -1,40 +1,9 @@
-// CreateAcls, v1-3
-// v1 resource patterns (KIP-290); v2 flexible; v3 user resources (KIP-373)
+/** The handler and required ACLs of CreateAcls. */
 import { type Acl, aclWords } from '../../security/acls.ts'
 import { SECURITY_DISABLED } from '../../wire/errors.ts'
-import {
-  array,
-  type Infer,
-  int8,
-  int16,
-  int32,
-  nullableString,
-  string,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
+import { type CreateAclsRequest, createAcls as schema } from '../../wire/messages/30-create-acls.ts'
 import { WITHOUT_AUTHORIZER } from './29-describe-acls.ts'
-import { type Api, defineApi, type Failure } from './define.ts'
-
-const request = struct({
-  creations: array({
-    resourceType: int8(),
-    resourceName: string(),
-    resourcePatternType: int8({ default: 3 }),
-    principal: string(),
-    host: string(),
-    operation: int8(),
-    permissionType: int8(),
-  }),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  results: array({ errorCode: int16(), errorMessage: nullableString() }),
-})
-
-export type CreateAclsRequest = Infer<typeof request>
-export type CreateAclsResponse = Written<typeof response>
+import { type ApiOf, defineApi, type Failure } from './define.ts'
 
 export function aclOf(creation: CreateAclsRequest['creations'][number]): Acl {
   const { resourceType, resourceName, principal, host, operation, permissionType } = creation
@@ -42,13 +11,7 @@ export function aclOf(creation: CreateAclsRequest['creations'][number]): Acl {
   return { resourceType, resourceName, principal, host, operation, permissionType, patternType }
 }
 
-export const createAcls: Api<typeof request, typeof response> = defineApi({
-  key: 30,
-  name: 'CreateAcls',
-  versions: [1, 3],
-  flexibleSince: 2,
-  request,
-  response,
+export const createAcls: ApiOf<typeof schema> = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ creations }) =>
     creations.map((creation) => Object.values(aclWords(aclOf(creation))).join(' ')),

@@ -1,12 +1,8 @@
-// DescribeConfigs, v1-4
-// v1 synonyms (KIP-226); v3 types and documentation (KIP-569); v4 flexible
-
-import { request, response } from '../../wire/messages/32-describe-configs.ts'
+/** The handler and required ACLs of DescribeConfigs. */
+import { describeConfigs as schema } from '../../wire/messages/32-describe-configs.ts'
 import { defineApi } from './define.ts'
 import { excessRepeats } from './request-limits.ts'
 import { configNeeds } from './required-acls.ts'
-
-export type * from '../../wire/messages/32-describe-configs.ts'
 
 const TOPIC = 2
 /**
@@ -21,13 +17,7 @@ function excessNonTopics(resources: readonly { readonly resourceType: number }[]
   return `The request has more than ${NON_TOPICS_MAX} resources other than topics; split it.`
 }
 
-export const describeConfigs = defineApi({
-  key: 32,
-  name: 'DescribeConfigs',
-  versions: [1, 4],
-  flexibleSince: 4,
-  request,
-  response,
+export const describeConfigs = defineApi(schema, {
   requiredAcls: {
     parts: [{ list: 'resources', answers: 'results', needs: configNeeds('describeConfigs') }],
   },

@@ -1,30 +1,10 @@
-// AlterReplicaLogDirs, v1-2 (KIP-113)
-// v2 flexible
-import { array, type Infer, int16, int32, string, struct } from '../../wire/schema.ts'
+/** The handler and required ACLs of AlterReplicaLogDirs. */
+
+import { alterReplicaLogDirs as schema } from '../../wire/messages/34-alter-replica-log-dirs.ts'
+import type { Infer } from '../../wire/schema.ts'
 import { defineApi } from './define.ts'
 
-const request = struct({
-  dirs: array({
-    path: string(),
-    topics: array({ name: string(), partitions: array(int32()) }),
-  }),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  results: array({
-    topicName: string(),
-    partitions: array({ partitionIndex: int32(), errorCode: int16() }),
-  }),
-})
-
-export const alterReplicaLogDirs = defineApi({
-  key: 34,
-  name: 'AlterReplicaLogDirs',
-  versions: [1, 2],
-  flexibleSince: 2,
-  request,
-  response,
+export const alterReplicaLogDirs = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ dirs }) => dirs.flatMap(({ topics }) => topics.map(({ name }) => name)),
   handle: ({ broker }, request) =>
@@ -34,7 +14,7 @@ export const alterReplicaLogDirs = defineApi({
 
 /** Returns one result per partition. As in Kafka, the last directory named for it applies. */
 function respond(
-  { dirs }: Infer<typeof request>,
+  { dirs }: Infer<typeof schema.request>,
   errorOf: (topic: string, index: number, path: string) => number,
 ) {
   const wanted = new Map<string, Map<number, string>>()

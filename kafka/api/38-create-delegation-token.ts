@@ -1,56 +1,18 @@
-// CreateDelegationToken, v1-3
-// v2 flexible; v3 tokens for another owner (KIP-373)
+/** The handler and required ACLs of CreateDelegationToken. */
 import {
   DELEGATION_TOKEN_AUTHORIZATION_FAILED,
   DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
   INVALID_REQUEST,
 } from '../../wire/errors.ts'
 import {
-  array,
-  bytes,
-  type Infer,
-  int16,
-  int32,
-  int64,
-  nullableString,
-  string,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
+  type CreateTokenRequest,
+  type CreateTokenResponse,
+  createDelegationToken as schema,
+} from '../../wire/messages/38-create-delegation-token.ts'
 import { ANONYMOUS } from '../client-permissions.ts'
-import { type Api, defineApi } from './define.ts'
+import { type ApiOf, defineApi } from './define.ts'
 
-const request = struct({
-  ownerPrincipalType: nullableString({ since: 3 }),
-  ownerPrincipalName: nullableString({ since: 3 }),
-  renewers: array({ principalType: string(), principalName: string() }),
-  maxLifetimeMs: int64(),
-})
-
-const response = struct({
-  errorCode: int16(),
-  principalType: string(),
-  principalName: string(),
-  tokenRequesterPrincipalType: string({ since: 3 }),
-  tokenRequesterPrincipalName: string({ since: 3 }),
-  issueTimestampMs: int64(),
-  expiryTimestampMs: int64(),
-  maxTimestampMs: int64(),
-  tokenId: string(),
-  hmac: bytes(),
-  throttleTimeMs: int32({ default: 0 }),
-})
-
-export type CreateTokenRequest = Infer<typeof request>
-export type CreateTokenResponse = Written<typeof response>
-
-export const createDelegationToken: Api<typeof request, typeof response> = defineApi({
-  key: 38,
-  name: 'CreateDelegationToken',
-  versions: [1, 3],
-  flexibleSince: 2,
-  request,
-  response,
+export const createDelegationToken: ApiOf<typeof schema> = defineApi(schema, {
   requiredAcls: { within: [{ to: 'createTokens', on: 'user' }] },
   names: (request) => [`a token of ${ownerOf(request) ?? 'the sender'}`],
   async handle(context, request) {

@@ -1,26 +1,10 @@
-// RenewDelegationToken, v1-2
-// v2 flexible
+/** The handler and required ACLs of RenewDelegationToken. */
 import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED } from '../../wire/errors.ts'
-import { bytes, int16, int32, int64, struct, type Written } from '../../wire/schema.ts'
-import { type Api, defineApi } from './define.ts'
-
-const request = struct({ hmac: bytes(), renewPeriodMs: int64() })
-const response = struct({
-  errorCode: int16(),
-  expiryTimestampMs: int64(),
-  throttleTimeMs: int32({ default: 0 }),
-})
-
-export type TokenEndResponse = Written<typeof response>
+import { renewDelegationToken as schema } from '../../wire/messages/39-renew-delegation-token.ts'
+import { type ApiOf, defineApi } from './define.ts'
 
 /** Needs no ACL: the token's owner and its renewers may renew it. */
-export const renewDelegationToken: Api<typeof request, typeof response> = defineApi({
-  key: 39,
-  name: 'RenewDelegationToken',
-  versions: [1, 2],
-  flexibleSince: 2,
-  request,
-  response,
+export const renewDelegationToken: ApiOf<typeof schema> = defineApi(schema, {
   requiredAcls: {},
   // The request identifies the token only by its HMAC, which is a secret.
   names: () => ['a token'],

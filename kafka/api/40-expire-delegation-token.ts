@@ -1,24 +1,10 @@
-// ExpireDelegationToken, v1-2
-// v2 flexible
+/** The handler and required ACLs of ExpireDelegationToken. */
 import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED } from '../../wire/errors.ts'
-import { bytes, int16, int32, int64, struct } from '../../wire/schema.ts'
-import { type Api, defineApi } from './define.ts'
-
-const request = struct({ hmac: bytes(), expiryTimePeriodMs: int64() })
-const response = struct({
-  errorCode: int16(),
-  expiryTimestampMs: int64(),
-  throttleTimeMs: int32({ default: 0 }),
-})
+import { expireDelegationToken as schema } from '../../wire/messages/40-expire-delegation-token.ts'
+import { type ApiOf, defineApi } from './define.ts'
 
 /** Authorized in the same way as RenewDelegationToken. */
-export const expireDelegationToken: Api<typeof request, typeof response> = defineApi({
-  key: 40,
-  name: 'ExpireDelegationToken',
-  versions: [1, 2],
-  flexibleSince: 2,
-  request,
-  response,
+export const expireDelegationToken: ApiOf<typeof schema> = defineApi(schema, {
   requiredAcls: {},
   // The request identifies the token only by its HMAC, which is a secret.
   names: () => ['a token'],

@@ -1,19 +1,10 @@
-// DescribeDelegationToken, v1-3
-// v2 flexible; v3 token requester (KIP-373)
+/** The handler and required ACLs of DescribeDelegationToken. */
 import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, NONE } from '../../wire/errors.ts'
-import { request, response } from '../../wire/messages/41-describe-delegation-token.ts'
+import { describeDelegationToken as schema } from '../../wire/messages/41-describe-delegation-token.ts'
 import { tokenForVersion } from './38-create-delegation-token.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/41-describe-delegation-token.ts'
-
-export const describeDelegationToken = defineApi({
-  key: 41,
-  name: 'DescribeDelegationToken',
-  versions: [1, 3],
-  flexibleSince: 2,
-  request,
-  response,
+export const describeDelegationToken = defineApi(schema, {
   requiredAcls: {
     within: [
       { to: 'describe', on: 'delegationToken' },

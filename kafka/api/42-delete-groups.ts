@@ -1,18 +1,8 @@
-// DeleteGroups, v0-2
-// v2 flexible
-
-import { request, response } from '../../wire/messages/42-delete-groups.ts'
+/** The handler and required ACLs of DeleteGroups. */
+import { deleteGroups as schema } from '../../wire/messages/42-delete-groups.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/42-delete-groups.ts'
-
-export const deleteGroups = defineApi({
-  key: 42,
-  name: 'DeleteGroups',
-  versions: [0, 2],
-  flexibleSince: 2,
-  request,
-  response,
+export const deleteGroups = defineApi(schema, {
   requiredAcls: {
     parts: [
       {

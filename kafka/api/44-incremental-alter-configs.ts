@@ -1,51 +1,10 @@
-// IncrementalAlterConfigs, v0-1
-// v1 flexible
-import {
-  array,
-  bool,
-  type Infer,
-  int8,
-  int16,
-  int32,
-  nullableString,
-  string,
-  struct,
-} from '../../wire/schema.ts'
-import { type Api, defineApi } from './define.ts'
+/** The handler and required ACLs of IncrementalAlterConfigs. */
+
+import { incrementalAlterConfigs as schema } from '../../wire/messages/44-incremental-alter-configs.ts'
+import { type ApiOf, defineApi } from './define.ts'
 import { configNeeds, settingNames } from './required-acls.ts'
 
-const request = struct({
-  resources: array({
-    resourceType: int8(),
-    resourceName: string(),
-    configs: array({
-      name: string(),
-      configOperation: int8(),
-      value: nullableString(),
-    }),
-  }),
-  validateOnly: bool(),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  responses: array({
-    errorCode: int16(),
-    errorMessage: nullableString(),
-    resourceType: int8(),
-    resourceName: string(),
-  }),
-})
-
-export type IncrementalAlterConfigsRequest = Infer<typeof request>
-
-export const incrementalAlterConfigs: Api<typeof request, typeof response> = defineApi({
-  key: 44,
-  name: 'IncrementalAlterConfigs',
-  versions: [0, 1],
-  flexibleSince: 1,
-  request,
-  response,
+export const incrementalAlterConfigs: ApiOf<typeof schema> = defineApi(schema, {
   requiredAcls: {
     parts: [{ list: 'resources', answers: 'responses', needs: configNeeds('alterConfigs') }],
   },

@@ -1,17 +1,9 @@
-// OffsetDelete, v0
-// KIP-496
+/** The handler and required ACLs of OffsetDelete. */
 import { NONE, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
-import { request, response } from '../../wire/messages/47-offset-delete.ts'
+import { offsetDelete as schema } from '../../wire/messages/47-offset-delete.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/47-offset-delete.ts'
-
-export const offsetDelete = defineApi({
-  key: 47,
-  name: 'OffsetDelete',
-  versions: [0, 0],
-  request,
-  response,
+export const offsetDelete = defineApi(schema, {
   requiredAcls: {
     whole: [{ to: 'delete', on: 'group', name: ({ groupId }) => groupId }],
     parts: [

@@ -1,18 +1,8 @@
-// DescribeClientQuotas, v0-1
-// v1 flexible
+/** The handler and required ACLs of DescribeClientQuotas. */
+import { describeClientQuotas as schema } from '../../wire/messages/48-describe-client-quotas.ts'
+import { type ApiOf, defineApi } from './define.ts'
 
-import { request, response } from '../../wire/messages/48-describe-client-quotas.ts'
-import { type Api, defineApi } from './define.ts'
-
-export type * from '../../wire/messages/48-describe-client-quotas.ts'
-
-export const describeClientQuotas: Api<typeof request, typeof response> = defineApi({
-  key: 48,
-  name: 'DescribeClientQuotas',
-  versions: [0, 1],
-  flexibleSince: 1,
-  request,
-  response,
+export const describeClientQuotas: ApiOf<typeof schema> = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'describeConfigs', on: 'cluster' }] },
   handle: ({ broker }, request) => broker.quotas.describe(request),
   errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({

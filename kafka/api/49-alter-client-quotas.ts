@@ -1,45 +1,10 @@
-// AlterClientQuotas, v0-1
-// v1 flexible
-import {
-  array,
-  bool,
-  float64,
-  type Infer,
-  int16,
-  int32,
-  nullableString,
-  string,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
+/** The handler and required ACLs of AlterClientQuotas. */
+
+import { alterClientQuotas as schema } from '../../wire/messages/49-alter-client-quotas.ts'
 import { shorten } from '../audit.ts'
-import { type Api, defineApi } from './define.ts'
+import { type ApiOf, defineApi } from './define.ts'
 
-const entity = array({ entityType: string(), entityName: nullableString() })
-
-const request = struct({
-  entries: array({
-    entity,
-    ops: array({ key: string(), value: float64(), remove: bool() }),
-  }),
-  validateOnly: bool(),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  entries: array({ errorCode: int16(), errorMessage: nullableString(), entity }),
-})
-
-export type AlterQuotasRequest = Infer<typeof request>
-export type AlterQuotasResponse = Written<typeof response>
-
-export const alterClientQuotas: Api<typeof request, typeof response> = defineApi({
-  key: 49,
-  name: 'AlterClientQuotas',
-  versions: [0, 1],
-  flexibleSince: 1,
-  request,
-  response,
+export const alterClientQuotas: ApiOf<typeof schema> = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'alterConfigs', on: 'cluster' }] },
   names: ({ entries }) =>
     entries.flatMap(({ entity, ops }) => {

@@ -1,17 +1,8 @@
-// DescribeUserScramCredentials, v0
-
-import { request, response } from '../../wire/messages/50-describe-user-scram-credentials.ts'
+/** The handler and required ACLs of DescribeUserScramCredentials. */
+import { describeUserScramCredentials as schema } from '../../wire/messages/50-describe-user-scram-credentials.ts'
 import { defineApi } from './define.ts'
 
-export type * from '../../wire/messages/50-describe-user-scram-credentials.ts'
-
-export const describeUserScramCredentials = defineApi({
-  key: 50,
-  name: 'DescribeUserScramCredentials',
-  versions: [0, 0],
-  flexibleSince: 0,
-  request,
-  response,
+export const describeUserScramCredentials = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'describe', on: 'cluster' }] },
   handle: ({ broker }, request) => broker.users.describe(request),
   errorResponse: (_context, _request, { errorCode, message: errorMessage }) => ({

@@ -1,24 +1,14 @@
-// DescribeProducers, v0
-// KIP-664
+/** The handler and required ACLs of DescribeProducers. */
 import { INVALID_TOPIC_EXCEPTION } from '../../wire/errors.ts'
 import {
   type DescribeProducersResponse,
-  request,
-  response,
+  describeProducers as schema,
 } from '../../wire/messages/61-describe-producers.ts'
 import { topicNameFault } from '../../wire/topic-names.ts'
 import { defineApi } from './define.ts'
 import { excessRepeats, partitionKeys } from './request-limits.ts'
 
-export type * from '../../wire/messages/61-describe-producers.ts'
-
-export const describeProducers = defineApi({
-  key: 61,
-  name: 'DescribeProducers',
-  versions: [0, 0],
-  flexibleSince: 0,
-  request,
-  response,
+export const describeProducers = defineApi(schema, {
   requiredAcls: {
     parts: [
       {

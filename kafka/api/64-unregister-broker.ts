@@ -1,32 +1,9 @@
-// UnregisterBroker, v0
-import {
-  type Infer,
-  int16,
-  int32,
-  nullableString,
-  struct,
-  type Written,
-} from '../../wire/schema.ts'
-import { type Api, defineApi } from './define.ts'
+/** The handler and required ACLs of UnregisterBroker. */
 
-const request = struct({ brokerId: int32() })
+import { unregisterBroker as schema } from '../../wire/messages/64-unregister-broker.ts'
+import { type ApiOf, defineApi } from './define.ts'
 
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  errorCode: int16(),
-  errorMessage: nullableString(),
-})
-
-export type UnregisterBrokerRequest = Infer<typeof request>
-export type UnregisterBrokerResponse = Written<typeof response>
-
-export const unregisterBroker: Api<typeof request, typeof response> = defineApi({
-  key: 64,
-  name: 'UnregisterBroker',
-  versions: [0, 0],
-  flexibleSince: 0,
-  request,
-  response,
+export const unregisterBroker: ApiOf<typeof schema> = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ brokerId }) => [`node ${brokerId}`],
   handle: (context, request) => context.broker.controller.ask(unregisterBroker, request, context),

@@ -1,18 +1,9 @@
-// DescribeTransactions, v0 (KIP-664)
-
-import { request, response } from '../../wire/messages/65-describe-transactions.ts'
+/** The handler and required ACLs of DescribeTransactions. */
+import { describeTransactions as schema } from '../../wire/messages/65-describe-transactions.ts'
 import { defineApi } from './define.ts'
 import { excessRepeats } from './request-limits.ts'
 
-export type * from '../../wire/messages/65-describe-transactions.ts'
-
-export const describeTransactions = defineApi({
-  key: 65,
-  name: 'DescribeTransactions',
-  versions: [0, 0],
-  flexibleSince: 0,
-  request,
-  response,
+export const describeTransactions = defineApi(schema, {
   requiredAcls: {
     parts: [
       {

@@ -1,20 +1,11 @@
-// ConsumerGroupDescribe, v0-1 (KIP-848)
-// v1 member type (KIP-1099)
+/** The handler and required ACLs of ConsumerGroupDescribe. */
 import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { request, response } from '../../wire/messages/69-consumer-group-describe.ts'
+import { consumerGroupDescribe as schema } from '../../wire/messages/69-consumer-group-describe.ts'
 import { operationsOn } from './authorized-operations.ts'
 import { defineApi, type Failure } from './define.ts'
 import { excessRepeats } from './request-limits.ts'
 
-export type * from '../../wire/messages/69-consumer-group-describe.ts'
-
-export const consumerGroupDescribe = defineApi({
-  key: 69,
-  name: 'ConsumerGroupDescribe',
-  versions: [0, 1],
-  flexibleSince: 0,
-  request,
-  response,
+export const consumerGroupDescribe = defineApi(schema, {
   requiredAcls: {
     parts: [
       {

@@ -1,29 +1,9 @@
-// GetTelemetrySubscriptions, v0 (KIP-714)
+/** The handler and required ACLs of GetTelemetrySubscriptions. */
 import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
-import { array, bool, int8, int16, int32, string, struct, uuid } from '../../wire/schema.ts'
+import { getTelemetrySubscriptions as schema } from '../../wire/messages/71-get-telemetry-subscriptions.ts'
 import { defineApi } from './define.ts'
 
-const request = struct({ clientInstanceId: uuid() })
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  errorCode: int16(),
-  clientInstanceId: uuid(),
-  subscriptionId: int32(),
-  acceptedCompressionTypes: array(int8()),
-  pushIntervalMs: int32(),
-  telemetryMaxBytes: int32(),
-  deltaTemporality: bool(),
-  requestedMetrics: array(string()),
-})
-
-export const getTelemetrySubscriptions = defineApi({
-  key: 71,
-  name: 'GetTelemetrySubscriptions',
-  versions: [0, 0],
-  flexibleSince: 0,
-  request,
-  response,
+export const getTelemetrySubscriptions = defineApi(schema, {
   requiredAcls: {},
   handle: (context, { clientInstanceId }) =>
     context.broker.telemetry?.subscription(context, clientInstanceId) ??

@@ -1,25 +1,9 @@
-// PushTelemetry, v0 (KIP-714)
+/** The handler and required ACLs of PushTelemetry. */
 import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
-import { bool, bytes, int8, int16, int32, struct, uuid } from '../../wire/schema.ts'
+import { pushTelemetry as schema } from '../../wire/messages/72-push-telemetry.ts'
 import { defineApi } from './define.ts'
 
-const request = struct({
-  clientInstanceId: uuid(),
-  subscriptionId: int32(),
-  terminating: bool(),
-  compressionType: int8(),
-  metrics: bytes(),
-})
-
-const response = struct({ throttleTimeMs: int32({ default: 0 }), errorCode: int16() })
-
-export const pushTelemetry = defineApi({
-  key: 72,
-  name: 'PushTelemetry',
-  versions: [0, 0],
-  flexibleSince: 0,
-  request,
-  response,
+export const pushTelemetry = defineApi(schema, {
   requiredAcls: {},
   handle: async (context, request) => ({
     errorCode: (await context.broker.telemetry?.push(context, request)) ?? UNSUPPORTED_VERSION,

@@ -1,5 +1,4 @@
-// DescribeTopicPartitions, v0
-// KIP-966
+/** The handler and required ACLs of DescribeTopicPartitions. */
 import {
   INVALID_REQUEST,
   INVALID_TOPIC_EXCEPTION,
@@ -8,80 +7,21 @@ import {
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
 import {
-  array,
-  bool,
-  type Infer,
-  int16,
-  int32,
-  nullableString,
-  string,
-  struct,
-  uuid,
-  type Written,
-  ZERO_UUID,
-} from '../../wire/schema.ts'
+  type DescribeTopicPartitionsRequest,
+  type DescribeTopicPartitionsResponse,
+  describeTopicPartitions as schema,
+} from '../../wire/messages/75-describe-topic-partitions.ts'
+import { ZERO_UUID } from '../../wire/schema.ts'
 import { isInternalTopic, topicNameFault } from '../../wire/topic-names.ts'
 import type { PartitionDescription, TopicDescription } from '../control.ts'
 import { NOT_REQUESTED, operationsOn } from './authorized-operations.ts'
 import { defineApi, type HandlerContext } from './define.ts'
 import { type Liveness, livenessOf, reportedLeader, reportedOfflineReplicas } from './leaders.ts'
 
-const request = struct({
-  topics: array({
-    name: string(),
-  }),
-  responsePartitionLimit: int32({ default: 2000 }),
-  cursor: struct(
-    {
-      topicName: string(),
-      partitionIndex: int32(),
-    },
-    { nullable: true, default: null },
-  ),
-})
-
-const response = struct({
-  throttleTimeMs: int32({ default: 0, ignorable: true }),
-  topics: array({
-    errorCode: int16(),
-    name: nullableString(),
-    topicId: uuid({ ignorable: true }),
-    isInternal: bool({ ignorable: true }),
-    partitions: array({
-      errorCode: int16(),
-      partitionIndex: int32(),
-      leaderId: int32(),
-      leaderEpoch: int32({ default: -1, ignorable: true }),
-      replicaNodes: array(int32()),
-      isrNodes: array(int32()),
-      eligibleLeaderReplicas: array(int32(), { nullable: true, default: null }),
-      lastKnownElr: array(int32(), { nullable: true, default: null }),
-      offlineReplicas: array(int32(), { ignorable: true }),
-    }),
-    topicAuthorizedOperations: int32({ default: -2147483648 }),
-  }),
-  nextCursor: struct(
-    {
-      topicName: string(),
-      partitionIndex: int32(),
-    },
-    { nullable: true, default: null },
-  ),
-})
-
-export type DescribeTopicPartitionsRequest = Infer<typeof request>
-export type DescribeTopicPartitionsResponse = Written<typeof response>
-
 /** Kafka's max.request.partition.size.limit. */
 const PARTITIONS_MAX = 2000
 
-export const describeTopicPartitions = defineApi({
-  key: 75,
-  name: 'DescribeTopicPartitions',
-  versions: [0, 0],
-  flexibleSince: 0,
-  request,
-  response,
+export const describeTopicPartitions = defineApi(schema, {
   requiredAcls: { within: [{ to: 'describe', on: 'topic' }] },
   handle(context, request) {
     const { cursor } = request

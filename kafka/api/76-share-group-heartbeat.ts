@@ -1,27 +1,17 @@
-// ShareGroupHeartbeat, v1
-// KIP-932
+/** The handler and required ACLs of ShareGroupHeartbeat. */
 import { TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
 import {
-  request,
-  response,
   type ShareGroupHeartbeatRequest,
+  shareGroupHeartbeat as schema,
 } from '../../wire/messages/76-share-group-heartbeat.ts'
 import { isFailure } from '../share-ports.ts'
 import { defineApi, type Failure, type HandlerContext } from './define.ts'
 import { checkMember, invalid } from './share-requests.ts'
 
-export type * from '../../wire/messages/76-share-group-heartbeat.ts'
-
 /** Each heartbeat compares a member's topics with those of all other members. */
 const TOPICS_MAX = 1000
 
-export const shareGroupHeartbeat = defineApi({
-  key: 76,
-  name: 'ShareGroupHeartbeat',
-  versions: [1, 1],
-  flexibleSince: 1,
-  request,
-  response,
+export const shareGroupHeartbeat = defineApi(schema, {
   requiredAcls: {
     whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }],
     within: [{ to: 'describe', on: 'topic' }],

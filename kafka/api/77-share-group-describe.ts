@@ -1,26 +1,17 @@
-// ShareGroupDescribe, v1
-// KIP-932
+/** The handler and required ACLs of ShareGroupDescribe. */
 import { TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { request, response } from '../../wire/messages/77-share-group-describe.ts'
+import { shareGroupDescribe as schema } from '../../wire/messages/77-share-group-describe.ts'
 import { type DescribedShareGroup, isFailure, SHARE_GROUPS_DISABLED } from '../share-ports.ts'
 import { operationsOn } from './authorized-operations.ts'
 import { defineApi, type Failure } from './define.ts'
 import { excessRepeats } from './request-limits.ts'
-
-export type * from '../../wire/messages/77-share-group-describe.ts'
 
 const HIDDEN_TOPICS: Failure = {
   errorCode: TOPIC_AUTHORIZATION_FAILED,
   message: 'The group uses topics that the client is not authorized to describe.',
 }
 
-export const shareGroupDescribe = defineApi({
-  key: 77,
-  name: 'ShareGroupDescribe',
-  versions: [1, 1],
-  flexibleSince: 1,
-  request,
-  response,
+export const shareGroupDescribe = defineApi(schema, {
   requiredAcls: {
     parts: [
       {

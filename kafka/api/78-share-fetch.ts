@@ -1,20 +1,10 @@
-// ShareFetch, v1-2
-// KIP-932; v2 strict record limit (KIP-1206), lock renewal (KIP-1222)
-
-import { request, response, type ShareFetchRequest } from '../../wire/messages/78-share-fetch.ts'
+/** The handler and required ACLs of ShareFetch. */
+import { type ShareFetchRequest, shareFetch as schema } from '../../wire/messages/78-share-fetch.ts'
 import { isFailure } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
 import { checkMember, invalid, readerOf } from './share-requests.ts'
 
-export type * from '../../wire/messages/78-share-fetch.ts'
-
-export const shareFetch = defineApi({
-  key: 78,
-  name: 'ShareFetch',
-  versions: [1, 2],
-  flexibleSince: 1,
-  request,
-  response,
+export const shareFetch = defineApi(schema, {
   requiredAcls: {
     whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId ?? '' }],
     within: [{ to: 'read', on: 'topic' }],

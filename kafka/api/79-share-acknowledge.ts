@@ -1,20 +1,10 @@
-// ShareAcknowledge, v1-2
-// KIP-932; v2 lock renewal (KIP-1222)
-
-import { request, response } from '../../wire/messages/79-share-acknowledge.ts'
+/** The handler and required ACLs of ShareAcknowledge. */
+import { shareAcknowledge as schema } from '../../wire/messages/79-share-acknowledge.ts'
 import { isFailure } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
 import { checkMember, readerOf } from './share-requests.ts'
 
-export type * from '../../wire/messages/79-share-acknowledge.ts'
-
-export const shareAcknowledge = defineApi({
-  key: 79,
-  name: 'ShareAcknowledge',
-  versions: [1, 2],
-  flexibleSince: 1,
-  request,
-  response,
+export const shareAcknowledge = defineApi(schema, {
   requiredAcls: {
     whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId ?? '' }],
     within: [{ to: 'read', on: 'topic' }],

@@ -1,45 +1,9 @@
-// AddRaftVoter, v0-1 (KIP-853)
-// v1 may respond before the change is committed
-import {
-  array,
-  bool,
-  type Infer,
-  int16,
-  int32,
-  nullableString,
-  string,
-  struct,
-  uint16,
-  uuid,
-  type Written,
-} from '../../wire/schema.ts'
-import { type Api, defineApi } from './define.ts'
+/** The handler and required ACLs of AddRaftVoter. */
 
-const request = struct({
-  clusterId: nullableString(),
-  timeoutMs: int32(),
-  voterId: int32(),
-  voterDirectoryId: uuid(),
-  listeners: array({ name: string(), host: string(), port: uint16() }),
-  ackWhenCommitted: bool({ since: 1, default: true }),
-})
+import { addRaftVoter as schema } from '../../wire/messages/80-add-raft-voter.ts'
+import { type ApiOf, defineApi } from './define.ts'
 
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  errorCode: int16(),
-  errorMessage: nullableString({ ignorable: true }),
-})
-
-export type AddRaftVoterRequest = Infer<typeof request>
-export type AddRaftVoterResponse = Written<typeof response>
-
-export const addRaftVoter: Api<typeof request, typeof response> = defineApi({
-  key: 80,
-  name: 'AddRaftVoter',
-  versions: [0, 1],
-  flexibleSince: 0,
-  request,
-  response,
+export const addRaftVoter: ApiOf<typeof schema> = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ voterId }) => [`node ${voterId}`],
   handle: (context, request) => context.broker.controller.ask(addRaftVoter, request, context),

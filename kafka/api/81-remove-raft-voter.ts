@@ -1,37 +1,9 @@
-// RemoveRaftVoter, v0 (KIP-853)
-import {
-  type Infer,
-  int16,
-  int32,
-  nullableString,
-  struct,
-  uuid,
-  type Written,
-} from '../../wire/schema.ts'
-import { type Api, defineApi } from './define.ts'
+/** The handler and required ACLs of RemoveRaftVoter. */
 
-const request = struct({
-  clusterId: nullableString(),
-  voterId: int32(),
-  voterDirectoryId: uuid(),
-})
+import { removeRaftVoter as schema } from '../../wire/messages/81-remove-raft-voter.ts'
+import { type ApiOf, defineApi } from './define.ts'
 
-const response = struct({
-  throttleTimeMs: int32({ default: 0 }),
-  errorCode: int16(),
-  errorMessage: nullableString({ ignorable: true }),
-})
-
-export type RemoveRaftVoterRequest = Infer<typeof request>
-export type RemoveRaftVoterResponse = Written<typeof response>
-
-export const removeRaftVoter: Api<typeof request, typeof response> = defineApi({
-  key: 81,
-  name: 'RemoveRaftVoter',
-  versions: [0, 0],
-  flexibleSince: 0,
-  request,
-  response,
+export const removeRaftVoter: ApiOf<typeof schema> = defineApi(schema, {
   requiredAcls: { whole: [{ to: 'alter', on: 'cluster' }] },
   names: ({ voterId }) => [`node ${voterId}`],
   handle: (context, request) => context.broker.controller.ask(removeRaftVoter, request, context),

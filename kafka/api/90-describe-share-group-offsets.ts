@@ -1,21 +1,12 @@
-// DescribeShareGroupOffsets, v0-1
-// KIP-932; v1 lag (KIP-1226)
+/** The handler and required ACLs of DescribeShareGroupOffsets. */
 import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { request, response } from '../../wire/messages/90-describe-share-group-offsets.ts'
+import { describeShareGroupOffsets as schema } from '../../wire/messages/90-describe-share-group-offsets.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { isFailure, SHARE_GROUPS_DISABLED, type ShareOffsetsQuery } from '../share-ports.ts'
 import { defineApi, type Failure, type HandlerContext } from './define.ts'
 import { excessRepeats, partitionKeys } from './request-limits.ts'
 
-export type * from '../../wire/messages/90-describe-share-group-offsets.ts'
-
-export const describeShareGroupOffsets = defineApi({
-  key: 90,
-  name: 'DescribeShareGroupOffsets',
-  versions: [0, 1],
-  flexibleSince: 0,
-  request,
-  response,
+export const describeShareGroupOffsets = defineApi(schema, {
   requiredAcls: {
     parts: [
       {

@@ -1,22 +1,13 @@
-// AlterShareGroupOffsets, v0
-// KIP-932
+/** The handler and required ACLs of AlterShareGroupOffsets. */
 import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { request, response } from '../../wire/messages/91-alter-share-group-offsets.ts'
+import { alterShareGroupOffsets as schema } from '../../wire/messages/91-alter-share-group-offsets.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { isFailure } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
 import { excessRepeats, partitionKeys } from './request-limits.ts'
 import { checkGroup } from './share-requests.ts'
 
-export type * from '../../wire/messages/91-alter-share-group-offsets.ts'
-
-export const alterShareGroupOffsets = defineApi({
-  key: 91,
-  name: 'AlterShareGroupOffsets',
-  versions: [0, 0],
-  flexibleSince: 0,
-  request,
-  response,
+export const alterShareGroupOffsets = defineApi(schema, {
   requiredAcls: {
     whole: [{ to: 'read', on: 'group', name: ({ groupId }) => groupId }],
     parts: [

@@ -1,21 +1,12 @@
-// DeleteShareGroupOffsets, v0
-// KIP-932
+/** The handler and required ACLs of DeleteShareGroupOffsets. */
 import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { request, response } from '../../wire/messages/92-delete-share-group-offsets.ts'
+import { deleteShareGroupOffsets as schema } from '../../wire/messages/92-delete-share-group-offsets.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { isFailure } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
 import { checkGroup } from './share-requests.ts'
 
-export type * from '../../wire/messages/92-delete-share-group-offsets.ts'
-
-export const deleteShareGroupOffsets = defineApi({
-  key: 92,
-  name: 'DeleteShareGroupOffsets',
-  versions: [0, 0],
-  flexibleSince: 0,
-  request,
-  response,
+export const deleteShareGroupOffsets = defineApi(schema, {
   requiredAcls: {
     whole: [{ to: 'delete', on: 'group', name: ({ groupId }) => groupId }],
     parts: [

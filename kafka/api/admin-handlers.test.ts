@@ -1,10 +1,11 @@
 /** Tests the handlers of controller APIs: version differences and local validation. */
 import assert from 'node:assert/strict'
+import type { DescribeQuorumResponse } from '../../wire/messages/55-describe-quorum.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { electLeaders } from './43-elect-leaders.ts'
 import { alterPartitionReassignments } from './45-alter-partition-reassignments.ts'
 import { listPartitionReassignments } from './46-list-partition-reassignments.ts'
-import { type DescribeQuorumResponse, describeQuorum } from './55-describe-quorum.ts'
+import { describeQuorum } from './55-describe-quorum.ts'
 import { updateFeatures } from './57-update-features.ts'
 import { unregisterBroker } from './64-unregister-broker.ts'
 import { addRaftVoter } from './80-add-raft-voter.ts'

@@ -1,12 +1,9 @@
-/**
- * The definition of a Kafka API: its key, versions, schemas and handler. The codecs of a version
- * are compiled on first use.
- */
+/** Adds the broker's side to the schema of a Kafka API: the required ACLs and the handler. */
+
 import { assert } from '../../base/assert.ts'
-import { type Codec, compile } from '../../wire/compile.ts'
+import type { ApiSchema } from '../../wire/api-schema.ts'
 import { INVALID_REQUEST } from '../../wire/errors.ts'
-import type { CompileOptions } from '../../wire/generate.ts'
-import type { Field, Infer, Struct, Written } from '../../wire/schema.ts'
+import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import type { Broker } from '../broker.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
 import type { Reauthentication } from './reauthentication.ts'
@@ -50,43 +47,29 @@ export interface Api<Q extends Struct = Struct, S extends Struct = Struct>
   extends ApiSpec<Q, S>,
     ApiHandler<Q, S> {}
 
-/** Creates an Api from its definition. */
+/** The type of an API whose handler refers to the API itself, so that it cannot be inferred. */
+export type ApiOf<Schema> = Schema extends ApiSchema<infer Q, infer S> ? Api<Q, S> : never
+
 export function defineApi<Q extends Struct, S extends Struct>(
-  definition: ApiDefinition<Q, S> &
-    ApiHandler<Q, S> & { readonly requiredAcls: RequiredAclsOf<Infer<Q>, Written<S>> },
+  schema: ApiSchema<Q, S>,
+  definition: NoInfer<
+    ApiDefinition<Q, S> &
+      ApiHandler<Q, S> & { readonly requiredAcls: RequiredAclsOf<Infer<Q>, Written<S>> }
+  >,
 ): Api<Q, S> {
-  const { versions, flexibleSince = Number.POSITIVE_INFINITY } = definition
-  const requests = new Map<number, Codec<Infer<Q>, Written<Q>>>()
-  const responses = new Map<number, Codec<Infer<S>, Written<S>>>()
-  const isFlexible = (version: number) => version >= flexibleSince
   return {
+    ...schema,
     ...definition,
-    ...(definition.excess && { handle: limitedHandler(definition) }),
+    ...(definition.excess && { handle: limitedHandler(schema.name, definition) }),
     requiredAcls: definition.requiredAcls as RequiredAcls,
-    advertised: definition.advertised ?? versions,
-    serves: (version) => version >= versions[0] && version <= versions[1],
-    isFlexible,
-    requestHeaderVersion: (version) => (isFlexible(version) ? 2 : 1),
-    responseHeaderVersion: (version) =>
-      isFlexible(version) && definition.hasPlainResponseHeader !== true ? 1 : 0,
-    requestCodec: (version) =>
-      codecOf(requests, definition.request, { version, isFlexible: isFlexible(version) }),
-    responseCodec: (version) =>
-      codecOf(responses, definition.response, {
-        version,
-        isFlexible: isFlexible(version),
-        isTrusted: true,
-      }),
   }
 }
 
 /** Wraps a handler so that it rejects the requests for which `excess` returns a message. */
-function limitedHandler<Q extends Struct, S extends Struct>({
-  name,
-  excess,
-  errorResponse,
-  handle,
-}: ApiDefinition<Q, S> & ApiHandler<Q, S>): NonNullable<ApiHandler<Q, S>['handle']> {
+function limitedHandler<Q extends Struct, S extends Struct>(
+  name: string,
+  { excess, errorResponse, handle }: ApiDefinition<Q, S> & ApiHandler<Q, S>,
+): NonNullable<ApiHandler<Q, S>['handle']> {
   assert(
     excess !== undefined && errorResponse !== undefined && handle !== undefined,
     `${name} has a limit, so it needs a handler and an error response`,
@@ -96,17 +79,4 @@ function limitedHandler<Q extends Struct, S extends Struct>({
     if (message === undefined) return handle(context, request)
     return errorResponse(context, request, { errorCode: INVALID_REQUEST, message })
   }
-}
-
-function codecOf<S extends Struct>(
-  compiled: Map<number, Codec<Infer<S>, Written<S>>>,
-  schema: S & Field,
-  options: CompileOptions,
-): Codec<Infer<S>, Written<S>> {
-  let codec = compiled.get(options.version)
-  if (codec === undefined) {
-    codec = compile(schema, options)
-    compiled.set(options.version, codec)
-  }
-  return codec
 }

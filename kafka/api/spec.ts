@@ -2,8 +2,8 @@
  * Everything about a Kafka API except its handler. The broker interface refers to these types, and
  * handlers refer to the broker interface, so the handler is added separately in `define.ts`.
  */
-import type { Codec } from '../../wire/compile.ts'
-import type { Field, Infer, Struct, Written } from '../../wire/schema.ts'
+import type { ApiSchema } from '../../wire/api-schema.ts'
+import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
 import type { RequiredAcls } from './required-acls.ts'
 
@@ -14,18 +14,6 @@ export interface Failure {
 }
 
 export interface ApiDefinition<Q extends Struct, S extends Struct> {
-  readonly key: number
-  readonly name: string
-  /** The first and last supported versions. */
-  readonly versions: readonly [first: number, last: number]
-  /** The range reported by ApiVersions, if it differs from `versions`. */
-  readonly advertised?: readonly [first: number, last: number]
-  /** The first flexible version (KIP-482), if there is one. */
-  readonly flexibleSince?: number
-  /** Use response header v0 even in flexible versions. Only ApiVersions does this. */
-  readonly hasPlainResponseHeader?: boolean
-  readonly request: Q & Field
-  readonly response: S & Field
   /**
    * Builds the error response when authorization fails or the handler rejects with Unavailable. It
    * may be omitted only if neither can happen.
@@ -50,13 +38,7 @@ export interface ApiDefinition<Q extends Struct, S extends Struct> {
 }
 
 export interface ApiSpec<Q extends Struct = Struct, S extends Struct = Struct>
-  extends ApiDefinition<Q, S> {
+  extends ApiSchema<Q, S>,
+    ApiDefinition<Q, S> {
   readonly requiredAcls: RequiredAcls
-  readonly advertised: readonly [first: number, last: number]
-  serves(version: number): boolean
-  isFlexible(version: number): boolean
-  requestHeaderVersion(version: number): 1 | 2
-  responseHeaderVersion(version: number): 0 | 1
-  requestCodec(version: number): Codec<Infer<Q>, Written<Q>>
-  responseCodec(version: number): Codec<Infer<S>, Written<S>>
 }

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
+import { defineApiSchema } from '../../wire/api-schema.ts'
 import { int16, string, struct } from '../../wire/schema.ts'
 import { produce as produceApi } from '../api/00-produce.ts'
 import { fetch as fetchApi } from '../api/01-fetch.ts'
@@ -16,23 +17,27 @@ const apiVersions = apiVersionsApi as unknown as Api
 /** An API on the slow path whose handler completes when the test tells it to. */
 function askApi() {
   const calls: { name: string; resolve: () => void; reject: (error: Error) => void }[] = []
-  const api = defineApi({
-    key: 12,
-    name: 'Ask',
-    versions: [0, 1],
-    flexibleSince: 1,
-    request: struct({ name: string() }),
-    response: struct({ errorCode: int16(), name: string() }),
-    requiredAcls: 'anybody',
-    handle: (_context, { name }) => {
-      if (name === 'now') return { errorCode: 0, name }
-      if (name === 'throw') throw new Error('a fault')
-      return new Promise((resolve, reject) => {
-        calls.push({ name, resolve: () => resolve({ errorCode: 0, name }), reject })
-      })
+  const api = defineApi(
+    defineApiSchema({
+      key: 12,
+      name: 'Ask',
+      versions: [0, 1],
+      flexibleSince: 1,
+      request: struct({ name: string() }),
+      response: struct({ errorCode: int16(), name: string() }),
+    }),
+    {
+      requiredAcls: 'anybody',
+      handle: (_context, { name }) => {
+        if (name === 'now') return { errorCode: 0, name }
+        if (name === 'throw') throw new Error('a fault')
+        return new Promise((resolve, reject) => {
+          calls.push({ name, resolve: () => resolve({ errorCode: 0, name }), reject })
+        })
+      },
+      errorResponse: (_context, _request, { errorCode, message }) => ({ errorCode, name: message }),
     },
-    errorResponse: (_context, _request, { errorCode, message }) => ({ errorCode, name: message }),
-  }) as unknown as Api
+  ) as unknown as Api
   return { api, calls }
 }
 

@@ -9,10 +9,7 @@
  * everything it acknowledged. The last complete replica stays offline while its directory is
  * missing, because the directory may come back.
  */
-import type {
-  BrokerRegistrationRequest,
-  BrokerRegistrationResponse,
-} from '../../kafka/api/62-broker-registration.ts'
+
 import {
   DUPLICATE_BROKER_REGISTRATION,
   INCONSISTENT_CLUSTER_ID,
@@ -20,6 +17,10 @@ import {
   NONE,
   UNSUPPORTED_VERSION,
 } from '../../wire/errors.ts'
+import type {
+  BrokerRegistrationRequest,
+  BrokerRegistrationResponse,
+} from '../../wire/messages/62-broker-registration.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { replay } from '../image/apply.ts'

@@ -6,19 +6,19 @@
 import { type Clock, delay } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Settings } from '../../config/settings.ts'
+import { BROKER_ID_NOT_REGISTERED, NONE } from '../../wire/errors.ts'
 import type {
   BrokerRegistrationRequest,
   BrokerRegistrationResponse,
-} from '../../kafka/api/62-broker-registration.ts'
+} from '../../wire/messages/62-broker-registration.ts'
 import type {
   BrokerHeartbeatRequest,
   BrokerHeartbeatResponse,
-} from '../../kafka/api/63-broker-heartbeat.ts'
+} from '../../wire/messages/63-broker-heartbeat.ts'
 import type {
   UnregisterBrokerRequest,
   UnregisterBrokerResponse,
-} from '../../kafka/api/64-unregister-broker.ts'
-import { BROKER_ID_NOT_REGISTERED, NONE } from '../../wire/errors.ts'
+} from '../../wire/messages/64-unregister-broker.ts'
 import type { Decisions } from '../controller/decision.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'
 import { ClusterRules } from '../partitions/cluster-rules.ts'

@@ -3,11 +3,12 @@
  * They are triggered by heartbeats, session timeouts and evidence that a process has exited. Each
  * transition includes as many of the resulting leader and ISR changes as fit in the batch.
  */
+
+import { NONE, STALE_BROKER_EPOCH } from '../../wire/errors.ts'
 import type {
   BrokerHeartbeatRequest,
   BrokerHeartbeatResponse,
-} from '../../kafka/api/63-broker-heartbeat.ts'
-import { NONE, STALE_BROKER_EPOCH } from '../../wire/errors.ts'
+} from '../../wire/messages/63-broker-heartbeat.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { replay } from '../image/apply.ts'
 import { type BrokerImage, isActive, type MetadataImage } from '../image/image.ts'

@@ -2,14 +2,7 @@
  * Handles AlterClientQuotas and DescribeClientQuotas for users, client IDs and IP addresses, with
  * Kafka's records and error codes.
  */
-import type {
-  DescribeQuotasRequest,
-  DescribeQuotasResponse,
-} from '../../kafka/api/48-describe-client-quotas.ts'
-import type {
-  AlterQuotasRequest,
-  AlterQuotasResponse,
-} from '../../kafka/api/49-alter-client-quotas.ts'
+
 import {
   isEntityType,
   type Limits,
@@ -20,6 +13,14 @@ import {
   quotaKey,
 } from '../../security/quotas.ts'
 import { INVALID_REQUEST, NONE, UNSUPPORTED_VERSION } from '../../wire/errors.ts'
+import type {
+  DescribeQuotasRequest,
+  DescribeQuotasResponse,
+} from '../../wire/messages/48-describe-client-quotas.ts'
+import type {
+  AlterQuotasRequest,
+  AlterQuotasResponse,
+} from '../../wire/messages/49-alter-client-quotas.ts'
 import type { MetadataImage } from '../image/image.ts'
 import { entityOf, type Part, partsOf } from '../image/quota-entities.ts'
 import type { MetadataRecord } from '../image/records.ts'

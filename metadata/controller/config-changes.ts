@@ -10,8 +10,6 @@ import {
   type ResourceKind,
 } from '../../config/alter.ts'
 import { parseOverride } from '../../config/listener-overrides.ts'
-import type { AlterConfigsRequest } from '../../kafka/api/33-alter-configs.ts'
-import type { IncrementalAlterConfigsRequest } from '../../kafka/api/44-incremental-alter-configs.ts'
 import {
   BROKER_ID_NOT_REGISTERED,
   INVALID_CONFIG,
@@ -19,6 +17,8 @@ import {
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import type { AlterConfigsRequest } from '../../wire/messages/33-alter-configs.ts'
+import type { IncrementalAlterConfigsRequest } from '../../wire/messages/44-incremental-alter-configs.ts'
 import { isInternalTopic } from '../../wire/topic-names.ts'
 import { replay } from '../image/apply.ts'
 import { ELR_FEATURE } from '../image/features.ts'

@@ -11,16 +11,8 @@ import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Random } from '../../base/random.ts'
 import type { Settings } from '../../config/settings.ts'
-import {
-  type CreateTopicsRequest,
-  type CreateTopicsResponse,
-  createTopics,
-} from '../../kafka/api/19-create-topics.ts'
-import {
-  type DeleteTopicsRequest,
-  type DeleteTopicsResponse,
-  deleteTopics,
-} from '../../kafka/api/20-delete-topics.ts'
+import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { createAcls } from '../../kafka/api/30-create-acls.ts'
 import { deleteAcls } from '../../kafka/api/31-delete-acls.ts'
 import { alterConfigs } from '../../kafka/api/33-alter-configs.ts'
@@ -28,30 +20,16 @@ import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
 import { createDelegationToken } from '../../kafka/api/38-create-delegation-token.ts'
 import { renewDelegationToken } from '../../kafka/api/39-renew-delegation-token.ts'
 import { expireDelegationToken } from '../../kafka/api/40-expire-delegation-token.ts'
-import {
-  type ElectLeadersRequest,
-  electLeaders,
-  UNCLEAN_ELECTION,
-} from '../../kafka/api/43-elect-leaders.ts'
+import { electLeaders } from '../../kafka/api/43-elect-leaders.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
-import {
-  type AlterPartitionReassignmentsRequest,
-  alterPartitionReassignments,
-} from '../../kafka/api/45-alter-partition-reassignments.ts'
-import {
-  type ListPartitionReassignmentsRequest,
-  listPartitionReassignments,
-} from '../../kafka/api/46-list-partition-reassignments.ts'
+import { alterPartitionReassignments } from '../../kafka/api/45-alter-partition-reassignments.ts'
+import { listPartitionReassignments } from '../../kafka/api/46-list-partition-reassignments.ts'
 import { alterClientQuotas } from '../../kafka/api/49-alter-client-quotas.ts'
 import { alterUserScramCredentials } from '../../kafka/api/51-alter-user-scram-credentials.ts'
 import { describeQuorum } from '../../kafka/api/55-describe-quorum.ts'
 import { alterPartition } from '../../kafka/api/56-alter-partition.ts'
 import { updateFeatures } from '../../kafka/api/57-update-features.ts'
 import { brokerRegistration } from '../../kafka/api/62-broker-registration.ts'
-import type {
-  BrokerHeartbeatRequest,
-  BrokerHeartbeatResponse,
-} from '../../kafka/api/63-broker-heartbeat.ts'
 import { unregisterBroker } from '../../kafka/api/64-unregister-broker.ts'
 import { allocateProducerIds } from '../../kafka/api/67-allocate-producer-ids.ts'
 import { addRaftVoter } from '../../kafka/api/80-add-raft-voter.ts'
@@ -69,6 +47,21 @@ import { pass } from '../../kafka/gate.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import type { Vault } from '../../security/vault.ts'
 import { INVALID_REQUEST, NONE } from '../../wire/errors.ts'
+import type {
+  CreateTopicsRequest,
+  CreateTopicsResponse,
+} from '../../wire/messages/19-create-topics.ts'
+import type {
+  DeleteTopicsRequest,
+  DeleteTopicsResponse,
+} from '../../wire/messages/20-delete-topics.ts'
+import { type ElectLeadersRequest, UNCLEAN_ELECTION } from '../../wire/messages/43-elect-leaders.ts'
+import type { AlterPartitionReassignmentsRequest } from '../../wire/messages/45-alter-partition-reassignments.ts'
+import type { ListPartitionReassignmentsRequest } from '../../wire/messages/46-list-partition-reassignments.ts'
+import type {
+  BrokerHeartbeatRequest,
+  BrokerHeartbeatResponse,
+} from '../../wire/messages/63-broker-heartbeat.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import { BrokerSessions } from '../brokers/broker-sessions.ts'
 import { decideDiskGeneration } from '../brokers/broker-states.ts'

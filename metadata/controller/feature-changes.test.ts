@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict'
 import { alterClientQuotas } from '../../kafka/api/49-alter-client-quotas.ts'
-import {
-  type AlterUsersRequest,
-  alterUserScramCredentials,
-} from '../../kafka/api/51-alter-user-scram-credentials.ts'
+import { alterUserScramCredentials } from '../../kafka/api/51-alter-user-scram-credentials.ts'
 import { updateFeatures } from '../../kafka/api/57-update-features.ts'
 import { brokerRegistration } from '../../kafka/api/62-broker-registration.ts'
+import type { AlterUsersRequest } from '../../wire/messages/51-alter-user-scram-credentials.ts'
 import { registrationRequest } from '../brokers/broker-registrations.ts'
 import { ControllerFixture } from '../testing/controller-fixture.ts'
 import { idOf } from '../testing/records.ts'

@@ -1,14 +1,14 @@
 /** Handles UpdateFeatures (KIP-584) atomically. Every registered node must support each level. */
 
 import type { Refused } from '../../config/alter.ts'
+import { INVALID_REQUEST, INVALID_UPDATE_VERSION, NONE } from '../../wire/errors.ts'
 import {
   SAFE_DOWNGRADE,
   UNSAFE_DOWNGRADE,
   UPGRADE,
   type UpdateFeaturesRequest,
   type UpdateFeaturesResponse,
-} from '../../kafka/api/57-update-features.ts'
-import { INVALID_REQUEST, INVALID_UPDATE_VERSION, NONE } from '../../wire/errors.ts'
+} from '../../wire/messages/57-update-features.ts'
 import { replay } from '../image/apply.ts'
 import {
   ELR_FEATURE,

@@ -1,10 +1,10 @@
 /** Allocates producer IDs to brokers in blocks (KIP-730). */
 import { assert } from '../../base/assert.ts'
+import { NONE, STALE_BROKER_EPOCH } from '../../wire/errors.ts'
 import type {
   AllocateProducerIdsRequest,
   AllocateProducerIdsResponse,
-} from '../../kafka/api/67-allocate-producer-ids.ts'
-import { NONE, STALE_BROKER_EPOCH } from '../../wire/errors.ts'
+} from '../../wire/messages/67-allocate-producer-ids.ts'
 import type { MetadataRecord } from '../image/records.ts'
 import type { Decision, View } from './decision.ts'
 

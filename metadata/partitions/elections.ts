@@ -1,6 +1,5 @@
 /** Handles ElectLeaders (KIP-460) and the periodic election of preferred leaders. */
-import type { ElectLeadersRequest, ElectLeadersResponse } from '../../kafka/api/43-elect-leaders.ts'
-import { PREFERRED_ELECTION, UNCLEAN_ELECTION } from '../../kafka/api/43-elect-leaders.ts'
+
 import {
   ELECTION_NOT_NEEDED,
   ELIGIBLE_LEADERS_NOT_AVAILABLE,
@@ -9,6 +8,12 @@ import {
   PREFERRED_LEADER_NOT_AVAILABLE,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import {
+  type ElectLeadersRequest,
+  type ElectLeadersResponse,
+  PREFERRED_ELECTION,
+  UNCLEAN_ELECTION,
+} from '../../wire/messages/43-elect-leaders.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { leaderOf, type PartitionImage, type TopicImage } from '../image/image.ts'
 import { type MetadataRecord, NO_LEADER } from '../image/records.ts'

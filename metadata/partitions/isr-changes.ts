@@ -3,10 +3,7 @@
  * accepted only if it comes from the current leader, carries the current leader and partition
  * epochs, and lists only eligible replicas.
  */
-import type {
-  AlterPartitionRequest,
-  AlterPartitionResponse,
-} from '../../kafka/api/56-alter-partition.ts'
+
 import {
   FENCED_LEADER_EPOCH,
   INELIGIBLE_REPLICA,
@@ -19,6 +16,10 @@ import {
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import type {
+  AlterPartitionRequest,
+  AlterPartitionResponse,
+} from '../../wire/messages/56-alter-partition.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { isActive, type MetadataImage, type PartitionImage, topicById } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'

@@ -8,7 +8,7 @@
  * have diverged. It is therefore asked where the epoch of the last readable record ends in its log.
  * If a running node does not respond, the choice would be a guess, and the election is rejected.
  */
-import type { ElectLeadersRequest } from '../../kafka/api/43-elect-leaders.ts'
+import type { ElectLeadersRequest } from '../../wire/messages/43-elect-leaders.ts'
 import { isActive, type MetadataImage, type PartitionImage } from '../image/image.ts'
 import { NO_LEADER } from '../image/records.ts'
 import { isCounted } from './partition-change.ts'

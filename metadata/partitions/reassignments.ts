@@ -5,14 +5,6 @@
  */
 
 import type { Refused } from '../../config/alter.ts'
-import type {
-  AlterPartitionReassignmentsRequest,
-  AlterPartitionReassignmentsResponse,
-} from '../../kafka/api/45-alter-partition-reassignments.ts'
-import type {
-  ListPartitionReassignmentsRequest,
-  ListPartitionReassignmentsResponse,
-} from '../../kafka/api/46-list-partition-reassignments.ts'
 import {
   INVALID_REPLICA_ASSIGNMENT,
   INVALID_REPLICATION_FACTOR,
@@ -21,6 +13,14 @@ import {
   NONE,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import type {
+  AlterPartitionReassignmentsRequest,
+  AlterPartitionReassignmentsResponse,
+} from '../../wire/messages/45-alter-partition-reassignments.ts'
+import type {
+  ListPartitionReassignmentsRequest,
+  ListPartitionReassignmentsResponse,
+} from '../../wire/messages/46-list-partition-reassignments.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { isActive, type MetadataImage, type PartitionImage } from '../image/image.ts'
 import type { MetadataRecord } from '../image/records.ts'

@@ -3,7 +3,9 @@
  * declared like Kafka's APIs, use keys far above Kafka's range, and return a Kafka error code.
  * Clients cannot call them.
  */
-import { defineApi } from '../../kafka/api/define.ts'
+
+import { type Api, defineApi } from '../../kafka/api/define.ts'
+import { type ApiLayout, defineApiSchema } from '../../wire/api-schema.ts'
 import {
   array,
   bool,
@@ -12,6 +14,7 @@ import {
   int16,
   int32,
   int64,
+  type Struct,
   string,
   struct,
   uuid,
@@ -29,7 +32,13 @@ const replica = {
   leaderEpoch: int32(),
 }
 
-const betweenNodes = { versions: [0, 0], flexibleSince: 0 } as const
+export function defineNodeApi<Q extends Struct, S extends Struct>(
+  layout: Pick<ApiLayout<Q, S>, 'key' | 'name' | 'request' | 'response'>,
+): Api<Q, S> {
+  const schema = defineApiSchema<Q, S>({ ...layout, versions: [0, 0], flexibleSince: 0 })
+  return defineApi(schema, { requiredAcls: 'nodes' })
+}
+
 const response = struct({ errorCode: int16() })
 export type ErrorOutcome = typeof response
 
@@ -43,19 +52,16 @@ export type ErrorOutcome = typeof response
  *   it must not be elected, even as a last resort, until it is back in sync.
  * - `isFull`: the leader's disk is temporarily full. Applies only if another replica can lead.
  */
-export const reportFailedReplica = defineApi({
-  ...betweenNodes,
+export const reportFailedReplica = defineNodeApi({
   key: 10_001,
   name: 'ReportFailedReplica',
   request: struct({ ...replica, isCorrupt: bool(), isDropping: bool(), isFull: bool() }),
   response,
-  requiredAcls: 'nodes',
 })
 export type FailedReplica = Infer<typeof reportFailedReplica.request>
 
 /** Reports each replica's directory and whether it lost records; see replica-reports.ts. */
-export const reportReplicas = defineApi({
-  ...betweenNodes,
+export const reportReplicas = defineNodeApi({
   key: 10_004,
   name: 'ReportReplicas',
   request: struct({
@@ -70,42 +76,35 @@ export const reportReplicas = defineApi({
     }),
   }),
   response,
-  requiredAcls: 'nodes',
 })
 export type ReplicaReport = Infer<typeof reportReplicas.request>
 /** Replicas of one topic that share a state and a directory. */
 export type ReplicaGroup = ReplicaReport['groups'][number]
 
 /** Reports a broker's disk generation; see run-marks.ts. */
-export const noteDiskGeneration = defineApi({
-  ...betweenNodes,
+export const noteDiskGeneration = defineNodeApi({
   key: 10_005,
   name: 'NoteDiskGeneration',
   request: struct({ brokerId: int32(), brokerEpoch: int64(), diskGeneration: int32() }),
   response,
-  requiredAcls: 'nodes',
 })
 export type DiskGeneration = Infer<typeof noteDiskGeneration.request>
 
 /** Sent by a follower to report that the leader of an epoch is missing committed records. */
-export const objectToLeader = defineApi({
-  ...betweenNodes,
+export const objectToLeader = defineNodeApi({
   key: 10_002,
   name: 'ObjectToLeader',
   request: struct(replica),
   response,
-  requiredAcls: 'nodes',
 })
 export type LeaderObjection = Infer<typeof objectToLeader.request>
 
 /** Sent by a leader to hand over to a replica that has all of the leader's records and more. */
-export const yieldLeadership = defineApi({
-  ...betweenNodes,
+export const yieldLeadership = defineNodeApi({
   key: 10_003,
   name: 'YieldLeadership',
   // `isLacking` is true if the successor knows that the leader is missing committed records.
   request: struct({ ...replica, successorId: int32(), isLacking: bool() }),
   response,
-  requiredAcls: 'nodes',
 })
 export type LeaderYield = Infer<typeof yieldLeadership.request>

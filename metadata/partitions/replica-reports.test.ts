@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
-import { electLeaders, UNCLEAN_ELECTION } from '../../kafka/api/43-elect-leaders.ts'
+import { electLeaders } from '../../kafka/api/43-elect-leaders.ts'
+import { UNCLEAN_ELECTION } from '../../wire/messages/43-elect-leaders.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { ControllerFixture } from '../testing/controller-fixture.ts'
 import { idOf } from '../testing/records.ts'

@@ -1,14 +1,5 @@
 /** Handles DescribeQuorum, AddRaftVoter and RemoveRaftVoter on the metadata quorum's leader. */
 import type { Settings } from '../../config/settings.ts'
-import type { DescribeQuorumResponse } from '../../kafka/api/55-describe-quorum.ts'
-import type {
-  AddRaftVoterRequest,
-  AddRaftVoterResponse,
-} from '../../kafka/api/80-add-raft-voter.ts'
-import type {
-  RemoveRaftVoterRequest,
-  RemoveRaftVoterResponse,
-} from '../../kafka/api/81-remove-raft-voter.ts'
 import {
   DUPLICATE_VOTER,
   INCONSISTENT_CLUSTER_ID,
@@ -17,6 +8,15 @@ import {
   REQUEST_TIMED_OUT,
   VOTER_NOT_FOUND,
 } from '../../wire/errors.ts'
+import type { DescribeQuorumResponse } from '../../wire/messages/55-describe-quorum.ts'
+import type {
+  AddRaftVoterRequest,
+  AddRaftVoterResponse,
+} from '../../wire/messages/80-add-raft-voter.ts'
+import type {
+  RemoveRaftVoterRequest,
+  RemoveRaftVoterResponse,
+} from '../../wire/messages/81-remove-raft-voter.ts'
 import {
   type MetadataQuorum,
   ProposalRefusedError,

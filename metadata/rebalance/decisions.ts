@@ -3,8 +3,8 @@
  * replica before all the new ones are in sync. The plan only decides when a move starts.
  */
 
-import type { AlterPartitionReassignmentsResponse } from '../../kafka/api/45-alter-partition-reassignments.ts'
 import { NONE } from '../../wire/errors.ts'
+import type { AlterPartitionReassignmentsResponse } from '../../wire/messages/45-alter-partition-reassignments.ts'
 import type { RebalanceChange, RebalanceStatus } from '../../wire/messages/rebalance.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { isActive, leaderOf, type MetadataImage, type PartitionImage } from '../image/image.ts'

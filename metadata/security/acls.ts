@@ -1,16 +1,7 @@
 /** Controller logic for CreateAcls and DeleteAcls, and the DescribeAcls response. */
 import type { Random } from '../../base/random.ts'
-import type { DescribeAclsRequest, DescribeAclsResponse } from '../../kafka/api/29-describe-acls.ts'
-import {
-  aclOf,
-  type CreateAclsRequest,
-  type CreateAclsResponse,
-} from '../../kafka/api/30-create-acls.ts'
-import {
-  type DeleteAclsRequest,
-  type DeleteAclsResponse,
-  filterOf,
-} from '../../kafka/api/31-delete-acls.ts'
+import { aclOf } from '../../kafka/api/30-create-acls.ts'
+import { filterOf } from '../../kafka/api/31-delete-acls.ts'
 import {
   type Acl,
   type AclFilter,
@@ -26,6 +17,12 @@ import {
   RESOURCES,
 } from '../../security/acls.ts'
 import { INVALID_REQUEST, NONE, POLICY_VIOLATION } from '../../wire/errors.ts'
+import type {
+  DescribeAclsRequest,
+  DescribeAclsResponse,
+} from '../../wire/messages/29-describe-acls.ts'
+import type { CreateAclsRequest, CreateAclsResponse } from '../../wire/messages/30-create-acls.ts'
+import type { DeleteAclsRequest, DeleteAclsResponse } from '../../wire/messages/31-delete-acls.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { mapInPortions, type PortionDeps } from '../controller/portions.ts'
 import { newUuid } from '../identity/meta-properties.ts'

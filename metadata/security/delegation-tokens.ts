@@ -5,14 +5,7 @@
  */
 import type { Random } from '../../base/random.ts'
 import type { Settings } from '../../config/settings.ts'
-import {
-  type CreateTokenRequest,
-  type CreateTokenResponse,
-  noToken,
-  ownerOf,
-} from '../../kafka/api/38-create-delegation-token.ts'
-import type { TokenEndResponse } from '../../kafka/api/39-renew-delegation-token.ts'
-import type { DescribedToken } from '../../kafka/api/41-describe-delegation-token.ts'
+import { noToken, ownerOf } from '../../kafka/api/38-create-delegation-token.ts'
 import { hmacOfToken } from '../../security/scram.ts'
 import {
   DELEGATION_TOKEN_AUTH_DISABLED,
@@ -24,6 +17,12 @@ import {
   NONE,
   POLICY_VIOLATION,
 } from '../../wire/errors.ts'
+import type {
+  CreateTokenRequest,
+  CreateTokenResponse,
+} from '../../wire/messages/38-create-delegation-token.ts'
+import type { TokenEndResponse } from '../../wire/messages/39-renew-delegation-token.ts'
+import type { DescribedToken } from '../../wire/messages/41-describe-delegation-token.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { newUuid } from '../identity/meta-properties.ts'
 import type { MetadataImage, TokenImage } from '../image/image.ts'

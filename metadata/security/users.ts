@@ -4,15 +4,7 @@
  */
 
 import type { Random } from '../../base/random.ts'
-import type {
-  DescribeUsersRequest,
-  DescribeUsersResponse,
-} from '../../kafka/api/50-describe-user-scram-credentials.ts'
-import {
-  type AlterUsersRequest,
-  type AlterUsersResponse,
-  usersOf,
-} from '../../kafka/api/51-alter-user-scram-credentials.ts'
+import { usersOf } from '../../kafka/api/51-alter-user-scram-credentials.ts'
 import type { ScramMechanism } from '../../security/mechanisms.ts'
 import {
   credentialOf,
@@ -30,6 +22,14 @@ import {
   UNACCEPTABLE_CREDENTIAL,
   UNSUPPORTED_SASL_MECHANISM,
 } from '../../wire/errors.ts'
+import type {
+  DescribeUsersRequest,
+  DescribeUsersResponse,
+} from '../../wire/messages/50-describe-user-scram-credentials.ts'
+import type {
+  AlterUsersRequest,
+  AlterUsersResponse,
+} from '../../wire/messages/51-alter-user-scram-credentials.ts'
 import type { Decision, View } from '../controller/decision.ts'
 import { decideInPortions, type PortionDeps } from '../controller/portions.ts'
 import { type MetadataImage, parseUserKey, userKey } from '../image/image.ts'

@@ -3,7 +3,6 @@
  * current leader, and a new range only as the successor of the current one.
  */
 
-import { defineApi } from '../../kafka/api/define.ts'
 import { emptyRange, type TierPointer } from '../../tier/format.ts'
 import {
   FENCED_LEADER_EPOCH,
@@ -17,6 +16,7 @@ import { array, type Infer, int16, int32, int64, string, struct, uuid } from '..
 import type { Decision, View } from '../controller/decision.ts'
 import { isTiered, type MetadataImage, type PartitionImage, topicById } from '../image/image.ts'
 import { type MetadataRecord, partitionChangeRecord } from '../image/records.ts'
+import { defineNodeApi } from '../partitions/replica-apis.ts'
 import { restoreRecord } from './restores.ts'
 import { storedRange } from './tier-records.ts'
 
@@ -27,16 +27,10 @@ const leader = {
   partitionIndex: int32(),
   leaderEpoch: int32(),
 }
-const betweenNodes = {
-  versions: [0, 0],
-  flexibleSince: 0,
-  response: struct({ errorCode: int16() }),
-  requiredAcls: 'nodes',
-} as const
+const response = struct({ errorCode: int16() })
 
 /** See `TierChange` in tier/tiering.ts. */
-export const changeTier = defineApi({
-  ...betweenNodes,
+export const changeTier = defineNodeApi({
   key: 10_020,
   name: 'ChangeTier',
   request: struct({
@@ -46,14 +40,15 @@ export const changeTier = defineApi({
     /** At most one element. */
     replacements: array({ version: int64(), range: storedRange }),
   }),
+  response,
 })
 
 /** Sent by a leader once all records of a backup are committed in its partition. */
-export const finishRestore = defineApi({
-  ...betweenNodes,
+export const finishRestore = defineNodeApi({
   key: 10_021,
   name: 'FinishRestore',
   request: struct(leader),
+  response,
 })
 
 type FromLeader = Infer<typeof finishRestore.request>

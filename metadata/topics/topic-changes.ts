@@ -7,12 +7,6 @@ import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { Refused } from '../../config/alter.ts'
 import type { DescribedSetting } from '../../config/describe.ts'
-import type { CreateTopicsRequest, CreateTopicsResponse } from '../../kafka/api/19-create-topics.ts'
-import type { DeleteTopicsRequest, DeleteTopicsResponse } from '../../kafka/api/20-delete-topics.ts'
-import type {
-  CreatePartitionsRequest,
-  CreatePartitionsResponse,
-} from '../../kafka/api/37-create-partitions.ts'
 import {
   INVALID_PARTITIONS,
   INVALID_REPLICA_ASSIGNMENT,
@@ -22,6 +16,18 @@ import {
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import type {
+  CreateTopicsRequest,
+  CreateTopicsResponse,
+} from '../../wire/messages/19-create-topics.ts'
+import type {
+  DeleteTopicsRequest,
+  DeleteTopicsResponse,
+} from '../../wire/messages/20-delete-topics.ts'
+import type {
+  CreatePartitionsRequest,
+  CreatePartitionsResponse,
+} from '../../wire/messages/37-create-partitions.ts'
 import { ZERO_UUID } from '../../wire/schema.ts'
 import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../wire/topic-names.ts'
 import type { Decision, View } from '../controller/decision.ts'

@@ -4,7 +4,6 @@ import type { Random } from '../../base/random.ts'
 import { checkInternalTopic, checkNewTopicConfigs, type Refused } from '../../config/alter.ts'
 import { type DescribedSetting, describeTopic } from '../../config/describe.ts'
 import type { Settings } from '../../config/settings.ts'
-import type { CreateTopicsRequest } from '../../kafka/api/19-create-topics.ts'
 import {
   INVALID_PARTITIONS,
   INVALID_REPLICA_ASSIGNMENT,
@@ -13,6 +12,7 @@ import {
   POLICY_VIOLATION,
   TOPIC_ALREADY_EXISTS,
 } from '../../wire/errors.ts'
+import type { CreateTopicsRequest } from '../../wire/messages/19-create-topics.ts'
 import { isInternalTopic } from '../../wire/topic-names.ts'
 import { isActive, type MetadataImage, RESOURCE } from '../image/image.ts'
 import { type MetadataRecord, NO_LEADER } from '../image/records.ts'

@@ -4,10 +4,6 @@ import { type Clock, delay } from '../../base/clock.ts'
 import { parentOf } from '../../base/directories.ts'
 import type { Disk } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
-import type {
-  DescribeLogDirsRequest,
-  DescribeLogDirsResponse,
-} from '../../kafka/api/35-describe-log-dirs.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
 import type { BrokerDescription, ClusterPort, Features, NodeHealth } from '../../kafka/control.ts'
 import type { PartitionLog } from '../../log/partition-log.ts'
@@ -16,6 +12,10 @@ import { KRAFT_FEATURE, SUPPORTED_FEATURES } from '../../metadata/image/features
 import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
 import { historyOf } from '../../metadata/quorum/rival-recoveries.ts'
 import { KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
+import type {
+  DescribeLogDirsRequest,
+  DescribeLogDirsResponse,
+} from '../../wire/messages/35-describe-log-dirs.ts'
 import type { HealthMonitor } from '../health/monitor.ts'
 import { RELAY_LISTENER } from '../relay/exchange.ts'
 import type { Partitions } from '../replicas/partitions.ts'

@@ -7,14 +7,6 @@ import {
   describeTopic,
 } from '../../config/describe.ts'
 import type { Settings } from '../../config/settings.ts'
-import type {
-  DescribeConfigsRequest,
-  DescribeConfigsResponse,
-} from '../../kafka/api/32-describe-configs.ts'
-import type {
-  ListConfigResourcesRequest,
-  ListConfigResourcesResponse,
-} from '../../kafka/api/74-list-config-resources.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
 import type { ConfigsPort } from '../../kafka/control.ts'
 import { overridesOf, parseConfigKey, RESOURCE } from '../../metadata/image/image.ts'
@@ -23,6 +15,14 @@ import {
   INVALID_TOPIC_EXCEPTION,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import type {
+  DescribeConfigsRequest,
+  DescribeConfigsResponse,
+} from '../../wire/messages/32-describe-configs.ts'
+import type {
+  ListConfigResourcesRequest,
+  ListConfigResourcesResponse,
+} from '../../wire/messages/74-list-config-resources.ts'
 import { topicNameFault } from '../../wire/topic-names.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 

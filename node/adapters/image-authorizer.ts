@@ -2,12 +2,16 @@
  * Authorizes clients with the ACLs in this node's metadata. The authorizer is updated lazily before
  * each check, so a check never uses ACLs older than the image.
  */
-import type { DescribeAclsRequest, DescribeAclsResponse } from '../../kafka/api/29-describe-acls.ts'
+
 import type { AuthorizerPort } from '../../kafka/control.ts'
 import { EMPTY_IMAGE } from '../../metadata/image/image.ts'
 import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
 import { describeAcls } from '../../metadata/security/acls.ts'
 import { Authorizer, type AuthorizerOptions, type Subject } from '../../security/authorizer.ts'
+import type {
+  DescribeAclsRequest,
+  DescribeAclsResponse,
+} from '../../wire/messages/29-describe-acls.ts'
 
 export class ImageAuthorizer implements AuthorizerPort {
   readonly #quorum: Pick<MetadataQuorum, 'image'>

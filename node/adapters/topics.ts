@@ -1,10 +1,6 @@
 /** Describes topics to clients, creates missing ones automatically, and serves DeleteRecords. */
 
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
-import type {
-  DeleteRecordsRequest,
-  DeleteRecordsResponse,
-} from '../../kafka/api/21-delete-records.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
 import type {
   Caller,
@@ -29,6 +25,10 @@ import {
   POLICY_VIOLATION,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import type {
+  DeleteRecordsRequest,
+  DeleteRecordsResponse,
+} from '../../wire/messages/21-delete-records.ts'
 import { isInternalTopic } from '../../wire/topic-names.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import type { LeaderTerm } from '../tier/terms.ts'

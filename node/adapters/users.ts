@@ -1,10 +1,5 @@
 /** Looks up SASL credentials in this node's metadata. */
 import type { Settings } from '../../config/settings.ts'
-import type { DescribedToken } from '../../kafka/api/41-describe-delegation-token.ts'
-import type {
-  DescribeUsersRequest,
-  DescribeUsersResponse,
-} from '../../kafka/api/50-describe-user-scram-credentials.ts'
 import type { TokenOwner, UsersPort } from '../../kafka/control.ts'
 import { parseUserKey, userKey } from '../../metadata/image/image.ts'
 import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
@@ -16,6 +11,11 @@ import { distinctShapes, type SaltShape } from '../../security/salt-shapes.ts'
 import { hmacOfToken, SCRAM, type ScramCredential } from '../../security/scram.ts'
 import type { Vault } from '../../security/vault.ts'
 import { DELEGATION_TOKEN_AUTH_DISABLED } from '../../wire/errors.ts'
+import type { DescribedToken } from '../../wire/messages/41-describe-delegation-token.ts'
+import type {
+  DescribeUsersRequest,
+  DescribeUsersResponse,
+} from '../../wire/messages/50-describe-user-scram-credentials.ts'
 
 export class NodeUsers implements UsersPort {
   readonly #quorum: Pick<MetadataQuorum, 'image'>

@@ -1,7 +1,8 @@
 /** Hands out unique producer IDs from blocks that the controller allocates (KIP-98). */
-import type { AllocateProducerIdsResponse } from '../../kafka/api/67-allocate-producer-ids.ts'
+
 import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
 import { NONE } from '../../wire/errors.ts'
+import type { AllocateProducerIdsResponse } from '../../wire/messages/67-allocate-producer-ids.ts'
 
 export class ProducerIds {
   readonly #allocate: () => Promise<AllocateProducerIdsResponse>

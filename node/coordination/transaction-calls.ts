@@ -17,15 +17,8 @@ import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import { ScheduledTask, Timers } from '../../coordinator/timers.ts'
 import type { MarkerWriter, TransactionEnd } from '../../coordinator/transaction/options.ts'
 import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
-import {
-  type AddedTransaction,
-  addPartitionsToTxn,
-} from '../../kafka/api/24-add-partitions-to-txn.ts'
-import {
-  type WriteTxnMarkersRequest,
-  type WriteTxnMarkersResponse,
-  writeTxnMarkers,
-} from '../../kafka/api/27-write-txn-markers.ts'
+import { addPartitionsToTxn } from '../../kafka/api/24-add-partitions-to-txn.ts'
+import { writeTxnMarkers } from '../../kafka/api/27-write-txn-markers.ts'
 import type { Api } from '../../kafka/api/define.ts'
 import type { Admission } from '../../kafka/control.ts'
 import {
@@ -56,6 +49,11 @@ import {
   PRODUCER_FENCED,
   TRANSACTION_ABORTABLE,
 } from '../../wire/errors.ts'
+import type { AddedTransaction } from '../../wire/messages/24-add-partitions-to-txn.ts'
+import type {
+  WriteTxnMarkersRequest,
+  WriteTxnMarkersResponse,
+} from '../../wire/messages/27-write-txn-markers.ts'
 import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import { type CallRoute, callRoute } from '../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../peers/hello.ts'

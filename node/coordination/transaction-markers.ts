@@ -2,10 +2,6 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Coordinator } from '../../coordinator/coordinator.ts'
-import type {
-  WriteTxnMarkersRequest,
-  WriteTxnMarkersResponse,
-} from '../../kafka/api/27-write-txn-markers.ts'
 import type { Admission } from '../../kafka/control.ts'
 import { AppendOutcome } from '../../log/partition-log.ts'
 import { encodeMarker, type Marker } from '../../log/producers/transaction-index.ts'
@@ -16,6 +12,10 @@ import {
   NOT_LEADER_OR_FOLLOWER,
   UNKNOWN_TOPIC_OR_PARTITION,
 } from '../../wire/errors.ts'
+import type {
+  WriteTxnMarkersRequest,
+  WriteTxnMarkersResponse,
+} from '../../wire/messages/27-write-txn-markers.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
 /** The sender retries after this timeout. */

@@ -9,11 +9,7 @@ import { type Clock, delay, type Timer } from '../../base/clock.ts'
 import { isShortage, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { RpcStream } from '../../base/rpc.ts'
-import {
-  type BrokerRegistrationRequest,
-  type BrokerRegistrationResponse,
-  brokerRegistration,
-} from '../../kafka/api/62-broker-registration.ts'
+import { brokerRegistration } from '../../kafka/api/62-broker-registration.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import type { Controller } from '../../metadata/controller/controller.ts'
 import { type MetadataQuorum, NotLeaderError } from '../../metadata/quorum/quorum.ts'
@@ -30,6 +26,10 @@ import {
   STALE_BROKER_EPOCH,
   UNSUPPORTED_VERSION,
 } from '../../wire/errors.ts'
+import type {
+  BrokerRegistrationRequest,
+  BrokerRegistrationResponse,
+} from '../../wire/messages/62-broker-registration.ts'
 import type { ClusterTime } from './cluster-time.ts'
 import { ForwardFailure } from './controller-client.ts'
 import type { SelfIdentity } from './hello.ts'

@@ -7,7 +7,7 @@
 import type { Clock } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import { type AlterPartitionRequest, alterPartition } from '../../kafka/api/56-alter-partition.ts'
+import { alterPartition } from '../../kafka/api/56-alter-partition.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import { ControllerQueue } from '../../replication/controller-queue.ts'
 import {
@@ -17,6 +17,7 @@ import {
   logIsrShrinks,
 } from '../../replication/leader/isr.ts'
 import { REQUEST_TIMED_OUT } from '../../wire/errors.ts'
+import type { AlterPartitionRequest } from '../../wire/messages/56-alter-partition.ts'
 
 /**
  * The limit on ISR changes per request. The controller and every node process all changes of a

@@ -13,7 +13,7 @@ import {
   type QueueSettings,
 } from '../../coordinator/share/queue/queue-partition.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
-import { UPGRADE, updateFeatures } from '../../kafka/api/57-update-features.ts'
+import { updateFeatures } from '../../kafka/api/57-update-features.ts'
 import type { Failure } from '../../kafka/api/spec.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import type { QueuesPort } from '../../kafka/share-ports.ts'
@@ -39,6 +39,7 @@ import {
   REQUEST_TIMED_OUT,
   UNSUPPORTED_VERSION,
 } from '../../wire/errors.ts'
+import { UPGRADE } from '../../wire/messages/57-update-features.ts'
 import {
   ADD,
   DECLARE,

@@ -3,9 +3,8 @@ import { BLANK, contentsOf, type JobCall, performAll } from '../../client/admin/
 import type { AdminRequests } from '../../client/admin/requests.ts'
 import { Jobs } from '../../coordinator/share/queue/jobs.ts'
 import { candidatesIn, DELAYED, decodeStep } from '../../coordinator/share/queue/records.ts'
-import { sizeOf } from '../../kafka/api/1000-queue-jobs.ts'
 import { isControlAt } from '../../wire/batch/batch-layout.ts'
-import { ADD, FIND_SCHEDULE, SCHEDULE } from '../../wire/messages/1000-queue-jobs.ts'
+import { ADD, FIND_SCHEDULE, SCHEDULE, sizeOf } from '../../wire/messages/1000-queue-jobs.ts'
 
 interface StoredLog {
   batches(): Iterable<Buffer>

@@ -6,7 +6,7 @@
 import { CoordinatorLink } from '../../client/coordinator.ts'
 import { ClientError, KafkaError } from '../../client/errors.ts'
 import { clusterOf } from '../../client/options/access.ts'
-import { heartbeat } from '../../kafka/api/12-heartbeat.ts'
+import { heartbeat } from '../../wire/messages/12-heartbeat.ts'
 import type { MemberIdentity, WatchdogOptions } from './watchdog.ts'
 
 export class Heartbeats {

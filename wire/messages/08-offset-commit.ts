@@ -1,4 +1,8 @@
-/** The request and response schemas of OffsetCommit. */
+// OffsetCommit, v2-10
+// v2 retention time, until v4; v6 leader epoch; v7 static members (KIP-345); v8 flexible;
+// v9 member epochs (KIP-848); v10 topic ids
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   type Infer,
@@ -12,7 +16,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupId: string(),
   generationIdOrMemberEpoch: int32({ default: -1, ignorable: true }),
   memberId: string({ ignorable: true }),
@@ -30,7 +34,7 @@ export const request = struct({
   }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ since: 3, default: 0, ignorable: true }),
   topics: array({
     name: string({ until: 9, ignorable: true }),
@@ -44,3 +48,15 @@ export const response = struct({
 
 export type OffsetCommitRequest = Infer<typeof request>
 export type OffsetCommitResponse = Written<typeof response>
+
+/** The last version that identifies topics by name rather than by ID. */
+export const COMMIT_BY_NAME = 9
+
+export const offsetCommit = defineApiSchema({
+  key: 8,
+  name: 'OffsetCommit',
+  versions: [2, 10],
+  flexibleSince: 8,
+  request,
+  response,
+})

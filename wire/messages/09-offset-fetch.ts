@@ -1,4 +1,8 @@
-/** The request and response schemas of OffsetFetch. */
+// OffsetFetch, v1-10
+// v2 null for all partitions, top-level error; v5 leader epoch; v6 flexible; v7 require stable
+// (KIP-447); v8 multiple groups; v9 member epochs (KIP-848); v10 topic IDs
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bool,
@@ -13,7 +17,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupId: string({ until: 7 }),
   topics: array(
     {
@@ -41,7 +45,7 @@ export const request = struct({
   requireStable: bool({ since: 7 }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ since: 3, default: 0, ignorable: true }),
   topics: array(
     {
@@ -79,3 +83,12 @@ export const response = struct({
 
 export type OffsetFetchRequest = Infer<typeof request>
 export type OffsetFetchResponse = Written<typeof response>
+
+export const offsetFetch = defineApiSchema({
+  key: 9,
+  name: 'OffsetFetch',
+  versions: [1, 10],
+  flexibleSince: 6,
+  request,
+  response,
+})

@@ -1,4 +1,8 @@
-/** The request and response schemas of FindCoordinator. */
+// FindCoordinator, v0-6
+// v1 key types, error message; v3 flexible; v4 batched keys (KIP-699); v5 transaction version 2; v6
+// share groups
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   type Infer,
@@ -11,13 +15,13 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   key: string({ until: 3 }),
   keyType: int8({ since: 1 }),
   coordinatorKeys: array(string(), { since: 4 }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ since: 1, default: 0, ignorable: true }),
   errorCode: int16({ until: 3 }),
   errorMessage: nullableString({ since: 1, until: 3, ignorable: true }),
@@ -39,3 +43,12 @@ export const response = struct({
 
 export type FindCoordinatorRequest = Infer<typeof request>
 export type FindCoordinatorResponse = Written<typeof response>
+
+export const findCoordinator = defineApiSchema({
+  key: 10,
+  name: 'FindCoordinator',
+  versions: [0, 6],
+  flexibleSince: 3,
+  request,
+  response,
+})

@@ -1,4 +1,7 @@
-/** The request and response schemas of QueueJobs. */
+// QueueJobs, v0
+// Odradek's own API, for the delayed jobs, job IDs and schedules of `odradek/queue`
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bool,
@@ -51,7 +54,7 @@ export const timing = {
   everyMs: int64({ default: 0 }),
 }
 
-export const request = struct({
+const request = struct({
   topic: string(),
   partition: int32(),
   operations: array({
@@ -73,7 +76,7 @@ export const request = struct({
   listsSchedules: bool({ default: false }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16(),
   errorMessage: nullableString({ default: null }),
@@ -98,3 +101,26 @@ export type QueueJobsRequest = Infer<typeof request>
 export type QueueJobsResponse = Written<typeof response>
 export type JobOperation = QueueJobsRequest['operations'][number]
 export type JobResult = QueueJobsResponse['results'][number]
+
+export function sizeOf({
+  id,
+  key,
+  value,
+  headers,
+}: Pick<JobOperation, 'id' | 'key' | 'value' | 'headers'>): number {
+  const headerBytes = headers.reduce(
+    (sum, one) => sum + one.key.length + (one.value?.length ?? 0),
+    0,
+  )
+  return id.length + (key?.length ?? 0) + (value?.length ?? 0) + headerBytes
+}
+
+export const queueJobs = defineApiSchema({
+  // The key is far above Kafka's, but low enough for the tables by key to remain plain arrays.
+  key: 1000,
+  name: 'QueueJobs',
+  versions: [0, 0],
+  flexibleSince: 0,
+  request,
+  response,
+})

@@ -1,4 +1,8 @@
-/** The request and response schemas of JoinGroup. */
+// JoinGroup, v0-9
+// v1 rebalance timeout; v4 member id required (KIP-394); v5 static members (KIP-345); v6 flexible;
+// v7 protocol type; v8 reason (KIP-800); v9 skip assignment
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bool,
@@ -12,7 +16,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupId: string(),
   sessionTimeoutMs: int32(),
   rebalanceTimeoutMs: int32({ since: 1, default: -1, ignorable: true }),
@@ -26,7 +30,7 @@ export const request = struct({
   reason: nullableString({ since: 8, default: null, ignorable: true }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ since: 2, default: 0, ignorable: true }),
   errorCode: int16(),
   generationId: int32({ default: -1 }),
@@ -44,3 +48,12 @@ export const response = struct({
 
 export type JoinGroupRequest = Infer<typeof request>
 export type JoinGroupResponse = Written<typeof response>
+
+export const joinGroup = defineApiSchema({
+  key: 11,
+  name: 'JoinGroup',
+  versions: [0, 9],
+  flexibleSince: 6,
+  request,
+  response,
+})

@@ -1,4 +1,7 @@
-/** The request and response schemas of LeaveGroup. */
+// LeaveGroup, v0-5
+// v3 many members (KIP-345); v4 flexible; v5 reason (KIP-800)
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   type Infer,
@@ -10,7 +13,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupId: string(),
   memberId: string({ until: 2 }),
   members: array(
@@ -23,7 +26,7 @@ export const request = struct({
   ),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ since: 1, default: 0, ignorable: true }),
   errorCode: int16(),
   members: array(
@@ -38,3 +41,12 @@ export const response = struct({
 
 export type LeaveGroupRequest = Infer<typeof request>
 export type LeaveGroupResponse = Written<typeof response>
+
+export const leaveGroup = defineApiSchema({
+  key: 13,
+  name: 'LeaveGroup',
+  versions: [0, 5],
+  flexibleSince: 4,
+  request,
+  response,
+})

@@ -1,4 +1,7 @@
-/** The request and response schemas of SyncGroup. */
+// SyncGroup, v0-5
+// v3 static members (KIP-345); v4 flexible; v5 protocol type and name
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bytes,
@@ -11,7 +14,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupId: string(),
   generationId: int32(),
   memberId: string(),
@@ -24,7 +27,7 @@ export const request = struct({
   }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ since: 1, default: 0, ignorable: true }),
   errorCode: int16(),
   protocolType: nullableString({ since: 5, default: null, ignorable: true }),
@@ -34,3 +37,12 @@ export const response = struct({
 
 export type SyncGroupRequest = Infer<typeof request>
 export type SyncGroupResponse = Written<typeof response>
+
+export const syncGroup = defineApiSchema({
+  key: 14,
+  name: 'SyncGroup',
+  versions: [0, 5],
+  flexibleSince: 4,
+  request,
+  response,
+})

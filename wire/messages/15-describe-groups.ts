@@ -1,4 +1,8 @@
-/** The request and response schemas of DescribeGroups. */
+// DescribeGroups, v0-6
+// v3 authorized operations (KIP-430); v4 static members; v5 flexible; v6 error message, and
+// GROUP_ID_NOT_FOUND for a group that does not exist (KIP-1043)
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bool,
@@ -12,12 +16,12 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groups: array(string()),
   includeAuthorizedOperations: bool({ since: 3 }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ since: 1, default: 0, ignorable: true }),
   groups: array({
     errorCode: int16(),
@@ -40,3 +44,12 @@ export const response = struct({
 
 export type DescribeGroupsRequest = Infer<typeof request>
 export type DescribeGroupsResponse = Written<typeof response>
+
+export const describeGroups = defineApiSchema({
+  key: 15,
+  name: 'DescribeGroups',
+  versions: [0, 6],
+  flexibleSince: 5,
+  request,
+  response,
+})

@@ -1,7 +1,10 @@
-/** The request and response schemas of DeleteRecords. */
+// DeleteRecords, v0-2
+// v2 flexible
+
+import { defineApiSchema } from '../api-schema.ts'
 import { array, type Infer, int16, int32, int64, string, struct, type Written } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   topics: array({
     name: string(),
     partitions: array({
@@ -12,7 +15,7 @@ export const request = struct({
   timeoutMs: int32(),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   topics: array({
     name: string(),
@@ -26,3 +29,12 @@ export const response = struct({
 
 export type DeleteRecordsRequest = Infer<typeof request>
 export type DeleteRecordsResponse = Written<typeof response>
+
+export const deleteRecords = defineApiSchema({
+  key: 21,
+  name: 'DeleteRecords',
+  versions: [0, 2],
+  flexibleSince: 2,
+  request,
+  response,
+})

@@ -1,4 +1,8 @@
-/** The request and response schemas of AddPartitionsToTxn. */
+// AddPartitionsToTxn, v0-5
+// v2 PRODUCER_FENCED; v3 flexible; v4 batched transactions and verification (KIP-890), sent only by
+// brokers; v5 TRANSACTION_ABORTABLE
+
+import { defineApiSchema } from '../api-schema.ts'
 import { array, bool, type Infer, int16, int32, int64, string, struct } from '../schema.ts'
 
 const partitionResults = {
@@ -9,7 +13,7 @@ const partitionResults = {
   }),
 }
 
-export const request = struct({
+const request = struct({
   transactions: array(
     {
       transactionalId: string(),
@@ -26,7 +30,7 @@ export const request = struct({
   v3AndBelowTopics: array({ name: string(), partitions: array(int32()) }, { until: 3 }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16({ since: 4, ignorable: true }),
   resultsByTransaction: array(
@@ -38,3 +42,12 @@ export const response = struct({
 
 export type AddPartitionsToTxnRequest = Infer<typeof request>
 export type AddedTransaction = AddPartitionsToTxnRequest['transactions'][number]
+
+export const addPartitionsToTxn = defineApiSchema({
+  key: 24,
+  name: 'AddPartitionsToTxn',
+  versions: [0, 5],
+  flexibleSince: 3,
+  request,
+  response,
+})

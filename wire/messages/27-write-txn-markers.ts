@@ -1,4 +1,8 @@
-/** The request and response schemas of WriteTxnMarkers. */
+// WriteTxnMarkers, v1-2: sent by a transaction coordinator to partition leaders, and by
+// administrators to abort a hanging transaction (KIP-664)
+// v2 transaction version (KIP-890)
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bool,
@@ -12,7 +16,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   markers: array({
     producerId: int64(),
     producerEpoch: int16(),
@@ -23,7 +27,7 @@ export const request = struct({
   }),
 })
 
-export const response = struct({
+const response = struct({
   markers: array({
     producerId: int64(),
     topics: array({
@@ -35,3 +39,12 @@ export const response = struct({
 
 export type WriteTxnMarkersRequest = Infer<typeof request>
 export type WriteTxnMarkersResponse = Written<typeof response>
+
+export const writeTxnMarkers = defineApiSchema({
+  key: 27,
+  name: 'WriteTxnMarkers',
+  versions: [1, 2],
+  flexibleSince: 1,
+  request,
+  response,
+})

@@ -1,4 +1,8 @@
-/** The request and response schemas of TxnOffsetCommit. */
+// TxnOffsetCommit, v0-5
+// v2 leader epoch; v3 flexible, group member (KIP-447); v4 TRANSACTION_ABORTABLE; v5 implicitly
+// adds the group to the transaction (KIP-890)
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   type Infer,
@@ -11,7 +15,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   transactionalId: string(),
   groupId: string(),
   producerId: int64(),
@@ -30,7 +34,7 @@ export const request = struct({
   }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   topics: array({
     name: string(),
@@ -40,3 +44,12 @@ export const response = struct({
 
 export type TxnOffsetCommitRequest = Infer<typeof request>
 export type TxnOffsetCommitResponse = Written<typeof response>
+
+export const txnOffsetCommit = defineApiSchema({
+  key: 28,
+  name: 'TxnOffsetCommit',
+  versions: [0, 5],
+  flexibleSince: 3,
+  request,
+  response,
+})

@@ -1,4 +1,7 @@
-/** The request and response schemas of DescribeAcls. */
+// DescribeAcls, v1-3
+// v1 resource patterns (KIP-290); v2 flexible; v3 user resources (KIP-373)
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   type Infer,
@@ -11,7 +14,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   resourceTypeFilter: int8(),
   resourceNameFilter: nullableString(),
   patternTypeFilter: int8({ default: 3 }),
@@ -21,7 +24,7 @@ export const request = struct({
   permissionType: int8(),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16(),
   errorMessage: nullableString(),
@@ -40,3 +43,12 @@ export const response = struct({
 
 export type DescribeAclsRequest = Infer<typeof request>
 export type DescribeAclsResponse = Written<typeof response>
+
+export const describeAcls = defineApiSchema({
+  key: 29,
+  name: 'DescribeAcls',
+  versions: [1, 3],
+  flexibleSince: 2,
+  request,
+  response,
+})

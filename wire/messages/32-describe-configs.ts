@@ -1,4 +1,7 @@
-/** The request and response schemas of DescribeConfigs. */
+// DescribeConfigs, v1-4
+// v1 synonyms (KIP-226); v3 types and documentation (KIP-569); v4 flexible
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bool,
@@ -12,7 +15,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   resources: array({
     resourceType: int8(),
     resourceName: string(),
@@ -22,7 +25,7 @@ export const request = struct({
   includeDocumentation: bool({ since: 3 }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   results: array({
     errorCode: int16(),
@@ -51,3 +54,12 @@ export const response = struct({
 
 export type DescribeConfigsRequest = Infer<typeof request>
 export type DescribeConfigsResponse = Written<typeof response>
+
+export const describeConfigs = defineApiSchema({
+  key: 32,
+  name: 'DescribeConfigs',
+  versions: [1, 4],
+  flexibleSince: 4,
+  request,
+  response,
+})

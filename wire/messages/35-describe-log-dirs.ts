@@ -1,4 +1,7 @@
-/** The request and response schemas of DescribeLogDirs. */
+// DescribeLogDirs, v1-5
+// v2 flexible; v3 top-level error; v4 volume sizes (KIP-827); v5 cordoned directories (KIP-1066)
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bool,
@@ -11,7 +14,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   topics: array(
     {
       topic: string(),
@@ -21,7 +24,7 @@ export const request = struct({
   ),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16({ since: 3, ignorable: true }),
   results: array({
@@ -44,3 +47,12 @@ export const response = struct({
 
 export type DescribeLogDirsRequest = Infer<typeof request>
 export type DescribeLogDirsResponse = Written<typeof response>
+
+export const describeLogDirs = defineApiSchema({
+  key: 35,
+  name: 'DescribeLogDirs',
+  versions: [1, 5],
+  flexibleSince: 2,
+  request,
+  response,
+})

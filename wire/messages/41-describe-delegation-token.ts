@@ -1,9 +1,12 @@
-/** The request and response schemas of DescribeDelegationToken. */
+// DescribeDelegationToken, v1-3
+// v2 flexible; v3 token requester (KIP-373)
+
+import { defineApiSchema } from '../api-schema.ts'
 import { array, bytes, int16, int32, int64, string, struct, type Written } from '../schema.ts'
 
 const principal = { principalType: string(), principalName: string() }
-export const request = struct({ owners: array(principal, { nullable: true }) })
-export const response = struct({
+const request = struct({ owners: array(principal, { nullable: true }) })
+const response = struct({
   errorCode: int16(),
   tokens: array({
     ...principal,
@@ -20,3 +23,12 @@ export const response = struct({
 })
 
 export type DescribedToken = Written<typeof response>['tokens'][number]
+
+export const describeDelegationToken = defineApiSchema({
+  key: 41,
+  name: 'DescribeDelegationToken',
+  versions: [1, 3],
+  flexibleSince: 2,
+  request,
+  response,
+})

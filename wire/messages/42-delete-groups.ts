@@ -1,11 +1,14 @@
-/** The request and response schemas of DeleteGroups. */
+// DeleteGroups, v0-2
+// v2 flexible
+
+import { defineApiSchema } from '../api-schema.ts'
 import { array, type Infer, int16, int32, string, struct, type Written } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupsNames: array(string()),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   results: array({
     groupId: string(),
@@ -15,3 +18,12 @@ export const response = struct({
 
 export type DeleteGroupsRequest = Infer<typeof request>
 export type DeleteGroupsResponse = Written<typeof response>
+
+export const deleteGroups = defineApiSchema({
+  key: 42,
+  name: 'DeleteGroups',
+  versions: [0, 2],
+  flexibleSince: 2,
+  request,
+  response,
+})

@@ -1,7 +1,10 @@
-/** The request and response schemas of OffsetDelete. */
+// OffsetDelete, v0
+// KIP-496
+
+import { defineApiSchema } from '../api-schema.ts'
 import { array, type Infer, int16, int32, string, struct, type Written } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupId: string(),
   topics: array({
     name: string(),
@@ -11,7 +14,7 @@ export const request = struct({
   }),
 })
 
-export const response = struct({
+const response = struct({
   errorCode: int16(),
   throttleTimeMs: int32({ default: 0, ignorable: true }),
   topics: array({
@@ -25,3 +28,11 @@ export const response = struct({
 
 export type OffsetDeleteRequest = Infer<typeof request>
 export type OffsetDeleteResponse = Written<typeof response>
+
+export const offsetDelete = defineApiSchema({
+  key: 47,
+  name: 'OffsetDelete',
+  versions: [0, 0],
+  request,
+  response,
+})

@@ -1,4 +1,7 @@
-/** The request and response schemas of DescribeClientQuotas. */
+// DescribeClientQuotas, v0-1
+// v1 flexible
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bool,
@@ -13,12 +16,12 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   components: array({ entityType: string(), matchType: int8(), match: nullableString() }),
   strict: bool(),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16(),
   errorMessage: nullableString(),
@@ -33,3 +36,12 @@ export const response = struct({
 
 export type DescribeQuotasRequest = Infer<typeof request>
 export type DescribeQuotasResponse = Written<typeof response>
+
+export const describeClientQuotas = defineApiSchema({
+  key: 48,
+  name: 'DescribeClientQuotas',
+  versions: [0, 1],
+  flexibleSince: 1,
+  request,
+  response,
+})

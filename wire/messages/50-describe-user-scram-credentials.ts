@@ -1,4 +1,6 @@
-/** The request and response schemas of DescribeUserScramCredentials. */
+// DescribeUserScramCredentials, v0
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   type Infer,
@@ -11,9 +13,9 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({ users: array({ name: string() }, { nullable: true }) })
+const request = struct({ users: array({ name: string() }, { nullable: true }) })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16(),
   errorMessage: nullableString(),
@@ -27,3 +29,12 @@ export const response = struct({
 
 export type DescribeUsersRequest = Infer<typeof request>
 export type DescribeUsersResponse = Written<typeof response>
+
+export const describeUserScramCredentials = defineApiSchema({
+  key: 50,
+  name: 'DescribeUserScramCredentials',
+  versions: [0, 0],
+  flexibleSince: 0,
+  request,
+  response,
+})

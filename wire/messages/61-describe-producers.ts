@@ -1,4 +1,7 @@
-/** The request and response schemas of DescribeProducers. */
+// DescribeProducers, v0
+// KIP-664
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   type Infer,
@@ -11,14 +14,14 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   topics: array({
     name: string(),
     partitionIndexes: array(int32()),
   }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   topics: array({
     name: string(),
@@ -40,3 +43,12 @@ export const response = struct({
 
 export type DescribeProducersRequest = Infer<typeof request>
 export type DescribeProducersResponse = Written<typeof response>
+
+export const describeProducers = defineApiSchema({
+  key: 61,
+  name: 'DescribeProducers',
+  versions: [0, 0],
+  flexibleSince: 0,
+  request,
+  response,
+})

@@ -1,11 +1,13 @@
-/** The request and response schemas of DescribeTransactions. */
+// DescribeTransactions, v0 (KIP-664)
+
+import { defineApiSchema } from '../api-schema.ts'
 import { array, type Infer, int16, int32, int64, string, struct, type Written } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   transactionalIds: array(string()),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   transactionStates: array({
     errorCode: int16(),
@@ -21,3 +23,12 @@ export const response = struct({
 
 export type DescribeTransactionsRequest = Infer<typeof request>
 export type DescribeTransactionsResponse = Written<typeof response>
+
+export const describeTransactions = defineApiSchema({
+  key: 65,
+  name: 'DescribeTransactions',
+  versions: [0, 0],
+  flexibleSince: 0,
+  request,
+  response,
+})

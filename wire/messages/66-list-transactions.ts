@@ -1,4 +1,7 @@
-/** The request and response schemas of ListTransactions. */
+// ListTransactions, v0-2 (KIP-664)
+// v1 duration filter; v2 transactional ID pattern (KIP-1152)
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   type Infer,
@@ -11,14 +14,14 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   stateFilters: array(string()),
   producerIdFilters: array(int64()),
   durationFilter: int64({ since: 1, default: -1 }),
   transactionalIdPattern: nullableString({ since: 2, default: null }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16(),
   unknownStateFilters: array(string()),
@@ -31,3 +34,12 @@ export const response = struct({
 
 export type ListTransactionsRequest = Infer<typeof request>
 export type ListTransactionsResponse = Written<typeof response>
+
+export const listTransactions = defineApiSchema({
+  key: 66,
+  name: 'ListTransactions',
+  versions: [0, 2],
+  flexibleSince: 0,
+  request,
+  response,
+})

@@ -1,4 +1,7 @@
-/** The request and response schemas of ConsumerGroupDescribe. */
+// ConsumerGroupDescribe, v0-1 (KIP-848)
+// v1 member type (KIP-1099)
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bool,
@@ -17,12 +20,12 @@ const assignment = struct({
   topicPartitions: array({ topicId: uuid(), topicName: string(), partitions: array(int32()) }),
 })
 
-export const request = struct({
+const request = struct({
   groupIds: array(string()),
   includeAuthorizedOperations: bool(),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   groups: array({
     errorCode: int16(),
@@ -51,3 +54,12 @@ export const response = struct({
 
 export type ConsumerGroupDescribeRequest = Infer<typeof request>
 export type ConsumerGroupDescribeResponse = Written<typeof response>
+
+export const consumerGroupDescribe = defineApiSchema({
+  key: 69,
+  name: 'ConsumerGroupDescribe',
+  versions: [0, 1],
+  flexibleSince: 0,
+  request,
+  response,
+})

@@ -1,11 +1,14 @@
-/** The request and response schemas of ListConfigResources. */
+// ListConfigResources, v0-1
+// v1 resource types (KIP-1142); v0 lists client metrics only (KIP-714)
+
+import { defineApiSchema } from '../api-schema.ts'
 import { array, type Infer, int8, int16, int32, string, struct, type Written } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   resourceTypes: array(int8(), { since: 1 }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16(),
   configResources: array({
@@ -16,3 +19,12 @@ export const response = struct({
 
 export type ListConfigResourcesRequest = Infer<typeof request>
 export type ListConfigResourcesResponse = Written<typeof response>
+
+export const listConfigResources = defineApiSchema({
+  key: 74,
+  name: 'ListConfigResources',
+  versions: [0, 1],
+  flexibleSince: 0,
+  request,
+  response,
+})

@@ -1,4 +1,7 @@
-/** The request and response schemas of ShareGroupHeartbeat. */
+// ShareGroupHeartbeat, v1
+// KIP-932
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   type Infer,
@@ -11,7 +14,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupId: string(),
   memberId: string(),
   memberEpoch: int32(),
@@ -19,7 +22,7 @@ export const request = struct({
   subscribedTopicNames: array(string(), { nullable: true, default: null }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16(),
   errorMessage: nullableString({ default: null }),
@@ -39,3 +42,12 @@ export const response = struct({
 
 export type ShareGroupHeartbeatRequest = Infer<typeof request>
 export type ShareGroupHeartbeatResponse = Written<typeof response>
+
+export const shareGroupHeartbeat = defineApiSchema({
+  key: 76,
+  name: 'ShareGroupHeartbeat',
+  versions: [1, 1],
+  flexibleSince: 1,
+  request,
+  response,
+})

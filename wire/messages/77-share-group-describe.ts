@@ -1,4 +1,7 @@
-/** The request and response schemas of ShareGroupDescribe. */
+// ShareGroupDescribe, v1
+// KIP-932
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bool,
@@ -11,12 +14,12 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupIds: array(string()),
   includeAuthorizedOperations: bool(),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   groups: array({
     errorCode: int16(),
@@ -46,3 +49,12 @@ export const response = struct({
 })
 
 export type ShareGroupDescribeResponse = Written<typeof response>
+
+export const shareGroupDescribe = defineApiSchema({
+  key: 77,
+  name: 'ShareGroupDescribe',
+  versions: [1, 1],
+  flexibleSince: 1,
+  request,
+  response,
+})

@@ -1,4 +1,7 @@
-/** The request and response schemas of ShareFetch. */
+// ShareFetch, v1-2
+// KIP-932; v2 strict record limit (KIP-1206), lock renewal (KIP-1222)
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bool,
@@ -15,7 +18,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupId: nullableString({ default: null }),
   memberId: nullableString(),
   shareSessionEpoch: int32(),
@@ -51,7 +54,7 @@ export const request = struct({
   keepsLocks: bool({ tag: 10_000, default: false }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16(),
   errorMessage: nullableString({ default: null }),
@@ -90,3 +93,12 @@ export const response = struct({
 
 export type ShareFetchRequest = Infer<typeof request>
 export type ShareFetchResponse = Written<typeof response>
+
+export const shareFetch = defineApiSchema({
+  key: 78,
+  name: 'ShareFetch',
+  versions: [1, 2],
+  flexibleSince: 1,
+  request,
+  response,
+})

@@ -1,4 +1,7 @@
-/** The request and response schemas of ShareAcknowledge. */
+// ShareAcknowledge, v1-2
+// KIP-932; v2 lock renewal (KIP-1222)
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   bool,
@@ -14,7 +17,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupId: nullableString({ default: null }),
   memberId: nullableString(),
   shareSessionEpoch: int32(),
@@ -40,7 +43,7 @@ export const request = struct({
   extendsLocks: bool({ tag: 10_000, default: false }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16(),
   errorMessage: nullableString({ default: null }),
@@ -67,3 +70,12 @@ export const response = struct({
 
 export type ShareAcknowledgeRequest = Infer<typeof request>
 export type ShareAcknowledgeResponse = Written<typeof response>
+
+export const shareAcknowledge = defineApiSchema({
+  key: 79,
+  name: 'ShareAcknowledge',
+  versions: [1, 2],
+  flexibleSince: 1,
+  request,
+  response,
+})

@@ -1,4 +1,7 @@
-/** The request and response schemas of DescribeShareGroupOffsets. */
+// DescribeShareGroupOffsets, v0-1
+// KIP-932; v1 lag (KIP-1226)
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   type Infer,
@@ -12,7 +15,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groups: array({
     groupId: string(),
     topics: array(
@@ -25,7 +28,7 @@ export const request = struct({
   }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   groups: array({
     groupId: string(),
@@ -48,3 +51,12 @@ export const response = struct({
 
 export type DescribeShareGroupOffsetsRequest = Infer<typeof request>
 export type DescribeShareGroupOffsetsResponse = Written<typeof response>
+
+export const describeShareGroupOffsets = defineApiSchema({
+  key: 90,
+  name: 'DescribeShareGroupOffsets',
+  versions: [0, 1],
+  flexibleSince: 0,
+  request,
+  response,
+})

@@ -1,4 +1,7 @@
-/** The request and response schemas of AlterShareGroupOffsets. */
+// AlterShareGroupOffsets, v0
+// KIP-932
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   type Infer,
@@ -12,7 +15,7 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupId: string(),
   topics: array({
     topicName: string(),
@@ -23,7 +26,7 @@ export const request = struct({
   }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16(),
   errorMessage: nullableString({ default: null }),
@@ -40,3 +43,12 @@ export const response = struct({
 
 export type AlterShareGroupOffsetsRequest = Infer<typeof request>
 export type AlterShareGroupOffsetsResponse = Written<typeof response>
+
+export const alterShareGroupOffsets = defineApiSchema({
+  key: 91,
+  name: 'AlterShareGroupOffsets',
+  versions: [0, 0],
+  flexibleSince: 0,
+  request,
+  response,
+})

@@ -1,4 +1,7 @@
-/** The request and response schemas of DeleteShareGroupOffsets. */
+// DeleteShareGroupOffsets, v0
+// KIP-932
+
+import { defineApiSchema } from '../api-schema.ts'
 import {
   array,
   type Infer,
@@ -11,14 +14,14 @@ import {
   type Written,
 } from '../schema.ts'
 
-export const request = struct({
+const request = struct({
   groupId: string(),
   topics: array({
     topicName: string(),
   }),
 })
 
-export const response = struct({
+const response = struct({
   throttleTimeMs: int32({ default: 0 }),
   errorCode: int16(),
   errorMessage: nullableString({ default: null }),
@@ -32,3 +35,12 @@ export const response = struct({
 
 export type DeleteShareGroupOffsetsRequest = Infer<typeof request>
 export type DeleteShareGroupOffsetsResponse = Written<typeof response>
+
+export const deleteShareGroupOffsets = defineApiSchema({
+  key: 92,
+  name: 'DeleteShareGroupOffsets',
+  versions: [0, 0],
+  flexibleSince: 0,
+  request,
+  response,
+})

@@ -2,13 +2,14 @@
  * The schemas of DescribeBackups and StartBackupJob. Only Odradek's own clients send them, so a
  * result is a JSON document, whose types are in backup-results.ts.
  */
+import { defineApiSchema } from '../api-schema.ts'
 import { array, bool, bytes, type Infer, int16, nullableString, string, struct } from '../schema.ts'
 
 /** Without a job ID the result is a `BackupList`. Otherwise it is a `JobStatus`, or null. */
-export const describeRequest = struct({ jobId: string() })
+const describeRequest = struct({ jobId: string() })
 
 /** The result is the job's ID. With `validateOnly`, nothing starts and it is a `RestorePlan`. */
-export const startRequest = struct({
+const startRequest = struct({
   /** `create`, `restore` or `verify`. */
   kind: string(),
   /** Empty for the newest backup. */
@@ -20,7 +21,7 @@ export const startRequest = struct({
   validateOnly: bool(),
 })
 
-export const response = struct({
+const response = struct({
   errorCode: int16(),
   errorMessage: nullableString(),
   result: bytes(),
@@ -33,3 +34,21 @@ export interface BackupsPort {
   describe(jobId: string): Promise<BackupResponse>
   start(request: StartRequest): Promise<BackupResponse>
 }
+
+export const describeBackups = defineApiSchema({
+  key: 1001,
+  name: 'DescribeBackups',
+  versions: [0, 0],
+  flexibleSince: 0,
+  request: describeRequest,
+  response,
+})
+
+export const startBackupJob = defineApiSchema({
+  key: 1002,
+  name: 'StartBackupJob',
+  versions: [0, 0],
+  flexibleSince: 0,
+  request: startRequest,
+  response,
+})

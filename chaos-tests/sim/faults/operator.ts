@@ -7,14 +7,14 @@ import { remoteRequests } from '../../../client/admin/requests.ts'
 import type { Cluster } from '../../../client/cluster.ts'
 import { check } from '../../../client/errors.ts'
 
-import { createPartitions } from '../../../kafka/api/37-create-partitions.ts'
+import { createPartitions } from '../../../wire/messages/37-create-partitions.ts'
 import {
   electLeaders,
   PREFERRED_ELECTION,
   UNCLEAN_ELECTION,
-} from '../../../kafka/api/43-elect-leaders.ts'
-import { alterPartitionReassignments } from '../../../kafka/api/45-alter-partition-reassignments.ts'
-import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
+} from '../../../wire/messages/43-elect-leaders.ts'
+import { alterPartitionReassignments } from '../../../wire/messages/45-alter-partition-reassignments.ts'
+import { unregisterBroker } from '../../../wire/messages/64-unregister-broker.ts'
 import type { SimCluster, SimNode } from '../runner/cluster.ts'
 import type { ClientContext } from '../workloads/client-context.ts'
 import { addVoter, quorumOf, removeVoter } from '../workloads/voter-changers.ts'

@@ -7,7 +7,6 @@ import type { SimRandom } from '../../../base/sim/random.ts'
 import { Consumer } from '../../../client/consumer.ts'
 import { Producer } from '../../../client/producer.ts'
 import { TransactionalProducer } from '../../../client/transactional-producer.ts'
-import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
 import type { Partition } from '../../../replication/partition.ts'
 import {
   baseOffsetAt,
@@ -17,6 +16,7 @@ import {
   lastOffsetAt,
   RECORDS_AT,
 } from '../../../wire/batch/batch-layout.ts'
+import { incrementalAlterConfigs } from '../../../wire/messages/44-incremental-alter-configs.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import type { Operated } from './operated-cluster.ts'
 

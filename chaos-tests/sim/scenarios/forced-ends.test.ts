@@ -3,9 +3,9 @@
 import assert from 'node:assert/strict'
 import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
 import { Producer } from '../../../client/producer.ts'
-import { electLeaders, UNCLEAN_ELECTION } from '../../../kafka/api/43-elect-leaders.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
 import { ELIGIBLE_LEADERS_NOT_AVAILABLE, NONE } from '../../../wire/errors.ts'
+import { electLeaders, UNCLEAN_ELECTION } from '../../../wire/messages/43-elect-leaders.ts'
 import { CorruptedTopic } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'
 

@@ -7,9 +7,9 @@ import { silenceOutput } from '../../../cli/testing/silence.ts'
 import { cancelRebalance, rebalanceStatus } from '../../../client/admin/rebalance.ts'
 import { remoteRequests } from '../../../client/admin/requests.ts'
 import { Producer } from '../../../client/producer.ts'
-import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { COPIES_PER_NODE_MAX } from '../../../metadata/rebalance/decisions.ts'
 import { storedPlan } from '../../../metadata/rebalance/stored-plan.ts'
+import { createTopics } from '../../../wire/messages/19-create-topics.ts'
 import { Operated } from './operated-cluster.ts'
 
 const NOW = { yes: true, wait: true }

@@ -2,8 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { healthOf } from '../../../cli/commands/cluster/cluster.ts'
-import { electLeaders, UNCLEAN_ELECTION } from '../../../kafka/api/43-elect-leaders.ts'
-import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
+import { electLeaders, UNCLEAN_ELECTION } from '../../../wire/messages/43-elect-leaders.ts'
+import { unregisterBroker } from '../../../wire/messages/64-unregister-broker.ts'
 import { PEER_PORT } from '../runner/cluster.ts'
 import { Operated, type OperatedOptions } from './operated-cluster.ts'
 

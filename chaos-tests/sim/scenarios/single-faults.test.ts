@@ -5,17 +5,17 @@
 import assert from 'node:assert/strict'
 import { Cluster } from '../../../client/cluster.ts'
 import { Consumer } from '../../../client/consumer.ts'
-import { fetch } from '../../../kafka/api/01-fetch.ts'
-import { listOffsets } from '../../../kafka/api/02-list-offsets.ts'
-import { describeQuorum } from '../../../kafka/api/55-describe-quorum.ts'
-import { unregisterBroker } from '../../../kafka/api/64-unregister-broker.ts'
-import { addRaftVoter } from '../../../kafka/api/80-add-raft-voter.ts'
-import { removeRaftVoter } from '../../../kafka/api/81-remove-raft-voter.ts'
 import {
   FENCED_LEADER_EPOCH,
   NOT_LEADER_OR_FOLLOWER,
   UNKNOWN_LEADER_EPOCH,
 } from '../../../wire/errors.ts'
+import { fetch } from '../../../wire/messages/01-fetch.ts'
+import { listOffsets } from '../../../wire/messages/02-list-offsets.ts'
+import { describeQuorum } from '../../../wire/messages/55-describe-quorum.ts'
+import { unregisterBroker } from '../../../wire/messages/64-unregister-broker.ts'
+import { addRaftVoter } from '../../../wire/messages/80-add-raft-voter.ts'
+import { removeRaftVoter } from '../../../wire/messages/81-remove-raft-voter.ts'
 import { filesBelow } from '../faults/corruption.ts'
 import { segmentsOf } from '../observers/disk-contents.ts'
 import { PEER_PORT, type SimNode } from '../runner/cluster.ts'

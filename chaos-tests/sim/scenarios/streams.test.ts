@@ -6,8 +6,8 @@
 import assert from 'node:assert/strict'
 import { GroupMember } from '../../../client/group-member.ts'
 import { Producer } from '../../../client/producer.ts'
-import { createPartitions } from '../../../kafka/api/37-create-partitions.ts'
 import { app } from '../../../streams/app.ts'
+import { createPartitions } from '../../../wire/messages/37-create-partitions.ts'
 import {
   numbers,
   PARTITIONS,

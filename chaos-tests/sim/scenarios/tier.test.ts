@@ -8,10 +8,10 @@ import { SimRandom } from '../../../base/sim/random.ts'
 import { string, topic } from '../../../client/client.ts'
 import { clientOn } from '../../../client/connected-client.ts'
 import { localStoreSettings } from '../../../config/object-store.ts'
-import { listOffsets } from '../../../kafka/api/02-list-offsets.ts'
-import { deleteRecords } from '../../../kafka/api/21-delete-records.ts'
-import { alterReplicaLogDirs } from '../../../kafka/api/34-alter-replica-log-dirs.ts'
 import { decodeDocument, type Manifest, tierDirectory } from '../../../tier/format.ts'
+import { listOffsets } from '../../../wire/messages/02-list-offsets.ts'
+import { deleteRecords } from '../../../wire/messages/21-delete-records.ts'
+import { alterReplicaLogDirs } from '../../../wire/messages/34-alter-replica-log-dirs.ts'
 import { Operated } from './operated-cluster.ts'
 
 const SEEDS = Number(process.env['SEEDS'] ?? 1)

@@ -7,17 +7,7 @@ import assert from 'node:assert/strict'
 import type { BrokerConnection } from '../../../client/connection.ts'
 import { TRANSACTION_KEY } from '../../../client/coordinator.ts'
 import { TransactionalProducer } from '../../../client/transactional-producer.ts'
-import { produce } from '../../../kafka/api/00-produce.ts'
-import { findCoordinator } from '../../../kafka/api/10-find-coordinator.ts'
-import { deleteRecords } from '../../../kafka/api/21-delete-records.ts'
-import { initProducerId } from '../../../kafka/api/22-init-producer-id.ts'
-import { addPartitionsToTxn } from '../../../kafka/api/24-add-partitions-to-txn.ts'
-import { addOffsetsToTxn } from '../../../kafka/api/25-add-offsets-to-txn.ts'
-import { endTxn } from '../../../kafka/api/26-end-txn.ts'
-import { txnOffsetCommit } from '../../../kafka/api/28-txn-offset-commit.ts'
-import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
-import { SAFE_DOWNGRADE, UPGRADE, updateFeatures } from '../../../kafka/api/57-update-features.ts'
-import type { Api } from '../../../kafka/api/define.ts'
+import type { ApiSchema } from '../../../wire/api-schema.ts'
 import { encodeBatch } from '../../../wire/batch/records.ts'
 import {
   INVALID_TXN_STATE,
@@ -28,6 +18,20 @@ import {
   TOPIC_AUTHORIZATION_FAILED,
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
 } from '../../../wire/errors.ts'
+import { produce } from '../../../wire/messages/00-produce.ts'
+import { findCoordinator } from '../../../wire/messages/10-find-coordinator.ts'
+import { deleteRecords } from '../../../wire/messages/21-delete-records.ts'
+import { initProducerId } from '../../../wire/messages/22-init-producer-id.ts'
+import { addPartitionsToTxn } from '../../../wire/messages/24-add-partitions-to-txn.ts'
+import { addOffsetsToTxn } from '../../../wire/messages/25-add-offsets-to-txn.ts'
+import { endTxn } from '../../../wire/messages/26-end-txn.ts'
+import { txnOffsetCommit } from '../../../wire/messages/28-txn-offset-commit.ts'
+import { incrementalAlterConfigs } from '../../../wire/messages/44-incremental-alter-configs.ts'
+import {
+  SAFE_DOWNGRADE,
+  UPGRADE,
+  updateFeatures,
+} from '../../../wire/messages/57-update-features.ts'
 import type { Struct, Written } from '../../../wire/schema.ts'
 import { Operated } from './operated-cluster.ts'
 
@@ -88,7 +92,7 @@ class RawProducer {
 
   #send<Q extends Struct, S extends Struct>(
     on: BrokerConnection,
-    api: Api<Q, S>,
+    api: ApiSchema<Q, S>,
     version: number,
     body: Written<Q>,
   ) {

@@ -3,15 +3,15 @@
 import type { Cluster } from '../../../client/cluster.ts'
 import { CoordinatorLink } from '../../../client/coordinator.ts'
 import { check } from '../../../client/errors.ts'
-import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
+import { RESOURCE } from '../../../metadata/image/image.ts'
+import { incrementalAlterConfigs } from '../../../wire/messages/44-incremental-alter-configs.ts'
 import {
   type ShareGroupHeartbeatRequest,
   shareGroupHeartbeat,
-} from '../../../kafka/api/76-share-group-heartbeat.ts'
-import { type ShareFetchRequest, shareFetch } from '../../../kafka/api/78-share-fetch.ts'
-import { shareAcknowledge } from '../../../kafka/api/79-share-acknowledge.ts'
-import { describeShareGroupOffsets } from '../../../kafka/api/90-describe-share-group-offsets.ts'
-import { RESOURCE } from '../../../metadata/image/image.ts'
+} from '../../../wire/messages/76-share-group-heartbeat.ts'
+import { type ShareFetchRequest, shareFetch } from '../../../wire/messages/78-share-fetch.ts'
+import { shareAcknowledge } from '../../../wire/messages/79-share-acknowledge.ts'
+import { describeShareGroupOffsets } from '../../../wire/messages/90-describe-share-group-offsets.ts'
 import type { Operated } from '../scenarios/operated-cluster.ts'
 
 export const GROUP = 'workers'

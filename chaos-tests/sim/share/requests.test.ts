@@ -1,12 +1,12 @@
 /** Share groups on a simulated node, with valid and invalid requests. */
 import assert from 'node:assert/strict'
-import { deleteTopics } from '../../../kafka/api/20-delete-topics.ts'
-import { createAcls } from '../../../kafka/api/30-create-acls.ts'
-import { createPartitions } from '../../../kafka/api/37-create-partitions.ts'
-import { deleteGroups } from '../../../kafka/api/42-delete-groups.ts'
-import { alterClientQuotas } from '../../../kafka/api/49-alter-client-quotas.ts'
-import { alterShareGroupOffsets } from '../../../kafka/api/91-alter-share-group-offsets.ts'
 import * as errors from '../../../wire/errors.ts'
+import { deleteTopics } from '../../../wire/messages/20-delete-topics.ts'
+import { createAcls } from '../../../wire/messages/30-create-acls.ts'
+import { createPartitions } from '../../../wire/messages/37-create-partitions.ts'
+import { deleteGroups } from '../../../wire/messages/42-delete-groups.ts'
+import { alterClientQuotas } from '../../../wire/messages/49-alter-client-quotas.ts'
+import { alterShareGroupOffsets } from '../../../wire/messages/91-alter-share-group-offsets.ts'
 import { Operated } from '../scenarios/operated-cluster.ts'
 import { ACCEPT, type Ack, configure, GROUP, Member, positionsOf, REJECT, RENEW } from './member.ts'
 

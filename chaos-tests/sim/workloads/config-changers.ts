@@ -5,7 +5,7 @@
 
 import type { Cluster } from '../../../client/cluster.ts'
 import { check } from '../../../client/errors.ts'
-import { incrementalAlterConfigs } from '../../../kafka/api/44-incremental-alter-configs.ts'
+import { incrementalAlterConfigs } from '../../../wire/messages/44-incremental-alter-configs.ts'
 import type { ClientContext } from './client-context.ts'
 
 export interface TunerSpec {

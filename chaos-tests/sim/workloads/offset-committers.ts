@@ -7,10 +7,10 @@
 import type { Cluster } from '../../../client/cluster.ts'
 import { CoordinatorLink, fetchCommitted } from '../../../client/coordinator.ts'
 import { check } from '../../../client/errors.ts'
-import { COMMIT_BY_NAME, offsetCommit } from '../../../kafka/api/08-offset-commit.ts'
-import { deleteGroups } from '../../../kafka/api/42-delete-groups.ts'
-import { offsetDelete } from '../../../kafka/api/47-offset-delete.ts'
 import { GROUP_ID_NOT_FOUND } from '../../../wire/errors.ts'
+import { COMMIT_BY_NAME, offsetCommit } from '../../../wire/messages/08-offset-commit.ts'
+import { deleteGroups } from '../../../wire/messages/42-delete-groups.ts'
+import { offsetDelete } from '../../../wire/messages/47-offset-delete.ts'
 import type { Bookmark } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 

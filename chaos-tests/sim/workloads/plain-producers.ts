@@ -4,8 +4,8 @@
  */
 
 import type { Cluster } from '../../../client/cluster.ts'
-import { produce } from '../../../kafka/api/00-produce.ts'
 import { encodeBatch } from '../../../wire/batch/records.ts'
+import { produce } from '../../../wire/messages/00-produce.ts'
 import type { Send } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 import { encodePayload } from './payload.ts'

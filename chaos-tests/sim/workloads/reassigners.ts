@@ -4,8 +4,8 @@
  */
 
 import type { Cluster } from '../../../client/cluster.ts'
-import { electLeaders } from '../../../kafka/api/43-elect-leaders.ts'
-import { alterPartitionReassignments } from '../../../kafka/api/45-alter-partition-reassignments.ts'
+import { electLeaders } from '../../../wire/messages/43-elect-leaders.ts'
+import { alterPartitionReassignments } from '../../../wire/messages/45-alter-partition-reassignments.ts'
 import type { ClientContext } from './client-context.ts'
 
 export interface MoverSpec {

@@ -3,7 +3,7 @@
 import type { Cluster } from '../../../client/cluster.ts'
 import { Consumer } from '../../../client/consumer.ts'
 import { check } from '../../../client/errors.ts'
-import { deleteRecords } from '../../../kafka/api/21-delete-records.ts'
+import { deleteRecords } from '../../../wire/messages/21-delete-records.ts'
 import type { Trim } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 

@@ -1,7 +1,7 @@
 /** A client that sends many large Fetch requests and never reads the responses. */
 import type { Connection, ConnectionHandler, Network } from '../../../base/network.ts'
-import { fetch } from '../../../kafka/api/01-fetch.ts'
 import { requestHeaderCodecs } from '../../../wire/header.ts'
+import { fetch } from '../../../wire/messages/01-fetch.ts'
 import { Writer } from '../../../wire/writer.ts'
 
 const VERSION = 4

@@ -5,9 +5,9 @@ import { Cluster } from '../../../client/cluster.ts'
 import { Consumer } from '../../../client/consumer.ts'
 import { partitionForKey } from '../../../client/partitioner.ts'
 import { Producer } from '../../../client/producer.ts'
-import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { app, json, string, topic } from '../../../streams/app.ts'
 import { Run } from '../../../streams/run.ts'
+import { createTopics } from '../../../wire/messages/19-create-topics.ts'
 import { Operated } from '../scenarios/operated-cluster.ts'
 
 export const PARTITIONS = 6

@@ -2,9 +2,9 @@
 
 import type { Cluster } from '../../../client/cluster.ts'
 import { check } from '../../../client/errors.ts'
-import { describeQuorum } from '../../../kafka/api/55-describe-quorum.ts'
-import { addRaftVoter } from '../../../kafka/api/80-add-raft-voter.ts'
-import { removeRaftVoter } from '../../../kafka/api/81-remove-raft-voter.ts'
+import { describeQuorum } from '../../../wire/messages/55-describe-quorum.ts'
+import { addRaftVoter } from '../../../wire/messages/80-add-raft-voter.ts'
+import { removeRaftVoter } from '../../../wire/messages/81-remove-raft-voter.ts'
 import type { ClientContext } from './client-context.ts'
 
 export interface ElectorSpec {

@@ -6,8 +6,12 @@ import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import type { Cluster } from '../../../client/cluster.ts'
 import { check } from '../../../client/errors.ts'
-import { apiVersions } from '../../../kafka/api/18-api-versions.ts'
-import { SAFE_DOWNGRADE, UPGRADE, updateFeatures } from '../../../kafka/api/57-update-features.ts'
+import { apiVersions } from '../../../wire/messages/18-api-versions.ts'
+import {
+  SAFE_DOWNGRADE,
+  UPGRADE,
+  updateFeatures,
+} from '../../../wire/messages/57-update-features.ts'
 import {
   EXIT,
   numberIn,

@@ -7,14 +7,13 @@ import { remoteRequests } from '../../../client/admin/requests.ts'
 
 import type { Cluster } from '../../../client/cluster.ts'
 import { check } from '../../../client/errors.ts'
-
+import { ELECTION_NOT_NEEDED, errorName } from '../../../wire/errors.ts'
 import {
   electLeaders,
   PREFERRED_ELECTION,
   UNCLEAN_ELECTION,
-} from '../../../kafka/api/43-elect-leaders.ts'
-import { alterPartitionReassignments } from '../../../kafka/api/45-alter-partition-reassignments.ts'
-import { ELECTION_NOT_NEEDED, errorName } from '../../../wire/errors.ts'
+} from '../../../wire/messages/43-elect-leaders.ts'
+import { alterPartitionReassignments } from '../../../wire/messages/45-alter-partition-reassignments.ts'
 import { brokersOf, expectNotIsolated } from '../../client/brokers.ts'
 import {
   EXIT,

@@ -3,10 +3,10 @@ import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Consumer } from '../../../client/consumer.ts'
-import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { encodeMarker } from '../../../log/producers/transaction-index.ts'
 import { startCluster } from '../../../node/testing/cluster.ts'
 import { encodeBatch } from '../../../wire/batch/records.ts'
+import { createTopics } from '../../../wire/messages/19-create-topics.ts'
 import { withCluster } from '../../client/session.ts'
 import { restore, summaryOf, targetOf } from './restore.ts'
 

@@ -3,8 +3,7 @@
  * epoch acts as the generation, and no member is the leader. A member is told to join again
  * whenever it has a step to take towards its target assignment, and that JoinGroup reconciles it.
  */
-import type { JoinGroupRequest, JoinGroupResponse } from '../../../kafka/api/11-join-group.ts'
-import type { SyncGroupRequest, SyncGroupResponse } from '../../../kafka/api/14-sync-group.ts'
+
 import {
   GROUP_MAX_SIZE_REACHED,
   ILLEGAL_GENERATION,
@@ -14,6 +13,8 @@ import {
   REBALANCE_IN_PROGRESS,
   UNKNOWN_MEMBER_ID,
 } from '../../../wire/errors.ts'
+import type { JoinGroupRequest, JoinGroupResponse } from '../../../wire/messages/11-join-group.ts'
+import type { SyncGroupRequest, SyncGroupResponse } from '../../../wire/messages/14-sync-group.ts'
 import { confirm, type Decision, response } from '../../decision.ts'
 import { CONSUMER_PROTOCOL_TYPE, encodeAssignment } from '../consumer-protocol.ts'
 import type { MemberClaim } from '../group.ts'

@@ -1,10 +1,5 @@
 /** Routes ConsumerGroupHeartbeat and ConsumerGroupDescribe to the shards of their groups. */
 import type { Random } from '../../../base/random.ts'
-import type {
-  ConsumerGroupHeartbeatRequest,
-  ConsumerGroupHeartbeatResponse,
-} from '../../../kafka/api/68-consumer-group-heartbeat.ts'
-import type { ConsumerGroupDescribeResponse } from '../../../kafka/api/69-consumer-group-describe.ts'
 import type { RequestContext } from '../../../kafka/api/define.ts'
 import {
   GROUP_ID_NOT_FOUND,
@@ -13,6 +8,11 @@ import {
   NONE,
   NOT_COORDINATOR,
 } from '../../../wire/errors.ts'
+import type {
+  ConsumerGroupHeartbeatRequest,
+  ConsumerGroupHeartbeatResponse,
+} from '../../../wire/messages/68-consumer-group-heartbeat.ts'
+import type { ConsumerGroupDescribeResponse } from '../../../wire/messages/69-consumer-group-describe.ts'
 import type { Shard } from '../../shard.ts'
 import type { Groups } from '../groups.ts'
 import { clientOf, type GroupOptions } from '../options.ts'

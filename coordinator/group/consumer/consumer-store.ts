@@ -1,5 +1,5 @@
 /** The consumer groups (KIP-848) of one shard, and the fencing of their offset requests. */
-import type { LeaveGroupRequest } from '../../../kafka/api/13-leave-group.ts'
+
 import {
   ILLEGAL_GENERATION,
   NONE,
@@ -7,6 +7,7 @@ import {
   UNKNOWN_MEMBER_ID,
   UNSUPPORTED_VERSION,
 } from '../../../wire/errors.ts'
+import type { LeaveGroupRequest } from '../../../wire/messages/13-leave-group.ts'
 import { confirm, type Decision, response } from '../../decision.ts'
 import type { ShardPort } from '../../shard.ts'
 import type { ClusterChange } from '../cluster-view.ts'

@@ -1,7 +1,8 @@
 /** Validates a ConsumerGroupHeartbeat request, and merges it into the metadata of its member. */
-import type { ConsumerGroupHeartbeatRequest } from '../../../kafka/api/68-consumer-group-heartbeat.ts'
+
 import type { Failure } from '../../../kafka/api/define.ts'
 import { INVALID_REQUEST, UNSUPPORTED_ASSIGNOR } from '../../../wire/errors.ts'
+import type { ConsumerGroupHeartbeatRequest } from '../../../wire/messages/68-consumer-group-heartbeat.ts'
 import { fitsInRecord } from '../../record-strings.ts'
 import type { Client } from '../options.ts'
 import { JOIN_EPOCH, STATIC_LEAVE_EPOCH } from './reconcile.ts'

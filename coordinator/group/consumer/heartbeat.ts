@@ -2,10 +2,7 @@
  * Handles ConsumerGroupHeartbeat (KIP-848), with which a member joins, changes its subscription,
  * acknowledges a revocation, receives its assignment and leaves.
  */
-import type {
-  ConsumerGroupHeartbeatRequest,
-  ConsumerGroupHeartbeatResponse,
-} from '../../../kafka/api/68-consumer-group-heartbeat.ts'
+
 import type { Failure } from '../../../kafka/api/define.ts'
 import {
   errorName,
@@ -18,6 +15,10 @@ import {
   UNRELEASED_INSTANCE_ID,
   UNSUPPORTED_VERSION,
 } from '../../../wire/errors.ts'
+import type {
+  ConsumerGroupHeartbeatRequest,
+  ConsumerGroupHeartbeatResponse,
+} from '../../../wire/messages/68-consumer-group-heartbeat.ts'
 import { confirm, type Decision, response } from '../../decision.ts'
 import { ClassicGroup } from '../classic-group.ts'
 import type { GroupDirectory } from '../group.ts'

@@ -1,6 +1,7 @@
 /** The membership logic of consumer groups that is the same for members of both protocols. */
-import type { LeaveGroupRequest } from '../../../kafka/api/13-leave-group.ts'
+
 import { FENCED_INSTANCE_ID, NONE, UNKNOWN_MEMBER_ID } from '../../../wire/errors.ts'
+import type { LeaveGroupRequest } from '../../../wire/messages/13-leave-group.ts'
 import type { ShardPort } from '../../shard.ts'
 import type { GroupDeps } from '../options.ts'
 import type { RebalanceCause } from '../rebalance-history.ts'

@@ -1,7 +1,7 @@
 /** Adds the requests of the consumer protocol to GroupWorld, and a compaction of its log. */
 import type { Random } from '../../../base/random.ts'
-import type { ConsumerGroupHeartbeatRequest } from '../../../kafka/api/68-consumer-group-heartbeat.ts'
 import { decodeBatch, encodeBatch } from '../../../wire/batch/records.ts'
+import type { ConsumerGroupHeartbeatRequest } from '../../../wire/messages/68-consumer-group-heartbeat.ts'
 import type { TopicPartitions } from '../consumer/partitions.ts'
 import { context, GroupWorld } from './group-world.ts'
 

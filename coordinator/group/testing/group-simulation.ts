@@ -7,7 +7,7 @@ import { strict as assert } from 'node:assert'
 import { delay } from '../../../base/clock.ts'
 import type { Random } from '../../../base/random.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
-import type { JoinGroupResponse } from '../../../kafka/api/11-join-group.ts'
+import type { JoinGroupResponse } from '../../../wire/messages/11-join-group.ts'
 import { GroupWorld } from './group-world.ts'
 
 const PARTITIONS = 12

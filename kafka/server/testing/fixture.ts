@@ -3,11 +3,14 @@ import assert from 'node:assert/strict'
 import type { Random } from '../../../base/random.ts'
 import { SimLogger } from '../../../base/sim/logger.ts'
 import { Turn } from '../../../base/turn.ts'
+import type { ApiSchema } from '../../../wire/api-schema.ts'
 import { encodeBatch } from '../../../wire/batch/records.ts'
 import { responseHeaderCodecs } from '../../../wire/header.ts'
+import type { ProduceResponse } from '../../../wire/messages/00-produce.ts'
+import type { FetchResponse } from '../../../wire/messages/01-fetch.ts'
 import { requestFrame } from '../../../wire/request-frame.ts'
-import { type ProduceResponse, produce } from '../../api/00-produce.ts'
-import { type FetchResponse, fetch } from '../../api/01-fetch.ts'
+import { produce } from '../../api/00-produce.ts'
+import { fetch } from '../../api/01-fetch.ts'
 import type { Api } from '../../api/define.ts'
 import type { Broker, DataPort, NodeEndpoint, TopicPort } from '../../broker.ts'
 import { KafkaServer } from '../listener.ts'
@@ -132,7 +135,7 @@ export class Client {
   }
 
   /** Returns the correlation ID. Ends the event loop iteration unless `endsTurn` is false. */
-  send(api: Api, version: number, request: unknown, endsTurn = true): number {
+  send(api: ApiSchema, version: number, request: unknown, endsTurn = true): number {
     const correlationId = this.#correlationId++
     this.connection.send(frame(api, version, correlationId, request))
     if (endsTurn) this.clock.endTurn()
@@ -140,7 +143,7 @@ export class Client {
   }
 
   /** Returns the only response received so far. */
-  answer(api: Api, version: number): { correlationId: number; body: unknown } {
+  answer(api: ApiSchema, version: number): { correlationId: number; body: unknown } {
     const answers = this.connection.answers()
     assert.equal(answers.length, 1, 'one answer')
     return decodeResponse(api, version, answers[0]!)
@@ -151,23 +154,28 @@ export class Client {
   }
 
   produce(version: number, request: unknown): ProduceResponse {
-    const correlationId = this.send(produce as unknown as Api, version, request)
-    const answer = this.answer(produce as unknown as Api, version)
+    const correlationId = this.send(produce as unknown as ApiSchema, version, request)
+    const answer = this.answer(produce as unknown as ApiSchema, version)
     assert.equal(answer.correlationId, correlationId)
     return answer.body as ProduceResponse
   }
 
   fetch(version: number, request: unknown): FetchResponse {
-    this.send(fetch as unknown as Api, version, request)
+    this.send(fetch as unknown as ApiSchema, version, request)
     return this.fetched(version)
   }
 
   fetched(version: number): FetchResponse {
-    return this.answer(fetch as unknown as Api, version).body as FetchResponse
+    return this.answer(fetch as unknown as ApiSchema, version).body as FetchResponse
   }
 }
 
-export function frame(api: Api, version: number, correlationId: number, request: unknown): Buffer {
+export function frame(
+  api: ApiSchema,
+  version: number,
+  correlationId: number,
+  request: unknown,
+): Buffer {
   return Buffer.from(
     requestFrame(api, version, { correlationId, clientId: 'test' }, request as never),
   )
@@ -175,7 +183,7 @@ export function frame(api: Api, version: number, correlationId: number, request:
 
 /** Decodes a response and checks that the schema re-encodes it to the same bytes. */
 export function decodeResponse(
-  api: Api,
+  api: ApiSchema,
   version: number,
   answer: Buffer,
 ): { correlationId: number; body: unknown } {
