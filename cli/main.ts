@@ -2,7 +2,7 @@
  * The CLI entry point: parses the command line, runs one command, and maps errors to exit codes.
  */
 import { UserError } from '../base/errors.ts'
-import { ClientError, KafkaError } from '../client/errors.ts'
+import { ClientError, KafkaError } from '../libraries/client/errors.ts'
 import { exitCodeOf } from './client/session.ts'
 import { guardOutput, printStatus } from './output.ts'
 import { makeProgram } from './program.ts'

@@ -3,7 +3,7 @@
  * a scrape first awaits `refresh` and the families then read its results.
  */
 import type { Clock } from '../base/clock.ts'
-import type { GroupStats } from '../coordinator/group/group-reads.ts'
+import type { GroupStats } from '../kafka/coordinator/group/group-reads.ts'
 import type { CommittedPosition, PartitionLag } from '../node/monitoring/cluster-lags.ts'
 import type { ShareLags } from './share-lags.ts'
 

@@ -1,9 +1,10 @@
 /** The routes that describe the serving node, as opposed to the whole cluster. */
-import { brokerSetting } from '../config/settings.ts'
-import type { GroupSnapshot } from '../coordinator/group/group-reads.ts'
+
+import { isInternalTopic } from '../base/wire/topic-names.ts'
 import type { ClientPermissions } from '../kafka/client-permissions.ts'
+import { brokerSetting } from '../kafka/config/settings.ts'
+import type { GroupSnapshot } from '../kafka/coordinator/group/group-reads.ts'
 import { VERSION } from '../node/version.ts'
-import { isInternalTopic } from '../wire/topic-names.ts'
 import type { NodeView } from './node-view.ts'
 import { expectPermission, HttpError } from './server/errors.ts'
 import type { Handlers } from './server/handlers.ts'

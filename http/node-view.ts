@@ -1,16 +1,16 @@
 /** The parts of a node that the HTTP API uses. A handler picks the ones that it needs. */
-import type { Settings } from '../config/settings.ts'
-import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
-import type { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts'
+import type { Settings } from '../kafka/config/settings.ts'
+import type { GroupCoordinator } from '../kafka/coordinator/group/group-coordinator.ts'
+import type { TransactionCoordinator } from '../kafka/coordinator/transaction/transaction-coordinator.ts'
+import type { RaftQuorum } from '../kafka/metadata/quorum/raft-quorum.ts'
+import type { SchemaRegistry } from '../kafka/registry/registry.ts'
 import type { KafkaServer } from '../kafka/server/listener.ts'
-import type { RaftQuorum } from '../metadata/quorum/raft-quorum.ts'
 import type { ClusterMember } from '../node/cluster-member.ts'
 import type { HealthMonitor } from '../node/health/monitor.ts'
 import type { ClusterLags } from '../node/monitoring/cluster-lags.ts'
 import type { ClusterThroughput } from '../node/monitoring/cluster-throughput.ts'
 import type { Relay } from '../node/relay/relay.ts'
 import type { Partitions } from '../node/replicas/partitions.ts'
-import type { SchemaRegistry } from '../registry/registry.ts'
 
 /** The cluster is changed only by Kafka requests, which `relay` sends as the user. */
 export interface NodeView {

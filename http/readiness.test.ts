@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import type { BrokerImage, MetadataImage, PartitionImage } from '../metadata/image/image.ts'
+import type { BrokerImage, MetadataImage, PartitionImage } from '../kafka/metadata/image/image.ts'
 import { notReadyReasons } from './readiness.ts'
 
 const image = (partition: Partial<PartitionImage>, isFenced = false) => {

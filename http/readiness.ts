@@ -3,7 +3,7 @@
  * must wait for it, however long that takes, or stopping the next node could leave a partition with
  * a single in-sync replica. Whether the process needs a restart is a matter for `/livez`.
  */
-import type { MetadataImage } from '../metadata/image/image.ts'
+import type { MetadataImage } from '../kafka/metadata/image/image.ts'
 import type { Readiness } from './api/node.ts'
 import type { NodeView } from './node-view.ts'
 

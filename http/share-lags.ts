@@ -3,7 +3,7 @@
  * the partition leaders, so it is known even while a group has no members.
  */
 import type { Clock } from '../base/clock.ts'
-import type { SharePosition } from '../coordinator/group/share/share-offsets.ts'
+import type { SharePosition } from '../kafka/coordinator/group/share/share-offsets.ts'
 
 export interface ShareLagsDeps {
   readonly clock: Clock

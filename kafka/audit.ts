@@ -8,8 +8,8 @@
  */
 import type { Clock } from '../base/clock.ts'
 import type { Logger } from '../base/logger.ts'
-import type { Operation, Resource } from '../security/acls.ts'
-import type { Subject } from '../security/authorizer.ts'
+import type { Operation, Resource } from '../base/security/acls.ts'
+import type { Subject } from '../base/security/authorizer.ts'
 
 const AGAIN_AFTER_MS = 60_000
 const LOGGED_MAX = 10_000

@@ -4,8 +4,8 @@
  * per request: results are written into objects that the caller owns and reuses.
  */
 
-import type { AppendOutcome, ReadPlan } from '../log/partition-log.ts'
-import type { BackupsPort } from '../wire/messages/backups.ts'
+import type { BackupsPort } from '../base/wire/messages/backups.ts'
+import type { AppendOutcome, ReadPlan } from '../storage/log/partition-log.ts'
 import type {
   AuthorizerPort,
   ClusterPort,

@@ -8,8 +8,8 @@ import {
   type Operation,
   RESOURCES,
   type Resource,
-} from '../security/acls.ts'
-import type { Subject } from '../security/authorizer.ts'
+} from '../base/security/acls.ts'
+import type { Subject } from '../base/security/authorizer.ts'
 import type { AdminChange, Audit } from './audit.ts'
 
 /** The part of the authorizer that permission checks use. */

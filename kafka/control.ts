@@ -2,104 +2,107 @@
  * The control plane of the broker interface, split by subject, with one method per API. Requests
  * and responses are wire messages of the latest version (handlers translate older ones), so an
  * implementation can forward them to another node. A request's arrays may be lazy
- * (wire/lazy-array.ts) and its bytes are views of the frame, so copy anything that you keep.
+ * (base/wire/lazy-array.ts) and its bytes are views of the frame, so copy anything that you keep.
  *
  * Methods that need the controller reject with Unavailable if it does not respond.
  */
-import type { ScramMechanism } from '../security/mechanisms.ts'
-import type { SaltShape } from '../security/salt-shapes.ts'
-import type { ScramCredential } from '../security/scram.ts'
+import type { ScramMechanism } from '../base/security/mechanisms.ts'
+import type { SaltShape } from '../base/security/salt-shapes.ts'
+import type { ScramCredential } from '../base/security/scram.ts'
 import type {
   OffsetCommitRequest,
   OffsetCommitResponse,
-} from '../wire/messages/08-offset-commit.ts'
-import type { OffsetFetchRequest, OffsetFetchResponse } from '../wire/messages/09-offset-fetch.ts'
+} from '../base/wire/messages/08-offset-commit.ts'
+import type {
+  OffsetFetchRequest,
+  OffsetFetchResponse,
+} from '../base/wire/messages/09-offset-fetch.ts'
 import type {
   FindCoordinatorRequest,
   FindCoordinatorResponse,
-} from '../wire/messages/10-find-coordinator.ts'
-import type { JoinGroupRequest, JoinGroupResponse } from '../wire/messages/11-join-group.ts'
-import type { HeartbeatRequest, HeartbeatResponse } from '../wire/messages/12-heartbeat.ts'
-import type { LeaveGroupRequest, LeaveGroupResponse } from '../wire/messages/13-leave-group.ts'
-import type { SyncGroupRequest, SyncGroupResponse } from '../wire/messages/14-sync-group.ts'
+} from '../base/wire/messages/10-find-coordinator.ts'
+import type { JoinGroupRequest, JoinGroupResponse } from '../base/wire/messages/11-join-group.ts'
+import type { HeartbeatRequest, HeartbeatResponse } from '../base/wire/messages/12-heartbeat.ts'
+import type { LeaveGroupRequest, LeaveGroupResponse } from '../base/wire/messages/13-leave-group.ts'
+import type { SyncGroupRequest, SyncGroupResponse } from '../base/wire/messages/14-sync-group.ts'
 import type {
   DescribeGroupsRequest,
   DescribeGroupsResponse,
-} from '../wire/messages/15-describe-groups.ts'
-import type { ListGroupsRequest, ListGroupsResponse } from '../wire/messages/16-list-groups.ts'
+} from '../base/wire/messages/15-describe-groups.ts'
+import type { ListGroupsRequest, ListGroupsResponse } from '../base/wire/messages/16-list-groups.ts'
 import type {
   DeleteRecordsRequest,
   DeleteRecordsResponse,
-} from '../wire/messages/21-delete-records.ts'
+} from '../base/wire/messages/21-delete-records.ts'
 import type {
   InitProducerIdRequest,
   InitProducerIdResponse,
-} from '../wire/messages/22-init-producer-id.ts'
-import type { AddedTransaction } from '../wire/messages/24-add-partitions-to-txn.ts'
-import type { AddOffsetsToTxnRequest } from '../wire/messages/25-add-offsets-to-txn.ts'
-import type { EndTxnRequest, EndTxnResponse } from '../wire/messages/26-end-txn.ts'
+} from '../base/wire/messages/22-init-producer-id.ts'
+import type { AddedTransaction } from '../base/wire/messages/24-add-partitions-to-txn.ts'
+import type { AddOffsetsToTxnRequest } from '../base/wire/messages/25-add-offsets-to-txn.ts'
+import type { EndTxnRequest, EndTxnResponse } from '../base/wire/messages/26-end-txn.ts'
 import type {
   WriteTxnMarkersRequest,
   WriteTxnMarkersResponse,
-} from '../wire/messages/27-write-txn-markers.ts'
+} from '../base/wire/messages/27-write-txn-markers.ts'
 import type {
   TxnOffsetCommitRequest,
   TxnOffsetCommitResponse,
-} from '../wire/messages/28-txn-offset-commit.ts'
+} from '../base/wire/messages/28-txn-offset-commit.ts'
 import type {
   DescribeAclsRequest,
   DescribeAclsResponse,
-} from '../wire/messages/29-describe-acls.ts'
+} from '../base/wire/messages/29-describe-acls.ts'
 import type {
   DescribeConfigsRequest,
   DescribeConfigsResponse,
-} from '../wire/messages/32-describe-configs.ts'
+} from '../base/wire/messages/32-describe-configs.ts'
 import type {
   DescribeLogDirsRequest,
   DescribeLogDirsResponse,
-} from '../wire/messages/35-describe-log-dirs.ts'
-import type { DescribedToken } from '../wire/messages/41-describe-delegation-token.ts'
+} from '../base/wire/messages/35-describe-log-dirs.ts'
+import type { DescribedToken } from '../base/wire/messages/41-describe-delegation-token.ts'
 import type {
   DeleteGroupsRequest,
   DeleteGroupsResponse,
-} from '../wire/messages/42-delete-groups.ts'
+} from '../base/wire/messages/42-delete-groups.ts'
 import type {
   OffsetDeleteRequest,
   OffsetDeleteResponse,
-} from '../wire/messages/47-offset-delete.ts'
+} from '../base/wire/messages/47-offset-delete.ts'
 import type {
   DescribeQuotasRequest,
   DescribeQuotasResponse,
-} from '../wire/messages/48-describe-client-quotas.ts'
+} from '../base/wire/messages/48-describe-client-quotas.ts'
 import type {
   DescribeUsersRequest,
   DescribeUsersResponse,
-} from '../wire/messages/50-describe-user-scram-credentials.ts'
+} from '../base/wire/messages/50-describe-user-scram-credentials.ts'
 import type {
   DescribeProducersRequest,
   DescribeProducersResponse,
-} from '../wire/messages/61-describe-producers.ts'
+} from '../base/wire/messages/61-describe-producers.ts'
 import type {
   DescribeTransactionsRequest,
   DescribeTransactionsResponse,
-} from '../wire/messages/65-describe-transactions.ts'
+} from '../base/wire/messages/65-describe-transactions.ts'
 import type {
   ListTransactionsRequest,
   ListTransactionsResponse,
-} from '../wire/messages/66-list-transactions.ts'
+} from '../base/wire/messages/66-list-transactions.ts'
 import type {
   ConsumerGroupHeartbeatRequest,
   ConsumerGroupHeartbeatResponse,
-} from '../wire/messages/68-consumer-group-heartbeat.ts'
+} from '../base/wire/messages/68-consumer-group-heartbeat.ts'
 import type {
   ConsumerGroupDescribeRequest,
   ConsumerGroupDescribeResponse,
-} from '../wire/messages/69-consumer-group-describe.ts'
+} from '../base/wire/messages/69-consumer-group-describe.ts'
 import type {
   ListConfigResourcesRequest,
   ListConfigResourcesResponse,
-} from '../wire/messages/74-list-config-resources.ts'
-import type { Infer, Struct, Written } from '../wire/schema.ts'
+} from '../base/wire/messages/74-list-config-resources.ts'
+import type { Infer, Struct, Written } from '../base/wire/schema.ts'
 import type { RequestContext } from './api/request-context.ts'
 import type { ApiSpec } from './api/spec.ts'
 import type { AclChecks } from './client-permissions.ts'
@@ -173,8 +176,8 @@ export type Caller = Pick<
 /** The single entry point to the active controller, on whichever node it runs. */
 export interface ControllerPort {
   /**
-   * Sends a request of a controller API (listed in `metadata/controller/controller.ts`) in its
-   * latest version. Without `caller`, the node makes the request on its own behalf.
+   * Sends a request of a controller API (listed in `kafka/metadata/controller/controller.ts`) in
+   * its latest version. Without `caller`, the node makes the request on its own behalf.
    */
   ask<Q extends Struct, S extends Struct>(
     api: ApiSpec<Q, S>,

@@ -7,9 +7,9 @@
  * are validated like client requests; outgoing ones have a size limit.
  */
 import { FORWARD_BYTES_MAX } from '../base/size-limits.ts'
-import { WireError } from '../wire/reader.ts'
-import type { Infer, Struct, Written } from '../wire/schema.ts'
-import { Writer } from '../wire/writer.ts'
+import { WireError } from '../base/wire/reader.ts'
+import type { Infer, Struct, Written } from '../base/wire/schema.ts'
+import { Writer } from '../base/wire/writer.ts'
 import type { Api } from './api/define.ts'
 import { definitionOf } from './api/definitions.ts'
 

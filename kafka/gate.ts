@@ -4,7 +4,7 @@
  * again on the controller, which has the most recent ACLs.
  */
 import { assert } from '../base/assert.ts'
-import { CLUSTER_NAME, type Resource } from '../security/acls.ts'
+import { CLUSTER_NAME, type Resource } from '../base/security/acls.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   COORDINATOR_NOT_AVAILABLE,
@@ -20,7 +20,7 @@ import {
   TOPIC_AUTHORIZATION_FAILED,
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
   UNKNOWN_SERVER_ERROR,
-} from '../wire/errors.ts'
+} from '../base/wire/errors.ts'
 import type { Api } from './api/define.ts'
 import type { Naming, Need } from './api/required-acls.ts'
 import type { AdminChange } from './audit.ts'
@@ -65,7 +65,7 @@ export function pass(
       const need = needs.find((one) => !has(asking.permissions, one, part, naming))
       return need === undefined ? 0 : ERRORS[need.on]
     }
-    // Lazy lists (wire/lazy-array.ts) are left as they are unless something must be removed.
+    // Lazy lists (base/wire/lazy-array.ts) are left as they are unless something must be removed.
     if (all.every((part) => errorOf(part) === 0)) continue
     const errors = all.map(errorOf)
     const codes =

@@ -2,30 +2,30 @@
  * The part of the broker interface that serves share groups (KIP-932). A method returns a Failure
  * if the whole request fails, and the handler converts it to the API's error response.
  */
-import { UNSUPPORTED_VERSION } from '../wire/errors.ts'
+import { UNSUPPORTED_VERSION } from '../base/wire/errors.ts'
 import type {
   ShareGroupHeartbeatRequest,
   ShareGroupHeartbeatResponse,
-} from '../wire/messages/76-share-group-heartbeat.ts'
-import type { ShareGroupDescribeResponse } from '../wire/messages/77-share-group-describe.ts'
-import type { ShareFetchRequest, ShareFetchResponse } from '../wire/messages/78-share-fetch.ts'
+} from '../base/wire/messages/76-share-group-heartbeat.ts'
+import type { ShareGroupDescribeResponse } from '../base/wire/messages/77-share-group-describe.ts'
+import type { ShareFetchRequest, ShareFetchResponse } from '../base/wire/messages/78-share-fetch.ts'
 import type {
   ShareAcknowledgeRequest,
   ShareAcknowledgeResponse,
-} from '../wire/messages/79-share-acknowledge.ts'
+} from '../base/wire/messages/79-share-acknowledge.ts'
 import type {
   DescribeShareGroupOffsetsRequest,
   DescribeShareGroupOffsetsResponse,
-} from '../wire/messages/90-describe-share-group-offsets.ts'
+} from '../base/wire/messages/90-describe-share-group-offsets.ts'
 import type {
   AlterShareGroupOffsetsRequest,
   AlterShareGroupOffsetsResponse,
-} from '../wire/messages/91-alter-share-group-offsets.ts'
+} from '../base/wire/messages/91-alter-share-group-offsets.ts'
 import type {
   DeleteShareGroupOffsetsRequest,
   DeleteShareGroupOffsetsResponse,
-} from '../wire/messages/92-delete-share-group-offsets.ts'
-import type { QueueJobsRequest, QueueJobsResponse } from '../wire/messages/1000-queue-jobs.ts'
+} from '../base/wire/messages/92-delete-share-group-offsets.ts'
+import type { QueueJobsRequest, QueueJobsResponse } from '../base/wire/messages/1000-queue-jobs.ts'
 import type { RequestContext } from './api/request-context.ts'
 import type { Failure } from './api/spec.ts'
 

@@ -2,19 +2,19 @@
 
 import type { Clock } from '../base/clock.ts'
 import type { Disk } from '../base/disk.ts'
-import type { Settings } from '../config/settings.ts'
+import type { BackupsPort } from '../base/wire/messages/backups.ts'
 import type { Broker, DataPort } from '../kafka/broker.ts'
+import type { Settings } from '../kafka/config/settings.ts'
 import type {
   AuthorizerPort,
   ControllerPort,
   GroupsPort,
   TransactionsPort,
 } from '../kafka/control.ts'
+import type { MetadataQuorum } from '../kafka/metadata/quorum/quorum.ts'
 import type { QueuesPort, ShareFetchesPort, ShareGroupsPort } from '../kafka/share-ports.ts'
 import type { TelemetryPort } from '../kafka/telemetry-port.ts'
-import type { LogStore } from '../log/store/store.ts'
-import type { MetadataQuorum } from '../metadata/quorum/quorum.ts'
-import type { BackupsPort } from '../wire/messages/backups.ts'
+import type { LogStore } from '../storage/log/store/store.ts'
 import { NodeCluster } from './adapters/cluster.ts'
 import { NodeConfigs } from './adapters/configs.ts'
 import { NodeProducers } from './adapters/producers.ts'

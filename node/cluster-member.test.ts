@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimWorld } from '../base/sim/world.ts'
-import { loadSettings } from '../config/load.ts'
+import { loadSettings } from '../kafka/config/load.ts'
 import { Node } from './node.ts'
 import { VERSION } from './version.ts'
 

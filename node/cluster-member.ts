@@ -5,23 +5,24 @@
  */
 
 import type { Logger } from '../base/logger.ts'
+import type { Vault } from '../base/security/vault.ts'
 import type { World } from '../base/world.ts'
-import { authorizerOptionsOf } from '../config/security.ts'
-import type { Settings } from '../config/settings.ts'
-import { registrationRequest } from '../metadata/brokers/broker-registrations.ts'
-import { Controller } from '../metadata/controller/controller.ts'
-import type { Claim } from '../metadata/identity/meta-properties.ts'
-import { type MetadataImage, overridesOf, RESOURCE } from '../metadata/image/image.ts'
-import { snapshotRecords } from '../metadata/image/snapshot-records.ts'
+import { authorizerOptionsOf } from '../kafka/config/security.ts'
+import type { Settings } from '../kafka/config/settings.ts'
+import { registrationRequest } from '../kafka/metadata/brokers/broker-registrations.ts'
+import { Controller } from '../kafka/metadata/controller/controller.ts'
+import type { Claim } from '../kafka/metadata/identity/meta-properties.ts'
+import { type MetadataImage, overridesOf, RESOURCE } from '../kafka/metadata/image/image.ts'
+import { snapshotRecords } from '../kafka/metadata/image/snapshot-records.ts'
 import {
   NotLeaderError,
   ProposalRefusedError,
   QuorumTimeoutError,
   type VoterState,
-} from '../metadata/quorum/quorum.ts'
-import { RaftQuorum } from '../metadata/quorum/raft-quorum.ts'
-import { openOverrides } from '../metadata/security/secrets.ts'
-import type { NewUser } from '../metadata/security/users.ts'
+} from '../kafka/metadata/quorum/quorum.ts'
+import { RaftQuorum } from '../kafka/metadata/quorum/raft-quorum.ts'
+import { openOverrides } from '../kafka/metadata/security/secrets.ts'
+import type { NewUser } from '../kafka/metadata/security/users.ts'
 import {
   CLUSTER_ENDS,
   CLUSTER_METADATA,
@@ -29,7 +30,6 @@ import {
   REPLICATION_FETCH,
 } from '../proto/methods.ts'
 import { RpcReplicaTransport } from '../replication/stream/transport.ts'
-import type { Vault } from '../security/vault.ts'
 import { ImageAuthorizer } from './adapters/image-authorizer.ts'
 import { NodeUsers } from './adapters/users.ts'
 import { internalReplicasOf } from './coordination/internal-replicas.ts'

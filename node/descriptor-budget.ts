@@ -2,7 +2,7 @@
  * Divides the process's limit on file descriptors, so that client connections cannot use up the
  * descriptors that the logs and the connections between nodes need.
  */
-import { OPEN_FILES_MAX } from '../log/files/shared-resources.ts'
+import { OPEN_FILES_MAX } from '../storage/log/files/shared-resources.ts'
 
 /**
  * Descriptors reserved for indexes, checkpoints, unsynced segments, state stores, connections to

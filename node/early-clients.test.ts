@@ -1,9 +1,9 @@
 /** Tests clients that connect as soon as a starting node listens, before it is unfenced. */
 import assert from 'node:assert/strict'
 import { SimWorld } from '../base/sim/world.ts'
-import { BrokerConnection } from '../client/connection.ts'
-import { simNodeSettings } from '../config/testing/node-settings.ts'
 import { metadata } from '../kafka/api/03-metadata.ts'
+import { simNodeSettings } from '../kafka/config/testing/node-settings.ts'
+import { BrokerConnection } from '../libraries/client/connection.ts'
 import { Node } from './node.ts'
 
 const TIMEOUT_MS = 30_000

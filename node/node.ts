@@ -11,18 +11,16 @@ import type { Clock, Timer } from '../base/clock.ts'
 import type { DiskLock } from '../base/disk.ts'
 import type { Logger } from '../base/logger.ts'
 import { PartitionLines } from '../base/partition-lines.ts'
+import { QuotaTable } from '../base/security/quotas.ts'
 import { Turn } from '../base/turn.ts'
 import type { World } from '../base/world.ts'
-import type { Settings } from '../config/settings.ts'
-import { topicLogConfig } from '../config/topic-log-config.ts'
-import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
-import type { Tables } from '../coordinator/snapshots/table-store.ts'
-import type { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts'
 import { allocateProducerIds } from '../kafka/api/67-allocate-producer-ids.ts'
-import { KafkaServer } from '../kafka/server/listener.ts'
-import { LogProbe } from '../log/probe.ts'
-import { type ListedLog, LogStore } from '../log/store/store.ts'
-import { rejectForeignDirectories } from '../metadata/identity/foreign-directories.ts'
+import type { Settings } from '../kafka/config/settings.ts'
+import { topicLogConfig } from '../kafka/config/topic-log-config.ts'
+import type { GroupCoordinator } from '../kafka/coordinator/group/group-coordinator.ts'
+import type { Tables } from '../kafka/coordinator/snapshots/table-store.ts'
+import type { TransactionCoordinator } from '../kafka/coordinator/transaction/transaction-coordinator.ts'
+import { rejectForeignDirectories } from '../kafka/metadata/identity/foreign-directories.ts'
 import {
   adoptClusterId,
   type Claim,
@@ -31,23 +29,25 @@ import {
   type Identity,
   lockMetadataDirectory,
   newUuid,
-} from '../metadata/identity/meta-properties.ts'
+} from '../kafka/metadata/identity/meta-properties.ts'
 import {
   findMetadataLog,
   hasBeenMember,
   rejectUnidentifiedDirectories,
-} from '../metadata/identity/metadata-location.ts'
-import { RunMarks, readRunMark } from '../metadata/identity/run-marks.ts'
-import type { MetadataDelta } from '../metadata/image/apply.ts'
-import { type MetadataImage, overridesOf, RESOURCE } from '../metadata/image/image.ts'
-import type { ElectionKind } from '../metadata/partitions/election-counts.ts'
-import { knownDirectory } from '../metadata/partitions/replica-facts.ts'
+} from '../kafka/metadata/identity/metadata-location.ts'
+import { RunMarks, readRunMark } from '../kafka/metadata/identity/run-marks.ts'
+import type { MetadataDelta } from '../kafka/metadata/image/apply.ts'
+import { type MetadataImage, overridesOf, RESOURCE } from '../kafka/metadata/image/image.ts'
+import type { ElectionKind } from '../kafka/metadata/partitions/election-counts.ts'
+import { knownDirectory } from '../kafka/metadata/partitions/replica-facts.ts'
 import {
   type MetadataQuorum,
   NotLeaderError,
   QuorumTimeoutError,
-} from '../metadata/quorum/quorum.ts'
-import type { RaftQuorum } from '../metadata/quorum/raft-quorum.ts'
+} from '../kafka/metadata/quorum/quorum.ts'
+import type { RaftQuorum } from '../kafka/metadata/quorum/raft-quorum.ts'
+import type { SchemaRegistry } from '../kafka/registry/registry.ts'
+import { KafkaServer } from '../kafka/server/listener.ts'
 import {
   CLUSTER_LAG,
   CLUSTER_OWNERS,
@@ -57,9 +57,9 @@ import {
   CLUSTER_TRANSACT,
 } from '../proto/methods.ts'
 import type { RaftProbe } from '../raft/probe.ts'
-import type { SchemaRegistry } from '../registry/registry.ts'
 import { ReplicationProbe } from '../replication/probe.ts'
-import { QuotaTable } from '../security/quotas.ts'
+import { LogProbe } from '../storage/log/probe.ts'
+import { type ListedLog, LogStore } from '../storage/log/store/store.ts'
 import { NodeController } from './adapters/controller.ts'
 import { NodeTopics } from './adapters/topics.ts'
 import { BACKUP_SERVICE } from './backup/calls.ts'

@@ -17,6 +17,8 @@ const { crc32 } = require('node:zlib') as typeof import('node:zlib')
 
 const PROGRAM = join(__dirname, 'program.cjs')
 const COMPILED = join(__dirname, 'program.v8')
+/** The compiler writes one file here for each part of the source. */
+const BUILDS = join(__dirname, '../.tsbuildinfo')
 /** Length of the digest at the end of the bundle. */
 const SUM_LENGTH = 64
 const CRC_BYTES = 4
@@ -28,10 +30,8 @@ else import('../cli/main.js')
 /** False if the bundle is missing, or the compiler has run since it was built. */
 function isNewest(): boolean {
   const writtenMs = writtenAtMs(PROGRAM)
-  const dist = join(__dirname, '..')
-  const folders = readdirSync(dist, { withFileTypes: true }).filter((entry) => entry.isDirectory())
-  const builds = folders.map(({ name }) => writtenAtMs(join(dist, name, '.tsbuildinfo')))
-  return writtenMs > 0 && builds.every((builtMs) => builtMs <= writtenMs)
+  const builds = writtenAtMs(BUILDS) > 0 ? readdirSync(BUILDS) : []
+  return writtenMs > 0 && builds.every((name) => writtenAtMs(join(BUILDS, name)) <= writtenMs)
 }
 
 function writtenAtMs(path: string): number {

@@ -1,17 +1,17 @@
 /** Converts settings into options for the Kafka server and the coordinators. */
-import { overrideName } from '../config/listener-overrides.ts'
-import type { Settings } from '../config/settings.ts'
-import { countsByAddress } from '../config/validators.ts'
-import { ASSIGNORS } from '../coordinator/group/consumer/assignors.ts'
+import { overrideName } from '../kafka/config/listener-overrides.ts'
+import type { Settings } from '../kafka/config/settings.ts'
+import { countsByAddress } from '../kafka/config/validators.ts'
+import { ASSIGNORS } from '../kafka/coordinator/group/consumer/assignors.ts'
 import {
   type ConsumerGroupOptions,
   DEFAULT_GROUP_OPTIONS,
   type GroupOptions,
-} from '../coordinator/group/options.ts'
+} from '../kafka/coordinator/group/options.ts'
 import {
   DEFAULT_TRANSACTION_OPTIONS,
   type TransactionOptions,
-} from '../coordinator/transaction/options.ts'
+} from '../kafka/coordinator/transaction/options.ts'
 import type { ConnectionLimits } from '../kafka/server/connection-limits.ts'
 import type { ServerOptions } from '../kafka/server/options.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimWorld } from '../base/sim/world.ts'
-import { simNodeSettings } from '../config/testing/node-settings.ts'
+import { simNodeSettings } from '../kafka/config/testing/node-settings.ts'
 import { Node } from './node.ts'
 
 const SEED = 43

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { StorageError } from '../base/errors.ts'
-import { encodeBatch } from '../wire/batch/records.ts'
+import { encodeBatch } from '../base/wire/batch/records.ts'
 import { TestCluster, type TestNode, TOPIC, TOPIC_ID } from './testing/cluster.ts'
 import { readAll, type Sent, send } from './testing/records.ts'
 

@@ -9,7 +9,7 @@
 import { assert } from '../base/assert.ts'
 import type { Clock } from '../base/clock.ts'
 import { StorageError } from '../base/errors.ts'
-import { KAFKA_STORAGE_ERROR, REQUEST_TIMED_OUT } from '../wire/errors.ts'
+import { KAFKA_STORAGE_ERROR, REQUEST_TIMED_OUT } from '../base/wire/errors.ts'
 import { AckWaiters } from './leader/delayed-produce.ts'
 import type { ServingReplica } from './serving-replica.ts'
 

@@ -1,13 +1,13 @@
 /** ListOffsets for one partition: special timestamps and the search by time (KIP-79, 405, 734). */
 
 import { ObjectStoreError } from '../base/object-store.ts'
-import type { FoundOffset } from '../log/partition-log.ts'
-import { searchTierMaxTimestamp, searchTierTime } from '../tier/time-search.ts'
 import {
   KAFKA_STORAGE_ERROR,
   NOT_LEADER_OR_FOLLOWER,
   OFFSET_NOT_AVAILABLE,
-} from '../wire/errors.ts'
+} from '../base/wire/errors.ts'
+import type { FoundOffset } from '../storage/log/partition-log.ts'
+import { searchTierMaxTimestamp, searchTierTime } from '../storage/tier/time-search.ts'
 import type { ServingReplica } from './serving-replica.ts'
 
 const LATEST = -1

@@ -9,9 +9,9 @@
 
 import { assert } from '../base/assert.ts'
 import { messageOf } from '../base/errors.ts'
-import type { PartitionLog } from '../log/partition-log.ts'
-import type { RangeCopy, RangeRequest } from '../log/repair/range-messages.ts'
-import { KAFKA_STORAGE_ERROR, NOT_LEADER_OR_FOLLOWER } from '../wire/errors.ts'
+import { KAFKA_STORAGE_ERROR, NOT_LEADER_OR_FOLLOWER } from '../base/wire/errors.ts'
+import type { PartitionLog } from '../storage/log/partition-log.ts'
+import type { RangeCopy, RangeRequest } from '../storage/log/repair/range-messages.ts'
 import { Deletions } from './deletions.ts'
 import { FollowerRole } from './follower/follower-role.ts'
 import { LogEnd } from './follower/truncation.ts'

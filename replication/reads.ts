@@ -4,13 +4,13 @@
  * read from the file, where batches are validated again, or from the tier.
  */
 import { CorruptionError, StorageError } from '../base/errors.ts'
-import type { ReadPlan } from '../log/partition-log.ts'
-import type { Aborted } from '../tier/format.ts'
 import {
   FENCED_LEADER_EPOCH,
   NOT_LEADER_OR_FOLLOWER,
   UNKNOWN_LEADER_EPOCH,
-} from '../wire/errors.ts'
+} from '../base/wire/errors.ts'
+import type { ReadPlan } from '../storage/log/partition-log.ts'
+import type { Aborted } from '../storage/tier/format.ts'
 import type { FollowerRole } from './follower/follower-role.ts'
 import { endOfEpoch } from './leader/admission.ts'
 import type { Handover } from './leader/handover.ts'

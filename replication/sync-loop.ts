@@ -7,7 +7,7 @@
  */
 import { assert } from '../base/assert.ts'
 import type { Flushable, Turn } from '../base/turn.ts'
-import type { PartitionLog } from '../log/partition-log.ts'
+import type { PartitionLog } from '../storage/log/partition-log.ts'
 
 /** The replica, whose `flush` calls `start`. */
 export interface SyncOwner extends Flushable {

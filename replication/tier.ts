@@ -7,11 +7,11 @@
  */
 import { delay } from '../base/clock.ts'
 import { StorageError } from '../base/errors.ts'
-import type { ReadPlan } from '../log/partition-log.ts'
-import { agreedOffset, continues, earliestOffsetOf } from '../tier/agreement.ts'
-import type { PartitionCopy, TierPointer } from '../tier/format.ts'
-import { TierReader } from '../tier/reader.ts'
-import { KAFKA_STORAGE_ERROR, OFFSET_OUT_OF_RANGE } from '../wire/errors.ts'
+import { KAFKA_STORAGE_ERROR, OFFSET_OUT_OF_RANGE } from '../base/wire/errors.ts'
+import type { ReadPlan } from '../storage/log/partition-log.ts'
+import { agreedOffset, continues, earliestOffsetOf } from '../storage/tier/agreement.ts'
+import type { PartitionCopy, TierPointer } from '../storage/tier/format.ts'
+import { TierReader } from '../storage/tier/reader.ts'
 import type { Replica, ReplicaDeps } from './role.ts'
 
 /** Delay between attempts to quarantine records. */

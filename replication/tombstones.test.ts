@@ -1,7 +1,7 @@
 /** Compacted topics whose keys are deleted while a replica is offline or has lost data. */
 import assert from 'node:assert/strict'
-import { AppendOutcome, ReadPlan } from '../log/partition-log.ts'
-import { decodeBatches, encodeBatch } from '../wire/batch/records.ts'
+import { decodeBatches, encodeBatch } from '../base/wire/batch/records.ts'
+import { AppendOutcome, ReadPlan } from '../storage/log/partition-log.ts'
 import type { Partition } from './partition.ts'
 import { TestCluster, type TestNode } from './testing/cluster.ts'
 import { copyOf, putBack } from './testing/copies.ts'

@@ -1,5 +1,10 @@
 /** Counts the records that clients write to a replica and read from it. */
-import { attributesAt, CODEC_MASK, RECORDS_AT, recordCountAt } from '../wire/batch/batch-layout.ts'
+import {
+  attributesAt,
+  CODEC_MASK,
+  RECORDS_AT,
+  recordCountAt,
+} from '../base/wire/batch/batch-layout.ts'
 
 export class Traffic {
   recordsIn = 0

@@ -9,18 +9,18 @@
 import { assert } from '../base/assert.ts'
 import { StorageError } from '../base/errors.ts'
 import {
-  type AppendContext,
-  type AppendOutcome,
-  rejectAppend,
-} from '../log/write/append-outcome.ts'
-import {
   DUPLICATE_SEQUENCE_NUMBER,
   KAFKA_STORAGE_ERROR,
   NOT_ENOUGH_REPLICAS,
   NOT_ENOUGH_REPLICAS_AFTER_APPEND,
   NOT_LEADER_OR_FOLLOWER,
   REQUEST_TIMED_OUT,
-} from '../wire/errors.ts'
+} from '../base/wire/errors.ts'
+import {
+  type AppendContext,
+  type AppendOutcome,
+  rejectAppend,
+} from '../storage/log/write/append-outcome.ts'
 import type { FollowerRole } from './follower/follower-role.ts'
 import { type AckWaiter, AckWaiters } from './leader/delayed-produce.ts'
 import type { Handover } from './leader/handover.ts'

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { realClock } from '../../base/real/clock.ts'
-import { Attempt } from '../../client/consume/attempt.ts'
-import { senderOf } from '../../client/produce/sender.ts'
-import { string } from '../../client/topics/codec.ts'
-import { topic } from '../../client/topics/topic.ts'
+import { Attempt } from '../../libraries/client/consume/attempt.ts'
+import { senderOf } from '../../libraries/client/produce/sender.ts'
+import { string } from '../../libraries/client/topics/codec.ts'
+import { topic } from '../../libraries/client/topics/topic.ts'
 
 describe('odradek/client: a tracked attempt', () => {
   it('does not hide the failure of a send that its handler ignores', async () => {

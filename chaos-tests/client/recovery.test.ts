@@ -2,21 +2,21 @@
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
 import { realRandom } from '../../base/real/random.ts'
-import { type AdminRequests, remoteRequests } from '../../client/admin/requests.ts'
-import * as setup from '../../client/admin/setup.ts'
-import { createTopic, untilDropped } from '../../client/admin/topics.ts'
-import { connect } from '../../client/client.ts'
-import { clientOn } from '../../client/connected-client.ts'
-import { BrokerConnection } from '../../client/connection.ts'
-import { ClientError } from '../../client/errors.ts'
-import { accessOf, clusterOf } from '../../client/options/access.ts'
-import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
 import {
   NOT_CONTROLLER,
   OUT_OF_ORDER_SEQUENCE_NUMBER,
   TRANSACTION_ABORTABLE,
   UNKNOWN_PRODUCER_ID,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
+import { type AdminRequests, remoteRequests } from '../../libraries/client/admin/requests.ts'
+import * as setup from '../../libraries/client/admin/setup.ts'
+import { createTopic, untilDropped } from '../../libraries/client/admin/topics.ts'
+import { connect } from '../../libraries/client/client.ts'
+import { clientOn } from '../../libraries/client/connected-client.ts'
+import { BrokerConnection } from '../../libraries/client/connection.ts'
+import { ClientError } from '../../libraries/client/errors.ts'
+import { accessOf, clusterOf } from '../../libraries/client/options/access.ts'
+import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { eventually, type Fixture, fixture } from './testing/fixture.ts'
 import { CLIENT_TEST_SETTINGS } from './testing/settings.ts'
 

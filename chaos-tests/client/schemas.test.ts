@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { until } from '../../base/testing/until.ts'
-import { bytes, connect, topic } from '../../client/client.ts'
-import type { Codec } from '../../client/topics/codec.ts'
-import { startCluster } from '../../http/testing/start-cluster.ts'
-import { queue } from '../../queue/queue.ts'
-import { idFrame } from '../../schemas/framing.ts'
-import { avro, schemaRegistry } from '../../schemas/schemas.ts'
+import { bytes, connect, topic } from '../../libraries/client/client.ts'
+import type { Codec } from '../../libraries/client/topics/codec.ts'
+import { queue } from '../../libraries/queue/queue.ts'
+import { idFrame } from '../../libraries/schemas/framing.ts'
+import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
+import { startCluster } from '../../testing/start-cluster.ts'
 
 describe('odradek/schemas', () => {
   it('pauses during an outage of the registry, and dead-letters only bad records', async () => {

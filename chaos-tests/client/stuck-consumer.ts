@@ -1,5 +1,5 @@
 /** A consumer whose handler never ends for one value, and prints the others. Tests kill it. */
-import { connect, json, string, topic } from '../../client/client.ts'
+import { connect, json, string, topic } from '../../libraries/client/client.ts'
 
 const [brokers, name, group, stuck] = process.argv.slice(2) as [string, string, string, string]
 const client = await connect({ brokers })

@@ -5,10 +5,10 @@
  */
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { LinkFaults } from './link.ts'
+import type { LinkFaults } from '../../tools/rig/link.ts'
+import { type ServerProcess, sleep } from '../../tools/rig/processes.ts'
 import { POWER_FILE } from './machine.ts'
 import { TIER_1 } from './machine-faults.ts'
-import { type ServerProcess, sleep } from './processes.ts'
 import { ABSENCE } from './progress.ts'
 import {
   type ClusterFault,

@@ -6,15 +6,15 @@
  */
 
 import { connect, type Socket } from 'node:net'
-import { DUPLICATE_SEQUENCE_NUMBER } from '../../wire/errors.ts'
+import { DUPLICATE_SEQUENCE_NUMBER } from '../../base/wire/errors.ts'
 import {
   initProducerIdFrame,
   produceError,
   produceFrame,
   ResponseReader,
   recordBatch,
-} from './frames.ts'
-import { ask } from './wire.ts'
+} from '../../tools/rig/frames.ts'
+import { ask } from '../../tools/rig/wire.ts'
 
 const IN_FLIGHT_MAX = 5
 const RECONNECT_MS = 5

@@ -4,8 +4,8 @@
  */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { type ServerProcess, sleep } from '../../tools/rig/processes.ts'
 import { ControlGroup, limitFiles, openFiles, PacketFilter } from './machine.ts'
-import { type ServerProcess, sleep } from './processes.ts'
 import {
   type ClusterFault,
   ensureRunning,

@@ -18,7 +18,8 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import './processes.ts' // its exit handler must run first, to kill the users of our mounts
+// Its exit handler must run first, to kill the users of our mounts.
+import '../../tools/rig/processes.ts'
 
 export const ABILITIES = ['mounts', 'cgroups', 'prlimit', 'faketime', 'packets'] as const
 export type Ability = (typeof ABILITIES)[number]

@@ -13,6 +13,8 @@ import { copyFileSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { stackOf } from '../../base/errors.ts'
 import { checkedArgs, exitWithUsage, POSITIVE, whole } from '../../base/testing/flags.ts'
+import type { ServerProcess } from '../../tools/rig/processes.ts'
+import { ServerGroup } from '../../tools/rig/server-group.ts'
 import { checkAll } from '../checkers/all.ts'
 import { groupExpiry } from '../checkers/groups.ts'
 import { entriesOf, serialize, type Violation } from '../checkers/history.ts'
@@ -23,9 +25,7 @@ import { ABILITIES, type Ability, cleanUp, faketimeLibrary, LoopDisk, whyNot } f
 import { clockFileOf } from './machine-faults.ts'
 import { runInParallel } from './parallel-runs.ts'
 import { ABOUT_PRESETS, PRESETS, runsOf } from './presets.ts'
-import type { ServerProcess } from './processes.ts'
 import { ABSENCE, lagging } from './progress.ts'
-import { ServerGroup } from './server-group.ts'
 import type { ClusterFault } from './stage.ts'
 
 const DISK_MEGABYTES = 768

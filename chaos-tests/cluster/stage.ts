@@ -1,8 +1,8 @@
 /** The interface between a chaos run and the faults that it injects into real nodes. */
 import type { SimRandom } from '../../base/sim/random.ts'
-import type { LinkMesh } from './link-mesh.ts'
+import type { LinkMesh } from '../../tools/rig/link-mesh.ts'
+import type { ServerProcess } from '../../tools/rig/processes.ts'
 import type { Ability, LoopDisk } from './machine.ts'
-import type { ServerProcess } from './processes.ts'
 
 /** The cluster and the helpers available to a fault. */
 export interface Stage {

@@ -10,9 +10,9 @@
 import { cpSync, rmSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import { checkedArgs, whole } from '../../base/testing/flags.ts'
-import { produceError, produceFrame, recordBatch } from '../cluster/frames.ts'
-import { prepareServer, type ServerProcess, sleep } from '../cluster/processes.ts'
-import { ask, makeTopic } from '../cluster/wire.ts'
+import { produceError, produceFrame, recordBatch } from '../../tools/rig/frames.ts'
+import { prepareServer, type ServerProcess, sleep } from '../../tools/rig/processes.ts'
+import { ask, makeTopic } from '../../tools/rig/wire.ts'
 import { type Draw, drawFile, flip, kindOf, seeded } from './corruption.ts'
 import { readAround, type Stop } from './reading.ts'
 

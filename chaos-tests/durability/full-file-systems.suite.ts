@@ -9,16 +9,21 @@ import { realClock } from '../../base/real/clock.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
-import type { Cluster } from '../../client/cluster.ts'
-import { Producer } from '../../client/producer.ts'
+import { deleteTopics } from '../../base/wire/messages/20-delete-topics.ts'
+import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { Producer } from '../../libraries/client/producer.ts'
 import { Shortages } from '../../node/health/shortages.ts'
-import { deleteTopics } from '../../wire/messages/20-delete-topics.ts'
-import { deleteRecords } from '../../wire/messages/21-delete-records.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
-import { produceError, produceFrame, recordBatch } from '../cluster/frames.ts'
+import { produceError, produceFrame, recordBatch } from '../../tools/rig/frames.ts'
+import {
+  type ServerProcess,
+  sleep,
+  startServer,
+  temporaryDirectory,
+} from '../../tools/rig/processes.ts'
+import { ask, makeTopic } from '../../tools/rig/wire.ts'
 import { FILE_SYSTEMS, type FileSystem, LoopDisk, whyNotFileSystem } from '../cluster/machine.ts'
-import { type ServerProcess, sleep, startServer, temporaryDirectory } from '../cluster/processes.ts'
-import { ask, makeTopic } from '../cluster/wire.ts'
 import { valuesOf, withClient } from './topic-contents.ts'
 
 const SMALL_RECORDS = 50

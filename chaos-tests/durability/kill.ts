@@ -10,17 +10,17 @@ import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { checkedArgs, oneOf, whole } from '../../base/testing/flags.ts'
-import { fetchFrame, parseFetchResponse, recordValues } from '../cluster/frames.ts'
-import { IdempotentProducer } from '../cluster/idempotent-producer.ts'
+import { fetchFrame, parseFetchResponse, recordValues } from '../../tools/rig/frames.ts'
 import {
   type Peer,
   type ServerProcess,
   sleep,
   startServer,
   temporaryDirectory,
-} from '../cluster/processes.ts'
-import { COMPAT_SOURCES, prepareKafkaLibs, preparePython } from '../cluster/toolchains.ts'
-import { ask, makeTopic } from '../cluster/wire.ts'
+} from '../../tools/rig/processes.ts'
+import { COMPAT_SOURCES, prepareKafkaLibs, preparePython } from '../../tools/rig/toolchains.ts'
+import { ask, makeTopic } from '../../tools/rig/wire.ts'
+import { IdempotentProducer } from '../cluster/idempotent-producer.ts'
 
 const TOPIC = 'durable'
 const PARTITIONS = 4

@@ -1,7 +1,7 @@
 /** Reads a partition to its end, skipping the batches that the node rejects as corrupt. */
-import { KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
-import { fetchFrame, parseFetchResponse, recordValues } from '../cluster/frames.ts'
-import { ask } from '../cluster/wire.ts'
+import { KAFKA_STORAGE_ERROR } from '../../base/wire/errors.ts'
+import { fetchFrame, parseFetchResponse, recordValues } from '../../tools/rig/frames.ts'
+import { ask } from '../../tools/rig/wire.ts'
 
 const FETCH_BYTES = 4 * 1024 * 1024
 

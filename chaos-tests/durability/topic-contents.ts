@@ -1,8 +1,8 @@
 /** Reads and writes whole topics on real nodes, for the suites on real file systems. */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
-import { Cluster } from '../../client/cluster.ts'
-import { Consumer } from '../../client/consumer.ts'
+import { Cluster } from '../../libraries/client/cluster.ts'
+import { Consumer } from '../../libraries/client/fetcher.ts'
 
 const TIMEOUT_MS = 30_000
 

@@ -7,14 +7,26 @@ import { randomBytes } from 'node:crypto'
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { until } from '../../base/testing/until.ts'
-import { type Client, connect, json, string, type Topic, topic } from '../../client/client.ts'
-import { localStoreSettings } from '../../config/object-store.ts'
-import { queue } from '../../queue/queue.ts'
-import { app } from '../../streams/app.ts'
-import { freePorts, sleep, temporaryDirectory } from '../cluster/processes.ts'
-import { ServerGroup } from '../cluster/server-group.ts'
+import { localStoreSettings } from '../../kafka/config/object-store.ts'
+import {
+  type Client,
+  connect,
+  json,
+  string,
+  type Topic,
+  topic,
+} from '../../libraries/client/client.ts'
+import { queue } from '../../libraries/queue/queue.ts'
+import { app } from '../../libraries/streams/app.ts'
+import { freePorts, sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
+import {
+  CREDENTIAL_VARIABLES,
+  findWeed,
+  S3Server,
+  storeSettings,
+} from '../../tools/rig/s3-server.ts'
+import { ServerGroup } from '../../tools/rig/server-group.ts'
 import { runCommand } from './command.ts'
-import { CREDENTIAL_VARIABLES, findWeed, S3Server, storeSettings } from './s3-server.ts'
 
 const textTopic = (name: string) => topic(name, { key: string, value: string })
 const [ledger, history, prices] = [textTopic('ledger'), textTopic('history'), textTopic('prices')]

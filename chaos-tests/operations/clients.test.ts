@@ -4,10 +4,10 @@ import { readFileSync } from 'node:fs'
 import { connect, type Socket } from 'node:net'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
-import { fetchFrame, metadataFrame, produceFrame, recordBatch } from '../cluster/frames.ts'
-import { type ServerProcess, startServer } from '../cluster/processes.ts'
-import { ask, makeTopic } from '../cluster/wire.ts'
-import { metric, page, workMs } from './nodes.ts'
+import { fetchFrame, metadataFrame, produceFrame, recordBatch } from '../../tools/rig/frames.ts'
+import { metric, page, workMs } from '../../tools/rig/nodes.ts'
+import { type ServerProcess, startServer } from '../../tools/rig/processes.ts'
+import { ask, makeTopic } from '../../tools/rig/wire.ts'
 
 const IDLE_CONNECTIONS = 5000
 const REQUESTS = 20

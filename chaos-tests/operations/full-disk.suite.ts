@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
-import { KAFKA_STORAGE_ERROR } from '../../wire/errors.ts'
+import { KAFKA_STORAGE_ERROR } from '../../base/wire/errors.ts'
 import {
   fetchFrame,
   metadataFrame,
@@ -18,11 +18,11 @@ import {
   produceFrame,
   recordBatch,
   recordValues,
-} from '../cluster/frames.ts'
-import { type ServerProcess, startServer } from '../cluster/processes.ts'
-import { ask, createTopics, makeTopic } from '../cluster/wire.ts'
+} from '../../tools/rig/frames.ts'
+import { failedStart, metric, page, propertiesOf } from '../../tools/rig/nodes.ts'
+import { type ServerProcess, startServer } from '../../tools/rig/processes.ts'
+import { ask, createTopics, makeTopic } from '../../tools/rig/wire.ts'
 import { canMount, mountTmpfs, unmount } from './mounts.ts'
-import { failedStart, metric, page, propertiesOf } from './nodes.ts'
 
 const TOPIC = 'full'
 const BALLAST_BYTES = 8 * 1024 * 1024

@@ -8,7 +8,7 @@ import { cpSync, readdirSync, rmSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { until } from '../../base/testing/until.ts'
-import { ServerGroup } from '../cluster/server-group.ts'
+import { ServerGroup } from '../../tools/rig/server-group.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const TOPICS = ['older', 'missing', 'shorter']

@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { until } from '../../base/testing/until.ts'
-import { ServerGroup } from '../cluster/server-group.ts'
+import { ServerGroup } from '../../tools/rig/server-group.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 const UNHEALTHY = 7

@@ -5,11 +5,9 @@ import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
-import { type Client, connect, string, topic } from '../../client/client.ts'
-import { type ServerProcess, sleep, temporaryDirectory } from '../cluster/processes.ts'
-import { ServerGroup } from '../cluster/server-group.ts'
-import { runCommand } from './command.ts'
-import { metric, page } from './nodes.ts'
+import { type Client, connect, string, topic } from '../../libraries/client/client.ts'
+import { metric, page } from '../../tools/rig/nodes.ts'
+import { type ServerProcess, sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
 import {
   ACCESS_KEY_ID,
   findWeed,
@@ -18,7 +16,9 @@ import {
   S3Server,
   SECRET_ACCESS_KEY,
   storeSettings,
-} from './s3-server.ts'
+} from '../../tools/rig/s3-server.ts'
+import { ServerGroup } from '../../tools/rig/server-group.ts'
+import { runCommand } from './command.ts'
 
 const history = topic('history', { value: string })
 const WRONG_SECRET = 'odradek-wrong-secret'

@@ -7,10 +7,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { UserError } from '../../base/errors.ts'
 import { skip } from '../../base/testing/skip.ts'
-import { loadSettings } from '../../config/load.ts'
-import { freePorts, startServer } from '../cluster/processes.ts'
+import { loadSettings } from '../../kafka/config/load.ts'
+import { failedStart, linesOf, propertiesOf, runMain } from '../../tools/rig/nodes.ts'
+import { freePorts, startServer } from '../../tools/rig/processes.ts'
 import { canMount, mountTmpfs, unmount } from './mounts.ts'
-import { failedStart, linesOf, propertiesOf, runMain } from './nodes.ts'
 
 const ONE_LINE = /^odradek: [^\n]+\n$/
 

@@ -4,7 +4,7 @@
  */
 import { openSync, writeSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
-import { queue, string } from '../../queue/queue.ts'
+import { queue, string } from '../../libraries/queue/queue.ts'
 
 const [brokers, name, path] = process.argv.slice(2) as [string, string, string]
 // All workers append to the same file, which puts their events into one order.

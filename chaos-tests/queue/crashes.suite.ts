@@ -1,6 +1,6 @@
 /** Runs jobs that crash their workers beside healthy ones, on a queue that spans three nodes. */
 import assert from 'node:assert/strict'
-import { startCluster } from '../../node/testing/cluster.ts'
+import { startCluster } from '../../testing/cluster.ts'
 import { Programs } from '../streams/programs.ts'
 import { QueueFixture } from './queue-fixture.ts'
 

@@ -4,7 +4,7 @@
  */
 import { writeSync } from 'node:fs'
 import { setTimeout } from 'node:timers/promises'
-import { queue, string } from '../../queue/queue.ts'
+import { queue, string } from '../../libraries/queue/queue.ts'
 
 const [brokers, name] = process.argv.slice(2) as [string, string]
 await queue(name, string, { brokers }).work(

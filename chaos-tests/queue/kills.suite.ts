@@ -8,8 +8,8 @@
 import assert from 'node:assert/strict'
 import { closeSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { sleep, temporaryDirectory } from '../cluster/processes.ts'
-import { ServerGroup, waitUntilInSync } from '../cluster/server-group.ts'
+import { sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
+import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
 import { Programs } from '../streams/programs.ts'
 import { numbered, QUICK_SETTINGS, QueueFixture } from './queue-fixture.ts'
 

@@ -2,8 +2,8 @@
  * Checks that the example of docs/build/queue.md compiles against the package and runs as printed.
  */
 import assert from 'node:assert/strict'
-import { startCluster } from '../../node/testing/cluster.ts'
-import { Reject } from '../../queue/queue.ts'
+import { Reject } from '../../libraries/queue/queue.ts'
+import { startCluster } from '../../testing/cluster.ts'
 import { checkExample } from './page-example.ts'
 import { numbered, QueueFixture } from './queue-fixture.ts'
 

@@ -2,8 +2,14 @@
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
 import { until } from '../../base/testing/until.ts'
-import { type LogFields, type Queue, type QueueOptions, queue, string } from '../../queue/queue.ts'
-import { run } from '../cluster/toolchains.ts'
+import {
+  type LogFields,
+  type Queue,
+  type QueueOptions,
+  queue,
+  string,
+} from '../../libraries/queue/queue.ts'
+import { run } from '../../tools/rig/toolchains.ts'
 import { Client } from '../streams/client.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))

@@ -1,11 +1,11 @@
 /** The retention hold of a queue whose topic is tiered. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { alterConfigs } from '../../client/admin/configs.ts'
-import { remoteRequests } from '../../client/admin/requests.ts'
-import { createTopic } from '../../client/admin/setup.ts'
-import { startCluster } from '../../node/testing/cluster.ts'
-import { sleep } from '../cluster/processes.ts'
+import { alterConfigs } from '../../libraries/client/admin/configs.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { createTopic } from '../../libraries/client/admin/setup.ts'
+import { startCluster } from '../../testing/cluster.ts'
+import { sleep } from '../../tools/rig/processes.ts'
 import { QUICK_SETTINGS, QueueFixture } from './queue-fixture.ts'
 
 describe('odradek/queue on a tiered topic', () => {

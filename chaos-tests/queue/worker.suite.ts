@@ -5,15 +5,21 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { SimRandom } from '../../base/sim/random.ts'
 import { skip } from '../../base/testing/skip.ts'
-import { adminOf } from '../../client/admin/admin.ts'
-import { createTopic, topicExists, writeConfigs } from '../../client/admin/setup.ts'
-import { Producer } from '../../client/producer.ts'
-import { TransactionalProducer } from '../../client/transactional-producer.ts'
-import { type JobContext, queue, Reject, string, type WorkOptions } from '../../queue/queue.ts'
-import { deleteRecords } from '../../wire/messages/21-delete-records.ts'
-import { updateFeatures } from '../../wire/messages/57-update-features.ts'
-import { type Peer, type ServerProcess, sleep, startServer } from '../cluster/processes.ts'
-import { prepareKafkaLibs, Unavailable } from '../cluster/toolchains.ts'
+import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
+import { updateFeatures } from '../../base/wire/messages/57-update-features.ts'
+import { adminOf } from '../../libraries/client/admin/admin.ts'
+import { createTopic, topicExists, writeConfigs } from '../../libraries/client/admin/setup.ts'
+import { Producer } from '../../libraries/client/producer.ts'
+import { TransactionalProducer } from '../../libraries/client/transactional-producer.ts'
+import {
+  type JobContext,
+  queue,
+  Reject,
+  string,
+  type WorkOptions,
+} from '../../libraries/queue/queue.ts'
+import { type Peer, type ServerProcess, sleep, startServer } from '../../tools/rig/processes.ts'
+import { prepareKafkaLibs, Unavailable } from '../../tools/rig/toolchains.ts'
 import { Programs } from '../streams/programs.ts'
 import { checkExample } from './page-example.ts'
 import { numbered, QUICK_SETTINGS, QueueFixture } from './queue-fixture.ts'

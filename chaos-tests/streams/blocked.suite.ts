@@ -3,8 +3,8 @@
  * timeouts.
  */
 import assert from 'node:assert/strict'
-import { startCluster } from '../../node/testing/cluster.ts'
-import { sleep } from '../cluster/processes.ts'
+import { startCluster } from '../../testing/cluster.ts'
+import { sleep } from '../../tools/rig/processes.ts'
 import { Client } from './client.ts'
 import { Programs } from './programs.ts'
 

@@ -2,7 +2,7 @@
  * A test application. Arguments: BROKERS KIND. Each number that it consumes blocks the event loop
  * for that many milliseconds. It prints its metrics on SIGTERM.
  */
-import type * as Streams from '../../streams/app.ts'
+import type * as Streams from '../../libraries/streams/app.ts'
 
 /** Import by package name, to check that the bundle finds its worker thread's file. */
 const PACKAGE = 'odradek/streams'

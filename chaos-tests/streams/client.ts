@@ -1,12 +1,12 @@
 /** The client with which streams tests produce input and read results. */
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
-import { Cluster } from '../../client/cluster.ts'
-import { Consumer } from '../../client/consumer.ts'
-import { Producer } from '../../client/producer.ts'
-import { createTopics } from '../../wire/messages/19-create-topics.ts'
-import { deleteTopics } from '../../wire/messages/20-delete-topics.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
+import { deleteTopics } from '../../base/wire/messages/20-delete-topics.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
+import { Cluster } from '../../libraries/client/cluster.ts'
+import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Producer } from '../../libraries/client/producer.ts'
 
 export type Pair = readonly [key: string, value: unknown]
 

@@ -1,7 +1,7 @@
 /** Compares our operators with a live Kafka Streams. Skipped without a JVM. */
 import assert from 'node:assert/strict'
 import { skip } from '../../base/testing/skip.ts'
-import { Unavailable } from '../cluster/toolchains.ts'
+import { Unavailable } from '../../tools/rig/toolchains.ts'
 import { checkRandom } from './compared/check.ts'
 import { JavaSide } from './compared/java-side.ts'
 import { readKept } from './compared/kept.ts'

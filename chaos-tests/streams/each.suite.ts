@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
-import { GroupMember } from '../../client/group-member.ts'
-import { TransactionalProducer } from '../../client/transactional-producer.ts'
-import { startCluster, type TestCluster } from '../../node/testing/cluster.ts'
-import { app, json, string, topic } from '../../streams/app.ts'
+import { GroupMember } from '../../libraries/client/group-member.ts'
+import { TransactionalProducer } from '../../libraries/client/transactional-producer.ts'
+import { app, json, string, topic } from '../../libraries/streams/app.ts'
+import { startCluster, type TestCluster } from '../../testing/cluster.ts'
 import { Client } from './client.ts'
 
 interface Order {

@@ -4,8 +4,8 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { startCluster } from '../../node/testing/cluster.ts'
-import { app, json, string, topic, tumbling } from '../../streams/app.ts'
+import { app, json, string, topic, tumbling } from '../../libraries/streams/app.ts'
+import { startCluster } from '../../testing/cluster.ts'
 import { Client } from './client.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../cli/main.js', import.meta.url))

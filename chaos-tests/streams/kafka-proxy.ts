@@ -1,7 +1,7 @@
 /** A proxy for one Kafka listener that counts requests, and can alter requests and API versions. */
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { apiVersions } from '../../wire/messages/18-api-versions.ts'
-import { Writer } from '../../wire/writer.ts'
+import { apiVersions } from '../../base/wire/messages/18-api-versions.ts'
+import { Writer } from '../../base/wire/writer.ts'
 
 const HOST = '127.0.0.1'
 

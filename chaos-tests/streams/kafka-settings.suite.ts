@@ -7,23 +7,30 @@ import { rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
-import { createTopic, readConfigs } from '../../client/admin/setup.ts'
-import { Consumer } from '../../client/consumer.ts'
-import { accessOf, clusterOf } from '../../client/options/access.ts'
-import { Producer } from '../../client/producer.ts'
-import { TransactionalProducer } from '../../client/transactional-producer.ts'
-import { app, json, type StartOptions, string, topic, tumbling } from '../../streams/app.ts'
-import { produce } from '../../wire/messages/00-produce.ts'
-import { metadata } from '../../wire/messages/03-metadata.ts'
-import { addPartitionsToTxn } from '../../wire/messages/24-add-partitions-to-txn.ts'
+import { produce } from '../../base/wire/messages/00-produce.ts'
+import { metadata } from '../../base/wire/messages/03-metadata.ts'
+import { addPartitionsToTxn } from '../../base/wire/messages/24-add-partitions-to-txn.ts'
+import { createTopic, readConfigs } from '../../libraries/client/admin/setup.ts'
+import { Consumer } from '../../libraries/client/fetcher.ts'
+import { accessOf, clusterOf } from '../../libraries/client/options/access.ts'
+import { Producer } from '../../libraries/client/producer.ts'
+import { TransactionalProducer } from '../../libraries/client/transactional-producer.ts'
+import {
+  app,
+  json,
+  type StartOptions,
+  string,
+  topic,
+  tumbling,
+} from '../../libraries/streams/app.ts'
 import {
   freePorts,
   prepareServer,
   type ServerProcess,
   sleep,
   temporaryDirectory,
-} from '../cluster/processes.ts'
-import { prepareKafkaLibs, run, Unavailable } from '../cluster/toolchains.ts'
+} from '../../tools/rig/processes.ts'
+import { prepareKafkaLibs, run, Unavailable } from '../../tools/rig/toolchains.ts'
 import { Client } from './client.ts'
 import { KafkaProxy } from './kafka-proxy.ts'
 

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
-import { startCluster } from '../../node/testing/cluster.ts'
+import { startCluster } from '../../testing/cluster.ts'
 import { Client } from './client.ts'
 import { Programs } from './programs.ts'
 

@@ -2,7 +2,15 @@
  * Holds state for each key in `events`. Windows and timers emit it when they close, and rows when
  * their key arrives in `replies`. Arguments: BOOTSTRAP KIND STATE.
  */
-import { app, json, session, sliding, string, topic, tumbling } from '../../streams/app.ts'
+import {
+  app,
+  json,
+  session,
+  sliding,
+  string,
+  topic,
+  tumbling,
+} from '../../libraries/streams/app.ts'
 
 const [, , brokers = '', kind, state = ''] = process.argv
 const numbers = (name: string) => topic(name, { key: string, value: json<number>() })

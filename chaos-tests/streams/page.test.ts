@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { startCluster } from '../../node/testing/cluster.ts'
+import { startCluster } from '../../testing/cluster.ts'
 import { Client } from './client.ts'
 import { compileExamples } from './examples.ts'
 

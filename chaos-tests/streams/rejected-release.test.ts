@@ -4,9 +4,9 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
-import { partitionForKey } from '../../client/partitioner.ts'
-import { startCluster } from '../../node/testing/cluster.ts'
-import { app, json, string, topic } from '../../streams/app.ts'
+import { partitionForKey } from '../../libraries/client/partitioner.ts'
+import { app, json, string, topic } from '../../libraries/streams/app.ts'
+import { startCluster } from '../../testing/cluster.ts'
 import { Client } from './client.ts'
 
 const rows = topic('rows', { key: string, value: json<number>() })

@@ -1,6 +1,6 @@
 /** Tests releases that change a program, and the reference programs, on a simulated cluster. */
 import assert from 'node:assert/strict'
-import { app, json, string, topic, tumbling } from '../../streams/app.ts'
+import { app, json, string, topic, tumbling } from '../../libraries/streams/app.ts'
 import { Site } from './backlog/site.ts'
 import { expectedOf, linesOf } from './model/play.ts'
 import { DEAD, results } from './model/programs.ts'

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { until } from '../../base/testing/until.ts'
-import { type Client, connect } from '../../client/client.ts'
-import { startCluster } from '../../http/testing/start-cluster.ts'
-import { HEADER_NAMES, ID_FRAME_BYTES, idFrame } from '../../schemas/framing.ts'
-import { avro, schemaRegistry } from '../../schemas/schemas.ts'
-import { app, bytes, type Codec, string, type Topic, topic } from '../../streams/app.ts'
-import { driver } from '../../streams/testing/driver.ts'
+import { type Client, connect } from '../../libraries/client/client.ts'
+import { HEADER_NAMES, ID_FRAME_BYTES, idFrame } from '../../libraries/schemas/framing.ts'
+import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
+import { app, bytes, type Codec, string, type Topic, topic } from '../../libraries/streams/app.ts'
+import { driver } from '../../libraries/streams/testing/driver.ts'
+import { startCluster } from '../../testing/start-cluster.ts'
 
 interface Amount {
   readonly n: number

@@ -1,5 +1,5 @@
 /** A test application that counts records per second, grouped by the last digit of the key. */
-import { app, json, string, topic, tumbling, type Windowed } from '../../streams/app.ts'
+import { app, json, string, topic, tumbling, type Windowed } from '../../libraries/streams/app.ts'
 
 const [, , brokers = ''] = process.argv
 const SESSION_TIMEOUT = '3s'

@@ -6,10 +6,10 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { accessOf, clusterOf } from '../../client/options/access.ts'
-import { Producer } from '../../client/producer.ts'
-import { app, type Login, type StartOptions, string, topic } from '../../streams/app.ts'
-import { freePorts, temporaryDirectory } from '../cluster/processes.ts'
+import { accessOf, clusterOf } from '../../libraries/client/options/access.ts'
+import { Producer } from '../../libraries/client/producer.ts'
+import { app, type Login, type StartOptions, string, topic } from '../../libraries/streams/app.ts'
+import { freePorts, temporaryDirectory } from '../../tools/rig/processes.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../node/odradek.cjs', import.meta.url))
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 
-const MODULE = new URL('../../client/options/signals.js', import.meta.url).href
+const MODULE = new URL('../../libraries/client/options/signals.js', import.meta.url).href
 
 /** Runs a program that sends itself SIGTERM, and returns its output and its fatal signal. */
 function terminate(prelude: string): [string, string | null] {

@@ -1,8 +1,8 @@
 /** Tests the errors of `start` on a cluster where the application cannot run. */
 import assert from 'node:assert/strict'
 import { closedAddress } from '../../base/testing/closed-address.ts'
-import { startCluster } from '../../node/testing/cluster.ts'
-import { app, type Duration, json, string, topic, tumbling } from '../../streams/app.ts'
+import { app, type Duration, json, string, topic, tumbling } from '../../libraries/streams/app.ts'
+import { startCluster } from '../../testing/cluster.ts'
 import { Client } from './client.ts'
 
 const numbers = topic('numbers', { key: string, value: json<number>() })

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
-import { app, json, string, topic } from '../../streams/app.ts'
-import { deleteRecords } from '../../wire/messages/21-delete-records.ts'
-import { createPartitions } from '../../wire/messages/37-create-partitions.ts'
+import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
+import { createPartitions } from '../../base/wire/messages/37-create-partitions.ts'
+import { app, json, string, topic } from '../../libraries/streams/app.ts'
 import { Site } from './backlog/site.ts'
 
 const orders = topic('orders', { key: string, value: json<number>() })

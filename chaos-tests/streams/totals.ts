@@ -1,5 +1,5 @@
 /** A test application that emits the running count and sum of each key. */
-import { app, type Duration, json, string, topic } from '../../streams/app.ts'
+import { app, type Duration, json, string, topic } from '../../libraries/streams/app.ts'
 
 const [, , brokers = '', guarantee, commitEvery = '1ms'] = process.argv
 /**

@@ -1,8 +1,8 @@
 /** Stores one of each kind of thing that a release can store, and describes what a cluster has. */
 import assert from 'node:assert/strict'
 import { until } from '../../base/testing/until.ts'
-import { type Client, connect, string, topic } from '../../client/client.ts'
-import { queue, Reject } from '../../queue/queue.ts'
+import { type Client, connect, string, topic } from '../../libraries/client/client.ts'
+import { queue, Reject } from '../../libraries/queue/queue.ts'
 
 const ledger = topic('ledger', { key: string, value: string })
 const quiet = { handleSignals: false, log: () => {} }

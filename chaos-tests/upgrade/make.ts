@@ -4,14 +4,15 @@
  *
  *   node dist/chaos-tests/upgrade/make.js FILE [RELEASE]
  */
-import type { Cluster } from '../../client/cluster.ts'
-import { Consumer } from '../../client/consumer.ts'
-import { check } from '../../client/errors.ts'
-import { GroupMember } from '../../client/group-member.ts'
-import { Producer } from '../../client/producer.ts'
+
+import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { check } from '../../libraries/client/errors.ts'
+import { Consumer } from '../../libraries/client/fetcher.ts'
+import { GroupMember } from '../../libraries/client/group-member.ts'
+import { Producer } from '../../libraries/client/producer.ts'
 import { VERSION } from '../../node/version.ts'
-import { createTopics } from '../../wire/messages/19-create-topics.ts'
-import { prepareRelease } from '../cluster/toolchains.ts'
+import { prepareRelease } from '../../tools/rig/toolchains.ts'
 import { contentsOf, fill, firstUserFor } from './contents.ts'
 import { Tap } from './exchange.ts'
 import { type Fixture, readFiles, writeFixture } from './fixture.ts'

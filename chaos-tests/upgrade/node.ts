@@ -3,8 +3,8 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
-import { Cluster } from '../../client/cluster.ts'
-import { freePorts, prepareServer, type ServerProcess } from '../cluster/processes.ts'
+import { Cluster } from '../../libraries/client/cluster.ts'
+import { freePorts, prepareServer, type ServerProcess } from '../../tools/rig/processes.ts'
 import { settingsFor } from './contents.ts'
 
 export interface FixtureNode {

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
-import { connect, json, string, topic } from '../../client/client.ts'
-import { sleep } from '../cluster/processes.ts'
-import { ServerGroup, waitUntilInSync } from '../cluster/server-group.ts'
-import { prepareRelease, Unavailable } from '../cluster/toolchains.ts'
+import { connect, json, string, topic } from '../../libraries/client/client.ts'
+import { sleep } from '../../tools/rig/processes.ts'
+import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
+import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
 import {
   contentsOf,
   expectFirstUser,

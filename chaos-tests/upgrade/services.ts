@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { until } from '../../base/testing/until.ts'
-import { type Client, connect, string, topic } from '../../client/client.ts'
-import { Consumer } from '../../client/consumer.ts'
-import { queue } from '../../queue/queue.ts'
-import { avro, schemaRegistry } from '../../schemas/schemas.ts'
+import { type Client, connect, string, topic } from '../../libraries/client/client.ts'
+import { Consumer } from '../../libraries/client/fetcher.ts'
+import { queue } from '../../libraries/queue/queue.ts'
+import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
 import { runCommand } from '../operations/command.ts'
 import { clientOf, type FixtureNode } from './node.ts'
 

@@ -1,10 +1,10 @@
 /** Finds out which nodes a cluster has, and which of them are down or cut off. */
 import { hostPort } from '../../base/address.ts'
 import { UserError } from '../../base/errors.ts'
-import type { Cluster } from '../../client/cluster.ts'
-import { check } from '../../client/errors.ts'
-import { isCutOff, viewAt } from '../../client/majority.ts'
-import { describeCluster } from '../../wire/messages/60-describe-cluster.ts'
+import { describeCluster } from '../../base/wire/messages/60-describe-cluster.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { check } from '../../libraries/client/errors.ts'
+import { isCutOff, viewAt } from '../../libraries/client/majority.ts'
 
 const BROKERS = 1
 

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { UserError } from '../../base/errors.ts'
 import { RealNetwork, realNetwork } from '../../base/real/network.ts'
 import { TlsListeners } from '../../base/real/tls.ts'
-import { makeAuthority, makeCertificate } from '../../security/certificate-maker.ts'
-import { subjectOf } from '../../security/subject.ts'
+import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
+import { subjectOf } from '../../base/security/subject.ts'
 import { accessOf } from './client-properties.ts'
 
 const LOGIN =

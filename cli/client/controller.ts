@@ -1,9 +1,10 @@
 /** Sends requests to the controller, through whichever node is in contact with it. */
-import type { Cluster } from '../../client/cluster.ts'
-import { check } from '../../client/errors.ts'
-import { persist } from '../../client/retry.ts'
-import type { ApiSchema } from '../../wire/api-schema.ts'
-import type { Infer, Struct, Written } from '../../wire/schema.ts'
+
+import type { ApiSchema } from '../../base/wire/api-schema.ts'
+import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { check } from '../../libraries/client/errors.ts'
+import { persist } from '../../libraries/client/retry.ts'
 
 /** The request must be safe to repeat, and its response must have an error code at the top. */
 export function askController<Q extends Struct, S extends Struct>(

@@ -3,8 +3,8 @@
  * respond, the results from the others are still returned.
  */
 import { UserError } from '../../base/errors.ts'
-import type { Cluster } from '../../client/cluster.ts'
-import { isTransient } from '../../client/retry.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { isTransient } from '../../libraries/client/retry.ts'
 import { EXIT } from './session.ts'
 
 export interface FromNodes<T> {

@@ -1,6 +1,6 @@
 /** Authenticates to a node's HTTP endpoints with the same credentials as for the Kafka protocol. */
 
-import { tokenOf } from '../../client/connection.ts'
+import { tokenOf } from '../../libraries/client/connection.ts'
 import { isLoopback } from '../commands/support/doctor-checks.ts'
 import { accessOf } from './client-properties.ts'
 

@@ -1,9 +1,9 @@
 /** Asks each node for its health findings, over the Kafka listener that the client already uses. */
 
-import type { Cluster } from '../../client/cluster.ts'
-import { ClientError, check } from '../../client/errors.ts'
-import { CLUSTER_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { describeCluster } from '../../wire/messages/60-describe-cluster.ts'
+import { CLUSTER_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
+import { describeCluster } from '../../base/wire/messages/60-describe-cluster.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { ClientError, check } from '../../libraries/client/errors.ts'
 
 const RESPONSE_TIMEOUT_MS = 5000
 /** The client allows one second for the first connection attempt, and doubles that each time. */

@@ -1,10 +1,10 @@
 /** Connects a command to a schema registry. */
 import { Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
-import { httpTransport, isHttpUrl } from '../../schemas/http-transport.ts'
-import { RestClient } from '../../schemas/rest-client.ts'
-import { RegistryError, UNAVAILABLE } from '../../schemas/rest-types.ts'
-import { InvalidSchemaError } from '../../schemas/schema.ts'
+import { httpTransport, isHttpUrl } from '../../libraries/schemas/http-transport.ts'
+import { RestClient } from '../../libraries/schemas/rest-client.ts'
+import { RegistryError, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
+import { InvalidSchemaError } from '../../libraries/schemas/schema.ts'
 import { EXIT } from './session.ts'
 
 /** The three nodes of `odradek dev`. */

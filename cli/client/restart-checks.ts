@@ -1,9 +1,10 @@
 /** Applies the restart check to the state of a cluster, as a Kafka client sees it. */
-import type { Cluster } from '../../client/cluster.ts'
-import { check } from '../../client/errors.ts'
+
+import { describeConfigs } from '../../base/wire/messages/32-describe-configs.ts'
 import type { RestartCheck } from '../../http/api/cluster.ts'
 import { type NodeState, restartChecks } from '../../http/cluster/restart-check.ts'
-import { describeConfigs } from '../../wire/messages/32-describe-configs.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { check } from '../../libraries/client/errors.ts'
 import { brokersOf } from './brokers.ts'
 import { healthOfNode, healthOfUnlistedNode } from './node-health.ts'
 import { quorumOf } from './quorum.ts'

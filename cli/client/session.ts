@@ -2,9 +2,9 @@
 import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
-import { Cluster } from '../../client/cluster.ts'
-import { ClientError, KafkaError } from '../../client/errors.ts'
-import { errorOf, THROTTLING_QUOTA_EXCEEDED } from '../../wire/errors.ts'
+import { errorOf, THROTTLING_QUOTA_EXCEEDED } from '../../base/wire/errors.ts'
+import { Cluster } from '../../libraries/client/cluster.ts'
+import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
 import { type Format, formatOf, printStatus } from '../output.ts'
 import { accessOf } from './client-properties.ts'
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { startCluster } from '../../node/testing/cluster.ts'
+import { startCluster } from '../../testing/cluster.ts'
 import { withCluster } from '../client/session.ts'
 import { Demo } from './demo.ts'
 

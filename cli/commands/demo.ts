@@ -3,10 +3,10 @@
  * the counts every second while the user kills nodes.
  */
 import type { Command } from 'commander'
-import { remoteRequests } from '../../client/admin/requests.ts'
-import { createTopic } from '../../client/admin/setup.ts'
-import { deleteTopic } from '../../client/admin/topics.ts'
-import type { Cluster } from '../../client/cluster.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { createTopic } from '../../libraries/client/admin/setup.ts'
+import { deleteTopic } from '../../libraries/client/admin/topics.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
 import {
   bootstrapOption,
   commandConfigOption,

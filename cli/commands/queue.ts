@@ -2,19 +2,19 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../base/errors.ts'
-import { type ConsumedLetter, DeadLetters } from '../../client/admin/dead-letters.ts'
-import { groupsOfNode, readShareGroup } from '../../client/admin/groups.ts'
-import { startOffsetsOf, untilApplied } from '../../client/admin/queue-settings.ts'
+import { type ConsumedLetter, DeadLetters } from '../../libraries/client/admin/dead-letters.ts'
+import { groupsOfNode, readShareGroup } from '../../libraries/client/admin/groups.ts'
+import { startOffsetsOf, untilApplied } from '../../libraries/client/admin/queue-settings.ts'
 import {
   countJobs,
   expectDefaultGroup,
   isQueuePaused,
   pauseQueue,
-} from '../../client/admin/queues.ts'
-import { remoteRequests } from '../../client/admin/requests.ts'
-import { topicExists } from '../../client/admin/setup.ts'
-import type { Cluster } from '../../client/cluster.ts'
-import { keyAndValueOf } from '../../client/record-json.ts'
+} from '../../libraries/client/admin/queues.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { topicExists } from '../../libraries/client/admin/setup.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { keyAndValueOf } from '../../libraries/client/record-json.ts'
 import { fromEachNode } from '../client/each-node.ts'
 import {
   EXIT,

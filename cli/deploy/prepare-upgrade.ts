@@ -3,7 +3,7 @@
  * StatefulSet. If it fails, Helm leaves the release as it is.
  */
 import { messageOf, UserError } from '../../base/errors.ts'
-import { loadSettings } from '../../config/load.ts'
+import { loadSettings } from '../../kafka/config/load.ts'
 import { bytesOf, type KubernetesApi } from './kubernetes-api.ts'
 import { nodeIdOf, PodCluster, surplusNodes } from './pod-cluster.ts'
 import { Release } from './release.ts'

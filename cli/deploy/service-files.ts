@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import type { Settings } from '../../config/settings.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
 import { printStatus } from '../output.ts'
 import { parseVariables } from '../server/launch.ts'
 import { readSettingsFile } from '../server/settings-file.ts'

@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { loadSettings } from '../../config/load.ts'
+import { loadSettings } from '../../kafka/config/load.ts'
 import { expectFree, expectNodes, expectShared, fileOf, planNodes } from './dev-node.ts'
 
 describe('cli/dev/dev-node', () => {

@@ -5,8 +5,8 @@ import { connect } from 'node:net'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { UserError } from '../../base/errors.ts'
-import { parseProperties } from '../../config/properties.ts'
 import type { Fault } from '../../http/dev-faults.ts'
+import { parseProperties } from '../../kafka/config/properties.ts'
 import { PROGRAM } from '../../node/version.ts'
 import {
   type FaultRequest,

@@ -6,11 +6,11 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { realRandom } from '../../base/real/random.ts'
-import { parseProperties } from '../../config/properties.ts'
-import { AUTHORIZER } from '../../config/security.ts'
-import { newUuid } from '../../metadata/identity/meta-properties.ts'
+import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
+import { parseProperties } from '../../kafka/config/properties.ts'
+import { AUTHORIZER } from '../../kafka/config/security.ts'
+import { newUuid } from '../../kafka/metadata/identity/meta-properties.ts'
 import { identityUri } from '../../proto/certificates.ts'
-import { makeAuthority, makeCertificate } from '../../security/certificate-maker.ts'
 
 export interface DevSecurity {
   /** The path of the CA certificate. */

@@ -6,11 +6,11 @@ import { join, resolve } from 'node:path'
 import { type Command, Option } from 'commander'
 import { UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
-import { localStoreSettings } from '../../config/object-store.ts'
+import { localStoreSettings } from '../../kafka/config/object-store.ts'
 import {
   rejectForeignDirectories,
   rejectForeignLocation,
-} from '../../metadata/identity/foreign-directories.ts'
+} from '../../kafka/metadata/identity/foreign-directories.ts'
 import { numberIn, wholeNumber } from '../client/session.ts'
 import { print, printStatus } from '../output.ts'
 import { expectNodeJs } from '../server/runtime.ts'

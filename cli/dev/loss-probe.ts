@@ -3,9 +3,10 @@
  * keeps reading that topic from the start, so it also notices a record that disappears after it
  * was first read.
  */
-import { createTopic } from '../../client/admin/setup.ts'
-import type { Cluster } from '../../client/cluster.ts'
+
 import type { LossProbe as Status } from '../../http/api/diagnosis.ts'
+import { createTopic } from '../../libraries/client/admin/setup.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
 import { problemOf, Traffic } from '../traffic/traffic.ts'
 
 export const PROBE_TOPIC = 'odradek-fault-probe'

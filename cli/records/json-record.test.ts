@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { UserError } from '../../base/errors.ts'
-import { jsonOf } from '../../client/record-json.ts'
+import { jsonOf } from '../../libraries/client/record-json.ts'
 import { isFromConsume, recordOfJson } from './json-record.ts'
 
 describe('cli/records/json-record', () => {

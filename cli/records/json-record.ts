@@ -1,9 +1,10 @@
 /**
- * Reads the JSON form of a record for `produce`. `client/record-json.ts` writes that form.
+ * Reads the JSON form of a record for `produce`. `libraries/client/record-json.ts` writes that
+ * form.
  */
 import { isUtf8 } from 'node:buffer'
 import { UserError } from '../../base/errors.ts'
-import type { ProducerRecord } from '../../client/producer.ts'
+import type { ProducerRecord } from '../../libraries/client/producer.ts'
 
 const FIELDS: readonly string[] = [
   ...['topic', 'partition', 'offset', 'timestamp'],

@@ -1,7 +1,7 @@
 /** Turns the lines and options of `produce` into records. */
 import { isUtf8 } from 'node:buffer'
 import { UserError } from '../../base/errors.ts'
-import type { ProducerRecord } from '../../client/producer.ts'
+import type { ProducerRecord } from '../../libraries/client/producer.ts'
 import { EXIT, int32 } from '../client/session.ts'
 import { fromBase64, isFromConsume, recordOfJson } from './json-record.ts'
 

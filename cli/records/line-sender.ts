@@ -1,8 +1,8 @@
 /** Sends the records of `produce`, and keeps count so that a failure can say how far it got. */
 import { UserError } from '../../base/errors.ts'
-import { ClientError, KafkaError } from '../../client/errors.ts'
-import { type Producer, type ProducerRecord, sizeOf } from '../../client/producer.ts'
-import { MESSAGE_TOO_LARGE } from '../../wire/errors.ts'
+import { MESSAGE_TOO_LARGE } from '../../base/wire/errors.ts'
+import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
+import { type Producer, type ProducerRecord, sizeOf } from '../../libraries/client/producer.ts'
 import { exitCodeOf } from '../client/session.ts'
 
 export interface Line {

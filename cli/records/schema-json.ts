@@ -1,11 +1,11 @@
 /** Converts between JSON and the schemas of a topic, for `--schema`. */
 import { messageOf, UserError } from '../../base/errors.ts'
-import type { ConsumedRecord } from '../../client/consumer.ts'
-import type { ProducerRecord } from '../../client/producer.ts'
-import { Catalog, serialize, type WriterSchema } from '../../schemas/catalog.ts'
-import { HEADER_NAMES, type Part, subjectOf, unframe } from '../../schemas/framing.ts'
-import { parseJson, printJson } from '../../schemas/json-text.ts'
-import type { MapEntries } from '../../schemas/schema.ts'
+import type { ConsumedRecord } from '../../libraries/client/fetcher.ts'
+import type { ProducerRecord } from '../../libraries/client/producer.ts'
+import { Catalog, serialize, type WriterSchema } from '../../libraries/schemas/catalog.ts'
+import { HEADER_NAMES, type Part, subjectOf, unframe } from '../../libraries/schemas/framing.ts'
+import { parseJson, printJson } from '../../libraries/schemas/json-text.ts'
+import type { MapEntries } from '../../libraries/schemas/schema.ts'
 import { withRegistry } from '../client/registry.ts'
 import { EXIT } from '../client/session.ts'
 

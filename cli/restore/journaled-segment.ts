@@ -1,7 +1,7 @@
 /** A read-only view of a segment file as it will be once the journal has been replayed into it. */
 import type { Disk, DiskFile } from '../../base/disk.ts'
-import type { Entry } from '../../log/journal/frames.ts'
-import { LOG_SUFFIX, segmentName } from '../../log/segment/segment.ts'
+import type { Entry } from '../../storage/log/journal/frames.ts'
+import { LOG_SUFFIX, segmentName } from '../../storage/log/segment/segment.ts'
 
 export class JournaledSegment {
   readonly name: string

@@ -2,7 +2,7 @@
  * Decides whether a topic would store the records of a restore unchanged, and keep them. Every
  * topic setting that can reject, change or delete a record has one rule here.
  */
-import type { LogRecord } from '../../wire/batch/records.ts'
+import type { LogRecord } from '../../base/wire/batch/records.ts'
 
 export type Settings = ReadonlyMap<string, string>
 

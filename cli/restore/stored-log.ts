@@ -8,28 +8,28 @@ import { basename, dirname, join } from 'node:path'
 import { CorruptionError, UserError } from '../../base/errors.ts'
 import { RealDisk } from '../../base/real/disk.ts'
 import {
-  CLEAN_SHUTDOWN,
-  LOG_STARTS,
-  parseOffsets,
-  readChecked,
-} from '../../log/files/checkpoints.ts'
-import type { Entry } from '../../log/journal/frames.ts'
-import { readJournal } from '../../log/journal/replay.ts'
-import { resync } from '../../log/segment/resync.ts'
-import { META_PROPERTIES } from '../../metadata/identity/meta-properties.ts'
-import { readRunMark } from '../../metadata/identity/run-marks.ts'
-import {
   batchSizeAt,
   LOG_OVERHEAD_BYTES,
   lastOffsetAt,
   RECORDS_AT,
-} from '../../wire/batch/batch-layout.ts'
+} from '../../base/wire/batch/batch-layout.ts'
 import {
   decodeBatch,
   type LogRecord,
   readBatchHeader,
   verifyBatch,
-} from '../../wire/batch/records.ts'
+} from '../../base/wire/batch/records.ts'
+import { META_PROPERTIES } from '../../kafka/metadata/identity/meta-properties.ts'
+import { readRunMark } from '../../kafka/metadata/identity/run-marks.ts'
+import {
+  CLEAN_SHUTDOWN,
+  LOG_STARTS,
+  parseOffsets,
+  readChecked,
+} from '../../storage/log/files/checkpoints.ts'
+import type { Entry } from '../../storage/log/journal/frames.ts'
+import { readJournal } from '../../storage/log/journal/replay.ts'
+import { resync } from '../../storage/log/segment/resync.ts'
 import { EXIT } from '../client/session.ts'
 import { JournaledSegment } from './journaled-segment.ts'
 import { type StoredBatch, withOutcomes } from './stored-transactions.ts'

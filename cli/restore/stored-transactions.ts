@@ -4,8 +4,8 @@
  * the two: the missing data may have held an abort marker, so the outcome is then undecided.
  */
 
-import { readMarker } from '../../log/producers/transaction-index.ts'
-import { readBatchHeader } from '../../wire/batch/records.ts'
+import { readBatchHeader } from '../../base/wire/batch/records.ts'
+import { readMarker } from '../../storage/log/producers/transaction-index.ts'
 
 /** An undecided transaction was still open at the end of the log, or its marker may be lost. */
 export type Outcome = 'committed' | 'aborted' | 'undecided'

@@ -1,20 +1,20 @@
 /** Checks the topic that a restore writes to, and explains how to create or change it. */
 
 import { UserError } from '../../base/errors.ts'
-import { readConfigs } from '../../client/admin/configs.ts'
-import { lookUpRange } from '../../client/admin/offset-lookup.ts'
-import { diskUsage } from '../../client/admin/rebalance.ts'
-import { remoteRequests } from '../../client/admin/requests.ts'
-import { createTopic } from '../../client/admin/topics.ts'
-import type { Cluster } from '../../client/cluster.ts'
-import { Consumer } from '../../client/consumer.ts'
-import { check, hasCode, KafkaError } from '../../client/errors.ts'
-import { KeyMap } from '../../log/compaction/key-map.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
+import { readConfigs } from '../../libraries/client/admin/configs.ts'
+import { lookUpRange } from '../../libraries/client/admin/offset-lookup.ts'
+import { diskUsage } from '../../libraries/client/admin/rebalance.ts'
+import { remoteRequests } from '../../libraries/client/admin/requests.ts'
+import { createTopic } from '../../libraries/client/admin/topics.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { check, hasCode, KafkaError } from '../../libraries/client/errors.ts'
+import { Consumer } from '../../libraries/client/fetcher.ts'
+import { KeyMap } from '../../storage/log/compaction/key-map.ts'
 import { EXIT } from '../client/session.ts'
 import { hasPolicy, type Obstacle, obstaclesTo, type Settings, type Survey } from './obstacles.ts'
 import type { OriginalTopic } from './original-topic.ts'

@@ -1,6 +1,7 @@
 /** A node's end of the IPC channel over which it asks `odradek dev` to inject faults. */
-import type { Profile } from '../../config/load.ts'
+
 import type { Fault, FaultControl } from '../../http/dev-faults.ts'
+import type { Profile } from '../../kafka/config/load.ts'
 
 /** Holds the process ID of `odradek dev`. The prefix ODRADEK_ would make it a setting. */
 export const SUPERVISOR_VARIABLE = 'DEV_SUPERVISOR_PID'

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { SILENT } from '../../base/logger.ts'
 import { closedAddress } from '../../base/testing/closed-address.ts'
 import { skip } from '../../base/testing/skip.ts'
-import { loadSettings } from '../../config/load.ts'
 import { monitoringScope } from '../../http/server/exposure.ts'
+import { loadSettings } from '../../kafka/config/load.ts'
 import { listenForHttp, monitoringAddresses } from './http-listeners.ts'
 
 const settingsOf = (flags: Record<string, string>) =>

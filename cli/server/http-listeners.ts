@@ -4,7 +4,6 @@ import { type Address, hostPort } from '../../base/address.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { TlsListeners } from '../../base/real/tls.ts'
-import type { Settings } from '../../config/settings.ts'
 import { checkSchemaSources } from '../../http/decoder/schema-sources.ts'
 import { RegistrySite } from '../../http/registry/site.ts'
 import {
@@ -17,6 +16,7 @@ import {
   monitoringScope,
 } from '../../http/server/exposure.ts'
 import { HttpServer } from '../../http/server/server.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
 
 const MONITORING = 'http.monitoring.address'
 const REGISTRY = 'schema.registry.address'

@@ -1,10 +1,10 @@
 /** Reads a node's settings from a properties file and from `--set key=value` flags. */
 import { readFileSync } from 'node:fs'
 import { UserError } from '../../base/errors.ts'
-import { loadSettings, type Profile } from '../../config/load.ts'
-import { textOfFile } from '../../config/properties.ts'
-import { shownName } from '../../config/secrets.ts'
-import type { Settings } from '../../config/settings.ts'
+import { loadSettings, type Profile } from '../../kafka/config/load.ts'
+import { textOfFile } from '../../kafka/config/properties.ts'
+import { shownName } from '../../kafka/config/secrets.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
 
 /** Everything that a node's process is started with, and that determines its settings. */
 export interface Launch {

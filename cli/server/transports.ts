@@ -5,7 +5,7 @@ import type { Logger } from '../../base/logger.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { RealNetwork } from '../../base/real/network.ts'
 import { TlsListeners } from '../../base/real/tls.ts'
-import type { Settings } from '../../config/settings.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
 import {
   type ClientCertificates,
   clientCertificate,

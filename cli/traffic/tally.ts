@@ -5,7 +5,7 @@
  *
  * A record is lost if a reader has passed its acknowledged offset without seeing it.
  */
-import type { RecordPosition } from '../../client/types.ts'
+import type { RecordPosition } from '../../libraries/client/types.ts'
 
 /** The result of reading a partition from its start. */
 export interface Audit {

@@ -3,12 +3,12 @@
  * losses and duplicates. The demo, the probe of `odradek dev` and the deployment checks use it.
  */
 import { realRandom } from '../../base/real/random.ts'
-import type { Cluster } from '../../client/cluster.ts'
-import { clientOn } from '../../client/connected-client.ts'
-import { ClientError, KafkaError, SendError } from '../../client/errors.ts'
-import { bytes } from '../../client/topics/codec.ts'
-import { type Topic, topic } from '../../client/topics/topic.ts'
-import type { Client, ConsumerRecord, ProducerRecord } from '../../client/types.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { clientOn } from '../../libraries/client/connected-client.ts'
+import { ClientError, KafkaError, SendError } from '../../libraries/client/errors.ts'
+import { bytes } from '../../libraries/client/topics/codec.ts'
+import { type Topic, topic } from '../../libraries/client/topics/topic.ts'
+import type { Client, ConsumerRecord, ProducerRecord } from '../../libraries/client/types.ts'
 import { Tally } from './tally.ts'
 
 type Bytes = ReturnType<typeof bytes.decode>

@@ -1,17 +1,17 @@
-import { ENTITY_TYPES, listQuotas } from '../../client/admin/quotas.ts'
-import type { QuotaEntity } from '../../client/admin/types.ts'
-import { listUsers } from '../../client/admin/users.ts'
-import { userKey } from '../../metadata/image/image.ts'
 import {
   aclWords,
   CLUSTER_NAME,
   OPERATIONS,
   RESOURCES,
   type Acl as StoredAcl,
-} from '../../security/acls.ts'
-import { ROLE, type Verdict } from '../../security/authorizer.ts'
-import { normalAddress } from '../../security/quotas.ts'
-import { SCRAM } from '../../security/scram.ts'
+} from '../../base/security/acls.ts'
+import { ROLE, type Verdict } from '../../base/security/authorizer.ts'
+import { normalAddress } from '../../base/security/quotas.ts'
+import { SCRAM } from '../../base/security/scram.ts'
+import { userKey } from '../../kafka/metadata/image/image.ts'
+import { ENTITY_TYPES, listQuotas } from '../../libraries/client/admin/quotas.ts'
+import type { QuotaEntity } from '../../libraries/client/admin/types.ts'
+import { listUsers } from '../../libraries/client/admin/users.ts'
 import type { AccessDecision, Acl, Quota, User } from '../api/access.ts'
 import type { RequestOf } from '../api/routes.ts'
 import { expectPermission, HttpError, invalidRequest } from '../server/errors.ts'

@@ -1,10 +1,13 @@
-/** Lets the admin operations of `client/admin/` run inside a node, as an HTTP request's user. */
+/**
+ * Lets the admin operations of `libraries/client/admin/` run inside a node, as an HTTP request's
+ * user.
+ */
 
-import { lookUpEach, type OffsetLookup } from '../../client/admin/offset-lookup.ts'
-import { type AdminRequests, bodyOf, type Target } from '../../client/admin/requests.ts'
-import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
-import { leaderOf } from '../../metadata/image/image.ts'
-import { partitionOf } from '../../wire/coordinator-partition.ts'
+import { partitionOf } from '../../base/wire/coordinator-partition.ts'
+import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
+import { leaderOf } from '../../kafka/metadata/image/image.ts'
+import { lookUpEach, type OffsetLookup } from '../../libraries/client/admin/offset-lookup.ts'
+import { type AdminRequests, bodyOf, type Target } from '../../libraries/client/admin/requests.ts'
 import type { HttpError } from '../server/errors.ts'
 import { expected, isTransient, retried } from './retries.ts'
 import { CHANGE_TIMEOUT_MS, type UserCluster } from './user-cluster.ts'

@@ -1,7 +1,7 @@
 /** Lists the cluster's backups, and starts one. */
 import { UserError } from '../../base/errors.ts'
-import * as admin from '../../client/admin/backups.ts'
-import { storeConfigOf } from '../../config/object-store.ts'
+import { storeConfigOf } from '../../kafka/config/object-store.ts'
+import * as admin from '../../libraries/client/admin/backups.ts'
 import { expectPermission, HttpError } from '../server/errors.ts'
 import type { Handlers } from '../server/handlers.ts'
 import { adminRequests } from './admin-requests.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { until } from '../../base/testing/until.ts'
-import type { Cluster } from '../../client/cluster.ts'
-import { GroupMember } from '../../client/group-member.ts'
-import { Producer } from '../../client/producer.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { GroupMember } from '../../libraries/client/group-member.ts'
+import { Producer } from '../../libraries/client/producer.ts'
 import type { ApiClient } from '../testing/api-client.ts'
 import { type ApiCluster, startApiCluster } from '../testing/api-cluster.ts'
 

@@ -3,12 +3,12 @@
  * its offsets and assignments also need Describe on their topics.
  */
 
-import { groupSettingValue } from '../../config/group-values.ts'
-import type { GroupSnapshot } from '../../coordinator/group/group-reads.ts'
+import { partitionOf } from '../../base/wire/coordinator-partition.ts'
+import { isReplayGroup } from '../../base/wire/queue/replay-groups.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
-import { type MetadataImage, overridesOf, RESOURCE } from '../../metadata/image/image.ts'
-import { partitionOf } from '../../wire/coordinator-partition.ts'
-import { isReplayGroup } from '../../wire/queue/replay-groups.ts'
+import { groupSettingValue } from '../../kafka/config/group-values.ts'
+import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
+import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import type { GroupDetail, GroupMember, GroupSummary, GroupType } from '../api/groups.ts'
 import type { NodeView } from '../node-view.ts'
 import { compare, int64Of, sumOf } from './lists.ts'

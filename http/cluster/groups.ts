@@ -1,12 +1,12 @@
 /** Lists, describes and deletes groups of every type. */
 
-import * as groups from '../../client/admin/groups.ts'
-import { leaderOf } from '../../metadata/image/image.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   GROUP_ID_NOT_FOUND,
   NON_EMPTY_GROUP,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
+import { leaderOf } from '../../kafka/metadata/image/image.ts'
+import * as groups from '../../libraries/client/admin/groups.ts'
 import type { Change } from '../api/common.ts'
 import type { GroupDetail } from '../api/groups.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'

@@ -2,14 +2,19 @@
 
 import { UserError } from '../../base/errors.ts'
 import {
+  COORDINATOR_NOT_AVAILABLE,
+  errorName,
+  NON_EMPTY_GROUP,
+  NONE,
+} from '../../base/wire/errors.ts'
+import { findCoordinator } from '../../kafka/api/10-find-coordinator.ts'
+import {
   applyReset,
   planReset,
   type ResetStep,
   type ResetTarget,
-} from '../../client/admin/offsets.ts'
-import { GROUP_KEY } from '../../client/coordinator.ts'
-import { findCoordinator } from '../../kafka/api/10-find-coordinator.ts'
-import { COORDINATOR_NOT_AVAILABLE, errorName, NON_EMPTY_GROUP, NONE } from '../../wire/errors.ts'
+} from '../../libraries/client/admin/offsets.ts'
+import { GROUP_KEY } from '../../libraries/client/coordinator.ts'
 import type { OffsetReset } from '../api/groups.ts'
 import type { RequestOf } from '../api/routes.ts'
 import { expectPermission, HttpError, invalidRequest, kafkaError } from '../server/errors.ts'

@@ -1,6 +1,6 @@
 /** The overview of the cluster, and its live stream. */
 import { delay } from '../../base/clock.ts'
-import { isInternalTopic } from '../../wire/topic-names.ts'
+import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import type { Overview, OverviewPartition } from '../api/cluster.ts'
 import type { Handlers } from '../server/handlers.ts'
 import { compare } from './lists.ts'

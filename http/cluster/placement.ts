@@ -1,15 +1,15 @@
 /** Derives the health of partitions and the state of nodes from the metadata. */
 
-import { effectiveValue, topicSetting } from '../../config/topic-log-config.ts'
+import { isUnderReplicated } from '../../base/wire/replication-factor.ts'
+import { effectiveValue, topicSetting } from '../../kafka/config/topic-log-config.ts'
 import {
   leaderOf,
   type MetadataImage,
   overridesOf,
   type PartitionImage,
   RESOURCE,
-} from '../../metadata/image/image.ts'
-import { requiredIsr } from '../../metadata/partitions/partition-change.ts'
-import { isUnderReplicated } from '../../wire/replication-factor.ts'
+} from '../../kafka/metadata/image/image.ts'
+import { requiredIsr } from '../../kafka/metadata/partitions/partition-change.ts'
 import type { NodeSummary, PartitionHealth } from '../api/cluster.ts'
 import type { Rates } from './rates.ts'
 import type { UserCluster } from './user-cluster.ts'

@@ -1,6 +1,6 @@
 /** The inbound rates of all partitions, gathered at most once per second however many tabs ask. */
 import type { Clock } from '../../base/clock.ts'
-import type { PartitionImage } from '../../metadata/image/image.ts'
+import type { PartitionImage } from '../../kafka/metadata/image/image.ts'
 import type { ThroughputOfCluster } from '../../node/monitoring/cluster-throughput.ts'
 import type { NodeView } from '../node-view.ts'
 

@@ -1,5 +1,5 @@
 /** Explains why a group rebalanced. */
-import type { GroupSnapshot } from '../../coordinator/group/group-reads.ts'
+import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
 import type { Rebalance } from '../api/groups.ts'
 import { causeText } from '../diagnosis/rebalance-causes.ts'
 

@@ -1,6 +1,6 @@
 /** Plans, starts and cancels a rebalance of the cluster's replicas and leaders. */
 import { UserError } from '../../base/errors.ts'
-import * as admin from '../../client/admin/rebalance.ts'
+import * as admin from '../../libraries/client/admin/rebalance.ts'
 import { expectPermission, HttpError } from '../server/errors.ts'
 import type { Handlers } from '../server/handlers.ts'
 import { adminRequests } from './admin-requests.ts'

@@ -3,8 +3,8 @@
  * console, `odradek service install` and the Kubernetes operator all use this rule.
  */
 
-import type { PartitionImage } from '../../metadata/image/image.ts'
-import { requiredIsr } from '../../metadata/partitions/partition-change.ts'
+import type { PartitionImage } from '../../kafka/metadata/image/image.ts'
+import { requiredIsr } from '../../kafka/metadata/partitions/partition-change.ts'
 import type { NodeSummary, RestartCheck } from '../api/cluster.ts'
 import { counted } from './wording.ts'
 

@@ -1,7 +1,7 @@
 /** Reads the start offsets and the lag of share groups, which have no committed offsets. */
 
-import { shareOffsetsAt } from '../../client/admin/offsets.ts'
-import type { GroupSnapshot } from '../../coordinator/group/group-reads.ts'
+import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
+import { shareOffsetsAt } from '../../libraries/client/admin/offsets.ts'
 import { HttpError } from '../server/errors.ts'
 import { adminRequests } from './admin-requests.ts'
 import { settled } from './retries.ts'

@@ -3,10 +3,14 @@
  * leaders hold, so that it also finds hanging transactions, which only the leaders know (KIP-664).
  */
 
-import { findOrphans, UNFINISHED_STATES, writeAbortMarker } from '../../client/admin/hanging.ts'
-import { abortTransaction as abortById } from '../../client/admin/transactions.ts'
-import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
-import { COORDINATOR_NOT_AVAILABLE } from '../../wire/errors.ts'
+import { COORDINATOR_NOT_AVAILABLE } from '../../base/wire/errors.ts'
+import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
+import {
+  findOrphans,
+  UNFINISHED_STATES,
+  writeAbortMarker,
+} from '../../libraries/client/admin/hanging.ts'
+import { abortTransaction as abortById } from '../../libraries/client/admin/transactions.ts'
 import type { Transaction } from '../api/cluster.ts'
 import type { Change } from '../api/common.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'

@@ -6,22 +6,22 @@
  * comes from a `NodeQuery`, which the node that holds the state runs with the user's permissions.
  */
 import { type Clock, delay } from '../../base/clock.ts'
-import type { ClientPermissions } from '../../kafka/client-permissions.ts'
-import { leaderOf, type MetadataImage, type TopicImage } from '../../metadata/image/image.ts'
-import { KAFKA_SERVICE } from '../../node/relay/relay.ts'
-import type { Operation } from '../../security/acls.ts'
-import type { Subject } from '../../security/authorizer.ts'
-import type { ApiSchema } from '../../wire/api-schema.ts'
-import { partitionOf } from '../../wire/coordinator-partition.ts'
+import type { Operation } from '../../base/security/acls.ts'
+import type { Subject } from '../../base/security/authorizer.ts'
+import type { ApiSchema } from '../../base/wire/api-schema.ts'
+import { partitionOf } from '../../base/wire/coordinator-partition.ts'
 import {
   COORDINATOR_NOT_AVAILABLE,
   GROUP_ID_NOT_FOUND,
   LEADER_NOT_AVAILABLE,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
-import { responseHeaderBytes } from '../../wire/frame.ts'
-import { requestFrame } from '../../wire/request-frame.ts'
-import type { Infer, Struct, Written } from '../../wire/schema.ts'
+} from '../../base/wire/errors.ts'
+import { responseHeaderBytes } from '../../base/wire/frame.ts'
+import { requestFrame } from '../../base/wire/request-frame.ts'
+import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
+import type { ClientPermissions } from '../../kafka/client-permissions.ts'
+import { leaderOf, type MetadataImage, type TopicImage } from '../../kafka/metadata/image/image.ts'
+import { KAFKA_SERVICE } from '../../node/relay/relay.ts'
 import type { NodeView } from '../node-view.ts'
 import { expectPermission, HttpError, kafkaError, unreachable } from '../server/errors.ts'
 import { commandOf } from './wording.ts'

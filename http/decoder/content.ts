@@ -1,8 +1,8 @@
 /** Decodes one key, value or header value, as far as a filter or the display needs it. */
 import { isUtf8 } from 'node:buffer'
 import { parse, stringify } from 'lossless-json'
-import { fieldsOf } from '../../schemas/protobuf/decode.ts'
-import type { Style } from '../../schemas/schema.ts'
+import { fieldsOf } from '../../libraries/schemas/protobuf/decode.ts'
+import type { Style } from '../../libraries/schemas/schema.ts'
 import type { Decoder, Payload, Reading } from '../api/records.ts'
 import { exactNumber } from './filter-syntax.ts'
 import type { View } from './jobs.ts'

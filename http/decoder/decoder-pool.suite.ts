@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { SILENT } from '../../base/logger.ts'
 import { realClock } from '../../base/real/clock.ts'
-import { encodeBatch } from '../../wire/batch/records.ts'
+import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { DecoderPool } from './decoder-pool.ts'
 import type { Job } from './jobs.ts'
 

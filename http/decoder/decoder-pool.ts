@@ -6,8 +6,8 @@
  * job gives up its process as soon as another lane needs it, and starts again later.
  */
 import type { Timer } from '../../base/clock.ts'
-import type { Analysis, AnalysisResult } from '../../registry/analysis-types.ts'
-import type { Transport } from '../../schemas/rest-types.ts'
+import type { Analysis, AnalysisResult } from '../../kafka/registry/analysis-types.ts'
+import type { Transport } from '../../libraries/schemas/rest-types.ts'
 import { tooMany } from '../server/fair-shares.ts'
 import { DecoderProcess, type DecoderProcessDeps, decodingFailed } from './decoder-process.ts'
 import type { Encoded, Job, JobResult, SchemaJob } from './jobs.ts'

@@ -8,7 +8,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import { trackAllocation } from '../../base/real/young.ts'
-import { RegistryError, type Transport, UNAVAILABLE } from '../../schemas/rest-types.ts'
+import { RegistryError, type Transport, UNAVAILABLE } from '../../libraries/schemas/rest-types.ts'
 import { HttpError } from '../server/errors.ts'
 import type { Job, JobReply, RegistryReply, RegistryRequest, SchemaJob } from './jobs.ts'
 

@@ -1,7 +1,7 @@
 /** Interprets a parsed filter. No part of a filter is ever compiled to JavaScript. */
 import { isLosslessNumber, stringify } from 'lossless-json'
 import { searchPatternOf } from '../../base/pattern.ts'
-import type { LogRecord } from '../../wire/batch/records.ts'
+import type { LogRecord } from '../../base/wire/batch/records.ts'
 import type { Excerpt } from '../api/records.ts'
 import { Content, unescaped } from './content.ts'
 import {

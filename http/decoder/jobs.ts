@@ -1,7 +1,8 @@
 /** The messages between a node and its decoder process. */
-import type { AbortedTransaction } from '../../client/aborted-batches.ts'
-import type { Analysis } from '../../registry/analysis-types.ts'
-import type { LogRecord } from '../../wire/batch/records.ts'
+
+import type { LogRecord } from '../../base/wire/batch/records.ts'
+import type { Analysis } from '../../kafka/registry/analysis-types.ts'
+import type { AbortedTransaction } from '../../libraries/client/aborted-batches.ts'
 import type { Decoder, TopicRecord } from '../api/records.ts'
 
 /** Where schemas come from. */

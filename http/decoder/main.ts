@@ -4,7 +4,7 @@
  * exhaust its heap. The node sends one job at a time; see `decoder-pool.ts`.
  */
 import { getPriority, setPriority } from 'node:os'
-import { RegistryError } from '../../schemas/rest-types.ts'
+import { RegistryError } from '../../libraries/schemas/rest-types.ts'
 import type { Job, RegistryReply, RegistryRequest, SchemaJob } from './jobs.ts'
 import { runJob } from './run-job.ts'
 import { runSchemaJob } from './schema-jobs.ts'

@@ -1,15 +1,15 @@
 /** Decompresses, decodes and filters the batches of one job. */
 import { CorruptionError } from '../../base/errors.ts'
-import { AbortedBatches } from '../../client/aborted-batches.ts'
-import { jsonOf } from '../../client/record-json.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
   isControlAt,
   lastOffsetAt,
   RECORDS_AT,
-} from '../../wire/batch/batch-layout.ts'
-import { decodeBatch, type LogRecord } from '../../wire/batch/records.ts'
+} from '../../base/wire/batch/batch-layout.ts'
+import { decodeBatch, type LogRecord } from '../../base/wire/batch/records.ts'
+import { AbortedBatches } from '../../libraries/client/aborted-batches.ts'
+import { jsonOf } from '../../libraries/client/record-json.ts'
 import type { Decoder, Excerpt, TopicRecord } from '../api/records.ts'
 import { Content, LISTED_CHARACTERS_MAX } from './content.ts'
 import { type Candidate, type Predicate, predicateOf } from './filter.ts'

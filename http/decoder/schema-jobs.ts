@@ -1,9 +1,9 @@
 /** Runs the jobs that parse a schema for the registry, or encode a value for the console. */
-import { analyze } from '../../registry/analysis.ts'
-import { serialize } from '../../schemas/catalog.ts'
-import { parseJson } from '../../schemas/json-text.ts'
-import { RegistryError } from '../../schemas/rest-types.ts'
-import { InvalidSchemaError, InvalidValueError } from '../../schemas/schema.ts'
+import { analyze } from '../../kafka/registry/analysis.ts'
+import { serialize } from '../../libraries/schemas/catalog.ts'
+import { parseJson } from '../../libraries/schemas/json-text.ts'
+import { RegistryError } from '../../libraries/schemas/rest-types.ts'
+import { InvalidSchemaError, InvalidValueError } from '../../libraries/schemas/schema.ts'
 import type { Encoded, JobReply, SchemaJob } from './jobs.ts'
 import type { Schemas } from './schemas.ts'
 

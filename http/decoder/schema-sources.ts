@@ -1,8 +1,8 @@
 /** Reads the settings that say where schemas come from. */
 import { statSync } from 'node:fs'
 import { UserError } from '../../base/errors.ts'
-import type { Settings } from '../../config/settings.ts'
-import { isHttpUrl } from '../../schemas/http-transport.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
+import { isHttpUrl } from '../../libraries/schemas/http-transport.ts'
 
 export const schemaDirectoryOf = (settings: Settings): string | null =>
   settings.optionalText('http.schemas.directory') || null

@@ -5,9 +5,9 @@
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { decodeAvro } from '../../schemas/avro/decode.ts'
-import { parseAvro } from '../../schemas/avro/parse.ts'
-import { Catalog } from '../../schemas/catalog.ts'
+import { decodeAvro } from '../../libraries/schemas/avro/decode.ts'
+import { parseAvro } from '../../libraries/schemas/avro/parse.ts'
+import { Catalog } from '../../libraries/schemas/catalog.ts'
 import {
   type Framed,
   type Header,
@@ -15,13 +15,13 @@ import {
   type SchemaKey,
   subjectOf,
   unframe,
-} from '../../schemas/framing.ts'
-import { decodeProtobuf } from '../../schemas/protobuf/decode.ts'
-import { loadProtobuf } from '../../schemas/protobuf/load.ts'
-import { messageAt, splitIndexes } from '../../schemas/protobuf/message-indexes.ts'
-import { RestClient } from '../../schemas/rest-client.ts'
-import { RegistryError, type Transport } from '../../schemas/rest-types.ts'
-import type { Style } from '../../schemas/schema.ts'
+} from '../../libraries/schemas/framing.ts'
+import { decodeProtobuf } from '../../libraries/schemas/protobuf/decode.ts'
+import { loadProtobuf } from '../../libraries/schemas/protobuf/load.ts'
+import { messageAt, splitIndexes } from '../../libraries/schemas/protobuf/message-indexes.ts'
+import { RestClient } from '../../libraries/schemas/rest-client.ts'
+import { RegistryError, type Transport } from '../../libraries/schemas/rest-types.ts'
+import type { Style } from '../../libraries/schemas/schema.ts'
 import type { SchemaSources } from './jobs.ts'
 
 export interface Schema {

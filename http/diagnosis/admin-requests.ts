@@ -3,6 +3,8 @@
  * metadata, such as offset resets, become events. For the others, only the author is noted.
  */
 import type { Clock } from '../../base/clock.ts'
+import { NONE } from '../../base/wire/errors.ts'
+import type { Infer, Struct } from '../../base/wire/schema.ts'
 import { offsetCommit } from '../../kafka/api/08-offset-commit.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
@@ -25,8 +27,6 @@ import { deleteShareGroupOffsets } from '../../kafka/api/92-delete-share-group-o
 import type { Api, HandlerContext } from '../../kafka/api/define.ts'
 import { outcomeOf } from '../../kafka/gate.ts'
 import type { RequestObserver } from '../../kafka/server/api-dispatch.ts'
-import { NONE } from '../../wire/errors.ts'
-import type { Infer, Struct } from '../../wire/schema.ts'
 import type { NodeView } from '../node-view.ts'
 import { AUTHOR_LABEL, type Authorship, authorOf } from './authors.ts'
 import {

@@ -1,5 +1,5 @@
 /** Puts each failed node before the findings that its failure explains. */
-import type { MetadataImage } from '../../metadata/image/image.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import { LISTED_PER_KIND_MAX } from '../../node/health/findings.ts'
 import type { Finding } from '../api/diagnosis.ts'
 import { groupBy } from '../cluster/lists.ts'

@@ -1,7 +1,8 @@
 /** Starts sampling, and provides the routes for findings, the lag trend and the timeline. */
+
+import { partitionOf } from '../../base/wire/coordinator-partition.ts'
+import { GROUP_ID_NOT_FOUND } from '../../base/wire/errors.ts'
 import type { World } from '../../base/world.ts'
-import { partitionOf } from '../../wire/coordinator-partition.ts'
-import { GROUP_ID_NOT_FOUND } from '../../wire/errors.ts'
 import type { LagTrend } from '../api/diagnosis.ts'
 import { GROUP_DETAIL } from '../cluster/group-queries.ts'
 import { type NodeQuery, OFFSETS_TOPIC, serveQueries } from '../cluster/user-cluster.ts'

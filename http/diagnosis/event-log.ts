@@ -1,7 +1,7 @@
 /** The recent events that this node has observed, in memory and limited in number. */
 import type { Clock } from '../../base/clock.ts'
-import type { MetadataDelta } from '../../metadata/image/apply.ts'
-import type { MetadataImage } from '../../metadata/image/image.ts'
+import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import type { Finding, TimelineEvent } from '../api/diagnosis.ts'
 import type { NodeView } from '../node-view.ts'
 import { type AdminLog, adminObserver } from './admin-requests.ts'

@@ -1,8 +1,8 @@
 /** Samples the groups that this node coordinates. A group's history restarts when it moves. */
 
 import type { Clock } from '../../base/clock.ts'
-import type { GroupSnapshot, RebalanceEntry } from '../../coordinator/group/group-reads.ts'
-import { NONE } from '../../wire/errors.ts'
+import { NONE } from '../../base/wire/errors.ts'
+import type { GroupSnapshot, RebalanceEntry } from '../../kafka/coordinator/group/group-reads.ts'
 import type { Finding, LagTrend } from '../api/diagnosis.ts'
 import { recordsReplays } from '../cluster/group-queries.ts'
 import { groupBy } from '../cluster/lists.ts'

@@ -1,4 +1,7 @@
 /** Describes the difference between two metadata images as timeline events. */
+
+import { aclWords } from '../../base/security/acls.ts'
+import { parseQuotaKey } from '../../base/security/quotas.ts'
 import {
   type BrokerImage,
   type ConfigResource,
@@ -8,10 +11,8 @@ import {
   parseUserKey,
   RESOURCE,
   type TopicImage,
-} from '../../metadata/image/image.ts'
-import type { SharedMap } from '../../metadata/image/shared-map.ts'
-import { aclWords } from '../../security/acls.ts'
-import { parseQuotaKey } from '../../security/quotas.ts'
+} from '../../kafka/metadata/image/image.ts'
+import type { SharedMap } from '../../kafka/metadata/image/shared-map.ts'
 import type { Severity, TimelineEvent } from '../api/diagnosis.ts'
 import { groupBy } from '../cluster/lists.ts'
 import { counted } from '../cluster/wording.ts'

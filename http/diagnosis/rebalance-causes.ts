@@ -1,5 +1,5 @@
 /** Explains the reasons that a coordinator records for a rebalance. */
-import type { RebalanceReason } from '../../coordinator/probe.ts'
+import type { RebalanceReason } from '../../kafka/coordinator/probe.ts'
 
 const CAUSES: Readonly<Record<RebalanceReason, string>> = {
   'member-joined': 'a member joined',

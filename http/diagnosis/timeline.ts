@@ -1,5 +1,5 @@
 /** Merges the events of all nodes into one timeline. */
-import type { GroupSnapshot } from '../../coordinator/group/group-reads.ts'
+import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
 import type { Timeline, TimelineEvent } from '../api/diagnosis.ts'
 import type { RequestOf } from '../api/routes.ts'
 import type { NodeQuery, UserCluster } from '../cluster/user-cluster.ts'

@@ -1,6 +1,7 @@
 /** Findings and events are recorded once for all users, with the permissions that they require. */
+
+import type { Operation, Resource } from '../../base/security/acls.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
-import type { Operation, Resource } from '../../security/acls.ts'
 
 export type Permission = readonly [operation: Operation, resource: Resource, name?: string]
 

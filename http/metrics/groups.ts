@@ -1,9 +1,9 @@
 /** Metrics for the consumer groups that this node coordinates, including their lag. */
 import type { Labels } from '../../base/metrics.ts'
-import type { GroupStats } from '../../coordinator/group/group-reads.ts'
-import { MISMATCHES } from '../../coordinator/snapshots/log-table.ts'
-import { STORE_OPERATIONS } from '../../coordinator/timed-kv.ts'
-import { errorName } from '../../wire/errors.ts'
+import { errorName } from '../../base/wire/errors.ts'
+import type { GroupStats } from '../../kafka/coordinator/group/group-reads.ts'
+import { MISMATCHES } from '../../kafka/coordinator/snapshots/log-table.ts'
+import { STORE_OPERATIONS } from '../../kafka/coordinator/timed-kv.ts'
 import { type Family, type Source, single } from './source.ts'
 
 /** With more committed offsets than this, lag is reported per topic instead of per partition. */

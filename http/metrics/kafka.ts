@@ -7,8 +7,8 @@
  */
 
 import type { MetricType } from '../../base/metrics.ts'
-import type { PartitionImage } from '../../metadata/image/image.ts'
-import { isUnderReplicated } from '../../wire/replication-factor.ts'
+import { isUnderReplicated } from '../../base/wire/replication-factor.ts'
+import type { PartitionImage } from '../../kafka/metadata/image/image.ts'
 import { type Family, type ScrapedPartition, type Source, single } from './source.ts'
 
 type Row = readonly [partition: ScrapedPartition, image: PartitionImage]

@@ -13,8 +13,8 @@ import {
   NOT_ENOUGH_REPLICAS,
   NOT_LEADER_OR_FOLLOWER,
   RECORD_LIST_TOO_LARGE,
-} from '../../wire/errors.ts'
-import { isUnderReplicated } from '../../wire/replication-factor.ts'
+} from '../../base/wire/errors.ts'
+import { isUnderReplicated } from '../../base/wire/replication-factor.ts'
 import { type Family, type ScrapedPartition, type Source, single } from './source.ts'
 
 type Reading = readonly [

@@ -1,6 +1,6 @@
 /** Metrics for partition replication and for the metadata quorum. */
 
-import { RULES } from '../../log/integrity/doubts.ts'
+import { RULES } from '../../storage/log/integrity/doubts.ts'
 import { type Family, type ScrapedPartition, type Source, single } from './source.ts'
 
 interface Follower {

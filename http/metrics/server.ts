@@ -1,7 +1,7 @@
 /** Metrics for the Kafka server: requests by API, connections and delayed requests. */
 import type { Histogram } from '../../base/metrics.ts'
+import { errorName } from '../../base/wire/errors.ts'
 import type { ApiCounters } from '../../kafka/server/probe.ts'
-import { errorName } from '../../wire/errors.ts'
 import { type Emit, type Family, type Source, single } from './source.ts'
 
 const REQUESTS: readonly Family[] = [

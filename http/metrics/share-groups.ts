@@ -1,8 +1,13 @@
 /** Metrics for the share-partitions that this node leads. Their lag is reported in groups.ts. */
 import type { Labels } from '../../base/metrics.ts'
-import type { LedPartition } from '../../coordinator/share/leader/led-partition.ts'
-import type { QueuePartition } from '../../coordinator/share/queue/queue-partition.ts'
-import { ACQUIRED, ARCHIVING, AVAILABLE, WITHHELD } from '../../coordinator/share/state-batches.ts'
+import type { LedPartition } from '../../kafka/coordinator/share/leader/led-partition.ts'
+import type { QueuePartition } from '../../kafka/coordinator/share/queue/queue-partition.ts'
+import {
+  ACQUIRED,
+  ARCHIVING,
+  AVAILABLE,
+  WITHHELD,
+} from '../../kafka/coordinator/share/state-batches.ts'
 import { type Emit, type Family, type Source, single } from './source.ts'
 
 const STATES = {

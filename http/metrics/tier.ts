@@ -1,6 +1,6 @@
 /** Metrics for the object store, tiers and backups. */
 import type { MetricType } from '../../base/metrics.ts'
-import type { TierPointer } from '../../tier/format.ts'
+import type { TierPointer } from '../../storage/tier/format.ts'
 import type { Family, ScrapedNode } from './source.ts'
 
 type ScrapedTier = NonNullable<ScrapedNode['tier']>

@@ -1,7 +1,8 @@
 /** Fetches batches from a partition's leader as the user, without joining a group. */
+
+import { batchSizeAt, lastOffsetAt, RECORDS_AT } from '../../base/wire/batch/batch-layout.ts'
+import { OFFSET_NOT_AVAILABLE } from '../../base/wire/errors.ts'
 import { fetch } from '../../kafka/api/01-fetch.ts'
-import { batchSizeAt, lastOffsetAt, RECORDS_AT } from '../../wire/batch/batch-layout.ts'
-import { OFFSET_NOT_AVAILABLE } from '../../wire/errors.ts'
 import { retried } from '../cluster/retries.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'
 import type { Fetched } from '../decoder/jobs.ts'

@@ -1,6 +1,6 @@
 /** Scans a range of one partition in steps, forwards or backwards, and buffers the matches. */
-import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../../wire/batch/batch-layout.ts'
-import { OFFSET_NOT_AVAILABLE } from '../../wire/errors.ts'
+import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../../base/wire/batch/batch-layout.ts'
+import { OFFSET_NOT_AVAILABLE } from '../../base/wire/errors.ts'
 import type { UnexaminedRecord } from '../api/records.ts'
 import { lookUpOffsets } from '../cluster/admin-requests.ts'
 import type { UserCluster } from '../cluster/user-cluster.ts'

@@ -1,15 +1,15 @@
 /** Lists queues, and reads and replays the failed jobs in their dead-letter topics (KIP-1191). */
 
+import { QUEUE_LEVEL, RECORDS_FEATURE, rangeOf } from '../../kafka/metadata/image/features.ts'
 import {
   addAgain,
   type QueueAccess,
   ReplayMarks,
   ReplayPlanner,
   type ReplayWriter,
-} from '../../client/admin/replay.ts'
-import { originOf } from '../../client/share/dead-letters.ts'
-import type { ReplayProgress } from '../../client/share/replay-progress.ts'
-import { QUEUE_LEVEL, RECORDS_FEATURE, rangeOf } from '../../metadata/image/features.ts'
+} from '../../libraries/client/admin/replay.ts'
+import { originOf } from '../../libraries/client/share/dead-letters.ts'
+import type { ReplayProgress } from '../../libraries/client/share/replay-progress.ts'
 import type { FailedJob, Replay } from '../api/groups.ts'
 import type { TopicRecord } from '../api/records.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'

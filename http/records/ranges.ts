@@ -1,7 +1,7 @@
 /** Turns the place where a request starts reading into offset ranges, with their ends fixed. */
 
-import type { OffsetLookup } from '../../client/admin/offset-lookup.ts'
-import type { TopicImage } from '../../metadata/image/image.ts'
+import type { TopicImage } from '../../kafka/metadata/image/image.ts'
+import type { OffsetLookup } from '../../libraries/client/admin/offset-lookup.ts'
 import type { ScanEnd, SELECTION, START } from '../api/records.ts'
 import type { ObjectOf } from '../api/schema.ts'
 import { lookUpOffsets } from '../cluster/admin-requests.ts'

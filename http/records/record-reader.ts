@@ -1,6 +1,6 @@
 /** Reads records for the routes: a page, a search or an export, and single records. */
 import type { Random } from '../../base/random.ts'
-import { partitionForKey } from '../../client/partitioner.ts'
+import { partitionForKey } from '../../libraries/client/partitioner.ts'
 import type { ScanEnd, ScanProgress } from '../api/records.ts'
 import { settled } from '../cluster/retries.ts'
 import type { DecoderPool } from '../decoder/decoder-pool.ts'

@@ -1,8 +1,8 @@
 /** The story of one record: its batch, its replicas, its transaction, its readers and its end. */
 
-import { AbortedBatches } from '../../client/aborted-batches.ts'
+import { type BatchHeader, readBatchHeader } from '../../base/wire/batch/records.ts'
 import { describeProducers } from '../../kafka/api/61-describe-producers.ts'
-import { type BatchHeader, readBatchHeader } from '../../wire/batch/records.ts'
+import { AbortedBatches } from '../../libraries/client/aborted-batches.ts'
 import type { RecordStory } from '../api/records.ts'
 import { COMMITTED_OFFSETS } from '../cluster/group-queries.ts'
 import { absentCoordinators } from '../cluster/groups.ts'

@@ -1,9 +1,9 @@
 /** Gives a user of the HTTP API access to the schema registry, whether built in or external. */
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
+import type { Analyzer } from '../../kafka/registry/analysis-types.ts'
+import { httpTransport } from '../../libraries/schemas/http-transport.ts'
+import { RegistryError, TIMED_OUT, type Transport } from '../../libraries/schemas/rest-types.ts'
 import { VERSION } from '../../node/version.ts'
-import type { Analyzer } from '../../registry/analysis-types.ts'
-import { httpTransport } from '../../schemas/http-transport.ts'
-import { RegistryError, TIMED_OUT, type Transport } from '../../schemas/rest-types.ts'
 import type { DecoderPool } from '../decoder/decoder-pool.ts'
 import { registryUrlOf } from '../decoder/schema-sources.ts'
 import type { NodeView } from '../node-view.ts'
@@ -16,7 +16,7 @@ const EXTERNAL_TIMEOUT_MS = 2000
 
 type RegistryNode = Pick<NodeView, 'schemas' | 'identity'>
 
-let routes: Promise<typeof import('../../registry/rest/routes.ts')> | undefined
+let routes: Promise<typeof import('../../kafka/registry/rest/routes.ts')> | undefined
 
 /** Serves the REST API of this cluster's registry. Its code is loaded on first use. */
 export function builtInRegistry(
@@ -25,7 +25,7 @@ export function builtInRegistry(
   analyzer: Analyzer,
 ): Transport {
   return async (request) => {
-    routes ??= import('../../registry/rest/routes.ts')
+    routes ??= import('../../kafka/registry/rest/routes.ts')
     return (await routes).serveRest(
       { registry, permissions, analyzer, clusterId, version: VERSION },
       request,

@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Logger } from '../../base/logger.ts'
-import { MEDIA_TYPE, RegistryError, type Transport } from '../../schemas/rest-types.ts'
+import { MEDIA_TYPE, RegistryError, type Transport } from '../../libraries/schemas/rest-types.ts'
 import { hasAtMost } from '../server/body-shape.ts'
 import { HttpError, invalidRequest } from '../server/errors.ts'
 import type { Caller } from '../server/gatekeeper.ts'

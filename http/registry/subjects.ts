@@ -1,7 +1,7 @@
 /** Lists and describes subjects for the console, from the built-in or an external registry. */
-import { topicOf } from '../../schemas/framing.ts'
-import { RestClient } from '../../schemas/rest-client.ts'
-import { RegistryError, type VersionBody } from '../../schemas/rest-types.ts'
+import { topicOf } from '../../libraries/schemas/framing.ts'
+import { RestClient } from '../../libraries/schemas/rest-client.ts'
+import { RegistryError, type VersionBody } from '../../libraries/schemas/rest-types.ts'
 import type { RequestOf, ResponseOf } from '../api/routes.ts'
 import type { SchemaVersion } from '../api/subjects.ts'
 import { pageOf, searchFor } from '../cluster/lists.ts'

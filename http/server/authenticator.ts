@@ -1,9 +1,9 @@
 /** Checks the passwords and tokens of HTTP requests, which are the same as for Kafka clients. */
 import { type Clock, delay } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
+import { PasswordChecks, PlainExchange } from '../../base/security/plain.ts'
+import { TokenRejected, type TokenVerifier } from '../../base/security/tokens.ts'
 import type { UsersPort } from '../../kafka/control.ts'
-import { PasswordChecks, PlainExchange } from '../../security/plain.ts'
-import { TokenRejected, type TokenVerifier } from '../../security/tokens.ts'
 import { HttpError } from './errors.ts'
 import { Lanes } from './fair-shares.ts'
 import { type Attempt, LoginLimits } from './login-limits.ts'

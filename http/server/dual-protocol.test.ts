@@ -4,7 +4,7 @@ import { get as getHttps } from 'node:https'
 import { SILENT } from '../../base/logger.ts'
 import { realClock } from '../../base/real/clock.ts'
 import { TlsListeners } from '../../base/real/tls.ts'
-import { makeAuthority, makeCertificate } from '../../security/certificate-maker.ts'
+import { makeAuthority, makeCertificate } from '../../base/security/certificate-maker.ts'
 import { HttpServer } from './server.ts'
 
 function issue() {

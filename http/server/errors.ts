@@ -1,9 +1,9 @@
 /** The errors with which the HTTP API responds. */
 
-import { KafkaError } from '../../client/errors.ts'
+import type { Operation, Resource } from '../../base/security/acls.ts'
+import { errorName, errorOf, NONE } from '../../base/wire/errors.ts'
 import type { ClientPermissions } from '../../kafka/client-permissions.ts'
-import type { Operation, Resource } from '../../security/acls.ts'
-import { errorName, errorOf, NONE } from '../../wire/errors.ts'
+import { KafkaError } from '../../libraries/client/errors.ts'
 import type { ApiError } from '../api/common.ts'
 
 type Details = Omit<ApiError, 'error' | 'code'>

@@ -4,7 +4,7 @@
  * the clear. `http.insecure` never enables records or changes, because containers set it just to
  * expose their metrics.
  */
-import type { Settings } from '../../config/settings.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
 import type { Capability } from '../api/session.ts'
 
 /** How a request reached the node. */

@@ -3,11 +3,11 @@
  * The ACLs of topics and groups are checked later, by the nodes that hold the data.
  */
 import type { IncomingMessage } from 'node:http'
+import type { Subject } from '../../base/security/authorizer.ts'
 import type { World } from '../../base/world.ts'
-import type { Settings } from '../../config/settings.ts'
 import { ALLOW_ALL, ANONYMOUS, type ClientPermissions } from '../../kafka/client-permissions.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
 import { VERSION } from '../../node/version.ts'
-import type { Subject } from '../../security/authorizer.ts'
 import { REQUEST_HEADER } from '../api/common.ts'
 import { DRAIN_HEADER, DRAIN_MAX_MS, DRAIN_TOKEN_HEADER } from '../api/node.ts'
 import type { RequestOf, Route } from '../api/routes.ts'

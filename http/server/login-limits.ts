@@ -4,7 +4,7 @@
  * others cannot use up.
  */
 import type { Clock } from '../../base/clock.ts'
-import { Allowance } from '../../security/allowance.ts'
+import { Allowance } from '../../base/security/allowance.ts'
 
 const REFILL_MS = 6000
 /** The failures that one client may have for one user before it must wait for the refill. */

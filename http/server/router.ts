@@ -6,7 +6,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { Subject } from '../../security/authorizer.ts'
+import type { Subject } from '../../base/security/authorizer.ts'
 import type { Change } from '../api/common.ts'
 import type { Readiness } from '../api/node.ts'
 import { ROUTES, type Route, type RouteName, urlPathOf } from '../api/routes.ts'

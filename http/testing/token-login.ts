@@ -1,5 +1,5 @@
 /** An identity provider for tests of token login, and the settings that make a node trust it. */
-import { TestIssuer } from '../../security/testing/token-issuer.ts'
+import { TestIssuer } from '../../base/security/testing/token-issuer.ts'
 
 export const TOKEN_AUDIENCE = 'kafka'
 const ISSUER = 'shop'

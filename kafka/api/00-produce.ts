@@ -1,6 +1,6 @@
 /** The required ACLs of Produce. */
 
-import { produce as schema } from '../../wire/messages/00-produce.ts'
+import { produce as schema } from '../../base/wire/messages/00-produce.ts'
 import { defineApi } from './define.ts'
 
 export const produce = defineApi(schema, {

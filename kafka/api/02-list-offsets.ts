@@ -5,12 +5,12 @@ import {
   NONE,
   OFFSET_NOT_AVAILABLE,
   UNSUPPORTED_VERSION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import {
   type ListOffsetsRequest,
   type ListOffsetsResponse,
   listOffsets as schema,
-} from '../../wire/messages/02-list-offsets.ts'
+} from '../../base/wire/messages/02-list-offsets.ts'
 import { defineApi, type HandlerContext } from './define.ts'
 import { findPartition } from './partitions.ts'
 

@@ -12,14 +12,14 @@ import {
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import {
   type MetadataRequest,
   type MetadataResponse,
   metadata as schema,
-} from '../../wire/messages/03-metadata.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
-import { isInternalTopic, topicNameFault } from '../../wire/topic-names.ts'
+} from '../../base/wire/messages/03-metadata.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
+import { isInternalTopic, topicNameFault } from '../../base/wire/topic-names.ts'
 import type { PartitionDescription, TopicDescription } from '../control.ts'
 import { mayTakeEffect } from '../gate.ts'
 import { Unavailable } from '../unavailable.ts'

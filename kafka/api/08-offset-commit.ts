@@ -5,13 +5,13 @@ import {
   UNKNOWN_SERVER_ERROR,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import {
   type OffsetCommitRequest,
   type OffsetCommitResponse,
   offsetCommit as schema,
-} from '../../wire/messages/08-offset-commit.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+} from '../../base/wire/messages/08-offset-commit.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import type { DataPort } from '../broker.ts'
 import { defineApi } from './define.ts'
 import { topicName } from './required-acls.ts'

@@ -1,11 +1,11 @@
 /** The handler and required ACLs of OffsetFetch. */
-import { NONE, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_ID } from '../../wire/errors.ts'
+import { NONE, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_ID } from '../../base/wire/errors.ts'
 import {
   type OffsetFetchRequest,
   type OffsetFetchResponse,
   offsetFetch as schema,
-} from '../../wire/messages/09-offset-fetch.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+} from '../../base/wire/messages/09-offset-fetch.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import type { DataPort } from '../broker.ts'
 import { ALLOW_ALL } from '../client-permissions.ts'
 import { defineApi, type HandlerContext } from './define.ts'

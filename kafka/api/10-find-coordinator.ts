@@ -1,16 +1,16 @@
 /** The handler and required ACLs of FindCoordinator. */
-import type { Resource } from '../../security/acls.ts'
+import type { Resource } from '../../base/security/acls.ts'
 import {
   COORDINATOR_NOT_AVAILABLE,
   GROUP_AUTHORIZATION_FAILED,
   INVALID_REQUEST,
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import {
   type FindCoordinatorRequest,
   type FindCoordinatorResponse,
   findCoordinator as schema,
-} from '../../wire/messages/10-find-coordinator.ts'
+} from '../../base/wire/messages/10-find-coordinator.ts'
 import { defineApi, type HandlerContext } from './define.ts'
 
 /** Indexed by key type. */

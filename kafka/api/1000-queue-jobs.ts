@@ -1,5 +1,9 @@
 /** The handler and required ACLs of QueueJobs. */
-import { OPERATIONS_MAX, queueJobs as schema, sizeOf } from '../../wire/messages/1000-queue-jobs.ts'
+import {
+  OPERATIONS_MAX,
+  queueJobs as schema,
+  sizeOf,
+} from '../../base/wire/messages/1000-queue-jobs.ts'
 import { isFailure, SHARE_GROUPS_DISABLED } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
 

@@ -1,5 +1,5 @@
 /** The handler and required ACLs of DescribeBackups. */
-import { type BackupResponse, describeBackups as schema } from '../../wire/messages/backups.ts'
+import { type BackupResponse, describeBackups as schema } from '../../base/wire/messages/backups.ts'
 import { defineApi, type Failure } from './define.ts'
 
 export const describeBackups = defineApi(schema, {

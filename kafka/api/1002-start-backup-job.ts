@@ -1,5 +1,5 @@
 /** The handler and required ACLs of StartBackupJob. */
-import { startBackupJob as schema } from '../../wire/messages/backups.ts'
+import { startBackupJob as schema } from '../../base/wire/messages/backups.ts'
 import { backupFailure } from './1001-describe-backups.ts'
 import { defineApi } from './define.ts'
 

@@ -1,5 +1,5 @@
 /** The handler and required ACLs of JoinGroup. */
-import { joinGroup as schema } from '../../wire/messages/11-join-group.ts'
+import { joinGroup as schema } from '../../base/wire/messages/11-join-group.ts'
 import { defineApi } from './define.ts'
 
 export const joinGroup = defineApi(schema, {

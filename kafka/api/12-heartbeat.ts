@@ -1,5 +1,5 @@
 /** The handler and required ACLs of Heartbeat. */
-import { heartbeat as schema } from '../../wire/messages/12-heartbeat.ts'
+import { heartbeat as schema } from '../../base/wire/messages/12-heartbeat.ts'
 import { defineApi } from './define.ts'
 
 export const heartbeat = defineApi(schema, {

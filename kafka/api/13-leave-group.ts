@@ -1,6 +1,6 @@
 /** The handler and required ACLs of LeaveGroup. */
-import { NONE } from '../../wire/errors.ts'
-import { leaveGroup as schema } from '../../wire/messages/13-leave-group.ts'
+import { NONE } from '../../base/wire/errors.ts'
+import { leaveGroup as schema } from '../../base/wire/messages/13-leave-group.ts'
 import { defineApi } from './define.ts'
 
 export const leaveGroup = defineApi(schema, {

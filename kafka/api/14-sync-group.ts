@@ -1,7 +1,7 @@
 /** The handler and required ACLs of SyncGroup. */
-import { INCONSISTENT_GROUP_PROTOCOL } from '../../wire/errors.ts'
-import { syncGroup as schema } from '../../wire/messages/14-sync-group.ts'
-import { EMPTY_BYTES } from '../../wire/reader.ts'
+import { INCONSISTENT_GROUP_PROTOCOL } from '../../base/wire/errors.ts'
+import { syncGroup as schema } from '../../base/wire/messages/14-sync-group.ts'
+import { EMPTY_BYTES } from '../../base/wire/reader.ts'
 import { defineApi } from './define.ts'
 
 export const syncGroup = defineApi(schema, {

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of DescribeGroups. */
-import { GROUP_ID_NOT_FOUND, NONE } from '../../wire/errors.ts'
-import { describeGroups as schema } from '../../wire/messages/15-describe-groups.ts'
+import { GROUP_ID_NOT_FOUND, NONE } from '../../base/wire/errors.ts'
+import { describeGroups as schema } from '../../base/wire/messages/15-describe-groups.ts'
 import { NOT_REQUESTED, operationsOn } from './authorized-operations.ts'
 import { defineApi } from './define.ts'
 import { excessRepeats } from './request-limits.ts'

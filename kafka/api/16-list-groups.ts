@@ -1,5 +1,5 @@
 /** The handler and required ACLs of ListGroups. */
-import { listGroups as schema } from '../../wire/messages/16-list-groups.ts'
+import { listGroups as schema } from '../../base/wire/messages/16-list-groups.ts'
 import { defineApi } from './define.ts'
 
 export const listGroups = defineApi(schema, {

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of SaslHandshake. */
-import { ILLEGAL_SASL_STATE } from '../../wire/errors.ts'
-import { saslHandshake as schema } from '../../wire/messages/17-sasl-handshake.ts'
+import { ILLEGAL_SASL_STATE } from '../../base/wire/errors.ts'
+import { saslHandshake as schema } from '../../base/wire/messages/17-sasl-handshake.ts'
 import { defineApi } from './define.ts'
 
 /**

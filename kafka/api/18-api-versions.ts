@@ -1,6 +1,6 @@
 /** The handler and required ACLs of ApiVersions. */
-import { INVALID_REQUEST, NONE } from '../../wire/errors.ts'
-import { apiVersions as schema } from '../../wire/messages/18-api-versions.ts'
+import { INVALID_REQUEST, NONE } from '../../base/wire/errors.ts'
+import { apiVersions as schema } from '../../base/wire/messages/18-api-versions.ts'
 import { defineApi } from './define.ts'
 
 /** The valid form of a client's software name and version (KIP-511). */

@@ -1,9 +1,9 @@
 /** The handler and required ACLs of CreateTopics. */
-import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
 import {
   type CreateTopicsResponse,
   createTopics as schema,
-} from '../../wire/messages/19-create-topics.ts'
+} from '../../base/wire/messages/19-create-topics.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 export const createTopics: ApiOf<typeof schema> = defineApi(schema, {

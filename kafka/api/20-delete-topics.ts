@@ -1,10 +1,10 @@
 /** The handler and required ACLs of DeleteTopics. */
-import { INVALID_REQUEST, TOPIC_DELETION_DISABLED } from '../../wire/errors.ts'
+import { INVALID_REQUEST, TOPIC_DELETION_DISABLED } from '../../base/wire/errors.ts'
 import {
   type DeleteTopicsRequest,
   deleteTopics as schema,
-} from '../../wire/messages/20-delete-topics.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+} from '../../base/wire/messages/20-delete-topics.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { type ApiOf, defineApi, type HandlerContext, type RequestContext } from './define.ts'
 import { type Naming, type Need, topicName } from './required-acls.ts'
 

@@ -1,5 +1,5 @@
 /** The handler and required ACLs of DeleteRecords. */
-import { deleteRecords as schema } from '../../wire/messages/21-delete-records.ts'
+import { deleteRecords as schema } from '../../base/wire/messages/21-delete-records.ts'
 import { defineApi } from './define.ts'
 import { excessRepeats } from './request-limits.ts'
 

@@ -1,14 +1,14 @@
 /** The handler and required ACLs of InitProducerId. */
-import { CLUSTER_NAME } from '../../security/acls.ts'
+import { CLUSTER_NAME } from '../../base/security/acls.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
   INVALID_REQUEST,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import {
   type InitProducerIdResponse,
   initProducerId as schema,
-} from '../../wire/messages/22-init-producer-id.ts'
+} from '../../base/wire/messages/22-init-producer-id.ts'
 import { defineApi } from './define.ts'
 
 export const initProducerId = defineApi(schema, {

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of OffsetForLeaderEpoch. */
-import { NONE, NOT_LEADER_OR_FOLLOWER } from '../../wire/errors.ts'
-import { offsetForLeaderEpoch as schema } from '../../wire/messages/23-offset-for-leader-epoch.ts'
+import { NONE, NOT_LEADER_OR_FOLLOWER } from '../../base/wire/errors.ts'
+import { offsetForLeaderEpoch as schema } from '../../base/wire/messages/23-offset-for-leader-epoch.ts'
 import { defineApi } from './define.ts'
 import { findPartition } from './partitions.ts'
 

@@ -1,18 +1,18 @@
 /** The handler and required ACLs of AddPartitionsToTxn. */
-import { CLUSTER_NAME } from '../../security/acls.ts'
+import { CLUSTER_NAME } from '../../base/security/acls.ts'
 import {
   INVALID_REQUEST,
   NONE,
   OPERATION_NOT_ATTEMPTED,
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import {
   type AddedTransaction,
   type AddPartitionsToTxnRequest,
   addPartitionsToTxn as schema,
-} from '../../wire/messages/24-add-partitions-to-txn.ts'
-import { isInternalTopic } from '../../wire/topic-names.ts'
+} from '../../base/wire/messages/24-add-partitions-to-txn.ts'
+import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import type { DataPort } from '../broker.ts'
 import { defineApi } from './define.ts'
 

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of AddOffsetsToTxn. */
-import { COORDINATOR_NOT_AVAILABLE } from '../../wire/errors.ts'
-import { addOffsetsToTxn as schema } from '../../wire/messages/25-add-offsets-to-txn.ts'
+import { COORDINATOR_NOT_AVAILABLE } from '../../base/wire/errors.ts'
+import { addOffsetsToTxn as schema } from '../../base/wire/messages/25-add-offsets-to-txn.ts'
 import { defineApi } from './define.ts'
 
 export const addOffsetsToTxn = defineApi(schema, {

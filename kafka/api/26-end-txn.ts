@@ -1,5 +1,5 @@
 /** The handler and required ACLs of EndTxn. */
-import { endTxn as schema } from '../../wire/messages/26-end-txn.ts'
+import { endTxn as schema } from '../../base/wire/messages/26-end-txn.ts'
 import { defineApi } from './define.ts'
 
 export const endTxn = defineApi(schema, {

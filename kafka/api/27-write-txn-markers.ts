@@ -5,12 +5,12 @@ import {
   COORDINATOR_NOT_AVAILABLE,
   NOT_COORDINATOR,
   NOT_LEADER_OR_FOLLOWER,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import {
   writeTxnMarkers as schema,
   type WriteTxnMarkersRequest,
   type WriteTxnMarkersResponse,
-} from '../../wire/messages/27-write-txn-markers.ts'
+} from '../../base/wire/messages/27-write-txn-markers.ts'
 import { defineApi } from './define.ts'
 
 export const writeTxnMarkers = defineApi(schema, {

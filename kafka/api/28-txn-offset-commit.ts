@@ -1,10 +1,10 @@
 /** The handler and required ACLs of TxnOffsetCommit. */
-import { INVALID_GROUP_ID } from '../../wire/errors.ts'
+import { INVALID_GROUP_ID } from '../../base/wire/errors.ts'
 import {
   txnOffsetCommit as schema,
   type TxnOffsetCommitRequest,
-} from '../../wire/messages/28-txn-offset-commit.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+} from '../../base/wire/messages/28-txn-offset-commit.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { answer, screen } from './08-offset-commit.ts'
 import { defineApi } from './define.ts'
 

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of DescribeAcls. */
-import { SECURITY_DISABLED } from '../../wire/errors.ts'
-import { describeAcls as schema } from '../../wire/messages/29-describe-acls.ts'
+import { SECURITY_DISABLED } from '../../base/wire/errors.ts'
+import { describeAcls as schema } from '../../base/wire/messages/29-describe-acls.ts'
 import { defineApi } from './define.ts'
 
 export const describeAcls = defineApi(schema, {

@@ -1,7 +1,10 @@
 /** The handler and required ACLs of CreateAcls. */
-import { type Acl, aclWords } from '../../security/acls.ts'
-import { SECURITY_DISABLED } from '../../wire/errors.ts'
-import { type CreateAclsRequest, createAcls as schema } from '../../wire/messages/30-create-acls.ts'
+import { type Acl, aclWords } from '../../base/security/acls.ts'
+import { SECURITY_DISABLED } from '../../base/wire/errors.ts'
+import {
+  type CreateAclsRequest,
+  createAcls as schema,
+} from '../../base/wire/messages/30-create-acls.ts'
 import { WITHOUT_AUTHORIZER } from './29-describe-acls.ts'
 import { type ApiOf, defineApi, type Failure } from './define.ts'
 

@@ -1,7 +1,10 @@
 /** The handler and required ACLs of DeleteAcls. */
-import { type AclFilter, aclWords } from '../../security/acls.ts'
-import { SECURITY_DISABLED } from '../../wire/errors.ts'
-import { type DeleteAclsRequest, deleteAcls as schema } from '../../wire/messages/31-delete-acls.ts'
+import { type AclFilter, aclWords } from '../../base/security/acls.ts'
+import { SECURITY_DISABLED } from '../../base/wire/errors.ts'
+import {
+  type DeleteAclsRequest,
+  deleteAcls as schema,
+} from '../../base/wire/messages/31-delete-acls.ts'
 import { WITHOUT_AUTHORIZER } from './29-describe-acls.ts'
 import { type ApiOf, defineApi, type Failure } from './define.ts'
 

@@ -1,5 +1,5 @@
 /** The handler and required ACLs of DescribeConfigs. */
-import { describeConfigs as schema } from '../../wire/messages/32-describe-configs.ts'
+import { describeConfigs as schema } from '../../base/wire/messages/32-describe-configs.ts'
 import { defineApi } from './define.ts'
 import { excessRepeats } from './request-limits.ts'
 import { configNeeds } from './required-acls.ts'

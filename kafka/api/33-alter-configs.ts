@@ -1,6 +1,6 @@
 /** The handler and required ACLs of AlterConfigs. */
 
-import { alterConfigs as schema } from '../../wire/messages/33-alter-configs.ts'
+import { alterConfigs as schema } from '../../base/wire/messages/33-alter-configs.ts'
 import { type ApiOf, defineApi } from './define.ts'
 import { configNeeds, settingNames } from './required-acls.ts'
 

@@ -1,7 +1,7 @@
 /** The handler and required ACLs of AlterReplicaLogDirs. */
 
-import { alterReplicaLogDirs as schema } from '../../wire/messages/34-alter-replica-log-dirs.ts'
-import type { Infer } from '../../wire/schema.ts'
+import { alterReplicaLogDirs as schema } from '../../base/wire/messages/34-alter-replica-log-dirs.ts'
+import type { Infer } from '../../base/wire/schema.ts'
 import { defineApi } from './define.ts'
 
 export const alterReplicaLogDirs = defineApi(schema, {

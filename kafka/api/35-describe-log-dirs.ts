@@ -1,5 +1,5 @@
 /** The handler and required ACLs of DescribeLogDirs. */
-import { describeLogDirs as schema } from '../../wire/messages/35-describe-log-dirs.ts'
+import { describeLogDirs as schema } from '../../base/wire/messages/35-describe-log-dirs.ts'
 import { defineApi } from './define.ts'
 
 export const describeLogDirs = defineApi(schema, {

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of SaslAuthenticate. */
-import { ILLEGAL_SASL_STATE } from '../../wire/errors.ts'
-import { saslAuthenticate as schema } from '../../wire/messages/36-sasl-authenticate.ts'
+import { ILLEGAL_SASL_STATE } from '../../base/wire/errors.ts'
+import { saslAuthenticate as schema } from '../../base/wire/messages/36-sasl-authenticate.ts'
 import { defineApi } from './define.ts'
 
 /** As with SaslHandshake, this handler serves only re-authentication. */

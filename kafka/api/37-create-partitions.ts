@@ -1,6 +1,6 @@
 /** The handler and required ACLs of CreatePartitions. */
 
-import { createPartitions as schema } from '../../wire/messages/37-create-partitions.ts'
+import { createPartitions as schema } from '../../base/wire/messages/37-create-partitions.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 export const createPartitions: ApiOf<typeof schema> = defineApi(schema, {

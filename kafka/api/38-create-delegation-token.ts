@@ -3,12 +3,12 @@ import {
   DELEGATION_TOKEN_AUTHORIZATION_FAILED,
   DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
   INVALID_REQUEST,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import {
   type CreateTokenRequest,
   type CreateTokenResponse,
   createDelegationToken as schema,
-} from '../../wire/messages/38-create-delegation-token.ts'
+} from '../../base/wire/messages/38-create-delegation-token.ts'
 import { ANONYMOUS } from '../client-permissions.ts'
 import { type ApiOf, defineApi } from './define.ts'
 

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of RenewDelegationToken. */
-import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED } from '../../wire/errors.ts'
-import { renewDelegationToken as schema } from '../../wire/messages/39-renew-delegation-token.ts'
+import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED } from '../../base/wire/errors.ts'
+import { renewDelegationToken as schema } from '../../base/wire/messages/39-renew-delegation-token.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 /** Needs no ACL: the token's owner and its renewers may renew it. */

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of ExpireDelegationToken. */
-import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED } from '../../wire/errors.ts'
-import { expireDelegationToken as schema } from '../../wire/messages/40-expire-delegation-token.ts'
+import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED } from '../../base/wire/errors.ts'
+import { expireDelegationToken as schema } from '../../base/wire/messages/40-expire-delegation-token.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 /** Authorized in the same way as RenewDelegationToken. */

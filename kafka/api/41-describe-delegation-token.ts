@@ -1,6 +1,6 @@
 /** The handler and required ACLs of DescribeDelegationToken. */
-import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, NONE } from '../../wire/errors.ts'
-import { describeDelegationToken as schema } from '../../wire/messages/41-describe-delegation-token.ts'
+import { DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, NONE } from '../../base/wire/errors.ts'
+import { describeDelegationToken as schema } from '../../base/wire/messages/41-describe-delegation-token.ts'
 import { tokenForVersion } from './38-create-delegation-token.ts'
 import { defineApi } from './define.ts'
 

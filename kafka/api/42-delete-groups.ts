@@ -1,5 +1,5 @@
 /** The handler and required ACLs of DeleteGroups. */
-import { deleteGroups as schema } from '../../wire/messages/42-delete-groups.ts'
+import { deleteGroups as schema } from '../../base/wire/messages/42-delete-groups.ts'
 import { defineApi } from './define.ts'
 
 export const deleteGroups = defineApi(schema, {

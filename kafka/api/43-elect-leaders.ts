@@ -1,12 +1,12 @@
 /** The handler and required ACLs of ElectLeaders. */
-import { INVALID_REQUEST, NONE } from '../../wire/errors.ts'
+import { INVALID_REQUEST, NONE } from '../../base/wire/errors.ts'
 import {
   type ElectLeadersRequest,
   type ElectLeadersResponse,
   PREFERRED_ELECTION,
   electLeaders as schema,
   UNCLEAN_ELECTION,
-} from '../../wire/messages/43-elect-leaders.ts'
+} from '../../base/wire/messages/43-elect-leaders.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 export const electLeaders: ApiOf<typeof schema> = defineApi(schema, {

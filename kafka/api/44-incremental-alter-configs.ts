@@ -1,6 +1,6 @@
 /** The handler and required ACLs of IncrementalAlterConfigs. */
 
-import { incrementalAlterConfigs as schema } from '../../wire/messages/44-incremental-alter-configs.ts'
+import { incrementalAlterConfigs as schema } from '../../base/wire/messages/44-incremental-alter-configs.ts'
 import { type ApiOf, defineApi } from './define.ts'
 import { configNeeds, settingNames } from './required-acls.ts'
 

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of AlterPartitionReassignments. */
 
-import { alterPartitionReassignments as schema } from '../../wire/messages/45-alter-partition-reassignments.ts'
+import { alterPartitionReassignments as schema } from '../../base/wire/messages/45-alter-partition-reassignments.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 export const alterPartitionReassignments: ApiOf<typeof schema> = defineApi(schema, {

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of ListPartitionReassignments. */
 
-import { listPartitionReassignments as schema } from '../../wire/messages/46-list-partition-reassignments.ts'
+import { listPartitionReassignments as schema } from '../../base/wire/messages/46-list-partition-reassignments.ts'
 import { type ApiOf, defineApi } from './define.ts'
 import { excessRepeats } from './request-limits.ts'
 

@@ -1,6 +1,10 @@
 /** The handler and required ACLs of OffsetDelete. */
-import { NONE, TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
-import { offsetDelete as schema } from '../../wire/messages/47-offset-delete.ts'
+import {
+  NONE,
+  TOPIC_AUTHORIZATION_FAILED,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../base/wire/errors.ts'
+import { offsetDelete as schema } from '../../base/wire/messages/47-offset-delete.ts'
 import { defineApi } from './define.ts'
 
 export const offsetDelete = defineApi(schema, {

@@ -1,5 +1,5 @@
 /** The handler and required ACLs of DescribeClientQuotas. */
-import { describeClientQuotas as schema } from '../../wire/messages/48-describe-client-quotas.ts'
+import { describeClientQuotas as schema } from '../../base/wire/messages/48-describe-client-quotas.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 export const describeClientQuotas: ApiOf<typeof schema> = defineApi(schema, {

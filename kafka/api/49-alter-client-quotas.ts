@@ -1,6 +1,6 @@
 /** The handler and required ACLs of AlterClientQuotas. */
 
-import { alterClientQuotas as schema } from '../../wire/messages/49-alter-client-quotas.ts'
+import { alterClientQuotas as schema } from '../../base/wire/messages/49-alter-client-quotas.ts'
 import { shorten } from '../audit.ts'
 import { type ApiOf, defineApi } from './define.ts'
 

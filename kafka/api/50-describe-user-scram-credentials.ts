@@ -1,5 +1,5 @@
 /** The handler and required ACLs of DescribeUserScramCredentials. */
-import { describeUserScramCredentials as schema } from '../../wire/messages/50-describe-user-scram-credentials.ts'
+import { describeUserScramCredentials as schema } from '../../base/wire/messages/50-describe-user-scram-credentials.ts'
 import { defineApi } from './define.ts'
 
 export const describeUserScramCredentials = defineApi(schema, {

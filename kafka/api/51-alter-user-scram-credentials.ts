@@ -3,7 +3,7 @@
 import {
   type AlterUsersRequest,
   alterUserScramCredentials as schema,
-} from '../../wire/messages/51-alter-user-scram-credentials.ts'
+} from '../../base/wire/messages/51-alter-user-scram-credentials.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 /** Limited as in Kafka, because all changes of a request go into one metadata batch. */

@@ -1,11 +1,11 @@
 /** The handler and required ACLs of DescribeQuorum. */
-import { NONE, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
+import { NONE, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
 import {
   type DescribeQuorumRequest,
   type DescribeQuorumResponse,
   describeQuorum as schema,
-} from '../../wire/messages/55-describe-quorum.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+} from '../../base/wire/messages/55-describe-quorum.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 /** The only log that the quorum replicates. */

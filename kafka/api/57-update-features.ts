@@ -1,12 +1,12 @@
 /** The handler and required ACLs of UpdateFeatures. */
-import { INVALID_REQUEST, NONE } from '../../wire/errors.ts'
+import { INVALID_REQUEST, NONE } from '../../base/wire/errors.ts'
 import {
   SAFE_DOWNGRADE,
   updateFeatures as schema,
   UNSAFE_DOWNGRADE,
   UPGRADE,
   type UpdateFeaturesRequest,
-} from '../../wire/messages/57-update-features.ts'
+} from '../../base/wire/messages/57-update-features.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 const UPGRADE_TYPES: ReadonlySet<number> = new Set([UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE])

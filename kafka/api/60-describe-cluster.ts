@@ -4,8 +4,8 @@ import {
   MISMATCHED_ENDPOINT_TYPE,
   NONE,
   UNSUPPORTED_ENDPOINT_TYPE,
-} from '../../wire/errors.ts'
-import { describeCluster as schema } from '../../wire/messages/60-describe-cluster.ts'
+} from '../../base/wire/errors.ts'
+import { describeCluster as schema } from '../../base/wire/messages/60-describe-cluster.ts'
 import { clusterOperations } from './authorized-operations.ts'
 import { defineApi, type HandlerContext } from './define.ts'
 import { livenessOf, reportedController } from './leaders.ts'

@@ -1,10 +1,10 @@
 /** The handler and required ACLs of DescribeProducers. */
-import { INVALID_TOPIC_EXCEPTION } from '../../wire/errors.ts'
+import { INVALID_TOPIC_EXCEPTION } from '../../base/wire/errors.ts'
 import {
   type DescribeProducersResponse,
   describeProducers as schema,
-} from '../../wire/messages/61-describe-producers.ts'
-import { topicNameFault } from '../../wire/topic-names.ts'
+} from '../../base/wire/messages/61-describe-producers.ts'
+import { topicNameFault } from '../../base/wire/topic-names.ts'
 import { defineApi } from './define.ts'
 import { excessRepeats, partitionKeys } from './request-limits.ts'
 

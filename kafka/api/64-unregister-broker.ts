@@ -1,6 +1,6 @@
 /** The handler and required ACLs of UnregisterBroker. */
 
-import { unregisterBroker as schema } from '../../wire/messages/64-unregister-broker.ts'
+import { unregisterBroker as schema } from '../../base/wire/messages/64-unregister-broker.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 export const unregisterBroker: ApiOf<typeof schema> = defineApi(schema, {

@@ -1,5 +1,5 @@
 /** The handler and required ACLs of DescribeTransactions. */
-import { describeTransactions as schema } from '../../wire/messages/65-describe-transactions.ts'
+import { describeTransactions as schema } from '../../base/wire/messages/65-describe-transactions.ts'
 import { defineApi } from './define.ts'
 import { excessRepeats } from './request-limits.ts'
 

@@ -1,5 +1,5 @@
 /** The handler and required ACLs of ListTransactions. */
-import { listTransactions as schema } from '../../wire/messages/66-list-transactions.ts'
+import { listTransactions as schema } from '../../base/wire/messages/66-list-transactions.ts'
 import { defineApi } from './define.ts'
 
 export const listTransactions = defineApi(schema, {

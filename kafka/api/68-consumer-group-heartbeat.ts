@@ -1,6 +1,6 @@
 /** The handler and required ACLs of ConsumerGroupHeartbeat. */
-import { TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { consumerGroupHeartbeat as schema } from '../../wire/messages/68-consumer-group-heartbeat.ts'
+import { TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
+import { consumerGroupHeartbeat as schema } from '../../base/wire/messages/68-consumer-group-heartbeat.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
 import { defineApi, type Failure } from './define.ts'
 

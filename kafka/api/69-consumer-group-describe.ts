@@ -1,6 +1,6 @@
 /** The handler and required ACLs of ConsumerGroupDescribe. */
-import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { consumerGroupDescribe as schema } from '../../wire/messages/69-consumer-group-describe.ts'
+import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
+import { consumerGroupDescribe as schema } from '../../base/wire/messages/69-consumer-group-describe.ts'
 import { operationsOn } from './authorized-operations.ts'
 import { defineApi, type Failure } from './define.ts'
 import { excessRepeats } from './request-limits.ts'

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of GetTelemetrySubscriptions. */
-import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
-import { getTelemetrySubscriptions as schema } from '../../wire/messages/71-get-telemetry-subscriptions.ts'
+import { UNSUPPORTED_VERSION } from '../../base/wire/errors.ts'
+import { getTelemetrySubscriptions as schema } from '../../base/wire/messages/71-get-telemetry-subscriptions.ts'
 import { defineApi } from './define.ts'
 
 export const getTelemetrySubscriptions = defineApi(schema, {

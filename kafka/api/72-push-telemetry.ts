@@ -1,6 +1,6 @@
 /** The handler and required ACLs of PushTelemetry. */
-import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
-import { pushTelemetry as schema } from '../../wire/messages/72-push-telemetry.ts'
+import { UNSUPPORTED_VERSION } from '../../base/wire/errors.ts'
+import { pushTelemetry as schema } from '../../base/wire/messages/72-push-telemetry.ts'
 import { defineApi } from './define.ts'
 
 export const pushTelemetry = defineApi(schema, {

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of ListConfigResources. */
-import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
-import { listConfigResources as schema } from '../../wire/messages/74-list-config-resources.ts'
+import { UNSUPPORTED_VERSION } from '../../base/wire/errors.ts'
+import { listConfigResources as schema } from '../../base/wire/messages/74-list-config-resources.ts'
 import { defineApi } from './define.ts'
 
 const CLIENT_METRICS = 16

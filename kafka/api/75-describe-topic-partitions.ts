@@ -5,14 +5,14 @@ import {
   NONE,
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import {
   type DescribeTopicPartitionsRequest,
   type DescribeTopicPartitionsResponse,
   describeTopicPartitions as schema,
-} from '../../wire/messages/75-describe-topic-partitions.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
-import { isInternalTopic, topicNameFault } from '../../wire/topic-names.ts'
+} from '../../base/wire/messages/75-describe-topic-partitions.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
+import { isInternalTopic, topicNameFault } from '../../base/wire/topic-names.ts'
 import type { PartitionDescription, TopicDescription } from '../control.ts'
 import { NOT_REQUESTED, operationsOn } from './authorized-operations.ts'
 import { defineApi, type HandlerContext } from './define.ts'

@@ -1,9 +1,9 @@
 /** The handler and required ACLs of ShareGroupHeartbeat. */
-import { TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
+import { TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
 import {
   type ShareGroupHeartbeatRequest,
   shareGroupHeartbeat as schema,
-} from '../../wire/messages/76-share-group-heartbeat.ts'
+} from '../../base/wire/messages/76-share-group-heartbeat.ts'
 import { isFailure } from '../share-ports.ts'
 import { defineApi, type Failure, type HandlerContext } from './define.ts'
 import { checkMember, invalid } from './share-requests.ts'

@@ -1,6 +1,6 @@
 /** The handler and required ACLs of ShareGroupDescribe. */
-import { TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { shareGroupDescribe as schema } from '../../wire/messages/77-share-group-describe.ts'
+import { TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
+import { shareGroupDescribe as schema } from '../../base/wire/messages/77-share-group-describe.ts'
 import { type DescribedShareGroup, isFailure, SHARE_GROUPS_DISABLED } from '../share-ports.ts'
 import { operationsOn } from './authorized-operations.ts'
 import { defineApi, type Failure } from './define.ts'

@@ -1,5 +1,8 @@
 /** The handler and required ACLs of ShareFetch. */
-import { type ShareFetchRequest, shareFetch as schema } from '../../wire/messages/78-share-fetch.ts'
+import {
+  type ShareFetchRequest,
+  shareFetch as schema,
+} from '../../base/wire/messages/78-share-fetch.ts'
 import { isFailure } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
 import { checkMember, invalid, readerOf } from './share-requests.ts'

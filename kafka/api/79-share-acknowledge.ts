@@ -1,5 +1,5 @@
 /** The handler and required ACLs of ShareAcknowledge. */
-import { shareAcknowledge as schema } from '../../wire/messages/79-share-acknowledge.ts'
+import { shareAcknowledge as schema } from '../../base/wire/messages/79-share-acknowledge.ts'
 import { isFailure } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
 import { checkMember, readerOf } from './share-requests.ts'

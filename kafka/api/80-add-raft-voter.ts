@@ -1,6 +1,6 @@
 /** The handler and required ACLs of AddRaftVoter. */
 
-import { addRaftVoter as schema } from '../../wire/messages/80-add-raft-voter.ts'
+import { addRaftVoter as schema } from '../../base/wire/messages/80-add-raft-voter.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 export const addRaftVoter: ApiOf<typeof schema> = defineApi(schema, {

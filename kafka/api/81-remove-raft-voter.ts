@@ -1,6 +1,6 @@
 /** The handler and required ACLs of RemoveRaftVoter. */
 
-import { removeRaftVoter as schema } from '../../wire/messages/81-remove-raft-voter.ts'
+import { removeRaftVoter as schema } from '../../base/wire/messages/81-remove-raft-voter.ts'
 import { type ApiOf, defineApi } from './define.ts'
 
 export const removeRaftVoter: ApiOf<typeof schema> = defineApi(schema, {

@@ -1,7 +1,7 @@
 /** The handler and required ACLs of DescribeShareGroupOffsets. */
-import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { describeShareGroupOffsets as schema } from '../../wire/messages/90-describe-share-group-offsets.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
+import { describeShareGroupOffsets as schema } from '../../base/wire/messages/90-describe-share-group-offsets.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { isFailure, SHARE_GROUPS_DISABLED, type ShareOffsetsQuery } from '../share-ports.ts'
 import { defineApi, type Failure, type HandlerContext } from './define.ts'
 import { excessRepeats, partitionKeys } from './request-limits.ts'

@@ -1,7 +1,7 @@
 /** The handler and required ACLs of DeleteShareGroupOffsets. */
-import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { deleteShareGroupOffsets as schema } from '../../wire/messages/92-delete-share-group-offsets.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+import { NONE, TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
+import { deleteShareGroupOffsets as schema } from '../../base/wire/messages/92-delete-share-group-offsets.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { isFailure } from '../share-ports.ts'
 import { defineApi, type Failure } from './define.ts'
 import { checkGroup } from './share-requests.ts'

@@ -1,7 +1,7 @@
 /** Tests the handlers of controller APIs: version differences and local validation. */
 import assert from 'node:assert/strict'
-import type { DescribeQuorumResponse } from '../../wire/messages/55-describe-quorum.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+import type { DescribeQuorumResponse } from '../../base/wire/messages/55-describe-quorum.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { electLeaders } from './43-elect-leaders.ts'
 import { alterPartitionReassignments } from './45-alter-partition-reassignments.ts'
 import { listPartitionReassignments } from './46-list-partition-reassignments.ts'

@@ -2,7 +2,7 @@
  * The bit fields of authorized operations (KIP-430): bit n stands for the operation with code n.
  * Without ACLs, every client may perform all operations that the resource type supports.
  */
-import { CLUSTER_NAME, OPERATIONS, type Operation } from '../../security/acls.ts'
+import { CLUSTER_NAME, OPERATIONS, type Operation } from '../../base/security/acls.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
 
 /** The value when the client did not request authorized operations. */

@@ -1,9 +1,9 @@
 /** Adds the broker's side to the schema of a Kafka API: the required ACLs and the handler. */
 
 import { assert } from '../../base/assert.ts'
-import type { ApiSchema } from '../../wire/api-schema.ts'
-import { INVALID_REQUEST } from '../../wire/errors.ts'
-import type { Infer, Struct, Written } from '../../wire/schema.ts'
+import type { ApiSchema } from '../../base/wire/api-schema.ts'
+import { INVALID_REQUEST } from '../../base/wire/errors.ts'
+import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
 import type { Broker } from '../broker.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
 import type { Reauthentication } from './reauthentication.ts'

@@ -5,7 +5,7 @@ import {
   DELEGATION_TOKEN_REQUEST_NOT_ALLOWED,
   INVALID_REQUEST,
   NONE,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import type { Broker } from '../broker.ts'
 import { changeIn } from '../gate.ts'
 import { createDelegationToken, noToken } from './38-create-delegation-token.ts'

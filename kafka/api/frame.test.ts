@@ -1,8 +1,8 @@
 /** Compares headers and frames with those that Kafka writes. */
 import assert from 'node:assert/strict'
-import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../wire/frame.ts'
-import { requestHeaderCodecs, responseHeaderCodecs } from '../../wire/header.ts'
-import { readLines } from '../../wire/testing/golden.ts'
+import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../base/wire/frame.ts'
+import { requestHeaderCodecs, responseHeaderCodecs } from '../../base/wire/header.ts'
+import { readLines } from '../../base/wire/testing/golden.ts'
 import { apiOf } from './registry.ts'
 
 interface GoldenHeader {

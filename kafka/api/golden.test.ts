@@ -3,8 +3,8 @@
  * encodings in both directions.
  */
 import assert from 'node:assert/strict'
-import { compile } from '../../wire/compile.ts'
-import type { Field, Struct } from '../../wire/schema.ts'
+import { compile } from '../../base/wire/compile.ts'
+import type { Field, Struct } from '../../base/wire/schema.ts'
 import {
   type FieldDefinition,
   fromJson,
@@ -15,8 +15,8 @@ import {
   readText,
   schemaOf,
   toJson,
-} from '../../wire/testing/golden.ts'
-import { printLayout } from '../../wire/testing/layout.ts'
+} from '../../base/wire/testing/golden.ts'
+import { printLayout } from '../../base/wire/testing/layout.ts'
 import type { Api } from './define.ts'
 import { definitions, internalApis } from './definitions.ts'
 import { registry } from './registry.ts'

@@ -1,6 +1,6 @@
 /** Tests the group and offset handlers: old versions, topic IDs and unknown resources. */
 import assert from 'node:assert/strict'
-import { ZERO_UUID } from '../../wire/schema.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import type { GroupsPort } from '../control.ts'
 import { offsetCommit } from './08-offset-commit.ts'
 import { offsetFetch } from './09-offset-fetch.ts'

@@ -1,8 +1,8 @@
 /** Tests handlers: their validation, their broker calls and their responses in old versions. */
 import assert from 'node:assert/strict'
-import { COORDINATOR_LOAD_IN_PROGRESS, NOT_LEADER_OR_FOLLOWER } from '../../wire/errors.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
-import { readLines } from '../../wire/testing/golden.ts'
+import { COORDINATOR_LOAD_IN_PROGRESS, NOT_LEADER_OR_FOLLOWER } from '../../base/wire/errors.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
+import { readLines } from '../../base/wire/testing/golden.ts'
 import { listOffsets } from './02-list-offsets.ts'
 import { apiVersions } from './18-api-versions.ts'
 import { deleteTopics } from './20-delete-topics.ts'

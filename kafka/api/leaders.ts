@@ -1,5 +1,5 @@
 /** Reports leaders, replicas and the controller to a client, as seen from its listener. */
-import { LEADER_NOT_AVAILABLE, LISTENER_NOT_FOUND, NONE } from '../../wire/errors.ts'
+import { LEADER_NOT_AVAILABLE, LISTENER_NOT_FOUND, NONE } from '../../base/wire/errors.ts'
 import type { ClusterPort, PartitionDescription } from '../control.ts'
 
 /** A snapshot of a listener's brokers: maps each node ID to whether it is alive (not fenced). */

@@ -3,8 +3,8 @@
  * message. Memory use per frame is tested in ../server/heap.test.ts.
  */
 import assert from 'node:assert/strict'
-import { WireError } from '../../wire/reader.ts'
-import { readLines } from '../../wire/testing/golden.ts'
+import { WireError } from '../../base/wire/reader.ts'
+import { readLines } from '../../base/wire/testing/golden.ts'
 import type { Api } from './define.ts'
 import { definitions } from './definitions.ts'
 

@@ -1,6 +1,6 @@
 /** Tests the topics, partitions and errors in Metadata and DescribeTopicPartitions. */
 import assert from 'node:assert/strict'
-import { ZERO_UUID } from '../../wire/schema.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { metadata } from './03-metadata.ts'
 import { describeTopicPartitions } from './75-describe-topic-partitions.ts'
 import {

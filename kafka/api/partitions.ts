@@ -1,5 +1,5 @@
 /** Looks up a requested partition on this node, or returns the error code for the client. */
-import { NONE, NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION } from '../../wire/errors.ts'
+import { NONE, NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
 import type { DataPort, PartitionPort } from '../broker.ts'
 
 export type FoundPartition =

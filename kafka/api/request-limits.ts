@@ -3,7 +3,7 @@
  * of list elements (`REQUEST_ELEMENTS_MAX`). The limits here cover what multiplies that number: a
  * large resource that is listed many times, and a long name with many elements below it.
  */
-import { WireError } from '../../wire/reader.ts'
+import { WireError } from '../../base/wire/reader.ts'
 
 /** The number of entries in a request that may repeat an earlier one. */
 const REPEATS_MAX = 100

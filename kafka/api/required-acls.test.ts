@@ -3,8 +3,8 @@
  * request changes and reveals nothing.
  */
 import assert from 'node:assert/strict'
-import { CLUSTER_AUTHORIZATION_FAILED } from '../../wire/errors.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+import { CLUSTER_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { ALLOW_ALL, type ClientPermissions, DENY_ALL } from '../client-permissions.ts'
 import type { TopicDescription } from '../control.ts'
 import { changeIn, outcomeOf, pass } from '../gate.ts'

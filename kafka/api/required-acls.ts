@@ -2,8 +2,8 @@
  * Types with which each API declares the ACLs that a request needs and the resources they apply to.
  * They are checked in one place (`kafka/gate.ts`), so a handler sees only the authorized parts.
  */
-import { CLUSTER_NAME, type Operation, type Resource } from '../../security/acls.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+import { CLUSTER_NAME, type Operation, type Resource } from '../../base/security/acls.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
 
 /** One required permission. `T` is the request, or the part of it, that needs the permission. */
 export interface Need<T> {

@@ -1,5 +1,5 @@
 /** The checks that the handlers of share group requests have in common. */
-import { INVALID_REQUEST } from '../../wire/errors.ts'
+import { INVALID_REQUEST } from '../../base/wire/errors.ts'
 import { SHARE_GROUPS_DISABLED, type ShareReader } from '../share-ports.ts'
 import type { Failure, HandlerContext } from './define.ts'
 

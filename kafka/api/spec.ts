@@ -2,8 +2,8 @@
  * Everything about a Kafka API except its handler. The broker interface refers to these types, and
  * handlers refer to the broker interface, so the handler is added separately in `define.ts`.
  */
-import type { ApiSchema } from '../../wire/api-schema.ts'
-import type { Infer, Struct, Written } from '../../wire/schema.ts'
+import type { ApiSchema } from '../../base/wire/api-schema.ts'
+import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
 import type { RequiredAcls } from './required-acls.ts'
 

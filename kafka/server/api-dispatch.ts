@@ -5,9 +5,9 @@
  */
 
 import type { Clock } from '../../base/clock.ts'
-import { UNSUPPORTED_VERSION } from '../../wire/errors.ts'
-import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../wire/frame.ts'
-import { Writer } from '../../wire/writer.ts'
+import { UNSUPPORTED_VERSION } from '../../base/wire/errors.ts'
+import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../base/wire/frame.ts'
+import { Writer } from '../../base/wire/writer.ts'
 import { queueJobs } from '../api/1000-queue-jobs.ts'
 import { describeBackups } from '../api/1001-describe-backups.ts'
 import { startBackupJob } from '../api/1002-start-backup-job.ts'

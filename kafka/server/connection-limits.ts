@@ -4,7 +4,7 @@
  */
 import type { Clock, Timer } from '../../base/clock.ts'
 import type { Connection, ConnectionHandler } from '../../base/network.ts'
-import { Allowance, Allowances } from '../../security/allowance.ts'
+import { Allowance, Allowances } from '../../base/security/allowance.ts'
 import type { ManagedConnection } from './managed-connection.ts'
 import type { ClientQuotas } from './quotas.ts'
 

@@ -1,10 +1,10 @@
 /** The dependencies shared by all connections of a server. */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
+import type { Subject } from '../../base/security/authorizer.ts'
 import type { Turn } from '../../base/turn.ts'
-import type { Subject } from '../../security/authorizer.ts'
-import type { FrameHeader } from '../../wire/frame.ts'
-import type { Reader } from '../../wire/reader.ts'
+import type { FrameHeader } from '../../base/wire/frame.ts'
+import type { Reader } from '../../base/wire/reader.ts'
 import type { ClientPermissions } from '../client-permissions.ts'
 import type { SlowRequests } from './api-dispatch.ts'
 import type { FetchHandler } from './fetch/fetch.ts'

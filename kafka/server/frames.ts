@@ -6,7 +6,7 @@
  * Invariant: a connection holds no buffer between frames.
  */
 import { assert } from '../../base/assert.ts'
-import { readInt32 } from '../../wire/batch/batch-layout.ts'
+import { readInt32 } from '../../base/wire/batch/batch-layout.ts'
 import type { ConnectionBufferPool } from './memory.ts'
 
 export interface FrameOwner {

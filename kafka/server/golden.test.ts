@@ -1,7 +1,7 @@
 /** Checks the Produce and Fetch parsers against requests written by Kafka's own serializers. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
-import { Reader } from '../../wire/reader.ts'
+import { Reader } from '../../base/wire/reader.ts'
 import { FetchRequest } from './fetch/fetch-request.ts'
 import { Fixture } from './testing/fixture.ts'
 

@@ -4,7 +4,7 @@
  * Pooled buffers, which hold the response, have their own budget (memory.ts) and are excluded.
  */
 import assert from 'node:assert/strict'
-import { type Field, isNullable, isPresent, ZERO_UUID } from '../../wire/schema.ts'
+import { type Field, isNullable, isPresent, ZERO_UUID } from '../../base/wire/schema.ts'
 import { fetch as fetchApi } from '../api/01-fetch.ts'
 import type { Api } from '../api/define.ts'
 import { registry } from '../api/registry.ts'

@@ -2,7 +2,7 @@
  * Interns strings that recur on the wire, looking them up by their bytes so that a known topic name
  * needs no allocation. The tables have a fixed size, and a collision replaces the older string.
  */
-import { WireError } from '../../wire/reader.ts'
+import { WireError } from '../../base/wire/reader.ts'
 
 const ROWS = 1024
 const FNV_START = 0x811c9dc5

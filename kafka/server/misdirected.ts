@@ -11,7 +11,7 @@ import {
   FENCED_LEADER_EPOCH,
   NOT_LEADER_OR_FOLLOWER,
   UNKNOWN_LEADER_EPOCH,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 
 export class Misdirected {
   readonly #clock: Clock

@@ -1,5 +1,10 @@
 import assert from 'node:assert/strict'
-import { type QuotaEntity, type QuotaName, QuotaTable, quotaKey } from '../../security/quotas.ts'
+import {
+  type QuotaEntity,
+  type QuotaName,
+  QuotaTable,
+  quotaKey,
+} from '../../base/security/quotas.ts'
 import { produce as produceApi } from '../api/00-produce.ts'
 import { apiVersions as apiVersionsApi } from '../api/18-api-versions.ts'
 import type { Api } from '../api/define.ts'

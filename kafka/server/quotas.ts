@@ -6,9 +6,9 @@
  * Invariant: clients that share a quota share one allowance, whatever their connections cache.
  */
 import type { Clock } from '../../base/clock.ts'
-import { type Allowance, Allowances } from '../../security/allowance.ts'
-import { type QuotaName, QuotaTable, userOf } from '../../security/quotas.ts'
-import type { FrameHeader } from '../../wire/frame.ts'
+import { type Allowance, Allowances } from '../../base/security/allowance.ts'
+import { type QuotaName, QuotaTable, userOf } from '../../base/security/quotas.ts'
+import type { FrameHeader } from '../../base/wire/frame.ts'
 import { TextTable } from './interned.ts'
 
 /** The throttle time is an int32 in responses. */

@@ -8,7 +8,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { writeUnsignedVarint } from '../../base/bytes.ts'
-import { writeInt16, writeInt32, writeInt64 } from '../../wire/batch/batch-layout.ts'
+import { writeInt16, writeInt32, writeInt64 } from '../../base/wire/batch/batch-layout.ts'
 import type { ConnectionBufferPool } from './memory.ts'
 
 /** The fields of a ticket that locate its response. */

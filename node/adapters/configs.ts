@@ -1,29 +1,30 @@
 /** Serves DescribeConfigs and ListConfigResources from the settings and the metadata image. */
+
+import {
+  INVALID_REQUEST,
+  INVALID_TOPIC_EXCEPTION,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../base/wire/errors.ts'
+import type {
+  DescribeConfigsRequest,
+  DescribeConfigsResponse,
+} from '../../base/wire/messages/32-describe-configs.ts'
+import type {
+  ListConfigResourcesRequest,
+  ListConfigResourcesResponse,
+} from '../../base/wire/messages/74-list-config-resources.ts'
+import { topicNameFault } from '../../base/wire/topic-names.ts'
+import type { RequestContext } from '../../kafka/api/define.ts'
 import {
   type DescribedSetting,
   describeBroker,
   describeClientMetrics,
   describeGroup,
   describeTopic,
-} from '../../config/describe.ts'
-import type { Settings } from '../../config/settings.ts'
-import type { RequestContext } from '../../kafka/api/define.ts'
+} from '../../kafka/config/describe.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
 import type { ConfigsPort } from '../../kafka/control.ts'
-import { overridesOf, parseConfigKey, RESOURCE } from '../../metadata/image/image.ts'
-import {
-  INVALID_REQUEST,
-  INVALID_TOPIC_EXCEPTION,
-  UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
-import type {
-  DescribeConfigsRequest,
-  DescribeConfigsResponse,
-} from '../../wire/messages/32-describe-configs.ts'
-import type {
-  ListConfigResourcesRequest,
-  ListConfigResourcesResponse,
-} from '../../wire/messages/74-list-config-resources.ts'
-import { topicNameFault } from '../../wire/topic-names.ts'
+import { overridesOf, parseConfigKey, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
 interface ResourceError {

@@ -3,21 +3,21 @@
  * responds, and an unreachable controller is reported with a Kafka error code.
  */
 import { StorageError } from '../../base/errors.ts'
+import {
+  INVALID_REQUEST,
+  KAFKA_STORAGE_ERROR,
+  REQUEST_TIMED_OUT,
+  UNKNOWN_SERVER_ERROR,
+} from '../../base/wire/errors.ts'
+import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
 import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
 import type { Api } from '../../kafka/api/define.ts'
 import type { Caller, ControllerPort } from '../../kafka/control.ts'
 import { ForwardError } from '../../kafka/forward.ts'
+import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
-import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
-import {
-  INVALID_REQUEST,
-  KAFKA_STORAGE_ERROR,
-  REQUEST_TIMED_OUT,
-  UNKNOWN_SERVER_ERROR,
-} from '../../wire/errors.ts'
-import type { Infer, Struct, Written } from '../../wire/schema.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 

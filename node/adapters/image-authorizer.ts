@@ -3,15 +3,15 @@
  * each check, so a check never uses ACLs older than the image.
  */
 
-import type { AuthorizerPort } from '../../kafka/control.ts'
-import { EMPTY_IMAGE } from '../../metadata/image/image.ts'
-import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
-import { describeAcls } from '../../metadata/security/acls.ts'
-import { Authorizer, type AuthorizerOptions, type Subject } from '../../security/authorizer.ts'
+import { Authorizer, type AuthorizerOptions, type Subject } from '../../base/security/authorizer.ts'
 import type {
   DescribeAclsRequest,
   DescribeAclsResponse,
-} from '../../wire/messages/29-describe-acls.ts'
+} from '../../base/wire/messages/29-describe-acls.ts'
+import type { AuthorizerPort } from '../../kafka/control.ts'
+import { EMPTY_IMAGE } from '../../kafka/metadata/image/image.ts'
+import type { MetadataQuorum } from '../../kafka/metadata/quorum/quorum.ts'
+import { describeAcls } from '../../kafka/metadata/security/acls.ts'
 
 export class ImageAuthorizer implements AuthorizerPort {
   readonly #quorum: Pick<MetadataQuorum, 'image'>

@@ -1,16 +1,16 @@
 /** Allocates IDs for idempotent producers, and serves DescribeProducers (KIP-664). */
 
-import type { ProducersPort } from '../../kafka/control.ts'
 import {
   COORDINATOR_NOT_AVAILABLE,
   NOT_LEADER_OR_FOLLOWER,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
-import type { InitProducerIdResponse } from '../../wire/messages/22-init-producer-id.ts'
+} from '../../base/wire/errors.ts'
+import type { InitProducerIdResponse } from '../../base/wire/messages/22-init-producer-id.ts'
 import type {
   DescribeProducersRequest,
   DescribeProducersResponse,
-} from '../../wire/messages/61-describe-producers.ts'
+} from '../../base/wire/messages/61-describe-producers.ts'
+import type { ProducersPort } from '../../kafka/control.ts'
 import type { ProducerIds } from '../coordination/producer-ids.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 

@@ -1,12 +1,12 @@
 /** Describes client quotas from this node's metadata. */
 
-import type { QuotasPort } from '../../kafka/control.ts'
-import { describeQuotas } from '../../metadata/controller/client-quotas.ts'
-import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
 import type {
   DescribeQuotasRequest,
   DescribeQuotasResponse,
-} from '../../wire/messages/48-describe-client-quotas.ts'
+} from '../../base/wire/messages/48-describe-client-quotas.ts'
+import type { QuotasPort } from '../../kafka/control.ts'
+import { describeQuotas } from '../../kafka/metadata/controller/client-quotas.ts'
+import type { MetadataQuorum } from '../../kafka/metadata/quorum/quorum.ts'
 
 export class NodeQuotas implements QuotasPort {
   readonly #quorum: Pick<MetadataQuorum, 'image'>

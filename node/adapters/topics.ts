@@ -1,5 +1,18 @@
 /** Describes topics to clients, creates missing ones automatically, and serves DeleteRecords. */
 
+import {
+  INVALID_TOPIC_EXCEPTION,
+  KAFKA_STORAGE_ERROR,
+  NOT_LEADER_OR_FOLLOWER,
+  OFFSET_OUT_OF_RANGE,
+  POLICY_VIOLATION,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../base/wire/errors.ts'
+import type {
+  DeleteRecordsRequest,
+  DeleteRecordsResponse,
+} from '../../base/wire/messages/21-delete-records.ts'
+import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import type { RequestContext } from '../../kafka/api/define.ts'
 import type {
@@ -14,22 +27,9 @@ import {
   type PartitionImage,
   type TopicImage,
   topicById,
-} from '../../metadata/image/image.ts'
+} from '../../kafka/metadata/image/image.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { Superseded } from '../../tier/upload.ts'
-import {
-  INVALID_TOPIC_EXCEPTION,
-  KAFKA_STORAGE_ERROR,
-  NOT_LEADER_OR_FOLLOWER,
-  OFFSET_OUT_OF_RANGE,
-  POLICY_VIOLATION,
-  UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
-import type {
-  DeleteRecordsRequest,
-  DeleteRecordsResponse,
-} from '../../wire/messages/21-delete-records.ts'
-import { isInternalTopic } from '../../wire/topic-names.ts'
+import { Superseded } from '../../storage/tier/upload.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import type { LeaderTerm } from '../tier/terms.ts'
 

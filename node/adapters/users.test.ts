@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { EMPTY_IMAGE, userKey } from '../../metadata/image/image.ts'
-import type { RecordOf } from '../../metadata/image/records.ts'
-import { sealRecord } from '../../metadata/security/secrets.ts'
-import { Vault } from '../../security/vault.ts'
+import { Vault } from '../../base/security/vault.ts'
+import { EMPTY_IMAGE, userKey } from '../../kafka/metadata/image/image.ts'
+import type { RecordOf } from '../../kafka/metadata/image/records.ts'
+import { sealRecord } from '../../kafka/metadata/security/secrets.ts'
 import { NodeUsers } from './users.ts'
 
 describe('node/adapters/users', () => {

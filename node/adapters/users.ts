@@ -1,21 +1,22 @@
 /** Looks up SASL credentials in this node's metadata. */
-import type { Settings } from '../../config/settings.ts'
-import type { TokenOwner, UsersPort } from '../../kafka/control.ts'
-import { parseUserKey, userKey } from '../../metadata/image/image.ts'
-import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
-import { describeTokens, isExpired } from '../../metadata/security/delegation-tokens.ts'
-import { openCredential, openLoginSecret } from '../../metadata/security/secrets.ts'
-import { describeUsers } from '../../metadata/security/users.ts'
-import type { ScramMechanism } from '../../security/mechanisms.ts'
-import { distinctShapes, type SaltShape } from '../../security/salt-shapes.ts'
-import { hmacOfToken, SCRAM, type ScramCredential } from '../../security/scram.ts'
-import type { Vault } from '../../security/vault.ts'
-import { DELEGATION_TOKEN_AUTH_DISABLED } from '../../wire/errors.ts'
-import type { DescribedToken } from '../../wire/messages/41-describe-delegation-token.ts'
+
+import type { ScramMechanism } from '../../base/security/mechanisms.ts'
+import { distinctShapes, type SaltShape } from '../../base/security/salt-shapes.ts'
+import { hmacOfToken, SCRAM, type ScramCredential } from '../../base/security/scram.ts'
+import type { Vault } from '../../base/security/vault.ts'
+import { DELEGATION_TOKEN_AUTH_DISABLED } from '../../base/wire/errors.ts'
+import type { DescribedToken } from '../../base/wire/messages/41-describe-delegation-token.ts'
 import type {
   DescribeUsersRequest,
   DescribeUsersResponse,
-} from '../../wire/messages/50-describe-user-scram-credentials.ts'
+} from '../../base/wire/messages/50-describe-user-scram-credentials.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
+import type { TokenOwner, UsersPort } from '../../kafka/control.ts'
+import { parseUserKey, userKey } from '../../kafka/metadata/image/image.ts'
+import type { MetadataQuorum } from '../../kafka/metadata/quorum/quorum.ts'
+import { describeTokens, isExpired } from '../../kafka/metadata/security/delegation-tokens.ts'
+import { openCredential, openLoginSecret } from '../../kafka/metadata/security/secrets.ts'
+import { describeUsers } from '../../kafka/metadata/security/users.ts'
 
 export class NodeUsers implements UsersPort {
   readonly #quorum: Pick<MetadataQuorum, 'image'>

@@ -3,19 +3,19 @@
  * their expiry, and the sweep.
  */
 import { ObjectStoreError } from '../../base/object-store.ts'
-import { Unavailable } from '../../kafka/unavailable.ts'
-import { allOf, Slots } from '../../log/concurrency.ts'
-import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
-import { isRestoring } from '../../metadata/tier/restores.ts'
-import { verifyCopy } from '../../tier/backup/verify.ts'
-import { INVALID_REQUEST } from '../../wire/errors.ts'
+import { INVALID_REQUEST } from '../../base/wire/errors.ts'
 import type {
   Backup,
   BackupList,
   BackupVerification,
   CreatedBackup,
-} from '../../wire/messages/backup-results.ts'
-import type { StartRequest } from '../../wire/messages/backups.ts'
+} from '../../base/wire/messages/backup-results.ts'
+import type { StartRequest } from '../../base/wire/messages/backups.ts'
+import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
+import { isRestoring } from '../../kafka/metadata/tier/restores.ts'
+import { Unavailable } from '../../kafka/unavailable.ts'
+import { allOf, Slots } from '../../storage/log/concurrency.ts'
+import { verifyCopy } from '../../storage/tier/backup/verify.ts'
 import { type BackupReferences, Sweeper } from '../tier/sweeper.ts'
 import { type BackupDeps, failed, failureOf } from './calls.ts'
 import { catalogDirectory, listBackups, nameOf, readCatalog, summaryKey } from './catalog.ts'

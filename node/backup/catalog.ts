@@ -4,11 +4,11 @@
  */
 import { isDamage, isMissing } from '../../base/object-store.ts'
 import type { Random } from '../../base/random.ts'
-import type { StateBatch } from '../../coordinator/share/state-batches.ts'
-import type { BackupName, TopicCopy } from '../../metadata/tier/restores.ts'
-import type { Bucket } from '../../tier/bucket.ts'
-import type { PartitionCopy, StoredRange } from '../../tier/format.ts'
-import type { Backup } from '../../wire/messages/backup-results.ts'
+import type { Backup } from '../../base/wire/messages/backup-results.ts'
+import type { StateBatch } from '../../kafka/coordinator/share/state-batches.ts'
+import type { BackupName, TopicCopy } from '../../kafka/metadata/tier/restores.ts'
+import type { Bucket } from '../../storage/tier/bucket.ts'
+import type { PartitionCopy, StoredRange } from '../../storage/tier/format.ts'
 
 export interface SavedOffset {
   readonly groupId: string
@@ -40,7 +40,7 @@ export interface SavedTopic extends TopicCopy {
 
 export interface Catalog {
   readonly topics: readonly SavedTopic[]
-  /** Metadata records in base64; see metadata/tier/restored-metadata.ts. */
+  /** Metadata records in base64; see kafka/metadata/tier/restored-metadata.ts. */
   readonly records: readonly string[]
   /** What the backup leaves out. */
   readonly warnings: readonly string[]

@@ -1,18 +1,21 @@
 /** The controller's side of a backup: it leads the nodes through a cut, and writes the catalog. */
 
-import { allOf } from '../../log/concurrency.ts'
+import type {
+  CreatedBackup,
+  UnfinishedTransaction,
+} from '../../base/wire/messages/backup-results.ts'
+import { replicationFactorOf } from '../../base/wire/replication-factor.ts'
 import {
   leaderOf,
   type MetadataImage,
   overridesOf,
   RESOURCE,
   type TopicImage,
-} from '../../metadata/image/image.ts'
-import { encodeRecord } from '../../metadata/image/records.ts'
-import { isUser, savedMetadata } from '../../metadata/tier/restored-metadata.ts'
-import { isRestoring } from '../../metadata/tier/restores.ts'
-import type { CreatedBackup, UnfinishedTransaction } from '../../wire/messages/backup-results.ts'
-import { replicationFactorOf } from '../../wire/replication-factor.ts'
+} from '../../kafka/metadata/image/image.ts'
+import { encodeRecord } from '../../kafka/metadata/image/records.ts'
+import { isUser, savedMetadata } from '../../kafka/metadata/tier/restored-metadata.ts'
+import { isRestoring } from '../../kafka/metadata/tier/restores.ts'
+import { allOf } from '../../storage/log/concurrency.ts'
 import { type BackupDeps, type CopyRequest, failed, failureOf, partitionKey } from './calls.ts'
 import {
   type Catalog,

@@ -11,18 +11,18 @@
  */
 import type { Timer } from '../../base/clock.ts'
 import { isDamage } from '../../base/object-store.ts'
-import type { GroupPosition } from '../../coordinator/group/offsets.ts'
-import { OFFSETS_TOPIC } from '../../coordinator/group/records.ts'
-import { SHARE_STATE_TOPIC } from '../../coordinator/share/records.ts'
-import type { StoredProgress } from '../../coordinator/share/share-states.ts'
-import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
+import type { GroupPosition } from '../../kafka/coordinator/group/offsets.ts'
+import { OFFSETS_TOPIC } from '../../kafka/coordinator/group/records.ts'
+import { SHARE_STATE_TOPIC } from '../../kafka/coordinator/share/records.ts'
+import type { StoredProgress } from '../../kafka/coordinator/share/share-states.ts'
+import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
 import type { Unavailable } from '../../kafka/unavailable.ts'
-import { allOf, Slots } from '../../log/concurrency.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { canExtend, copyPartition } from '../../tier/backup/copy.ts'
-import type { StoredRange } from '../../tier/format.ts'
-import type { Tiering } from '../../tier/tiering.ts'
-import { localBytesFrom, Superseded } from '../../tier/upload.ts'
+import { allOf, Slots } from '../../storage/log/concurrency.ts'
+import { canExtend, copyPartition } from '../../storage/tier/backup/copy.ts'
+import type { StoredRange } from '../../storage/tier/format.ts'
+import type { Tiering } from '../../storage/tier/tiering.ts'
+import { localBytesFrom, Superseded } from '../../storage/tier/upload.ts'
 import {
   type BackupDeps,
   type CopyRequest,

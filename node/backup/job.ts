@@ -3,9 +3,9 @@
  * failover the client starts its job again, which every kind of job allows.
  */
 
+import type { JobStatus } from '../../base/wire/messages/backup-results.ts'
+import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import type { Unavailable } from '../../kafka/unavailable.ts'
-import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
-import type { JobStatus } from '../../wire/messages/backup-results.ts'
 import { type BackupDeps, failureOf } from './calls.ts'
 
 const POLL_MS = 25

@@ -1,9 +1,10 @@
 /** A node's backups: it passes client requests to the controller, and serves the calls of nodes. */
+
+import { NONE, NOT_CONTROLLER } from '../../base/wire/errors.ts'
+import type { BackupResponse, BackupsPort, StartRequest } from '../../base/wire/messages/backups.ts'
 import type { World } from '../../base/world.ts'
-import { NO_STORE } from '../../config/object-store.ts'
+import { NO_STORE } from '../../kafka/config/object-store.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
-import { NONE, NOT_CONTROLLER } from '../../wire/errors.ts'
-import type { BackupResponse, BackupsPort, StartRequest } from '../../wire/messages/backups.ts'
 import type { Relay } from '../relay/relay.ts'
 import type { NodeTier } from '../tier/node-tier.ts'
 import { BackupService } from './backup-service.ts'

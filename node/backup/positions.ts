@@ -2,15 +2,16 @@
  * Gives the groups their saved positions in a restored topic, before any client can read it. The
  * controller sends each group's positions to its coordinator, and repeats that until it succeeds.
  */
-import { OFFSETS_TOPIC } from '../../coordinator/group/records.ts'
-import { INITIALIZE, operation, RESET, WRITE } from '../../coordinator/share/operations.ts'
-import { CHECKPOINT_GROUP } from '../../coordinator/share/queue/queue-partition.ts'
-import { truncateBatches } from '../../coordinator/share/state-batches.ts'
-import { allOf, Slots } from '../../log/concurrency.ts'
-import { leaderOf, type TopicImage, topicById } from '../../metadata/image/image.ts'
-import { awaitsPositions } from '../../metadata/tier/restores.ts'
-import { partitionOf } from '../../wire/coordinator-partition.ts'
-import { errorName, NONE } from '../../wire/errors.ts'
+
+import { partitionOf } from '../../base/wire/coordinator-partition.ts'
+import { errorName, NONE } from '../../base/wire/errors.ts'
+import { OFFSETS_TOPIC } from '../../kafka/coordinator/group/records.ts'
+import { INITIALIZE, operation, RESET, WRITE } from '../../kafka/coordinator/share/operations.ts'
+import { CHECKPOINT_GROUP } from '../../kafka/coordinator/share/queue/queue-partition.ts'
+import { truncateBatches } from '../../kafka/coordinator/share/state-batches.ts'
+import { leaderOf, type TopicImage, topicById } from '../../kafka/metadata/image/image.ts'
+import { awaitsPositions } from '../../kafka/metadata/tier/restores.ts'
+import { allOf, Slots } from '../../storage/log/concurrency.ts'
 import { type BackupDeps, failed, type RestoredPositions } from './calls.ts'
 import type { SavedOffset, SavedShare, SavedTopic } from './catalog.ts'
 

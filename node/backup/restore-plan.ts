@@ -1,14 +1,19 @@
 /** Chooses the backup for a restore, and checks that restoring it replaces nothing. */
-import { topicLogConfig } from '../../config/topic-log-config.ts'
+
+import { POLICY_VIOLATION, RESOURCE_NOT_FOUND } from '../../base/wire/errors.ts'
+import type { Backup, RestoredTopic, RestorePlan } from '../../base/wire/messages/backup-results.ts'
+import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../base/wire/topic-names.ts'
+import { topicLogConfig } from '../../kafka/config/topic-log-config.ts'
+import { levelFor } from '../../kafka/metadata/image/features.ts'
+import type { MetadataImage, TopicImage } from '../../kafka/metadata/image/image.ts'
+import { decodeRecord, type MetadataRecord } from '../../kafka/metadata/image/records.ts'
+import { canOpen, isAbsent, isUser } from '../../kafka/metadata/tier/restored-metadata.ts'
+import {
+  decideRestoreTopic,
+  isRestoring,
+  restoredReplicas,
+} from '../../kafka/metadata/tier/restores.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
-import { levelFor } from '../../metadata/image/features.ts'
-import type { MetadataImage, TopicImage } from '../../metadata/image/image.ts'
-import { decodeRecord, type MetadataRecord } from '../../metadata/image/records.ts'
-import { canOpen, isAbsent, isUser } from '../../metadata/tier/restored-metadata.ts'
-import { decideRestoreTopic, isRestoring, restoredReplicas } from '../../metadata/tier/restores.ts'
-import { POLICY_VIOLATION, RESOURCE_NOT_FOUND } from '../../wire/errors.ts'
-import type { Backup, RestoredTopic, RestorePlan } from '../../wire/messages/backup-results.ts'
-import { isInternalTopic, SCHEMA_REGISTRY_TOPIC } from '../../wire/topic-names.ts'
 import { type BackupDeps, failed } from './calls.ts'
 import {
   type Catalog,

@@ -3,20 +3,20 @@
  * the cluster finishes the restore of that topic by itself, through any failover.
  */
 import { isDamage } from '../../base/object-store.ts'
-import { Unavailable } from '../../kafka/unavailable.ts'
-import { allOf, Slots } from '../../log/concurrency.ts'
-import type { Decision, View } from '../../metadata/controller/decision.ts'
-import { decideInPortions } from '../../metadata/controller/portions.ts'
-import { leaderOf, type TopicImage, topicById } from '../../metadata/image/image.ts'
-import { isUser, restoredMetadata } from '../../metadata/tier/restored-metadata.ts'
+import { POLICY_VIOLATION } from '../../base/wire/errors.ts'
+import type { RestorePlan } from '../../base/wire/messages/backup-results.ts'
+import type { Decision, View } from '../../kafka/metadata/controller/decision.ts'
+import { decideInPortions } from '../../kafka/metadata/controller/portions.ts'
+import { leaderOf, type TopicImage, topicById } from '../../kafka/metadata/image/image.ts'
+import { isUser, restoredMetadata } from '../../kafka/metadata/tier/restored-metadata.ts'
 import {
   awaitsPositions,
   decideRestoreTopic,
   decideStartCopying,
   isRestoring,
-} from '../../metadata/tier/restores.ts'
-import { POLICY_VIOLATION } from '../../wire/errors.ts'
-import type { RestorePlan } from '../../wire/messages/backup-results.ts'
+} from '../../kafka/metadata/tier/restores.ts'
+import { Unavailable } from '../../kafka/unavailable.ts'
+import { allOf, Slots } from '../../storage/log/concurrency.ts'
 import { type BackupDeps, failed, failureOf, type RestoreStatus } from './calls.ts'
 import { type Catalog, catalogKey, nameOf, readCatalog, type SavedTopic } from './catalog.ts'
 import type { Job } from './job.ts'

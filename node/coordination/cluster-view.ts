@@ -1,22 +1,22 @@
 /** Presents the metadata image and the broker's settings to the group coordinator. */
 
-import { groupSettingValue } from '../../config/group-values.ts'
-import type { Settings } from '../../config/settings.ts'
+import { groupSettingValue } from '../../kafka/config/group-values.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
 import type {
   ClusterChange,
   ClusterView,
   GroupFeature,
   TopicInfo,
-} from '../../coordinator/group/cluster-view.ts'
-import type { MetadataDelta } from '../../metadata/image/apply.ts'
+} from '../../kafka/coordinator/group/cluster-view.ts'
+import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
 import {
   type MetadataImage,
   overridesOf,
   RESOURCE,
   type TopicImage,
   topicById,
-} from '../../metadata/image/image.ts'
-import { awaitsPositions } from '../../metadata/tier/restores.ts'
+} from '../../kafka/metadata/image/image.ts'
+import { awaitsPositions } from '../../kafka/metadata/tier/restores.ts'
 
 export class ImageClusterView implements ClusterView {
   readonly #image: () => MetadataImage

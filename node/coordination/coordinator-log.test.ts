@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
+import { decodeBatches } from '../../base/wire/batch/records.ts'
 import { TestCluster } from '../../replication/testing/cluster.ts'
 import { batchOf } from '../../replication/testing/records.ts'
-import { decodeBatches } from '../../wire/batch/records.ts'
 import { PartitionCoordinatorLog } from './coordinator-log.ts'
 
 describe('node/coordination/coordinator-log', () => {

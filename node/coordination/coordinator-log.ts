@@ -5,16 +5,16 @@
  * again, because its coordinator has not replayed the records written in between.
  */
 import { assert } from '../../base/assert.ts'
-import type { AppendResult, CoordinatorLog, LogTable } from '../../coordinator/log.ts'
-import { AppendOutcome, type PartitionLog, ReadPlan } from '../../log/partition-log.ts'
-import type { AckWaiter } from '../../replication/leader/delayed-produce.ts'
-import type { Partition } from '../../replication/partition.ts'
 import {
   errorName,
   KAFKA_STORAGE_ERROR,
   NOT_ENOUGH_REPLICAS_AFTER_APPEND,
   NOT_LEADER_OR_FOLLOWER,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
+import type { AppendResult, CoordinatorLog, LogTable } from '../../kafka/coordinator/log.ts'
+import type { AckWaiter } from '../../replication/leader/delayed-produce.ts'
+import type { Partition } from '../../replication/partition.ts'
+import { AppendOutcome, type PartitionLog, ReadPlan } from '../../storage/log/partition-log.ts'
 
 interface Waiting {
   readonly lastOffset: number

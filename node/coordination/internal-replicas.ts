@@ -1,9 +1,9 @@
 /** The configured replication factors of the internal topics. */
-import type { Settings } from '../../config/settings.ts'
-import { OFFSETS_TOPIC } from '../../coordinator/group/records.ts'
-import { SHARE_STATE_TOPIC } from '../../coordinator/share/records.ts'
-import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
-import { REGISTRY_TOPIC } from '../../registry/records.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
+import { OFFSETS_TOPIC } from '../../kafka/coordinator/group/records.ts'
+import { SHARE_STATE_TOPIC } from '../../kafka/coordinator/share/records.ts'
+import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
+import { REGISTRY_TOPIC } from '../../kafka/registry/records.ts'
 
 const INTERNAL_TOPICS = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC, REGISTRY_TOPIC]
 

@@ -1,6 +1,6 @@
 /** Automatic creation of internal topics and of topics that clients request by name. */
-import type { Settings } from '../../config/settings.ts'
-import type { CoordinatorTopic, InternalTopic } from '../../coordinator/coordinator.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
+import type { CoordinatorTopic, InternalTopic } from '../../kafka/coordinator/coordinator.ts'
 import type { AutoCreation, NodeTopics } from '../adapters/topics.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 

@@ -1,8 +1,8 @@
 /** Hands out unique producer IDs from blocks that the controller allocates (KIP-98). */
 
-import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
-import { NONE } from '../../wire/errors.ts'
-import type { AllocateProducerIdsResponse } from '../../wire/messages/67-allocate-producer-ids.ts'
+import { NONE } from '../../base/wire/errors.ts'
+import type { AllocateProducerIdsResponse } from '../../base/wire/messages/67-allocate-producer-ids.ts'
+import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 
 export class ProducerIds {
   readonly #allocate: () => Promise<AllocateProducerIdsResponse>

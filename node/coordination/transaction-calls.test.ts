@@ -3,10 +3,10 @@ import { type Logger, SILENT } from '../../base/logger.ts'
 import { RpcError } from '../../base/rpc.ts'
 import { SimClock } from '../../base/sim/clock.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
+import { INVALID_TOPIC_EXCEPTION, TRANSACTION_COORDINATOR_FENCED } from '../../base/wire/errors.ts'
+import type { AddedTransaction } from '../../base/wire/messages/24-add-partitions-to-txn.ts'
+import type { WriteTxnMarkersRequest } from '../../base/wire/messages/27-write-txn-markers.ts'
 import type { TopicPort } from '../../kafka/broker.ts'
-import { INVALID_TOPIC_EXCEPTION, TRANSACTION_COORDINATOR_FENCED } from '../../wire/errors.ts'
-import type { AddedTransaction } from '../../wire/messages/24-add-partitions-to-txn.ts'
-import type { WriteTxnMarkersRequest } from '../../wire/messages/27-write-txn-markers.ts'
 import { TransactionCalls } from './transaction-calls.ts'
 
 const END = {

@@ -14,24 +14,7 @@ import { Backoff } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
-import { ScheduledTask, Timers } from '../../coordinator/timers.ts'
-import type { MarkerWriter, TransactionEnd } from '../../coordinator/transaction/options.ts'
-import { TRANSACTIONS_TOPIC } from '../../coordinator/transaction/records.ts'
-import { addPartitionsToTxn } from '../../kafka/api/24-add-partitions-to-txn.ts'
-import { writeTxnMarkers } from '../../kafka/api/27-write-txn-markers.ts'
-import type { Api } from '../../kafka/api/define.ts'
-import type { Admission } from '../../kafka/control.ts'
-import {
-  decodeRequest,
-  decodeResponse,
-  encodeRequest,
-  encodeResponse,
-  ForwardError,
-} from '../../kafka/forward.ts'
-import { ProtocolError, transactRequest, transactResponse } from '../../proto/codecs.ts'
-import type { Hello, TransactRequest } from '../../proto/generated/messages.ts'
-import { CLUSTER_TRANSACT } from '../../proto/methods.ts'
-import { partitionOf } from '../../wire/coordinator-partition.ts'
+import { partitionOf } from '../../base/wire/coordinator-partition.ts'
 import {
   CONCURRENT_TRANSACTIONS,
   COORDINATOR_LOAD_IN_PROGRESS,
@@ -48,13 +31,30 @@ import {
   NOT_LEADER_OR_FOLLOWER,
   PRODUCER_FENCED,
   TRANSACTION_ABORTABLE,
-} from '../../wire/errors.ts'
-import type { AddedTransaction } from '../../wire/messages/24-add-partitions-to-txn.ts'
+} from '../../base/wire/errors.ts'
+import type { AddedTransaction } from '../../base/wire/messages/24-add-partitions-to-txn.ts'
 import type {
   WriteTxnMarkersRequest,
   WriteTxnMarkersResponse,
-} from '../../wire/messages/27-write-txn-markers.ts'
-import type { Infer, Struct, Written } from '../../wire/schema.ts'
+} from '../../base/wire/messages/27-write-txn-markers.ts'
+import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
+import { addPartitionsToTxn } from '../../kafka/api/24-add-partitions-to-txn.ts'
+import { writeTxnMarkers } from '../../kafka/api/27-write-txn-markers.ts'
+import type { Api } from '../../kafka/api/define.ts'
+import type { Admission } from '../../kafka/control.ts'
+import { ScheduledTask, Timers } from '../../kafka/coordinator/timers.ts'
+import type { MarkerWriter, TransactionEnd } from '../../kafka/coordinator/transaction/options.ts'
+import { TRANSACTIONS_TOPIC } from '../../kafka/coordinator/transaction/records.ts'
+import {
+  decodeRequest,
+  decodeResponse,
+  encodeRequest,
+  encodeResponse,
+  ForwardError,
+} from '../../kafka/forward.ts'
+import { ProtocolError, transactRequest, transactResponse } from '../../proto/codecs.ts'
+import type { Hello, TransactRequest } from '../../proto/generated/messages.ts'
+import { CLUSTER_TRANSACT } from '../../proto/methods.ts'
 import { type CallRoute, callRoute } from '../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 import type { Partitions } from '../replicas/partitions.ts'

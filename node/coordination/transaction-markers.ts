@@ -1,21 +1,21 @@
 /** Writes commit and abort markers to the partitions that this node leads. */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { Coordinator } from '../../coordinator/coordinator.ts'
-import type { Admission } from '../../kafka/control.ts'
-import { AppendOutcome } from '../../log/partition-log.ts'
-import { encodeMarker, type Marker } from '../../log/producers/transaction-index.ts'
 import {
   INVALID_TOPIC_EXCEPTION,
   NONE,
   NOT_ENOUGH_REPLICAS,
   NOT_LEADER_OR_FOLLOWER,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import type {
   WriteTxnMarkersRequest,
   WriteTxnMarkersResponse,
-} from '../../wire/messages/27-write-txn-markers.ts'
+} from '../../base/wire/messages/27-write-txn-markers.ts'
+import type { Admission } from '../../kafka/control.ts'
+import type { Coordinator } from '../../kafka/coordinator/coordinator.ts'
+import { AppendOutcome } from '../../storage/log/partition-log.ts'
+import { encodeMarker, type Marker } from '../../storage/log/producers/transaction-index.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
 /** The sender retries after this timeout. */

@@ -5,9 +5,9 @@
 
 import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
-import type { Settings } from '../../config/settings.ts'
-import type { LogStore } from '../../log/store/store.ts'
-import type { RaftQuorum } from '../../metadata/quorum/raft-quorum.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
+import type { RaftQuorum } from '../../kafka/metadata/quorum/raft-quorum.ts'
+import type { LogStore } from '../../storage/log/store/store.ts'
 import type { ClusterMember } from '../cluster-member.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
 import { internalReplicasOf } from '../coordination/internal-replicas.ts'

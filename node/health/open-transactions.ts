@@ -8,10 +8,13 @@
 
 import type { Clock } from '../../base/clock.ts'
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
-import { willEnd } from '../../client/admin/hanging.ts'
-import { TRANSACTIONS_TOPIC, type Transaction } from '../../coordinator/transaction/records.ts'
-import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts'
-import type { MetadataImage } from '../../metadata/image/image.ts'
+import {
+  TRANSACTIONS_TOPIC,
+  type Transaction,
+} from '../../kafka/coordinator/transaction/records.ts'
+import type { TransactionCoordinator } from '../../kafka/coordinator/transaction/transaction-coordinator.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import { willEnd } from '../../libraries/client/admin/hanging.ts'
 import { ownersRequest, ownersResponse, ProtocolError } from '../../proto/codecs.ts'
 import type {
   OpenTransaction,

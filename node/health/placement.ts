@@ -4,22 +4,22 @@
  */
 
 import type { Clock } from '../../base/clock.ts'
-import type { MetadataImage } from '../../metadata/image/image.ts'
-import { ClusterRules } from '../../metadata/partitions/cluster-rules.ts'
-import { placementNodes } from '../../metadata/placement/cluster-layout.ts'
-import type { PlacementNode } from '../../metadata/placement/layout.ts'
-import type { Steps } from '../../metadata/placement/spread.ts'
-import type { MetadataQuorum } from '../../metadata/quorum/quorum.ts'
-import { hasReplicas } from '../../metadata/rebalance/decisions.ts'
+import { replicationFactorOf } from '../../base/wire/replication-factor.ts'
+import { isInternalTopic } from '../../base/wire/topic-names.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import { ClusterRules } from '../../kafka/metadata/partitions/cluster-rules.ts'
+import { placementNodes } from '../../kafka/metadata/placement/cluster-layout.ts'
+import type { PlacementNode } from '../../kafka/metadata/placement/layout.ts'
+import type { Steps } from '../../kafka/metadata/placement/spread.ts'
+import type { MetadataQuorum } from '../../kafka/metadata/quorum/quorum.ts'
+import { hasReplicas } from '../../kafka/metadata/rebalance/decisions.ts'
 import {
   type ClusterPlan,
   NO_PLAN,
   type PlanningContext,
   planCluster,
-} from '../../metadata/rebalance/planning.ts'
-import { storedPlan } from '../../metadata/rebalance/stored-plan.ts'
-import { replicationFactorOf } from '../../wire/replication-factor.ts'
-import { isInternalTopic } from '../../wire/topic-names.ts'
+} from '../../kafka/metadata/rebalance/planning.ts'
+import { storedPlan } from '../../kafka/metadata/rebalance/stored-plan.ts'
 import type { Warning } from './findings.ts'
 
 /** The smallest quorum that survives a failure. */

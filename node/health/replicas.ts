@@ -1,11 +1,11 @@
 /** Checks every replica that the metadata assigns to this node, and the coordinators on them. */
 
 import { messageOf } from '../../base/errors.ts'
-import type { Doubt } from '../../log/integrity/doubts.ts'
-import type { CorruptRange } from '../../log/partition-log.ts'
-import type { LogStore } from '../../log/store/store.ts'
+import { errorName, NONE } from '../../base/wire/errors.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { errorName, NONE } from '../../wire/errors.ts'
+import type { Doubt } from '../../storage/log/integrity/doubts.ts'
+import type { CorruptRange } from '../../storage/log/partition-log.ts'
+import type { LogStore } from '../../storage/log/store/store.ts'
 import type { Coordinators } from '../coordination/coordinators.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 import type { Explanation, Symptom } from './findings.ts'

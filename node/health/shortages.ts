@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Disk, DiskSpace } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
-import type { LogProbe } from '../../log/probe.ts'
+import type { LogProbe } from '../../storage/log/probe.ts'
 import type { Symptom } from './findings.ts'
 
 /** With less free space, a single batch of the default maximum size no longer fits. */

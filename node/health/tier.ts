@@ -1,7 +1,7 @@
 /** Detects a failing object store, tiered records that cannot be read, and stalled restores. */
 import type { Clock } from '../../base/clock.ts'
 import { isDamage } from '../../base/object-store.ts'
-import { NO_STORE } from '../../config/object-store.ts'
+import { NO_STORE } from '../../kafka/config/object-store.ts'
 import type { Partition } from '../../replication/partition.ts'
 import type { NodeTier } from '../tier/node-tier.ts'
 import type { Symptom } from './findings.ts'

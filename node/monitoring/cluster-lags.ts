@@ -6,7 +6,7 @@
 
 import type { Clock } from '../../base/clock.ts'
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
-import type { MetadataImage } from '../../metadata/image/image.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import { lagRequest, lagResponse, ProtocolError } from '../../proto/codecs.ts'
 import type { CommittedPosition, LagRequest, PartitionLag } from '../../proto/generated/messages.ts'
 import { CLUSTER_LAG } from '../../proto/methods.ts'

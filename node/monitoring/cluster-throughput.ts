@@ -5,7 +5,7 @@
  */
 
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
-import type { MetadataImage } from '../../metadata/image/image.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import { ProtocolError, throughputRequest, throughputResponse } from '../../proto/codecs.ts'
 import type { ThroughputResponse } from '../../proto/generated/messages.ts'
 import { CLUSTER_THROUGHPUT } from '../../proto/methods.ts'

@@ -7,11 +7,11 @@
  */
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
-import { SCAN_READ_BYTES, UnreadRecords } from '../../client/unread-records.ts'
-import { ReadPlan } from '../../log/partition-log.ts'
+import { NONE } from '../../base/wire/errors.ts'
+import { SCAN_READ_BYTES, UnreadRecords } from '../../libraries/client/unread-records.ts'
 import type { CommittedPosition, PartitionLag } from '../../proto/generated/messages.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { NONE } from '../../wire/errors.ts'
+import { ReadPlan } from '../../storage/log/partition-log.ts'
 
 const REQUEST_BYTES_MAX = 32 * 1024 * 1024
 const REQUEST_MS_MAX = 500

@@ -1,6 +1,6 @@
 /** Addresses of the other nodes: voters from the settings, the rest from their registrations. */
-import type { VoterAddress } from '../../config/listeners.ts'
-import type { MetadataImage } from '../../metadata/image/image.ts'
+import type { VoterAddress } from '../../kafka/config/listeners.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import type { PeerAddress } from './link.ts'
 
 /**

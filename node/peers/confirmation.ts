@@ -6,7 +6,7 @@ import {
   type MetadataQuorum,
   NotLeaderError,
   QuorumTimeoutError,
-} from '../../metadata/quorum/quorum.ts'
+} from '../../kafka/metadata/quorum/quorum.ts'
 
 export type ConfirmedQuorum = Pick<MetadataQuorum, 'leaderId' | 'leaderEpoch' | 'readIndex'>
 

@@ -7,11 +7,19 @@ import { describeQuorum } from '../../kafka/api/55-describe-quorum.ts'
 import { allocateProducerIds } from '../../kafka/api/67-allocate-producer-ids.ts'
 import type { FakeController } from '../../kafka/api/testing/fake-controller.ts'
 import { encodeRequest } from '../../kafka/forward.ts'
+import { EMPTY_IMAGE } from '../../kafka/metadata/image/image.ts'
+import {
+  objectToLeader,
+  reportFailedReplica,
+} from '../../kafka/metadata/partitions/replica-apis.ts'
+import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
+import {
+  idOf,
+  imageOf,
+  partitionRecord,
+  topicRecord,
+} from '../../kafka/metadata/testing/records.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
-import { EMPTY_IMAGE } from '../../metadata/image/image.ts'
-import { objectToLeader, reportFailedReplica } from '../../metadata/partitions/replica-apis.ts'
-import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
-import { idOf, imageOf, partitionRecord, topicRecord } from '../../metadata/testing/records.ts'
 import { forwardRequest, forwardResponse } from '../../proto/codecs.ts'
 import { CLUSTER_FORWARD } from '../../proto/methods.ts'
 import { ControllerClient, ForwardFailure } from './controller-client.ts'

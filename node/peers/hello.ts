@@ -3,7 +3,7 @@
  * so both know why a stream was rejected.
  */
 import type { RpcIdentity } from '../../base/rpc.ts'
-import { SUPPORTED_FEATURES } from '../../metadata/image/features.ts'
+import { SUPPORTED_FEATURES } from '../../kafka/metadata/image/features.ts'
 import type { Hello } from '../../proto/generated/messages.ts'
 import { VERSION } from '../version.ts'
 

@@ -3,10 +3,9 @@
 import type { Disk } from '../../base/disk.ts'
 import { StorageError } from '../../base/errors.ts'
 import { RpcError } from '../../base/rpc.ts'
-import { readAround } from '../../log/files/unreadable.ts'
-import type { MetadataImage } from '../../metadata/image/image.ts'
-import { type LogFiles, listLogFiles } from '../../metadata/quorum/repair/log-files.ts'
-import type { RepairPeers } from '../../metadata/quorum/repair/metadata-log-repair.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import { type LogFiles, listLogFiles } from '../../kafka/metadata/quorum/repair/log-files.ts'
+import type { RepairPeers } from '../../kafka/metadata/quorum/repair/metadata-log-repair.ts'
 import {
   metadataFilesRequest,
   metadataFilesResponse,
@@ -16,6 +15,7 @@ import {
 } from '../../proto/codecs.ts'
 import type { MetadataFilesRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_METADATA, CLUSTER_STATUS } from '../../proto/methods.ts'
+import { readAround } from '../../storage/log/files/unreadable.ts'
 import { type CallRoute, callRoute } from './call-route.ts'
 import { helloOf, type SelfIdentity } from './hello.ts'
 import type { Mesh } from './mesh.ts'

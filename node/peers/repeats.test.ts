@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
+import { INVALID_PARTITIONS, TOPIC_ALREADY_EXISTS } from '../../base/wire/errors.ts'
 import { createTopics } from '../../kafka/api/19-create-topics.ts'
 import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
 import type { Api } from '../../kafka/api/define.ts'
-import { EMPTY_IMAGE } from '../../metadata/image/image.ts'
-import { INVALID_PARTITIONS, TOPIC_ALREADY_EXISTS } from '../../wire/errors.ts'
+import { EMPTY_IMAGE } from '../../kafka/metadata/image/image.ts'
 import { amended } from './repeats.ts'
 
 const COUNT = 1000

@@ -4,36 +4,37 @@
  * attempt reveals this: for example, if a topic did not exist then and now matches the request, the
  * client is told that it was created.
  */
-import { createTopics } from '../../kafka/api/19-create-topics.ts'
-import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
-import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
-import { unregisterBroker } from '../../kafka/api/64-unregister-broker.ts'
-import type { Api } from '../../kafka/api/define.ts'
-import { type MetadataImage, topicById } from '../../metadata/image/image.ts'
+
 import {
   BROKER_ID_NOT_REGISTERED,
   INVALID_PARTITIONS,
   TOPIC_ALREADY_EXISTS,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import type {
   CreateTopicsRequest,
   CreateTopicsResponse,
-} from '../../wire/messages/19-create-topics.ts'
+} from '../../base/wire/messages/19-create-topics.ts'
 import type {
   DeleteTopicsRequest,
   DeleteTopicsResponse,
-} from '../../wire/messages/20-delete-topics.ts'
+} from '../../base/wire/messages/20-delete-topics.ts'
 import type {
   CreatePartitionsRequest,
   CreatePartitionsResponse,
-} from '../../wire/messages/37-create-partitions.ts'
+} from '../../base/wire/messages/37-create-partitions.ts'
 import type {
   UnregisterBrokerRequest,
   UnregisterBrokerResponse,
-} from '../../wire/messages/64-unregister-broker.ts'
-import type { Infer, Struct, Written } from '../../wire/schema.ts'
+} from '../../base/wire/messages/64-unregister-broker.ts'
+import type { Infer, Struct, Written } from '../../base/wire/schema.ts'
+import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
+import { createPartitions } from '../../kafka/api/37-create-partitions.ts'
+import { unregisterBroker } from '../../kafka/api/64-unregister-broker.ts'
+import type { Api } from '../../kafka/api/define.ts'
+import { type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
 
 export interface Images {
   readonly before: MetadataImage

@@ -4,15 +4,15 @@
  */
 import type { Logger } from '../../base/logger.ts'
 import type { RpcStream, RpcStreamHandler } from '../../base/rpc.ts'
-import type { Controller } from '../../metadata/controller/controller.ts'
-import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
-import { ProtocolError, sessionRequest, sessionResponse } from '../../proto/codecs.ts'
-import type { Heartbeat, HeartbeatResult } from '../../proto/generated/messages.ts'
-import { KAFKA_STORAGE_ERROR, NOT_CONTROLLER } from '../../wire/errors.ts'
+import { KAFKA_STORAGE_ERROR, NOT_CONTROLLER } from '../../base/wire/errors.ts'
 import type {
   BrokerHeartbeatRequest,
   BrokerHeartbeatResponse,
-} from '../../wire/messages/63-broker-heartbeat.ts'
+} from '../../base/wire/messages/63-broker-heartbeat.ts'
+import type { Controller } from '../../kafka/metadata/controller/controller.ts'
+import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
+import { ProtocolError, sessionRequest, sessionResponse } from '../../proto/codecs.ts'
+import type { Heartbeat, HeartbeatResult } from '../../proto/generated/messages.ts'
 import type { ClusterTime } from './cluster-time.ts'
 import type { RemoteNode } from './hello.ts'
 

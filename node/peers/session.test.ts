@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { UserError } from '../../base/errors.ts'
-import { brokerRegistration } from '../../kafka/api/62-broker-registration.ts'
-import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
-import { idOf } from '../../metadata/testing/records.ts'
-import { sessionResponse } from '../../proto/codecs.ts'
-import { CLUSTER_FORWARD, CLUSTER_SESSION } from '../../proto/methods.ts'
 import type {
   BrokerHeartbeatRequest,
   BrokerHeartbeatResponse,
-} from '../../wire/messages/63-broker-heartbeat.ts'
+} from '../../base/wire/messages/63-broker-heartbeat.ts'
+import { brokerRegistration } from '../../kafka/api/62-broker-registration.ts'
+import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
+import { idOf } from '../../kafka/metadata/testing/records.ts'
+import { sessionResponse } from '../../proto/codecs.ts'
+import { CLUSTER_FORWARD, CLUSTER_SESSION } from '../../proto/methods.ts'
 import { ClusterTime } from './cluster-time.ts'
 import { Confirmation } from './confirmation.ts'
 import { ControllerClient } from './controller-client.ts'

@@ -9,14 +9,6 @@ import { type Clock, delay, type Timer } from '../../base/clock.ts'
 import { isShortage, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { RpcStream } from '../../base/rpc.ts'
-import { brokerRegistration } from '../../kafka/api/62-broker-registration.ts'
-import type { ControllerPort } from '../../kafka/control.ts'
-import type { Controller } from '../../metadata/controller/controller.ts'
-import { type MetadataQuorum, NotLeaderError } from '../../metadata/quorum/quorum.ts'
-import { ProtocolError, sessionRequest, sessionResponse } from '../../proto/codecs.ts'
-import type { Heartbeat, HeartbeatResult } from '../../proto/generated/messages.ts'
-import { CLUSTER_SESSION } from '../../proto/methods.ts'
-import { DEFAULT_TIMING } from '../../raft/options.ts'
 import {
   BROKER_ID_NOT_REGISTERED,
   DUPLICATE_BROKER_REGISTRATION,
@@ -25,11 +17,19 @@ import {
   NONE,
   STALE_BROKER_EPOCH,
   UNSUPPORTED_VERSION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import type {
   BrokerRegistrationRequest,
   BrokerRegistrationResponse,
-} from '../../wire/messages/62-broker-registration.ts'
+} from '../../base/wire/messages/62-broker-registration.ts'
+import { brokerRegistration } from '../../kafka/api/62-broker-registration.ts'
+import type { ControllerPort } from '../../kafka/control.ts'
+import type { Controller } from '../../kafka/metadata/controller/controller.ts'
+import { type MetadataQuorum, NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
+import { ProtocolError, sessionRequest, sessionResponse } from '../../proto/codecs.ts'
+import type { Heartbeat, HeartbeatResult } from '../../proto/generated/messages.ts'
+import { CLUSTER_SESSION } from '../../proto/methods.ts'
+import { DEFAULT_TIMING } from '../../raft/options.ts'
 import type { ClusterTime } from './cluster-time.ts'
 import { ForwardFailure } from './controller-client.ts'
 import type { SelfIdentity } from './hello.ts'

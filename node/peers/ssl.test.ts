@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { UserError } from '../../base/errors.ts'
 import { realClock } from '../../base/real/clock.ts'
-import { Settings } from '../../config/settings.ts'
+import { Settings } from '../../kafka/config/settings.ts'
 import { TestAuthority, whyNoCertificates } from '../../proto/testing/certificates.ts'
 import { nodeCertificates } from './ssl.ts'
 

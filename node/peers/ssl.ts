@@ -5,8 +5,9 @@
  */
 import { messageOf, UserError } from '../../base/errors.ts'
 import { hasValidCertificates, normalizePem } from '../../base/pem.ts'
-import { parseProtocolMap } from '../../config/listeners.ts'
-import type { Settings } from '../../config/settings.ts'
+import { type KeyStore, readKeyStore } from '../../base/security/key-store.ts'
+import { parseProtocolMap } from '../../kafka/config/listeners.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
 import {
   type CertificateTexts,
   type NodeCertificates,
@@ -14,7 +15,6 @@ import {
   readServerCertificate,
   type ServerCertificate,
 } from '../../proto/certificates.ts'
-import { type KeyStore, readKeyStore } from '../../security/key-store.ts'
 
 export interface SslDeps {
   readonly settings: Settings

@@ -5,9 +5,9 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Connection, ConnectionHandler } from '../../base/network.ts'
 import { RpcError } from '../../base/rpc.ts'
+import type { Subject } from '../../base/security/authorizer.ts'
+import { SIZE_BYTES } from '../../base/wire/frame.ts'
 import type { KafkaServer } from '../../kafka/server/listener.ts'
-import type { Subject } from '../../security/authorizer.ts'
-import { SIZE_BYTES } from '../../wire/frame.ts'
 
 /** The listener name under which these connections appear in metrics. */
 export const RELAY_LISTENER = 'HTTP'

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import type { Cluster } from '../../client/cluster.ts'
-import { Producer } from '../../client/producer.ts'
-import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
-import { alterReplicaLogDirs } from '../../kafka/api/34-alter-replica-log-dirs.ts'
-import { describeLogDirs } from '../../kafka/api/35-describe-log-dirs.ts'
-import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
 import {
   LOG_DIR_NOT_FOUND,
   NONE,
   REPLICA_NOT_AVAILABLE,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+} from '../../base/wire/errors.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
+import { deleteTopics } from '../../kafka/api/20-delete-topics.ts'
+import { alterReplicaLogDirs } from '../../kafka/api/34-alter-replica-log-dirs.ts'
+import { describeLogDirs } from '../../kafka/api/35-describe-log-dirs.ts'
+import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
+import type { Cluster } from '../../libraries/client/cluster.ts'
+import { Producer } from '../../libraries/client/producer.ts'
 import { A, B, Bench, IDS } from './testing/disk-bench.ts'
 
 describe('node/replicas/directory-moves', () => {

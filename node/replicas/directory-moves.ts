@@ -8,11 +8,6 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { parentOf } from '../../base/directories.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
-import type { FutureLog } from '../../log/store/future-log.ts'
-import type { LogStore } from '../../log/store/store.ts'
-import type { MetadataImage } from '../../metadata/image/image.ts'
-import type { Partition } from '../../replication/partition.ts'
 import {
   INVALID_TOPIC_EXCEPTION,
   KAFKA_STORAGE_ERROR,
@@ -20,8 +15,13 @@ import {
   NONE,
   REPLICA_NOT_AVAILABLE,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
-import { TOPIC_LENGTH_MAX } from '../../wire/topic-names.ts'
+} from '../../base/wire/errors.ts'
+import { TOPIC_LENGTH_MAX } from '../../base/wire/topic-names.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import type { Partition } from '../../replication/partition.ts'
+import type { PartitionLog } from '../../storage/log/partition-log.ts'
+import type { FutureLog } from '../../storage/log/store/future-log.ts'
+import type { LogStore } from '../../storage/log/store/store.ts'
 
 /** The replica is closed once no more than this remains to be copied. */
 const SWITCH_BYTES_MAX = 4 * 1_048_576

@@ -1,7 +1,7 @@
 /**
  * Increments the generation number of this node's log directories while records are written and on
  * a clean shutdown, and reports it to the controller. A directory restored from an older copy is
- * detected by its lower generation (see metadata/identity/run-marks.ts).
+ * detected by its lower generation (see kafka/metadata/identity/run-marks.ts).
  *
  * Invariant: a generation is durable in every log directory before it is reported.
  */
@@ -9,10 +9,10 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
+import { NONE } from '../../base/wire/errors.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
-import type { RunMarks } from '../../metadata/identity/run-marks.ts'
-import { noteDiskGeneration } from '../../metadata/partitions/replica-apis.ts'
-import { NONE } from '../../wire/errors.ts'
+import type { RunMarks } from '../../kafka/metadata/identity/run-marks.ts'
+import { noteDiskGeneration } from '../../kafka/metadata/partitions/replica-apis.ts'
 
 /**
  * How often the generation advances. After a crash, a restored copy goes undetected if it lacks

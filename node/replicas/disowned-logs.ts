@@ -10,11 +10,15 @@ import { Backoff } from '../../base/backoff.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import { Slices } from '../../log/concurrency.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
-import type { ListedLog, LogStore } from '../../log/store/store.ts'
-import type { MetadataDelta } from '../../metadata/image/apply.ts'
-import { type MetadataImage, type PartitionImage, topicById } from '../../metadata/image/image.ts'
+import type { MetadataDelta } from '../../kafka/metadata/image/apply.ts'
+import {
+  type MetadataImage,
+  type PartitionImage,
+  topicById,
+} from '../../kafka/metadata/image/image.ts'
+import { Slices } from '../../storage/log/concurrency.ts'
+import type { PartitionLog } from '../../storage/log/partition-log.ts'
+import type { ListedLog, LogStore } from '../../storage/log/store/store.ts'
 import { endOfLog, type LogEnd, type LogEndQuery, NO_LOG } from './log-ends.ts'
 
 /** Leaders are polled with exponential backoff, and immediately when the metadata changes. */

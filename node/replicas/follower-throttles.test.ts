@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { replay } from '../../metadata/image/apply.ts'
-import { EMPTY_IMAGE, RESOURCE } from '../../metadata/image/image.ts'
-import type { MetadataRecord } from '../../metadata/image/records.ts'
-import { idOf, partitionRecord, topicRecord } from '../../metadata/testing/records.ts'
+import { replay } from '../../kafka/metadata/image/apply.ts'
+import { EMPTY_IMAGE, RESOURCE } from '../../kafka/metadata/image/image.ts'
+import type { MetadataRecord } from '../../kafka/metadata/image/records.ts'
+import { idOf, partitionRecord, topicRecord } from '../../kafka/metadata/testing/records.ts'
 import { FollowerThrottles } from './follower-throttles.ts'
 
 const config = (

@@ -9,7 +9,7 @@ import {
   overridesOf,
   parseConfigKey,
   RESOURCE,
-} from '../../metadata/image/image.ts'
+} from '../../kafka/metadata/image/image.ts'
 
 const RATE = 'follower.replication.throttled.rate'
 const REPLICAS = 'follower.replication.throttled.replicas'

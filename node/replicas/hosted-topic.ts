@@ -1,10 +1,10 @@
 /** A topic known to this node, with the replicas that the node hosts. */
 
+import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import type { TopicPort } from '../../kafka/broker.ts'
-import type { LogConfig } from '../../log/config.ts'
-import type { CorruptRange } from '../../log/segment/corrupt-ranges.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { isInternalTopic } from '../../wire/topic-names.ts'
+import type { LogConfig } from '../../storage/log/config.ts'
+import type { CorruptRange } from '../../storage/log/segment/corrupt-ranges.ts'
 
 export interface TopicSettings {
   readonly log: LogConfig

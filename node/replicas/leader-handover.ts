@@ -6,12 +6,16 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import type { Logger } from '../../base/logger.ts'
+import {
+  ELIGIBLE_LEADERS_NOT_AVAILABLE,
+  FENCED_LEADER_EPOCH,
+  NONE,
+} from '../../base/wire/errors.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
-import { yieldLeadership } from '../../metadata/partitions/replica-apis.ts'
+import { yieldLeadership } from '../../kafka/metadata/partitions/replica-apis.ts'
 import { REPORTS_IN_FLIGHT_MAX } from '../../replication/controller-queue.ts'
 import type { Replica } from '../../replication/role.ts'
-import { ELIGIBLE_LEADERS_NOT_AVAILABLE, FENCED_LEADER_EPOCH, NONE } from '../../wire/errors.ts'
+import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
 import { type LogEnd, type LogEndQuery, NEWEST_EPOCH, provesUncommitted } from './log-ends.ts'
 

@@ -4,11 +4,11 @@
  */
 
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
 import { logEndsRequest, logEndsResponse, ProtocolError } from '../../proto/codecs.ts'
 import type { LogEnd, LogEndQuery, LogEndsRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_ENDS } from '../../proto/methods.ts'
 import type { Partition } from '../../replication/partition.ts'
+import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import { type CallRoute, callRoute } from '../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 

@@ -3,28 +3,33 @@ import { StorageError } from '../../base/errors.ts'
 import { SILENT } from '../../base/logger.ts'
 import { SimWorld } from '../../base/sim/world.ts'
 import { Turn } from '../../base/turn.ts'
+import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { FakeController } from '../../kafka/api/testing/fake-controller.ts'
-import { DEFAULT_LOG_CONFIG } from '../../log/config.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
-import { LogStore } from '../../log/store/store.ts'
-import { replay } from '../../metadata/image/apply.ts'
-import { EMPTY_IMAGE, type MetadataImage } from '../../metadata/image/image.ts'
-import { deltaBetween } from '../../metadata/image/image-delta.ts'
+import { replay } from '../../kafka/metadata/image/apply.ts'
+import { EMPTY_IMAGE, type MetadataImage } from '../../kafka/metadata/image/image.ts'
+import { deltaBetween } from '../../kafka/metadata/image/image-delta.ts'
 import {
   type MetadataRecord,
   noOpRecord,
   partitionChangeRecord,
-} from '../../metadata/image/records.ts'
+} from '../../kafka/metadata/image/records.ts'
 import {
   type FailedReplica,
   type ReplicaGroup,
   reportFailedReplica,
   reportReplicas,
-} from '../../metadata/partitions/replica-apis.ts'
-import { brokerRecord, idOf, partitionRecord, topicRecord } from '../../metadata/testing/records.ts'
+} from '../../kafka/metadata/partitions/replica-apis.ts'
+import {
+  brokerRecord,
+  idOf,
+  partitionRecord,
+  topicRecord,
+} from '../../kafka/metadata/testing/records.ts'
 import { ReplicationProbe } from '../../replication/probe.ts'
 import { noCopy } from '../../replication/repair/range-copy.ts'
-import { encodeBatch } from '../../wire/batch/records.ts'
+import { DEFAULT_LOG_CONFIG } from '../../storage/log/config.ts'
+import type { PartitionLog } from '../../storage/log/partition-log.ts'
+import { LogStore } from '../../storage/log/store/store.ts'
 import { type LogEnd, NO_LOG } from './log-ends.ts'
 import { Partitions } from './partitions.ts'
 

@@ -1,7 +1,7 @@
 /** Periodically removes the state of idle producers from every log on this node. */
 import type { Clock, Timer } from '../../base/clock.ts'
-import type { Settings } from '../../config/settings.ts'
-import type { LogStore } from '../../log/store/store.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
+import type { LogStore } from '../../storage/log/store/store.ts'
 
 export interface ProducerExpirationDeps {
   readonly clock: Clock

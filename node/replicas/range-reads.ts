@@ -1,11 +1,11 @@
 /** The call with which a replica obtains a range of offsets from another one, to repair its log. */
 
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
-import type { RangeCopy, RangeRequest } from '../../log/repair/range-messages.ts'
 import { ProtocolError, readRangeRequest, readRangeResponse } from '../../proto/codecs.ts'
 import type { ReadRangeRequest } from '../../proto/generated/messages.ts'
 import { CLUSTER_RANGE } from '../../proto/methods.ts'
 import { noCopy } from '../../replication/repair/range-copy.ts'
+import type { RangeCopy, RangeRequest } from '../../storage/log/repair/range-messages.ts'
 import { type CallRoute, callRoute } from '../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 

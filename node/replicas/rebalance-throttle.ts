@@ -1,7 +1,7 @@
 /** Tells the leaders on this node which followers a rebalance is adding, and their rate. */
-import { type MetadataImage, topicById } from '../../metadata/image/image.ts'
-import { isRebalancedTo } from '../../metadata/rebalance/decisions.ts'
-import { partitionOf, storedPlan } from '../../metadata/rebalance/stored-plan.ts'
+import { type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
+import { isRebalancedTo } from '../../kafka/metadata/rebalance/decisions.ts'
+import { partitionOf, storedPlan } from '../../kafka/metadata/rebalance/stored-plan.ts'
 import type { RebalanceRates } from '../../replication/leader/throttle.ts'
 
 export class RebalanceThrottle implements RebalanceRates {

@@ -10,33 +10,33 @@ import { type Clock, delay, type Timer } from '../../base/clock.ts'
 import { parentOf } from '../../base/directories.ts'
 import { StorageError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
+import { errorName, NONE } from '../../base/wire/errors.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
-import { RULES } from '../../log/integrity/doubts.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
-import type { LogStore } from '../../log/store/store.ts'
 import {
   type MetadataImage,
   type PartitionImage,
   type TopicImage,
   topicById,
-} from '../../metadata/image/image.ts'
-import { isCounted, isLeaderUnknown } from '../../metadata/partitions/partition-change.ts'
+} from '../../kafka/metadata/image/image.ts'
+import { isCounted, isLeaderUnknown } from '../../kafka/metadata/partitions/partition-change.ts'
 import {
   type ReplicaGroup,
   type ReplicaState,
   reportReplicas,
-} from '../../metadata/partitions/replica-apis.ts'
+} from '../../kafka/metadata/partitions/replica-apis.ts'
 import {
   isLogGone,
   isOffline,
   knownDirectory,
   type NodeFacts,
   stateOfLog,
-} from '../../metadata/partitions/replica-facts.ts'
-import { REPORT_REPLICAS_MAX } from '../../metadata/partitions/replica-reports.ts'
-import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
+} from '../../kafka/metadata/partitions/replica-facts.ts'
+import { REPORT_REPLICAS_MAX } from '../../kafka/metadata/partitions/replica-reports.ts'
+import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import type { Partition } from '../../replication/partition.ts'
-import { errorName, NONE } from '../../wire/errors.ts'
+import { RULES } from '../../storage/log/integrity/doubts.ts'
+import type { PartitionLog } from '../../storage/log/partition-log.ts'
+import type { LogStore } from '../../storage/log/store/store.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
 
 /** The log directories of this process; see RunMarks. */

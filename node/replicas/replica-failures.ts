@@ -9,15 +9,18 @@ import { Backoff } from '../../base/backoff.ts'
 import type { Clock } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { ControllerPort } from '../../kafka/control.ts'
-import { type FailedReplica, reportFailedReplica } from '../../metadata/partitions/replica-apis.ts'
-import { ControllerQueue } from '../../replication/controller-queue.ts'
 import {
   FENCED_LEADER_EPOCH,
   NONE,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
+import type { ControllerPort } from '../../kafka/control.ts'
+import {
+  type FailedReplica,
+  reportFailedReplica,
+} from '../../kafka/metadata/partitions/replica-apis.ts'
+import { ControllerQueue } from '../../replication/controller-queue.ts'
 
 const RETRY_BACKOFF_MS = 400
 const RETRY_BACKOFF_MAX_MS = 5000

@@ -1,15 +1,18 @@
 import assert from 'node:assert/strict'
 import { SILENT } from '../../base/logger.ts'
 import { SimWorld } from '../../base/sim/world.ts'
-import { alterPartition } from '../../kafka/api/56-alter-partition.ts'
-import { FakeController } from '../../kafka/api/testing/fake-controller.ts'
-import { type FailedReplica, reportFailedReplica } from '../../metadata/partitions/replica-apis.ts'
-import { idOf } from '../../metadata/testing/records.ts'
-import type { IsrChange } from '../../replication/leader/isr.ts'
 import type {
   AlterPartitionRequest,
   AlterPartitionResponse,
-} from '../../wire/messages/56-alter-partition.ts'
+} from '../../base/wire/messages/56-alter-partition.ts'
+import { alterPartition } from '../../kafka/api/56-alter-partition.ts'
+import { FakeController } from '../../kafka/api/testing/fake-controller.ts'
+import {
+  type FailedReplica,
+  reportFailedReplica,
+} from '../../kafka/metadata/partitions/replica-apis.ts'
+import { idOf } from '../../kafka/metadata/testing/records.ts'
+import type { IsrChange } from '../../replication/leader/isr.ts'
 import { ReplicaFailures } from './replica-failures.ts'
 import { ControllerIsr } from './replica-isr.ts'
 

@@ -7,6 +7,8 @@
 import type { Clock } from '../../base/clock.ts'
 import { messageOf } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
+import { REQUEST_TIMED_OUT } from '../../base/wire/errors.ts'
+import type { AlterPartitionRequest } from '../../base/wire/messages/56-alter-partition.ts'
 import { alterPartition } from '../../kafka/api/56-alter-partition.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
 import { ControllerQueue } from '../../replication/controller-queue.ts'
@@ -16,8 +18,6 @@ import {
   type IsrVerdict,
   logIsrShrinks,
 } from '../../replication/leader/isr.ts'
-import { REQUEST_TIMED_OUT } from '../../wire/errors.ts'
-import type { AlterPartitionRequest } from '../../wire/messages/56-alter-partition.ts'
 
 /**
  * The limit on ISR changes per request. The controller and every node process all changes of a

@@ -17,18 +17,18 @@ import { Backoff } from '../../base/backoff.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { forEachConcurrently } from '../../base/concurrency.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { UnreadablePart } from '../../log/files/unreadable.ts'
-import type { CorruptRange } from '../../log/partition-log.ts'
-import type { LogStore } from '../../log/store/store.ts'
 import {
   isActive,
   type MetadataImage,
   type PartitionImage,
   topicById,
-} from '../../metadata/image/image.ts'
-import { isCounted } from '../../metadata/partitions/partition-change.ts'
-import { isOffline } from '../../metadata/partitions/replica-facts.ts'
+} from '../../kafka/metadata/image/image.ts'
+import { isCounted } from '../../kafka/metadata/partitions/partition-change.ts'
+import { isOffline } from '../../kafka/metadata/partitions/replica-facts.ts'
 import type { PartitionDeps } from '../../replication/partition.ts'
+import type { UnreadablePart } from '../../storage/log/files/unreadable.ts'
+import type { CorruptRange } from '../../storage/log/partition-log.ts'
+import type { LogStore } from '../../storage/log/store/store.ts'
 import { type LogEnd, type LogEndQuery, NEWEST_EPOCH, provesUncommitted } from './log-ends.ts'
 import type { ReplicaFailures } from './replica-failures.ts'
 

@@ -4,15 +4,15 @@
  */
 import { UserError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
-import type { NewUser } from '../../metadata/security/users.ts'
-import { isPasswordMechanism } from '../../security/mechanisms.ts'
+import { isPasswordMechanism } from '../../base/security/mechanisms.ts'
 import {
   credentialOf,
   ITERATIONS_MAX,
   ITERATIONS_MIN,
   SALT_BYTES,
   saltPassword,
-} from '../../security/scram.ts'
+} from '../../base/security/scram.ts'
+import type { NewUser } from '../../kafka/metadata/security/users.ts'
 
 const SETTING = 'sasl.first.users'
 const ONE = /\s*([\w-]+)=\[([^\]]*)\]\s*(?:,|$)/y

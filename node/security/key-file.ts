@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Disk } from '../../base/disk.ts'
 import { messageOf, UserError } from '../../base/errors.ts'
 import type { Logger } from '../../base/logger.ts'
-import { Vault } from '../../security/vault.ts'
+import { Vault } from '../../base/security/vault.ts'
 
 const POLL_AGAIN_MS = 10_000
 

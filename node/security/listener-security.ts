@@ -1,9 +1,10 @@
 /** Builds the security configuration of a client listener from the settings that apply to it. */
+
+import { ownersBy } from '../../base/security/principal-rules.ts'
 import type { World } from '../../base/world.ts'
-import { plainUsersOf } from '../../config/security.ts'
-import type { Settings } from '../../config/settings.ts'
+import { plainUsersOf } from '../../kafka/config/security.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
 import type { ListenerSecurity } from '../../kafka/server/listener.ts'
-import { ownersBy } from '../../security/principal-rules.ts'
 import { tokensOf } from './oauth-verifier.ts'
 
 export function listenerSecurity(settings: Settings, name: string, world: World): ListenerSecurity {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
+import { TestIssuer } from '../../base/security/testing/token-issuer.ts'
 import { SimClock } from '../../base/sim/clock.ts'
 import { Scheduler } from '../../base/sim/scheduler.ts'
-import { loadSettings } from '../../config/load.ts'
-import { TestIssuer } from '../../security/testing/token-issuer.ts'
+import { loadSettings } from '../../kafka/config/load.ts'
 import { httpTokensOf } from './oauth-verifier.ts'
 
 const listener = (name: string) => `

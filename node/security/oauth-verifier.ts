@@ -1,7 +1,8 @@
 /** Creates the verifiers for OAUTHBEARER tokens. */
+
+import { anyVerifier, type TokenOptions, TokenVerifier } from '../../base/security/tokens.ts'
 import type { World } from '../../base/world.ts'
-import type { Settings } from '../../config/settings.ts'
-import { anyVerifier, type TokenOptions, TokenVerifier } from '../../security/tokens.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
 
 type TokenWorld = Pick<World, 'clock' | 'fetch' | 'readText'>
 

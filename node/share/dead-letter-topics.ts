@@ -3,18 +3,8 @@
  * topic must opt in (KIP-1191), and the users who configured the group must be allowed to read the
  * source and write the topic. The ACLs are checked for each write, because a group's topics change.
  */
-import type { Settings } from '../../config/settings.ts'
-import type {
-  DeadLetterSource,
-  DeadLetterTopics,
-} from '../../coordinator/share/leader/dead-letters.ts'
-import { createTopics } from '../../kafka/api/19-create-topics.ts'
-import type { Failure } from '../../kafka/api/spec.ts'
-import type { AuthorizerPort, ControllerPort } from '../../kafka/control.ts'
-import { Unavailable } from '../../kafka/unavailable.ts'
-import { type MetadataImage, overridesOf, RESOURCE } from '../../metadata/image/image.ts'
-import { deadLetterOwners } from '../../metadata/security/dead-letter-owners.ts'
-import { CLUSTER_NAME, OPERATIONS, RESOURCES } from '../../security/acls.ts'
+
+import { CLUSTER_NAME, OPERATIONS, RESOURCES } from '../../base/security/acls.ts'
 import {
   errorName,
   MESSAGE_TOO_LARGE,
@@ -23,7 +13,18 @@ import {
   TOPIC_ALREADY_EXISTS,
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
+import { createTopics } from '../../kafka/api/19-create-topics.ts'
+import type { Failure } from '../../kafka/api/spec.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
+import type { AuthorizerPort, ControllerPort } from '../../kafka/control.ts'
+import type {
+  DeadLetterSource,
+  DeadLetterTopics,
+} from '../../kafka/coordinator/share/leader/dead-letters.ts'
+import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
+import { deadLetterOwners } from '../../kafka/metadata/security/dead-letter-owners.ts'
+import { Unavailable } from '../../kafka/unavailable.ts'
 import type { ShareCalls } from './share-calls.ts'
 
 const OPT_IN = 'errors.deadletterqueue.group.enable'

@@ -1,8 +1,8 @@
 /** Reads the delivery settings of share groups, and caches them until the metadata changes. */
-import { resetDurationMs } from '../../config/validators.ts'
-import type { ClusterView } from '../../coordinator/group/cluster-view.ts'
-import type { DeliverySettings } from '../../coordinator/share/leader/settings.ts'
-import type { MetadataImage } from '../../metadata/image/image.ts'
+import { resetDurationMs } from '../../kafka/config/validators.ts'
+import type { ClusterView } from '../../kafka/coordinator/group/cluster-view.ts'
+import type { DeliverySettings } from '../../kafka/coordinator/share/leader/settings.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 
 /** The level of `share.version` that enables dead-letter topics (KIP-1191). */
 const DEAD_LETTERS_LEVEL = 2

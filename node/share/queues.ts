@@ -1,31 +1,10 @@
 /** Opens the partitions of job queues that this node leads, and routes QueueJobs to them. */
 import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
-import type { Settings } from '../../config/settings.ts'
-import { effectiveValue, topicSetting } from '../../config/topic-log-config.ts'
-import type { LedPartitions } from '../../coordinator/share/leader/led-partitions.ts'
-import type { ShareStateClient } from '../../coordinator/share/operations.ts'
-import { Jobs } from '../../coordinator/share/queue/jobs.ts'
-import { Progress } from '../../coordinator/share/queue/progress.ts'
-import {
-  NO_PROGRESS,
-  QueuePartition,
-  type QueueSettings,
-} from '../../coordinator/share/queue/queue-partition.ts'
-import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
-import { updateFeatures } from '../../kafka/api/57-update-features.ts'
-import type { Failure } from '../../kafka/api/spec.ts'
-import type { ControllerPort } from '../../kafka/control.ts'
-import type { QueuesPort } from '../../kafka/share-ports.ts'
-import type { RetentionHold } from '../../log/retention.ts'
-import { QUEUE_LEVEL, RECORDS_FEATURE } from '../../metadata/image/features.ts'
-import { type MetadataImage, overridesOf, RESOURCE } from '../../metadata/image/image.ts'
-import { groupsByQueue } from '../../metadata/image/queues.ts'
-import type { Partition } from '../../replication/partition.ts'
-import { RECORDS_AT } from '../../wire/batch/batch-layout.ts'
-import type { RecordFilter } from '../../wire/batch/batch-validation.ts'
-import { RecordCursor } from '../../wire/batch/record-cursor.ts'
-import { encodeBatch } from '../../wire/batch/records.ts'
+import { RECORDS_AT } from '../../base/wire/batch/batch-layout.ts'
+import type { RecordFilter } from '../../base/wire/batch/batch-validation.ts'
+import { RecordCursor } from '../../base/wire/batch/record-cursor.ts'
+import { encodeBatch } from '../../base/wire/batch/records.ts'
 import {
   CLUSTER_AUTHORIZATION_FAILED,
   COORDINATOR_LOAD_IN_PROGRESS,
@@ -38,8 +17,8 @@ import {
   POLICY_VIOLATION,
   REQUEST_TIMED_OUT,
   UNSUPPORTED_VERSION,
-} from '../../wire/errors.ts'
-import { UPGRADE } from '../../wire/messages/57-update-features.ts'
+} from '../../base/wire/errors.ts'
+import { UPGRADE } from '../../base/wire/messages/57-update-features.ts'
 import {
   ADD,
   DECLARE,
@@ -49,8 +28,29 @@ import {
   type QueueJobsResponse,
   REPLAY,
   SCHEDULE,
-} from '../../wire/messages/1000-queue-jobs.ts'
-import { isInternalTopic } from '../../wire/topic-names.ts'
+} from '../../base/wire/messages/1000-queue-jobs.ts'
+import { isInternalTopic } from '../../base/wire/topic-names.ts'
+import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
+import { updateFeatures } from '../../kafka/api/57-update-features.ts'
+import type { Failure } from '../../kafka/api/spec.ts'
+import type { Settings } from '../../kafka/config/settings.ts'
+import { effectiveValue, topicSetting } from '../../kafka/config/topic-log-config.ts'
+import type { ControllerPort } from '../../kafka/control.ts'
+import type { LedPartitions } from '../../kafka/coordinator/share/leader/led-partitions.ts'
+import type { ShareStateClient } from '../../kafka/coordinator/share/operations.ts'
+import { Jobs } from '../../kafka/coordinator/share/queue/jobs.ts'
+import { Progress } from '../../kafka/coordinator/share/queue/progress.ts'
+import {
+  NO_PROGRESS,
+  QueuePartition,
+  type QueueSettings,
+} from '../../kafka/coordinator/share/queue/queue-partition.ts'
+import { QUEUE_LEVEL, RECORDS_FEATURE } from '../../kafka/metadata/image/features.ts'
+import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
+import { groupsByQueue } from '../../kafka/metadata/image/queues.ts'
+import type { QueuesPort } from '../../kafka/share-ports.ts'
+import type { Partition } from '../../replication/partition.ts'
+import type { RetentionHold } from '../../storage/log/retention.ts'
 import type { Partitions } from '../replicas/partitions.ts'
 
 export interface QueuesDeps {

@@ -8,24 +8,8 @@ import type { Clock } from '../../base/clock.ts'
 import type { Logger } from '../../base/logger.ts'
 import { RpcError, type RpcPeer } from '../../base/rpc.ts'
 import { FORWARD_BYTES_MAX } from '../../base/size-limits.ts'
-import type { CoordinatorTopic } from '../../coordinator/coordinator.ts'
-import {
-  emptyResult,
-  type ShareStateClient,
-  type StateOperation,
-  type StateResult,
-  stateOperation,
-  stateResult,
-} from '../../coordinator/share/operations.ts'
-import { keyText, SHARE_STATE_TOPIC } from '../../coordinator/share/records.ts'
-import { ScheduledTask, Timers } from '../../coordinator/timers.ts'
-import { Unavailable } from '../../kafka/unavailable.ts'
-import { AppendOutcome } from '../../log/partition-log.ts'
-import { ProtocolError, shareRequest, shareResponse } from '../../proto/codecs.ts'
-import type { ShareRequest } from '../../proto/generated/messages.ts'
-import { CLUSTER_SHARE } from '../../proto/methods.ts'
-import { compile } from '../../wire/compile.ts'
-import { partitionOf } from '../../wire/coordinator-partition.ts'
+import { compile } from '../../base/wire/compile.ts'
+import { partitionOf } from '../../base/wire/coordinator-partition.ts'
 import {
   COORDINATOR_LOAD_IN_PROGRESS,
   COORDINATOR_NOT_AVAILABLE,
@@ -35,9 +19,25 @@ import {
   NONE,
   NOT_COORDINATOR,
   NOT_LEADER_OR_FOLLOWER,
-} from '../../wire/errors.ts'
-import { WireError } from '../../wire/reader.ts'
-import { array, bytes, type Infer, int16, int32, struct, uuid } from '../../wire/schema.ts'
+} from '../../base/wire/errors.ts'
+import { WireError } from '../../base/wire/reader.ts'
+import { array, bytes, type Infer, int16, int32, struct, uuid } from '../../base/wire/schema.ts'
+import type { CoordinatorTopic } from '../../kafka/coordinator/coordinator.ts'
+import {
+  emptyResult,
+  type ShareStateClient,
+  type StateOperation,
+  type StateResult,
+  stateOperation,
+  stateResult,
+} from '../../kafka/coordinator/share/operations.ts'
+import { keyText, SHARE_STATE_TOPIC } from '../../kafka/coordinator/share/records.ts'
+import { ScheduledTask, Timers } from '../../kafka/coordinator/timers.ts'
+import { Unavailable } from '../../kafka/unavailable.ts'
+import { ProtocolError, shareRequest, shareResponse } from '../../proto/codecs.ts'
+import type { ShareRequest } from '../../proto/generated/messages.ts'
+import { CLUSTER_SHARE } from '../../proto/methods.ts'
+import { AppendOutcome } from '../../storage/log/partition-log.ts'
 import { type CallRoute, callRoute } from '../peers/call-route.ts'
 import { helloOf, type SelfIdentity } from '../peers/hello.ts'
 import type { Partitions } from '../replicas/partitions.ts'

@@ -1,10 +1,16 @@
 /** Finds the delayed jobs and schedules in a queue's partition directory, and adds them again. */
-import { BLANK, contentsOf, type JobCall, performAll } from '../../client/admin/job-operations.ts'
-import type { AdminRequests } from '../../client/admin/requests.ts'
-import { Jobs } from '../../coordinator/share/queue/jobs.ts'
-import { candidatesIn, DELAYED, decodeStep } from '../../coordinator/share/queue/records.ts'
-import { isControlAt } from '../../wire/batch/batch-layout.ts'
-import { ADD, FIND_SCHEDULE, SCHEDULE, sizeOf } from '../../wire/messages/1000-queue-jobs.ts'
+
+import { isControlAt } from '../../base/wire/batch/batch-layout.ts'
+import { ADD, FIND_SCHEDULE, SCHEDULE, sizeOf } from '../../base/wire/messages/1000-queue-jobs.ts'
+import { Jobs } from '../../kafka/coordinator/share/queue/jobs.ts'
+import { candidatesIn, DELAYED, decodeStep } from '../../kafka/coordinator/share/queue/records.ts'
+import {
+  BLANK,
+  contentsOf,
+  type JobCall,
+  performAll,
+} from '../../libraries/client/admin/job-operations.ts'
+import type { AdminRequests } from '../../libraries/client/admin/requests.ts'
 
 interface StoredLog {
   batches(): Iterable<Buffer>

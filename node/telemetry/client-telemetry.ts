@@ -9,15 +9,7 @@ import type { Clock } from '../../base/clock.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { Logger } from '../../base/logger.ts'
 import type { Random } from '../../base/random.ts'
-import type { RequestContext } from '../../kafka/api/request-context.ts'
-import type {
-  TelemetryPort,
-  TelemetryPush,
-  TelemetrySubscription,
-} from '../../kafka/telemetry-port.ts'
-import { newUuid } from '../../metadata/identity/meta-properties.ts'
-import { configKey, type MetadataImage, RESOURCE } from '../../metadata/image/image.ts'
-import { CODECS, DecompressionError, decompress } from '../../wire/batch/compression.ts'
+import { CODECS, DecompressionError, decompress } from '../../base/wire/batch/compression.ts'
 import {
   INVALID_RECORD,
   INVALID_REQUEST,
@@ -26,8 +18,16 @@ import {
   THROTTLING_QUOTA_EXCEEDED,
   UNKNOWN_SUBSCRIPTION_ID,
   UNSUPPORTED_COMPRESSION_TYPE,
-} from '../../wire/errors.ts'
-import { ZERO_UUID } from '../../wire/schema.ts'
+} from '../../base/wire/errors.ts'
+import { ZERO_UUID } from '../../base/wire/schema.ts'
+import type { RequestContext } from '../../kafka/api/request-context.ts'
+import { newUuid } from '../../kafka/metadata/identity/meta-properties.ts'
+import { configKey, type MetadataImage, RESOURCE } from '../../kafka/metadata/image/image.ts'
+import type {
+  TelemetryPort,
+  TelemetryPush,
+  TelemetrySubscription,
+} from '../../kafka/telemetry-port.ts'
 import type { OtlpExporter } from './exporter.ts'
 import { OtlpError, withIdentity } from './otlp.ts'
 import {

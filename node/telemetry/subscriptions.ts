@@ -1,7 +1,11 @@
 /** Matches clients against the client metrics subscriptions in the metadata (KIP-714). */
 import type { Logger } from '../../base/logger.ts'
 import { type Pattern, patternOf } from '../../base/pattern.ts'
-import { itemsOf, PUSH_INTERVAL_MS, selectorOf } from '../../config/client-metrics-settings.ts'
+import {
+  itemsOf,
+  PUSH_INTERVAL_MS,
+  selectorOf,
+} from '../../kafka/config/client-metrics-settings.ts'
 
 /** A client's value for each selector that `match` can name. */
 export type ClientIdentity = Readonly<Record<string, string>>

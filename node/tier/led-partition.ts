@@ -3,11 +3,11 @@
 import type { Clock } from '../../base/clock.ts'
 import { CorruptionError, StorageError } from '../../base/errors.ts'
 import { ObjectStoreError } from '../../base/object-store.ts'
-import type { Slots } from '../../log/concurrency.ts'
-import { restorePartition } from '../../tier/backup/restore.ts'
-import type { PartitionCopy, TierPointer } from '../../tier/format.ts'
-import { Tiering, type TieringDeps } from '../../tier/tiering.ts'
-import { Superseded } from '../../tier/upload.ts'
+import type { Slots } from '../../storage/log/concurrency.ts'
+import { restorePartition } from '../../storage/tier/backup/restore.ts'
+import type { PartitionCopy, TierPointer } from '../../storage/tier/format.ts'
+import { Tiering, type TieringDeps } from '../../storage/tier/tiering.ts'
+import { Superseded } from '../../storage/tier/upload.ts'
 import type { LeaderTerm } from './terms.ts'
 
 /** A partition that has grown by this much is checked before its interval has passed. */

@@ -5,10 +5,10 @@
  * refer to it.
  */
 import { isDamage, ObjectStoreError } from '../../base/object-store.ts'
-import { isTiered, type MetadataImage, topicById } from '../../metadata/image/image.ts'
-import { historyOf, parseName, type Writer } from '../../tier/format.ts'
-import type { TierAccess } from '../../tier/reader.ts'
-import { StoredLog } from '../../tier/stored-log.ts'
+import { isTiered, type MetadataImage, topicById } from '../../kafka/metadata/image/image.ts'
+import { historyOf, parseName, type Writer } from '../../storage/tier/format.ts'
+import type { TierAccess } from '../../storage/tier/reader.ts'
+import { StoredLog } from '../../storage/tier/stored-log.ts'
 
 const INTERVAL_MS_MAX = 86_400_000
 /** A cluster whose nodes restart every day still sweeps. */

@@ -1,16 +1,19 @@
-/** Presents a leading replica to the code in `tier/`, and sends its proposals to the controller. */
+/**
+ * Presents a leading replica to the code in `storage/tier/`, and sends its proposals to the
+ * controller.
+ */
 
 import { messageOf, StorageError } from '../../base/errors.ts'
+import { errorName, NONE } from '../../base/wire/errors.ts'
 import type { ControllerPort } from '../../kafka/control.ts'
+import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
+import { NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
+import { changeTier, finishRestore } from '../../kafka/metadata/tier/tier-changes.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
-import type { MetadataImage } from '../../metadata/image/image.ts'
-import { NotLeaderError } from '../../metadata/quorum/quorum.ts'
-import { changeTier, finishRestore } from '../../metadata/tier/tier-changes.ts'
 import type { Partition } from '../../replication/partition.ts'
-import type { RestoredTerm } from '../../tier/backup/restore.ts'
-import type { TierChange } from '../../tier/tiering.ts'
-import { checkCurrent, Superseded } from '../../tier/upload.ts'
-import { errorName, NONE } from '../../wire/errors.ts'
+import type { RestoredTerm } from '../../storage/tier/backup/restore.ts'
+import type { TierChange } from '../../storage/tier/tiering.ts'
+import { checkCurrent, Superseded } from '../../storage/tier/upload.ts'
 import { ForwardFailure } from '../peers/controller-client.ts'
 
 const COMMIT_TIMEOUT_MS = 30_000

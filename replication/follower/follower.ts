@@ -4,7 +4,7 @@
  * Invariant: leader epochs decide where to truncate (KIP-101, KIP-279), never the high watermark.
  */
 import { assert } from '../../base/assert.ts'
-import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../../wire/batch/batch-layout.ts'
+import { baseOffsetAt, lastOffsetDeltaAt, RECORDS_AT } from '../../base/wire/batch/batch-layout.ts'
 import type { Partition } from '../partition.ts'
 import type { FollowLink } from '../role.ts'
 import type { Subscribe } from '../stream/messages.ts'

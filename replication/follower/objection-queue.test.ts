@@ -8,7 +8,7 @@ import {
   NONE,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import { ObjectionQueue, type ObjectionRequest } from './objection.ts'
 
 const follower = { topicId: 'topic-1', index: 2, leaderEpoch: 3 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { decodeBatches } from '../../wire/batch/records.ts'
-import { NOT_ENOUGH_REPLICAS } from '../../wire/errors.ts'
+import { decodeBatches } from '../../base/wire/batch/records.ts'
+import { NOT_ENOUGH_REPLICAS } from '../../base/wire/errors.ts'
 import { type ClusterOptions, TestCluster, type TestNode } from '../testing/cluster.ts'
 import { copyOf, type DirectoryCopy, putBack, takeOut } from '../testing/copies.ts'
 import { readAll, type Sent, send } from '../testing/records.ts'

@@ -4,7 +4,7 @@
  *
  * 1. Instead of truncating, the follower objects to the leader of this epoch (`Objection`).
  * 2. Its node sends the objection to the controller until there is a decision (`ObjectionQueue`).
- * 3. The controller decides in metadata/partitions/leader-objections.ts.
+ * 3. The controller decides in kafka/metadata/partitions/leader-objections.ts.
  *
  * The decision needs the metadata image, so it cannot be in this folder. It has three outcomes:
  * - NONE: the follower is known to have all committed records, so the leader is removed and the
@@ -30,7 +30,7 @@ import {
   NONE,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import { ControllerQueue, type FinishedRound } from '../controller-queue.ts'
 import type { Replica, ReplicaDeps } from '../role.ts'
 

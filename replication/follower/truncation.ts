@@ -9,7 +9,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { StorageError } from '../../base/errors.ts'
-import { ignoreStorageError } from '../../log/shortage.ts'
+import { ignoreStorageError } from '../../storage/log/shortage.ts'
 import { checkLeader } from '../repair/donors.ts'
 import type { Replica, ReplicaDeps } from '../role.ts'
 import { Objection } from './objection.ts'

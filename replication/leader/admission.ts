@@ -4,14 +4,14 @@
  */
 import { assert } from '../../base/assert.ts'
 import { CorruptionError } from '../../base/errors.ts'
-import type { EpochEnd, PartitionLog } from '../../log/partition-log.ts'
-import { batchSizeAt, leaderEpochAt, RECORDS_AT } from '../../wire/batch/batch-layout.ts'
+import { batchSizeAt, leaderEpochAt, RECORDS_AT } from '../../base/wire/batch/batch-layout.ts'
 import {
   FENCED_LEADER_EPOCH,
   KAFKA_STORAGE_ERROR,
   NOT_LEADER_OR_FOLLOWER,
   OFFSET_OUT_OF_RANGE,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
+import type { EpochEnd, PartitionLog } from '../../storage/log/partition-log.ts'
 import type { Subscribe } from '../stream/messages.ts'
 import type { Leader } from './leader.ts'
 import type { RemoteReplica } from './remote-replica.ts'

@@ -15,7 +15,7 @@ import {
   REQUEST_TIMED_OUT,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 
 export interface IsrMember {
   readonly nodeId: number

@@ -18,7 +18,7 @@ import {
   KAFKA_STORAGE_ERROR,
   NOT_LEADER_OR_FOLLOWER,
   OFFSET_OUT_OF_RANGE,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import type { Partition } from '../partition.ts'
 import type { ReplicationProbe } from '../probe.ts'
 import type { RecentReads } from '../stream/message-buffers.ts'

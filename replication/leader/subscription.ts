@@ -3,7 +3,7 @@
  * watermark and log start offset sent. `SendQueue` queues the subscriptions that have updates.
  */
 import { assert } from '../../base/assert.ts'
-import { ReadPlan } from '../../log/partition-log.ts'
+import { ReadPlan } from '../../storage/log/partition-log.ts'
 import type { Partition } from '../partition.ts'
 import type { Feed, RemoteReplica } from './remote-replica.ts'
 

@@ -13,7 +13,7 @@ import {
   LEADER_EPOCH_AT,
   writeInt32,
   writeInt64,
-} from '../../wire/batch/batch-layout.ts'
+} from '../../base/wire/batch/batch-layout.ts'
 
 const CAPACITY_BYTES = 4 * 1024 * 1024
 /**

@@ -1,5 +1,5 @@
 /** The other nodes from which a replica reads ranges of its partition. */
-import type { Donor } from '../../log/repair/donors.ts'
+import type { Donor } from '../../storage/log/repair/donors.ts'
 import type { Replica, ReplicaDeps } from '../role.ts'
 
 /** Returns the donors on `nodeIds`, except for this node. */

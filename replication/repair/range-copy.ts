@@ -1,12 +1,12 @@
 /** Reads a range of offsets for another replica that is repairing its own copy. */
 
 import { CorruptionError, StorageError } from '../../base/errors.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
-import { ReadPlan } from '../../log/read/reader.ts'
-import { intactBatches } from '../../log/repair/donors.ts'
-import type { RangeCopy, RangeState } from '../../log/repair/range-messages.ts'
-import { lastOffsetAt } from '../../wire/batch/batch-layout.ts'
-import { CORRUPT_MESSAGE } from '../../wire/errors.ts'
+import { lastOffsetAt } from '../../base/wire/batch/batch-layout.ts'
+import { CORRUPT_MESSAGE } from '../../base/wire/errors.ts'
+import type { PartitionLog } from '../../storage/log/partition-log.ts'
+import { ReadPlan } from '../../storage/log/read/reader.ts'
+import { intactBatches } from '../../storage/log/repair/donors.ts'
+import type { RangeCopy, RangeState } from '../../storage/log/repair/range-messages.ts'
 
 /** Size of one response, unless a single batch is larger. */
 const COPY_BYTES = 1_048_576

@@ -1,12 +1,12 @@
 /**
- * Repeats the repair of a replica's damaged segments (log/repair/log-repair.ts) until it succeeds,
- * and reports a further doubt if it cannot.
+ * Repeats the repair of a replica's damaged segments (storage/log/repair/log-repair.ts) until it
+ * succeeds, and reports a further doubt if it cannot.
  */
 
 import { Backoff } from '../../base/backoff.ts'
 import type { Timer } from '../../base/clock.ts'
 import { isShortage, StorageError } from '../../base/errors.ts'
-import type { CorruptRange } from '../../log/partition-log.ts'
+import type { CorruptRange } from '../../storage/log/partition-log.ts'
 import type { Replica, ReplicaDeps } from '../role.ts'
 import { checkLeader, donorsOf } from './donors.ts'
 

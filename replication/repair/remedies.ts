@@ -1,9 +1,9 @@
 /**
- * Carries out the remedies that the table in log/integrity/doubts.ts chooses for a replica: for
- * each new doubt, and for all of them whenever the replica's role or its ISR changes.
+ * Carries out the remedies that the table in storage/log/integrity/doubts.ts chooses for a replica:
+ * for each new doubt, and for all of them whenever the replica's role or its ISR changes.
  */
-import { type Remedy, RULES } from '../../log/integrity/doubts.ts'
-import type { CorruptRange } from '../../log/partition-log.ts'
+import { type Remedy, RULES } from '../../storage/log/integrity/doubts.ts'
+import type { CorruptRange } from '../../storage/log/partition-log.ts'
 import type { LogEnd } from '../follower/truncation.ts'
 import type { Replica, ReplicaDeps } from '../role.ts'
 import { RangeRepair } from './range-repair.ts'

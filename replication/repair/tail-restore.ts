@@ -8,11 +8,16 @@
  * in that range.
  */
 import { StorageError } from '../../base/errors.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
-import { type Donor, intactBatches } from '../../log/repair/donors.ts'
-import type { RangeCopy } from '../../log/repair/range-messages.ts'
-import type { SalvagedPiece } from '../../log/segment/corrupt-ranges.ts'
-import { baseOffsetAt, crcAt, lastOffsetAt, leaderEpochAt } from '../../wire/batch/batch-layout.ts'
+import {
+  baseOffsetAt,
+  crcAt,
+  lastOffsetAt,
+  leaderEpochAt,
+} from '../../base/wire/batch/batch-layout.ts'
+import type { PartitionLog } from '../../storage/log/partition-log.ts'
+import { type Donor, intactBatches } from '../../storage/log/repair/donors.ts'
+import type { RangeCopy } from '../../storage/log/repair/range-messages.ts'
+import type { SalvagedPiece } from '../../storage/log/segment/corrupt-ranges.ts'
 import { copyRange, noCopy } from './range-copy.ts'
 
 /** Bytes between fsyncs. Waiting for them also keeps a long restore from blocking the loop. */

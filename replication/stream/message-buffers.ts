@@ -7,7 +7,7 @@
  * reads are cleared at that point, so they never refer to overwritten bytes.
  */
 import { assert } from '../../base/assert.ts'
-import type { PartitionLog } from '../../log/partition-log.ts'
+import type { PartitionLog } from '../../storage/log/partition-log.ts'
 
 /** Smaller buffers come from Node's own pool or are cheap to allocate. */
 const SMALLEST_BYTES = 32 * 1024

@@ -10,7 +10,7 @@ import {
   INELIGIBLE_REPLICA,
   INVALID_UPDATE_VERSION,
   REQUEST_TIMED_OUT,
-} from '../../wire/errors.ts'
+} from '../../base/wire/errors.ts'
 import type { IsrChange, IsrVerdict } from '../leader/isr.ts'
 import type { Leadership } from '../role.ts'
 

@@ -11,7 +11,7 @@
 import { assert } from '../../base/assert.ts'
 import { CorruptionError } from '../../base/errors.ts'
 import { SimRandom } from '../../base/sim/random.ts'
-import { ReadPlan } from '../../log/partition-log.ts'
+import { ReadPlan } from '../../storage/log/partition-log.ts'
 import type { Partition } from '../partition.ts'
 import { TestCluster, type TestNode } from './cluster.ts'
 import { copyOf, type DirectoryCopy, putBack, takeOut } from './copies.ts'

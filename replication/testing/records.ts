@@ -1,8 +1,8 @@
 /** Writing and reading records in tests of replication. */
 import { CorruptionError } from '../../base/errors.ts'
-import { ReadPlan } from '../../log/partition-log.ts'
-import { AppendOutcome } from '../../log/write/append-outcome.ts'
-import { decodeBatches, encodeBatch } from '../../wire/batch/records.ts'
+import { decodeBatches, encodeBatch } from '../../base/wire/batch/records.ts'
+import { ReadPlan } from '../../storage/log/partition-log.ts'
+import { AppendOutcome } from '../../storage/log/write/append-outcome.ts'
 import type { AckWaiter } from '../leader/delayed-produce.ts'
 import type { Partition } from '../partition.ts'
 

@@ -12,6 +12,7 @@ const ROOT = join(dirname(fileURLToPath(import.meta.url)), '../../..')
 const LINE_LENGTH_MAX = 100
 const FILE_LINES_MAX = 900
 const FUNCTION_LINES_MAX = 70
+const FOLDERS_MAX = 16
 const DEPENDENCIES_MAX = 16
 
 /** Files that may exceed the length limit, each with the reason why splitting it would be worse. */
@@ -37,38 +38,46 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['base/testing/until.ts', 'setTimeout performance', 'polls real processes'],
   ['base/testing/clock-suite.ts', 'Date', 'the reference for the clock under test'],
   ['base/crc32c.ts', 'node:module', 'a native module that may be missing'],
-  ['wire/batch/compression.ts', 'node:module node:zlib', 'codecs: synchronous and pure'],
-  ['wire/batch/libzstd-binary.ts', 'node:fs node:module node:zlib', 'loads the code of a codec'],
-  ['log/testing/model-driver.ts', 'setImmediate', 'runs only in tests: lets promises settle'],
-  ['log/testing/model-run.ts', '*', 'the entry point of a long run'],
-  ['coordinator/share/queue/job-index.ts', 'node:crypto', 'a hash: pure'],
-  ['coordinator/share/queue/ticks.ts', 'Date', 'only converts a time that is passed in'],
-  ['coordinator/share/queue/jobs.test.ts', 'Date', 'parses fixed times'],
-  ['queue/job.ts', 'Date', 'a time that is passed in'],
-  ['queue/inspection.ts', 'Date', 'only converts a time that a broker returns'],
-  ['log/compaction/key-map.ts', 'node:crypto', 'a hash: pure'],
-  ['wire/', 'node:buffer', 'isUtf8: pure'],
-  ['wire/testing/golden.ts', 'node:fs', 'reads test data'],
-  ['proto/load.ts', 'node:module node:url', 'loads the .proto files when they are first needed'],
-  ['security/scram.ts', 'node:crypto', 'digests: pure'],
-  ['security/scram-exchange.ts', 'node:crypto', 'digests: pure'],
+  ['base/wire/batch/compression.ts', 'node:module node:zlib', 'codecs: synchronous and pure'],
   [
-    'security/key-store.ts',
+    'base/wire/batch/libzstd-binary.ts',
+    'node:fs node:module node:zlib',
+    'loads the code of a codec',
+  ],
+  [
+    'storage/log/testing/model-driver.ts',
+    'setImmediate',
+    'runs only in tests: lets promises settle',
+  ],
+  ['storage/log/testing/model-run.ts', '*', 'the entry point of a long run'],
+  ['kafka/coordinator/share/queue/job-index.ts', 'node:crypto', 'a hash: pure'],
+  ['kafka/coordinator/share/queue/ticks.ts', 'Date', 'only converts a time that is passed in'],
+  ['kafka/coordinator/share/queue/jobs.test.ts', 'Date', 'parses fixed times'],
+  ['libraries/queue/job.ts', 'Date', 'a time that is passed in'],
+  ['libraries/queue/inspection.ts', 'Date', 'only converts a time that a broker returns'],
+  ['storage/log/compaction/key-map.ts', 'node:crypto', 'a hash: pure'],
+  ['base/wire/', 'node:buffer', 'isUtf8: pure'],
+  ['base/wire/testing/golden.ts', 'node:fs', 'reads test data'],
+  ['proto/load.ts', 'node:module node:url', 'loads the .proto files when they are first needed'],
+  ['base/security/scram.ts', 'node:crypto', 'digests: pure'],
+  ['base/security/scram-exchange.ts', 'node:crypto', 'digests: pure'],
+  [
+    'base/security/key-store.ts',
     'node:crypto node:module',
     'parses keys; lazily loads an optional library',
   ],
-  ['security/tokens.ts', 'Date', 'only converts a time that is passed in'],
-  ['security/client-identity.ts', 'node:crypto', 'parses keys and certificates: pure'],
-  ['security/plain.ts', 'node:crypto', 'digests: pure'],
-  ['security/static-plain.ts', 'node:crypto', 'digests: pure'],
+  ['base/security/tokens.ts', 'Date', 'only converts a time that is passed in'],
+  ['base/security/client-identity.ts', 'node:crypto', 'parses keys and certificates: pure'],
+  ['base/security/plain.ts', 'node:crypto', 'digests: pure'],
+  ['base/security/static-plain.ts', 'node:crypto', 'digests: pure'],
   ['base/pem.ts', 'node:crypto', 'parses certificates: pure'],
-  ['security/quotas.ts', 'node:net', 'parses IP addresses: pure'],
-  ['security/tls.test.ts', 'node:net node:tls', 'TLS and plaintext test clients'],
-  ['security/salt-shapes.ts', 'node:crypto', 'digests: pure'],
-  ['security/scram-client.ts', 'node:crypto', 'digests: pure'],
-  ['security/vault.ts', 'node:crypto', 'ciphers: pure, nonces derive from the plaintext'],
+  ['base/security/quotas.ts', 'node:net', 'parses IP addresses: pure'],
+  ['base/security/tls.test.ts', 'node:net node:tls', 'TLS and plaintext test clients'],
+  ['base/security/salt-shapes.ts', 'node:crypto', 'digests: pure'],
+  ['base/security/scram-client.ts', 'node:crypto', 'digests: pure'],
+  ['base/security/vault.ts', 'node:crypto', 'ciphers: pure, nonces derive from the plaintext'],
   [
-    'security/certificate-maker.ts',
+    'base/security/certificate-maker.ts',
     'node:crypto Date',
     'generates keys; formats a time that is passed in',
   ],
@@ -87,44 +96,60 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['kafka/api/testing/fuzz-run.ts', '*', 'the entry point of a long run'],
   ['node/version.ts', 'node:fs', 'reads files from its own package'],
   ['http/decoder/', '*', 'a child process, and the code that starts it'],
-  ['client/record-json.ts', 'node:buffer', 'isUtf8: pure'],
+  ['libraries/client/record-json.ts', 'node:buffer', 'isUtf8: pure'],
   ['http/records/records.test.ts', 'node:stream/consumers', 'reads a download'],
+  ['testing/start-cluster.ts', '*', 'runs real nodes'],
+  ['testing/registry.test.ts', '*', 'sends HTTP requests to real nodes'],
   ['http/testing/', '*', 'runs real nodes and sends them HTTP requests'],
-  ['schemas/http-transport.ts', 'node:http node:https', 'HTTP is not simulated'],
-  ['schemas/times.ts', 'Date', 'converts times that are passed in'],
-  ['registry/identity.ts', 'node:crypto', 'digests: pure'],
+  ['libraries/schemas/http-transport.ts', 'node:http node:https', 'HTTP is not simulated'],
+  ['libraries/schemas/times.ts', 'Date', 'converts times that are passed in'],
+  ['kafka/registry/identity.ts', 'node:crypto', 'digests: pure'],
   ['http/registry/', '*', 'HTTP is not simulated'],
   ['http/server/', '*', 'HTTP is not simulated'],
   ['http/cluster/offset-reset.ts', 'Date', 'formats a time that is passed in'],
-  ['console/', '*', 'runs in a browser, which is not simulated'],
+  ['http/console/', '*', 'runs in a browser, which is not simulated'],
   ['cli/', '*', 'commands: each is an entry point'],
-  ['client/options/access.ts', 'node:fs', 'reads the token file of an application'],
-  ['client/topics/codec.ts', 'Date', 'a type that JSON does not preserve'],
-  ['streams/flow/flow.test.ts', 'Date', 'a type that JSON does not preserve'],
-  ['streams/calls/each.test.ts', 'Date', 'a type that JSON does not preserve'],
-  ['streams/task-assignor.test.ts', 'process.cpuUsage', 'measures the CPU time of a large group'],
-  ['streams/flow/windows/calendar.ts', 'Date', 'counts the days of a date'],
-  ['streams/flow/source-options.ts', 'Date', 'the type of an option'],
-  ['streams/offset-metadata.ts', 'node:zlib', 'synchronous and pure'],
-  ['streams/flow/time/pending.ts', 'node:v8', 'serializes values that have no codec'],
-  ['streams/process.ts', '*', 'the host name and the cache directory'],
-  ['client/options/signals.ts', '*', 'handles process signals'],
-  ['client/consume/attempt.ts', 'node:async_hooks', 'finds the running attempt: no I/O'],
-  ['client/produce/transactions.ts', 'node:async_hooks', 'only detects a nested transaction'],
-  ['client/options/host.ts', 'process.stderr', 'the default log'],
-  ['client/observe/channels.ts', 'node:diagnostics_channel', 'only publishes events'],
-  ['client/types.ts', 'Date', 'a time that is passed in'],
-  ['client/admin/types.ts', 'Date', 'a time that is passed in'],
-  ['streams/watchdog/watchdog.ts', 'node:worker_threads setInterval', 'threads are not simulated'],
-  ['streams/watchdog/watchdog-thread.ts', '*', 'the entry point of a thread'],
-  ['queue/lock-keeper.ts', 'node:worker_threads setInterval', 'threads are not simulated'],
-  ['queue/lock-thread.ts', '*', 'the entry point of a thread'],
-  ['streams/state/', 'node:os', 'tests of real stores: temporary directories'],
+  ['libraries/client/options/access.ts', 'node:fs', 'reads the token file of an application'],
+  ['libraries/client/topics/codec.ts', 'Date', 'a type that JSON does not preserve'],
+  ['libraries/streams/flow/flow.test.ts', 'Date', 'a type that JSON does not preserve'],
+  ['libraries/streams/calls/each.test.ts', 'Date', 'a type that JSON does not preserve'],
+  [
+    'libraries/streams/task-assignor.test.ts',
+    'process.cpuUsage',
+    'measures the CPU time of a large group',
+  ],
+  ['libraries/streams/flow/windows/calendar.ts', 'Date', 'counts the days of a date'],
+  ['libraries/streams/flow/source-options.ts', 'Date', 'the type of an option'],
+  ['libraries/streams/offset-metadata.ts', 'node:zlib', 'synchronous and pure'],
+  ['libraries/streams/flow/time/pending.ts', 'node:v8', 'serializes values that have no codec'],
+  ['libraries/streams/process.ts', '*', 'the host name and the cache directory'],
+  ['libraries/client/options/signals.ts', '*', 'handles process signals'],
+  ['libraries/client/consume/attempt.ts', 'node:async_hooks', 'finds the running attempt: no I/O'],
+  [
+    'libraries/client/produce/transactions.ts',
+    'node:async_hooks',
+    'only detects a nested transaction',
+  ],
+  ['libraries/client/options/host.ts', 'process.stderr', 'the default log'],
+  ['libraries/client/observe/channels.ts', 'node:diagnostics_channel', 'only publishes events'],
+  ['libraries/client/types.ts', 'Date', 'a time that is passed in'],
+  ['libraries/client/admin/types.ts', 'Date', 'a time that is passed in'],
+  [
+    'libraries/streams/watchdog/watchdog.ts',
+    'node:worker_threads setInterval',
+    'threads are not simulated',
+  ],
+  ['libraries/streams/watchdog/watchdog-thread.ts', '*', 'the entry point of a thread'],
+  [
+    'libraries/queue/lock-keeper.ts',
+    'node:worker_threads setInterval',
+    'threads are not simulated',
+  ],
+  ['libraries/queue/lock-thread.ts', '*', 'the entry point of a thread'],
+  ['libraries/streams/state/', 'node:os', 'tests of real stores: temporary directories'],
   ['docs/examples/', 'process.argv', 'programs that take the brokers as an argument'],
-  ['bench/', '*', 'measures real processes'],
   ['tools/', '*', 'programs that build, test and check the repository'],
-  ['compat/', '*', 'drives real clients'],
-  ['node/testing/cluster.test.ts', 'performance', 'waits for a real client'],
+  ['testing/cluster.test.ts', 'performance', 'waits for a real client'],
   ['chaos-tests/', '*', 'drives real processes'],
 ]
 
@@ -150,10 +175,10 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   pino: ['base/real/logger.ts'],
   avsc: ['.test.ts'],
   protobufjs: ['.test.ts'],
-  'lossless-json': ['http/decoder/', 'schemas/json-text.ts'],
-  '@cfworker/json-schema': ['schemas/json/load.ts'],
+  'lossless-json': ['http/decoder/', 'libraries/schemas/json-text.ts'],
+  '@cfworker/json-schema': ['libraries/schemas/json/load.ts'],
   '@seriousme/openapi-schema-validator': ['http/server/openapi.test.ts'],
-  croner: ['coordinator/share/queue/ticks.ts'],
+  croner: ['kafka/coordinator/share/queue/ticks.ts'],
   re2js: ['base/pattern.ts'],
   '@node-rs/crc32': ['base/crc32c.ts'],
   '@grpc/grpc-js': [
@@ -163,34 +188,39 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
     'proto/mixed-links.ts',
     'proto/name-resolver.ts',
     'proto/sockets.ts',
-    'bench/transport/raw-stream.ts',
+    'tools/bench/transport/raw-stream.ts',
   ],
   '@grpc/proto-loader': ['proto/load.ts'],
   'prom-client': ['base/real/exposition.ts'],
-  snappy: ['wire/batch/compression.ts', 'wire/batch/compression.test.ts'],
-  'lz4-napi': ['wire/batch/compression.ts'],
-  'node-forge': ['security/key-store.ts'],
-  jose: ['security/tokens.ts', 'security/issuer-keys.ts', 'security/tokens.test.ts', 'compat/'],
+  snappy: ['base/wire/batch/compression.ts', 'base/wire/batch/compression.test.ts'],
+  'lz4-napi': ['base/wire/batch/compression.ts'],
+  'node-forge': ['base/security/key-store.ts'],
+  jose: [
+    'base/security/tokens.ts',
+    'base/security/issuer-keys.ts',
+    'base/security/tokens.test.ts',
+    'tools/compat/',
+  ],
   odradek: ['docs/examples/'],
   commander: ['cli/', 'tools/docs/commands-page.ts'],
   picocolors: ['cli/'],
   'fast-check': ['.test.ts', 'testing/', 'chaos-tests/streams/compared/'],
   valibot: ['.test.ts', '.suite.ts'],
-  preact: ['console/'],
-  '@preact/signals': ['console/'],
-  uplot: ['console/ui/chart.tsx'],
-  'playwright-core': ['console/testing/', 'console/console.suite.ts'],
-  'axe-core': ['console/testing/'],
+  preact: ['http/console/'],
+  '@preact/signals': ['http/console/'],
+  uplot: ['http/console/ui/chart.tsx'],
+  'playwright-core': ['http/console/testing/', 'http/console/console.suite.ts'],
+  'axe-core': ['http/console/testing/'],
   kafkajs: [
-    'bench/clients/node-contenders.ts',
-    'console/testing/',
+    'tools/bench/clients/node-contenders.ts',
+    'http/console/testing/',
     'chaos-tests/',
-    'compat/',
+    'tools/compat/',
     'cli/dev/dev-secure.test.ts',
-    'node/testing/cluster.test.ts',
+    'testing/cluster.test.ts',
   ],
-  '@confluentinc/kafka-javascript': ['compat/pasted.ts'],
-  '@platformatic/kafka': ['compat/pasted.ts'],
+  '@confluentinc/kafka-javascript': ['tools/compat/pasted.ts'],
+  '@platformatic/kafka': ['tools/compat/pasted.ts'],
   mocha: ['tools/test/worker.ts'],
   publint: ['tools/deploy/package.ts'],
   esbuild: [
@@ -202,78 +232,43 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   ],
 }
 
-/** The folders that each folder may import. The references in each tsconfig.json must match. */
-const GRAPH: Readonly<Record<string, readonly string[]>> = {
-  base: [],
-  wire: ['base'],
-  proto: ['base'],
-  log: ['base', 'wire'],
-  raft: ['base'],
-  security: ['base'],
-  config: ['base', 'wire', 'log', 'security'],
-  tier: ['base', 'wire', 'log'],
-  replication: ['base', 'wire', 'log', 'tier'],
-  kafka: ['base', 'wire', 'log', 'security'],
-  client: ['base', 'wire', 'security', 'kafka'],
-  streams: ['base', 'wire', 'security', 'kafka', 'client'],
-  queue: ['base', 'wire', 'security', 'kafka', 'client'],
-  schemas: ['base', 'client'],
-  registry: ['base', 'wire', 'kafka', 'coordinator', 'schemas'],
-  metadata: ['base', 'wire', 'log', 'tier', 'raft', 'config', 'kafka', 'security'],
-  coordinator: ['base', 'wire', 'log', 'kafka'],
-  node: [
-    'base',
-    'wire',
-    'proto',
-    'log',
-    'raft',
-    'config',
-    'tier',
-    'replication',
-    'kafka',
-    'client',
-    'security',
-    'metadata',
-    'coordinator',
-    'registry',
-  ],
-  http: [
-    'base',
-    'wire',
-    'proto',
-    'log',
-    'config',
-    'tier',
-    'replication',
-    'kafka',
-    'client',
-    'security',
-    'metadata',
-    'coordinator',
-    'schemas',
-    'registry',
-    'node',
-  ],
-  console: ['base', 'http'],
-  cli: [
-    'base',
-    'wire',
-    'proto',
-    'tier',
-    'config',
-    'kafka',
-    'client',
-    'security',
-    'metadata',
-    'schemas',
-    'node',
-    'http',
-  ],
+/**
+ * The parts of the product, by folder, and the parts that each may import, by the last name of
+ * their folders. The references in each tsconfig.json must match.
+ */
+const GRAPH: Readonly<Record<string, string>> = {
+  base: '',
+  'base/wire': 'base',
+  'base/security': 'base',
+  proto: 'base',
+  raft: 'base',
+  'storage/log': 'base wire',
+  'storage/tier': 'base wire log',
+  replication: 'base wire log tier',
+  'libraries/client': 'base wire security',
+  'libraries/streams': 'base wire security client',
+  'libraries/queue': 'base wire security client',
+  'libraries/schemas': 'base client',
+  kafka: 'base wire security log',
+  'kafka/config': 'base wire security log',
+  'kafka/metadata': 'base wire security raft log tier kafka config',
+  'kafka/coordinator': 'base wire log kafka',
+  'kafka/registry': 'base wire schemas kafka coordinator',
+  node:
+    'base wire security proto raft log tier ' +
+    'replication client kafka config metadata coordinator registry',
+  http:
+    'base wire security proto log tier replication ' +
+    'client schemas kafka config metadata coordinator registry node',
+  'http/console': 'base wire http',
+  testing: 'base wire security proto client kafka config metadata registry node http',
+  cli: 'base wire security proto tier client schemas kafka config metadata node http testing',
+  'tools/rig': 'base wire client',
 }
 
 /**
- * The layers of log/, from the bottom up. A file may import only its own layer and lower ones.
- * Tests are exempt.
+ * The layers of storage/log/, from the bottom up. A file may import only its own layer and lower
+ * ones. Tests are exempt.
  */
 const LOG_LAYERS: readonly string[] = [
   'concurrency.ts config.ts probe.ts retention.ts shortage.ts',
@@ -293,7 +288,7 @@ const LOG_LAYERS: readonly string[] = [
 ]
 
 /** Folders that may import everything. */
-const OUTERMOST: readonly string[] = ['chaos-tests', 'compat', 'bench', 'tools']
+const OUTERMOST: readonly string[] = ['chaos-tests', 'tools/compat', 'tools/bench', 'tools']
 
 /** Runtime dependencies that have an install script, which `ignore-scripts` disables. */
 const INSTALL_SCRIPTS: Readonly<Record<string, string>> = {
@@ -313,7 +308,7 @@ const IMPORTED =
   /(?:\bfrom |\bimport |\bimport\(|\bload\(|\bcreateRequire\([^)]*\)\()'([@.\w][\w./:-]*)'/g
 const PURE_BUILTINS: ReadonlySet<string> = new Set(['node:assert', 'node:assert/strict'])
 /** The formatter keeps an import of one name on one line, however long it is. */
-const SINGLE_IMPORT = /^import (type )?\{ \w+ \} from /
+const SINGLE_IMPORT = /^import (type )?\{ \w+( as \w+)? \} from /
 const LOG_CALL = /[lL]ogger\??\.(?:debug|info|warn|error)\(/g
 const FILE_NAME = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|suite))?\.tsx?$/
 // The words are split so that this file does not violate the rule itself.
@@ -368,7 +363,7 @@ function blanked(text: string, withStrings: boolean): string {
 }
 
 function isTest(path: string): boolean {
-  return path.endsWith('.test.ts') || /\/testing\//.test(path)
+  return path.endsWith('.test.ts') || /(^|\/)testing\//.test(path)
 }
 
 function lineOf(text: string, index: number): number {
@@ -509,37 +504,45 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
   })
 
   it('declares the import graph in each tsconfig.json', () => {
-    const hasConfig = (folder: string) => existsSync(join(ROOT, folder, 'tsconfig.json'))
-    const folders = new Set([...Object.keys(GRAPH), ...OUTERMOST].filter(hasConfig))
-    for (const { path } of files()) folders.add(path.split('/')[0]!)
-    folders.delete('docs') // Its examples import only the published package.
-    for (const folder of folders) {
+    const parts = trackedFiles()
+      .filter((path) => path.endsWith('/tsconfig.json'))
+      .map((path) => posix.dirname(path))
+    assert.deepEqual(parts.sort(), [...Object.keys(GRAPH), ...OUTERMOST].sort())
+    for (const [folder, allowed] of Object.entries(GRAPH)) {
       const config = JSON.parse(readFileSync(join(ROOT, folder, 'tsconfig.json'), 'utf8'))
       const references: string[] = config.references.map(({ path }: { path: string }) =>
-        path.replace('../', ''),
+        posix.basename(posix.join(folder, path)),
       )
-      const allowed = OUTERMOST.includes(folder) ? [...folders] : GRAPH[folder]
-      assert.ok(allowed !== undefined, `${folder} is missing from the import graph`)
-      for (const reference of references) {
-        assert.ok(allowed.includes(reference), `${folder} may not import ${reference}`)
-      }
-      if (OUTERMOST.includes(folder)) continue
-      const missing = allowed.filter((name) => folders.has(name) && !references.includes(name))
-      assert.deepEqual(missing, [], `${folder} lacks references`)
+      assert.equal(references.join(' '), allowed, folder)
     }
   })
 
-  it('imports only downward in the layers of log/', () => {
+  it('has few top-level folders', () => {
+    const folders = trackedFiles().flatMap((path) => /^([^./]+)\//.exec(path)?.[1] ?? [])
+    assert.ok(new Set(folders).size <= FOLDERS_MAX, [...new Set(folders)].join(' '))
+  })
+
+  it('keeps the libraries away from the broker', () => {
+    findings((file) => {
+      if (!file.path.startsWith('libraries/')) return []
+      return imports(file).flatMap(({ name, line }) => {
+        const target = posix.join(posix.dirname(file.path), name)
+        return /^(base|libraries)\//.test(target) ? [] : [`${file.path}:${line}: ${target}`]
+      })
+    })
+  })
+
+  it('imports only downward in the layers of storage/log/', () => {
     const layerOf = (path: string) => {
-      return LOG_LAYERS.findIndex((layer) => layer.split(' ').includes(path.split('/')[1]!))
+      return LOG_LAYERS.findIndex((layer) => layer.split(' ').includes(path.split('/')[2]!))
     }
     findings((file) => {
       const { path } = file
-      if (!path.startsWith('log/') || isTest(path) || path.endsWith('.suite.ts')) return []
+      if (!path.startsWith('storage/log/') || isTest(path) || path.endsWith('.suite.ts')) return []
       if (layerOf(path) < 0) return [`${path}: belongs to no layer`]
       return imports(file).flatMap(({ name, line }) => {
         const target = posix.join(posix.dirname(path), name)
-        const isUpward = target.startsWith('log/') && layerOf(target) > layerOf(path)
+        const isUpward = target.startsWith('storage/log/') && layerOf(target) > layerOf(path)
         return isUpward ? [`${path}:${line}: ${target} is in a higher layer`] : []
       })
     })
@@ -548,7 +551,7 @@ function importTests(findings: Findings, files: () => readonly SourceFile[]): vo
   it('keeps metadata and coordinator away from sockets', () => {
     const sockets = /^(base\/(real\/|network)|kafka\/server\/)/
     findings((file) => {
-      if (!/^(metadata|coordinator)\//.test(file.path)) return []
+      if (!/^kafka\/(metadata|coordinator)\//.test(file.path)) return []
       return imports(file).flatMap(({ name, line }) => {
         const target = posix.join(posix.dirname(file.path), name)
         return sockets.test(target) ? [`${file.path}:${line}: ${target}`] : []

@@ -18,7 +18,7 @@ const OTHER_SCRIPTS: Readonly<Record<string, string>> = {
   clean: 'deletes the build',
   prepare: 'builds',
 }
-const TEST_CODE = /^(chaos-tests|compat)\/|\/testing\//
+const TEST_CODE = /^(chaos-tests|tools\/compat)\/|\/testing\//
 
 const read = (path: string) => readFileSync(join(ROOT, path), 'utf8')
 const sources = filesBelow(ROOT, '.ts').map((path) => relative(ROOT, path).replaceAll('\\', '/'))

@@ -32,8 +32,8 @@ export const PARTS: readonly Part[] = [
     name: 'models',
     description: 'The model tests of the log, and the request fuzzer',
     commands: [
-      'node dist/log/testing/model-run.js --seeds 1000',
-      'node dist/log/testing/model-run.js --seeds 300 --store',
+      'node dist/storage/log/testing/model-run.js --seeds 1000',
+      'node dist/storage/log/testing/model-run.js --seeds 300 --store',
       'node dist/kafka/api/testing/fuzz-run.js --minutes 5',
     ],
   },

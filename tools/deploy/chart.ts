@@ -5,7 +5,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { loadSettings } from '../../config/load.ts'
+import { loadSettings } from '../../kafka/config/load.ts'
 import { nodeCertificates } from '../../node/peers/ssl.ts'
 import { chartSum } from './chart-sum.ts'
 import { inTemporary } from './files.ts'

@@ -2,7 +2,7 @@
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { Traffic } from '../../cli/traffic/traffic.ts'
-import { Cluster } from '../../client/cluster.ts'
+import { Cluster } from '../../libraries/client/cluster.ts'
 import { eventually } from './tools.ts'
 
 const PARTITIONS = [0, 1, 2, 3, 4, 5]

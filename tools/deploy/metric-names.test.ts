@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { FAMILIES } from '../../http/metrics/all.ts'
-import { AppMetrics, familiesOf } from '../../streams/metrics.ts'
+import { AppMetrics, familiesOf } from '../../libraries/streams/metrics.ts'
 import { DASHBOARDS } from '../dashboards/dashboards.ts'
 import { renderDashboard } from '../dashboards/panels.ts'
 

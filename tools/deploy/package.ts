@@ -32,7 +32,7 @@ const DEV_NODES = 3
 /** The specifier that users import. */
 const TESTING = 'odradek/testing'
 /** Matches the files of `dist` that belong in the package: the bundles and the types. */
-const BUILT = /^dist\/(node\/(console\/.*|[^/]+(?<!\.js|\.v8))|libraries\/.*|types\/.*)$/
+const BUILT = /^dist\/(node\/(console\/.*|[^/]+(?<!\.js|\.v8))|libraries\/[^/]+|types\/.*)$/
 const FORBIDDEN = /\.test\.|\.map$|tsbuildinfo/
 
 export async function checkPackage(report: Report): Promise<void> {

@@ -4,9 +4,7 @@ import { join, relative } from 'node:path'
 import { filesBelow, ROOT } from '../test/files.ts'
 import { table } from './markdown.ts'
 
-const FOLDERS = 'base cli coordinator http kafka log metadata node proto raft registry replication'
-  .concat(' security tier')
-  .split(' ')
+const FOLDERS = ['base', 'cli', 'http', 'kafka', 'node', 'proto', 'raft', 'replication', 'storage']
 /** Tests, and the timeline and audit log, whose events are not log lines. */
 const OTHER = /\.(test|suite)\.ts$|\/testing\/|^base\/sim\/|^http\/diagnosis\//
 const EVENT = /\bevent: '([a-z_]+\.[a-z_.]+)'/g

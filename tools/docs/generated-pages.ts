@@ -1,5 +1,5 @@
 /** The pages of docs/reference that are generated from the code. */
-import { configurationPage } from '../../config/page.ts'
+import { configurationPage } from '../../kafka/config/page.ts'
 import { commandsPage } from './commands-page.ts'
 import { eventsPage } from './events-page.ts'
 import { metricsPage } from './metrics-page.ts'

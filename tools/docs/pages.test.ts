@@ -4,8 +4,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { planNodes } from '../../cli/dev/dev-node.ts'
-import { loadSettings } from '../../config/load.ts'
 import { registry } from '../../kafka/api/registry.ts'
+import { loadSettings } from '../../kafka/config/load.ts'
 import { VERSION } from '../../node/version.ts'
 import { chartFiles } from '../deploy/chart-files.ts'
 import { chartSum } from '../deploy/chart-sum.ts'
@@ -96,7 +96,12 @@ describe('tools/docs/pages', () => {
 
   it('the pages, the chart and the client name the current version', () => {
     const named = /(?:odradek[-:]|^(?:appV|v)ersion: |clientSoftwareVersion: ')(\d+\.\d+\.\d+)/gm
-    const files = [...PAGES, 'README.md', 'deploy/helm/odradek/Chart.yaml', 'client/connection.ts']
+    const files = [
+      ...PAGES,
+      'README.md',
+      'deploy/helm/odradek/Chart.yaml',
+      'libraries/client/connection.ts',
+    ]
     const found = files.flatMap((file) =>
       [...read(file).matchAll(named)].map(([, version]) => ({ file, version })),
     )

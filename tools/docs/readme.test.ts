@@ -6,8 +6,8 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { loadSettings } from '../../config/load.ts'
-import { startCluster } from '../../node/testing/cluster.ts'
+import { loadSettings } from '../../kafka/config/load.ts'
+import { startCluster } from '../../testing/cluster.ts'
 import { printedExamples } from './examples.ts'
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url))

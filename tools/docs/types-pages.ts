@@ -6,12 +6,12 @@ import { generatedFrom } from './markdown.ts'
 
 /** The entry point and the guide of each library. */
 const LIBRARIES = {
-  client: ['client/client', 'client'],
-  queue: ['queue/queue', 'queue'],
-  schemas: ['schemas/schemas', 'schemas'],
-  streams: ['streams/app', 'streams'],
-  'streams/testing': ['streams/testing/driver', 'streams'],
-  testing: ['http/testing/start-cluster', 'embedding'],
+  client: ['libraries/client/client', 'client'],
+  queue: ['libraries/queue/queue', 'queue'],
+  schemas: ['libraries/schemas/schemas', 'schemas'],
+  streams: ['libraries/streams/app', 'streams'],
+  'streams/testing': ['libraries/streams/testing/driver', 'streams'],
+  testing: ['testing/start-cluster', 'embedding'],
 } as const
 /** The compiler starts each top-level statement in the first column, after its comment. */
 const STATEMENT = /^(?:\/\*\*(?:(?!\*\/)[\s\S])*\*\/\n)?(\w.*(?:\n[ }\])>].*)*)/gm

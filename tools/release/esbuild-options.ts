@@ -1,7 +1,7 @@
 /** The esbuild options that the bundles for Node.js have in common. */
 import { brotliCompressSync } from 'node:zlib'
 import type { BuildOptions, StdinOptions } from 'esbuild'
-import { libzstdBinary } from '../../wire/batch/libzstd-binary.ts'
+import { libzstdBinary } from '../../base/wire/batch/libzstd-binary.ts'
 
 /** A file of the package whose binary every bundle contains, for the list of licences. */
 export const LIBZSTD_INPUT = 'node_modules/zstddec/package.json'

@@ -1,15 +1,15 @@
 /** Writes the files that the `exports` of package.json name: the code and the types. */
-import { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { build } from 'esbuild'
 import { COMMON_JS, ES_MODULES, lazyEntries } from './esbuild-options.ts'
 
-const CLIENT = 'dist/client/client.js'
-const STREAMS = 'dist/streams/app.js'
-const DRIVER = 'dist/streams/testing/driver.js'
-const QUEUE = 'dist/queue/queue.js'
-const SCHEMAS = 'dist/schemas/schemas.js'
-const TESTING = 'dist/http/testing/start-cluster.js'
+const CLIENT = 'dist/libraries/client/client.js'
+const STREAMS = 'dist/libraries/streams/app.js'
+const DRIVER = 'dist/libraries/streams/testing/driver.js'
+const QUEUE = 'dist/libraries/queue/queue.js'
+const SCHEMAS = 'dist/libraries/schemas/schemas.js'
+const TESTING = 'dist/testing/start-cluster.js'
 const LIBRARIES = {
   client: CLIENT,
   streams: STREAMS,
@@ -23,9 +23,9 @@ const LIBRARIES = {
  */
 const SHARED = [
   'dist/base/bytes.js',
-  'dist/client/options/duration.js',
-  'dist/client/topics/codec.js',
-  'dist/client/topics/topic.js',
+  'dist/libraries/client/options/duration.js',
+  'dist/libraries/client/topics/codec.js',
+  'dist/libraries/client/topics/topic.js',
 ]
 const FOLDER = 'dist/libraries'
 /** Matches the relative specifier of an import, a re-export or an import type in a declaration. */
@@ -40,15 +40,18 @@ export async function writeLibraries(root: string): Promise<void> {
 
 /** Bundles the libraries, so that they load faster. They share their classes and codecs. */
 async function writeEsModules(root: string): Promise<void> {
-  // Chunk names contain a content hash, so old chunks would otherwise accumulate.
-  rmSync(join(root, FOLDER), { recursive: true, force: true })
+  // Chunk names contain a content hash, so old chunks would otherwise accumulate. The subfolders
+  // are the compiler's output.
+  for (const entry of readdirSync(join(root, FOLDER), { withFileTypes: true })) {
+    if (entry.isFile()) rmSync(join(root, FOLDER, entry.name))
+  }
   await build({
     ...ES_MODULES,
     entryPoints: {
       ...LIBRARIES,
       // These must be next to the chunks, which start the threads by these names.
-      'watchdog-thread': 'dist/streams/watchdog/watchdog-thread.js',
-      'lock-thread': 'dist/queue/lock-thread.js',
+      'watchdog-thread': 'dist/libraries/streams/watchdog/watchdog-thread.js',
+      'lock-thread': 'dist/libraries/queue/lock-thread.js',
     },
     absWorkingDir: root,
     outdir: FOLDER,

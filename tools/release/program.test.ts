@@ -41,7 +41,8 @@ describe('tools/release/program', () => {
     copyFileSync(join(ROOT, 'dist/node/odradek.cjs'), join(folder, 'odradek.cjs'))
     mkdirSync(join(root, 'dist/cli'))
     writeFileSync(join(root, 'dist/cli/main.js'), `process.stdout.write('modules')`)
-    writeFileSync(join(folder, '.tsbuildinfo'), '')
+    mkdirSync(join(root, 'dist/.tsbuildinfo'))
+    writeFileSync(join(root, 'dist/.tsbuildinfo/node'), '')
     writeFileSync(join(root, 'listen.cjs'), LISTEN)
   })
   afterEach(() => rmSync(root, { recursive: true, force: true }))
@@ -133,8 +134,7 @@ describe('tools/release/program', () => {
     assert.equal(output(), 'modules')
     await writeCompiled(folder, codeThatPrints('one'))
     assert.match(output(), /one/)
-    mkdirSync(join(root, 'dist/log'))
-    writeFileSync(join(root, 'dist/log/.tsbuildinfo'), '')
+    writeFileSync(join(root, 'dist/.tsbuildinfo/log'), '')
     assert.equal(output(), 'modules')
   })
 
@@ -145,7 +145,7 @@ describe('tools/release/program', () => {
     await writeCompiled(folder, codeThatPrints('one'))
     assert.equal(isWritten(), false)
     const later = Date.now() / 1000 + 5
-    for (const path of ['dist/log/.tsbuildinfo', 'node_modules/.package-lock.json']) {
+    for (const path of ['dist/.tsbuildinfo/log', 'node_modules/.package-lock.json']) {
       mkdirSync(dirname(join(root, path)), { recursive: true })
       writeFileSync(join(root, path), '')
       utimesSync(join(root, path), later, later)
@@ -164,13 +164,19 @@ describe('tools/release/program', () => {
       writeFileSync(join(root, path), '')
       utimesSync(join(root, path), at, at)
     }
+    const listParts = (...paths: string[]) => {
+      const references = paths.map((path) => ({ path }))
+      writeFileSync(join(root, 'tsconfig.json'), JSON.stringify({ references }))
+    }
+    listParts('node')
     for (const path of ['node/tsconfig.json', 'node/peers/link.ts', 'tsconfig.base.json']) {
       write(path, 3600)
       assert.equal(isCompiled(root), false, path)
       write(path, -3600)
       assert.equal(isCompiled(root), true, path)
     }
-    write('log/tsconfig.json', -3600)
+    write('storage/log/tsconfig.json', -3600)
+    listParts('node', 'storage/log')
     assert.equal(isCompiled(root), false)
   })
 

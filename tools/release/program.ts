@@ -22,7 +22,7 @@ const RULE = `\n${'-'.repeat(80)}\n\n`
  */
 export async function writeProgram(root: string): Promise<void> {
   const folder = join(root, 'dist/node')
-  const entries = { main: 'dist/cli/main.js', testing: 'dist/http/testing/start-cluster.js' }
+  const entries = { main: 'dist/cli/main.js', testing: 'dist/testing/start-cluster.js' }
   const { outputFiles, metafile } = await build({
     ...COMMON_JS,
     stdin: lazyEntries(root, entries),
@@ -61,8 +61,8 @@ export async function writeConsole(
 ): Promise<void> {
   const { metafile } = await build({
     entryPoints: [
-      { in: 'console/main.tsx', out: 'app' },
-      { in: 'console/styles/app.css', out: 'app' },
+      { in: 'http/console/main.tsx', out: 'app' },
+      { in: 'http/console/styles/app.css', out: 'app' },
     ],
     absWorkingDir: root,
     outdir,
@@ -75,7 +75,7 @@ export async function writeConsole(
     logLevel: 'warning',
   })
   writeFileSync(join(outdir, 'licences.txt'), licences(root, Object.keys(metafile.inputs)))
-  cpSync(join(root, 'console/static'), outdir, { recursive: true })
+  cpSync(join(root, 'http/console/static'), outdir, { recursive: true })
 }
 
 /**

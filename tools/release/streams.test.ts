@@ -9,20 +9,20 @@ const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
 /** The specifier that users import. */
 const PACKAGE = 'odradek/streams'
 const ENTRIES = [
-  'dist/client/client.js',
-  'dist/queue/lock-thread.js',
-  'dist/queue/queue.js',
-  'dist/streams/app.js',
-  'dist/streams/testing/driver.js',
-  'dist/streams/watchdog/watchdog-thread.js',
+  'dist/libraries/client/client.js',
+  'dist/libraries/queue/lock-thread.js',
+  'dist/libraries/queue/queue.js',
+  'dist/libraries/streams/app.js',
+  'dist/libraries/streams/testing/driver.js',
+  'dist/libraries/streams/watchdog/watchdog-thread.js',
 ]
 /** The limit on CPU time. The fastest of several runs counts, since the machine may be busy. */
 const LOAD_MS_MAX = { [PACKAGE]: 100, 'odradek/client': 30 }
 const RUNS = 5
-const BROKER = /^dist\/(?!(base|wire|log|client|streams|queue|kafka\/api)\/|kafka\/[^/]+$)/
+const BROKER = /^dist\/(base\/security\/|(?!(base|libraries)\/))/
 /** The security modules that a client needs, for authentication and the types of the ACL APIs. */
 const CLIENT_SECURITY =
-  /^dist\/security\/(scram|acls|quotas|token-source|issuer-keys|client-identity|key-store|der)\b/
+  /\/security\/(scram|acls|quotas|token-source|issuer-keys|client-identity|key-store|der)\b/
 
 describe('tools/release: the libraries', () => {
   it('loads no broker code', async () => {
@@ -35,7 +35,7 @@ describe('tools/release: the libraries', () => {
       metafile: true,
     })
     const loaded = Object.keys(metafile.inputs)
-    assert.ok(loaded.includes('dist/client/consumer.js'))
+    assert.ok(loaded.includes('dist/libraries/client/fetcher.js'))
     assert.deepEqual(
       loaded.filter((path) => BROKER.test(path) && !CLIENT_SECURITY.test(path)),
       [],

@@ -8,16 +8,19 @@ import {
   fstatSync,
   openSync,
   readdirSync,
+  readFileSync,
   readSync,
   statSync,
 } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join, sep } from 'node:path'
 
 /** The length of the digest at the end of the bundle. */
 const SUM_LENGTH = 64
+/** The compiler writes one file here for each part, with the name of the part's folder. */
+const BUILDS = 'dist/.tsbuildinfo'
 const SOURCE = /\.c?tsx?$|tsconfig\.json$/
 /** Folders whose files are bundled without passing through the compiler. */
-const UNCOMPILED = ['console/static', 'console/styles']
+const UNCOMPILED = ['http/console/static', 'http/console/styles']
 
 /** Returns true if nothing was compiled or installed since the bundle was written. */
 export function isUpToDate(root: string): boolean {
@@ -26,9 +29,8 @@ export function isUpToDate(root: string): boolean {
   const compiled = join(dist, 'node/program.v8')
   const licences = join(dist, 'node/program.licences.txt')
   if (![program, compiled, licences].every((path) => existsSync(path))) return false
-  const folders = readdirSync(dist, { withFileTypes: true }).filter((entry) => entry.isDirectory())
   const sources = [
-    ...folders.map(({ name }) => join(dist, name, '.tsbuildinfo')),
+    ...filesIn(join(root, BUILDS)),
     join(root, 'node_modules/.package-lock.json'),
     ...UNCOMPILED.flatMap((folder) => filesIn(join(root, folder))),
   ]
@@ -42,12 +44,15 @@ export function isUpToDate(root: string): boolean {
 /** Returns true if no source file or compiler option has changed since the last compile. */
 export function isCompiled(root: string): boolean {
   const optionsMs = writtenAtMs(join(root, 'tsconfig.base.json'))
-  const rooms = readdirSync(root).filter((name) => existsSync(join(root, name, 'tsconfig.json')))
-  return rooms.every((room) => {
-    const compiledMs = writtenAtMs(join(root, 'dist', room, '.tsbuildinfo'))
-    const names = readdirSync(join(root, room), { recursive: true, encoding: 'utf8' })
-    const isOld = (name: string) => writtenAtMs(join(root, room, name)) <= compiledMs
-    return optionsMs <= compiledMs && names.filter((name) => SOURCE.test(name)).every(isOld)
+  const { references } = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8'))
+  const parts: string[] = references.map(({ path }: { path: string }) => join(root, path))
+  return parts.every((part) => {
+    const compiledMs = writtenAtMs(join(root, BUILDS, basename(part)))
+    const nested = parts.filter((other) => other.startsWith(part + sep))
+    const sources = readdirSync(part, { recursive: true, encoding: 'utf8' })
+      .map((name) => join(part, name))
+      .filter((path) => SOURCE.test(path) && !nested.some((other) => path.startsWith(other + sep)))
+    return optionsMs <= compiledMs && sources.every((path) => writtenAtMs(path) <= compiledMs)
   })
 }
 

@@ -16,7 +16,7 @@ const TEST_TIMEOUT_S = 120
 const SUITE_TIMEOUT_S = 300
 
 const HELP = `npm test -- [FILE | FOLDER]... [--grep PATTERN] [--jobs N] [--timeout SECONDS]
-  FILE         a test source file, such as log/compaction/cleaner.test.ts
+  FILE         a test source file, such as storage/log/compaction/cleaner.test.ts
   FOLDER       all *.test.ts files below a folder (default: the whole repository)
   -g, --grep   run only the tests whose titles match this regular expression
   -j, --jobs   number of files to run concurrently (default: the number of cores plus one)

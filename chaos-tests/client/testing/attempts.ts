@@ -2,10 +2,16 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { setImmediate } from 'node:timers/promises'
-import { bytes, type ConsumerRecord, json, string, topic } from '../../../client/client.ts'
+import {
+  bytes,
+  type ConsumerRecord,
+  json,
+  string,
+  topic,
+} from '../../../libraries/client/client.ts'
 import { eventually, type Fixture, fixture, gate, range } from './fixture.ts'
 
-const CLIENT = new URL('../../../client/client.js', import.meta.url).href
+const CLIENT = new URL('../../../libraries/client/client.js', import.meta.url).href
 const DAY_MS = 86_400_000
 
 async function deadLetters(f: Fixture, configs = {}) {

@@ -1,7 +1,7 @@
 /** Tests of consumers that every broker must pass. */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Consumer, ProcessingError, string, topic } from '../../../client/client.ts'
+import { type Consumer, ProcessingError, string, topic } from '../../../libraries/client/client.ts'
 import { eventually, fixture, gate, range, sorted } from './fixture.ts'
 
 export function handlerTests(brokers: () => string): void {

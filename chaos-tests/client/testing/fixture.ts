@@ -11,7 +11,7 @@ import {
   string,
   type Topic,
   topic,
-} from '../../../client/client.ts'
+} from '../../../libraries/client/client.ts'
 
 export type Numbers = Topic<string, number>
 

@@ -13,11 +13,11 @@ import {
   string,
   type Transaction,
   topic,
-} from '../../../client/client.ts'
+} from '../../../libraries/client/client.ts'
 import { eventually, type Fixture, fixture, gate, type Numbers, range } from './fixture.ts'
 
 const MIB = 1024 * 1024
-const CLIENT = new URL('../../../client/client.js', import.meta.url).href
+const CLIENT = new URL('../../../libraries/client/client.js', import.meta.url).href
 
 async function created(f: Fixture): Promise<Numbers> {
   const another = f.another()

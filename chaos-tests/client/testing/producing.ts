@@ -8,7 +8,7 @@ import {
   SendError,
   string,
   topic,
-} from '../../../client/client.ts'
+} from '../../../libraries/client/client.ts'
 import { eventually, fixture, range, sorted } from './fixture.ts'
 
 export function sendTests(brokers: () => string): void {

@@ -8,7 +8,7 @@ import { isShortage } from '../../../base/errors.ts'
 import type { SimDisk } from '../../../base/sim/disk.ts'
 import type { SimKvStores } from '../../../base/sim/kv.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
-import { METADATA_LOG } from '../../../metadata/quorum/raft-log.ts'
+import { METADATA_LOG } from '../../../kafka/metadata/quorum/raft-log.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 
 const SECTOR_BYTES = 512

@@ -3,14 +3,15 @@
  * from the newest surviving metadata as docs/operate/recover.md describes, using the same functions
  * as the CLI.
  */
-import { LogProbe } from '../../../log/probe.ts'
-import { readMetaProperties } from '../../../metadata/identity/meta-properties.ts'
+
+import { readMetaProperties } from '../../../kafka/metadata/identity/meta-properties.ts'
 import {
   findMetadataLog,
   readStored,
   type Stored,
-} from '../../../metadata/identity/metadata-location.ts'
-import { forceQuorum } from '../../../metadata/quorum/forced-quorum.ts'
+} from '../../../kafka/metadata/identity/metadata-location.ts'
+import { forceQuorum } from '../../../kafka/metadata/quorum/forced-quorum.ts'
+import { LogProbe } from '../../../storage/log/probe.ts'
 import { type Entry, entriesOf, type History } from '../../checkers/history.ts'
 import type { SimNode } from '../runner/cluster.ts'
 import type { Topic } from '../runner/topics.ts'

@@ -3,11 +3,11 @@
  * `SurvivingCopies` confirms that the data it destroys survives elsewhere.
  */
 import type { SimCopy } from '../../../base/sim/world.ts'
-import { RECOVERY_POINTS } from '../../../log/files/checkpoints.ts'
-import { META_PROPERTIES } from '../../../metadata/identity/meta-properties.ts'
-import { VOTER_ID } from '../../../metadata/identity/voter-identity.ts'
-import { QUORUM_STATE } from '../../../metadata/quorum/quorum-state.ts'
-import { METADATA_TOPIC } from '../../../metadata/quorum/raft-log.ts'
+import { META_PROPERTIES } from '../../../kafka/metadata/identity/meta-properties.ts'
+import { VOTER_ID } from '../../../kafka/metadata/identity/voter-identity.ts'
+import { QUORUM_STATE } from '../../../kafka/metadata/quorum/quorum-state.ts'
+import { METADATA_TOPIC } from '../../../kafka/metadata/quorum/raft-log.ts'
+import { RECOVERY_POINTS } from '../../../storage/log/files/checkpoints.ts'
 import { METADATA_DISK, type SimNode } from '../runner/cluster.ts'
 import { filesBelow } from './corruption.ts'
 import type { DiskAct, Lose, OfDisk, Restore, TopicPartition } from './operator-actions.ts'

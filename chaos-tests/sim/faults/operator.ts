@@ -1,20 +1,22 @@
 /** The simulated operator, which performs each action of the plan at its scheduled time. */
 
 import { StorageError } from '../../../base/errors.ts'
-
-import { cancelRebalance, planRebalance, startRebalance } from '../../../client/admin/rebalance.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import { check } from '../../../client/errors.ts'
-
-import { createPartitions } from '../../../wire/messages/37-create-partitions.ts'
+import { createPartitions } from '../../../base/wire/messages/37-create-partitions.ts'
 import {
   electLeaders,
   PREFERRED_ELECTION,
   UNCLEAN_ELECTION,
-} from '../../../wire/messages/43-elect-leaders.ts'
-import { alterPartitionReassignments } from '../../../wire/messages/45-alter-partition-reassignments.ts'
-import { unregisterBroker } from '../../../wire/messages/64-unregister-broker.ts'
+} from '../../../base/wire/messages/43-elect-leaders.ts'
+import { alterPartitionReassignments } from '../../../base/wire/messages/45-alter-partition-reassignments.ts'
+import { unregisterBroker } from '../../../base/wire/messages/64-unregister-broker.ts'
+import {
+  cancelRebalance,
+  planRebalance,
+  startRebalance,
+} from '../../../libraries/client/admin/rebalance.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { check } from '../../../libraries/client/errors.ts'
 import type { SimCluster, SimNode } from '../runner/cluster.ts'
 import type { ClientContext } from '../workloads/client-context.ts'
 import { addVoter, quorumOf, removeVoter } from '../workloads/voter-changers.ts'
@@ -51,7 +53,7 @@ const VOTER_POLL_MS = 1000
 const RECOVER_AGAIN_MS = 500
 /**
  * How long the controller waits for brokers to report their logs after a metadata recovery (see
- * metadata/partitions/recovered-partitions.ts), plus time for the nodes to start.
+ * kafka/metadata/partitions/recovered-partitions.ts), plus time for the nodes to start.
  */
 const GATHER_MS = 11_000
 /** How long a node is down while a disk is put back. */

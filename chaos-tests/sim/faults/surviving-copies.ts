@@ -7,8 +7,8 @@ import {
   type MetadataImage,
   type PartitionImage,
   topicById,
-} from '../../../metadata/image/image.ts'
-import { wantedReplicas } from '../../../metadata/partitions/partition-change.ts'
+} from '../../../kafka/metadata/image/image.ts'
+import { wantedReplicas } from '../../../kafka/metadata/partitions/partition-change.ts'
 import type { SimCluster, SimNode } from '../runner/cluster.ts'
 import { VOTERS_MIN } from '../workloads/make-clients.ts'
 

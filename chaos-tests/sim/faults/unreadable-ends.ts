@@ -6,9 +6,9 @@
 import { StorageError } from '../../../base/errors.ts'
 import type { SimDisk } from '../../../base/sim/disk.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
-import { BLOCK_BYTES } from '../../../log/files/unreadable.ts'
-import { intactBatches } from '../../../log/repair/donors.ts'
-import { baseOffsetAt, lastOffsetAt } from '../../../wire/batch/batch-layout.ts'
+import { baseOffsetAt, lastOffsetAt } from '../../../base/wire/batch/batch-layout.ts'
+import { BLOCK_BYTES } from '../../../storage/log/files/unreadable.ts'
+import { intactBatches } from '../../../storage/log/repair/donors.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 
 /** Only this many blocks at the end of a log are candidates. */

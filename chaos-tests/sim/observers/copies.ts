@@ -1,6 +1,6 @@
 /** Records the contents of every replica at the end of a run, so that they can be compared. */
 import { CorruptionError } from '../../../base/errors.ts'
-import { decodeBatches } from '../../../wire/batch/records.ts'
+import { decodeBatches } from '../../../base/wire/batch/records.ts'
 import type { Table } from '../../checkers/history.ts'
 import type { SimCluster } from '../runner/cluster.ts'
 import { isCompacted, type Topic } from '../runner/topics.ts'

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { encodeBatch } from '../../../wire/batch/records.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { batchesOf } from './disk-contents.ts'
 
 const LENGTH_AT = 8

@@ -2,9 +2,9 @@
  * Reads every partition and every group's committed offsets at the end of a run, and records them
  * for the checkers.
  */
-import type { Cluster } from '../../../client/cluster.ts'
-import { Consumer } from '../../../client/consumer.ts'
-import { fetchCommitted, lookUpCoordinator } from '../../../client/coordinator.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { fetchCommitted, lookUpCoordinator } from '../../../libraries/client/coordinator.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
 import { FINAL_SESSION } from '../../checkers/log-index.ts'
 import { isCompacted, type Topic } from '../runner/topics.ts'
 import type { ClientContext } from '../workloads/client-context.ts'

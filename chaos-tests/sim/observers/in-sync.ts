@@ -4,16 +4,16 @@
  * log directory. A record that was served then survives any leader election.
  */
 
+import { ZERO_UUID } from '../../../base/wire/schema.ts'
 import {
   type MetadataImage,
   type PartitionImage,
   topicById,
-} from '../../../metadata/image/image.ts'
-import { NO_LEADER } from '../../../metadata/image/records.ts'
-import { LOST_DIRECTORY } from '../../../metadata/partitions/cluster-rules.ts'
-import { isLastWithAll } from '../../../metadata/partitions/partition-change.ts'
+} from '../../../kafka/metadata/image/image.ts'
+import { NO_LEADER } from '../../../kafka/metadata/image/records.ts'
+import { LOST_DIRECTORY } from '../../../kafka/metadata/partitions/cluster-rules.ts'
+import { isLastWithAll } from '../../../kafka/metadata/partitions/partition-change.ts'
 import type { Node } from '../../../node/node.ts'
-import { ZERO_UUID } from '../../../wire/schema.ts'
 import type { SimCluster } from '../runner/cluster.ts'
 import type { Recorder } from './recorder.ts'
 

@@ -7,11 +7,11 @@
  */
 import { SimRandom } from '../../../base/sim/random.ts'
 import { ANONYMOUS } from '../../../kafka/client-permissions.ts'
-import { analyze } from '../../../registry/analysis.ts'
-import { REGISTRY_TOPIC } from '../../../registry/records.ts'
-import { serveRest } from '../../../registry/rest/routes.ts'
-import { RestClient } from '../../../schemas/rest-client.ts'
-import { RegistryError, UNAVAILABLE } from '../../../schemas/rest-types.ts'
+import { analyze } from '../../../kafka/registry/analysis.ts'
+import { REGISTRY_TOPIC } from '../../../kafka/registry/records.ts'
+import { serveRest } from '../../../kafka/registry/rest/routes.ts'
+import { RestClient } from '../../../libraries/schemas/rest-client.ts'
+import { RegistryError, UNAVAILABLE } from '../../../libraries/schemas/rest-types.ts'
 import { Operated } from '../scenarios/operated-cluster.ts'
 
 const NODE_IDS = [1, 2, 3, 4]

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { register } from 'node:module'
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { loadSettings } from '../../../config/load.ts'
+import { loadSettings } from '../../../kafka/config/load.ts'
 import { Node } from '../../../node/node.ts'
 
 export interface Build {
@@ -21,8 +21,10 @@ export async function loadBuild(directory: string): Promise<Build> {
   const other = `${pathToFileURL(resolve(directory, 'dist')).href}/`
   const own = new URL('../../../', import.meta.url).href
   register('./build-hooks.js', import.meta.url, { data: { other, own } })
-  // Older builds keep the settings code in node/config.
-  const config = existsSync(resolve(directory, 'dist/config')) ? 'config' : 'node/config'
+  // Older builds keep the settings code elsewhere.
+  const config = ['kafka/config', 'config', 'node/config'].find((folder) =>
+    existsSync(resolve(directory, 'dist', folder)),
+  )
   const settings = (await import(`${other}${config}/load.js`)) as Pick<Build, 'loadSettings'>
   const node = (await import(`${other}node/node.js`)) as { Node: typeof Node }
   return { loadSettings: settings.loadSettings, start: node.Node.start.bind(node.Node) }

@@ -6,7 +6,7 @@
 import { isShortage, stackOf } from '../../../base/errors.ts'
 import { hashText, SimRandom } from '../../../base/sim/random.ts'
 import type { SimHost } from '../../../base/sim/world.ts'
-import { createTopics } from '../../../wire/messages/19-create-topics.ts'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { checkAll } from '../../checkers/all.ts'
 import {
   type Entry,

@@ -1,8 +1,8 @@
 /** A simulated cluster of three nodes with an object store, for the tests of backups. */
 import { SimRandom } from '../../../base/sim/random.ts'
-import { type Client, string, topic } from '../../../client/client.ts'
-import { clientOn } from '../../../client/connected-client.ts'
-import { localStoreSettings } from '../../../config/object-store.ts'
+import { localStoreSettings } from '../../../kafka/config/object-store.ts'
+import { type Client, string, topic } from '../../../libraries/client/client.ts'
+import { clientOn } from '../../../libraries/client/connected-client.ts'
 import { Operated } from './operated-cluster.ts'
 
 const LONG_MS = 90_000

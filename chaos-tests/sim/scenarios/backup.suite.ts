@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import type { Client } from '../../../client/client.ts'
+import type { Client } from '../../../libraries/client/client.ts'
 import { BackedUp, topicOf } from './backed-up-cluster.ts'
 
 const SEEDS = Number(process.env['SEEDS'] ?? 10)

@@ -4,10 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
-import { Consumer } from '../../../client/consumer.ts'
-import { Producer } from '../../../client/producer.ts'
-import { TransactionalProducer } from '../../../client/transactional-producer.ts'
-import type { Partition } from '../../../replication/partition.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
@@ -15,8 +11,12 @@ import {
   LEADER_EPOCH_AT,
   lastOffsetAt,
   RECORDS_AT,
-} from '../../../wire/batch/batch-layout.ts'
-import { incrementalAlterConfigs } from '../../../wire/messages/44-incremental-alter-configs.ts'
+} from '../../../base/wire/batch/batch-layout.ts'
+import { incrementalAlterConfigs } from '../../../base/wire/messages/44-incremental-alter-configs.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
+import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
+import type { Partition } from '../../../replication/partition.ts'
 import { DATA_DIRECTORY } from '../runner/cluster.ts'
 import type { Operated } from './operated-cluster.ts'
 

@@ -1,10 +1,10 @@
 /** Every record that is intact on one replica is served, and the other copies are repaired. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
+import { partitionOf } from '../../../base/wire/coordinator-partition.ts'
 import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
-import { Producer } from '../../../client/producer.ts'
-import { TransactionalProducer } from '../../../client/transactional-producer.ts'
-import { partitionOf } from '../../../wire/coordinator-partition.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
+import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
 import { CorruptedTopic } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'
 

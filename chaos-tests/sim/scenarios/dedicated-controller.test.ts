@@ -1,7 +1,7 @@
 /** A cluster whose third voter has only a controller listener. */
 import assert from 'node:assert/strict'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { healthOf } from '../../../cli/commands/cluster/cluster.ts'
-import { createTopics } from '../../../wire/messages/19-create-topics.ts'
 import { PEER_PORT } from '../runner/cluster.ts'
 import { Operated } from './operated-cluster.ts'
 

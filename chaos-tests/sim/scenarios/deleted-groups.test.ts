@@ -1,8 +1,8 @@
 /** A broker is offline while a group is deleted, for longer than tombstones are retained. */
 import assert from 'node:assert/strict'
-import { check } from '../../../client/errors.ts'
-import { deleteGroups } from '../../../wire/messages/42-delete-groups.ts'
-import { electLeaders } from '../../../wire/messages/43-elect-leaders.ts'
+import { deleteGroups } from '../../../base/wire/messages/42-delete-groups.ts'
+import { electLeaders } from '../../../base/wire/messages/43-elect-leaders.ts'
+import { check } from '../../../libraries/client/errors.ts'
 import { Operated } from './operated-cluster.ts'
 
 const IDS = [1, 2, 3]

@@ -1,11 +1,11 @@
 /** An operator gives up the unreadable end of a log while the other replicas are out of sync. */
 
 import assert from 'node:assert/strict'
+import { ELIGIBLE_LEADERS_NOT_AVAILABLE, NONE } from '../../../base/wire/errors.ts'
+import { electLeaders, UNCLEAN_ELECTION } from '../../../base/wire/messages/43-elect-leaders.ts'
 import { skipCorrupt } from '../../../cli/commands/cluster/skip-corrupt.ts'
-import { Producer } from '../../../client/producer.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
 import { replicaSymptoms } from '../../../node/health/replicas.ts'
-import { ELIGIBLE_LEADERS_NOT_AVAILABLE, NONE } from '../../../wire/errors.ts'
-import { electLeaders, UNCLEAN_ELECTION } from '../../../wire/messages/43-elect-leaders.ts'
 import { CorruptedTopic } from './corrupted-topic.ts'
 import { Operated } from './operated-cluster.ts'
 

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { parentOf } from '../../../base/directories.ts'
 import type { Disk } from '../../../base/disk.ts'
 import { UserError } from '../../../base/errors.ts'
-import { rejectForeignDirectories } from '../../../metadata/identity/foreign-directories.ts'
-import { withChecksum } from '../../../metadata/identity/meta-properties.ts'
+import { rejectForeignDirectories } from '../../../kafka/metadata/identity/foreign-directories.ts'
+import { withChecksum } from '../../../kafka/metadata/identity/meta-properties.ts'
 import { Operated } from './operated-cluster.ts'
 
 type Files = Readonly<Record<string, string>>

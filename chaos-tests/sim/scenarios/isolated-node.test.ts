@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { quorumOf } from '../../../cli/client/quorum.ts'
 import { healthOf, summaryOf } from '../../../cli/commands/cluster/cluster.ts'
 import { elect } from '../../../cli/commands/cluster/partition.ts'
-import { createTopic } from '../../../client/admin/setup.ts'
-import { Cluster } from '../../../client/cluster.ts'
+import { createTopic } from '../../../libraries/client/admin/setup.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
 import { Operated } from './operated-cluster.ts'
 
 const IDS = [1, 2, 3, 4]

@@ -1,8 +1,8 @@
 /** Metadata changes close to the size limit, on a cluster of three voters. */
 import assert from 'node:assert/strict'
 import { METADATA_CHANGE_BYTES_MAX } from '../../../base/size-limits.ts'
-import { INVALID_REQUEST, NONE } from '../../../wire/errors.ts'
-import { createAcls } from '../../../wire/messages/30-create-acls.ts'
+import { INVALID_REQUEST, NONE } from '../../../base/wire/errors.ts'
+import { createAcls } from '../../../base/wire/messages/30-create-acls.ts'
 import { Operated } from './operated-cluster.ts'
 
 /** Enough to keep each principal below the limit on long names. */

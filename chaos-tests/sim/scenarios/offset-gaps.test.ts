@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { Consumer } from '../../../client/consumer.ts'
-import { Producer } from '../../../client/producer.ts'
-import { encodeBatch } from '../../../wire/batch/records.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
 import { segmentsOf } from '../observers/disk-contents.ts'
 import { Operated } from './operated-cluster.ts'
 

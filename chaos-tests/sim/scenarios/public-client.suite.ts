@@ -6,8 +6,14 @@
 import assert from 'node:assert/strict'
 import { delay } from '../../../base/clock.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { type Client, type Consumer, json, string, topic } from '../../../client/client.ts'
-import { clientOn } from '../../../client/connected-client.ts'
+import {
+  type Client,
+  type Consumer,
+  json,
+  string,
+  topic,
+} from '../../../libraries/client/client.ts'
+import { clientOn } from '../../../libraries/client/connected-client.ts'
 import { Operated } from './operated-cluster.ts'
 
 const SEEDS = Number(process.env['SEEDS'] ?? 3)

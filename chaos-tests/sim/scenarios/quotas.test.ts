@@ -1,6 +1,6 @@
 /** Cluster-wide quotas throttle a client on every node, without losing records. */
 import assert from 'node:assert/strict'
-import { alterClientQuotas } from '../../../wire/messages/49-alter-client-quotas.ts'
+import { alterClientQuotas } from '../../../base/wire/messages/49-alter-client-quotas.ts'
 import type { SimNode } from '../runner/cluster.ts'
 import { ScenarioCluster } from './scenario-cluster.ts'
 

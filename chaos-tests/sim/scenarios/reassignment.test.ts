@@ -1,6 +1,6 @@
 /** Partitions that are reassigned under load leave no data on their former nodes. */
 import assert from 'node:assert/strict'
-import { Producer } from '../../../client/producer.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
 import { Operated } from './operated-cluster.ts'
 
 const PLACES = [[4, 5], [1, 2, 3], [3, 5], [2], [5, 1, 4], [3, 2]]

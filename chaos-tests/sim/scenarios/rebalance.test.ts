@@ -1,15 +1,15 @@
 /** Tests the commands that rebalance and resize a cluster, on simulated nodes. */
 import assert from 'node:assert/strict'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { healthOf, summaryOf } from '../../../cli/commands/cluster/cluster.ts'
 import { rebalance } from '../../../cli/commands/placement/rebalance.ts'
 import { addNodes, emptyNodes, removeNodes } from '../../../cli/commands/placement/resize.ts'
 import { silenceOutput } from '../../../cli/testing/silence.ts'
-import { cancelRebalance, rebalanceStatus } from '../../../client/admin/rebalance.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import { Producer } from '../../../client/producer.ts'
-import { COPIES_PER_NODE_MAX } from '../../../metadata/rebalance/decisions.ts'
-import { storedPlan } from '../../../metadata/rebalance/stored-plan.ts'
-import { createTopics } from '../../../wire/messages/19-create-topics.ts'
+import { COPIES_PER_NODE_MAX } from '../../../kafka/metadata/rebalance/decisions.ts'
+import { storedPlan } from '../../../kafka/metadata/rebalance/stored-plan.ts'
+import { cancelRebalance, rebalanceStatus } from '../../../libraries/client/admin/rebalance.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
 import { Operated } from './operated-cluster.ts'
 
 const NOW = { yes: true, wait: true }

@@ -1,9 +1,9 @@
 /** Recovery from stale metadata after a majority of the voters have lost their disks. */
 
 import assert from 'node:assert/strict'
+import { electLeaders, UNCLEAN_ELECTION } from '../../../base/wire/messages/43-elect-leaders.ts'
+import { unregisterBroker } from '../../../base/wire/messages/64-unregister-broker.ts'
 import { healthOf } from '../../../cli/commands/cluster/cluster.ts'
-import { electLeaders, UNCLEAN_ELECTION } from '../../../wire/messages/43-elect-leaders.ts'
-import { unregisterBroker } from '../../../wire/messages/64-unregister-broker.ts'
 import { PEER_PORT } from '../runner/cluster.ts'
 import { Operated, type OperatedOptions } from './operated-cluster.ts'
 

@@ -1,11 +1,11 @@
 /** A cluster recovers from a lack of disk space or file descriptors without a restart. */
 import assert from 'node:assert/strict'
-import { encodeMarker } from '../../../log/producers/transaction-index.ts'
-import { AppendOutcome } from '../../../log/write/append-outcome.ts'
-import { encodeBatch } from '../../../wire/batch/records.ts'
-import { NONE } from '../../../wire/errors.ts'
-import { createTopics } from '../../../wire/messages/19-create-topics.ts'
-import { deleteTopics } from '../../../wire/messages/20-delete-topics.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import { NONE } from '../../../base/wire/errors.ts'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
+import { deleteTopics } from '../../../base/wire/messages/20-delete-topics.ts'
+import { encodeMarker } from '../../../storage/log/producers/transaction-index.ts'
+import { AppendOutcome } from '../../../storage/log/write/append-outcome.ts'
 import type { SimNode } from '../runner/cluster.ts'
 import { ScenarioCluster, TOPIC } from './scenario-cluster.ts'
 

@@ -3,19 +3,19 @@
  * scenario-cluster.ts verifies after each test that no acknowledged record was lost.
  */
 import assert from 'node:assert/strict'
-import { Cluster } from '../../../client/cluster.ts'
-import { Consumer } from '../../../client/consumer.ts'
 import {
   FENCED_LEADER_EPOCH,
   NOT_LEADER_OR_FOLLOWER,
   UNKNOWN_LEADER_EPOCH,
-} from '../../../wire/errors.ts'
-import { fetch } from '../../../wire/messages/01-fetch.ts'
-import { listOffsets } from '../../../wire/messages/02-list-offsets.ts'
-import { describeQuorum } from '../../../wire/messages/55-describe-quorum.ts'
-import { unregisterBroker } from '../../../wire/messages/64-unregister-broker.ts'
-import { addRaftVoter } from '../../../wire/messages/80-add-raft-voter.ts'
-import { removeRaftVoter } from '../../../wire/messages/81-remove-raft-voter.ts'
+} from '../../../base/wire/errors.ts'
+import { fetch } from '../../../base/wire/messages/01-fetch.ts'
+import { listOffsets } from '../../../base/wire/messages/02-list-offsets.ts'
+import { describeQuorum } from '../../../base/wire/messages/55-describe-quorum.ts'
+import { unregisterBroker } from '../../../base/wire/messages/64-unregister-broker.ts'
+import { addRaftVoter } from '../../../base/wire/messages/80-add-raft-voter.ts'
+import { removeRaftVoter } from '../../../base/wire/messages/81-remove-raft-voter.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
 import { filesBelow } from '../faults/corruption.ts'
 import { segmentsOf } from '../observers/disk-contents.ts'
 import { PEER_PORT, type SimNode } from '../runner/cluster.ts'

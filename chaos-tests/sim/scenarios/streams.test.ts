@@ -4,10 +4,10 @@
  * must hardly be delayed.
  */
 import assert from 'node:assert/strict'
-import { GroupMember } from '../../../client/group-member.ts'
-import { Producer } from '../../../client/producer.ts'
-import { app } from '../../../streams/app.ts'
-import { createPartitions } from '../../../wire/messages/37-create-partitions.ts'
+import { createPartitions } from '../../../base/wire/messages/37-create-partitions.ts'
+import { GroupMember } from '../../../libraries/client/group-member.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
+import { app } from '../../../libraries/streams/app.ts'
 import {
   numbers,
   PARTITIONS,

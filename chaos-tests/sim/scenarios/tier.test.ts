@@ -5,13 +5,13 @@
 
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { string, topic } from '../../../client/client.ts'
-import { clientOn } from '../../../client/connected-client.ts'
-import { localStoreSettings } from '../../../config/object-store.ts'
-import { decodeDocument, type Manifest, tierDirectory } from '../../../tier/format.ts'
-import { listOffsets } from '../../../wire/messages/02-list-offsets.ts'
-import { deleteRecords } from '../../../wire/messages/21-delete-records.ts'
-import { alterReplicaLogDirs } from '../../../wire/messages/34-alter-replica-log-dirs.ts'
+import { listOffsets } from '../../../base/wire/messages/02-list-offsets.ts'
+import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
+import { alterReplicaLogDirs } from '../../../base/wire/messages/34-alter-replica-log-dirs.ts'
+import { localStoreSettings } from '../../../kafka/config/object-store.ts'
+import { string, topic } from '../../../libraries/client/client.ts'
+import { clientOn } from '../../../libraries/client/connected-client.ts'
+import { decodeDocument, type Manifest, tierDirectory } from '../../../storage/tier/format.ts'
 import { Operated } from './operated-cluster.ts'
 
 const SEEDS = Number(process.env['SEEDS'] ?? 1)

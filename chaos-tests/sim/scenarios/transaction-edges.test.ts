@@ -4,11 +4,8 @@
  * keeps its epoch between transactions, as librdkafka does.
  */
 import assert from 'node:assert/strict'
-import type { BrokerConnection } from '../../../client/connection.ts'
-import { TRANSACTION_KEY } from '../../../client/coordinator.ts'
-import { TransactionalProducer } from '../../../client/transactional-producer.ts'
-import type { ApiSchema } from '../../../wire/api-schema.ts'
-import { encodeBatch } from '../../../wire/batch/records.ts'
+import type { ApiSchema } from '../../../base/wire/api-schema.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import {
   INVALID_TXN_STATE,
   NONE,
@@ -17,22 +14,25 @@ import {
   OPERATION_NOT_ATTEMPTED,
   TOPIC_AUTHORIZATION_FAILED,
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
-} from '../../../wire/errors.ts'
-import { produce } from '../../../wire/messages/00-produce.ts'
-import { findCoordinator } from '../../../wire/messages/10-find-coordinator.ts'
-import { deleteRecords } from '../../../wire/messages/21-delete-records.ts'
-import { initProducerId } from '../../../wire/messages/22-init-producer-id.ts'
-import { addPartitionsToTxn } from '../../../wire/messages/24-add-partitions-to-txn.ts'
-import { addOffsetsToTxn } from '../../../wire/messages/25-add-offsets-to-txn.ts'
-import { endTxn } from '../../../wire/messages/26-end-txn.ts'
-import { txnOffsetCommit } from '../../../wire/messages/28-txn-offset-commit.ts'
-import { incrementalAlterConfigs } from '../../../wire/messages/44-incremental-alter-configs.ts'
+} from '../../../base/wire/errors.ts'
+import { produce } from '../../../base/wire/messages/00-produce.ts'
+import { findCoordinator } from '../../../base/wire/messages/10-find-coordinator.ts'
+import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
+import { initProducerId } from '../../../base/wire/messages/22-init-producer-id.ts'
+import { addPartitionsToTxn } from '../../../base/wire/messages/24-add-partitions-to-txn.ts'
+import { addOffsetsToTxn } from '../../../base/wire/messages/25-add-offsets-to-txn.ts'
+import { endTxn } from '../../../base/wire/messages/26-end-txn.ts'
+import { txnOffsetCommit } from '../../../base/wire/messages/28-txn-offset-commit.ts'
+import { incrementalAlterConfigs } from '../../../base/wire/messages/44-incremental-alter-configs.ts'
 import {
   SAFE_DOWNGRADE,
   UPGRADE,
   updateFeatures,
-} from '../../../wire/messages/57-update-features.ts'
-import type { Struct, Written } from '../../../wire/schema.ts'
+} from '../../../base/wire/messages/57-update-features.ts'
+import type { Struct, Written } from '../../../base/wire/schema.ts'
+import type { BrokerConnection } from '../../../libraries/client/connection.ts'
+import { TRANSACTION_KEY } from '../../../libraries/client/coordinator.ts'
+import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
 import { Operated } from './operated-cluster.ts'
 
 const STATE_TOPIC = '__transaction_state'

@@ -5,12 +5,12 @@
  */
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
-import { Cluster } from '../../../client/cluster.ts'
-import { Consumer } from '../../../client/consumer.ts'
-import { CoordinatorLink, fetchCommitted } from '../../../client/coordinator.ts'
-import { KafkaError } from '../../../client/errors.ts'
-import { TransactionalProducer } from '../../../client/transactional-producer.ts'
-import { INVALID_TXN_STATE } from '../../../wire/errors.ts'
+import { INVALID_TXN_STATE } from '../../../base/wire/errors.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
+import { CoordinatorLink, fetchCommitted } from '../../../libraries/client/coordinator.ts'
+import { KafkaError } from '../../../libraries/client/errors.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
 import { Operated } from './operated-cluster.ts'
 
 const IDS = [1, 2, 3]

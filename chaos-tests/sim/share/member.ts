@@ -1,17 +1,17 @@
 /** A share group member that sends the requests it is told to, including invalid ones. */
 
-import type { Cluster } from '../../../client/cluster.ts'
-import { CoordinatorLink } from '../../../client/coordinator.ts'
-import { check } from '../../../client/errors.ts'
-import { RESOURCE } from '../../../metadata/image/image.ts'
-import { incrementalAlterConfigs } from '../../../wire/messages/44-incremental-alter-configs.ts'
+import { incrementalAlterConfigs } from '../../../base/wire/messages/44-incremental-alter-configs.ts'
 import {
   type ShareGroupHeartbeatRequest,
   shareGroupHeartbeat,
-} from '../../../wire/messages/76-share-group-heartbeat.ts'
-import { type ShareFetchRequest, shareFetch } from '../../../wire/messages/78-share-fetch.ts'
-import { shareAcknowledge } from '../../../wire/messages/79-share-acknowledge.ts'
-import { describeShareGroupOffsets } from '../../../wire/messages/90-describe-share-group-offsets.ts'
+} from '../../../base/wire/messages/76-share-group-heartbeat.ts'
+import { type ShareFetchRequest, shareFetch } from '../../../base/wire/messages/78-share-fetch.ts'
+import { shareAcknowledge } from '../../../base/wire/messages/79-share-acknowledge.ts'
+import { describeShareGroupOffsets } from '../../../base/wire/messages/90-describe-share-group-offsets.ts'
+import { RESOURCE } from '../../../kafka/metadata/image/image.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { CoordinatorLink } from '../../../libraries/client/coordinator.ts'
+import { check } from '../../../libraries/client/errors.ts'
 import type { Operated } from '../scenarios/operated-cluster.ts'
 
 export const GROUP = 'workers'

@@ -1,14 +1,14 @@
 /** Runs the parts of `odradek/queue` on a simulated cluster, with jobs that are strings. */
 import { SimRandom } from '../../../base/sim/random.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import type { LogFields } from '../../../client/observe/log.ts'
-import { string } from '../../../client/topics/codec.ts'
-import { Adder } from '../../../queue/adder.ts'
-import { Inspection } from '../../../queue/inspection.ts'
-import type { AddOptions, Handler, WorkOptions } from '../../../queue/job.ts'
-import { planOf, recordOf, termsOf } from '../../../queue/options.ts'
-import { prepareGroup, prepareQueue } from '../../../queue/setup.ts'
-import { QueueWorker } from '../../../queue/worker.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import type { LogFields } from '../../../libraries/client/observe/log.ts'
+import { string } from '../../../libraries/client/topics/codec.ts'
+import { Adder } from '../../../libraries/queue/adder.ts'
+import { Inspection } from '../../../libraries/queue/inspection.ts'
+import type { AddOptions, Handler, WorkOptions } from '../../../libraries/queue/job.ts'
+import { planOf, recordOf, termsOf } from '../../../libraries/queue/options.ts'
+import { prepareGroup, prepareQueue } from '../../../libraries/queue/setup.ts'
+import { QueueWorker } from '../../../libraries/queue/worker.ts'
 import { Operated } from '../scenarios/operated-cluster.ts'
 
 const SETTINGS = {

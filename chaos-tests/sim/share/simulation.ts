@@ -4,12 +4,12 @@
  * the cluster heals, the members accept everything, and the invariants of checks.ts must hold.
  */
 import { SimRandom } from '../../../base/sim/random.ts'
-import { ClientError, KafkaError } from '../../../client/errors.ts'
-import { Producer } from '../../../client/producer.ts'
-import { decodeBatches } from '../../../wire/batch/records.ts'
-import { fetch } from '../../../wire/messages/01-fetch.ts'
-import { createTopics } from '../../../wire/messages/19-create-topics.ts'
-import { electLeaders } from '../../../wire/messages/43-elect-leaders.ts'
+import { decodeBatches } from '../../../base/wire/batch/records.ts'
+import { fetch } from '../../../base/wire/messages/01-fetch.ts'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
+import { electLeaders } from '../../../base/wire/messages/43-elect-leaders.ts'
+import { ClientError, KafkaError } from '../../../libraries/client/errors.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
 import { Operated } from '../scenarios/operated-cluster.ts'
 import { checkShareHistory, type Held } from './checks.ts'
 import { ACCEPT, type Ack, configure, Member, positionsOf, REJECT, RELEASE } from './member.ts'

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { Consumer } from '../../../client/consumer.ts'
-import { headerOf } from '../../../queue/context.ts'
-import { CANCEL, UNSCHEDULE } from '../../../wire/messages/1000-queue-jobs.ts'
+import { CANCEL, UNSCHEDULE } from '../../../base/wire/messages/1000-queue-jobs.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { headerOf } from '../../../libraries/queue/context.ts'
 import type { Operated } from '../scenarios/operated-cluster.ts'
 import { playQueues, SimQueue } from './sim-queue.ts'
 import { injectFault } from './simulation.ts'

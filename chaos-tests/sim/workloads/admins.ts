@@ -3,14 +3,14 @@
  * time. Each topic name belongs to one client, whose requests form a history that can be checked.
  */
 
-import type { Cluster } from '../../../client/cluster.ts'
-import { check, KafkaError } from '../../../client/errors.ts'
-import { createTopics } from '../../../wire/messages/19-create-topics.ts'
-import { deleteTopics } from '../../../wire/messages/20-delete-topics.ts'
-import { describeConfigs } from '../../../wire/messages/32-describe-configs.ts'
-import { createPartitions } from '../../../wire/messages/37-create-partitions.ts'
-import { incrementalAlterConfigs } from '../../../wire/messages/44-incremental-alter-configs.ts'
-import { ZERO_UUID } from '../../../wire/schema.ts'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
+import { deleteTopics } from '../../../base/wire/messages/20-delete-topics.ts'
+import { describeConfigs } from '../../../base/wire/messages/32-describe-configs.ts'
+import { createPartitions } from '../../../base/wire/messages/37-create-partitions.ts'
+import { incrementalAlterConfigs } from '../../../base/wire/messages/44-incremental-alter-configs.ts'
+import { ZERO_UUID } from '../../../base/wire/schema.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { check, KafkaError } from '../../../libraries/client/errors.ts'
 import type { Admin } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 

@@ -2,8 +2,8 @@
 import { delay } from '../../../base/clock.ts'
 import type { Network } from '../../../base/network.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
-import { Cluster } from '../../../client/cluster.ts'
-import type { ClientDeps } from '../../../client/connection.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
+import type { ClientDeps } from '../../../libraries/client/connection.ts'
 import type { Recorder } from '../observers/recorder.ts'
 import { RELEASES, type Release } from './client-releases.ts'
 

@@ -1,5 +1,5 @@
 /** The highest API versions that clients of older Apache Kafka releases support, by API key. */
-import type { NewestVersions } from '../../../client/connection.ts'
+import type { NewestVersions } from '../../../libraries/client/connection.ts'
 
 const PRODUCE = 0
 const FETCH = 1

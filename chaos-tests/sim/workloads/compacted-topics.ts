@@ -2,8 +2,8 @@
  * Producers and consumers for compacted topics. Producers keep overwriting a few keys and sometimes
  * delete them. Consumers repeatedly read a whole partition.
  */
-import { Consumer } from '../../../client/consumer.ts'
-import { Producer } from '../../../client/producer.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
 import type { Put, Row, Table } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 import { decodePayload, encodePayload } from './payload.ts'

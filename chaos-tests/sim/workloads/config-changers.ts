@@ -3,9 +3,9 @@
  * storage, throttling and retention settings. No change weakens a durability guarantee.
  */
 
-import type { Cluster } from '../../../client/cluster.ts'
-import { check } from '../../../client/errors.ts'
-import { incrementalAlterConfigs } from '../../../wire/messages/44-incremental-alter-configs.ts'
+import { incrementalAlterConfigs } from '../../../base/wire/messages/44-incremental-alter-configs.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { check } from '../../../libraries/client/errors.ts'
 import type { ClientContext } from './client-context.ts'
 
 export interface TunerSpec {

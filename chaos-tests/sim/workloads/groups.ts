@@ -1,7 +1,7 @@
 /** A consumer group member that joins, consumes, commits and sometimes leaves. */
-import type { Cluster } from '../../../client/cluster.ts'
-import { Consumer } from '../../../client/consumer.ts'
-import { type CommittedPosition, GroupMember } from '../../../client/group-member.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { type CommittedPosition, GroupMember } from '../../../libraries/client/group-member.ts'
 import type { Commit } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 import { COOPERATIVE } from './cooperative-assignor.ts'

@@ -4,13 +4,13 @@
  * change with an unknown outcome, it abandons that group and uses a new one.
  */
 
-import type { Cluster } from '../../../client/cluster.ts'
-import { CoordinatorLink, fetchCommitted } from '../../../client/coordinator.ts'
-import { check } from '../../../client/errors.ts'
-import { GROUP_ID_NOT_FOUND } from '../../../wire/errors.ts'
-import { COMMIT_BY_NAME, offsetCommit } from '../../../wire/messages/08-offset-commit.ts'
-import { deleteGroups } from '../../../wire/messages/42-delete-groups.ts'
-import { offsetDelete } from '../../../wire/messages/47-offset-delete.ts'
+import { GROUP_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
+import { COMMIT_BY_NAME, offsetCommit } from '../../../base/wire/messages/08-offset-commit.ts'
+import { deleteGroups } from '../../../base/wire/messages/42-delete-groups.ts'
+import { offsetDelete } from '../../../base/wire/messages/47-offset-delete.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { CoordinatorLink, fetchCommitted } from '../../../libraries/client/coordinator.ts'
+import { check } from '../../../libraries/client/errors.ts'
 import type { Bookmark } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 

@@ -3,9 +3,9 @@
  * client or a script. With acks=0, it never learns whether its records were written.
  */
 
-import type { Cluster } from '../../../client/cluster.ts'
-import { encodeBatch } from '../../../wire/batch/records.ts'
-import { produce } from '../../../wire/messages/00-produce.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import { produce } from '../../../base/wire/messages/00-produce.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
 import type { Send } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 import { encodePayload } from './payload.ts'

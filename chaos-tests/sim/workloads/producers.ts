@@ -1,9 +1,9 @@
 /** A producer with retries: `odradek/client`, or its accumulator with acks=1. */
 
-import { bytes, type RecordPosition, SendError, topic } from '../../../client/client.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import { clientOn } from '../../../client/connected-client.ts'
-import { Producer } from '../../../client/producer.ts'
+import { bytes, type RecordPosition, SendError, topic } from '../../../libraries/client/client.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { clientOn } from '../../../libraries/client/connected-client.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
 import type { Send } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 import { encodePayload } from './payload.ts'

@@ -1,5 +1,5 @@
 /** Clients that consume all partitions of a topic, or poll their latest offsets. */
-import { type ConsumedRecord, Consumer } from '../../../client/consumer.ts'
+import { type ConsumedRecord, Consumer } from '../../../libraries/client/fetcher.ts'
 import type { ClientContext } from './client-context.ts'
 import { decodePayload } from './payload.ts'
 

@@ -3,9 +3,9 @@
  * cancels reassignments and runs preferred leader elections.
  */
 
-import type { Cluster } from '../../../client/cluster.ts'
-import { electLeaders } from '../../../wire/messages/43-elect-leaders.ts'
-import { alterPartitionReassignments } from '../../../wire/messages/45-alter-partition-reassignments.ts'
+import { electLeaders } from '../../../base/wire/messages/43-elect-leaders.ts'
+import { alterPartitionReassignments } from '../../../base/wire/messages/45-alter-partition-reassignments.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
 import type { ClientContext } from './client-context.ts'
 
 export interface MoverSpec {

@@ -1,9 +1,9 @@
 /** A client that sends DeleteRecords requests for a topic in use. */
 
-import type { Cluster } from '../../../client/cluster.ts'
-import { Consumer } from '../../../client/consumer.ts'
-import { check } from '../../../client/errors.ts'
-import { deleteRecords } from '../../../wire/messages/21-delete-records.ts'
+import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { check } from '../../../libraries/client/errors.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
 import type { Trim } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 

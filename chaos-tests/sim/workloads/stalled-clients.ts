@@ -1,8 +1,8 @@
 /** A client that sends many large Fetch requests and never reads the responses. */
 import type { Connection, ConnectionHandler, Network } from '../../../base/network.ts'
-import { requestHeaderCodecs } from '../../../wire/header.ts'
-import { fetch } from '../../../wire/messages/01-fetch.ts'
-import { Writer } from '../../../wire/writer.ts'
+import { requestHeaderCodecs } from '../../../base/wire/header.ts'
+import { fetch } from '../../../base/wire/messages/01-fetch.ts'
+import { Writer } from '../../../base/wire/writer.ts'
 
 const VERSION = 4
 const HEADER_VERSION = 1

@@ -1,13 +1,13 @@
 /** A streams application that counts records per key while its instances start and stop. */
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
-import { Cluster } from '../../../client/cluster.ts'
-import { Consumer } from '../../../client/consumer.ts'
-import { partitionForKey } from '../../../client/partitioner.ts'
-import { Producer } from '../../../client/producer.ts'
-import { app, json, string, topic } from '../../../streams/app.ts'
-import { Run } from '../../../streams/run.ts'
-import { createTopics } from '../../../wire/messages/19-create-topics.ts'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { partitionForKey } from '../../../libraries/client/partitioner.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
+import { app, json, string, topic } from '../../../libraries/streams/app.ts'
+import { Run } from '../../../libraries/streams/run.ts'
 import { Operated } from '../scenarios/operated-cluster.ts'
 
 export const PARTITIONS = 6

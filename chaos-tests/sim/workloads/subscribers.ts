@@ -3,10 +3,10 @@
  * with `read`. The workloads `member` and `reader` instead send the protocol's requests in orders
  * that this client never does.
  */
-import { bytes, type Client, type ConsumerRecord, topic } from '../../../client/client.ts'
-import { clientOn } from '../../../client/connected-client.ts'
-import { ProcessingError } from '../../../client/errors.ts'
-import type { Log } from '../../../client/observe/log.ts'
+import { bytes, type Client, type ConsumerRecord, topic } from '../../../libraries/client/client.ts'
+import { clientOn } from '../../../libraries/client/connected-client.ts'
+import { ProcessingError } from '../../../libraries/client/errors.ts'
+import type { Log } from '../../../libraries/client/observe/log.ts'
 import type { ClientContext } from './client-context.ts'
 import { decodePayload } from './payload.ts'
 

@@ -3,13 +3,13 @@
  * same name. Records of an earlier incarnation must never reappear.
  */
 
-import type { Cluster } from '../../../client/cluster.ts'
-import { Consumer } from '../../../client/consumer.ts'
-import { check } from '../../../client/errors.ts'
-import { Producer } from '../../../client/producer.ts'
-import { TOPIC_ALREADY_EXISTS, UNKNOWN_TOPIC_ID } from '../../../wire/errors.ts'
-import { createTopics } from '../../../wire/messages/19-create-topics.ts'
-import { deleteTopics } from '../../../wire/messages/20-delete-topics.ts'
+import { TOPIC_ALREADY_EXISTS, UNKNOWN_TOPIC_ID } from '../../../base/wire/errors.ts'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
+import { deleteTopics } from '../../../base/wire/messages/20-delete-topics.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { check } from '../../../libraries/client/errors.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
 import type { Remade } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 

@@ -1,10 +1,10 @@
 /** A client that removes voters from the metadata quorum and adds them back (KIP-853). */
 
-import type { Cluster } from '../../../client/cluster.ts'
-import { check } from '../../../client/errors.ts'
-import { describeQuorum } from '../../../wire/messages/55-describe-quorum.ts'
-import { addRaftVoter } from '../../../wire/messages/80-add-raft-voter.ts'
-import { removeRaftVoter } from '../../../wire/messages/81-remove-raft-voter.ts'
+import { describeQuorum } from '../../../base/wire/messages/55-describe-quorum.ts'
+import { addRaftVoter } from '../../../base/wire/messages/80-add-raft-voter.ts'
+import { removeRaftVoter } from '../../../base/wire/messages/81-remove-raft-voter.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { check } from '../../../libraries/client/errors.ts'
 import type { ClientContext } from './client-context.ts'
 
 export interface ElectorSpec {

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import { app } from '../../../streams/app.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { app } from '../../../libraries/streams/app.ts'
 import {
   DISORDER_MS,
   KEYS,

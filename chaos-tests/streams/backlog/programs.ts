@@ -1,6 +1,6 @@
 /** Random stream programs, each with a brute-force computation of its results. */
 import type { SimRandom } from '../../../base/sim/random.ts'
-import type { Cluster } from '../../../client/cluster.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
 import {
   type Builder,
   hopping,
@@ -10,7 +10,7 @@ import {
   string,
   topic,
   tumbling,
-} from '../../../streams/app.ts'
+} from '../../../libraries/streams/app.ts'
 
 export interface Event {
   readonly n: number

@@ -1,11 +1,11 @@
 /** A simulated cluster with the instances of a streams application and a client for its topics. */
-import { type Configs, createTopic } from '../../../client/admin/setup.ts'
-import { Cluster } from '../../../client/cluster.ts'
-import { Consumer } from '../../../client/consumer.ts'
-import type { LogFields } from '../../../client/observe/log.ts'
-import { Producer } from '../../../client/producer.ts'
-import type { Definition } from '../../../streams/definition.ts'
-import { Run } from '../../../streams/run.ts'
+import { type Configs, createTopic } from '../../../libraries/client/admin/setup.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
+import type { LogFields } from '../../../libraries/client/observe/log.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
+import type { Definition } from '../../../libraries/streams/definition.ts'
+import { Run } from '../../../libraries/streams/run.ts'
 import { Operated } from '../../sim/scenarios/operated-cluster.ts'
 import { SlowProduce } from './slow-produce.ts'
 

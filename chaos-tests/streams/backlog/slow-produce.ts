@@ -1,7 +1,7 @@
 /** A client network on which Produce requests, and whatever follows them, arrive late. */
 import type { Clock } from '../../../base/clock.ts'
 import type { Connection, Network } from '../../../base/network.ts'
-import { produce } from '../../../wire/messages/00-produce.ts'
+import { produce } from '../../../base/wire/messages/00-produce.ts'
 import { WrappedConnection, WrappedNetwork } from '../../sim/faults/wrapped-network.ts'
 
 /** The API key follows the length of the request. */

@@ -1,7 +1,7 @@
 /** Runs topologies in Kafka Streams' TopologyTestDriver, one at a time in a single JVM. */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
-import { prepareJava } from '../../cluster/toolchains.ts'
+import { prepareJava } from '../../../tools/rig/toolchains.ts'
 import type { Outcome, Topology } from './topology.ts'
 
 const FLAGS = ['-Xmx512M', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-Dlog4j2.level=FATAL']

@@ -15,10 +15,10 @@ import {
   topic,
   type WindowedStream,
   type WindowedTable,
-} from '../../../streams/app.ts'
-import type { Part } from '../../../streams/flow/graph.ts'
-import { CLOCK_IN_CHANGELOG } from '../../../streams/flow/stores/layout.ts'
-import { type Driver, driver } from '../../../streams/testing/driver.ts'
+} from '../../../libraries/streams/app.ts'
+import type { Part } from '../../../libraries/streams/flow/graph.ts'
+import { CLOCK_IN_CHANGELOG } from '../../../libraries/streams/flow/stores/layout.ts'
+import { type Driver, driver } from '../../../libraries/streams/testing/driver.ts'
 import type { InputRecord, Operator, Outcome, Topology, Window, Written } from './topology.ts'
 
 type AnyStream = Stream<unknown, unknown>

@@ -6,7 +6,7 @@
  */
 import { messageOf } from '../../../base/errors.ts'
 import { checkedArgs, whole } from '../../../base/testing/flags.ts'
-import { Unavailable } from '../../cluster/toolchains.ts'
+import { Unavailable } from '../../../tools/rig/toolchains.ts'
 import { checkRandom } from './check.ts'
 import { JavaSide } from './java-side.ts'
 import { recordKept } from './kept.ts'

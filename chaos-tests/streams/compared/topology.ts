@@ -1,6 +1,6 @@
 /**
  * A topology and its input as JSON. `our-side.ts` builds it with our API, and
- * `compat/java/Topologies.java` with the Streams DSL.
+ * `tools/compat/java/Topologies.java` with the Streams DSL.
  */
 
 export interface TimeWindow {

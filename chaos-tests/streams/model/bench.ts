@@ -6,21 +6,25 @@
 import assert from 'node:assert/strict'
 import { textOf } from '../../../base/byte-text.ts'
 import type { SimRandom } from '../../../base/sim/random.ts'
-import type { ConsumedRecord } from '../../../client/fetched-batches.ts'
-import { partitionForKey } from '../../../client/partitioner.ts'
-import type { ProducerRecord } from '../../../client/producer-record.ts'
-import { changelogOf, type Definition, hasDependents } from '../../../streams/definition.ts'
-import { topicsOf } from '../../../streams/flow/graph.ts'
-import type { Store } from '../../../streams/flow/stores/store.ts'
-import type { Input } from '../../../streams/flow/tasks/input.ts'
-import { type Batch, Tasks } from '../../../streams/flow/tasks/task-manager.ts'
-import { metadataOf, progressIn } from '../../../streams/offset-metadata.ts'
-import type { Position, TopicPartition } from '../../../streams/partition.ts'
-import type { StoreSource } from '../../../streams/state/committed-store.ts'
-import { MemoryStore } from '../../../streams/state/memory-store.ts'
-import { loadStores } from '../../../streams/task-stores.ts'
-import { VirtualClock } from '../../../streams/testing/virtual-clock.ts'
-import { encodeBatch } from '../../../wire/batch/records.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import type { ConsumedRecord } from '../../../libraries/client/fetched-batches.ts'
+import { partitionForKey } from '../../../libraries/client/partitioner.ts'
+import type { ProducerRecord } from '../../../libraries/client/producer-record.ts'
+import {
+  changelogOf,
+  type Definition,
+  hasDependents,
+} from '../../../libraries/streams/definition.ts'
+import { topicsOf } from '../../../libraries/streams/flow/graph.ts'
+import type { Store } from '../../../libraries/streams/flow/stores/store.ts'
+import type { Input } from '../../../libraries/streams/flow/tasks/input.ts'
+import { type Batch, Tasks } from '../../../libraries/streams/flow/tasks/task-manager.ts'
+import { metadataOf, progressIn } from '../../../libraries/streams/offset-metadata.ts'
+import type { Position, TopicPartition } from '../../../libraries/streams/partition.ts'
+import type { StoreSource } from '../../../libraries/streams/state/committed-store.ts'
+import { MemoryStore } from '../../../libraries/streams/state/memory-store.ts'
+import { loadStores } from '../../../libraries/streams/task-stores.ts'
+import { VirtualClock } from '../../../libraries/streams/testing/virtual-clock.ts'
 
 /** Far after the timestamps of the records. */
 const START_MS = 10_000_000

@@ -1,8 +1,8 @@
 /** Compares a random program under a random schedule with the reference interpreter. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { partitionForKey } from '../../../client/partitioner.ts'
-import { app } from '../../../streams/app.ts'
+import { partitionForKey } from '../../../libraries/client/partitioner.ts'
+import { app } from '../../../libraries/streams/app.ts'
 import { Bench } from './bench.ts'
 import { AFTER_SNAPSHOT, DEAD, KEYS, Program, results, type Setting } from './programs.ts'
 import { type InputRecord, Interpreter } from './reference.ts'

@@ -13,7 +13,7 @@ import {
   topic,
   tumbling,
   type Windowed,
-} from '../../../streams/app.ts'
+} from '../../../libraries/streams/app.ts'
 
 type Numbers = Stream<string, number>
 

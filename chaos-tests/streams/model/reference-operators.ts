@@ -1,5 +1,9 @@
 /** The operators of the reference interpreter on streams and tables. */
-import type { TimeWindows, Windowed, Windows } from '../../../streams/flow/windows/windows.ts'
+import type {
+  TimeWindows,
+  Windowed,
+  Windows,
+} from '../../../libraries/streams/flow/windows/windows.ts'
 import { byText, idOf, type Link, type Push, Vertex } from './reference-graph.ts'
 import { type Fold, joinWindows, windowsOf } from './reference-windows.ts'
 

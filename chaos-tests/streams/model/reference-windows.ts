@@ -1,5 +1,5 @@
 /** The windows and stream-stream joins of the reference interpreter. */
-import type { Windows } from '../../../streams/flow/windows/windows.ts'
+import type { Windows } from '../../../libraries/streams/flow/windows/windows.ts'
 import { byText, idOf, type Link, Vertex } from './reference-graph.ts'
 
 export interface Fold {

@@ -12,7 +12,7 @@
  * 4. A step is atomic. What it passes to `keyBy`, to a call or to a topic of its own application
  *    follows it as further steps, in order, before anything else.
  */
-import type { Builder } from '../../../streams/app.ts'
+import type { Builder } from '../../../libraries/streams/app.ts'
 import type { Flow, Timed, Vertex } from './reference-graph.ts'
 import { Stream, Table } from './reference-operators.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { closedAddress } from '../../../base/testing/closed-address.ts'
-import { startCluster, type TestCluster } from '../../../node/testing/cluster.ts'
+import { startCluster, type TestCluster } from '../../../testing/cluster.ts'
 import { withCluster } from '../../client/session.ts'
 import { healthOf } from './cluster.ts'
 

@@ -2,10 +2,10 @@
 
 import type { Command } from 'commander'
 import { messageOf, UserError } from '../../../base/errors.ts'
-import { partitionHealth } from '../../../client/admin/replicas.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import { type NodeView, viewAt } from '../../../client/majority.ts'
+import { partitionHealth } from '../../../libraries/client/admin/replicas.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { type NodeView, viewAt } from '../../../libraries/client/majority.ts'
 import { brokersOf, isolatedAmong } from '../../client/brokers.ts'
 import {
   type ClusterWarning,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import type { Cluster } from '../../../client/cluster.ts'
-import { startCluster, type TestCluster } from '../../../node/testing/cluster.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { startCluster, type TestCluster } from '../../../testing/cluster.ts'
 import { withCluster } from '../../client/session.ts'
 import { featuresOf, finalize } from './features.ts'
 

@@ -4,14 +4,14 @@
  */
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import { check } from '../../../client/errors.ts'
-import { apiVersions } from '../../../wire/messages/18-api-versions.ts'
+import { apiVersions } from '../../../base/wire/messages/18-api-versions.ts'
 import {
   SAFE_DOWNGRADE,
   UPGRADE,
   updateFeatures,
-} from '../../../wire/messages/57-update-features.ts'
+} from '../../../base/wire/messages/57-update-features.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { check } from '../../../libraries/client/errors.ts'
 import {
   EXIT,
   numberIn,

@@ -1,7 +1,7 @@
 /** odradek node status|drain|empty|unregister */
 
 import type { Command } from 'commander'
-import type { Cluster } from '../../../client/cluster.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { brokersOf } from '../../client/brokers.ts'
 import { type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { type Format, printRows } from '../../output.ts'

@@ -2,18 +2,17 @@
 
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { rebalanceStatus } from '../../../client/admin/rebalance.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-
-import type { Cluster } from '../../../client/cluster.ts'
-import { check } from '../../../client/errors.ts'
-import { ELECTION_NOT_NEEDED, errorName } from '../../../wire/errors.ts'
+import { ELECTION_NOT_NEEDED, errorName } from '../../../base/wire/errors.ts'
 import {
   electLeaders,
   PREFERRED_ELECTION,
   UNCLEAN_ELECTION,
-} from '../../../wire/messages/43-elect-leaders.ts'
-import { alterPartitionReassignments } from '../../../wire/messages/45-alter-partition-reassignments.ts'
+} from '../../../base/wire/messages/43-elect-leaders.ts'
+import { alterPartitionReassignments } from '../../../base/wire/messages/45-alter-partition-reassignments.ts'
+import { rebalanceStatus } from '../../../libraries/client/admin/rebalance.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { check } from '../../../libraries/client/errors.ts'
 import { brokersOf, expectNotIsolated } from '../../client/brokers.ts'
 import {
   EXIT,

@@ -7,20 +7,20 @@ import { realClock } from '../../../base/real/clock.ts'
 import { RealDisk } from '../../../base/real/disk.ts'
 import { realLogger } from '../../../base/real/logger.ts'
 import { realRandom } from '../../../base/real/random.ts'
-import { LogProbe } from '../../../log/probe.ts'
-import { rejectForeignDirectories } from '../../../metadata/identity/foreign-directories.ts'
+import { rejectForeignDirectories } from '../../../kafka/metadata/identity/foreign-directories.ts'
 import {
   checkOwners,
   lockMetadataDirectory,
   readMetaProperties,
-} from '../../../metadata/identity/meta-properties.ts'
+} from '../../../kafka/metadata/identity/meta-properties.ts'
 import {
   findMetadataLog,
   readStored,
   type Stored,
-} from '../../../metadata/identity/metadata-location.ts'
-import { forceQuorum } from '../../../metadata/quorum/forced-quorum.ts'
-import { formatRanges } from '../../../metadata/quorum/repair/merge.ts'
+} from '../../../kafka/metadata/identity/metadata-location.ts'
+import { forceQuorum } from '../../../kafka/metadata/quorum/forced-quorum.ts'
+import { formatRanges } from '../../../kafka/metadata/quorum/repair/merge.ts'
+import { LogProbe } from '../../../storage/log/probe.ts'
 import { commandConfigOption, int32 } from '../../client/session.ts'
 import { printStatus } from '../../output.ts'
 import { type LaunchOptions, settingsOfNode, withLaunchOptions } from '../../server/launch.ts'

@@ -2,11 +2,15 @@
 import type { Command } from 'commander'
 import { delay } from '../../../base/clock.ts'
 import { UserError } from '../../../base/errors.ts'
-import { alterConfigs, type ListChange, readConfigs } from '../../../client/admin/configs.ts'
-import { once, remoteRequests } from '../../../client/admin/requests.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import { ClientError, KafkaError } from '../../../client/errors.ts'
-import { parseSkipRange, SKIP_RANGES } from '../../../config/skip-ranges.ts'
+import { parseSkipRange, SKIP_RANGES } from '../../../kafka/config/skip-ranges.ts'
+import {
+  alterConfigs,
+  type ListChange,
+  readConfigs,
+} from '../../../libraries/client/admin/configs.ts'
+import { once, remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { ClientError, KafkaError } from '../../../libraries/client/errors.ts'
 import { brokersOf } from '../../client/brokers.ts'
 import { healthOfNode, type NodeHealth } from '../../client/node-health.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'

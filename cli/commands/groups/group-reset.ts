@@ -1,16 +1,16 @@
 /** odradek group reset: resets the committed offsets of an inactive group. */
 import { type Command, Option } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { findShareGroup } from '../../../client/admin/groups.ts'
+import { parseIsoTime } from '../../../http/decoder/iso-time.ts'
+import { findShareGroup } from '../../../libraries/client/admin/groups.ts'
 import {
   applyWholeReset,
   groupOffsets,
   planReset,
   type ResetTarget,
   type Selection,
-} from '../../../client/admin/offsets.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import { parseIsoTime } from '../../../http/decoder/iso-time.ts'
+} from '../../../libraries/client/admin/offsets.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import {
   EXIT,
   numberIn,

@@ -1,10 +1,10 @@
 /** The parts of `odradek group` that are specific to share groups. */
 
-import { shareOffsets } from '../../../client/admin/offsets.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import type { GroupDescription } from '../../../client/admin/types.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import { isAmong } from '../../../client/group/membership.ts'
+import { shareOffsets } from '../../../libraries/client/admin/offsets.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import type { GroupDescription } from '../../../libraries/client/admin/types.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { isAmong } from '../../../libraries/client/group/membership.ts'
 import { type Format, print, printRows, printStatus } from '../../output.ts'
 
 export async function printShareGroup(

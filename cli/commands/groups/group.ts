@@ -1,16 +1,16 @@
 /** odradek group list|describe|reset|delete */
 import type { Command } from 'commander'
-import { deleteGroup, describeGroup, groupsOfNode } from '../../../client/admin/groups.ts'
-import { lookUpRanges } from '../../../client/admin/offset-lookup.ts'
-import { groupOffsets, inPartitionOrder } from '../../../client/admin/offsets.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
+import { deleteGroup, describeGroup, groupsOfNode } from '../../../libraries/client/admin/groups.ts'
+import { lookUpRanges } from '../../../libraries/client/admin/offset-lookup.ts'
+import { groupOffsets, inPartitionOrder } from '../../../libraries/client/admin/offsets.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type {
   MemberDescription,
   PartitionOffsets,
   TopicPartition,
-} from '../../../client/admin/types.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import { byTopic } from '../../../client/group/offsets.ts'
+} from '../../../libraries/client/admin/types.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { byTopic } from '../../../libraries/client/group/offsets.ts'
 import { fromEachNode } from '../../client/each-node.ts'
 import { countUnread } from '../../client/lag.ts'
 import { type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'

@@ -1,22 +1,22 @@
 /** odradek transaction list|describe|abort */
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { abortHanging, findHanging } from '../../../client/admin/hanging.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
+import { TRANSACTIONAL_ID_NOT_FOUND } from '../../../base/wire/errors.ts'
+import { abortHanging, findHanging } from '../../../libraries/client/admin/hanging.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import {
   abortTransaction,
   describeTransaction,
   transactionsOfNode,
-} from '../../../client/admin/transactions.ts'
+} from '../../../libraries/client/admin/transactions.ts'
 import type {
   HangingFilter,
   HangingSearch,
   HangingTransaction,
   TransactionDescription,
-} from '../../../client/admin/types.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import { KafkaError } from '../../../client/errors.ts'
-import { TRANSACTIONAL_ID_NOT_FOUND } from '../../../wire/errors.ts'
+} from '../../../libraries/client/admin/types.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { KafkaError } from '../../../libraries/client/errors.ts'
 import { fromEachNode } from '../../client/each-node.ts'
 import {
   EXIT,

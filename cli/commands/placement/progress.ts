@@ -1,11 +1,11 @@
 /** Follows a rebalance to its end, and reports the progress and the time that is left. */
 
 import { UserError } from '../../../base/errors.ts'
-import { diskUsage, rebalanceStatus } from '../../../client/admin/rebalance.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import type { Cluster } from '../../../client/cluster.ts'
+import type { RebalanceChange, RebalanceStatus } from '../../../base/wire/messages/rebalance.ts'
 import { bytesText, durationText } from '../../../http/diagnosis/units.ts'
-import type { RebalanceChange, RebalanceStatus } from '../../../wire/messages/rebalance.ts'
+import { diskUsage, rebalanceStatus } from '../../../libraries/client/admin/rebalance.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { expectNotIsolated } from '../../client/brokers.ts'
 import { printStatus } from '../../output.ts'
 import { type Copy, copyTimeMs, counted, totalBytes } from './plan-output.ts'

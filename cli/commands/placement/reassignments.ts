@@ -1,8 +1,8 @@
 /** Lists partition reassignments in progress and the replicas that each is waiting for. */
 
-import { reassignments } from '../../../client/admin/replicas.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import type { Cluster } from '../../../client/cluster.ts'
+import { reassignments } from '../../../libraries/client/admin/replicas.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
 
 export interface Move {
   readonly topic: string

@@ -3,6 +3,7 @@
  */
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
+import type { RebalancePlan, RebalanceStatus } from '../../../base/wire/messages/rebalance.ts'
 import {
   cancelRebalance,
   DEFAULT_THROTTLE_RATE,
@@ -10,10 +11,9 @@ import {
   rebalanceStatus,
   startRebalance,
   tryPlanning,
-} from '../../../client/admin/rebalance.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import type { RebalancePlan, RebalanceStatus } from '../../../wire/messages/rebalance.ts'
+} from '../../../libraries/client/admin/rebalance.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
 import {
   EXIT,
   numberIn,

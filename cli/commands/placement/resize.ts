@@ -1,10 +1,14 @@
 /** odradek node add|remove|empty */
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { type Goal, planRebalance, rebalanceStatus } from '../../../client/admin/rebalance.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import type { RebalancePlan } from '../../../wire/messages/rebalance.ts'
+import type { RebalancePlan } from '../../../base/wire/messages/rebalance.ts'
+import {
+  type Goal,
+  planRebalance,
+  rebalanceStatus,
+} from '../../../libraries/client/admin/rebalance.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { registeredNodes } from '../../client/brokers.ts'
 import { quorumOf } from '../../client/quorum.ts'
 import { EXIT, int32, type SharedOptions, withCluster } from '../../client/session.ts'

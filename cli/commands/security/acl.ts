@@ -1,9 +1,6 @@
 /** odradek acl list|allow|deny|delete */
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { addAcls, findAcls, removeAcls } from '../../../client/admin/acls.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import type { Cluster } from '../../../client/cluster.ts'
 import {
   type Acl,
   type AclFilter,
@@ -17,9 +14,12 @@ import {
   PERMISSIONS,
   RESOURCES,
   WILDCARD,
-} from '../../../security/acls.ts'
-import { ROLE } from '../../../security/authorizer.ts'
-import { topicNameFault } from '../../../wire/topic-names.ts'
+} from '../../../base/security/acls.ts'
+import { ROLE } from '../../../base/security/authorizer.ts'
+import { topicNameFault } from '../../../base/wire/topic-names.ts'
+import { addAcls, findAcls, removeAcls } from '../../../libraries/client/admin/acls.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, printRows, printStatus } from '../../output.ts'

@@ -6,13 +6,13 @@ import { join } from 'node:path'
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
 import { realRandom } from '../../../base/real/random.ts'
-import { newUuid } from '../../../metadata/identity/meta-properties.ts'
-import { identityUri } from '../../../proto/certificates.ts'
 import {
   makeAuthority,
   makeCertificate,
   type SubjectNames,
-} from '../../../security/certificate-maker.ts'
+} from '../../../base/security/certificate-maker.ts'
+import { newUuid } from '../../../kafka/metadata/identity/meta-properties.ts'
+import { identityUri } from '../../../proto/certificates.ts'
 import { EXIT, wholeNumber } from '../../client/session.ts'
 import { print, printStatus } from '../../output.ts'
 

@@ -6,8 +6,6 @@
  */
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { addAcls, findAcls, removeAcls } from '../../../client/admin/acls.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
 import {
   type Acl,
   type AclFilter,
@@ -17,8 +15,10 @@ import {
   PERMISSIONS,
   RESOURCES,
   WILDCARD,
-} from '../../../security/acls.ts'
-import { ROLE } from '../../../security/authorizer.ts'
+} from '../../../base/security/acls.ts'
+import { ROLE } from '../../../base/security/authorizer.ts'
+import { addAcls, findAcls, removeAcls } from '../../../libraries/client/admin/acls.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { printRows, printStatus } from '../../output.ts'

@@ -1,9 +1,9 @@
 /** Reads the cluster's `super.users`, for the warnings of the `acl` and `user` commands. */
 
-import { readConfigs } from '../../../client/admin/configs.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import { KafkaError } from '../../../client/errors.ts'
+import { readConfigs } from '../../../libraries/client/admin/configs.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { KafkaError } from '../../../libraries/client/errors.ts'
 
 /** Returns the super users of one broker, or undefined if the client cannot read its settings. */
 export async function superUsersOf(cluster: Cluster): Promise<ReadonlySet<string> | undefined> {

@@ -1,5 +1,5 @@
 /** Removes secrets from the files and responses that go into a support bundle. */
-import { brokerSetting } from '../../../config/settings.ts'
+import { brokerSetting } from '../../../kafka/config/settings.ts'
 
 const HIDDEN = '(hidden)'
 const SECRET_WORD = 'password|passwd|passphrase|secret|token|jaas|credential|hmac'

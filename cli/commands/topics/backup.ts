@@ -1,16 +1,16 @@
 /** odradek backup create|list|restore|verify */
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import type { BackupProgress, RestorePlan } from '../../../client/admin/backup-types.ts'
+import { bytesText, durationText } from '../../../http/diagnosis/units.ts'
+import type { BackupProgress, RestorePlan } from '../../../libraries/client/admin/backup-types.ts'
 import {
   createBackup,
   listBackups,
   restoreBackup,
   verifyBackup,
-} from '../../../client/admin/backups.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import { bytesText, durationText } from '../../../http/diagnosis/units.ts'
+} from '../../../libraries/client/admin/backups.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { EXIT, type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'

@@ -7,9 +7,9 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { skip } from '../../../base/testing/skip.ts'
 import { until } from '../../../base/testing/until.ts'
-import { TransactionalProducer } from '../../../client/transactional-producer.ts'
-import { startCluster, type TestCluster } from '../../../node/testing/cluster.ts'
+import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
 import { PROGRAM } from '../../../node/version.ts'
+import { startCluster, type TestCluster } from '../../../testing/cluster.ts'
 import { EXIT, withCluster } from '../../client/session.ts'
 
 const BINARY = Buffer.from([0x00, 0x96, 0xff])

@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { startCluster } from '../../../http/testing/start-cluster.ts'
 import { PROGRAM } from '../../../node/version.ts'
+import { startCluster } from '../../../testing/start-cluster.ts'
 
 describe('cli/commands/topics/schema', () => {
   it('registers, checks and imports a schema, and converts records with it', async () => {

@@ -3,9 +3,13 @@ import { readFileSync } from 'node:fs'
 import { extname } from 'node:path'
 import type { Command } from 'commander'
 import { messageOf, UserError } from '../../../base/errors.ts'
-import { type RestClient, subjectPath } from '../../../schemas/rest-client.ts'
-import { hasRules, type SchemaBody, type VersionBody } from '../../../schemas/rest-types.ts'
-import type { Format, Reference } from '../../../schemas/schema.ts'
+import { type RestClient, subjectPath } from '../../../libraries/schemas/rest-client.ts'
+import {
+  hasRules,
+  type SchemaBody,
+  type VersionBody,
+} from '../../../libraries/schemas/rest-types.ts'
+import type { Format, Reference } from '../../../libraries/schemas/schema.ts'
 import { type RegistryOptions, registryOption, withRegistry } from '../../client/registry.ts'
 import { EXIT, int32 } from '../../client/session.ts'
 import { formatOf, print, printRows, printStatus } from '../../output.ts'

@@ -1,11 +1,11 @@
 /** odradek topic list|create|describe|alter|delete */
 import type { Command } from 'commander'
 import { UserError } from '../../../base/errors.ts'
-import { alterConfigs, readConfigs } from '../../../client/admin/configs.ts'
-import { remoteRequests } from '../../../client/admin/requests.ts'
-import { createTopics, growTopic } from '../../../client/admin/topics.ts'
-import type { Cluster } from '../../../client/cluster.ts'
-import { ClientError, check, KafkaError } from '../../../client/errors.ts'
+import { alterConfigs, readConfigs } from '../../../libraries/client/admin/configs.ts'
+import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
+import { createTopics, growTopic } from '../../../libraries/client/admin/topics.ts'
+import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { ClientError, check, KafkaError } from '../../../libraries/client/errors.ts'
 import {
   EXIT,
   int32,

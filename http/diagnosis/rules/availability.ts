@@ -1,7 +1,11 @@
 /** The problems that the metadata shows: nodes that are down, and the partitions they affect. */
 
-import { leaderOf, type MetadataImage, type PartitionImage } from '../../../metadata/image/image.ts'
-import { isUnderReplicated } from '../../../wire/replication-factor.ts'
+import { isUnderReplicated } from '../../../base/wire/replication-factor.ts'
+import {
+  leaderOf,
+  type MetadataImage,
+  type PartitionImage,
+} from '../../../kafka/metadata/image/image.ts'
 import type { Finding } from '../../api/diagnosis.ts'
 import { groupBy } from '../../cluster/lists.ts'
 import { counted } from '../../cluster/wording.ts'

@@ -1,5 +1,5 @@
 /** The rule for a group that keeps rebalancing for other reasons than a deployment. */
-import type { RebalanceEntry } from '../../../coordinator/group/group-reads.ts'
+import type { RebalanceEntry } from '../../../kafka/coordinator/group/group-reads.ts'
 import type { Finding } from '../../api/diagnosis.ts'
 import { counted } from '../../cluster/wording.ts'
 import { causeText } from '../rebalance-causes.ts'

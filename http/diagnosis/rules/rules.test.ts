@@ -1,6 +1,6 @@
 /** Each rule with its fault, and with a harmless twin that must stay quiet. */
 import assert from 'node:assert/strict'
-import type { RebalanceEntry } from '../../../coordinator/group/group-reads.ts'
+import type { RebalanceEntry } from '../../../kafka/coordinator/group/group-reads.ts'
 import { lagTrendOf } from '../lag-trend.ts'
 import { HOUR_MS, MINUTE_MS, SAMPLE_MS, Series } from '../series.ts'
 import { diskFilling, type TopicUsage } from './disk-filling.ts'

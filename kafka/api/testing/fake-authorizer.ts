@@ -1,5 +1,5 @@
 /** Fake authorization for tests. Records every check. */
-import { CLUSTER_NAME, type Operation, type Resource } from '../../../security/acls.ts'
+import { CLUSTER_NAME, type Operation, type Resource } from '../../../base/security/acls.ts'
 import type { ClientPermissions } from '../../client-permissions.ts'
 
 export class FakeAuthorizer implements ClientPermissions {

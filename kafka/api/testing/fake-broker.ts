@@ -2,7 +2,7 @@
  * A fake broker for handler tests. Each test supplies the parts that it needs, and any other access
  * throws, so a handler cannot use more than the test expects.
  */
-import type { Infer, Struct, Written } from '../../../wire/schema.ts'
+import type { Infer, Struct, Written } from '../../../base/wire/schema.ts'
 import type { Broker, DataPort, PartitionPort, TopicPort } from '../../broker.ts'
 import { ALLOW_ALL } from '../../client-permissions.ts'
 import type {

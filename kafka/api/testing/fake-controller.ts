@@ -1,5 +1,5 @@
 /** A fake controller that handles only the APIs that a test has scripted. */
-import type { Infer, Struct, Written } from '../../../wire/schema.ts'
+import type { Infer, Struct, Written } from '../../../base/wire/schema.ts'
 import type { Caller, ControllerPort } from '../../control.ts'
 import type { Api } from '../define.ts'
 

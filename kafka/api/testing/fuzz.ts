@@ -5,10 +5,10 @@
  */
 import { assert } from '../../../base/assert.ts'
 import type { Random } from '../../../base/random.ts'
-import { requestHeader } from '../../../wire/header.ts'
-import { WireError } from '../../../wire/reader.ts'
-import { type Field, isNullable, isPresent, ZERO_UUID } from '../../../wire/schema.ts'
-import { Writer } from '../../../wire/writer.ts'
+import { requestHeader } from '../../../base/wire/header.ts'
+import { WireError } from '../../../base/wire/reader.ts'
+import { type Field, isNullable, isPresent, ZERO_UUID } from '../../../base/wire/schema.ts'
+import { Writer } from '../../../base/wire/writer.ts'
 import type { Api } from '../define.ts'
 
 type MarkKind = 'uvarint' | 'int16' | 'int32' | 'text'

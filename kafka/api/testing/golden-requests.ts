@@ -1,5 +1,5 @@
 /** Helpers for API tests: golden requests encoded by Kafka, and the error codes in a response. */
-import { readLines } from '../../../wire/testing/golden.ts'
+import { readLines } from '../../../base/wire/testing/golden.ts'
 import type { Api } from '../define.ts'
 
 interface GoldenMessage {

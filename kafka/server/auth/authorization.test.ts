@@ -1,9 +1,9 @@
 /** Tests authorization on the Produce and Fetch fast paths, and the caching of its results. */
 import assert from 'node:assert/strict'
-import { OPERATIONS, RESOURCES } from '../../../security/acls.ts'
-import { encodeBatch } from '../../../wire/batch/records.ts'
-import type { ProduceResponse } from '../../../wire/messages/00-produce.ts'
-import type { ListOffsetsResponse } from '../../../wire/messages/02-list-offsets.ts'
+import { OPERATIONS, RESOURCES } from '../../../base/security/acls.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import type { ProduceResponse } from '../../../base/wire/messages/00-produce.ts'
+import type { ListOffsetsResponse } from '../../../base/wire/messages/02-list-offsets.ts'
 import { produce } from '../../api/00-produce.ts'
 import { fetch } from '../../api/01-fetch.ts'
 import { listOffsets } from '../../api/02-list-offsets.ts'

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import fc from 'fast-check'
-import type { Exchange } from '../../../security/mechanisms.ts'
-import { credentialOf, type ScramCredential, saltPassword } from '../../../security/scram.ts'
-import { ScramClient } from '../../../security/scram-client.ts'
+import type { Exchange } from '../../../base/security/mechanisms.ts'
+import { credentialOf, type ScramCredential, saltPassword } from '../../../base/security/scram.ts'
+import { ScramClient } from '../../../base/security/scram-client.ts'
 import {
   ILLEGAL_SASL_STATE,
   SASL_AUTHENTICATION_FAILED,
   UNSUPPORTED_SASL_MECHANISM,
-} from '../../../wire/errors.ts'
+} from '../../../base/wire/errors.ts'
 import { metadata } from '../../api/03-metadata.ts'
 import { saslHandshake as saslHandshakeApi } from '../../api/17-sasl-handshake.ts'
 import { apiVersions as apiVersionsApi } from '../../api/18-api-versions.ts'

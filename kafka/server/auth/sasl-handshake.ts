@@ -15,15 +15,15 @@ import {
   isMechanism,
   type Mechanism,
   type Step,
-} from '../../../security/mechanisms.ts'
+} from '../../../base/security/mechanisms.ts'
 import {
   NONE,
   SASL_AUTHENTICATION_FAILED,
   UNSUPPORTED_SASL_MECHANISM,
-} from '../../../wire/errors.ts'
-import { FrameHeader, SIZE_BYTES } from '../../../wire/frame.ts'
-import { WireError } from '../../../wire/reader.ts'
-import type { Infer, Struct } from '../../../wire/schema.ts'
+} from '../../../base/wire/errors.ts'
+import { FrameHeader, SIZE_BYTES } from '../../../base/wire/frame.ts'
+import { WireError } from '../../../base/wire/reader.ts'
+import type { Infer, Struct } from '../../../base/wire/schema.ts'
 import { saslHandshake } from '../../api/17-sasl-handshake.ts'
 import { saslAuthenticate } from '../../api/36-sasl-authenticate.ts'
 import type { Api } from '../../api/define.ts'

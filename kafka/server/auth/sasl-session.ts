@@ -12,25 +12,25 @@ import {
   type Mechanism,
   type ScramMechanism,
   type Step,
-} from '../../../security/mechanisms.ts'
-import { type PasswordChecks, PlainExchange } from '../../../security/plain.ts'
+} from '../../../base/security/mechanisms.ts'
+import { type PasswordChecks, PlainExchange } from '../../../base/security/plain.ts'
 import {
   credentialOf,
   ITERATIONS_MIN,
   SALT_BYTES,
   saltPassword,
   type TokenCredential,
-} from '../../../security/scram.ts'
-import { ScramExchange } from '../../../security/scram-exchange.ts'
-import { StaticPlainExchange } from '../../../security/static-plain.ts'
-import { TokenExchange } from '../../../security/token-exchange.ts'
-import type { TokenVerifier } from '../../../security/tokens.ts'
+} from '../../../base/security/scram.ts'
+import { ScramExchange } from '../../../base/security/scram-exchange.ts'
+import { StaticPlainExchange } from '../../../base/security/static-plain.ts'
+import { TokenExchange } from '../../../base/security/token-exchange.ts'
+import type { TokenVerifier } from '../../../base/security/tokens.ts'
 import {
   ILLEGAL_SASL_STATE,
   NONE,
   SASL_AUTHENTICATION_FAILED,
   UNSUPPORTED_SASL_MECHANISM,
-} from '../../../wire/errors.ts'
+} from '../../../base/wire/errors.ts'
 import type { Reauthentication, ReauthenticationResult } from '../../api/reauthentication.ts'
 import type { UsersPort } from '../../control.ts'
 import { API_VERSIONS } from '../api-dispatch.ts'

@@ -9,7 +9,7 @@
  */
 import { assert } from '../../../base/assert.ts'
 import type { Clock, Timer } from '../../../base/clock.ts'
-import { writeInt32 } from '../../../wire/batch/batch-layout.ts'
+import { writeInt32 } from '../../../base/wire/batch/batch-layout.ts'
 import type { PartitionPort } from '../../broker.ts'
 import type { ConnectionBufferPool } from '../memory.ts'
 import { Chunk } from '../response-writer.ts'

@@ -7,8 +7,8 @@
  * Read-ahead data is served only if a fresh lookup resolves to the position it was read from.
  */
 import type { Clock, Timer } from '../../../base/clock.ts'
-import { Slots } from '../../../log/concurrency.ts'
-import type { ReadPlan } from '../../../log/partition-log.ts'
+import { Slots } from '../../../storage/log/concurrency.ts'
+import type { ReadPlan } from '../../../storage/log/partition-log.ts'
 import type { PartitionPort } from '../../broker.ts'
 import type { ConnectionBufferPool } from '../memory.ts'
 import { Chunk } from '../response-writer.ts'

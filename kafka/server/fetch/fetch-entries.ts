@@ -4,7 +4,7 @@
  * must not use more than a few times its size on the heap.
  */
 import { assert } from '../../../base/assert.ts'
-import type { ReadPlan } from '../../../log/partition-log.ts'
+import type { ReadPlan } from '../../../storage/log/partition-log.ts'
 import type { PartitionPort, TopicPort } from '../../broker.ts'
 
 /** A reusable view of one partition while its part of a response is built. */

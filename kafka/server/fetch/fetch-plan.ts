@@ -10,7 +10,6 @@
  */
 import { assert } from '../../../base/assert.ts'
 import { CorruptionError } from '../../../base/errors.ts'
-import { ReadPlan } from '../../../log/partition-log.ts'
 import {
   INCONSISTENT_TOPIC_ID,
   KAFKA_STORAGE_ERROR,
@@ -21,7 +20,8 @@ import {
   TOPIC_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../../wire/errors.ts'
+} from '../../../base/wire/errors.ts'
+import { ReadPlan } from '../../../storage/log/partition-log.ts'
 import type { DataPort, Isolation, PartitionPort, TopicPort } from '../../broker.ts'
 import type { ClientPermissions } from '../../client-permissions.ts'
 import { type FetchEntries, FetchEntry, IncludedEntries, NO_ROW } from './fetch-entries.ts'

@@ -2,7 +2,7 @@
  * Parses Fetch requests, v4 to v18. `check` validates the whole request and keeps its fixed fields.
  * `readPartitions` and `readForgotten` then iterate over the validated lists.
  */
-import { REQUEST_ELEMENTS_MAX, type Reader, WireError } from '../../../wire/reader.ts'
+import { REQUEST_ELEMENTS_MAX, type Reader, WireError } from '../../../base/wire/reader.ts'
 import { IdTable, TextTable } from '../interned.ts'
 
 export const FLEXIBLE_SINCE = 12

@@ -9,12 +9,12 @@
 
 import { unsignedVarintBytes, writeUnsignedVarint } from '../../../base/bytes.ts'
 import { CorruptionError, StorageError } from '../../../base/errors.ts'
-import { batchSizeAt, RECORDS_AT, recordCountAt } from '../../../wire/batch/batch-layout.ts'
+import { batchSizeAt, RECORDS_AT, recordCountAt } from '../../../base/wire/batch/batch-layout.ts'
 import {
   FENCED_LEADER_EPOCH,
   KAFKA_STORAGE_ERROR,
   NOT_LEADER_OR_FOLLOWER,
-} from '../../../wire/errors.ts'
+} from '../../../base/wire/errors.ts'
 import type { Isolation, PartitionPort } from '../../broker.ts'
 import type { LeaderHints } from '../leader-hints.ts'
 import type { ResponseWriter } from '../response-writer.ts'

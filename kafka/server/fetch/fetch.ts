@@ -17,8 +17,8 @@ import {
   FETCH_SESSION_TOPIC_ID_ERROR,
   INVALID_FETCH_SESSION_EPOCH,
   TOPIC_AUTHORIZATION_FAILED,
-} from '../../../wire/errors.ts'
-import { EMPTY_ARRAY, type Reader } from '../../../wire/reader.ts'
+} from '../../../base/wire/errors.ts'
+import { EMPTY_ARRAY, type Reader } from '../../../base/wire/reader.ts'
 import type { DataPort, DataWaiter, Isolation, PartitionPort } from '../../broker.ts'
 import { type ClientPermissions, DENY_ALL } from '../../client-permissions.ts'
 import type { DeadlineWheel } from '../deadlines.ts'

@@ -7,8 +7,12 @@
  * not been truncated since.
  */
 import type { Clock, Timer } from '../../../base/clock.ts'
-import type { ReadPlan } from '../../../log/partition-log.ts'
-import { baseOffsetAt, batchSizeAt, lastOffsetDeltaAt } from '../../../wire/batch/batch-layout.ts'
+import {
+  baseOffsetAt,
+  batchSizeAt,
+  lastOffsetDeltaAt,
+} from '../../../base/wire/batch/batch-layout.ts'
+import type { ReadPlan } from '../../../storage/log/partition-log.ts'
 import type { PartitionPort } from '../../broker.ts'
 import type { ResponseChunk } from '../ticket.ts'
 

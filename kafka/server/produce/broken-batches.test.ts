@@ -1,23 +1,23 @@
 /**
  * Sends corrupt and unusual batches through the server to a real log. The client must get the same
  * error as from Kafka, and stored batches must come back byte for byte. Where
- * wire/batch/batch-validation.ts is stricter than Kafka (see its tests), the client gets its error
- * instead.
+ * base/wire/batch/batch-validation.ts is stricter than Kafka (see its tests), the client gets its
+ * error instead.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { SimDisk } from '../../../base/sim/disk.ts'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { SimWorld } from '../../../base/sim/world.ts'
+import { BatchVerdict, checkBatch } from '../../../base/wire/batch/batch-validation.ts'
 import {
   type AppendOutcome,
   DEFAULT_LOG_CONFIG,
   type LogConfig,
   PartitionLog,
   type ReadPlan,
-} from '../../../log/partition-log.ts'
-import { LogProbe } from '../../../log/probe.ts'
-import { BatchVerdict, checkBatch } from '../../../wire/batch/batch-validation.ts'
+} from '../../../storage/log/partition-log.ts'
+import { LogProbe } from '../../../storage/log/probe.ts'
 import type { ProduceOptions } from '../../broker.ts'
 import { FakePartition } from '../testing/fake-partition.ts'
 import { batchOf, Fixture } from '../testing/fixture.ts'
@@ -33,7 +33,7 @@ interface Broken {
 }
 
 const broken = readFileSync(
-  new URL('../../../../wire/testdata/batches/broken.jsonl', import.meta.url),
+  new URL('../../../../base/wire/testdata/batches/broken.jsonl', import.meta.url),
   'utf8',
 )
   .trim()

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { encodeBatch } from '../../../wire/batch/records.ts'
-import type { ProduceResponse } from '../../../wire/messages/00-produce.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import type { ProduceResponse } from '../../../base/wire/messages/00-produce.ts'
 import { produce as api } from '../../api/00-produce.ts'
 import type { Api } from '../../api/define.ts'
 import type { Admission } from '../../control.ts'

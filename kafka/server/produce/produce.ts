@@ -11,15 +11,14 @@
  */
 import { assert } from '../../../base/assert.ts'
 import type { Clock } from '../../../base/clock.ts'
-import { AppendOutcome } from '../../../log/partition-log.ts'
 import {
   baseSequenceAt,
   producerEpochAt,
   producerIdAt,
   writeInt16,
   writeInt64,
-} from '../../../wire/batch/batch-layout.ts'
-import { isTransactionalBatch } from '../../../wire/batch/batch-validation.ts'
+} from '../../../base/wire/batch/batch-layout.ts'
+import { isTransactionalBatch } from '../../../base/wire/batch/batch-validation.ts'
 import {
   INVALID_RECORD,
   INVALID_REQUIRED_ACKS,
@@ -29,8 +28,9 @@ import {
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
   UNKNOWN_TOPIC_ID,
   UNKNOWN_TOPIC_OR_PARTITION,
-} from '../../../wire/errors.ts'
-import { REQUEST_ELEMENTS_MAX, type Reader, WireError } from '../../../wire/reader.ts'
+} from '../../../base/wire/errors.ts'
+import { REQUEST_ELEMENTS_MAX, type Reader, WireError } from '../../../base/wire/reader.ts'
+import { AppendOutcome } from '../../../storage/log/partition-log.ts'
 import type { AckWaiter, DataPort, PartitionPort, ProduceOptions, TopicPort } from '../../broker.ts'
 import type { ClientPermissions } from '../../client-permissions.ts'
 import type { TransactionsPort } from '../../control.ts'

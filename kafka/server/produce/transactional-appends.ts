@@ -12,7 +12,7 @@ import {
   NONE,
   NOT_ENOUGH_REPLICAS,
   OUT_OF_ORDER_SEQUENCE_NUMBER,
-} from '../../../wire/errors.ts'
+} from '../../../base/wire/errors.ts'
 import type { PartitionPort } from '../../broker.ts'
 import type { Admission, TransactionsPort } from '../../control.ts'
 

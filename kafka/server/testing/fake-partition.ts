@@ -1,14 +1,18 @@
 /** An in-memory partition in which the test controls when records are written and replicated. */
 import { CorruptionError } from '../../../base/errors.ts'
-import type { AppendOutcome, ReadPlan } from '../../../log/partition-log.ts'
 import {
   baseOffsetAt,
   batchSizeAt,
   lastOffsetAt,
   lastOffsetDeltaAt,
   writeInt64,
-} from '../../../wire/batch/batch-layout.ts'
-import { type AppendRules, BatchVerdict, checkBatch } from '../../../wire/batch/batch-validation.ts'
+} from '../../../base/wire/batch/batch-layout.ts'
+import {
+  type AppendRules,
+  BatchVerdict,
+  checkBatch,
+} from '../../../base/wire/batch/batch-validation.ts'
+import type { AppendOutcome, ReadPlan } from '../../../storage/log/partition-log.ts'
 import type {
   AckWaiter,
   DataWaiter,

@@ -1,7 +1,7 @@
 /** Scriptable controllers and quorums for tests. */
 import { FakeController } from '../../../kafka/api/testing/fake-controller.ts'
-import { EMPTY_IMAGE, type MetadataImage } from '../../../metadata/image/image.ts'
-import { NotLeaderError } from '../../../metadata/quorum/quorum.ts'
+import { EMPTY_IMAGE, type MetadataImage } from '../../../kafka/metadata/image/image.ts'
+import { NotLeaderError } from '../../../kafka/metadata/quorum/quorum.ts'
 
 /** A quorum as one node sees it. */
 export class ScriptedQuorum {

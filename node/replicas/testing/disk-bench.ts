@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import type { SimDisk } from '../../../base/sim/disk.ts'
 import { SimWorld } from '../../../base/sim/world.ts'
-import { Cluster } from '../../../client/cluster.ts'
-import { Consumer } from '../../../client/consumer.ts'
-import { Producer } from '../../../client/producer.ts'
-import { simNodeSettings } from '../../../config/testing/node-settings.ts'
 import { createTopics } from '../../../kafka/api/19-create-topics.ts'
-import type { PartitionImage } from '../../../metadata/image/image.ts'
+import { simNodeSettings } from '../../../kafka/config/testing/node-settings.ts'
+import type { PartitionImage } from '../../../kafka/metadata/image/image.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
+import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
 import { Node } from '../../node.ts'
 
 export const IDS = [1, 2, 3]

@@ -1,7 +1,0 @@
-/** The application that the Nexmark benchmarks measure. Arguments: BOOTSTRAP QUERY STATE. */
-import { app } from '../../streams/app.ts'
-import { QUERIES, type Query } from './nexmark-queries.ts'
-
-const [, , brokers = '', query = '', state = ''] = process.argv
-const running = await app('load', (t) => void QUERIES[query as Query](t)).start({ brokers, state })
-await running.finished

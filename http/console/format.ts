@@ -1,0 +1,85 @@
+/** Formats numbers, sizes, durations and times. An unknown value is shown as a dash, never as 0. */
+import { escapeOf, splitInvisible } from '../api/display.ts'
+
+export const UNKNOWN = '–'
+
+type Maybe<T> = T | null | undefined
+
+const GROUPED = new Intl.NumberFormat('en-US')
+const COMPACT = new Intl.NumberFormat('en-US', { notation: 'compact', maximumSignificantDigits: 3 })
+
+/** Formats an integer exactly. The API sends 64-bit integers as strings. */
+export function count(value: Maybe<number | string | bigint>): string {
+  if (value === null || value === undefined) return UNKNOWN
+  return GROUPED.format(typeof value === 'string' ? BigInt(value) : value)
+}
+
+export function compact(value: Maybe<number | string>): string {
+  if (value === null || value === undefined) return UNKNOWN
+  const number = Number(value)
+  return number > 0 && number < 0.1 ? '<0.1' : COMPACT.format(Math.round(number * 10) / 10)
+}
+
+export function rate(value: Maybe<number>): string {
+  return value === null || value === undefined ? UNKNOWN : `${compact(value)}/s`
+}
+
+export function plural(value: number | string, one: string, many = `${one}s`): string {
+  return `${count(value)} ${Number(value) === 1 ? one : many}`
+}
+
+const SIZE_UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB']
+
+export function bytes(value: Maybe<number | string>): string {
+  if (value === null || value === undefined) return UNKNOWN
+  let size = Number(value)
+  let unit = 0
+  for (; size >= 999.5 && unit < SIZE_UNITS.length - 1; unit++) size /= 1000
+  return `${size.toFixed(unit === 0 || size >= 99.95 ? 0 : 1)} ${SIZE_UNITS[unit]}`
+}
+
+export function byteRate(value: Maybe<number>): string {
+  return value === null || value === undefined ? UNKNOWN : `${bytes(value)}/s`
+}
+
+export function duration(ms: Maybe<number>): string {
+  if (ms === null || ms === undefined) return UNKNOWN
+  if (ms < 999.5) return `${ms < 10 ? Math.round(ms * 10) / 10 : Math.round(ms)} ms`
+  const seconds = Math.round(ms / 1000)
+  if (seconds < 60) return `${seconds} s`
+  const two = (total: number, per: number, large: string, small: string) =>
+    `${Math.floor(total / per)} ${large}${total % per === 0 ? '' : ` ${total % per} ${small}`}`
+  if (seconds < 600) return two(seconds, 60, 'min', 's')
+  const minutes = Math.round(seconds / 60)
+  if (minutes < 60) return `${minutes} min`
+  return minutes < 1440 ? two(minutes, 60, 'h', 'min') : two(Math.round(minutes / 60), 24, 'd', 'h')
+}
+
+export function lagCount(group: { lag: string | null; lagAtLeast?: string | undefined }): string {
+  return group.lagAtLeast === undefined ? count(group.lag) : `≥ ${count(group.lagAtLeast)}`
+}
+
+export function lagTime(seconds: Maybe<number>): string {
+  if (seconds === null || seconds === undefined) return UNKNOWN
+  return seconds === 0 ? '0 s' : seconds < 1 ? '<1 s' : duration(seconds * 1000)
+}
+
+/** Returns `YYYY-MM-DD hh:mm:ss.mmm`. A producer may send a timestamp that is not a valid date. */
+export function dateTime(ms: number, isUtc: boolean): string {
+  const shifted = new Date(isUtc ? ms : ms - new Date(ms).getTimezoneOffset() * 60_000)
+  if (Number.isNaN(shifted.getTime())) return String(ms)
+  return shifted.toISOString().replace('T', ' ').slice(0, -1)
+}
+
+/** Parses the value of a `datetime-local` field. */
+export function parseDateTime(text: string, isUtc: boolean): number | undefined {
+  const ms = Date.parse(isUtc ? `${text}Z` : text)
+  return Number.isNaN(ms) ? undefined : ms
+}
+
+/** Escapes invisible characters where only a string fits, as in a title or an option. */
+export function visible(text: string): string {
+  return splitInvisible(text)
+    .map((part, at) => (at % 2 === 0 ? part : `‹${escapeOf(part)}›`))
+    .join('')
+}

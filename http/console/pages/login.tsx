@@ -1,0 +1,71 @@
+/** The login form. It appears in place of any URL, which opens once the user has logged in. */
+import { useSignal } from '@preact/signals'
+import { useEffect } from 'preact/hooks'
+import type { Session } from '../../api/session.ts'
+import { call, type RequestError, requestErrorOf } from '../api/client.ts'
+import { session as currentSession, whyDisabled } from '../api/session.ts'
+import { Choice, Field } from '../ui/form.tsx'
+import { Brand } from '../ui/icon.tsx'
+import { Card, Notice } from '../ui/layout.tsx'
+import { Failure } from '../ui/resource.tsx'
+
+export function LoginPage({ session }: { session: Session }) {
+  const reason = whyDisabled('login')
+  useEffect(() => {
+    document.title = 'Log in · Odradek'
+    document.querySelector('input')?.focus()
+  }, [])
+  return (
+    <main class="login">
+      <Brand />
+      <Card>
+        <div class="stack">
+          <h1>Log in</h1>
+          {reason === undefined ? (
+            <LoginForm methods={session.loginMethods} />
+          ) : (
+            <Notice tone="warn">{reason}</Notice>
+          )}
+        </div>
+      </Card>
+    </main>
+  )
+}
+
+function LoginForm({ methods }: { methods: Session['loginMethods'] }) {
+  const method = useSignal(methods[0] ?? 'password')
+  const username = useSignal('')
+  const secret = useSignal('')
+  const isBusy = useSignal(false)
+  const error = useSignal<RequestError | undefined>(undefined)
+  const isToken = method.value === 'token'
+  const submit = async (event: Event) => {
+    event.preventDefault()
+    isBusy.value = true
+    try {
+      const password = { username: username.value, password: secret.value }
+      currentSession.value = await call('login', isToken ? { token: secret.value } : password)
+    } catch (thrown) {
+      error.value = requestErrorOf(thrown)
+    }
+    isBusy.value = false
+  }
+  return (
+    <form onSubmit={submit}>
+      <p class="muted">Use your Kafka credentials. The console acts with your own ACLs.</p>
+      {methods.length > 1 && <Choice label="Method" value={method} options={methods} />}
+      {!isToken && <Field label="User name" value={username} autocomplete="username" isRequired />}
+      <Field
+        label={isToken ? 'Token' : 'Password'}
+        type="password"
+        value={secret}
+        autocomplete={isToken ? 'off' : 'current-password'}
+        isRequired
+      />
+      {error.value && <Failure error={error.value} />}
+      <button type="submit" class="primary" disabled={isBusy.value}>
+        Log in
+      </button>
+    </form>
+  )
+}

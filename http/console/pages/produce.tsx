@@ -1,0 +1,110 @@
+/** The dialogs that produce a new record, or resend the original bytes of an existing one. */
+import { type Signal, signal, useSignal } from '@preact/signals'
+import { useEffect } from 'preact/hooks'
+import type { NewPayload, Payload, TopicRecord } from '../../api/records.ts'
+import type { ResponseOf } from '../../api/routes.ts'
+import { useResource } from '../api/hooks.ts'
+import { ChangeDialog } from '../ui/change.tsx'
+import { toast } from '../ui/dialog.tsx'
+import { Choice, Field, type Options, pairsOf } from '../ui/form.tsx'
+import { recordHref } from '../ui/text.tsx'
+
+type Encoding = NewPayload['encoding'] | 'null'
+
+const ENCODINGS: Options<Encoding> = [
+  ['text', 'Text'],
+  ['json', 'JSON'],
+  ['schema', "Topic's schema"],
+  ['base64', 'Base64'],
+  ['hex', 'Hex'],
+]
+
+/** Counts the records produced in this tab, so that the list of records can reload. */
+export const produced = signal(0)
+
+function announce(topic: string, { partition, offset }: ResponseOf<'produce'>): void {
+  produced.value++
+  const href = recordHref(topic, partition, offset!)
+  toast(`Produced to partition ${partition} at offset ${offset}.`, { href })
+}
+
+function payloadOf({ value: encoding }: Signal<Encoding>, data: string): NewPayload | null {
+  return encoding === 'null' ? null : { encoding, data }
+}
+
+/** Starts with the schema of the subject if it has one, until the user chooses another encoding. */
+function useEncoding(subject: string): Signal<Encoding> {
+  const encoding = useSignal<Encoding>('text')
+  const found = useResource('subjects', { search: subject }, 0).data?.items
+  const hasSchema = found?.some((one) => one.subject === subject)
+  useEffect(() => {
+    if (hasSchema && encoding.value === 'text') encoding.value = 'schema'
+  }, [hasSchema])
+  return encoding
+}
+
+export function ProduceDialog({ topic }: { topic: string }) {
+  const key = useSignal('')
+  const keyEncoding = useEncoding(`${topic}-key`)
+  const value = useSignal('')
+  const valueEncoding = useEncoding(`${topic}-value`)
+  const headers = useSignal('')
+  const partition = useSignal('')
+  const record = {
+    partition: partition.value === '' ? undefined : Number(partition.value),
+    key: key.value === '' ? null : payloadOf(keyEncoding, key.value),
+    value: payloadOf(valueEncoding, value.value),
+    headers: pairsOf(headers.value).map(({ name, value }) => {
+      return { name, value: value === null ? null : { encoding: 'text' as const, data: value } }
+    }),
+  }
+  return (
+    <ChangeDialog
+      title={`Produce to ${topic}`}
+      verb="Produce"
+      route="produce"
+      request={{ topic, record }}
+      onDone={(result) => announce(topic, result)}
+    >
+      <Field label="Key" value={key} placeholder="No key" />
+      <Field label="Value" type="lines" rows={6} value={value} isDisabled={record.value === null} />
+      <div class="fields">
+        <Choice label="Key encoding" value={keyEncoding} options={ENCODINGS} />
+        <Choice
+          label="Value encoding"
+          value={valueEncoding}
+          options={[...ENCODINGS, ['null', 'Null (tombstone)']]}
+        />
+        <Field label="Partition" type="number" value={partition} placeholder="Automatic" />
+      </div>
+      <Field label="Headers" type="lines" value={headers} hint="One name=value per line." />
+    </ChangeDialog>
+  )
+}
+
+export function ResendDialog({ topic, record }: { topic: string; record: TopicRecord }) {
+  const target = useSignal(topic)
+  const original = (payload: Payload | null): NewPayload | null =>
+    payload && { encoding: 'base64', data: payload.bytes! }
+  const copy = {
+    partition: target.value === topic ? record.partition : undefined,
+    key: original(record.key),
+    value: original(record.value),
+    headers: record.headers.map(({ name, value }) => ({ name, value: original(value) })),
+  }
+  return (
+    <ChangeDialog
+      title="Resend this record"
+      verb="Resend"
+      route="produce"
+      request={target.value === '' ? undefined : { topic: target.value, record: copy }}
+      onDone={(result) => announce(target.value, result)}
+    >
+      <Field
+        label="Topic"
+        value={target}
+        hint="The key, value and headers are sent with their original bytes."
+      />
+    </ChangeDialog>
+  )
+}

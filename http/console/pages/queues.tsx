@@ -1,0 +1,83 @@
+/** The list of queues, which are share groups. */
+import type { Queue } from '../../api/groups.ts'
+import { useResource } from '../api/hooks.ts'
+import { count, lagTime } from '../format.ts'
+import { href } from '../route.ts'
+import { GroupState } from '../ui/cluster.tsx'
+import { FindingBadge } from '../ui/findings.tsx'
+import { useBlockedGroups } from '../ui/held-back.ts'
+import { Card, Empty, Page } from '../ui/layout.tsx'
+import { EmptyList, Freshness, Loaded, paging } from '../ui/resource.tsx'
+import { type Column, FilterBox, Pager, Table } from '../ui/table.tsx'
+import { Badge, GroupLink } from '../ui/text.tsx'
+import { TopicLinks } from './groups.tsx'
+
+const UPPER_BOUND =
+  'All records in the dead-letter topic, including replayed ones and those of other queues'
+
+const COLUMNS: readonly Column<Queue & { isBlocked: boolean }>[] = [
+  {
+    label: 'Queue',
+    class: 'wide',
+    cell: ({ group, isBlocked }) => (
+      <span class="row">
+        <GroupLink name={group} />
+        {isBlocked && <Badge tone="warn">Blocked by a transaction</Badge>}
+        <FindingBadge matches={({ subject }) => subject.group === group} />
+      </span>
+    ),
+  },
+  { label: 'State', class: 'minor', cell: ({ state }) => <GroupState state={state} /> },
+  { label: 'Topics', class: 'wide minor', cell: ({ topics }) => <TopicLinks topics={topics} /> },
+  { label: 'Workers', class: 'number minor', cell: ({ memberCount }) => count(memberCount) },
+  { label: 'Unfinished', class: 'number', cell: ({ lag }) => count(lag) },
+  { label: 'Oldest job', class: 'number minor', cell: ({ lagSeconds }) => lagTime(lagSeconds) },
+  {
+    label: 'Dead letters',
+    class: 'number',
+    cell: ({ group, keepsDeadLetters, deadLetters }) =>
+      !keepsDeadLetters ? (
+        <span class="muted">{keepsDeadLetters === null ? 'Unknown' : 'Not kept'}</span>
+      ) : (
+        <a href={href(['groups', group, 'failed'])} title={UPPER_BOUND}>
+          {Number(deadLetters) > 0 ? `≤ ${count(deadLetters)}` : count(deadLetters)}
+        </a>
+      ),
+  },
+]
+
+export function QueuesPage() {
+  const queues = useResource('queues', paging())
+  const blocked = useBlockedGroups()
+  const empty = (
+    <EmptyList what="queues" gathered={queues}>
+      <Empty icon="queues" title="No queues yet">
+        <p>
+          A queue is a share group: its workers take jobs from the same partitions and acknowledge
+          each one. It appears here when a share consumer joins it.
+        </p>
+      </Empty>
+    </EmptyList>
+  )
+  return (
+    <Page hasTotals title="Queues" actions={<Freshness of={queues} />}>
+      <div class="toolbar">
+        <FilterBox label="Filter queues" />
+      </div>
+      <Loaded resource={queues}>
+        {({ items, total }) => (
+          <Card isFlush>
+            <Table
+              label="Queues"
+              columns={COLUMNS}
+              rows={items.map((one) => ({ ...one, isBlocked: blocked.includes(one.group) }))}
+              keyOf={({ group }) => group}
+              empty={empty}
+            />
+            <Pager total={total} />
+          </Card>
+        )}
+      </Loaded>
+    </Page>
+  )
+}

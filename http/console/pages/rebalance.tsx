@@ -1,0 +1,84 @@
+/** Previews and starts a rebalance of replicas and leaders, and shows the one in progress. */
+import { useSignal } from '@preact/signals'
+import type { ClusterRebalance, Nodes } from '../../api/cluster.ts'
+import { byteRate, bytes, count, plural } from '../format.ts'
+import { ChangeButton, ChangeDialog } from '../ui/change.tsx'
+import { Field } from '../ui/form.tsx'
+import { Notice } from '../ui/layout.tsx'
+import { Table } from '../ui/table.tsx'
+
+const MEGABYTE = 1_000_000
+
+export function RebalanceDialog() {
+  const rate = useSignal('')
+  const throttleBytesPerSecond = rate.value === '' ? undefined : Number(rate.value) * MEGABYTE
+  return (
+    <ChangeDialog
+      title="Rebalance the cluster"
+      verb="Start"
+      route="rebalanceCluster"
+      request={{ throttleBytesPerSecond }}
+      details={(plan) => <Plan plan={plan} />}
+    >
+      <Field
+        label="Limit for each node, in MB/s"
+        type="number"
+        value={rate}
+        placeholder="Default"
+      />
+    </ChangeDialog>
+  )
+}
+
+function Plan({ plan }: { plan: ClusterRebalance }) {
+  const { moveCount, copiedBytes, throttleBytesPerSecond: throttle, nodes } = plan
+  const column = (label: string, field: 'replicas' | 'leaders') => ({
+    label,
+    class: 'number',
+    cell: ({ before, after }: ClusterRebalance['nodes'][number]) =>
+      `${count(before[field])} → ${count(after[field])}`,
+  })
+  if (moveCount === 0) return null
+  return (
+    <>
+      <p>
+        This copies {bytes(copiedBytes)}{' '}
+        {throttle < Number.MAX_SAFE_INTEGER
+          ? `at up to ${byteRate(throttle)} for each node.`
+          : 'without a limit.'}
+      </p>
+      <Table
+        label="Load of each node"
+        rows={nodes}
+        keyOf={({ id }) => id}
+        columns={[
+          { label: 'Node', cell: ({ id }) => id },
+          column('Replicas', 'replicas'),
+          column('Leaders', 'leaders'),
+        ]}
+      />
+    </>
+  )
+}
+
+export function RebalanceProgress({ unfinishedMoves }: Pick<Nodes, 'unfinishedMoves'>) {
+  if (unfinishedMoves === 0) return null
+  const cancel = (
+    <ChangeDialog
+      title="Cancel the rebalance"
+      verb="Cancel the moves"
+      route="cancelRebalance"
+      request={{}}
+    />
+  )
+  return (
+    <Notice tone="info" title="A rebalance is in progress">
+      <span class="row">
+        {unfinishedMoves === null
+          ? 'The controller did not report its progress.'
+          : `${plural(unfinishedMoves, 'move is', 'moves are')} not finished.`}
+        <ChangeButton label="Cancel the rebalance" class="small" dialog={cancel} />
+      </span>
+    </Notice>
+  )
+}

@@ -1,0 +1,53 @@
+/** The pure functions that turn values into text and URLs. */
+import assert from 'node:assert/strict'
+import { jsonTokens } from '../api/display.ts'
+import { bytes, compact, count, dateTime, duration, UNKNOWN, visible } from './format.ts'
+import { href, parseRoute } from './route.ts'
+
+const laidOut = (json: string, isIndented: boolean) =>
+  jsonTokens(json, isIndented)
+    .map(({ text }) => text)
+    .join('')
+
+describe('console/text', () => {
+  it('keeps 64-bit integers exact', () => {
+    assert.equal(count('9007199254740993'), '9,007,199,254,740,993')
+    assert.equal(laidOut('{"a":9007199254740993}', false), '{"a": 9007199254740993}')
+  })
+
+  it('shows an unknown value differently from zero', () => {
+    for (const format of [count, compact, bytes, duration]) {
+      assert.equal(format(null), UNKNOWN)
+      assert.match(format(0), /^0/)
+    }
+  })
+
+  it('moves to the next unit when rounding reaches it', () => {
+    assert.deepEqual([999, 999_999, 1500].map(bytes), ['999 B', '1.0 MB', '1.5 kB'])
+    const durations = [999.9, 59_900, 90_000, 3_599_000, 604_800_000].map(duration)
+    assert.deepEqual(durations, ['1 s', '1 min', '1 min 30 s', '1 h', '7 d'])
+  })
+
+  it('shows a timestamp that is not a valid date as a number', () => {
+    assert.equal(dateTime(9e18, true), '9000000000000000000')
+    assert.equal(dateTime(1, true), '1970-01-01 00:00:00.001')
+  })
+
+  it('escapes control and bidirectional characters, but not emoji', () => {
+    assert.equal(visible('a\u202eb\0\n\ud800'), 'a‹U+202E›b‹U+0000›‹\\n›‹U+D800›')
+    assert.equal(visible('👩\u200d💻 Řehoř'), '👩\u200d💻 Řehoř')
+  })
+
+  it('indents JSON as JSON.stringify does, and accepts a truncated value', () => {
+    const value = { a: [1, { 'b"{,': '\\', c: [] }, {}], d: 'x: y', e: null }
+    assert.equal(laidOut(JSON.stringify(value), true), JSON.stringify(value, null, 2))
+    assert.equal(laidOut('{"a":"cut, here\\', false), '{"a": "cut, here\\')
+  })
+
+  it('gives every name a URL', () => {
+    for (const name of ['', '..', 'a/b?c#d', '100%', '<b> & ü']) {
+      const route = parseRoute(href(['groups', name, 'members'], { q: name }))
+      assert.deepEqual(route, { path: ['groups', name, 'members'], query: { q: name } })
+    }
+  })
+})

@@ -1,0 +1,118 @@
+/** Inline elements: untrusted text, times, badges, and links to the things in a cluster. */
+import { signal } from '@preact/signals'
+import type { ComponentChildren } from 'preact'
+import { useState } from 'preact/hooks'
+import { escapeOf, splitInvisible } from '../../api/display.ts'
+import { dateTime, duration, UNKNOWN } from '../format.ts'
+import { isUtc } from '../preferences.ts'
+import { href } from '../route.ts'
+import { IconButton } from './icon.tsx'
+
+/** Bounds the number of elements that one value can create. */
+const ESCAPES_MAX = 2000
+
+/**
+ * Renders a string that a client chose. Control and bidirectional characters are shown as escapes,
+ * so that the string can neither hide a part of itself nor reorder the text around it.
+ */
+export function Text(props: { value: string; isMultiline?: boolean; class?: string }) {
+  const { value, isMultiline } = props
+  const parts = splitInvisible(value).map((part, at) => {
+    if (at % 2 === 0 || (isMultiline && (part === '\n' || part === '\t'))) return part
+    if (at > 2 * ESCAPES_MAX) return `‹${escapeOf(part)}›`
+    return <span class="escape">{escapeOf(part)}</span>
+  })
+  return <bdi class={props.class}>{parts}</bdi>
+}
+
+/** The current time, updated each second. */
+export const nowMs = signal(Date.now())
+setInterval(() => {
+  if (!document.hidden) nowMs.value = Date.now()
+}, 1000)
+
+/** Shows the date only if it is not today's. */
+export function Time({ ms, isPrecise }: { ms: number | null | undefined; isPrecise?: boolean }) {
+  if (ms === null || ms === undefined || ms < 0) return <>{UNKNOWN}</>
+  const full = dateTime(ms, isUtc())
+  const today = dateTime(Date.now(), isUtc()).slice(0, 11)
+  const shown = full.startsWith(today) ? full.slice(11) : full
+  return (
+    <time title={`${full} ${isUtc() ? 'UTC' : 'local time'}`}>
+      {isPrecise ? shown : shown.replace(/\.\d+$/, '')}
+    </time>
+  )
+}
+
+export function Ago({ ms }: { ms: number }) {
+  const ageMs = nowMs.value - ms
+  return <>{ageMs < 2000 ? 'just now' : `${duration(ageMs)} ago`}</>
+}
+
+export type Tone = 'good' | 'warn' | 'bad' | 'info' | 'plain'
+
+export function Badge({ tone = 'plain', children }: { tone?: Tone; children: ComponentChildren }) {
+  return <span class={`badge ${tone}`}>{children}</span>
+}
+
+const NODE_COLOURS = 6
+
+/** Each node has one colour, in every chart, map and list. */
+export function nodeColour(id: number): string {
+  return `n${(id + NODE_COLOURS - 1) % NODE_COLOURS}`
+}
+
+export function NodeLink({ id }: { id: number | null | undefined }) {
+  if (id === null || id === undefined || id < 0) return <>{UNKNOWN}</>
+  return (
+    <a class={`node-link ${nodeColour(id)}`} href={href(['nodes', id])}>
+      Node {id}
+    </a>
+  )
+}
+
+export function TopicLink({ name }: { name: string }) {
+  return (
+    <a class="name" href={href(['topics', name])}>
+      <Text value={name} />
+    </a>
+  )
+}
+
+export function GroupLink({ name }: { name: string }) {
+  return (
+    <a class="name" href={href(['groups', name])}>
+      {name === '' ? <span class="absent">empty</span> : <Text value={name} />}
+    </a>
+  )
+}
+
+export function recordHref(topic: string, partition: number, offset: string): string {
+  return href(['topics', topic, 'records', partition, offset])
+}
+
+/** Renders nothing without HTTPS or localhost, where browsers provide no clipboard. */
+export function CopyButton({ text, label }: { text: string; label: string }) {
+  const [isCopied, setCopied] = useState(false)
+  if (navigator.clipboard === undefined) return null
+  const copy = () =>
+    navigator.clipboard.writeText(text).then(
+      () => {
+        setCopied(true)
+        setTimeout(() => setCopied(false), 1500)
+      },
+      () => setCopied(false),
+    )
+  return <IconButton icon={isCopied ? 'check' : 'copy'} label={label} onClick={copy} />
+}
+
+export function Command({ text }: { text: string }) {
+  return (
+    <div class="command">
+      <code>
+        <Text value={text} isMultiline />
+      </code>
+      <CopyButton text={text} label="Copy the command" />
+    </div>
+  )
+}

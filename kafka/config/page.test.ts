@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict'
+import { UserError } from '../../base/errors.ts'
+import { BROKER_SETTINGS } from './broker-settings.ts'
+import { loadSettings } from './load.ts'
+import { configurationPage, REJECTED } from './page.ts'
+import { complaintOf } from './settings.ts'
+
+describe('kafka/config/page', () => {
+  it('names every setting of a node', () => {
+    const page = configurationPage()
+    for (const { name } of BROKER_SETTINGS) assert.ok(page.includes(`\`${name}\``), name)
+  })
+
+  it('lists as rejected exactly the unimplemented settings that stop a node from starting', () => {
+    const samples = ['other:9093', 'SSL', 'true', 'false', '1', '1000', '10000000']
+    const isRejected = (name: string, value: string) => {
+      try {
+        loadSettings({ flags: { 'node.id': '1', [name]: value } })
+        return false
+      } catch (error) {
+        assert.ok(error instanceof UserError)
+        return true
+      }
+    }
+    const rejected = BROKER_SETTINGS.filter(({ noEffect }) => noEffect !== undefined).filter(
+      (setting) =>
+        samples.some(
+          (value) => complaintOf(setting, value) === undefined && isRejected(setting.name, value),
+        ),
+    )
+    assert.deepEqual(
+      rejected.map(({ name }) => name),
+      Object.keys(REJECTED),
+    )
+  })
+})

@@ -1,0 +1,176 @@
+/** Generates `docs/reference/configuration.md` from the setting definitions. */
+import { BROKER_SETTINGS } from './broker-settings.ts'
+import { CLIENT_METRICS_SETTINGS } from './client-metrics-settings.ts'
+import type { Setting } from './definition.ts'
+import { GROUP_SETTINGS } from './group-settings.ts'
+import { profileSettings } from './load.ts'
+import { QUOTA_SETTINGS } from './quota-settings.ts'
+import { isReadAtStartup } from './security.ts'
+import { TOPIC_SETTINGS } from './topic-settings.ts'
+
+const INTRODUCTION = `# Configuration
+
+This page lists every broker, topic and quota setting. Odradek uses Kafka's setting names and
+properties format, so you can start from the configuration of a Kafka node in KRaft mode. Give the
+node its own empty \`log.dirs\`.
+
+\`\`\`
+npx odradek start server.properties --set log.retention.hours=24
+\`\`\`
+
+A node takes each setting from the first of these sources that has it:
+
+1. The flag \`--set name=value\`.
+2. The environment. \`ODRADEK_LOG_RETENTION_MS\`, \`KAFKA_LOG_RETENTION_MS\` and
+   \`KAFKA_CFG_LOG_RETENTION_MS\` all set \`log.retention.ms\`, in that order of precedence.
+3. The properties file.
+4. The [profile](#profiles).
+5. The default.
+
+An unknown name or an invalid value stops the node from starting, with an error that says where the
+setting came from. Unknown \`KAFKA_\` variables, such as \`KAFKA_HEAP_OPTS\`, are logged and
+ignored.
+Some of Kafka's settings [have no effect](#broker-settings-that-have-no-effect), and a few are
+[rejected](#broker-settings-that-are-rejected).
+
+This page is generated from the tables in \`kafka/config/\`. After you change them, run
+\`npm run docs:write\`.
+`
+
+const DYNAMIC = `The "Dynamic" column says whether a setting can be changed at runtime: *no*, for
+one *broker*, or for the whole *cluster* as well as for one broker. A *runtime only* setting is
+rejected at startup. Some settings can differ
+[between listeners](../operate/tls.md#per-listener-settings).
+`
+
+const REJECTED_INTRODUCTION = `Odradek does not implement these settings. A node does not start if
+one of them is set as described below, mostly because ignoring it would be unsafe. Otherwise, they
+have no effect.
+`
+
+/** Unimplemented settings that can stop a node from starting; page.test.ts checks the list. */
+export const REJECTED: Readonly<Record<string, string>> = {
+  'alter.config.policy.class.name': 'It is not empty. Java classes cannot be loaded.',
+  'client.quota.callback.class': 'It is not empty. Java classes cannot be loaded.',
+  'controller.quorum.bootstrap.servers':
+    'It names another node and `controller.quorum.voters` is not set. List the voters instead.',
+  'cordoned.log.dirs': 'It is not empty. Remove the directory from `log.dirs` instead.',
+  'create.topic.policy.class.name': 'It is not empty. Java classes cannot be loaded.',
+  'security.inter.broker.protocol':
+    'It is not `PLAINTEXT`, and the controller listener does not use `SSL`.',
+}
+
+const CHANGE = { 'read-only': 'no', 'per-broker': 'broker', 'cluster-wide': 'cluster' } as const
+
+const cell = (text: string) => text.replaceAll('|', '\\|').replaceAll('<', '&lt;')
+
+const capitalize = (word: string) => word[0]!.toUpperCase() + word.slice(1)
+
+const code = (text: string) => (text === '' ? '' : `\`${text}\``)
+
+const defaultOf = (setting: Setting) => (setting.default === null ? '' : code(setting.default))
+
+function values(setting: Setting): string {
+  const type = setting.type.toLowerCase()
+  if (setting.validator === null) return type
+  const rule = cell(setting.validator.describe())
+  // A rule such as "non-null string" already names the type.
+  return rule.endsWith(` ${type}`) ? rule : `${type} ${rule}`
+}
+
+function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
+  const line = (cells: readonly string[]) => `| ${cells.join(' | ')} |`
+  return [line(head), line(head.map(() => '---')), ...rows.map(line)].join('\n')
+}
+
+const brokerRow = (setting: Setting) => [
+  code(setting.name),
+  defaultOf(setting),
+  values(setting),
+  CHANGE[isReadAtStartup(setting.name) ? 'read-only' : setting.mode] +
+    (setting.isDynamicOnly ? ', runtime only' : ''),
+  cell(setting.documentation),
+]
+
+const plainRow = (setting: Setting) => [
+  code(setting.name),
+  defaultOf(setting),
+  values(setting),
+  setting.synonyms.map(({ name }) => code(name)).join(', '),
+  cell(setting.documentation),
+]
+
+const quotaRow = (setting: Setting) => [
+  code(setting.name),
+  defaultOf(setting),
+  cell(setting.documentation),
+]
+
+/** Groups the settings that have the same reason into one row. */
+function byReason(settings: readonly Setting[]): [reason: string, names: string][] {
+  const names = new Map<string, string[]>()
+  for (const { name, noEffect } of settings) {
+    const reason = cell(noEffect!.replace(/^[a-z]+(?=[ -])/, capitalize))
+    names.set(reason, [...(names.get(reason) ?? []), code(name)])
+  }
+  return [...names].map(([reason, all]) => [reason, all.join(', ')])
+}
+
+const HEAD = ['Name', 'Default', 'Values', 'Dynamic', 'Description']
+const PLAIN_HEAD = ['Name', 'Default', 'Values', 'Broker default', 'Description']
+
+/** The whole page, ending in a newline. */
+export function configurationPage(): string {
+  const works = BROKER_SETTINGS.filter((setting) => setting.noEffect === undefined)
+  const rest = BROKER_SETTINGS.filter(
+    ({ name, noEffect }) => noEffect !== undefined && !(name in REJECTED),
+  )
+  const deviations = BROKER_SETTINGS.flatMap((setting) =>
+    setting.deviation === undefined ? [] : [{ setting, ...setting.deviation }],
+  )
+  const profile = Object.entries(profileSettings('dev', 3))
+  return `${[
+    INTRODUCTION,
+    "## Defaults that differ from Kafka's\n",
+    table(
+      ['Name', 'Default', "Kafka's default", 'Reason'],
+      deviations.map(({ setting, kafkaDefault, reason }) => [
+        code(setting.name),
+        defaultOf(setting),
+        kafkaDefault === null ? '' : code(kafkaDefault),
+        reason,
+      ]),
+    ),
+    '\n## Profiles\n',
+    'The `dev` profile, which `odradek dev` uses, and the `test` profile change these defaults.',
+    'The replication factors are shown for three nodes, and are lower in a smaller cluster.\n',
+    table(
+      ['Name', 'Value'],
+      profile.map(([name, value]) => [code(name), code(value)]),
+    ),
+    '\n## Broker settings\n',
+    DYNAMIC,
+    table(HEAD, works.map(brokerRow)),
+    '\n## Topic settings\n',
+    'Topic settings can be changed at runtime. A topic that does not set one inherits the value of',
+    'the broker setting in the "Broker default" column.\n',
+    table(PLAIN_HEAD, TOPIC_SETTINGS.filter((setting) => !setting.isInternal).map(plainRow)),
+    '\n## Group settings\n',
+    'Group settings can be changed at runtime, but apply only to unsupported group types.\n',
+    table(PLAIN_HEAD, GROUP_SETTINGS.map(plainRow)),
+    '\n## Client metrics settings\n',
+    table(PLAIN_HEAD, CLIENT_METRICS_SETTINGS.map(plainRow)),
+    '\n## Quotas\n',
+    'See [quotas](../operate/quotas.md) for how to set these limits.\n',
+    table(['Name', 'Default', 'Description'], QUOTA_SETTINGS.map(quotaRow)),
+    '\n## Broker settings that are rejected\n',
+    REJECTED_INTRODUCTION,
+    table(
+      ['Name', 'Rejected if'],
+      Object.entries(REJECTED).map(([name, when]) => [code(name), when]),
+    ),
+    '\n## Broker settings that have no effect\n',
+    'A node accepts any valid value for these settings, and logs once that it has no effect.\n',
+    table(['Reason', 'Names'], byReason(rest)),
+  ].join('\n')}\n`
+}

@@ -1,0 +1,341 @@
+/**
+ * The state of one shard: its groups and their committed offsets. Dispatches each record and each
+ * request to the store for the group's kind (see group.ts).
+ *
+ * Invariant: in an active shard, every committed offset belongs to a group. Offsets committed
+ * without membership belong to an empty classic group with no protocol.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import {
+  GROUP_ID_NOT_FOUND,
+  ILLEGAL_GENERATION,
+  INCONSISTENT_GROUP_PROTOCOL,
+  NON_EMPTY_GROUP,
+  NONE,
+  UNKNOWN_MEMBER_ID,
+} from '../../../base/wire/errors.ts'
+import type { JoinGroupRequest } from '../../../base/wire/messages/11-join-group.ts'
+import type { HeartbeatRequest } from '../../../base/wire/messages/12-heartbeat.ts'
+import type { LeaveGroupRequest } from '../../../base/wire/messages/13-leave-group.ts'
+import type {
+  SyncGroupRequest,
+  SyncGroupResponse,
+} from '../../../base/wire/messages/14-sync-group.ts'
+import {
+  type Change,
+  type Decision,
+  type OpenTransaction,
+  response,
+  UNCHANGED,
+} from '../decision.ts'
+import type { ShardPort, StateMachine } from '../shard.ts'
+import { ScheduledTask } from '../timers.ts'
+import { ClassicStore } from './classic-store.ts'
+import type { ClusterChange, ClusterView } from './cluster-view.ts'
+import { ConsumerStore } from './consumer/consumer-store.ts'
+import type {
+  CommitTopic,
+  Group,
+  GroupDirectory,
+  GroupKind,
+  GroupStore,
+  MemberClaim,
+} from './group.ts'
+import type { JoinReply } from './join.ts'
+import { OffsetRules, type PartitionError } from './offset-rules.ts'
+import { type GroupOffsets, type GroupPosition, hasStaleTopicId, Offsets } from './offsets.ts'
+import type { Client, GroupDeps } from './options.ts'
+import { PendingOffsets } from './pending-offsets.ts'
+import { joinError } from './rebalance.ts'
+import type { RebalanceHistory } from './rebalance-history.ts'
+import { type GroupRecord, kindOfRecord } from './records.ts'
+import { ShareStore } from './share/share-store.ts'
+
+type GroupChange = Change<GroupRecord>
+
+/** From OffsetCommit v9, an unknown group gets GROUP_ID_NOT_FOUND. */
+const NOT_FOUND_SINCE = 9
+const SWEEP_PAUSE_MS = 10
+
+export interface CommitRequest extends MemberClaim {
+  readonly groupId: string
+  readonly retentionTimeMs: number
+}
+
+export class Groups implements StateMachine<GroupRecord>, GroupDirectory {
+  readonly offsets = new Offsets()
+  readonly pending = new PendingOffsets()
+  /**
+   * Transactions that are being verified with their coordinator. A transaction is removed from the
+   * set if it ends during the verification.
+   */
+  readonly asked = new Set<OpenTransaction>()
+  readonly cluster: ClusterView
+  readonly history: RebalanceHistory
+  readonly classic: ClassicStore
+  readonly consumer: ConsumerStore
+  readonly share: ShareStore
+  /** The classic store comes last, because any other kind takes precedence over it. */
+  readonly #stores: readonly GroupStore[]
+  readonly #deps: GroupDeps
+  readonly #port: ShardPort<GroupRecord>
+  readonly #offsetRules: OffsetRules
+  #isActive = false
+
+  constructor(deps: GroupDeps, port: ShardPort<GroupRecord>) {
+    this.#deps = deps
+    this.#port = port
+    this.cluster = deps.cluster
+    this.classic = new ClassicStore(deps, port)
+    this.history = deps.history
+    this.consumer = new ConsumerStore(deps, port, this)
+    this.share = new ShareStore(deps, port, this)
+    this.#stores = [this.consumer, this.share, this.classic]
+    this.#offsetRules = new OffsetRules(deps, this.offsets, this.pending)
+  }
+
+  get(groupId: string): Group | undefined {
+    for (const store of this.#stores) {
+      const group = store.get(groupId)
+      if (group !== undefined) return group
+    }
+    return undefined
+  }
+
+  *all(): Generator<Group> {
+    for (const store of this.#stores) yield* store.all()
+  }
+
+  #storeOf(kind: GroupKind): GroupStore {
+    const store = this.#stores.find((one) => one.kind === kind)
+    assert(store !== undefined, 'each kind of group must have a store')
+    return store
+  }
+
+  replay(record: GroupRecord): void {
+    if (record.type === 'offset-commit') {
+      if (record.value !== null) this.#ensureGroup(record.group)
+      this.pending.outdate(record)
+      this.offsets.replay(record)
+      return
+    }
+    const store = this.#storeOf(kindOfRecord(record))
+    store.replay(record)
+    if (this.#isActive && store !== this.classic && store.get(record.group) !== undefined) {
+      // A classic group that only holds offsets has no record, and so may get no tombstone.
+      this.classic.drop(record.group)
+    }
+  }
+
+  replayPending(record: GroupRecord, transaction: OpenTransaction): void {
+    assert(record.type === 'offset-commit', 'a transaction can write only offset commits')
+    this.#ensureGroup(record.group)
+    this.pending.replay(transaction, record)
+  }
+
+  endTransaction(producerId: number, isCommit: boolean): void {
+    for (const one of this.asked) if (one.producerId === producerId) this.asked.delete(one)
+    for (const record of this.pending.end(producerId, isCommit)) {
+      this.#ensureGroup(record.group)
+      this.offsets.replay(record)
+    }
+  }
+
+  /** Does nothing during a load, because the group's own records may still follow. */
+  #ensureGroup(groupId: string): void {
+    if (this.#isActive && this.get(groupId) === undefined) this.classic.getOrCreate(groupId)
+  }
+
+  activate(): void {
+    assert(this.#port.timers.size === 0, 'no timer may be set during a load')
+    this.#isActive = true
+    for (const store of this.#stores) {
+      if (store === this.classic) continue
+      for (const { groupId } of store.all()) this.classic.drop(groupId)
+    }
+    for (const store of this.#stores) store.activate()
+    for (const groupId of this.offsets.groupIds()) this.#ensureGroup(groupId)
+    for (const { group } of this.pending.all()) this.#ensureGroup(group)
+    this.#scheduleSweep(this.#deps.options.offsetsRetentionCheckMs)
+  }
+
+  /** `groups` is given to continue a sweep that has used up the turn's budget. */
+  #scheduleSweep(delayMs: number, groups?: Iterator<Group>): void {
+    const sweep = () => {
+      const rest = groups ?? this.all()
+      const { records, isDone } = this.#expire(rest)
+      if (isDone) this.#scheduleSweep(this.#deps.options.offsetsRetentionCheckMs)
+      else this.#scheduleSweep(SWEEP_PAUSE_MS, rest)
+      this.#port.apply({ records, response: undefined })
+    }
+    this.#port.timers.set(new ScheduledTask(sweep), delayMs)
+  }
+
+  deactivate(error: number): void {
+    for (const store of this.#stores) store.deactivate?.(error)
+  }
+
+  onClusterChanged(change: ClusterChange): void {
+    for (const store of this.#stores) store.onClusterChanged?.(change)
+  }
+
+  /** Not for consumer groups with members. `reply` is called exactly once, now or later. */
+  join(request: JoinGroupRequest, client: Client, reply: JoinReply): GroupChange {
+    const error = this.#makeClassic(request)
+    if (error === NONE) return this.classic.join(request, client, reply)
+    reply(joinError(request.memberId, error))
+    return UNCHANGED
+  }
+
+  /** Replaces an empty consumer group with a classic group, which keeps its offsets. */
+  #makeClassic({ groupId, memberId }: JoinGroupRequest): number {
+    const group = this.consumer.get(groupId)
+    if (group === undefined) {
+      return this.get(groupId)?.kind === 'share' ? INCONSISTENT_GROUP_PROTOCOL : NONE
+    }
+    const error = memberId === '' ? this.consumer.delete(group) : UNKNOWN_MEMBER_ID
+    if (error === NONE) this.#ensureGroup(groupId)
+    return error
+  }
+
+  sync(request: SyncGroupRequest, reply: (response: SyncGroupResponse) => void): GroupChange {
+    return this.classic.sync(request, reply)
+  }
+
+  /** Returns the response's error code. */
+  heartbeat(request: HeartbeatRequest): number {
+    const group = this.consumer.live(request.groupId)
+    if (group !== undefined) return this.consumer.classicMembers.heartbeat(group, request)
+    return this.classic.heartbeat(request)
+  }
+
+  /** Responds with an error code for each leaving member. */
+  leave(groupId: string, leavers: LeaveGroupRequest['members']): Decision<number[], GroupRecord> {
+    const group = this.consumer.live(groupId)
+    if (group !== undefined) return this.consumer.leave(group, leavers)
+    return this.classic.leave(groupId, leavers)
+  }
+
+  /** Responds with one error code for all partitions, or the errors of each topic's partitions. */
+  commit(
+    request: CommitRequest,
+    topics: readonly CommitTopic[],
+    apiVersion: number,
+  ): Decision<number | PartitionError[][], GroupRecord> {
+    const error = this.#checkCommit(request, topics, apiVersion)
+    if (error !== NONE) return response(error)
+    return this.#offsetRules.commit(request.groupId, topics, request.retentionTimeMs)
+  }
+
+  /** Returns the offsets in all existing topics. */
+  positions(): GroupPosition[] {
+    const positions: GroupPosition[] = []
+    for (const groupId of this.offsets.groupIds()) {
+      for (const [topic, partitions] of this.offsets.of(groupId)) {
+        const topicId = this.cluster.topic(topic)?.id
+        for (const [partition, committed] of partitions) {
+          if (topicId === undefined || hasStaleTopicId(committed, topicId)) continue
+          const { offset, metadata } = committed
+          positions.push({ groupId, topicId, partition, offset, metadata })
+        }
+      }
+    }
+    return positions
+  }
+
+  /** A share group that now has the name keeps no committed offsets. */
+  restore(groupId: string, topic: CommitTopic): Decision<number, GroupRecord> {
+    if (this.get(groupId)?.kind === 'share') return response(NONE)
+    const decision = this.#offsetRules.commit(groupId, [topic], -1, Number.POSITIVE_INFINITY)
+    return { records: decision.records, response: NONE }
+  }
+
+  /** Commits offsets that take effect when the producer's transaction commits. */
+  commitInTransaction(
+    request: CommitRequest,
+    topics: readonly CommitTopic[],
+    transaction: OpenTransaction,
+  ): Decision<number | PartitionError[][], GroupRecord> {
+    const error = this.#checkCommit(request, topics, undefined)
+    if (error !== NONE) return response(error)
+    const { groupId, retentionTimeMs } = request
+    return { ...this.#offsetRules.commit(groupId, topics, retentionTimeMs), transaction }
+  }
+
+  /** `apiVersion` is undefined for a commit in a transaction. */
+  #checkCommit(
+    claim: CommitRequest,
+    topics: readonly CommitTopic[],
+    apiVersion: number | undefined,
+  ): number {
+    const { groupId, generationId, memberId, groupInstanceId } = claim
+    const group = this.get(groupId)
+    if (group === undefined) {
+      // A commit without a generation is allowed, and replay creates a group for it.
+      if (generationId < 0) return NONE
+      return (apiVersion ?? 0) >= NOT_FOUND_SINCE ? GROUP_ID_NOT_FOUND : ILLEGAL_GENERATION
+    }
+    // Transactional producers from before KIP-447 do not identify the group member.
+    const isAnonymous = generationId < 0 && memberId === '' && groupInstanceId === null
+    if (apiVersion === undefined && isAnonymous && group.kind !== 'share') return NONE
+    return this.#storeOf(group.kind).checkCommit(group, { claim, topics, apiVersion })
+  }
+
+  /** Returns the error code of OffsetFetch for a group. */
+  checkOffsetFetch(groupId: string, memberId: string | null, memberEpoch: number): number {
+    const group = this.get(groupId)
+    if (group === undefined) return NONE
+    return this.#storeOf(group.kind).checkOffsetFetch(group, memberId, memberEpoch)
+  }
+
+  /** Returns an empty map for an unknown group. */
+  committed(groupId: string): GroupOffsets {
+    return this.offsets.of(groupId)
+  }
+
+  /** Responds with one error code for all partitions, or the errors of each topic's partitions. */
+  deleteOffsets(
+    groupId: string,
+    topics: readonly { name: string; partitions: readonly number[] }[],
+  ): Decision<number | PartitionError[][], GroupRecord> {
+    const group = this.get(groupId)
+    if (group === undefined) return response(GROUP_ID_NOT_FOUND)
+    const error = this.#storeOf(group.kind).checkOffsetDelete(group)
+    return error === NONE ? this.#offsetRules.delete(group, topics) : response(error)
+  }
+
+  tombstones(group: Group): GroupRecord[] {
+    return this.#storeOf(group.kind).tombstones(group)
+  }
+
+  deleteGroup(groupId: string): Decision<number, GroupRecord> {
+    const group = this.get(groupId)
+    if (group === undefined) return response(GROUP_ID_NOT_FOUND)
+    if (group.state !== 'Empty') return response(NON_EMPTY_GROUP)
+    const records = this.#offsetRules.deleteAll(groupId).concat(this.tombstones(group))
+    this.history.forget(groupId)
+    return { records, response: NONE }
+  }
+
+  deleteTopics(topics: readonly { name: string; topicId: string }[]): GroupChange {
+    return { records: this.#offsetRules.deleteTopics(topics), response: undefined }
+  }
+
+  /** Returns tombstones for expired offsets, and for empty groups that have no offsets left. */
+  #expire(groups: Iterator<Group>): { records: GroupRecord[]; isDone: boolean } {
+    const records: GroupRecord[] = []
+    for (let next = groups.next(); next.done !== true; next = groups.next()) {
+      const group = next.value
+      const expired = this.#offsetRules.expire(group)
+      if (expired.isAll && group.canExpire) {
+        this.history.forget(group.groupId)
+        for (const record of this.tombstones(group)) expired.records.push(record)
+      }
+      if (expired.records.length === 0) continue
+      for (const record of expired.records) records.push(record)
+      if (!this.#deps.expiries.take()) return { records, isDone: false }
+    }
+    return { records, isDone: true }
+  }
+}

@@ -1,0 +1,168 @@
+/**
+ * Decides on committing, deleting and expiring offsets. The records of one decision are independent
+ * of each other, so they may be split across batches.
+ */
+import { assert } from '../../../base/assert.ts'
+import {
+  GROUP_SUBSCRIBED_TO_TOPIC,
+  NONE,
+  OFFSET_METADATA_TOO_LARGE,
+} from '../../../base/wire/errors.ts'
+import { isReplayGroup } from '../../../base/wire/queue/replay-groups.ts'
+import { ZERO_UUID } from '../../../base/wire/schema.ts'
+import type { Decision } from '../decision.ts'
+import type { CommitTopic, Group } from './group.ts'
+import { type Offsets, offsetTombstone } from './offsets.ts'
+import type { GroupDeps } from './options.ts'
+import type { PendingOffsets } from './pending-offsets.ts'
+import type { GroupRecord } from './records.ts'
+
+export interface PartitionError {
+  readonly partitionIndex: number
+  readonly errorCode: number
+}
+
+export class OffsetRules {
+  readonly #deps: GroupDeps
+  readonly #offsets: Offsets
+  readonly #pending: PendingOffsets
+
+  constructor(deps: GroupDeps, offsets: Offsets, pending: PendingOffsets) {
+    this.#deps = deps
+    this.#offsets = offsets
+    this.#pending = pending
+  }
+
+  /** Responds with each partition's error code, in order. The caller has checked membership. */
+  commit(
+    group: string,
+    topics: readonly CommitTopic[],
+    retentionTimeMs: number,
+    offsetMetadataMax = this.#deps.options.offsetMetadataMax,
+  ): Decision<PartitionError[][], GroupRecord> {
+    const nowMs = this.#deps.clock.nowMs()
+    const expireTimestamp = retentionTimeMs < 0 ? -1 : nowMs + retentionTimeMs
+    const records: GroupRecord[] = []
+    const response = topics.map(({ name, topicId, partitions }) =>
+      partitions.map((partition) => {
+        const { partitionIndex } = partition
+        const metadata = partition.committedMetadata ?? ''
+        if (metadata.length > offsetMetadataMax) {
+          return { partitionIndex, errorCode: OFFSET_METADATA_TOO_LARGE }
+        }
+        assert(partitionIndex >= 0 && name !== '', 'the handler must reject unknown partitions')
+        records.push({
+          type: 'offset-commit',
+          group,
+          topic: name,
+          partition: partitionIndex,
+          value: {
+            offset: partition.committedOffset,
+            leaderEpoch: partition.committedLeaderEpoch,
+            metadata,
+            commitTimestamp: nowMs,
+            expireTimestamp,
+            topicId,
+          },
+        })
+        return { partitionIndex, errorCode: NONE }
+      }),
+    )
+    return { records, response }
+  }
+
+  /** Deletes the offsets of topics that the group is not subscribed to (KIP-496). */
+  delete(
+    group: Group,
+    topics: readonly { name: string; partitions: readonly number[] }[],
+  ): Decision<PartitionError[][], GroupRecord> {
+    const records: GroupRecord[] = []
+    const response = topics.map(({ name, partitions }) => {
+      const errorCode = group.isSubscribedTo(name) ? GROUP_SUBSCRIBED_TO_TOPIC : NONE
+      return partitions.map((partitionIndex) => {
+        const place = { group: group.groupId, topic: name, partition: partitionIndex }
+        const exists =
+          this.#offsets.get(group.groupId, name, partitionIndex) !== undefined ||
+          this.#pending.has(place)
+        if (errorCode === NONE && exists) {
+          records.push(offsetTombstone(group.groupId, name, partitionIndex))
+        }
+        return { partitionIndex, errorCode }
+      })
+    })
+    this.#deps.probe.offsetsDeleted += records.length
+    return { records, response }
+  }
+
+  /** Returns tombstones for all of a group's offsets, including pending ones. */
+  deleteAll(group: string): GroupRecord[] {
+    const records: GroupRecord[] = []
+    for (const [topic, partitions] of this.#offsets.of(group)) {
+      for (const partition of partitions.keys()) {
+        records.push(offsetTombstone(group, topic, partition))
+      }
+    }
+    for (const { topic, partition } of this.#pending.of(group)) {
+      if (this.#offsets.get(group, topic, partition) !== undefined) continue
+      records.push(offsetTombstone(group, topic, partition))
+    }
+    this.#deps.probe.offsetsDeleted += records.length
+    return records
+  }
+
+  /** Returns tombstones for the offsets of deleted topics, but not of new ones with their names. */
+  deleteTopics(topics: readonly { name: string; topicId: string }[]): GroupRecord[] {
+    const records: GroupRecord[] = []
+    for (const group of this.#offsets.groupIds()) {
+      for (const { name, topicId } of topics) {
+        for (const [partition, committed] of this.#offsets.of(group).get(name) ?? []) {
+          if (committed.topicId !== ZERO_UUID && committed.topicId !== topicId) continue
+          records.push(offsetTombstone(group, name, partition))
+        }
+      }
+    }
+    for (const { group, topic, partition, value } of this.#pending.all()) {
+      const isGone = topics.some(({ name, topicId }) => {
+        return name === topic && (value!.topicId === ZERO_UUID || value!.topicId === topicId)
+      })
+      if (isGone) records.push(offsetTombstone(group, topic, partition))
+    }
+    this.#deps.probe.offsetsDeleted += records.length
+    return records
+  }
+
+  /** Returns tombstones for a group's expired offsets. `isAll` is true if no offset remains. */
+  expire(group: Group): { records: GroupRecord[]; isAll: boolean } {
+    const { expiryMs, options, probe } = this.#deps
+    const offsets = this.#offsets.of(group.groupId)
+    if (this.#pending.hasAny(group.groupId)) return { records: [], isAll: false }
+    const basis = group.expiryBasis()
+    if (offsets.size === 0) return { records: [], isAll: true }
+    if (basis === undefined || this.#recordsReplays(group)) return { records: [], isAll: false }
+    const nowMs = expiryMs()
+    assert(options.offsetsRetentionMs > 0, 'the offset retention must be positive')
+    const records: GroupRecord[] = []
+    let isAll = true
+    for (const [topic, partitions] of offsets) {
+      const isRead = group.isSubscribedTo(topic)
+      for (const [partition, committed] of partitions) {
+        const { expireTimestampMs } = committed
+        const isExpired =
+          expireTimestampMs !== -1
+            ? nowMs >= expireTimestampMs
+            : nowMs - basis(committed) >= options.offsetsRetentionMs
+        if (isRead || !isExpired) isAll = false
+        else records.push(offsetTombstone(group.groupId, topic, partition))
+      }
+    }
+    probe.offsetsExpired += records.length
+    return { records, isAll }
+  }
+
+  /** Completed jobs would be replayed again if these offsets ended before their dead letters. */
+  #recordsReplays({ groupId, protocolType = '' }: Group): boolean {
+    const hasOffsetsOf = (topic: string) => this.#offsets.of(groupId).has(topic)
+    const topicExists = (name: string) => this.#deps.cluster.topic(name) !== undefined
+    return isReplayGroup({ groupId, protocolType, hasOffsetsOf }, topicExists)
+  }
+}

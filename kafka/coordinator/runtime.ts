@@ -1,0 +1,47 @@
+/**
+ * Holds the shards of one type of coordinator, one for each partition of its topic that this node
+ * has led. A request for a group or transaction is routed to the shard for its key.
+ */
+import { assert } from '../../base/assert.ts'
+import type { CoordinatorLog } from './log.ts'
+import { Shard, type ShardDeps, type StateMachine } from './shard.ts'
+
+export class CoordinatorRuntime<S extends StateMachine<R>, R> {
+  readonly #deps: ShardDeps<S, R>
+  readonly #shards = new Map<number, Shard<S, R>>()
+
+  constructor(deps: ShardDeps<S, R>) {
+    this.#deps = deps
+  }
+
+  onLeadership(partition: number, log: CoordinatorLog): void {
+    assert(
+      partition >= 0 && log.leaderEpoch >= 0,
+      'the partition and leader epoch must not be negative',
+    )
+    let shard = this.#shards.get(partition)
+    if (shard === undefined) {
+      shard = new Shard(partition, this.#deps)
+      this.#shards.set(partition, shard)
+    }
+    assert(shard.partition === partition, 'the shard must belong to this partition')
+    shard.lead(log)
+  }
+
+  onResignation(partition: number): void {
+    this.#shards.get(partition)?.resign()
+  }
+
+  shard(partition: number): Shard<S, R> | undefined {
+    return this.#shards.get(partition)
+  }
+
+  shards(): IterableIterator<Shard<S, R>> {
+    return this.#shards.values()
+  }
+
+  /** Cancels all deadlines and fails all pending requests. */
+  close(): void {
+    for (const shard of this.#shards.values()) shard.resign()
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * Builds small batches from the records of a large one. Without them, a consumer that takes a few
+ * records at a time would receive and decode the whole batch for each request. An excerpt keeps the
+ * header of its batch, as a compacted batch does, and is not compressed.
+ */
+import { CorruptionError } from '../../../../base/errors.ts'
+import {
+  ATTRIBUTES_AT,
+  attributesAt,
+  BATCH_LENGTH_AT,
+  baseOffsetAt,
+  CODEC_MASK,
+  LOG_OVERHEAD_BYTES,
+  RECORD_COUNT_AT,
+  RECORDS_AT,
+  recordCountAt,
+  sealBatch,
+  writeInt16,
+  writeInt32,
+} from '../../../../base/wire/batch/batch-layout.ts'
+import { RecordCursor } from '../../../../base/wire/batch/record-cursor.ts'
+import { recordBytes, verifyBatch } from '../../../../base/wire/batch/records.ts'
+import { sizeOf } from '../state-batches.ts'
+import type { OffsetRange } from './delivery.ts'
+
+/** A smaller batch costs less to send whole. */
+const BATCH_BYTES_MIN = 8 * 1024
+/** An excerpt is built for at most this fraction of a batch's offsets. */
+const FRACTION_MAX = 0.25
+/** Limits the decompressed bytes that a share-partition keeps, and that one request produces. */
+export const DECOMPRESSED_BYTES_MAX = 8 * 1024 * 1024
+
+interface RecordIndex {
+  readonly records: Buffer
+  /** The offset delta of each record. */
+  readonly deltas: Int32Array
+  /** The position of each record in `records`, followed by the end of the last one. */
+  readonly starts: Int32Array
+}
+
+export class BatchExcerpts {
+  readonly #batch: Buffer
+  /** Null if the batch is corrupt or too large to decompress. */
+  #index: RecordIndex | null | undefined
+
+  constructor(batch: Buffer) {
+    this.#batch = batch
+  }
+
+  /** The bytes that were decompressed for the index, or the limit if that failed. */
+  get decodedBytes(): number {
+    return this.#index === null ? DECOMPRESSED_BYTES_MAX : (this.#index?.records.length ?? 0)
+  }
+
+  /** Returns a batch with at least the records in the ordered `ranges`. It may be the original. */
+  of(ranges: readonly OffsetRange[]): Buffer {
+    const batch = this.#batch
+    if (batch.length < BATCH_BYTES_MIN) return batch
+    const wanted = ranges.reduce((sum, range) => sum + sizeOf(range), 0)
+    if (wanted > FRACTION_MAX * recordCountAt(batch, 0)) return batch
+    if (this.#index === undefined) this.#index = indexOf(batch)
+    if (this.#index === null) return batch
+    const { records, deltas, starts } = this.#index
+    const baseOffset = baseOffsetAt(batch, 0)
+    const parts = [batch.subarray(0, RECORDS_AT)]
+    let count = 0
+    for (const { firstOffset, lastOffset } of ranges) {
+      const from = countBelow(deltas, firstOffset - baseOffset)
+      const to = countBelow(deltas, lastOffset + 1 - baseOffset)
+      parts.push(records.subarray(starts[from], starts[to]))
+      count += to - from
+    }
+    if (parts.reduce((sum, part) => sum + part.length, 0) >= batch.length) return batch
+    const excerpt = Buffer.concat(parts)
+    writeInt32(excerpt, BATCH_LENGTH_AT, excerpt.length - LOG_OVERHEAD_BYTES)
+    writeInt16(excerpt, ATTRIBUTES_AT, attributesAt(batch, 0) & ~CODEC_MASK)
+    writeInt32(excerpt, RECORD_COUNT_AT, count)
+    sealBatch(excerpt, 0, excerpt.length)
+    return excerpt
+  }
+}
+
+function indexOf(batch: Buffer): RecordIndex | null {
+  let records: Buffer
+  try {
+    // An excerpt has a new checksum, which must not hide corruption from the consumer.
+    verifyBatch(batch, 0, batch.length)
+    records = recordBytes(batch, 0, DECOMPRESSED_BYTES_MAX)
+  } catch (error) {
+    if (!(error instanceof CorruptionError)) throw error
+    return null
+  }
+  const count = recordCountAt(batch, 0)
+  if (count > records.length) return null
+  const deltas = new Int32Array(count)
+  const starts = new Int32Array(count + 1)
+  const cursor = new RecordCursor()
+  cursor.reset(records, 0, records.length)
+  for (let i = 0; i < count; i++) {
+    if (!cursor.next()) return null
+    deltas[i] = cursor.offsetDelta
+    starts[i + 1] = cursor.end
+  }
+  return { records, deltas, starts }
+}
+
+function countBelow(sorted: Int32Array, value: number): number {
+  let low = 0
+  for (let high = sorted.length; low < high; ) {
+    const middle = (low + high) >>> 1
+    if (sorted[middle]! < value) low = middle + 1
+    else high = middle
+  }
+  return low
+}

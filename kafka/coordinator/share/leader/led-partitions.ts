@@ -1,0 +1,66 @@
+/** The share-partitions that are in use on this node, created on demand. */
+
+import {
+  NONE,
+  NOT_LEADER_OR_FOLLOWER,
+  UNKNOWN_TOPIC_ID,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../../../base/wire/errors.ts'
+import type { DataPort } from '../../../broker.ts'
+import { Timers } from '../../timers.ts'
+import { keyText, type ShareKey } from '../records.ts'
+import { LedPartition, type LedPartitionDeps } from './led-partition.ts'
+import type { ShareReplica } from './log-reader.ts'
+import { ShareProbe } from './probe.ts'
+
+export interface LedPartitionsDeps extends Omit<LedPartitionDeps, 'timers' | 'probe' | 'onClosed'> {
+  readonly data: DataPort
+  replica(topic: string, index: number): ShareReplica | undefined
+}
+
+export class LedPartitions {
+  readonly probe = new ShareProbe()
+  readonly timers: Timers
+  readonly #deps: LedPartitionsDeps & LedPartitionDeps
+  readonly #partitions = new Map<string, LedPartition>()
+  #isClosed = false
+
+  constructor(deps: LedPartitionsDeps) {
+    this.timers = new Timers(deps.clock)
+    this.#deps = {
+      ...deps,
+      timers: this.timers,
+      probe: this.probe,
+      onClosed: ({ key }) => this.#partitions.delete(keyText(key)),
+    }
+  }
+
+  all(): Iterable<LedPartition> {
+    return this.#partitions.values()
+  }
+
+  /** Returns an error code unless this node leads the partition. The caller must `retain` it. */
+  open(key: ShareKey): LedPartition | number {
+    const topic = this.#deps.data.topicById(key.topicId)
+    if (topic === undefined) return UNKNOWN_TOPIC_ID
+    if (key.partition < 0 || key.partition >= topic.partitionCount) {
+      return UNKNOWN_TOPIC_OR_PARTITION
+    }
+    const replica = this.#deps.replica(topic.name, key.partition)
+    if (replica?.topicId !== key.topicId || this.#isClosed) return NOT_LEADER_OR_FOLLOWER
+    const error = replica.reads.checkReader(-1)
+    if (error !== NONE) return error
+    const known = this.#partitions.get(keyText(key))
+    if (known?.replica === replica) return known
+    known?.close()
+    const partition = new LedPartition(this.#deps, key, replica)
+    this.#partitions.set(keyText(key), partition)
+    return partition
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const partition of this.all()) partition.close()
+    this.timers.close()
+  }
+}

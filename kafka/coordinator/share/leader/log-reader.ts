@@ -1,0 +1,343 @@
+/** Reads a partition's log for share groups, and classifies the batches that it finds. */
+import { CorruptionError, StorageError } from '../../../../base/errors.ts'
+import {
+  baseOffsetAt,
+  batchSizeAt,
+  isControlAt,
+  isTransactionalAt,
+  lastOffsetAt,
+  maxTimestampAt,
+  producerIdAt,
+  recordCountAt,
+} from '../../../../base/wire/batch/batch-layout.ts'
+import { decodeBatch, type LogRecord } from '../../../../base/wire/batch/records.ts'
+import { KAFKA_STORAGE_ERROR, NONE, OFFSET_OUT_OF_RANGE } from '../../../../base/wire/errors.ts'
+import { EMPTY_BYTES } from '../../../../base/wire/reader.ts'
+import { type PartitionLog, ReadPlan } from '../../../../storage/log/partition-log.ts'
+import type { Isolation, PartitionPort } from '../../../broker.ts'
+import { BatchExcerpts, DECOMPRESSED_BYTES_MAX } from './batch-excerpts.ts'
+import type { BatchSource, LogBatch, OffsetRange } from './delivery.ts'
+
+/** The replica from which a share-partition is served. */
+export interface ShareReplica extends PartitionPort {
+  readonly lease: { readonly isHeld: boolean }
+  /** `check` returns true while a former leader may still serve requests. */
+  readonly hold: { check(): boolean }
+  readonly log: Pick<PartitionLog, 'compactions'>
+}
+
+const READ_BYTES = 128 * 1024
+/** Limits the time for which one request blocks the event loop while it skips batches. */
+const READS_PER_FETCH_MAX = 32
+/** Approximates the memory of a decoded record's objects. */
+const RECORD_OVERHEAD_BYTES = 100
+
+/**
+ * Accounts for decoded batches, which can be thousands of times larger than the bytes read. One
+ * batch may exceed the limits, so that every batch can be read.
+ */
+class Decodings {
+  #spentBytes = 0
+  #keptBytes = 0
+  readonly #kept = new Set<StoredBatch>()
+
+  /** True if the current acquisition has decoded enough. */
+  get isSpent(): boolean {
+    return this.#spentBytes >= DECOMPRESSED_BYTES_MAX
+  }
+
+  begin(): void {
+    this.#spentBytes = 0
+  }
+
+  add(batch: StoredBatch, bytes: number): void {
+    if (bytes === 0) return
+    if (this.#keptBytes + bytes > DECOMPRESSED_BYTES_MAX) {
+      this.#kept.delete(batch)
+      this.clear()
+    }
+    this.#kept.add(batch)
+    this.#keptBytes += bytes
+    this.#spentBytes += bytes
+  }
+
+  clear(): void {
+    for (const batch of this.#kept) batch.dropDecoded()
+    this.#kept.clear()
+    this.#keptBytes = 0
+  }
+}
+
+function decodedBytesOf(records: readonly LogRecord[]): number {
+  let bytes = 0
+  for (const { key, value, headers } of records) {
+    bytes += RECORD_OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0)
+    for (const header of headers) bytes += header.key.length + (header.value?.length ?? 0)
+  }
+  return bytes
+}
+
+class StoredBatch implements LogBatch {
+  readonly firstOffset: number
+  readonly lastOffset: number
+  readonly bytes: Buffer
+  readonly maxTimestampMs: number
+  readonly hasHoles: boolean
+  readonly #decodings: Decodings
+  #records: readonly LogRecord[] | undefined
+  #excerpts: BatchExcerpts | undefined
+
+  constructor(bytes: Buffer, decodings: Decodings) {
+    this.#decodings = decodings
+    this.bytes = bytes
+    this.firstOffset = baseOffsetAt(bytes, 0)
+    this.lastOffset = lastOffsetAt(bytes, 0)
+    this.maxTimestampMs = maxTimestampAt(bytes, 0)
+    this.hasHoles = recordCountAt(bytes, 0) <= this.lastOffset - this.firstOffset
+  }
+
+  records(): readonly LogRecord[] | undefined {
+    if (this.#records !== undefined) return this.#records
+    try {
+      this.#records = decodeBatch(this.bytes)
+      this.#decodings.add(this, decodedBytesOf(this.#records))
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error
+    }
+    return this.#records
+  }
+
+  excerpt(ranges: readonly OffsetRange[]): Buffer {
+    this.#excerpts ??= new BatchExcerpts(this.bytes)
+    const { decodedBytes } = this.#excerpts
+    if (decodedBytes === 0 && this.#decodings.isSpent) return this.bytes
+    const excerpt = this.#excerpts.of(ranges)
+    this.#decodings.add(this, this.#excerpts.decodedBytes - decodedBytes)
+    return excerpt
+  }
+
+  dropDecoded(): void {
+    this.#records = undefined
+    this.#excerpts = undefined
+  }
+}
+
+function gap(firstOffset: number, lastOffset: number): LogBatch {
+  const empty = { bytes: undefined, maxTimestampMs: -1, hasHoles: true, records: () => [] }
+  return { firstOffset, lastOffset, ...empty }
+}
+
+/** Contiguous batches, or a Kafka error code. The list is empty if the read must be repeated. */
+export type ReadResult = readonly LogBatch[] | number
+
+/** Reads from `offset`. Returns a promise only if the data is not in the page cache. */
+export function readBatches(
+  replica: ShareReplica,
+  offset: number,
+  isolation: Isolation,
+  decodings = new Decodings(),
+): ReadResult | Promise<ReadResult> {
+  const upTo = replica.reads.readLimit(isolation)
+  const { compactions } = replica.log
+  const parse = (bytes: ReadBytes): ReadResult => {
+    if (typeof bytes === 'number') return bytes
+    if (bytes === 'gap') return [gap(offset, upTo - 1)]
+    // Compaction forgets aborted transactions, so records read before it would look committed.
+    if (replica.log.compactions !== compactions || replica.reads.checkReader(-1) !== NONE) return []
+    try {
+      return classify(replica, bytes, offset, isolation, decodings)
+    } catch (error) {
+      return reportFailure(replica, error)
+    }
+  }
+  const read = readBytes(replica, offset, upTo, READ_BYTES)
+  return read instanceof Promise ? read.then(parse) : parse(read)
+}
+
+/** Whole batches, which are none if the read must be repeated, or a Kafka error code. */
+type ReadBytes = Buffer | number | 'gap'
+
+/** Reads at least one batch. The result is `gap` if the log has none in [offset, upTo). */
+export function readBytes(
+  replica: ShareReplica,
+  offset: number,
+  upTo: number,
+  wantedBytes: number,
+): ReadBytes | Promise<ReadBytes> {
+  if (offset >= upTo) return EMPTY_BYTES
+  const plan = new ReadPlan()
+  replica.reads.locate(offset, upTo, plan)
+  if (plan.error !== NONE)
+    return plan.error === OFFSET_OUT_OF_RANGE ? EMPTY_BYTES : KAFKA_STORAGE_ERROR
+  if (plan.loading !== undefined) {
+    return plan.loading.then(() =>
+      replica.reads.checkReader(-1) === NONE
+        ? readBytes(replica, offset, upTo, wantedBytes)
+        : EMPTY_BYTES,
+    )
+  }
+  // Compaction can remove even the last records of a log.
+  if (plan.firstBatchBytes === 0) return 'gap'
+  const sizeBytes = Math.max(plan.firstBatchBytes, Math.min(wantedBytes, plan.availableBytes))
+  const target = Buffer.allocUnsafe(sizeBytes)
+  if (plan.isCold) {
+    return replica.reads.copyAsync(plan, upTo, target, 0, sizeBytes).then(
+      (copied) => target.subarray(0, copied),
+      (error: unknown) => reportFailure(replica, error),
+    )
+  }
+  try {
+    return target.subarray(0, replica.reads.copy(plan, upTo, target, 0, sizeBytes))
+  } catch (error) {
+    return reportFailure(replica, error)
+  }
+}
+
+function reportFailure(replica: ShareReplica, error: unknown): number {
+  if (!(error instanceof CorruptionError || error instanceof StorageError)) throw error
+  replica.reads.onCorruption(error)
+  return KAFKA_STORAGE_ERROR
+}
+
+function classify(
+  replica: ShareReplica,
+  bytes: Buffer,
+  offset: number,
+  isolation: Isolation,
+  decodings: Decodings,
+) {
+  const stored: StoredBatch[] = []
+  for (let at = 0; at < bytes.length; at += batchSizeAt(bytes, at)) {
+    stored.push(new StoredBatch(bytes.subarray(at, at + batchSizeAt(bytes, at)), decodings))
+  }
+  const aborted =
+    isolation === 'committed' && stored.length > 0
+      ? replica.reads.abortedTransactions(offset, stored.at(-1)!.lastOffset + 1)
+      : []
+  const isAborted = ({ bytes: batch, firstOffset }: StoredBatch) =>
+    isTransactionalAt(batch, 0) &&
+    aborted.some(
+      (one) =>
+        one.producerId === producerIdAt(batch, 0) &&
+        one.firstOffset <= firstOffset &&
+        firstOffset <= one.lastOffset,
+    )
+  const batches: LogBatch[] = []
+  let next = offset
+  for (const batch of stored) {
+    const { firstOffset, lastOffset } = batch
+    if (firstOffset > next) batches.push(gap(next, firstOffset - 1))
+    const isSkipped = isControlAt(batch.bytes, 0) || isAborted(batch)
+    batches.push(isSkipped ? gap(firstOffset, lastOffset) : batch)
+    next = lastOffset + 1
+  }
+  return batches
+}
+
+/** Serves the state machine from the last chunk read, which all members of the group share. */
+export class LogReader implements BatchSource {
+  /** The error of the last read, if it failed since `begin`. */
+  errorCode = NONE
+  /** True if a batch could not be returned yet, and `onReadable` will be called. */
+  isPending = false
+  readonly #replica: ShareReplica
+  readonly #onReadable: () => void
+  readonly #decodings = new Decodings()
+  #isolation: Isolation = 'uncommitted'
+  #chunk: readonly LogBatch[] = []
+  /** The index of the batch last returned. */
+  #at = 0
+  #reads = 0
+  #isReading = false
+  #lateError = NONE
+
+  constructor(replica: ShareReplica, onReadable: () => void) {
+    this.#replica = replica
+    this.#onReadable = onReadable
+  }
+
+  get startOffset(): number {
+    return this.#replica.earliestOffset
+  }
+
+  /** Must be called before each acquisition. */
+  begin(isolation: Isolation): void {
+    if (isolation !== this.#isolation) this.forget()
+    this.#isolation = isolation
+    this.#reads = 0
+    this.#decodings.begin()
+    this.isPending = false
+    this.errorCode = NONE
+  }
+
+  /** Frees the chunk. */
+  forget(): void {
+    this.#decodings.clear()
+    this.#chunk = []
+    this.#at = 0
+  }
+
+  batchAt(offset: number): LogBatch | undefined {
+    if (this.#decodings.isSpent) {
+      this.defer()
+      return undefined
+    }
+    const found = this.#find(offset)
+    if (found !== undefined || offset >= this.#replica.reads.readLimit(this.#isolation))
+      return found
+    if (this.#lateError !== NONE) {
+      this.errorCode = this.#lateError
+      this.#lateError = NONE
+    } else if (this.#isReading) this.isPending = true
+    else if (++this.#reads > READS_PER_FETCH_MAX) this.defer()
+    else this.#read(offset)
+    return this.#find(offset)
+  }
+
+  defer(): void {
+    this.isPending = true
+    this.#onReadable()
+  }
+
+  /** Estimates the bytes from `offset` on, for a request's `minBytes`. */
+  bytesFrom(offset: number): number {
+    const upTo = this.#replica.reads.readLimit(this.#isolation)
+    const from = Math.max(offset, this.startOffset)
+    if (from >= upTo) return 0
+    const plan = new ReadPlan()
+    this.#replica.reads.locate(from, upTo, plan)
+    return plan.availableBytes
+  }
+
+  #find(offset: number): LogBatch | undefined {
+    const chunk = this.#chunk
+    if (chunk.length === 0 || offset < chunk[0]!.firstOffset) return undefined
+    if (offset > chunk.at(-1)!.lastOffset) return undefined
+    if (offset < chunk[this.#at]!.firstOffset) this.#at = 0
+    while (chunk[this.#at]!.lastOffset < offset) this.#at++
+    return chunk[this.#at]
+  }
+
+  #read(offset: number): void {
+    const isolation = this.#isolation
+    const result = readBatches(this.#replica, offset, isolation, this.#decodings)
+    if (!(result instanceof Promise)) {
+      this.errorCode = this.#keep(result)
+      return
+    }
+    this.#isReading = true
+    this.isPending = true
+    void result.then((late) => {
+      this.#isReading = false
+      if (isolation === this.#isolation) this.#lateError = this.#keep(late)
+      this.#onReadable()
+    })
+  }
+
+  #keep(result: ReadResult): number {
+    if (typeof result === 'number') return result
+    this.forget()
+    this.#chunk = result
+    return NONE
+  }
+}

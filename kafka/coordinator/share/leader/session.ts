@@ -1,0 +1,131 @@
+/**
+ * A share session (KIP-932): the partitions that one member fetches from this node, and through
+ * which it holds locks. The session ends with its connection, and so do the locks, unless the
+ * member has asked to keep them.
+ */
+
+import { NONE } from '../../../../base/wire/errors.ts'
+import type { RequestConnection } from '../../../api/request-context.ts'
+import type { ShareKey } from '../records.ts'
+import type { LedPartition } from './led-partition.ts'
+import type { LedPartitions } from './led-partitions.ts'
+
+export interface SessionPartition {
+  readonly key: ShareKey
+  /** False once the member has forgotten the partition. It may still hold records of it. */
+  isFetched: boolean
+  led: LedPartition | undefined
+  /** The error in the last response. */
+  reportedError: number
+}
+
+const EPOCH_MAX = 0x7fffffff
+
+export class ShareSession {
+  readonly groupId: string
+  readonly memberId: string
+  readonly partitions = new Map<string, SessionPartition>()
+  /** The epoch of the next request. */
+  epoch = 0
+  /** Counts fetches, so that each partition takes its turn at being read first. */
+  fetches = 0
+  isClosed = false
+  keepsLocks = false
+  /** Completes the delayed fetch, if there is one. */
+  interrupt: (() => void) | undefined
+  readonly #led: LedPartitions
+  #connection: RequestConnection | undefined
+  #unwatch: (() => void) | undefined
+
+  constructor(groupId: string, memberId: string, led: LedPartitions) {
+    this.groupId = groupId
+    this.memberId = memberId
+    this.#led = led
+  }
+
+  /**
+   * A member that keeps its locks opens its session again on each connection. Epochs then repeat,
+   * so a late request from an earlier connection could release the records acquired since.
+   */
+  isFenced(connection: RequestConnection | undefined): boolean {
+    return this.keepsLocks && connection !== this.#connection
+  }
+
+  /** Accepts a request. `onDisconnect` is called if the session's latest connection closes. */
+  advance(connection: RequestConnection | undefined, onDisconnect: () => void): void {
+    this.interrupt?.()
+    this.epoch = this.epoch === EPOCH_MAX ? 1 : this.epoch + 1
+    if (connection === this.#connection) return
+    this.#unwatch?.()
+    this.#connection = connection
+    this.#unwatch = connection?.watch?.((isClosed) => {
+      if (isClosed) onDisconnect()
+      else this.interrupt?.()
+    })
+  }
+
+  /** Starts over with no partitions to fetch. The member keeps its locks. */
+  restart(): void {
+    this.epoch = 0
+    for (const partition of this.partitions.values()) this.forget(partition.key)
+  }
+
+  add({ topicId, partition }: Omit<ShareKey, 'groupId'>): SessionPartition {
+    const name = `${topicId}:${partition}`
+    let entry = this.partitions.get(name)
+    if (entry === undefined) {
+      const key = { groupId: this.groupId, topicId, partition }
+      entry = { key, isFetched: false, led: undefined, reportedError: NONE }
+      this.partitions.set(name, entry)
+    }
+    return entry
+  }
+
+  /**
+   * Stops fetching a partition. Returns it if the member still holds records of it, or may hold
+   * some from the previous leader, which is known only once the state is loaded.
+   */
+  forget({ topicId, partition }: Omit<ShareKey, 'groupId'>): LedPartition | undefined {
+    const name = `${topicId}:${partition}`
+    const entry = this.partitions.get(name)
+    if (entry === undefined) return undefined
+    entry.isFetched = false
+    const isUnknown = this.keepsLocks && entry.led?.isClosed === false
+    const holds = entry.led?.inFlight?.ranges.some(({ holder }) => holder === this.memberId)
+    if (holds ?? isUnknown) return entry.led
+    entry.led?.release()
+    entry.led = undefined
+    this.partitions.delete(name)
+    return undefined
+  }
+
+  /** Returns the share-partition, or an error code if this node cannot serve it. */
+  open(entry: SessionPartition): LedPartition | number {
+    const { led } = entry
+    if (led?.isClosed === false && led.replica.reads.checkReader(-1) === NONE) return led
+    const opened = this.#led.open(entry.key)
+    if (typeof opened === 'number') return opened
+    entry.led = opened
+    opened.retain()
+    return opened
+  }
+
+  extendLocks(extraMs: number): void {
+    for (const { led } of this.partitions.values()) led?.extendLocks(this.memberId, extraMs)
+  }
+
+  holdsSuspect(): boolean {
+    return [...this.partitions.values()].some(({ led }) => led?.holdsSuspect(this.memberId))
+  }
+
+  close(isOrderly: boolean): void {
+    this.isClosed = true
+    this.interrupt?.()
+    this.#unwatch?.()
+    for (const { led } of this.partitions.values()) {
+      led?.unlock(this.memberId, isOrderly)
+      led?.release()
+    }
+    this.partitions.clear()
+  }
+}

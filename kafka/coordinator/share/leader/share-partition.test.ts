@@ -1,0 +1,362 @@
+import assert from 'node:assert/strict'
+import { INVALID_RECORD_STATE } from '../../../../base/wire/errors.ts'
+import { mergeInto } from '../state-batches.ts'
+import type { Acknowledgement } from './acknowledgements.ts'
+import type { BatchSource, LogBatch } from './delivery.ts'
+import { ShareProbe } from './probe.ts'
+import type { DeliverySettings } from './settings.ts'
+import { SharePartition, type StoredState } from './share-partition.ts'
+
+const DEFAULTS: DeliverySettings = {
+  lockDurationMs: 30_000,
+  deliveryLimit: 5,
+  groupDeliveryLimit: 0,
+  spareDeliveries: 0,
+  inFlightMax: 2000,
+  isRenewalEnabled: true,
+  isolation: 'uncommitted',
+  offsetReset: 'earliest',
+  retryBackoffMs: 0,
+  retryBackoffMaxMs: 300_000,
+  deliveryDelayMs: 0,
+  isOrderedByKey: false,
+  isPaused: false,
+  rateLimit: 0,
+  rateIntervalMs: 1000,
+  deadLetterTopic: '',
+  copiesDeadLetters: false,
+}
+
+/** A share-partition on a log whose records have one character of `keys` each as their key. */
+class Queue implements BatchSource {
+  startOffset = 0
+  timeMs = 0
+  deferrals = 0
+  /** The offsets that compaction has removed. */
+  readonly removed = new Set<number>()
+  partition: SharePartition
+  #stored: StoredState = { startOffset: 0, batches: [] }
+  readonly #keys: string
+  readonly #batchSize: number
+  #settings: DeliverySettings
+
+  constructor(keys: string, batchSize: number, settings: Partial<DeliverySettings> = {}) {
+    this.#keys = keys
+    this.#batchSize = batchSize
+    this.#settings = { ...DEFAULTS, ...settings }
+    this.partition = this.#load()
+  }
+
+  #load(): SharePartition {
+    const clock = { nowMs: () => this.timeMs, monotonicMs: () => this.timeMs }
+    const deps = { clock, probe: new ShareProbe(), settings: () => this.#settings }
+    return new SharePartition(deps, this.#stored)
+  }
+
+  store({ startOffset, batches } = this.partition.takeChanges()): void {
+    const start = Math.max(startOffset, this.#stored.startOffset)
+    const merged = [...this.#stored.batches]
+    mergeInto(merged, batches, start)
+    this.#stored = { startOffset: start, batches: merged }
+    this.partition.onStored()
+  }
+
+  configure(settings: Partial<DeliverySettings>): void {
+    this.#settings = { ...this.#settings, ...settings }
+  }
+
+  defer(): void {
+    this.deferrals++
+  }
+
+  failOver(): void {
+    this.store()
+    this.partition = this.#load()
+  }
+
+  batchAt(offset: number): LogBatch | undefined {
+    if (offset >= this.#keys.length) return undefined
+    const firstOffset = offset - (offset % this.#batchSize)
+    const lastOffset = Math.min(firstOffset + this.#batchSize, this.#keys.length) - 1
+    const records = range(firstOffset, lastOffset)
+      .filter((one) => !this.removed.has(one))
+      .map((one) => ({
+        offset: one,
+        key: Buffer.from(this.#keys[one]!),
+        value: null,
+        timestampMs: 0,
+        headers: [],
+      }))
+    const bytes = records.length > 0 ? Buffer.alloc(1) : undefined
+    const hasHoles = records.length <= lastOffset - firstOffset
+    return { firstOffset, lastOffset, bytes, maxTimestampMs: 0, hasHoles, records: () => records }
+  }
+
+  take(memberId = 'a', records = 10_000, isStrict = false): number[] {
+    const holdsSuspect = () => this.partition.holdsSuspect(memberId)
+    const budget = {
+      memberId,
+      isStrict,
+      keepsLocks: false,
+      records,
+      bytes: 1e6,
+      isUnused: true,
+      holdsSuspect,
+    }
+    const { deferrals } = this
+    const { acquired } = this.partition.acquire(this, budget)
+    if (acquired.length === 0 && this.deferrals > deferrals) {
+      return this.take(memberId, records, isStrict)
+    }
+    return acquired.flatMap(({ firstOffset, lastOffset }) => range(firstOffset, lastOffset))
+  }
+
+  /** Accepts up to `count` records, and checks that no two with one key are held together. */
+  drain(count = Number.POSITIVE_INFINITY): number[] {
+    const accepted: number[] = []
+    while (accepted.length < count) {
+      const taken = this.take()
+      if (taken.length === 0 && this.partition.hasChanges) {
+        this.store()
+        continue
+      }
+      if (taken.length === 0) break
+      assert.equal(new Set(taken.map((offset) => this.#keys[offset])).size, taken.length)
+      assert.equal(this.ack('accept', taken), undefined)
+      accepted.push(...taken)
+    }
+    return accepted
+  }
+
+  ack(type: Acknowledgement['type'], offsets: readonly number[], memberId = 'a') {
+    const all = offsets.map((offset) => ({ firstOffset: offset, lastOffset: offset, type }))
+    const failure = this.partition.acknowledge(memberId, all)
+    if (this.#settings.isOrderedByKey) this.store()
+    return failure?.errorCode
+  }
+
+  pass(durationMs: number): void {
+    this.timeMs += durationMs
+    if (this.partition.deadlineMs <= this.timeMs) this.partition.expire()
+  }
+}
+
+const range = (first: number, last: number) =>
+  Array.from({ length: last - first + 1 }, (_, i) => first + i)
+
+describe('coordinator/share/share-partition', () => {
+  for (const isLoaded of [false, true]) {
+    it(`shortens a running backoff with the setting${isLoaded ? ', after a failover' : ''}`, () => {
+      const queue = new Queue('k', 1, { retryBackoffMs: 3_600_000 })
+      queue.ack('release', queue.take())
+      queue.configure({ retryBackoffMs: 1000 })
+      if (isLoaded) queue.failOver()
+      assert.deepEqual(queue.take(), [])
+      queue.pass(1000)
+      assert.deepEqual(queue.take(), [0])
+    })
+  }
+
+  it('delivers all other records while one is held, with a small state', () => {
+    const queue = new Queue('k'.repeat(10_000), 100)
+    assert.deepEqual(queue.take('slow', 1, true), [0])
+    let accepted = 0
+    for (let taken = queue.take(); taken.length > 0; taken = queue.take()) {
+      assert.ok(taken.length < 2000)
+      assert.equal(queue.ack('accept', taken), undefined)
+      accepted += taken.length
+    }
+    assert.equal(accepted, 9999)
+    assert.equal(queue.partition.inFlight.ranges.length, 2)
+  })
+
+  it('restarts a lock on renewal, and rejects the holder once it has expired', () => {
+    const queue = new Queue('kk', 2)
+    queue.take()
+    queue.pass(20_000)
+    queue.ack('renew', [1])
+    queue.pass(10_000)
+    assert.deepEqual(queue.take('b'), [0])
+    assert.equal(queue.ack('accept', [0, 1]), INVALID_RECORD_STATE)
+    assert.equal(queue.ack('accept', [1]), undefined)
+  })
+
+  it('doubles the backoff up to its limit, also across a failover', () => {
+    const queue = new Queue('k', 1, { retryBackoffMs: 1000, retryBackoffMaxMs: 3000 })
+    queue.take()
+    for (const waitMs of [1000, 2000, 3000, 3000]) {
+      queue.ack('release', [0])
+      queue.failOver()
+      queue.pass(waitMs - 1)
+      assert.deepEqual(queue.take(), [])
+      assert.equal(queue.partition.deadlineMs, queue.timeMs + 1)
+      queue.pass(1)
+      assert.deepEqual(queue.take(), [0])
+    }
+    queue.ack('release', [0])
+    assert.equal(queue.partition.inFlight.startOffset, 1)
+  })
+
+  it('delays the first delivery, also across a failover', () => {
+    const queue = new Queue('kk', 1, { deliveryDelayMs: 500 })
+    assert.deepEqual(queue.take(), [])
+    queue.failOver()
+    assert.deepEqual(queue.take(), [])
+    queue.pass(500)
+    assert.deepEqual(queue.take(), [0, 1])
+  })
+
+  it('withholds a record until the earlier ones with its key are finished', () => {
+    const queue = new Queue('abaacb', 4, { isOrderedByKey: true, retryBackoffMs: 100 })
+    assert.deepEqual(queue.take(), [0, 1, 4])
+    queue.ack('release', [0])
+    queue.ack('accept', [1, 4])
+    queue.failOver()
+    assert.deepEqual(queue.take(), [5])
+    queue.pass(100)
+    for (const offset of [0, 2, 3]) {
+      assert.deepEqual(queue.take(), [offset])
+      queue.ack('accept', [offset])
+    }
+  })
+
+  it('withholds a record until the end of the one before it is stored', () => {
+    const queue = new Queue('aab', 1, { isOrderedByKey: true })
+    assert.deepEqual(queue.take('a', 1), [0])
+    queue.partition.acknowledge('a', [{ firstOffset: 0, lastOffset: 0, type: 'accept' }])
+    const changes = queue.partition.takeChanges()
+    assert.deepEqual(queue.take('b'), [2])
+    queue.store(changes)
+    assert.deepEqual(queue.take('b'), [1])
+  })
+
+  it('keeps the place of a withheld record in the window while it waits for a write', () => {
+    const queue = new Queue('aabbcd', 1, { isOrderedByKey: true, inFlightMax: 2 })
+    assert.deepEqual(queue.take(), [0, 2])
+    queue.partition.acknowledge('a', [{ firstOffset: 0, lastOffset: 0, type: 'accept' }])
+    assert.deepEqual(queue.take(), [])
+    queue.store()
+    assert.deepEqual(queue.take(), [1])
+  })
+
+  it('delivers other keys while many records wait for one, also after a failover', () => {
+    const queue = new Queue('sssa'.repeat(1000), 8, { isOrderedByKey: true })
+    assert.deepEqual(queue.take('slow', 1, true), [0])
+    const offsets = range(0, 3999)
+    const others = offsets.filter((offset) => offset % 4 === 3)
+    assert.deepEqual(queue.drain(800), others.slice(0, 800))
+    queue.failOver()
+    assert.deepEqual(queue.take('slow', 1, true), [0])
+    assert.deepEqual(queue.drain(), others.slice(800))
+    queue.ack('accept', [0], 'slow')
+    assert.deepEqual(queue.drain(), offsets.filter((offset) => offset % 4 !== 3).slice(1))
+  })
+
+  it('withholds at most 50,000 records, and scans them in several steps', () => {
+    const queue = new Queue(`${'s'.repeat(50_010)}a`, 500, { isOrderedByKey: true })
+    assert.deepEqual(queue.take('slow', 1, true), [0])
+    assert.deepEqual(queue.take(), [])
+    assert.ok(queue.deferrals >= 5)
+    assert.equal(queue.partition.inFlight.endOffset, 50_001)
+    assert.equal(queue.partition.inFlight.ranges.length, 2)
+    queue.ack('accept', [0], 'slow')
+    assert.ok(queue.drain(20).includes(50_010))
+  })
+
+  it('keeps the lock limit when ordering is turned off, and the order when it is turned on', () => {
+    const queue = new Queue('k'.repeat(500), 50, { isOrderedByKey: true, inFlightMax: 100 })
+    assert.deepEqual(queue.take(), [0])
+    queue.configure({ isOrderedByKey: false })
+    assert.deepEqual(queue.take(), range(1, 99))
+    queue.configure({ isOrderedByKey: true })
+    assert.deepEqual(queue.take(), [])
+    queue.ack('accept', [2])
+    queue.ack('release', [0, 1, ...range(3, 99)])
+    assert.deepEqual(queue.drain(), [0, 1, ...range(3, 499)])
+  })
+
+  it('passes over withheld records that retention or compaction has removed', () => {
+    const queue = new Queue('k'.repeat(8), 2, { isOrderedByKey: true })
+    assert.deepEqual(queue.take(), [0])
+    queue.startOffset = 3
+    for (const offset of [3, 4, 5]) queue.removed.add(offset)
+    assert.deepEqual(queue.take(), [])
+    queue.ack('accept', [0])
+    assert.deepEqual(queue.drain(), [6, 7])
+    assert.equal(queue.partition.inFlight.startOffset, 8)
+  })
+
+  it('archives released records that compaction has removed (KAFKA-17351)', () => {
+    const queue = new Queue('k'.repeat(6), 2)
+    queue.ack('release', queue.take())
+    for (const offset of [0, 1, 3]) queue.removed.add(offset)
+    assert.deepEqual(queue.take(), [2, 4, 5])
+    queue.ack('accept', [2, 4, 5])
+    assert.equal(queue.partition.inFlight.startOffset, 6)
+  })
+
+  it('delivers the gaps of a loaded state (KAFKA-18494)', () => {
+    const queue = new Queue('k'.repeat(8), 3)
+    queue.take('a', 6)
+    queue.ack('accept', [2, 4])
+    queue.failOver()
+    assert.deepEqual(queue.take(), [0, 1, 3, 5, 6, 7])
+  })
+
+  it('handles an expiry and a new log start during a write (KAFKA-18084, KAFKA-19476)', () => {
+    const queue = new Queue('k'.repeat(6), 6)
+    queue.take()
+    queue.ack('release', [4])
+    const slowWrite = queue.partition.takeChanges()
+    queue.startOffset = 2
+    queue.pass(30_000)
+    assert.deepEqual(queue.take(), [2, 3, 4, 5])
+    queue.ack('accept', [4])
+    queue.store()
+    queue.store(slowWrite)
+    queue.failOver()
+    assert.deepEqual(queue.take(), [2, 3, 5])
+  })
+
+  it('continues inside a batch at the in-flight limit (KAFKA-19808)', () => {
+    const queue = new Queue('k'.repeat(250), 250, { inFlightMax: 100 })
+    assert.deepEqual(queue.take(), range(0, 99))
+    assert.deepEqual(queue.take('b'), [])
+    queue.ack('accept', range(10, 19))
+    assert.deepEqual(queue.take('b'), range(100, 109))
+  })
+
+  it('gives up on an interrupted record only if it was processed alone', () => {
+    const queue = new Queue('kk', 1, { deliveryLimit: 2, spareDeliveries: 3 })
+    const { inFlight } = queue.partition
+    queue.ack('release', queue.take())
+    assert.deepEqual([queue.take(), queue.take()], [[0], [1]])
+    queue.partition.onForgotten('a')
+    queue.partition.releaseAll('a', false)
+    assert.deepEqual([queue.take(), queue.take(), queue.take('b')], [[0], [], [1]])
+    queue.partition.onForgotten('a')
+    queue.pass(30_000)
+    assert.equal(inFlight.startOffset, 1)
+    for (const isOrderly of [true, false]) {
+      assert.deepEqual(queue.take(), [1])
+      queue.partition.releaseAll('a', isOrderly)
+    }
+    assert.equal(inFlight.startOffset, 2, 'the spare deliveries are used up')
+  })
+
+  it('archives only the record that crashes its worker (KAFKA-17541, KAFKA-19972)', () => {
+    const queue = new Queue('k'.repeat(20), 20)
+    const accepted: number[] = []
+    for (let round = 0; round < 100; round++) {
+      const held: number[] = []
+      for (let taken = queue.take(); taken.length > 0; taken = queue.take()) held.push(...taken)
+      if (held.includes(7)) queue.partition.releaseAll('a', false)
+      else if (queue.ack('accept', held) === undefined) accepted.push(...held)
+    }
+    assert.deepEqual(
+      accepted,
+      range(0, 19).filter((offset) => offset !== 7),
+    )
+    assert.equal(queue.partition.inFlight.startOffset, 20)
+  })
+})

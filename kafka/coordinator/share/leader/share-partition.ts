@@ -1,0 +1,555 @@
+/**
+ * The delivery state machine of one share-partition (KIP-932). It is synchronous and does no I/O.
+ *
+ *   available -> acquired -> acknowledged
+ *       ^-----------|-> archiving -> archived
+ *
+ * A record is first scanned, which admits it to the in-flight window, and then acquired. The window
+ * is limited by the number of unfinished records, not by the distance between their offsets, so a
+ * record that takes long does not hold up the ones after it. Records that wait for a retry, or
+ * are withheld for the order of their key, have a separate, much higher limit.
+ *
+ * Invariants: a record has at most one holder, and a finished record stays finished.
+ */
+import type { Clock } from '../../../../base/clock.ts'
+import { INVALID_RECORD_STATE } from '../../../../base/wire/errors.ts'
+import type { Failure } from '../../../api/spec.ts'
+import {
+  ABANDONED,
+  ACKNOWLEDGED,
+  ACQUIRED,
+  ARCHIVED,
+  ARCHIVING,
+  AVAILABLE,
+  isFinished,
+  POSTPONED,
+  REJECTED,
+  RELEASED,
+  type StateBatch,
+  sizeOf,
+  WITHHELD,
+} from '../state-batches.ts'
+import type { Acknowledgement } from './acknowledgements.ts'
+import {
+  type BatchSource,
+  Delivery,
+  type FetchBudget,
+  type LogBatch,
+  type OffsetRange,
+} from './delivery.ts'
+import { InFlight, type Range } from './in-flight.ts'
+import { KeyOrder } from './key-order.ts'
+import type { ShareProbe } from './probe.ts'
+import { backoffMs, type DeliverySettings } from './settings.ts'
+
+export interface SharePartitionDeps {
+  readonly clock: Pick<Clock, 'nowMs' | 'monotonicMs'>
+  readonly probe: ShareProbe
+  settings(): DeliverySettings
+  /** Reports records that are archived without the knowledge of any consumer. */
+  onDropped?(range: OffsetRange): void
+}
+
+export interface StoredState {
+  readonly startOffset: number
+  readonly batches: readonly StateBatch[]
+}
+
+/** Limits memory, because each waiting record can add two ranges and two stored batches. */
+const WAITING_MAX = 50_000
+/** Limits the time for which one acquisition blocks the event loop while it withholds records. */
+const KEYS_PER_ACQUISITION = 4000
+/** How long a member that keeps its locks has to reconnect and renew them. */
+const RECONNECT_MS = 2000
+
+export class SharePartition {
+  readonly #deps: SharePartitionDeps
+  readonly #flight: InFlight
+  readonly #keys: KeyOrder
+  /** The number of keys that the current acquisition has read. */
+  #keysRead = 0
+  /** The offsets of spare deliveries that their holders process alone. */
+  readonly #alone = new Set<number>()
+  /** The members whose locks are stored. */
+  readonly #keepers = new Set<string>()
+  #hasNewLocks = false
+  /** The unfinished records below this offset have been scanned with `#settings`. */
+  #scannedTo: number
+  #settings: DeliverySettings
+  #deadlineMs = Number.POSITIVE_INFINITY
+  #hasChanges = false
+
+  constructor(deps: SharePartitionDeps, { startOffset, batches }: StoredState) {
+    this.#deps = deps
+    this.#flight = new InFlight(startOffset, batches, (...range) => this.#keys.onFinished(...range))
+    this.#keys = new KeyOrder(this.#flight)
+    this.#scannedTo = this.#flight.startOffset
+    this.#settings = deps.settings()
+    this.#limitBackoffs()
+    for (const { holder } of batches) if (holder !== '') this.#keepers.add(holder)
+    // The holders need time to find this leader.
+    const lockedUntilMs = deps.clock.monotonicMs() + this.#settings.lockDurationMs
+    this.#updateHeld((range) => this.#lockUntil(range, lockedUntilMs))
+  }
+
+  get inFlight(): Pick<InFlight, 'startOffset' | 'endOffset' | 'ranges' | 'count'> {
+    return this.#flight
+  }
+
+  /** The monotonic time at which `expire` must be called. It may be earlier than necessary. */
+  get deadlineMs(): number {
+    return this.#deadlineMs
+  }
+
+  get hasChanges(): boolean {
+    return this.#hasChanges
+  }
+
+  /** True if locks should be stored. That can wait, because most jobs end first. */
+  get hasNewLocks(): boolean {
+    return this.#hasNewLocks
+  }
+
+  /** True if waiting records keep later ones from being delivered. */
+  get isWaitingFull(): boolean {
+    return this.#waitingRoom <= 0
+  }
+
+  get #waitingRoom(): number {
+    return WAITING_MAX - this.#keys.waiting - this.#flight.retrying
+  }
+
+  /** Returns the changes since the last call, for the share coordinator. */
+  takeChanges(): StoredState {
+    this.#hasChanges = false
+    this.#hasNewLocks = false
+    this.#keys.onWriting()
+    const batches = this.#flight.takeChanges(this.#keepers)
+    return { startOffset: this.#flight.startOffset, batches }
+  }
+
+  /** Called once the changes taken so far are stored. Returns true if that may free records. */
+  onStored(): boolean {
+    return this.#keys.onStored()
+  }
+
+  /** Acquires records in offset order until the budget, the permits or the records run out. */
+  acquire(log: BatchSource, budget: FetchBudget, permits = Number.POSITIVE_INFINITY): Delivery {
+    this.#refreshSettings()
+    const flight = this.#flight
+    if (flight.startOffset < log.startOffset) this.#archiveDeleted(log.startOffset)
+    this.#keys.withholdReleased()
+    this.#keysRead = 0
+    const delivery = new Delivery(budget)
+    const nowMs = this.#deps.clock.nowMs()
+    const lockedUntilMs = this.#deps.clock.monotonicMs() + this.#settings.lockDurationMs
+    for (let offset = flight.startOffset; budget.records > 0; ) {
+      const range = this.#nextDeliverable(offset, nowMs, budget)
+      if (range === undefined) {
+        offset = this.#scannedTo
+        if (this.#scan(log, budget)) continue
+        break
+      }
+      const { firstOffset } = range
+      const batch = log.batchAt(firstOffset)
+      if (batch === undefined) break
+      // Compaction may have removed the records since they were scanned.
+      if (this.#archiveHoles(batch, firstOffset, Math.min(batch.lastOffset, range.lastOffset))) {
+        // Withheld records would otherwise be found missing one write at a time.
+        this.#archiveHoles(batch, firstOffset, Math.min(batch.lastOffset, this.#scannedTo - 1))
+        continue
+      }
+      // More records than the limit are available after the ordering has been turned off.
+      const locks = delivery.fits(batch) ? this.#settings.inFlightMax - flight.count(ACQUIRED) : 0
+      const wanted = Math.min(locks, this.#countToDeliver(range, batch, budget))
+      const count = Math.min(wanted, permits - delivery.count)
+      delivery.isLimited = count < wanted
+      if (count <= 0) break
+      offset = firstOffset + count
+      const lastOffset = offset - 1
+      const deliveryCount = range.deliveryCount + 1
+      const wasAbandoned = budget.keepsLocks && range.cause === ABANDONED
+      this.#lock(firstOffset, lastOffset, budget, lockedUntilMs)
+      delivery.add(batch, { firstOffset, lastOffset, deliveryCount, wasAbandoned })
+      if (this.#mustIsolate(range, budget)) budget.records = 0
+    }
+    return delivery
+  }
+
+  #lock(firstOffset: number, lastOffset: number, budget: FetchBudget, untilMs: number): void {
+    const { probe } = this.#deps
+    const { memberId, keepsLocks } = budget
+    if (keepsLocks) this.#keepers.add(memberId)
+    this.#hasNewLocks ||= keepsLocks
+    this.#flight.update(firstOffset, lastOffset, AVAILABLE, (range) => {
+      probe.delivered += sizeOf(range)
+      if (range.deliveryCount > 0) probe.redelivered += sizeOf(range)
+      range.deliveryState = ACQUIRED
+      range.deliveryCount++
+      range.holder = memberId
+      range.isDirty ||= keepsLocks
+      this.#lockUntil(range, untilMs)
+    })
+  }
+
+  #lockUntil(range: Range, untilMs: number): void {
+    range.lockedUntilMs = untilMs
+    this.#deadlineMs = Math.min(this.#deadlineMs, untilMs)
+  }
+
+  /** Returns the first scanned records from `offset` on that the member may acquire now. */
+  #nextDeliverable(offset: number, nowMs: number, budget: FetchBudget): Range | undefined {
+    const flight = this.#flight
+    if (flight.count(AVAILABLE) === 0) return undefined
+    const { ranges } = flight
+    for (let i = flight.indexOf(offset); i < ranges.length; i++) {
+      const range = ranges[i]!
+      if (range.firstOffset >= this.#scannedTo) break
+      if (range.deliveryState !== AVAILABLE) continue
+      if (range.dueMs > nowMs) {
+        const dueAtMs = this.#deps.clock.monotonicMs() + range.dueMs - nowMs
+        this.#deadlineMs = Math.min(this.#deadlineMs, dueAtMs)
+        continue
+      }
+      // Two suspects in one process would both be blamed if one of them crashed it.
+      if (this.#isSuspect(range, range.deliveryCount + 1) && budget.holdsSuspect()) continue
+      const firstOffset = Math.max(offset, range.firstOffset)
+      const lastOffset = Math.min(range.lastOffset, this.#scannedTo - 1)
+      if (firstOffset <= lastOffset) return { ...range, firstOffset, lastOffset }
+    }
+    return undefined
+  }
+
+  /**
+   * Records that have failed several times are delivered apart from all others: half of them at a
+   * time, and one at a time on the last attempt. This isolates a record that crashes its consumer.
+   */
+  #countToDeliver(range: Range, batch: LogBatch, budget: FetchBudget): number {
+    const count = Math.min(range.lastOffset, batch.lastOffset) - range.firstOffset + 1
+    if (!this.#mustIsolate(range, budget)) {
+      return budget.isStrict ? Math.min(count, budget.records) : count
+    }
+    if (!budget.isUnused) return 0
+    if (range.deliveryCount + 1 >= this.#limitFor(budget.keepsLocks)) return 1
+    return Math.min(Math.ceil(count / 2), budget.records)
+  }
+
+  /** A member that keeps its locks also reports its failures, so a release is not a crash. */
+  #mustIsolate({ deliveryCount, cause }: Range, { keepsLocks }: FetchBudget): boolean {
+    if (keepsLocks && cause !== ABANDONED && deliveryCount < this.#settings.deliveryLimit) {
+      return false
+    }
+    return deliveryCount >= Math.ceil(this.#limitFor(keepsLocks) / 2)
+  }
+
+  /** A member that keeps no locks can set only its group's limit, so it gets at least that. */
+  #limitFor(keepsLocks: boolean): number {
+    const { deliveryLimit, groupDeliveryLimit } = this.#settings
+    return keepsLocks ? deliveryLimit : Math.max(deliveryLimit, groupDeliveryLimit)
+  }
+
+  #isSuspect({ cause }: Range, attempt: number): boolean {
+    const { deliveryLimit } = this.#settings
+    return attempt > deliveryLimit || (attempt === deliveryLimit && cause === ABANDONED)
+  }
+
+  /** Whether the member holds the last attempt of a record whose previous holder disappeared. */
+  holdsSuspect(memberId: string): boolean {
+    return this.#flight.ranges.some(
+      (range) => range.holder === memberId && this.#isSuspect(range, range.deliveryCount),
+    )
+  }
+
+  /** Returns the offset of the next record to scan. Only available and held records need it. */
+  #nextToScan(): number {
+    const flight = this.#flight
+    const offset = Math.max(this.#scannedTo, flight.startOffset)
+    const range = flight.ranges[flight.indexOf(offset)]
+    return range !== undefined && isFinished(range.deliveryState) ? range.lastOffset + 1 : offset
+  }
+
+  /** Scans one batch, or as much of it as fits in the window. Returns false if nothing was done. */
+  #scan(log: BatchSource, budget: FetchBudget): boolean {
+    const flight = this.#flight
+    const firstOffset = Math.max(this.#nextToScan(), log.startOffset)
+    const { inFlightMax } = this.#settings
+    const active = flight.active + this.#keys.storing
+    const room = Math.min(inFlightMax - active, this.#waitingRoom)
+    const isNew = firstOffset >= flight.endOffset
+    if (isNew && room <= 0) return false
+    if (this.#keysRead >= KEYS_PER_ACQUISITION) {
+      log.defer()
+      return false
+    }
+    const batch = log.batchAt(firstOffset)
+    if (batch === undefined) return false
+    let { lastOffset } = batch
+    if (batch.bytes !== undefined) {
+      const limit = isNew ? firstOffset + room - 1 : flight.endOffset - 1
+      // Part of a batch costs as many bytes as all of it, so leave the batch to a later request.
+      if (isNew && lastOffset > limit && !budget.isUnused && !budget.isStrict) return false
+      lastOffset = Math.min(lastOffset, limit)
+      flight.extend(lastOffset, AVAILABLE)
+    }
+    this.#scannedTo = lastOffset + 1
+    this.#archiveHoles(batch, firstOffset, lastOffset)
+    if (batch.bytes !== undefined) this.#applyRules(batch, firstOffset, lastOffset)
+    return true
+  }
+
+  /** Applies the delivery delay and the ordering by key to records that were just scanned. */
+  #applyRules(batch: LogBatch, firstOffset: number, lastOffset: number): void {
+    const flight = this.#flight
+    const { deliveryDelayMs, isOrderedByKey } = this.#settings
+    const dueMs = deliveryDelayMs > 0 ? batch.maxTimestampMs + deliveryDelayMs : 0
+    flight.update(firstOffset, lastOffset, AVAILABLE, (range) => {
+      if (range.deliveryCount > 0 || range.cause === POSTPONED) return
+      range.dueMs = Math.min(dueMs, Number.MAX_SAFE_INTEGER)
+    })
+    if (!isOrderedByKey) return
+    const records = batch.records() ?? []
+    this.#keys.add(records.filter(({ offset }) => offset >= firstOffset && offset <= lastOffset))
+    this.#keysRead += records.length
+  }
+
+  /** Archives the offsets that have no record to deliver. Returns true if there were any. */
+  #archiveHoles(batch: LogBatch, firstOffset: number, lastOffset: number): boolean {
+    if (batch.bytes !== undefined && !batch.hasHoles) return false
+    const records = batch.bytes === undefined ? [] : batch.records()
+    if (records === undefined) return false
+    const before = this.#flight.unfinished
+    let next = firstOffset
+    for (const { offset } of records) {
+      if (offset < next || offset > lastOffset) continue
+      this.#archiveMissing(next, offset - 1)
+      next = offset + 1
+    }
+    this.#archiveMissing(next, lastOffset)
+    return this.#flight.unfinished < before
+  }
+
+  /** Archives the records that retention or DeleteRecords has removed. */
+  #archiveDeleted(logStartOffset: number): void {
+    const flight = this.#flight
+    const before = flight.unfinished + Math.max(0, logStartOffset - flight.endOffset)
+    this.#archiveMissing(0, logStartOffset - 1)
+    this.#deps.probe.deleted += before - flight.unfinished
+  }
+
+  /** Archives offsets that are not in the log. A record that is held stays with its holder. */
+  #archiveMissing(firstOffset: number, lastOffset: number): void {
+    if (lastOffset < firstOffset) return
+    for (const state of [WITHHELD, AVAILABLE]) {
+      this.#flight.update(firstOffset, lastOffset, state, (one) => this.#settle(one, ARCHIVED))
+    }
+    if (lastOffset < this.#flight.endOffset) return
+    this.#flight.extend(lastOffset, ARCHIVED)
+    this.#hasChanges = true
+  }
+
+  /** Applies all acknowledgements, or none of them if one names a record that is not held. */
+  acknowledge(memberId: string, all: readonly Acknowledgement[]): Failure | undefined {
+    this.#refreshSettings()
+    for (const acknowledgement of all) {
+      if (acknowledgement.isDisowned) continue
+      const message = this.#whyInvalid(memberId, acknowledgement)
+      if (message !== undefined) return { errorCode: INVALID_RECORD_STATE, message }
+    }
+    const lockedUntilMs = this.#deps.clock.monotonicMs() + this.#settings.lockDurationMs
+    for (const { firstOffset, lastOffset, type, delayMs, isPostponed, isDisowned } of all) {
+      if (isDisowned) {
+        this.#disown(memberId, firstOffset, Math.min(lastOffset, this.#flight.endOffset - 1))
+        continue
+      }
+      this.#flight.update(firstOffset, lastOffset, ACQUIRED, (range) => {
+        this.#deps.probe.acknowledged[type] += sizeOf(range)
+        if (type === 'accept') this.#settle(range, ACKNOWLEDGED)
+        else if (type === 'gap') this.#settle(range, ARCHIVED)
+        else if (type === 'reject') this.#giveUp(range, REJECTED)
+        else if (type === 'renew') this.#lockUntil(range, lockedUntilMs)
+        else if (isPostponed) this.#postpone(range, delayMs ?? 0)
+        else this.#retry(range, RELEASED, false, delayMs)
+      })
+    }
+    return undefined
+  }
+
+  /** The member is alive, so its records are no crash suspects and need no backoff. */
+  #disown(memberId: string, firstOffset: number, lastOffset: number): void {
+    this.#flight.update(firstOffset, lastOffset, ACQUIRED, (range) => {
+      if (range.holder === memberId) this.#retry(range, RELEASED, true, 0)
+    })
+  }
+
+  #whyInvalid(memberId: string, acknowledgement: Acknowledgement): string | undefined {
+    const { firstOffset, lastOffset, type } = acknowledgement
+    const flight = this.#flight
+    const notHeld = (offset: number) =>
+      `The member does not hold the record at offset ${offset}. Its lock may have expired.`
+    if (type === 'renew' && !this.#settings.isRenewalEnabled) {
+      return 'Locks cannot be renewed, because share.renew.acknowledge.enable is false.'
+    }
+    // Kafka ignores acknowledgements below the start offset. But a confirmed renewal promises a
+    // lock, and a confirmed accept that the record was finished by this member and no other way.
+    const isPromise = type === 'renew' || type === 'accept'
+    if (isPromise && firstOffset < flight.startOffset) return notHeld(firstOffset)
+    if (lastOffset >= flight.endOffset) return notHeld(Math.max(firstOffset, flight.endOffset))
+    for (let i = flight.indexOf(firstOffset); i < flight.ranges.length; i++) {
+      const range = flight.ranges[i]!
+      if (range.firstOffset > lastOffset) break
+      if (range.holder !== memberId) return notHeld(Math.max(firstOffset, range.firstOffset))
+    }
+    return undefined
+  }
+
+  /**
+   * Releases the records of a member whose session has ended. After an orderly close they have not
+   * failed, so they are available again without a backoff.
+   */
+  releaseAll(memberId: string, isOrderly: boolean): void {
+    const isKept = !isOrderly && this.#keepers.has(memberId)
+    const untilMs = this.#deps.clock.monotonicMs() + RECONNECT_MS
+    this.#updateHeld((range) => {
+      if (range.holder !== memberId) return
+      if (isKept) this.#lockUntil(range, Math.min(range.lockedUntilMs, untilMs))
+      else if (isOrderly) this.#retry(range, RELEASED, true, 0)
+      else this.#retry(range, ABANDONED, true)
+    })
+    this.#forgetKeepers()
+  }
+
+  /** Renews all locks of a member, and adds `extraMs` in which it cannot send requests. */
+  extendAll(memberId: string, extraMs: number): void {
+    if (!this.#settings.isRenewalEnabled || !this.#keepers.has(memberId)) return
+    const untilMs = this.#deps.clock.monotonicMs() + this.#settings.lockDurationMs + extraMs
+    this.#updateHeld((range) => {
+      if (range.holder === memberId) range.lockedUntilMs = Math.max(range.lockedUntilMs, untilMs)
+    })
+  }
+
+  #forgetKeepers(): void {
+    if (this.#keepers.size === 0) return
+    const holders = new Set(this.#flight.ranges.map(({ holder }) => holder))
+    for (const memberId of this.#keepers) if (!holders.has(memberId)) this.#keepers.delete(memberId)
+  }
+
+  /**
+   * Called when a member stops fetching the partition. If it holds just one record, on a spare
+   * delivery, it declares that it processes that record alone, which makes the delivery the last.
+   */
+  onForgotten(memberId: string): void {
+    const [held, other] = this.#flight.ranges.filter(({ holder }) => holder === memberId)
+    if (held === undefined || other !== undefined || sizeOf(held) > 1) return
+    const deliveryLimit = this.#limitFor(this.#keepers.has(memberId))
+    if (held.deliveryCount > deliveryLimit) this.#alone.add(held.firstOffset)
+  }
+
+  /** Releases the records whose locks have expired. */
+  expire(): void {
+    const nowMs = this.#deps.clock.monotonicMs()
+    this.#deadlineMs = Number.POSITIVE_INFINITY
+    this.#updateHeld((range) => {
+      // Mutation test: share-lock-expires-early
+      if (range.lockedUntilMs <= nowMs) this.#retry(range, ABANDONED, true)
+      else this.#deadlineMs = Math.min(this.#deadlineMs, range.lockedUntilMs)
+    })
+  }
+
+  #updateHeld(change: (range: Range) => void): void {
+    this.#refreshSettings()
+    this.#flight.update(0, this.#flight.endOffset - 1, ACQUIRED, change)
+  }
+
+  /** Returns the records that are stored as archiving, provided that no write is in flight. */
+  deadLetters(): StateBatch[] {
+    if (this.#flight.count(ARCHIVING) === 0) return []
+    const { deliveryLimit, spareDeliveries } = this.#settings
+    const countMax = spareDeliveries > 0 ? deliveryLimit : Number.POSITIVE_INFINITY
+    return this.#flight.ranges
+      .filter(({ deliveryState, isDirty }) => deliveryState === ARCHIVING && !isDirty)
+      .map((range) => ({ ...range, deliveryCount: Math.min(range.deliveryCount, countMax) }))
+  }
+
+  /** Called once the dead-letter records for these offsets are replicated. */
+  archive(firstOffset: number, lastOffset: number): void {
+    this.#flight.update(firstOffset, lastOffset, ARCHIVING, (one) => this.#settle(one, ARCHIVED))
+  }
+
+  /** A delivery is interrupted if it ends without an acknowledgement. */
+  #retry(range: Range, cause: number, isInterrupted: boolean, delayMs?: number): void {
+    const { probe, clock } = this.#deps
+    const { spareDeliveries } = this.#settings
+    const deliveryLimit = this.#limitFor(this.#keepers.has(range.holder))
+    const spare = isInterrupted && !this.#alone.has(range.firstOffset) ? spareDeliveries : 0
+    if (cause === ABANDONED) probe.abandoned += sizeOf(range)
+    if (range.deliveryCount >= deliveryLimit + spare) {
+      probe.exhausted += sizeOf(range)
+      const { firstOffset, lastOffset } = range
+      if (isInterrupted && this.#settings.deadLetterTopic === '')
+        this.#deps.onDropped?.({ firstOffset, lastOffset })
+      this.#giveUp(range, cause)
+      return
+    }
+    // Mutation test: share-release-keeps-lock
+    this.#settle(range, AVAILABLE)
+    const waitMs =
+      delayMs ?? backoffMs(this.#settings, Math.min(range.deliveryCount, deliveryLimit))
+    // The last delivery becomes a spare one, whose count tells the consumer to process it alone.
+    if (spare > 0 && cause === ABANDONED && range.deliveryCount === deliveryLimit - 1) {
+      range.deliveryCount = deliveryLimit
+    }
+    range.cause = cause
+    range.dueMs = waitMs > 0 ? clock.nowMs() + waitMs : 0
+  }
+
+  #postpone(range: Range, delayMs: number): void {
+    this.#settle(range, AVAILABLE)
+    range.deliveryCount--
+    range.cause = POSTPONED
+    range.dueMs = delayMs > 0 ? this.#deps.clock.nowMs() + delayMs : 0
+  }
+
+  #giveUp(range: Range, cause: number): void {
+    this.#settle(range, this.#settings.deadLetterTopic === '' ? ARCHIVED : ARCHIVING)
+    range.cause = cause
+  }
+
+  /** Ends the lock, if there is one, and marks the range for the next write. */
+  #settle(range: Range, deliveryState: number): void {
+    for (const offset of this.#alone) {
+      if (offset >= range.firstOffset && offset <= range.lastOffset) this.#alone.delete(offset)
+    }
+    range.deliveryState = deliveryState
+    range.holder = ''
+    range.lockedUntilMs = 0
+    range.dueMs = 0
+    range.isDirty = true
+    this.#hasChanges = true
+  }
+
+  /** Shortens the waits that began under a longer backoff than the group has now. */
+  #limitBackoffs(): void {
+    const nowMs = this.#deps.clock.nowMs()
+    for (const state of [AVAILABLE, WITHHELD]) {
+      this.#flight.update(0, this.#flight.endOffset - 1, state, (range) => {
+        if (range.deliveryCount === 0 || range.cause === POSTPONED) return
+        range.dueMs = Math.min(range.dueMs, nowMs + backoffMs(this.#settings, range.deliveryCount))
+      })
+    }
+  }
+
+  /** Applies changed settings to the records that are in flight. */
+  #refreshSettings(): void {
+    const before = this.#settings
+    this.#settings = this.#deps.settings()
+    const { deliveryDelayMs, isOrderedByKey, retryBackoffMs, retryBackoffMaxMs } = this.#settings
+    if (retryBackoffMs < before.retryBackoffMs || retryBackoffMaxMs < before.retryBackoffMaxMs) {
+      this.#limitBackoffs()
+    }
+    if (deliveryDelayMs === before.deliveryDelayMs && isOrderedByKey === before.isOrderedByKey) {
+      return
+    }
+    this.#keys.clear()
+    this.#scannedTo = this.#flight.startOffset
+  }
+}

@@ -1,0 +1,100 @@
+/** How far the share groups of a queue have got in one partition, by their stored state. */
+import { GROUP_ID_NOT_FOUND, NONE } from '../../../../base/wire/errors.ts'
+import {
+  NO_START_OFFSET,
+  operation,
+  type ShareStateClient,
+  type StateResult,
+  SUMMARIZE,
+} from '../operations.ts'
+import type { ShareKey } from '../records.ts'
+import { AVAILABLE, indexOfOffset, isFinished, sizeOf } from '../state-batches.ts'
+
+type GroupState = Pick<StateResult, 'startOffset' | 'batches'> & { readonly groupId?: string }
+
+export class Progress {
+  readonly #groups: readonly GroupState[]
+
+  constructor(groups: readonly GroupState[]) {
+    this.#groups = groups
+  }
+
+  /**
+   * Leaves out a group that has been deleted or has never fetched from the topic, so that only a
+   * reader of a topic can hold its retention. Returns undefined if a coordinator is unavailable.
+   */
+  static async read(
+    states: ShareStateClient,
+    keys: readonly ShareKey[],
+    wantsBatches: boolean,
+  ): Promise<Progress | undefined> {
+    let isKnown = true
+    const started = async (key: ShareKey) => {
+      const state = await states.perform(operation(SUMMARIZE, key, { wantsBatches }))
+      isKnown &&= state.errorCode === NONE || state.errorCode === GROUP_ID_NOT_FOUND
+      return state.startOffset === NO_START_OFFSET ? undefined : state
+    }
+    const groups = await Promise.all(
+      keys.map(async (key): Promise<GroupState[]> => {
+        const own = await started(key)
+        const { groupId } = key
+        if (own !== undefined) return [{ ...own, groupId }]
+        const first = key.partition > 0 && (await started({ ...key, partition: 0 }))
+        return first ? [{ startOffset: 0, batches: [], groupId }] : []
+      }),
+    )
+    return isKnown ? new Progress(groups.flat()) : undefined
+  }
+
+  get hasGroups(): boolean {
+    return this.#groups.length > 0
+  }
+
+  /** All groups have finished the records below this offset. */
+  get startOffset(): number {
+    return this.hasGroups ? Math.min(...this.#groups.map((one) => one.startOffset)) : 0
+  }
+
+  /** Whether there are groups, and all of them have finished the record. */
+  isFinished(offset: number): boolean {
+    for (const group of this.#groups) if (!hasFinished(group, offset)) return false
+    return this.hasGroups
+  }
+
+  /** Returns a group that has not finished a record which another group has. */
+  laggingGroupAt(offset: number): string | undefined {
+    if (!this.#groups.some((one) => hasFinished(one, offset))) return undefined
+    return this.#groups.find((one) => !hasFinished(one, offset))?.groupId
+  }
+
+  /** Counts the offsets in [fromOffset, toOffset) that the first group has not finished. */
+  countUnfinished(fromOffset: number, toOffset: number): number {
+    const { startOffset = 0, batches = [] } = this.#groups[0] ?? {}
+    const from = Math.max(fromOffset, startOffset)
+    let count = Math.max(0, toOffset - from)
+    for (let i = indexOfOffset(batches, from); count > 0 && i < batches.length; i++) {
+      const { firstOffset, lastOffset, deliveryState } = batches[i]!
+      if (firstOffset >= toOffset) break
+      if (!isFinished(deliveryState)) continue
+      count -= Math.min(lastOffset + 1, toOffset) - Math.max(firstOffset, from)
+    }
+    return count
+  }
+
+  /** Counts the records of the first group that are locked, and that wait for another attempt. */
+  countInFlight(nowMs: number): { running: number; retrying: number } {
+    const counts = { running: 0, retrying: 0 }
+    for (const batch of this.#groups[0]?.batches ?? []) {
+      if (batch.deliveryState !== AVAILABLE) continue
+      if (batch.holder !== '') counts.running += sizeOf(batch)
+      else if (batch.dueMs > nowMs) counts.retrying += sizeOf(batch)
+    }
+    return counts
+  }
+}
+
+function hasFinished({ startOffset, batches }: GroupState, offset: number): boolean {
+  if (offset < startOffset) return true
+  const batch = batches[indexOfOffset(batches, offset)]
+  return batch !== undefined && batch.firstOffset <= offset && isFinished(batch.deliveryState)
+}

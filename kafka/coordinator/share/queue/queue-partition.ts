@@ -1,0 +1,390 @@
+/**
+ * A partition of a job queue during one leader epoch. It serves QueueJobs, queues the delayed jobs
+ * and ticks that are due, and tells retention what to keep (decision 28).
+ *
+ * Invariants: the state is the replay of the log from a checkpoint, so if an append is in doubt,
+ * this object is closed and its successor scans the log. Responses, the checkpoint and the
+ * retention hold depend only on steps that are replicated.
+ */
+import type { Clock } from '../../../../base/clock.ts'
+import type { Logger } from '../../../../base/logger.ts'
+import { RepeatedLine } from '../../../../base/repeated-line.ts'
+import {
+  COORDINATOR_LOAD_IN_PROGRESS,
+  COORDINATOR_NOT_AVAILABLE,
+  errorName,
+  GROUP_ID_NOT_FOUND,
+  KAFKA_STORAGE_ERROR,
+  NONE,
+  NOT_ENOUGH_REPLICAS,
+} from '../../../../base/wire/errors.ts'
+import type { JobOperation, JobResult } from '../../../../base/wire/messages/1000-queue-jobs.ts'
+import type { RetentionHold } from '../../../../storage/log/retention.ts'
+import type { Failure } from '../../../api/spec.ts'
+import { ScheduledTask, type Timers } from '../../timers.ts'
+import { loadState } from '../leader/load-state.ts'
+import type { ShareProbe } from '../leader/probe.ts'
+import { INITIALIZE, operation, type ShareStateClient, SUMMARIZE, WRITE } from '../operations.ts'
+import type { ShareKey } from '../records.ts'
+import { Jobs } from './jobs.ts'
+import { Progress } from './progress.ts'
+import type { Step } from './records.ts'
+import { type QueueReplica, StepLog } from './step-log.ts'
+
+export interface QueueSettings {
+  /** `queue.enable` */
+  readonly isEnabled: boolean
+  readonly indexedJobsMax: number
+  readonly holdBytesMax: number
+  /** The groups that name the topic in `share.topics`. */
+  readonly groups: readonly string[]
+}
+
+export interface QueuePartitionDeps {
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly logger: Logger
+  readonly probe: ShareProbe
+  readonly states: ShareStateClient
+  readonly replica: QueueReplica
+  readonly upkeepMs: number
+  settings(): QueueSettings
+  /** Returns the share groups that are fetching from the partition. */
+  readers(): Iterable<string>
+  /** Called when the partition must be opened again. */
+  onDoubt(): void
+}
+
+/** The checkpoint is the start offset of a share group that no client can name. */
+export const CHECKPOINT_GROUP = ''
+const RETRY_MS = 50
+const POSTPONE_MS = 10_000
+const STEPS_PER_TURN = 500
+/** Timers are monotonic, so the wall clock is checked this often while a job waits. */
+const WAIT_MS_MAX = 1000
+/** Waiting records are appended again if a scan would read this much more than them. */
+const SPAN_FACTOR = 4
+const SPAN_RECORDS_MIN = 100_000
+
+const LOADING: Failure = {
+  errorCode: COORDINATOR_LOAD_IN_PROGRESS,
+  message: 'The leader is loading the delayed jobs of the partition.',
+}
+export const NO_PROGRESS: Failure = {
+  errorCode: COORDINATOR_NOT_AVAILABLE,
+  message: 'The share coordinator is not available.',
+}
+
+export class QueuePartition {
+  readonly jobs = new Jobs()
+  readonly replica: QueueReplica
+  /** The size of the segments that retention last kept for unfinished jobs. */
+  heldBytes = 0
+  readonly #deps: QueuePartitionDeps
+  readonly #log: StepLog
+  readonly #key: ShareKey
+  readonly #leaderEpoch: number
+  readonly #loading = new ScheduledTask(() => void this.#load())
+  readonly #upkeep = new ScheduledTask(() => void this.#keepUp())
+  readonly #moving = new ScheduledTask(() => void this.#move())
+  readonly #blockedLine = new RepeatedLine()
+  readonly #heldIdLine = new RepeatedLine()
+  readonly #readers = new Set<string>()
+  /** `unused` means that the partition has no steps and no checkpoint. */
+  #phase: 'loading' | 'unused' | 'ready' | 'closed' = 'loading'
+  #checkpoint = { stateEpoch: -1, offset: 0 }
+  #hold = { offset: 0, firmOffset: 0, groups: '' }
+  /** The waiting records in this range are being appended again. */
+  #carry = { fromOffset: 0, toOffset: 0 }
+  #isMoving = false
+
+  constructor(deps: QueuePartitionDeps) {
+    const { clock, replica, timers, onDoubt } = deps
+    this.#deps = deps
+    this.replica = replica
+    this.#leaderEpoch = replica.leaderEpoch
+    this.#key = { groupId: CHECKPOINT_GROUP, topicId: replica.topicId, partition: replica.index }
+    this.#log = new StepLog({
+      clock,
+      replica,
+      replay: (...step) => this.jobs.replay(...step),
+      onDoubt: () => this.#phase !== 'closed' && onDoubt(),
+    })
+    timers.set(this.#loading, 0)
+  }
+
+  /** Once false, it stays false, because work stops as soon as it sees that. */
+  get isOpen(): boolean {
+    if (this.#phase !== 'closed' && !this.#log.isLeading) this.close()
+    return this.#phase !== 'closed'
+  }
+
+  /** Returns an error unless `jobs` is complete. */
+  get whyUnloaded(): Failure | undefined {
+    return this.isOpen && this.#phase !== 'loading' ? undefined : LOADING
+  }
+
+  get hold(): RetentionHold {
+    const { groups, holdBytesMax: bytesMax } = this.#deps.settings()
+    const { offset, firmOffset } = this.#hold
+    const onHeld = (bytes: number) => {
+      if (bytes > bytesMax && this.heldBytes <= bytesMax) this.#logExceeded(bytes)
+      this.heldBytes = bytes
+    }
+    return {
+      offset: groups.join() === this.#hold.groups ? offset : 0,
+      firmOffset,
+      bytesMax,
+      onHeld,
+    }
+  }
+
+  close(): void {
+    this.#phase = 'closed'
+    for (const task of [this.#loading, this.#upkeep, this.#moving]) this.#deps.timers.cancel(task)
+  }
+
+  /** Called if the topic is no longer a queue. */
+  abandon(): void {
+    if (this.isOpen) this.#drop(() => true)
+    this.close()
+  }
+
+  async perform(operations: readonly JobOperation[]): Promise<JobResult[] | Failure> {
+    const needsProgress = operations.some((one) => this.jobs.needsProgress(one))
+    const progress = needsProgress ? await this.#readProgress(true) : undefined
+    if (needsProgress && progress === undefined) return NO_PROGRESS
+    const results = this.whyUnloaded ?? this.#decide(operations, progress)
+    if (!Array.isArray(results)) return results
+    const errorCode = await this.#log.replicated
+    return errorCode === NONE ? results : { errorCode, message: errorName(errorCode) }
+  }
+
+  #decide(operations: readonly JobOperation[], progress: Progress | undefined) {
+    const { clock, settings, timers } = this.#deps
+    const { earliestOffset } = this.replica
+    const { indexedJobsMax } = settings()
+    const results: JobResult[] = []
+    const pending = new Map<string, { readonly step: Step; readonly at: number }>()
+    const append = () => {
+      const steps = [...pending.values()]
+      for (const [i, appended] of this.#log.append(steps.map(({ step }) => step)).entries()) {
+        results[steps[i]!.at] = { ...results[steps[i]!.at]!, ...appended }
+      }
+      pending.clear()
+    }
+    for (const one of operations) {
+      if (pending.has(one.id)) append()
+      const room = indexedJobsMax - this.jobs.index.size - pending.size
+      const situation = { nowMs: clock.nowMs(), earliestOffset, progress, room }
+      const { result, step } = this.jobs.decide(one, situation)
+      if (step !== undefined && this.#phase === 'unused') {
+        // A later leader looks for steps only if there is a checkpoint.
+        this.#phase = 'loading'
+        void this.#load(true)
+        return LOADING
+      }
+      if (step !== undefined) pending.set(one.id, { step, at: results.length })
+      if (result.existed && progress !== undefined) this.#reportHeldId(one, result.offset, progress)
+      results.push(result)
+    }
+    append()
+    if (!this.#isMoving) this.#arm(timers)
+    return results
+  }
+
+  /** A group that is no longer used would otherwise block IDs without a trace. */
+  #reportHeldId(one: JobOperation, offset: number, progress: Progress): void {
+    const group = this.jobs.needsProgress(one) ? progress.laggingGroupAt(offset) : undefined
+    if (group === undefined) return
+    this.#heldIdLine.write(this.#deps.clock, () => {
+      this.#deps.logger.warn(
+        'Ignored a job, because one of several groups has not finished its ID',
+        {
+          event: 'queue.id_held_by_group',
+          ...this.#logFields(),
+          group,
+        },
+      )
+    })
+  }
+
+  async #load(isCreated = false): Promise<void> {
+    const { states, timers } = this.#deps
+    const { highWatermark: startOffset } = this.replica
+    const kind = isCreated ? INITIALIZE : SUMMARIZE
+    const { errorCode } = await states.perform(operation(kind, this.#key, { startOffset }))
+    const isScanned = errorCode === NONE && this.isOpen && (await this.#scan())
+    if (!this.isOpen) return
+    if (!isScanned && errorCode !== GROUP_ID_NOT_FOUND) return timers.set(this.#loading, RETRY_MS)
+    this.#phase = isScanned ? 'ready' : 'unused'
+    this.#arm(timers)
+    timers.set(this.#upkeep, 0)
+  }
+
+  /** Returns false if it could not start. */
+  async #scan(): Promise<boolean> {
+    const { clock, states, timers, replica } = this.#deps
+    const settings = () => ({ offsetReset: 'earliest', isolation: 'uncommitted' }) as const
+    const loaded = await loadState({ clock, states, key: this.#key, replica, settings })
+    if (loaded.errorCode !== NONE) return false
+    this.#checkpoint = { stateEpoch: loaded.stateEpoch, offset: loaded.startOffset }
+    // The steps of earlier leaders above the high watermark will be committed too.
+    const endOffset = replica.logEndOffset
+    let offset = loaded.startOffset
+    let sizeMax = this.#deps.settings().indexedJobsMax
+    while (this.isOpen && offset < Math.min(endOffset, replica.logEndOffset)) {
+      const from = offset
+      offset = await this.#log.scan(from)
+      // One unfinished job keeps the checkpoint in front of any number of finished ones.
+      const progress = this.jobs.index.size > sizeMax && (await this.#readProgress(true))
+      if (progress) {
+        this.jobs.forgetFinished(progress, replica.earliestOffset, clock.nowMs())
+        sizeMax = Math.max(sizeMax, this.jobs.index.size * 1.5)
+      }
+      const pauseMs = offset > from ? 0 : RETRY_MS
+      await new Promise<void>((resume) => timers.set(new ScheduledTask(resume), pauseMs))
+    }
+    return true
+  }
+
+  #arm(timers: Timers, pauseMs = 0): void {
+    const isCarrying = this.#carry.fromOffset < this.#carry.toOffset
+    if (!this.isOpen || (this.jobs.waitingCount === 0 && !isCarrying)) return
+    const waitMs = isCarrying ? 0 : this.jobs.nextDueMs - this.#deps.clock.nowMs()
+    timers.set(this.#moving, Math.max(pauseMs, Math.min(waitMs, WAIT_MS_MAX - RETRY_MS)))
+  }
+
+  /** Queues the jobs that are due, or else carries old waiting records to the end of the log. */
+  async #move(): Promise<void> {
+    const { clock, timers } = this.#deps
+    this.#isMoving = true
+    const due = this.jobs.dueOffsets(clock.nowMs(), STEPS_PER_TURN)
+    const offsets = due.length > 0 ? due : this.#nextToCarry()
+    const found = await this.#log.lookUp(offsets)
+    if (!this.isOpen) return
+    const moved: { readonly step: Step; readonly offset: number }[] = []
+    for (const [offset, stored] of found) {
+      const current = typeof stored === 'string' ? undefined : this.jobs.current(stored, offset)
+      const step = current && due.length > 0 ? this.jobs.fire(current, clock.nowMs()) : current
+      if (step !== undefined) moved.push({ step, offset })
+      if (due.length === 0) this.#carry.fromOffset = offset + 1
+    }
+    const results = this.#log.append(moved.map(({ step }) => step))
+    const errors = new Map(moved.map(({ offset }, at) => [offset, results[at]!.errorCode]))
+    for (const [offset, stored] of found) {
+      if (stored === 'unreadable') errors.set(offset, KAFKA_STORAGE_ERROR)
+    }
+    if (due.length > 0) this.#onBlocked([...errors].filter(([, errorCode]) => errorCode !== NONE))
+    if ([...found.values()].includes('gone')) this.#drop((offset) => found.get(offset) === 'gone')
+    await this.#log.replicated
+    this.#isMoving = false
+    const hasMoved = results.some(({ errorCode }) => errorCode === NONE)
+    this.#arm(timers, hasMoved ? 0 : RETRY_MS)
+  }
+
+  #nextToCarry(): number[] {
+    const { fromOffset, toOffset } = this.#carry
+    if (fromOffset >= toOffset) return []
+    const offsets = this.jobs
+      .waitingOffsets(fromOffset, STEPS_PER_TURN)
+      .filter((one) => one < toOffset)
+    if (offsets.length === 0) this.#carry.fromOffset = toOffset
+    return offsets
+  }
+
+  /** Reports the due records that could not be queued, each with its offset and its error. */
+  #onBlocked(failed: readonly (readonly [offset: number, errorCode: number])[]): void {
+    if (failed.length === 0 || !this.isOpen) return
+    const { clock, logger } = this.#deps
+    // Without enough replicas no other record can be appended either, and the order must stay.
+    const own = failed.flatMap(([offset, code]) => (code === NOT_ENOUGH_REPLICAS ? [] : offset))
+    if (own.length > 0) this.jobs.postpone(own, clock.nowMs() + POSTPONE_MS)
+    this.#blockedLine.write(clock, () => {
+      logger.warn('Failed to queue delayed jobs that are due; still retrying', {
+        event: 'queue.delayed_jobs_blocked',
+        ...this.#logFields(),
+        records: failed.length,
+        error: errorName(failed[0]![1]),
+      })
+    })
+  }
+
+  #drop(isGone: (offset: number) => boolean): void {
+    const records = this.jobs.drop(isGone)
+    if (records === 0) return
+    this.#deps.probe.deleted += records
+    this.#deps.logger.warn('Delayed jobs or schedules were deleted before they were due', {
+      event: 'queue.delayed_jobs_deleted',
+      ...this.#logFields(),
+      records,
+    })
+  }
+
+  /** Forgets finished jobs, and advances the checkpoint and the retention hold. */
+  async #keepUp(): Promise<void> {
+    const { clock, states, timers, upkeepMs, settings } = this.#deps
+    const { groups, isEnabled } = settings()
+    const progress = await this.#readProgress(!this.jobs.isEmpty)
+    if (this.whyUnloaded !== undefined) return
+    const { earliestOffset, highWatermark } = this.replica
+    if (this.jobs.firstOffset < earliestOffset) this.#drop((offset) => offset < earliestOffset)
+    if (progress !== undefined) this.jobs.forgetFinished(progress, earliestOffset, clock.nowMs())
+    const firmOffset = Math.min(highWatermark, ...this.jobs.waitingOffsets(0, 1))
+    const startOffset = Math.min(highWatermark, this.jobs.firstOffset)
+    if ((await this.#log.replicated) !== NONE || this.whyUnloaded !== undefined) return
+    if (progress !== undefined) {
+      const offset = progress.hasGroups || isEnabled ? progress.startOffset : firmOffset
+      this.#hold = { offset: Math.min(offset, firmOffset), firmOffset, groups: groups.join() }
+    }
+    this.#planCarry(firmOffset, progress?.startOffset ?? 0)
+    timers.set(this.#upkeep, upkeepMs)
+    const { stateEpoch, offset } = this.#checkpoint
+    if (this.#phase !== 'ready' || startOffset <= offset) return
+    const fields = { stateEpoch, leaderEpoch: this.#leaderEpoch, startOffset }
+    const { errorCode } = await states.perform(operation(WRITE, this.#key, fields))
+    if (errorCode === NONE) this.#checkpoint.offset = startOffset
+  }
+
+  /** Waiting records must make neither a scan much longer nor retention keep much else. */
+  #planCarry(firmOffset: number, unfinishedOffset: number): void {
+    const { waitingCount } = this.jobs
+    const { logEndOffset } = this.replica
+    if (waitingCount === 0 || this.#carry.fromOffset < this.#carry.toOffset) return
+    const span = logEndOffset - firmOffset
+    const isHolding = this.heldBytes > 0 && firmOffset < unfinishedOffset
+    const isOver = this.heldBytes > this.#deps.settings().holdBytesMax
+    const factor = isOver ? 1.1 : isHolding ? 2 : SPAN_FACTOR
+    if (span <= factor * waitingCount + (isOver || isHolding ? 0 : SPAN_RECORDS_MIN)) return
+    this.#carry = { fromOffset: firmOffset, toOffset: logEndOffset }
+    if (!this.#isMoving) this.#arm(this.#deps.timers)
+  }
+
+  /** Workers that may not set `share.topics` count only if the queue has no other group. */
+  async #readProgress(wantsBatches: boolean): Promise<Progress | undefined> {
+    const { states, settings, readers } = this.#deps
+    const read = (groups: Iterable<string>) => {
+      const keys = Array.from(groups, (groupId) => ({ ...this.#key, groupId }))
+      return Progress.read(states, keys, wantsBatches)
+    }
+    const progress = await read(new Set([...settings().groups, this.replica.topic]))
+    if (progress?.hasGroups !== false) return progress
+    for (const group of readers()) this.#readers.add(group)
+    return read(this.#readers)
+  }
+
+  #logExceeded(heldBytes: number): void {
+    this.#deps.logger.warn(
+      'Unfinished jobs exceed queue.retention.hold.bytes; deleting the oldest',
+      {
+        event: 'queue.retention_hold_exceeded',
+        ...this.#logFields(),
+        heldBytes,
+      },
+    )
+  }
+
+  #logFields() {
+    return { topic: this.replica.topic, partition: this.replica.index }
+  }
+}

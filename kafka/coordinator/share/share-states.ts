@@ -1,0 +1,296 @@
+/**
+ * The state of one shard of the share coordinator: the durable state of its share-partitions.
+ *
+ * Invariants: a share-partition never has the same state epoch twice, even across a deletion. Once
+ * a leader has read the state, no earlier leader can change it.
+ */
+import type { Clock } from '../../../base/clock.ts'
+import {
+  FENCED_LEADER_EPOCH,
+  FENCED_STATE_EPOCH,
+  GROUP_ID_NOT_FOUND,
+  INVALID_REQUEST,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../../base/wire/errors.ts'
+import { type Change, confirm, type Decision, response } from '../decision.ts'
+import type { CoordinatorLog } from '../log.ts'
+import type { ShardPort, StateMachine } from '../shard.ts'
+import { ScheduledTask } from '../timers.ts'
+import {
+  BORROW,
+  DELETE,
+  emptyResult,
+  INITIALIZE,
+  READ,
+  RESET,
+  type StateOperation,
+  type StateResult,
+  SUMMARIZE,
+  WHOLE_TOPIC,
+  WRITE,
+} from './operations.ts'
+import { RateWindow } from './rate-window.ts'
+import { keyText, type ShareKey, type ShareStateRecord, type SnapshotValue } from './records.ts'
+import {
+  areOrdered,
+  finishedCount,
+  isFinished,
+  mergeInto,
+  type StateBatch,
+  truncateBatches,
+} from './state-batches.ts'
+
+export interface ShareStateOptions {
+  readonly updatesPerSnapshot: number
+  readonly pruneIntervalMs: number
+  readonly writeTimeoutMs: number
+}
+
+export interface ShareStatesDeps {
+  readonly clock: Clock
+  readonly options: ShareStateOptions
+  hasTopic(topicId: string): boolean
+}
+
+/** A state that has its own list of batches, and can therefore be updated in place. */
+type OwnValue = Omit<SnapshotValue, 'startOffset' | 'stateBatches'> & {
+  startOffset: number
+  stateBatches: StateBatch[]
+}
+
+interface Stored {
+  readonly key: ShareKey
+  /** The latest snapshot with the later updates merged in. */
+  readonly value: OwnValue
+  updates: number
+}
+
+export interface StoredProgress extends ShareKey {
+  readonly startOffset: number
+  readonly batches: readonly StateBatch[]
+}
+
+type StateDecision = Decision<StateResult, ShareStateRecord>
+
+const INT32_MAX = 0x7fffffff
+/** A busy shard is pruned early, so that a failover never has to replay many more records. */
+const PRUNE_AFTER_RECORDS = 20_000
+const PRUNE_AFTER_RECORDS_PER_STATE = 4
+
+export class ShareStates implements StateMachine<ShareStateRecord> {
+  readonly #deps: ShareStatesDeps
+  readonly #port: ShardPort<ShareStateRecord>
+  readonly #stored = new Map<string, Stored>()
+  readonly #windows = new Map<string, RateWindow>()
+  readonly #pruning = new ScheduledTask(() => this.#prune())
+  #log: CoordinatorLog | undefined
+  /** Records that the next pruning will delete. */
+  #prunable = 0
+
+  constructor(deps: ShareStatesDeps, port: ShardPort<ShareStateRecord>) {
+    this.#deps = deps
+    this.#port = port
+  }
+
+  /** Must be called before `activate`. */
+  attach(log: CoordinatorLog): void {
+    this.#log = log
+  }
+
+  replay({ type, key, value }: ShareStateRecord): void {
+    const text = keyText(key)
+    this.#prunable++
+    if (type === 'snapshot') {
+      if (value === null) this.#stored.delete(text)
+      else this.#stored.set(text, { key, value: copyOf(value), updates: 0 })
+      return
+    }
+    // An update without a state belongs to a pruned snapshot, and a newer snapshot follows.
+    const stored = this.#stored.get(text)
+    if (stored === undefined) return
+    applyUpdate(stored.value, value)
+    stored.updates++
+  }
+
+  activate(): void {
+    this.#port.timers.set(this.#pruning, this.#deps.options.pruneIntervalMs)
+    this.#port.apply(this.deleteOrphans())
+  }
+
+  deactivate(): void {}
+
+  /**
+   * Deletes the state of deleted topics. An unknown topic cannot be a new one, because the node
+   * that initialized the state knew the topic before this node became the leader.
+   */
+  deleteOrphans(): Change<ShareStateRecord> {
+    const orphans = [...this.#stored.values()].filter(
+      ({ key }) => !this.#deps.hasTopic(key.topicId),
+    )
+    return { records: orphans.map(({ key }) => tombstone(key)), response: undefined }
+  }
+
+  /** Returns a copy of the progress of every share-partition. */
+  positions(): StoredProgress[] {
+    return [...this.#stored.values()]
+      .filter(({ key }) => key.partition !== WHOLE_TOPIC)
+      .map(({ key, value }) => ({
+        ...key,
+        startOffset: value.startOffset,
+        batches: [...value.stateBatches],
+      }))
+  }
+
+  decide(operation: StateOperation): StateDecision {
+    const stored = this.#stored.get(keyText(operation))
+    if (operation.kind === BORROW) return this.#borrow(operation, stored)
+    if (operation.kind === INITIALIZE && stored === undefined) return this.#create(operation)
+    if (stored === undefined) return confirm(emptyResult(GROUP_ID_NOT_FOUND))
+    const { kind, stateEpoch, leaderEpoch } = operation
+    if (kind === INITIALIZE || kind === SUMMARIZE) {
+      const batches = operation.wantsBatches ? [...stored.value.stateBatches] : []
+      return confirm({ ...summaryOf(stored.value), batches })
+    }
+    if (stateEpoch !== stored.value.stateEpoch) return confirm(emptyResult(FENCED_STATE_EPOCH))
+    if (kind === RESET) return this.#create(operation, stored)
+    if (kind === DELETE) return { records: [tombstone(stored.key)], response: emptyResult() }
+    if (leaderEpoch < stored.value.leaderEpoch) return confirm(emptyResult(FENCED_LEADER_EPOCH))
+    if (kind === READ) return this.#read(stored, operation)
+    if (kind === WRITE && areOrdered(operation.batches)) return this.#write(stored, operation)
+    return response(emptyResult(INVALID_REQUEST))
+  }
+
+  #create(operation: StateOperation, replaced?: Stored): StateDecision {
+    const { groupId, topicId, partition, startOffset } = operation
+    if (!this.#deps.hasTopic(topicId)) return response(emptyResult(UNKNOWN_TOPIC_OR_PARTITION))
+    const value = this.#newValue(startOffset, replaced)
+    const records = [this.#snapshot({ groupId, topicId, partition }, value)]
+    return { records, response: summaryOf(value) }
+  }
+
+  #newValue(startOffset: number, replaced: Stored | undefined): SnapshotValue {
+    // The log end offset outlives deleted states, and grows before anyone learns of this epoch.
+    const stateEpoch = this.#log!.logEndOffset % INT32_MAX
+    const nowMs = this.#deps.clock.nowMs()
+    return {
+      snapshotEpoch: replaced?.value.snapshotEpoch ?? -1,
+      stateEpoch,
+      leaderEpoch: -1,
+      startOffset,
+      deliveryCompleteCount: 0,
+      createTimestamp: nowMs,
+      writeTimestamp: nowMs,
+      stateBatches: [],
+      rateWindow: [],
+    }
+  }
+
+  #borrow(operation: StateOperation, stored: Stored | undefined): StateDecision {
+    const { groupId, topicId, partition, permitRequests } = operation
+    const [request] = permitRequests
+    if (request === undefined || partition !== WHOLE_TOPIC) {
+      return response(emptyResult(INVALID_REQUEST))
+    }
+    const window = this.#windows.get(keyText(operation)) ?? new RateWindow()
+    this.#windows.set(keyText(operation), window)
+    const loanId = this.#log!.logEndOffset + 1
+    const nowMs = this.#deps.clock.nowMs()
+    const grant = window.decide(stored?.value.rateWindow ?? [], request, loanId, nowMs)
+    const result = { ...emptyResult(), loanId, permits: grant.permits, waitMs: grant.waitMs }
+    if (grant.permits === 0 && request.loanId === 0) return response(result)
+    this.#pruneIfLong()
+    const value = { ...this.#newValue(0, stored), rateWindow: grant.window }
+    return { records: [this.#snapshot({ groupId, topicId, partition }, value)], response: result }
+  }
+
+  #pruneIfLong(): void {
+    const limit = PRUNE_AFTER_RECORDS + PRUNE_AFTER_RECORDS_PER_STATE * this.#stored.size
+    if (this.#prunable > limit) this.#port.timers.set(this.#pruning, 0)
+  }
+
+  #read({ key, value }: Stored, operation: StateOperation): StateDecision {
+    const { leaderEpoch, previousLeaderEpoch, endOffset } = operation
+    const resultOf = (read: SnapshotValue) => ({ ...summaryOf(read), batches: read.stateBatches })
+    if (leaderEpoch === value.leaderEpoch) return confirm(resultOf(copyOf(value)))
+    if (previousLeaderEpoch !== value.leaderEpoch) return confirm(emptyResult(FENCED_LEADER_EPOCH))
+    const next = {
+      ...value,
+      leaderEpoch,
+      startOffset: Math.min(value.startOffset, endOffset),
+      stateBatches: truncateBatches(value.stateBatches, endOffset),
+    }
+    return { records: [this.#snapshot(key, next)], response: resultOf(next) }
+  }
+
+  #write({ key, value, updates }: Stored, operation: StateOperation): StateDecision {
+    const { leaderEpoch, startOffset, batches } = operation
+    if (batches.length === 0 && startOffset <= value.startOffset) return confirm(emptyResult())
+    this.#pruneIfLong()
+    const update = {
+      snapshotEpoch: value.snapshotEpoch,
+      leaderEpoch,
+      startOffset,
+      deliveryCompleteCount: -1,
+      stateBatches: batches,
+    }
+    const record: ShareStateRecord =
+      updates < this.#deps.options.updatesPerSnapshot
+        ? { type: 'update', key, value: update }
+        : this.#snapshot(key, applyUpdate(copyOf(value), update))
+    return { records: [record], response: emptyResult() }
+  }
+
+  #snapshot(key: ShareKey, value: SnapshotValue): ShareStateRecord {
+    const fields = {
+      snapshotEpoch: (value.snapshotEpoch + 1) % INT32_MAX,
+      deliveryCompleteCount: Math.min(finishedCount(value.stateBatches), INT32_MAX),
+      writeTimestamp: this.#deps.clock.nowMs(),
+    }
+    return { type: 'snapshot', key, value: { ...value, ...fields } }
+  }
+
+  /** Writes a snapshot of every state, and then deletes the records before those snapshots. */
+  #prune(): void {
+    this.#port.timers.set(this.#pruning, this.#deps.options.pruneIntervalMs)
+    if (this.#prunable === 0) return
+    const log = this.#log!
+    const offset = log.logEndOffset
+    const nowMs = this.#deps.clock.nowMs()
+    const isSpent = ({ key, value }: Stored) =>
+      key.partition === WHOLE_TOPIC && value.rateWindow.every((one) => one.expiresMs <= nowMs)
+    this.#windows.clear()
+    this.#port.apply({
+      records: [...this.#stored.values()].map((one) =>
+        isSpent(one) ? tombstone(one.key) : this.#snapshot(one.key, one.value),
+      ),
+      response: undefined,
+      replicated: () => log.deleteBefore?.(offset),
+    })
+    this.#prunable = 0
+  }
+}
+
+function copyOf(value: SnapshotValue): OwnValue {
+  return { ...value, stateBatches: [...value.stateBatches] }
+}
+
+function applyUpdate(
+  value: OwnValue,
+  update: Pick<SnapshotValue, 'startOffset' | 'stateBatches'>,
+): OwnValue {
+  value.startOffset = Math.max(value.startOffset, update.startOffset)
+  mergeInto(value.stateBatches, update.stateBatches, value.startOffset)
+  return value
+}
+
+function summaryOf(value: SnapshotValue): StateResult {
+  const { stateEpoch, leaderEpoch, startOffset, stateBatches } = value
+  const last = stateBatches.findLast(({ deliveryState }) => isFinished(deliveryState))
+  const finishedEnd = last === undefined ? -1 : last.lastOffset + 1
+  const finished = { finishedCount: finishedCount(stateBatches), finishedEnd }
+  return { ...emptyResult(), stateEpoch, leaderEpoch, startOffset, ...finished }
+}
+
+function tombstone(key: ShareKey): ShareStateRecord {
+  return { type: 'snapshot', key, value: null }
+}

@@ -1,0 +1,23 @@
+/** Spreads a long loop over several turns of the event loop. */
+import type { Clock } from '../../base/clock.ts'
+
+/** A few milliseconds of work. One unit is one step of a pattern on one character. */
+const WORK_PER_TURN = 50_000
+/** The work for an item apart from its text, such as an ACL check. */
+const ITEM_WORK = 25
+
+/** Calls `visit` for each item. It returns its work, which is at least the length of the ID. */
+export async function visitInSlices<T>(
+  clock: Clock,
+  items: readonly T[],
+  visit: (item: T) => number,
+): Promise<void> {
+  let work = 0
+  for (const item of items) {
+    if (work >= WORK_PER_TURN) {
+      await new Promise<void>((resolve) => clock.soon(resolve))
+      work = 0
+    }
+    work += ITEM_WORK + visit(item)
+  }
+}

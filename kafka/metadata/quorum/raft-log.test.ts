@@ -1,0 +1,65 @@
+import assert from 'node:assert/strict'
+import { SILENT } from '../../../base/logger.ts'
+import { SimClock } from '../../../base/sim/clock.ts'
+import { SimDisk } from '../../../base/sim/disk.ts'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import { LogProbe } from '../../../storage/log/probe.ts'
+import { entryOf, RaftLog } from './raft-log.ts'
+
+const DIRECTORY = '/data'
+const ROUNDS = 100
+
+class Bench {
+  readonly #random: SimRandom
+  readonly #clock = new SimClock(new Scheduler())
+  readonly disk: SimDisk
+
+  constructor(seed: number) {
+    this.#random = new SimRandom(seed)
+    this.disk = new SimDisk({ random: this.#random.split('disk') })
+    this.disk.makeDirectory(DIRECTORY)
+  }
+
+  async open(): Promise<RaftLog> {
+    await this.disk.syncDirectory('')
+    return RaftLog.open({
+      disk: this.disk,
+      clock: this.#clock,
+      logger: SILENT,
+      probe: new LogProbe(),
+      maybe: () => this.#random.chance(0.3),
+      directory: DIRECTORY,
+    })
+  }
+
+  append(log: RaftLog): void {
+    for (let count = this.#random.below(8); count > 0; count--) {
+      const value = Buffer.alloc(this.#random.below(400))
+      const row = { timestampMs: 0, key: null, value }
+      const rows = Array.from({ length: 1 + this.#random.below(3) }, () => row)
+      const baseOffset = log.log.logEndOffset
+      log.append([entryOf(encodeBatch(rows, { baseOffset, leaderEpoch: 1 }))])
+    }
+  }
+}
+
+describe('kafka/metadata/quorum/raft-log', () => {
+  it('keeps all fsynced entries after a power loss, and none after a gap', async () => {
+    for (let seed = 0; seed < ROUNDS; seed++) {
+      const bench = new Bench(seed)
+      let log = await bench.open()
+      for (let life = 0; life < 3; life++) {
+        bench.append(log)
+        const synced = await log.sync()
+        bench.append(log)
+        const written = log.log.logEndOffset
+        bench.disk.powerLoss()
+        log = await bench.open()
+        const { endOffset } = log.state
+        assert.ok(endOffset >= synced && endOffset <= written, `seed ${seed}: ${endOffset}`)
+      }
+    }
+  })
+})

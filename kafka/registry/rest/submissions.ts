@@ -1,0 +1,190 @@
+/** The requests that submit a schema: to register it, to look it up, or to test it. */
+import {
+  INCOMPATIBLE,
+  RegistryError,
+  SCHEMA_NOT_FOUND,
+  UNAVAILABLE,
+  VERSION_NOT_FOUND,
+  type VersionBody,
+} from '../../../libraries/schemas/rest-types.ts'
+import { IMPORTED_BYTES_MAX, type SchemaSource } from '../../../libraries/schemas/schema.ts'
+import { basisOf, expectModeFor } from '../commands.ts'
+import { guidOf, hashOf } from '../identity.ts'
+import { expectWritable, LATEST, versionsIn } from '../lookups.ts'
+import { GLOBAL, type Level, type Schema } from '../records.ts'
+import type { RegistryState, Version } from '../state.ts'
+import { type Input, type Submission, submissionIn } from './input.ts'
+import {
+  analyzed,
+  authorize,
+  change,
+  formatted,
+  invalidSchema,
+  type Session,
+  sourceOf,
+  versionBody,
+} from './session.ts'
+
+/** How long a registration competes with others for the same subject. */
+const CONFLICTS_MS = 20_000
+
+/** Checks the references, and replaces `latest` in them by a number. */
+function withReferences(
+  session: Session,
+  state: RegistryState,
+  submission: Submission,
+): Submission {
+  const references = submission.references.map(({ name, subject, version }) => {
+    authorize(session, 'describe', subject)
+    const found =
+      version === LATEST ? state.versions(subject).at(-1) : state.version(subject, version)
+    // An import may restore a soft-deleted schema along with its references.
+    if (found === undefined || (found.isDeleted && submission.id === undefined)) {
+      const target = `version ${version} of subject ${subject}`
+      throw invalidSchema(`the reference ${name} points to ${target}, which does not exist`)
+    }
+    return { name, subject, version: found.version }
+  })
+  return { ...submission, references }
+}
+
+interface Identified {
+  readonly schema: Schema
+  readonly source: SchemaSource
+  /** Whether a version that is equal only after normalization counts as the same schema. */
+  readonly isNormalized: boolean
+}
+
+async function identify(
+  session: Session,
+  state: RegistryState,
+  input: Input,
+  given: Submission,
+): Promise<Identified> {
+  const submission = withReferences(session, state, given)
+  const { format, metadata } = submission
+  const source = sourceOf(state, submission)
+  const result = await analyzed(session, { type: 'identify', source })
+  const { normalText, isBinary } = result
+  const isImport = submission.id !== undefined
+  const normalizes =
+    !isImport && (input.flag('normalize') || state.configOf(input.subject).normalize === true)
+  const sorted = submission.references.toSorted((a, b) => (a.name < b.name ? -1 : 1))
+  const references = normalizes ? sorted : submission.references
+  const canonical = normalizes ? normalText : result.text
+  // An import keeps its text, and thereby its GUID.
+  const text = isImport && !isBinary ? submission.text : canonical
+  const schema = {
+    ...{ format, text, references, metadata, guid: guidOf({ text, references, metadata }) },
+    hash: hashOf(format, canonical, references),
+    normalHash: hashOf(format, normalText, sorted),
+  }
+  // A descriptor does not show how the names in its file were written.
+  return { schema, source, isNormalized: normalizes || isBinary }
+}
+
+/** Returns why a schema is incompatible with earlier versions. Throws if it is invalid. */
+async function problemsOf(
+  session: Session,
+  source: SchemaSource,
+  { state, level, versions }: { state: RegistryState; level: Level; versions: readonly Version[] },
+): Promise<string[]> {
+  const left = versions.map(({ version, id }) => {
+    return { version, source: sourceOf(state, state.schema(id)!) }
+  })
+  do {
+    // Each job gets a bounded part of a long history.
+    let sizeBytes = 0
+    const count = left.findIndex(({ source: { text, imports } }) => {
+      const isFull = sizeBytes > IMPORTED_BYTES_MAX
+      sizeBytes += imports.reduce((sum, one) => sum + one.text.length, text.length)
+      return isFull
+    })
+    const earlier = left.splice(0, count < 0 ? left.length : count)
+    const { messages } = await analyzed(session, { type: 'compare', source, level, earlier })
+    if (messages.length > 0) return messages
+  } while (left.length > 0)
+  return []
+}
+
+export async function register(session: Session, input: Input): Promise<VersionBody> {
+  const { registry } = session
+  const { subject } = input
+  authorize(session, 'write', subject)
+  const submission = submissionIn(input.body)
+  const { id, version } = submission
+  // IDs belong to the whole cluster.
+  if (id !== undefined) authorize(session, 'alterConfigs', GLOBAL)
+  const untilMs = registry.clock.monotonicMs() + CONFLICTS_MS
+  do {
+    const state = await registry.current()
+    const targets = () => basisOf(state, GLOBAL, withReferences(session, state, submission))
+    const before = targets()
+    const { schema, source, isNormalized } = await identify(session, state, input, submission)
+    if (state !== registry.state || targets() !== before) continue
+    const existing = state.find(subject, { ...schema, isNormalized })
+    const isRepeated = (id ?? existing?.id) === existing?.id && version === undefined
+    if (existing !== undefined && isRepeated)
+      return versionBody(state.schema(existing.id)!, existing)
+    expectWritable(state, subject)
+    expectModeFor(state, subject, id)
+    const basis = basisOf(state, subject, schema)
+    if (id === undefined) await expectCompatible(session, state, subject, { schema, source })
+    const command = { type: 'register', subject, schema, isNormalized, basis, id, version } as const
+    const [added] = (await change(session, 'RegisterSchema', command)).versions
+    if (added === undefined) continue
+    return versionBody(registry.state.schema(added.id) ?? { ...schema, guid: added.guid! }, added)
+  } while (registry.clock.monotonicMs() < untilMs)
+  throw new RegistryError(UNAVAILABLE, `Subject ${subject} keeps changing; try again`)
+}
+
+async function expectCompatible(
+  session: Session,
+  state: RegistryState,
+  subject: string,
+  { schema, source }: Pick<Identified, 'schema' | 'source'>,
+): Promise<void> {
+  const level = state.configOf(subject).compatibilityLevel
+  const versions = state.predecessors(subject, schema.metadata)
+  const messages = await problemsOf(session, source, { state, level, versions })
+  if (messages.length === 0) return
+  const start = 'Schema being registered is incompatible with an earlier schema for subject'
+  throw new RegistryError(INCOMPATIBLE, `${start} "${subject}" (${level}): ${messages.join(' ')}`)
+}
+
+export async function lookUp(session: Session, input: Input): Promise<VersionBody> {
+  const { subject } = input
+  authorize(session, 'describe', subject)
+  const submission = { ...submissionIn(input.body), id: undefined }
+  const state = await session.registry.current()
+  const withDeleted = input.flag('deleted')
+  versionsIn(state, subject, withDeleted)
+  const { schema, isNormalized } = await identify(session, state, input, submission)
+  const found = state.find(subject, { ...schema, isNormalized }, withDeleted)
+  if (found === undefined) throw new RegistryError(SCHEMA_NOT_FOUND, 'Schema not found')
+  return formatted(session, versionBody(state.schema(found.id)!, found), input.text('format'))
+}
+
+/** Without a version, this gives the verdict that a registration would get. */
+export async function testCompatibility(session: Session, input: Input): Promise<object> {
+  const { subject, version } = input
+  authorize(session, 'describe', subject)
+  const submission = { ...submissionIn(input.body), id: undefined }
+  const state = await session.registry.current()
+  const { schema, source, isNormalized } = await identify(session, state, input, submission)
+  const isRegistered = state.find(subject, { ...schema, isNormalized }) !== undefined
+  if (version === undefined && isRegistered) return verdictOf(input, [])
+  const live = state.versions(subject)
+  const named = version === LATEST ? live.slice(-1) : live.filter((one) => one.version === version)
+  if (version !== undefined && version !== LATEST && named.length === 0) {
+    throw new RegistryError(VERSION_NOT_FOUND, `Version ${version} not found.`)
+  }
+  const level = state.configOf(subject).compatibilityLevel
+  const versions = version === undefined ? state.predecessors(subject, schema.metadata) : named
+  return verdictOf(input, await problemsOf(session, source, { state, level, versions }))
+}
+
+const verdictOf = (input: Input, messages: readonly string[]) => ({
+  is_compatible: messages.length === 0,
+  messages: input.flag('verbose') ? messages : undefined,
+})

@@ -1,0 +1,91 @@
+/** Lists, creates, restores and verifies backups. The controller does the work. */
+
+import { UserError } from '../../../base/errors.ts'
+import {
+  POLICY_VIOLATION,
+  RESOURCE_NOT_FOUND,
+  UNKNOWN_SERVER_ERROR,
+} from '../../../base/wire/errors.ts'
+import type {
+  BackupList,
+  BackupVerification,
+  CreatedBackup,
+  JobStatus,
+  RestorePlan,
+} from '../../../base/wire/messages/backup-results.ts'
+import {
+  type BackupResponse,
+  describeBackups,
+  type StartRequest,
+  startBackupJob,
+} from '../../../base/wire/messages/backups.ts'
+import type {
+  BackupJobOptions,
+  CreateBackupOptions,
+  RestoreBackupOptions,
+  VerifyBackupOptions,
+} from './backup-types.ts'
+import { type AdminRequests, ask, succeeded } from './requests.ts'
+
+const EXIT_NOT_FOUND = 4
+const DEFAULTS = { backupId: '', topics: [], isFull: false, validateOnly: false }
+
+function resultOf<T>(response: BackupResponse): T {
+  const { errorCode, errorMessage } = response
+  if (errorCode === RESOURCE_NOT_FOUND) throw new UserError(errorMessage!, EXIT_NOT_FOUND)
+  if (errorCode === POLICY_VIOLATION || errorCode === UNKNOWN_SERVER_ERROR) {
+    throw new UserError(errorMessage!)
+  }
+  return JSON.parse(succeeded(response, 'backups').result.toString()) as T
+}
+
+function describe<T>(requests: AdminRequests, jobId: string): Promise<T> {
+  return ask(requests, { to: 'controller', api: describeBackups, body: { jobId } }, resultOf<T>)
+}
+
+function start<T>(requests: AdminRequests, fields: Partial<StartRequest> & { kind: string }) {
+  const body = { ...DEFAULTS, ...fields }
+  const request = { to: 'controller', api: startBackupJob, body, isChange: true } as const
+  return ask(requests, request, resultOf<T>)
+}
+
+/** Starts a job and waits for its result. It is started again if the controller has changed. */
+async function runJob<T>(
+  requests: AdminRequests,
+  fields: Parameters<typeof start>[1],
+  { onProgress }: BackupJobOptions,
+): Promise<T> {
+  for (let jobId = await start<string>(requests, fields); ; ) {
+    const status = await describe<JobStatus<T> | null>(requests, jobId)
+    if (status?.result !== undefined) return status.result
+    if (status === null) jobId = await start<string>(requests, fields)
+    else onProgress?.(status)
+  }
+}
+
+export const listBackups = (requests: AdminRequests): Promise<BackupList> => describe(requests, '')
+
+/** Starts a backup without waiting for it. */
+export async function startBackup(requests: AdminRequests): Promise<void> {
+  await start(requests, { kind: 'create' })
+}
+
+export function createBackup(requests: AdminRequests, options: CreateBackupOptions) {
+  return runJob<CreatedBackup>(requests, { kind: 'create', isFull: options.full === true }, options)
+}
+
+export function verifyBackup(requests: AdminRequests, options: VerifyBackupOptions) {
+  const fields = { kind: 'verify', backupId: options.id ?? '' }
+  return runJob<BackupVerification>(requests, fields, options)
+}
+
+export async function restoreBackup(
+  requests: AdminRequests,
+  options: RestoreBackupOptions,
+): Promise<RestorePlan> {
+  const { id: backupId = '', dryRun } = options
+  if (options.topics?.length === 0) throw new UserError('topics must name at least one topic')
+  const fields = { kind: 'restore', backupId, topics: [...(options.topics ?? [])] }
+  const plan = await start<RestorePlan>(requests, { ...fields, validateOnly: true })
+  return dryRun ? plan : runJob(requests, { ...fields, backupId: plan.backup.id }, options)
+}

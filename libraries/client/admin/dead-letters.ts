@@ -1,0 +1,233 @@
+/**
+ * Reads and replays the dead letters of one queue and share group, in a topic that others may use.
+ */
+import { UserError } from '../../../base/errors.ts'
+import { checkOptionNames } from '../../../base/option-names.ts'
+import type { Cluster } from '../cluster.ts'
+import { type ConsumedRecord, Consumer } from '../fetcher.ts'
+import { between, checkFlags, text } from '../options/values.ts'
+import { Producer } from '../producer.ts'
+import { isLetterOf, originOf } from '../share/dead-letters.ts'
+import { ReplayProgress } from '../share/replay-progress.ts'
+import { DEAD_LETTER_TOPIC, readQueueSettings } from './queue-settings.ts'
+import {
+  addAgain,
+  type DeadLetter,
+  type Plan,
+  type QueueAccess,
+  ReplayMarks,
+  ReplayPlanner,
+  type Revived,
+} from './replay.ts'
+import { remoteRequests } from './requests.ts'
+import { topicExists } from './setup.ts'
+import type { ReplayOptions } from './types.ts'
+
+export type ConsumedLetter = DeadLetter<ConsumedRecord>
+
+interface Page {
+  readonly letters: readonly ConsumedLetter[]
+  readonly marks: ReplayMarks
+  readonly progress: ReplayProgress
+  /** The offset after this page. */
+  readonly nextOffset: number
+}
+
+interface Replay {
+  readonly limit?: number | undefined
+  readonly allowsUnverified: boolean
+  /** Called for each letter that is not verified, or whose job the queue has ignored. */
+  onDoubt(plan: Plan, letter: ConsumedLetter): void
+}
+
+const DUPLICATE = {
+  kind: 'duplicate',
+  doubt: 'has been replayed already, or an unfinished job has its ID',
+} as const
+const WAIT_MS = 100
+const READ_BYTES = 64 * 1024
+/** The default of `offset.metadata.max.bytes`. */
+const PROGRESS_LENGTH_MAX = 4096
+
+export class DeadLetters {
+  readonly topic: string
+  readonly #cluster: Cluster
+  readonly #source: { readonly queue: string; readonly group: string }
+
+  constructor(cluster: Cluster, topic: string, source: { queue: string; group: string }) {
+    this.topic = topic
+    this.#cluster = cluster
+    this.#source = source
+  }
+
+  /** Finds the queue's dead-letter topic. Returns undefined if it has none. */
+  static async of(
+    cluster: Cluster,
+    queue: string,
+    options: { readonly group?: string | undefined; readonly deadLetter?: string | undefined },
+  ): Promise<DeadLetters | undefined> {
+    const { group = queue } = options
+    let topic = options.deadLetter
+    if (topic === undefined) {
+      const settings = await readQueueSettings(remoteRequests(cluster), { queue, group })
+      topic = settings.get(DEAD_LETTER_TOPIC) || `dlq.${queue}`
+    }
+    const exists = await topicExists(cluster, topic)
+    return exists ? new DeadLetters(cluster, topic, { queue, group }) : undefined
+  }
+
+  /**
+   * Yields the letters that have not been replayed. Letters that are written meanwhile are left
+   * out, because a replayed job may fail again immediately.
+   */
+  async *pages(limit = Number.POSITIVE_INFINITY): AsyncGenerator<Page> {
+    const { topic } = this
+    const consumer = new Consumer(this.#cluster, { startAt: 'earliest', maxWaitMs: WAIT_MS })
+    const indexes = (await this.#cluster.topic(topic)).partitions.map((_, index) => index)
+    const ends = await Promise.all(indexes.map((index) => consumer.offset(topic, index, 'latest')))
+    const source = { topic: this.#source.queue, group: this.#source.group }
+    let left = limit
+    for (const [partition, end] of ends.entries()) {
+      const marks = new ReplayMarks(remoteRequests(this.#cluster), { topic, partition }, source)
+      const stored = await marks.read()
+      // Progress past the end belongs to records that have been truncated.
+      const isStale = stored.offset > (await consumer.offset(topic, partition, 'latest'))
+      let progress = isStale ? ReplayProgress.of() : stored
+      await consumer.assign([{ topic, partition, offset: progress.offset || undefined }])
+      while (left > 0 && consumer.positions()[0]!.offset < end) {
+        const polled = await consumer.poll()
+        // Another replay may be ahead of this one.
+        if (!isStale) progress = await marks.read()
+        const records = polled.filter(({ offset }) => offset < end && !progress.has(offset))
+        const letters = records.flatMap((record) => this.#letterOf(record) ?? []).slice(0, left)
+        left -= letters.length
+        const polledTo = Math.min(end, consumer.positions()[0]!.offset)
+        const nextOffset = left === 0 ? letters.at(-1)!.record.offset + 1 : polledTo
+        yield { letters, marks, progress, nextOffset }
+      }
+    }
+  }
+
+  async count(): Promise<number> {
+    let count = 0
+    for await (const { letters } of this.pages()) count += letters.length
+    return count
+  }
+
+  /** Marks letters as replayed without adding their jobs, and returns how many. */
+  async discard(limit?: number): Promise<number> {
+    let count = 0
+    for await (const { letters, marks, progress, nextOffset } of this.pages(limit)) {
+      await marks.write(progress.withAllBelow(nextOffset))
+      count += letters.length
+    }
+    return count
+  }
+
+  /** Returns the number of jobs that were added again. Held and rejected letters stay listed. */
+  async replay({ limit, allowsUnverified, onDoubt }: Replay): Promise<number> {
+    const name = this.#source.queue
+    const queue = await queueAccess(this.#cluster, name)
+    const requests = remoteRequests(this.#cluster)
+    const planner = new ReplayPlanner(requests, queue, allowsUnverified)
+    const producer = new Producer(this.#cluster, { createsTopics: false })
+    const kept = new Map<ReplayMarks, number[]>()
+    let count = 0
+    for await (const { letters, marks, progress, nextOffset } of this.pages()) {
+      // Without the permission to record a replay, fail before any job is produced.
+      if (kept.size === 0) await marks.write(progress)
+      const except = kept.get(marks) ?? []
+      kept.set(marks, except)
+      const jobs: Revived[] = []
+      const planned: ConsumedLetter[] = []
+      let end = nextOffset
+      for (const letter of letters) {
+        if (count + jobs.length === limit) {
+          end = letter.record.offset
+          break
+        }
+        const plan = await planner.plan(letter)
+        if (plan.kind !== 'verified') onDoubt(plan, letter)
+        if (plan.job !== undefined) {
+          jobs.push({ job: plan.job, letter: letter.record })
+          planned.push(letter)
+        } else if (plan.kind !== 'gone') except.push(letter.record.offset)
+      }
+      const next = progress.withAllBelow(end, except)
+      if (next.toCommit().committedMetadata.length > PROGRESS_LENGTH_MAX) {
+        throw new UserError(`too many dead letters in ${this.topic} cannot be verified to continue`)
+      }
+      const outcomes = await addAgain(requests, name, jobs, {
+        produce: async (plain) => (await producer.send(name, plain)).map(({ offset }) => offset),
+        mark: () => marks.write(next).then(() => true),
+      })
+      for (const [at, { existed }] of outcomes.entries()) {
+        if (existed) onDoubt(DUPLICATE, planned[at]!)
+        else count++
+      }
+      if (count === limit) break
+    }
+    return count
+  }
+
+  #letterOf(record: ConsumedRecord): ConsumedLetter | undefined {
+    const origin = originOf(record)
+    return isLetterOf(origin, this.#source) ? { record, origin } : undefined
+  }
+}
+
+/** Keeps the latest fetch of each partition, because letters mostly name neighbouring jobs. */
+async function queueAccess(cluster: Cluster, topic: string): Promise<QueueAccess> {
+  const fetched = new Map<string, { from: number; to: number; records: ConsumedRecord[] }>()
+  return {
+    partitionCount: (await cluster.topic(topic)).partitions.length,
+    async read({ partition, offset }, isolation) {
+      const key = `${partition} ${isolation}`
+      let last = fetched.get(key)
+      if (last === undefined || offset < last.from || offset >= last.to) {
+        const options = { maxWaitMs: WAIT_MS, partitionBytes: READ_BYTES, isolation }
+        const consumer = new Consumer(cluster, { ...options, startAt: 'earliest' })
+        if (offset >= (await consumer.offset(topic, partition, 'latest'))) return undefined
+        await consumer.assign([{ topic, partition, offset }])
+        last = { from: offset, to: offset, records: [] }
+        while (last.to === offset) {
+          last.records = [...(await consumer.poll())]
+          last.to = consumer.positions()[0]!.offset
+        }
+        fetched.set(key, last)
+      }
+      return last.records.find((one) => one.offset === offset)
+    },
+  }
+}
+
+/** Validates the options of a program, and replays. */
+export async function replayDeadLetters(cluster: Cluster, queue: string, options: ReplayOptions) {
+  checkOptionNames('replayDeadLetters()', options, {
+    group: true,
+    deadLetter: true,
+    limit: true,
+    allowUnverified: true,
+  })
+  checkFlags(options, 'allowUnverified')
+  const { group, deadLetter, limit } = options
+  if (group !== undefined) text('group', group)
+  if (deadLetter !== undefined) text('deadLetter', deadLetter)
+  if (limit !== undefined) between('limit', limit, 1)
+  const letters = await DeadLetters.of(cluster, queue, options)
+  if (letters === undefined && deadLetter !== undefined) {
+    throw new UserError(`dead-letter topic ${deadLetter} does not exist`)
+  }
+  if (letters === undefined && !(await topicExists(cluster, queue))) {
+    throw new UserError(`queue ${queue} does not exist`)
+  }
+  const counts = { verified: 0, unverified: 0, held: 0, rejected: 0, gone: 0, duplicate: 0 }
+  const allowsUnverified = options.allowUnverified === true
+  const replayed = await letters?.replay({
+    limit,
+    allowsUnverified,
+    onDoubt: ({ kind }) => counts[kind]++,
+  })
+  const { gone, rejected, held, unverified, duplicate: duplicates } = counts
+  return { replayed: replayed ?? 0, duplicates, gone, rejected, unverified: held + unverified }
+}

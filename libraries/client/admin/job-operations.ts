@@ -1,0 +1,201 @@
+/**
+ * Performs operations of QueueJobs on a whole queue (decision 28). An ID may be in any partition,
+ * because it may have come with another key or partition count.
+ */
+
+import { CONCURRENT_TRANSACTIONS, LEADER_NOT_AVAILABLE } from '../../../base/wire/errors.ts'
+import {
+  ADD,
+  CLAIM,
+  FIND,
+  FIND_SCHEDULE,
+  type JobOperation,
+  OPERATIONS_MAX,
+  queueJobs,
+  REPLAY,
+  SCHEDULE,
+  sizeOf,
+  UNCLAIM,
+} from '../../../base/wire/messages/1000-queue-jobs.ts'
+import type { Infer } from '../../../base/wire/schema.ts'
+import { check, KafkaError } from '../errors.ts'
+import { partitionForKey } from '../partitioner.ts'
+import { isTransient } from '../retry.ts'
+import type { AdminRequests } from './requests.ts'
+
+export interface JobOutcome {
+  readonly partition: number
+  readonly offset: number
+  readonly existed: boolean
+}
+
+export interface JobCall {
+  /** Without a `home`, a new job goes by its key or ID, and a removal goes to all partitions. */
+  readonly operation: JobOperation
+  /** False if the ID is unique, so that no other partition can have it. */
+  readonly mayExist: boolean
+}
+
+type Outcomes = (JobOutcome | Error)[]
+
+export interface JobPartitions {
+  readonly count: number
+  /** Sends operations to a partition's leader, again after temporary errors. */
+  send(partition: number, operations: JobOperation[]): Promise<Outcomes>
+}
+
+export const BLANK: Omit<JobOperation, 'kind' | 'id'> = {
+  ...{ token: 0, home: -1, delayMs: 0, runAtMs: 0, cron: '', timeZone: '', everyMs: 0 },
+  ...{ key: null, value: null, headers: [] },
+}
+
+const ROUND_BYTES = 1024 * 1024
+
+/** Returns how many of the first calls one `performJobs` can take. */
+export function roundSize(calls: readonly JobCall[]): number {
+  const { kind } = calls[0]!.operation
+  let count = 0
+  for (let bytes = 0; count < OPERATIONS_MAX && bytes < ROUND_BYTES; count++) {
+    const operation = calls[count]?.operation
+    if (operation?.kind !== kind) break
+    bytes += sizeOf(operation)
+  }
+  return count
+}
+
+/** Throws the error of the request, or a temporary one of an operation if all can be repeated. */
+export function outcomesOf(
+  { topic, partition }: { readonly topic: string; readonly partition: number },
+  operations: readonly JobOperation[],
+  { errorCode, errorMessage, results }: Infer<typeof queueJobs.response>,
+): Outcomes {
+  const what = `${topic}-${partition}`
+  check(errorCode, errorMessage ?? what)
+  const errors = results.map((one) =>
+    one.errorCode === 0 ? undefined : new KafkaError(one.errorCode, one.errorMessage ?? what),
+  )
+  // The token of a job makes it safe to repeat those that succeeded.
+  if ([ADD, REPLAY].includes(operations[0]!.kind) || errors.every(Boolean)) {
+    for (const error of errors) if (isTransient(error)) throw error
+  }
+  return results.map(({ existed, offset }, at) => errors[at] ?? { partition, offset, existed })
+}
+
+/** Performs any number of calls. A tolerated error gives undefined, and any other is thrown. */
+export async function performAll(
+  requests: AdminRequests,
+  topic: string,
+  calls: readonly JobCall[],
+  isTolerated: (error: Error) => boolean = () => false,
+): Promise<(JobOutcome | undefined)[]> {
+  const leaders = () => requests.leaders(topic)
+  const send: JobPartitions['send'] = (partition, operations) =>
+    requests.retried(async () => {
+      const nodeId = (await leaders())[partition] ?? -1
+      if (nodeId < 0) check(LEADER_NOT_AVAILABLE, `${topic}-${partition}`)
+      const body = { topic, partition, operations }
+      const sent = await requests.send({ to: { nodeId }, api: queueJobs, body, isChange: true })
+      return outcomesOf(body, operations, sent)
+    })
+  const outcomes: (JobOutcome | undefined)[] = []
+  while (outcomes.length < calls.length) {
+    const rest = calls.slice(outcomes.length, outcomes.length + OPERATIONS_MAX)
+    const round = rest.slice(0, roundSize(rest))
+    const perform = async () => performJobs({ count: (await leaders()).length, send }, round)
+    for (const outcome of await requests.retried(perform)) {
+      if (outcome instanceof Error && !isTolerated(outcome)) throw outcome
+      outcomes.push(outcome instanceof Error ? undefined : outcome)
+    }
+  }
+  return outcomes
+}
+
+/**
+ * Performs calls of one kind. Throws a temporary error, before any has taken effect, if another
+ * client is adding one of the IDs to a different partition.
+ */
+export async function performJobs(queue: JobPartitions, calls: readonly JobCall[]) {
+  const { kind } = calls[0]!.operation
+  if (![ADD, REPLAY, SCHEDULE].includes(kind)) {
+    const results = await sendAll(queue, calls, ({ operation }, partition) =>
+      operation.home < 0 || operation.home === partition ? operation : undefined,
+    )
+    return calls.map((call) => results.get(call)!)
+  }
+  const homes = new Map<string, number>()
+  for (const { id, key, home } of calls.map(({ operation }) => operation)) {
+    if (homes.has(id)) continue
+    homes.set(id, home >= 0 ? home : partitionForKey(key ?? Buffer.from(id), queue.count))
+  }
+  const shared = queue.count > 1 ? calls.filter(({ mayExist }) => mayExist) : []
+  const judges = new Map(
+    shared.map((call) => [call, partitionForKey(Buffer.from(call.operation.id), queue.count)]),
+  )
+  const claim = (kind: number) =>
+    sendAll(queue, shared, (call, partition) => {
+      const { id, token } = call.operation
+      const isJudge = judges.get(call) === partition
+      return isJudge ? { ...BLANK, kind, id, token, home: homes.get(id)! } : undefined
+    })
+  const claims = await claim(CLAIM)
+  try {
+    for (const [{ operation }, outcome] of claims) {
+      if (outcome instanceof Error || !outcome.existed) continue
+      const text = `another client is adding a job with the ID ${operation.id}`
+      throw new KafkaError(CONCURRENT_TRANSACTIONS, text)
+    }
+    const lookup = kind === SCHEDULE ? FIND_SCHEDULE : FIND
+    const claimed = shared.filter((call) => !(claims.get(call) instanceof Error))
+    const asked = await sendAll(queue, claimed, ({ operation: { id } }, partition) =>
+      homes.get(id) === partition ? undefined : { ...BLANK, kind: lookup, id },
+    )
+    const sent = await sendAll(queue, calls, (call, partition) => {
+      const other = asked.get(call) ?? claims.get(call)
+      if (other instanceof Error || (other?.existed && kind !== SCHEDULE)) return undefined
+      const home = other?.existed ? other.partition : homes.get(call.operation.id)
+      return home === partition ? call.operation : undefined
+    })
+    return calls.map((call) => sent.get(call) ?? asked.get(call) ?? claims.get(call)!)
+  } finally {
+    await claim(UNCLAIM)
+  }
+}
+
+/** Returns each call's outcome: from a partition that had its ID, or else any error. */
+async function sendAll(
+  queue: JobPartitions,
+  calls: readonly JobCall[],
+  operationFor: (call: JobCall, partition: number) => JobOperation | undefined,
+): Promise<Map<JobCall, JobOutcome | Error>> {
+  const results = new Map<JobCall, JobOutcome | Error>()
+  const rank = (one: JobOutcome | Error | undefined) =>
+    one instanceof Error ? 2 : one === undefined ? 0 : one.existed ? 3 : 1
+  const sendTo = async (partition: number) => {
+    const own = calls.map((call) => ({ call, operation: operationFor(call, partition) }))
+    const sent = own.filter(({ operation }) => operation !== undefined)
+    if (sent.length === 0) return
+    const operations = sent.map(({ operation }) => operation!)
+    const outcomes = await queue
+      .send(partition, operations)
+      .catch((error) => sent.map(() => error as Error))
+    for (const [at, { call }] of sent.entries()) {
+      if (rank(outcomes[at]) > rank(results.get(call))) results.set(call, outcomes[at]!)
+    }
+  }
+  await Promise.all(Array.from({ length: queue.count }, (_, partition) => sendTo(partition)))
+  return results
+}
+
+export function contentsOf(record: {
+  readonly key?: Uint8Array | null | undefined
+  readonly value: Uint8Array | null
+  readonly headers?:
+    | readonly { readonly key: string; readonly value: Uint8Array | null }[]
+    | undefined
+}): Pick<JobOperation, 'key' | 'value' | 'headers'> {
+  const { key, value, headers = [] } = record
+  const bufferOf = (bytes: Uint8Array | null | undefined) =>
+    bytes == null ? null : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const named = headers.map((one) => ({ key: one.key, value: bufferOf(one.value) }))
+  return { key: bufferOf(key), value: bufferOf(value), headers: named }
+}

@@ -1,0 +1,227 @@
+/**
+ * Replays dead letters, for the command line, the HTTP API and `client.admin`. The offsets of the
+ * consumer group `GROUP.replay.QUEUE` record which have been replayed.
+ */
+import { crc32c } from '../../../base/crc32c.ts'
+import { OPERATIONS, PATTERNS, PERMISSIONS, RESOURCES } from '../../../base/security/acls.ts'
+import type { LogRecord } from '../../../base/wire/batch/records.ts'
+import {
+  CLUSTER_AUTHORIZATION_FAILED,
+  GROUP_ID_NOT_FOUND,
+  MESSAGE_TOO_LARGE,
+  POLICY_VIOLATION,
+  SECURITY_DISABLED,
+  UNSUPPORTED_VERSION,
+} from '../../../base/wire/errors.ts'
+import { offsetCommit } from '../../../base/wire/messages/08-offset-commit.ts'
+import { offsetFetch } from '../../../base/wire/messages/09-offset-fetch.ts'
+import {
+  CONFIRM,
+  ID_HEADER,
+  ID_LENGTH_MAX,
+  REPLAY,
+} from '../../../base/wire/messages/1000-queue-jobs.ts'
+import { replayGroupOf } from '../../../base/wire/queue/replay-groups.ts'
+import { ClientError, hasCode } from '../errors.ts'
+import { type Origin, replayOf, verify } from '../share/dead-letters.ts'
+import { ReplayProgress } from '../share/replay-progress.ts'
+import { findAcls } from './acls.ts'
+import { BLANK, contentsOf, type JobOutcome, performAll } from './job-operations.ts'
+import { lookUpRange } from './offset-lookup.ts'
+import { type AdminRequests, ask, once, succeeded } from './requests.ts'
+
+/** The last version of OffsetFetch that takes a single group. */
+const FETCH_ONE_GROUP = 7
+/** The last version of OffsetCommit that has a retention time. */
+const COMMIT_WITH_RETENTION = 4
+/** Progress must outlive every letter that it covers. Kafka would expire it like other offsets. */
+const PROGRESS_RETENTION_MS = 100 * 365 * 86_400_000
+
+/** The replays of one queue and share group, in one partition of their dead-letter topic. */
+export class ReplayMarks {
+  readonly groupId: string
+  readonly #requests: AdminRequests
+  readonly #topic: string
+  readonly #partition: number
+
+  constructor(
+    requests: AdminRequests,
+    { topic, partition }: { readonly topic: string; readonly partition: number },
+    source: { readonly topic: string; readonly group: string },
+  ) {
+    this.groupId = replayGroupOf(source)
+    this.#requests = requests
+    this.#topic = topic
+    this.#partition = partition
+  }
+
+  read(): Promise<ReplayProgress> {
+    const { groupId } = this
+    const topics = [{ name: this.#topic, partitionIndexes: [this.#partition] }]
+    const body = { groupId, topics, requireStable: false }
+    const request = { to: { group: groupId }, api: offsetFetch, body }
+    return ask(this.#requests, { ...request, newestVersion: FETCH_ONE_GROUP }, (response) => {
+      if (response.errorCode === GROUP_ID_NOT_FOUND) return ReplayProgress.of()
+      const what = `offsets of group ${groupId}`
+      return ReplayProgress.of(succeeded(succeeded(response, what).topics[0]?.partitions[0], what))
+    })
+  }
+
+  async write(progress: ReplayProgress): Promise<void> {
+    const { groupId } = this
+    const partitions = [{ partitionIndex: this.#partition, ...progress.toCommit() }]
+    const topics = [{ name: this.#topic, partitions }]
+    const member = { groupId, generationIdOrMemberEpoch: -1, memberId: '' }
+    const body = { ...member, retentionTimeMs: PROGRESS_RETENTION_MS, topics }
+    const request = { to: { group: groupId }, api: offsetCommit, body, isChange: true }
+    await ask(this.#requests, { ...request, newestVersion: COMMIT_WITH_RETENTION }, (response) =>
+      succeeded(response.topics[0]?.partitions[0], `offsets of group ${groupId}`),
+    )
+  }
+}
+
+export interface DeadLetter<R extends LogRecord = LogRecord> {
+  readonly record: R
+  readonly origin: Origin
+}
+
+export type Job = ReturnType<typeof replayOf>
+
+/** A job with the position and the time of its dead letter. */
+export interface Revived {
+  readonly job: Job
+  readonly letter: {
+    readonly topic: string
+    readonly partition: number
+    readonly offset: number
+    readonly timestampMs: number
+  }
+}
+
+export interface ReplayWriter {
+  /** True if a leader may lack QueueJobs, and the requests would not report that. */
+  readonly mustProduce?: boolean
+  /** Appends jobs as ordinary records, and returns their offsets. */
+  produce(jobs: readonly Job[]): Promise<readonly number[]>
+  /** Records the letters as replayed, and returns false if that has failed. */
+  mark(): Promise<boolean>
+}
+
+/** After these errors the job is not in the queue, and it may fit as an ordinary record. */
+const NOT_INDEXED = [UNSUPPORTED_VERSION, POLICY_VIOLATION, MESSAGE_TOO_LARGE]
+
+/**
+ * Adds jobs to their queue again, and then marks their letters. An outcome has `existed` if the
+ * leader ignored the job, because another replay has added it or an unfinished job has its ID.
+ * Where the leader cannot tell, as on Kafka, an interruption can repeat jobs, but cannot skip any.
+ */
+export async function addAgain(
+  requests: AdminRequests,
+  queue: string,
+  revived: readonly Revived[],
+  writer: ReplayWriter,
+): Promise<JobOutcome[]> {
+  const calls = revived.map(({ job, letter: { topic, partition, offset, timestampMs } }) => {
+    const checksum = (text: string) => crc32c(Buffer.from(text), 0, text.length) | 0
+    const name = `letter ${checksum(topic)} ${partition} ${offset} ${timestampMs}`
+    const id = job.headers.findLast(({ key }) => key === ID_HEADER)?.value?.toString() ?? ''
+    const mayExist = id !== '' && id.length <= ID_LENGTH_MAX
+    const identity = { id: mayExist ? id : name, token: checksum(name), home: job.partition }
+    return { operation: { ...BLANK, kind: REPLAY, ...identity, ...contentsOf(job) }, mayExist }
+  })
+  const isNotIndexed = (error: Error) =>
+    error instanceof ClientError ? error.code === 'unsupported' : hasCode(error, NOT_INDEXED)
+  const indexed = writer.mustProduce ? [] : await performAll(requests, queue, calls, isNotIndexed)
+  const others = revived.flatMap(({ job }, at) => (indexed[at] === undefined ? job : []))
+  const offsets = others.length === 0 ? [] : await writer.produce(others)
+  if (await writer.mark()) {
+    const confirmations = calls.flatMap(({ operation: { id, token } }, at) => {
+      const home = indexed[at]?.partition
+      const operation = { ...BLANK, kind: CONFIRM, id, token, home: home! }
+      return home === undefined ? [] : { operation, mayExist: false }
+    })
+    await performAll(once(requests), queue, confirmations, () => true)
+  }
+  let next = 0
+  return revived.map(
+    ({ job: { partition } }, at) =>
+      indexed[at] ?? { partition, offset: offsets[next++]!, existed: false },
+  )
+}
+
+/** Reads the queue, which a node and a remote client do in different ways. */
+export interface QueueAccess {
+  readonly partitionCount: number
+  read(origin: Origin, isolation: 'committed' | 'uncommitted'): Promise<LogRecord | undefined>
+}
+
+/** What a replay does with a letter. `doubt` completes "The dead letter ...". */
+export type Plan =
+  | { readonly kind: 'verified'; readonly job: Job; readonly doubt?: undefined }
+  | { readonly kind: 'unverified'; readonly job: Job; readonly doubt: string }
+  | {
+      readonly kind: 'held' | 'rejected' | 'gone' | 'duplicate'
+      readonly job?: undefined
+      readonly doubt: string
+    }
+
+/** Decides which dead letters one replay may write to one queue. */
+export class ReplayPlanner {
+  readonly #requests: AdminRequests
+  readonly #queue: QueueAccess
+  readonly #allowsUnverified: boolean
+  readonly #startOffsets = new Map<number, number>()
+  #hasAcls: boolean | undefined
+
+  constructor(requests: AdminRequests, queue: QueueAccess, allowsUnverified: boolean) {
+    this.#requests = requests
+    this.#queue = queue
+    this.#allowsUnverified = allowsUnverified
+  }
+
+  /**
+   * Verifies a letter against the queue. One that can be neither confirmed nor refuted is `held`,
+   * unless the caller allows it.
+   */
+  async plan({ record, origin }: DeadLetter): Promise<Plan> {
+    const queue = this.#queue
+    const hasPartition = origin.partition < queue.partitionCount
+    const original = hasPartition
+      ? ((await queue.read(origin, 'committed')) ??
+        ((await queue.read(origin, 'uncommitted')) && 'uncommitted'))
+      : undefined
+    const { job: found, doubt, isGone, isBare } = verify(record, origin, original)
+    if (found === undefined) return { kind: isGone ? 'gone' : 'rejected', doubt: doubt! }
+    const job = replayOf(found, origin, queue.partitionCount)
+    if (doubt === undefined) return { kind: 'verified', job }
+    // Genuine letters lose their evidence in these two ways. Without ACLs, whoever could forge one
+    // could also write to the queue, so the replay lends nobody a permission.
+    const isPlausible = isBare || (hasPartition && (await this.#hasExpired(origin)))
+    if (isPlausible && !(await this.#isUnderAcls(origin.topic))) return { kind: 'verified', job }
+    return this.#allowsUnverified ? { kind: 'unverified', job, doubt } : { kind: 'held', doubt }
+  }
+
+  async #hasExpired({ topic, partition, offset }: Origin): Promise<boolean> {
+    if (offset >= (this.#startOffsets.get(partition) ?? 0)) {
+      const { earliest } = await lookUpRange(this.#requests, { topic, partition })
+      this.#startOffsets.set(partition, earliest)
+    }
+    return offset < this.#startOffsets.get(partition)!
+  }
+
+  async #isUnderAcls(resourceName: string): Promise<boolean> {
+    const filter = {
+      ...{ resourceType: RESOURCES.topic, resourceName, patternType: PATTERNS.literal },
+      ...{ principal: null, host: null },
+      ...{ operation: OPERATIONS.write, permissionType: PERMISSIONS.allow },
+    }
+    this.#hasAcls ??= await findAcls(this.#requests, [filter]).then(
+      () => true,
+      (error: unknown) => {
+        if (!hasCode(error, [SECURITY_DISABLED, CLUSTER_AUTHORIZATION_FAILED])) throw error
+        return error.code !== SECURITY_DISABLED
+      },
+    )
+    return this.#hasAcls
+  }
+}

@@ -1,0 +1,68 @@
+/** Shorthands with which the libraries set up their topics and groups on a remote cluster. */
+import { UNKNOWN_TOPIC_OR_PARTITION } from '../../../base/wire/errors.ts'
+import type { Cluster } from '../cluster.ts'
+import { hasCode } from '../errors.ts'
+import * as configs from './configs.ts'
+import { type AdminRequests, once, remoteRequests } from './requests.ts'
+import * as topics from './topics.ts'
+import type { ConfigValue } from './types.ts'
+
+export type { ConfigValue }
+export type Configs = Readonly<Record<string, string>>
+
+export interface ConfigResource {
+  readonly type: 'topic' | 'group'
+  readonly name: string
+}
+
+export function topicExists(cluster: Cluster, name: string): Promise<boolean> {
+  return topics.topicExists(remoteRequests(cluster), name)
+}
+
+/**
+ * Creates a topic with the default replication factor. `partitions` is -1 for the default. Returns
+ * false if the topic exists. Like the other functions, throws KafkaError or ClientError.
+ */
+export async function createTopic(
+  cluster: Cluster,
+  name: string,
+  partitions: number,
+  settings: Configs,
+): Promise<boolean> {
+  const topic = { name, partitions, configs: settings }
+  const created = await topics.createTopics(remoteRequests(cluster), [topic], { ifNotExists: true })
+  return created.length > 0
+}
+
+/** Returns all the settings of a topic or group, as known to the given node or to any node. */
+export function readConfigs(
+  cluster: Cluster,
+  resource: ConfigResource,
+  nodeId?: number,
+): Promise<Map<string, ConfigValue>> {
+  const requests = remoteRequests(cluster)
+  if (nodeId === undefined) return configs.readConfigs(patient(requests), named(resource))
+  return configs.readConfigs(once(requests), named(resource), nodeId)
+}
+
+/** Sets some settings of a topic or group, and leaves the others unchanged. */
+export function writeConfigs(
+  cluster: Cluster,
+  resource: ConfigResource,
+  settings: Configs,
+): Promise<void> {
+  return configs.alterConfigs(patient(remoteRequests(cluster)), named(resource), settings)
+}
+
+/** Also retries a missing topic, because a new one takes time to reach every node. */
+function patient(requests: AdminRequests): AdminRequests {
+  const temporary = (error: unknown): never => {
+    if (!hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION])) throw error
+    throw Object.assign(error, { isFinal: false })
+  }
+  return { ...requests, retried: (attempt) => requests.retried(() => attempt().catch(temporary)) }
+}
+
+function named({ type, name }: ConfigResource) {
+  return type === 'topic' ? { topic: name } : { group: name }
+}

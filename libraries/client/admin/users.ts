@@ -1,0 +1,77 @@
+/** Lists, sets and deletes the SCRAM credentials of users. */
+import type { Random } from '../../../base/random.ts'
+import type { ScramMechanism } from '../../../base/security/mechanisms.ts'
+import {
+  ITERATIONS_MIN,
+  SALT_BYTES,
+  SCRAM,
+  saltPassword,
+  scramOfCode,
+} from '../../../base/security/scram.ts'
+import { DUPLICATE_RESOURCE, RESOURCE_NOT_FOUND } from '../../../base/wire/errors.ts'
+import { describeUserScramCredentials } from '../../../base/wire/messages/50-describe-user-scram-credentials.ts'
+import {
+  type AlterUsersRequest,
+  alterUserScramCredentials,
+} from '../../../base/wire/messages/51-alter-user-scram-credentials.ts'
+import { type AdminRequests, ask, askOnce, ifMissing, succeeded } from './requests.ts'
+import type { UserDescription } from './types.ts'
+
+export function listUsers(requests: AdminRequests): Promise<UserDescription[]> {
+  const request = { to: 'any', api: describeUserScramCredentials, body: { users: null } } as const
+  return ask(requests, request, (response) =>
+    succeeded(response, 'users').results.map(({ user: name, credentialInfos }) => ({
+      name,
+      mechanisms: credentialInfos.map(({ mechanism, iterations }) => {
+        return { mechanism: scramOfCode(mechanism) ?? String(mechanism), iterations }
+      }),
+    })),
+  )
+}
+
+/** Creates the user or replaces its password, for every SCRAM mechanism. */
+export async function setPassword(
+  requests: AdminRequests,
+  random: Random,
+  name: string,
+  password: string,
+): Promise<void> {
+  const upsertions = await Promise.all(
+    (Object.keys(SCRAM) as ScramMechanism[]).map(async (mechanism) => {
+      const salted = { salt: random.bytes(SALT_BYTES), iterations: ITERATIONS_MIN }
+      const saltedPassword = await saltPassword(mechanism, password, salted)
+      return { name, mechanism: SCRAM[mechanism].code, ...salted, saltedPassword }
+    }),
+  )
+  await alter(requests, { deletions: [], upsertions })
+}
+
+export async function deleteUser(requests: AdminRequests, name: string): Promise<void> {
+  const body = { users: [{ name }] }
+  const { credentialInfos } = await ask(
+    requests,
+    { to: 'any', api: describeUserScramCredentials, body },
+    (response) => succeeded(succeeded(response, 'users').results[0], `user ${name}`),
+  )
+  const deletions = credentialInfos.map(({ mechanism }) => ({ name, mechanism }))
+  await alter(requests, { deletions, upsertions: [] })
+}
+
+async function alter(requests: AdminRequests, body: AlterUsersRequest): Promise<void> {
+  const { deletions, upsertions } = body
+  const isDone = await askOnce(
+    requests,
+    { to: 'any', api: alterUserScramCredentials, body },
+    ({ results }) => {
+      const isDuplicate = results.some(({ errorCode }) => errorCode === DUPLICATE_RESOURCE)
+      if (isDuplicate && deletions.length + upsertions.length > 1) return false
+      for (const result of results) succeeded(result, `user ${result.user}`)
+      return true
+    },
+    (rejection) => ifMissing(RESOURCE_NOT_FOUND)(rejection).then(() => true),
+  )
+  if (isDone) return
+  // Apache Kafka changes only one mechanism of a user per request.
+  for (const one of deletions) await alter(requests, { deletions: [one], upsertions: [] })
+  for (const one of upsertions) await alter(requests, { deletions: [], upsertions: [one] })
+}

@@ -1,0 +1,234 @@
+/**
+ * Writes one batch to its partition's leader, and retries it. Sequence numbers let the leader, or
+ * its successor, detect a retried batch (idempotence, KIP-98).
+ */
+
+import type { Codec } from '../../base/wire/batch/compression.ts'
+import { encodeBatch, type NewRecord } from '../../base/wire/batch/records.ts'
+import {
+  MESSAGE_TOO_LARGE,
+  NOT_LEADER_OR_FOLLOWER,
+  OUT_OF_ORDER_SEQUENCE_NUMBER,
+  UNKNOWN_PRODUCER_ID,
+  UNKNOWN_TOPIC_ID,
+} from '../../base/wire/errors.ts'
+import { initProducerId } from '../../base/wire/messages/22-init-producer-id.ts'
+import type { Cluster, TopicOptions } from './cluster.ts'
+import { ClientError, check, hasCode, KafkaError } from './errors.ts'
+import { PRODUCE_CHANNEL } from './observe/channels.ts'
+import { ProduceRequests } from './produce-requests.ts'
+import { isBeforeAppend, persist } from './retry.ts'
+import type { TopicView } from './topic-table.ts'
+
+export interface BatchWriterOptions {
+  readonly acks?: -1 | 1
+  readonly compression?: Codec
+  /** Whether the broker may create a missing topic. Default: true. */
+  readonly createsTopics?: boolean
+  /** Set when records are written in transactions; see TransactionalProducer. */
+  readonly transaction?: Transaction
+}
+
+/** The hook through which a transaction learns of a partition before records are sent to it. */
+export interface Transaction {
+  readonly transactionalId: string
+  /** Adds the partition to the transaction and resolves with the producer identity to use. */
+  join(topic: string, partition: number): Promise<Identity>
+}
+
+/** A producer ID and epoch, with the next sequence number of each partition. */
+export interface Identity {
+  readonly producerId: number
+  readonly producerEpoch: number
+  readonly sequences: Map<string, number>
+}
+
+type UnfinishedRecord = Omit<NewRecord, 'key' | 'timestampMs'> & Partial<NewRecord>
+
+export interface OutgoingBatch {
+  readonly topic: string
+  /** The ID of the topic whose partition count has placed the records. */
+  readonly topicId: string
+  readonly partition: number
+  readonly records: readonly UnfinishedRecord[]
+  readonly deadlineMs: number
+  /** Set by the writer once an attempt may have been appended without an acknowledgement. */
+  isInDoubt: boolean
+}
+
+const NOT_IDEMPOTENT = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
+/** Limit on attempts that follow leader hints without a backoff, to avoid looping. */
+const HOPS_MAX = 3
+/** Limit on the new producer IDs that one batch tries. */
+const IDENTITIES_MAX = 3
+/**
+ * The default `socket.request.max.bytes`, less room for the rest of a request. A broker closes the
+ * connection without a response if a request is larger.
+ */
+const BATCH_BYTES_MAX = 100 * 1024 * 1024 - 1024
+
+export class BatchWriter {
+  readonly #cluster: Cluster
+  readonly #options: BatchWriterOptions
+  readonly #topicOptions: TopicOptions
+  readonly #requests: ProduceRequests
+  #identity: Promise<Identity> | undefined
+
+  constructor(cluster: Cluster, options: BatchWriterOptions) {
+    this.#cluster = cluster
+    this.#options = options
+    this.#topicOptions = { allowAutoTopicCreation: options.createsTopics ?? true }
+    this.#requests = new ProduceRequests(cluster, {
+      acks: options.acks ?? -1,
+      transactionalId: options.transaction?.transactionalId ?? null,
+    })
+  }
+
+  /** Fetches a topic's metadata, which may create the topic. */
+  refresh(topic: string): Promise<TopicView> {
+    return this.#cluster.refresh(topic, this.#topicOptions)
+  }
+
+  /**
+   * Returns the offset of the first record, or -1 if it was not reported. A partition may have only
+   * one batch in progress. Throws ClientError or KafkaError, with UNKNOWN_TOPIC_ID if the topic has
+   * been recreated.
+   */
+  async write(batch: OutgoingBatch): Promise<number> {
+    const { clock, options } = this.#cluster
+    const startMs = clock.monotonicMs()
+    const sent = { sizeBytes: 0 }
+    let error: unknown
+    try {
+      return await this.#write(batch, sent)
+    } catch (thrown) {
+      error = thrown
+      throw thrown
+    } finally {
+      if (PRODUCE_CHANNEL.hasSubscribers) {
+        const { topic, partition, records } = batch
+        const result = { records: records.length, durationMs: clock.monotonicMs() - startMs, error }
+        PRODUCE_CHANNEL.publish({
+          clientId: options.clientId,
+          topic,
+          partition,
+          ...sent,
+          ...result,
+        })
+      }
+    }
+  }
+
+  async #write(batch: OutgoingBatch, sent: { sizeBytes: number }): Promise<number> {
+    const { topic, partition, deadlineMs } = batch
+    const { acks, compression = 'none', transaction } = this.#options
+    const records = completed(batch.records, this.#cluster.clock.nowMs())
+    const send = (producer: typeof NOT_IDEMPOTENT) => {
+      const isTransactional = transaction !== undefined
+      const bytes = encodeBatch(records, { compression, isTransactional, ...producer })
+      sent.sizeBytes = bytes.length
+      const onRetry = () => this.#cluster.onWriteRetried()
+      return persist(this.#cluster, deadlineMs, () => this.#attempt(batch, bytes), onRetry)
+    }
+    if (acks === 1) return send(NOT_IDEMPOTENT)
+    const name = `${topic}/${partition}`
+    for (let identities = 1; ; identities++) {
+      const identity =
+        (await transaction?.join(topic, partition)) ??
+        (await persist(this.#cluster, deadlineMs, () => this.#identify()))
+      const { producerId, producerEpoch, sequences } = identity
+      const baseSequence = sequences.get(name) ?? 0
+      try {
+        const offset = await send({ producerId, producerEpoch, baseSequence })
+        sequences.set(name, (baseSequence + records.length) % 0x8000_0000)
+        return offset
+      } catch (error) {
+        const isForgotten = hasCode(error, [OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID])
+        // Reusing sequence numbers that may have been used could make the next batch look like a
+        // duplicate, acknowledged but not written.
+        if (isForgotten || batch.isInDoubt) await this.#discard(identity)
+        // The leader would have recognized the batch if an earlier attempt were in its log.
+        const canRestart = isForgotten && transaction === undefined
+        if (!canRestart || identities === IDENTITIES_MAX) throw error
+      }
+    }
+  }
+
+  /** Sends a batch to the leader, following leader hints in the response. */
+  async #attempt(batch: OutgoingBatch, records: Buffer): Promise<number> {
+    const { topic, topicId, partition } = batch
+    try {
+      for (let hops = 1; ; hops++) {
+        if ((await this.#cluster.topic(topic, this.#topicOptions)).id !== topicId) {
+          const text = `topic ${topic} was deleted and created again`
+          throw new KafkaError(UNKNOWN_TOPIC_ID, text, true)
+        }
+        const { leaderId } = await this.#cluster.leader(topic, partition, this.#topicOptions)
+        const { isInDoubt } = batch
+        const onSent = () => {
+          batch.isInDoubt = true
+        }
+        const response = await this.#requests.send(leaderId, {
+          topic,
+          topicId,
+          partition,
+          records,
+          onSent,
+        })
+        const { errorCode, errorMessage, baseOffset, currentLeader } = response.result
+        if (errorCode === 0) return baseOffset
+        if (isBeforeAppend(errorCode)) batch.isInDoubt = isInDoubt
+        const isHinted =
+          errorCode === NOT_LEADER_OR_FOLLOWER &&
+          this.#cluster.learnLeader(batch, currentLeader, response.nodeEndpoints)
+        if (isHinted && hops < HOPS_MAX) continue
+        throw new KafkaError(errorCode, errorMessage ?? `${topic}/${partition}`)
+      }
+    } catch (error) {
+      this.#cluster.suspect(topic)
+      const isClosed = error instanceof ClientError && error.code === 'closed'
+      if (!isClosed || !batch.isInDoubt || records.length <= BATCH_BYTES_MAX) throw error
+      const text = `the broker closed the connection on a batch of ${records.length} bytes`
+      throw new KafkaError(MESSAGE_TOO_LARGE, `${text}; see socket.request.max.bytes`)
+    }
+  }
+
+  async #discard(identity: Identity): Promise<void> {
+    const asked = this.#identity
+    const current = await asked?.catch(() => undefined)
+    if (current === identity && this.#identity === asked) this.#identity = undefined
+  }
+
+  #identify(): Promise<Identity> {
+    if (this.#identity !== undefined) return this.#identity
+    const asked = this.#askIdentity()
+    this.#identity = asked
+    asked.catch(() => {
+      if (this.#identity === asked) this.#identity = undefined
+    })
+    return asked
+  }
+
+  async #askIdentity(): Promise<Identity> {
+    const response = await this.#cluster.askAny(initProducerId, () => ({
+      transactionalId: null,
+      transactionTimeoutMs: 0x7fff_ffff,
+      producerId: -1,
+      producerEpoch: -1,
+    }))
+    check(response.errorCode, 'failed to get a producer ID')
+    const { producerId, producerEpoch } = response
+    return { producerId, producerEpoch, sequences: new Map() }
+  }
+}
+
+/** Fills in default keys and timestamps. Returns the same array if none are missing. */
+function completed(records: readonly UnfinishedRecord[], nowMs: number): readonly NewRecord[] {
+  const isWhole = ({ key, timestampMs }: UnfinishedRecord) => {
+    return key !== undefined && timestampMs !== undefined
+  }
+  if (records.every(isWhole)) return records as readonly NewRecord[]
+  return records.map(({ key = null, timestampMs = nowMs, ...rest }) => {
+    return { ...rest, key, timestampMs }
+  })
+}

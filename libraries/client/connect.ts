@@ -1,0 +1,53 @@
+/** Connects a client with the real clock and network. */
+import { UserError } from '../../base/errors.ts'
+import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
+import { realRandom } from '../../base/real/random.ts'
+import { CODECS } from '../../base/wire/batch/compression.ts'
+import { ConnectedClient, DEFAULT_SETTINGS } from './connected-client.ts'
+import { accessOf, clusterOf, startUp } from './options/access.ts'
+import { explainConnection } from './options/connection-errors.ts'
+import { hostOf, LIBRARY_OPTIONS, unknownNestedOptions } from './options/host.ts'
+import { between, oneOf, text, wholeMs } from './options/values.ts'
+import { registerParent } from './parent.ts'
+import type { Client, ClientOptions } from './types.ts'
+
+const CLIENT_OPTIONS: OptionNames<ClientOptions> = {
+  ...LIBRARY_OPTIONS,
+  clientId: true,
+  compression: true,
+  deliveryTimeout: true,
+  maxBufferedBytes: true,
+  rack: true,
+}
+
+export async function connect(options: ClientOptions): Promise<Client> {
+  checkOptionNames('connect()', options, CLIENT_OPTIONS)
+  const [unknown] = unknownNestedOptions(options)
+  if (unknown !== undefined) throw new UserError(unknown)
+  const {
+    clientId = 'odradek',
+    compression = DEFAULT_SETTINGS.compression,
+    deliveryTimeout = DEFAULT_SETTINGS.deliveryTimeoutMs,
+    maxBufferedBytes = DEFAULT_SETTINGS.bufferBytes,
+    rack,
+  } = options
+  const access = accessOf(text('clientId', clientId), options)
+  const host = hostOf(options)
+  const settings = {
+    compression: oneOf('compression', compression, CODECS),
+    deliveryTimeoutMs: wholeMs('deliveryTimeout', deliveryTimeout, 1),
+    bufferBytes: between('maxBufferedBytes', maxBufferedBytes, 1, Number.MAX_SAFE_INTEGER),
+    rack: rack === undefined ? undefined : text('rack', rack),
+  }
+  const cluster = clusterOf(access, settings.deliveryTimeoutMs)
+  const onWaiting = (line: string) => host.log(line, { event: 'client.brokers_unavailable' })
+  try {
+    await startUp(cluster, access, onWaiting, () => cluster.metadata([]))
+  } catch (error) {
+    await cluster.close()
+    throw explainConnection(error, cluster) ?? error
+  }
+  const client = new ConnectedClient({ cluster, host, random: realRandom }, settings)
+  registerParent(client, { access, host, adopt: (child) => client.adopt(child) })
+  return client
+}

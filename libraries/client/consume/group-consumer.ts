@@ -1,0 +1,197 @@
+/** Assembles the consumer of `consume` and `consumeBatches`. */
+import { messageOf, UserError } from '../../../base/errors.ts'
+import type { Random } from '../../../base/random.ts'
+import { MESSAGE_TOO_LARGE } from '../../../base/wire/errors.ts'
+import type { TopicName } from '../admin/types.ts'
+import type { Cluster } from '../cluster.ts'
+import { hasCode, type ProcessingError } from '../errors.ts'
+import type { ConsumedRecord } from '../fetched-batches.ts'
+import { joinerOf } from '../group/join.ts'
+import type { Host } from '../options/host.ts'
+import { between, offsetSpecOf } from '../options/values.ts'
+import type { Child } from '../parent.ts'
+import type { Producer } from '../producer.ts'
+import { sizeOf } from '../producer-record.ts'
+import { persist } from '../retry.ts'
+import type { Batch, Consumer } from '../types.ts'
+import type { Attempt } from './attempt.ts'
+import type { Claim } from './claim.ts'
+import { deadLetterOf } from './dead-letter.ts'
+import { Dispatcher, type DispatcherOptions } from './dispatcher.ts'
+import { type ConsumeArguments, type ConsumePlan, planOf } from './plan.ts'
+import { Subscription } from './subscription.ts'
+
+export interface ConsumerDeps {
+  readonly cluster: Cluster
+  readonly host: Host
+  readonly random: Random
+  readonly rack: string | undefined
+  /** Writes dead letters. */
+  readonly producer: Producer
+  readonly adopt: (child: Child) => () => void
+}
+
+/** What a transaction needs in order to commit `offset`, the one after a batch. */
+export interface BatchOrigin {
+  readonly subscription: Subscription
+  readonly claim: Claim
+  readonly attempt: Attempt
+  readonly serial: number
+  readonly offset: number
+  readonly group: string
+  readonly instanceId: string | null
+}
+
+const origins = new WeakMap<object, BatchOrigin>()
+
+export function originOf(batch: Batch<unknown, unknown>): BatchOrigin | undefined {
+  return origins.get(batch)
+}
+
+export async function startConsumer(
+  deps: ConsumerDeps,
+  given: ConsumeArguments,
+): Promise<Consumer> {
+  const plan = planOf(given)
+  const { host, rack, random } = deps
+  const { group, deadLetter } = plan
+  const cluster = deps.cluster.sibling()
+  const topics = [...plan.topics.keys()]
+  const subscription = new Subscription(cluster, {
+    topics,
+    from: plan.from,
+    isolation: plan.isolation,
+    rack,
+    group: {
+      name: group,
+      commitEveryMs: plan.commitEveryMs,
+      join: joinerOf(cluster, random, { ...plan, topics, rack }),
+    },
+    drainTimeoutMs: plan.closeTimeoutMs,
+    outlastsOutages: true,
+    log: host.log,
+  })
+  const close = () => subscription.close()
+  const leaveClient = deps.adopt({ drain: close, close, closeTimeoutMs: plan.closeTimeoutMs })
+  const forgetSignals = host.onSignals(close)
+  const forget = () => {
+    leaveClient()
+    forgetSignals()
+  }
+  subscription.done.then(forget, forget)
+  if (deadLetter !== undefined)
+    await expectWritable(deps.cluster, deadLetter).catch((error) => subscription.fail(error))
+  await subscription.start()
+  new Dispatcher(subscription, {
+    ...plan,
+    hadOutage: (sinceMs) => deps.cluster.failedMs >= sinceMs,
+    waitingSinceMs: () => deps.cluster.waitingSinceMs,
+    handle: handlerOf(plan, subscription),
+    deadLetter:
+      deadLetter === undefined ? undefined : (...failed) => writeDeadLetter(deps, plan, ...failed),
+    observer: {
+      clock: cluster.clock,
+      clientId: cluster.options.clientId,
+      group,
+      tracer: host.tracer,
+    },
+    log: host.log,
+  }).start()
+  return controlsOf(subscription, topics)
+}
+
+/** Fails at the start, rather than at the first bad record, if the topic cannot be created. */
+async function expectWritable(cluster: Cluster, topic: string): Promise<void> {
+  const deadlineMs = cluster.clock.monotonicMs() + cluster.options.timeoutMs
+  await persist(cluster, deadlineMs, () =>
+    cluster.topic(topic, { allowAutoTopicCreation: true }),
+  ).catch((cause) => {
+    throw new UserError(`cannot use the dead-letter topic ${topic} (${messageOf(cause)})`, 1, {
+      cause,
+    })
+  })
+}
+
+function handlerOf(plan: ConsumePlan, subscription: Subscription): DispatcherOptions['handle'] {
+  const { handler, group, instanceId = null } = plan
+  if (plan.batchRecords === undefined)
+    return (items, _, context) => handler(items[0]!.record, context)
+  return (items, claim, context) => {
+    const records = items.map(({ record }) => record)
+    const batch = { topic: claim.topic, partition: claim.partition, records }
+    const offset = items.at(-1)!.offset + 1
+    origins.set(batch, {
+      subscription,
+      claim,
+      attempt: context,
+      serial: claim.serial,
+      offset,
+      group,
+      instanceId,
+    })
+    return handler(batch, context)
+  }
+}
+
+async function writeDeadLetter(
+  { cluster, producer, host }: ConsumerDeps,
+  { group, deadLetter }: ConsumePlan,
+  record: ConsumedRecord,
+  error: ProcessingError,
+): Promise<void> {
+  const { topic, partition, offset, timestampMs } = record
+  const failed = { operator: group, position: record, record }
+  // Retention counts from the timestamp, so that of an old record would expire its dead letter.
+  const stamp = { key: 'odradek.timestamp', value: Buffer.from(String(timestampMs)) }
+  const whole = deadLetterOf(failed, error.cause, Infinity)
+  let letter = whole
+  for (;;) {
+    const headers = [...(letter.headers ?? []), stamp]
+    try {
+      await producer.send(deadLetter!, [{ ...letter, headers, timestampMs: cluster.clock.nowMs() }])
+      break
+    } catch (failure) {
+      const smaller = deadLetterOf(failed, error.cause, sizeOf(letter) - 1)
+      const isTooLarge = hasCode((failure as Error).cause, [MESSAGE_TOO_LARGE])
+      if (!isTooLarge || sizeOf(smaller) >= sizeOf(letter)) throw failure
+      letter = smaller
+    }
+  }
+  const isValueOmitted = letter !== whole
+  const caveat = isValueOmitted ? ' without its value and headers, to fit max.message.bytes' : ''
+  host.log(`${error.message}; it was sent to ${deadLetter}${caveat}`, {
+    event: 'client.dead_lettered',
+    ...{ group, topic, partition, offset, deadLetterTopic: deadLetter, isValueOmitted },
+  })
+}
+
+function controlsOf(subscription: Subscription, topics: readonly string[]): Consumer {
+  const nameOf = (topic: TopicName) => {
+    const name = typeof topic === 'object' ? topic?.name : topic
+    if (topics.includes(name)) return name
+    throw new UserError(`the consumer reads ${topics.join(', ')}, not ${name}`)
+  }
+  const setPaused = (isPaused: boolean) => (topic?: TopicName, partition?: number) => {
+    if (partition !== undefined) between('partition', partition, 0)
+    subscription.setPaused(isPaused, topic === undefined ? undefined : nameOf(topic), partition)
+  }
+  const close = () => subscription.close()
+  return {
+    // If the caller ignores this promise, a rejection ends the process and prints the error.
+    done: subscription.done.then(),
+    get assignment() {
+      return subscription.claims.map(({ topic, partition }) => ({ topic, partition }))
+    },
+    pause: setPaused(true),
+    resume: setPaused(false),
+    async seek(topic, partition, to) {
+      const claim = subscription.claimOf({ topic: nameOf(topic), partition })
+      if (claim?.state === 'open') return subscription.seek(claim, offsetSpecOf('the position', to))
+      throw new UserError(
+        `cannot seek in ${nameOf(topic)}-${partition}, which this consumer does not have`,
+      )
+    },
+    close,
+    [Symbol.asyncDispose]: close,
+  }
+}

@@ -1,0 +1,747 @@
+/**
+ * The fetcher. It reads assigned partitions in order and tracks its own positions, and leaves
+ * assignment and offset commits to the caller. Each broker has one Fetch in flight, independently
+ * of the others: a poll returns the first records that arrive, and leaves the others pending.
+ *
+ * Leader changes and node failures only cause delays: a position advances only inside a poll,
+ * together with the records that are returned.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Timer } from '../../base/clock.ts'
+import {
+  baseOffsetAt,
+  batchSizeAt,
+  lastOffsetAt,
+  leaderEpochAt,
+  RECORDS_AT,
+} from '../../base/wire/batch/batch-layout.ts'
+import { OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_ID } from '../../base/wire/errors.ts'
+import { fetch } from '../../base/wire/messages/01-fetch.ts'
+import { listOffsets } from '../../base/wire/messages/02-list-offsets.ts'
+import { offsetForLeaderEpoch } from '../../base/wire/messages/23-offset-for-leader-epoch.ts'
+import { type Infer, ZERO_UUID } from '../../base/wire/schema.ts'
+import { listedOffsets, listOffsetsBody } from './admin/offset-lookup.ts'
+import type { Cluster } from './cluster.ts'
+import type { BrokerConnection } from './connection.ts'
+import { ClientError, check, KafkaError } from './errors.ts'
+import {
+  type Budget,
+  type ConsumedRecord,
+  committedBatches,
+  type FetchedBatches,
+  recordsWithin,
+  verified,
+} from './fetched-batches.ts'
+import { FETCH_CHANNEL } from './observe/channels.ts'
+import { type EpochEnd, ReadEpochs } from './read-epochs.ts'
+import { delayMs, isTransient, persist } from './retry.ts'
+
+export type { ConsumedRecord } from './fetched-batches.ts'
+
+export type StartAt = 'earliest' | 'latest'
+
+export interface ConsumerOptions {
+  readonly startAt: StartAt
+  readonly isolation?: 'uncommitted' | 'committed'
+  readonly maxWaitMs?: number
+  /** How long to retry while no leader responds. Defaults to the client's timeout. */
+  readonly retryTimeoutMs?: number
+  /** Fetch size per partition. A larger batch is still returned whole. Defaults to 1 MB. */
+  readonly partitionBytes?: number
+  /**
+   * The limit on what one poll fetches from all brokers together, and on what `poll` returns after
+   * decompression. Each may be exceeded by one batch per broker. Defaults to 32 MB.
+   */
+  readonly pollBytes?: number
+  /**
+   * Selects the connections for fetching, since a waiting fetch blocks the other requests on its
+   * connection. Consumers of one client that poll concurrently need different lanes.
+   */
+  readonly lane?: string
+  /** The consumer's rack. Leaders may redirect it to a replica in that rack (KIP-392). */
+  readonly rack?: string
+  /**
+   * Called when records that were already consumed have been truncated from the log (KIP-320). The
+   * leader's log diverges at `toOffset`, where consumption resumes.
+   */
+  readonly onTruncation?: (truncation: Truncation) => void
+  /** Called when a position is out of range, as after retention, and moves to `startAt`. */
+  readonly onReset?: (reset: Truncation) => void
+  /** Called when a fetch has reported where a partition ends. */
+  readonly onEndOffset?: (topic: string, partition: number, end: PartitionEnd) => void
+  /** Called when a partition has failed for `retryTimeoutMs`, even if others can be read. */
+  readonly onStalled?: (error: unknown) => void
+  /** Backpressure: a partition is not fetched while this returns true. Call `wake` afterwards. */
+  readonly isFull?: (topic: string, partition: number) => boolean
+}
+
+export interface PartitionEnd {
+  /** The last stable offset under read_committed, and otherwise the high watermark. */
+  readonly endOffset: number
+  readonly highWatermark: number
+  /** The monotonic time at which the fetch was sent. */
+  readonly sentMs: number
+}
+
+export interface Truncation {
+  readonly topic: string
+  readonly partition: number
+  /** The position before the truncation was detected. */
+  readonly fromOffset: number
+  readonly toOffset: number
+}
+
+/** A position to commit: the next offset and the leader epoch of the last record read (or -1). */
+export interface ReadPosition {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  readonly epoch: number
+  /** A string to commit with the offset. */
+  readonly metadata?: string
+}
+
+/** `endOffset` is the partition's readable end offset as of the last fetch. */
+export type ReadProgress = ReadPosition & { readonly endOffset: number }
+
+interface Position {
+  readonly topic: string
+  readonly partition: number
+  /** `topic/partition` */
+  readonly name: string
+  /** The ID of the topic that `offset` belongs to, or the zero UUID until it is known. */
+  topicId: string
+  offset: number
+  endOffset: number
+  /** The monotonic time at which the last successful fetch was sent. */
+  fetchedMs: number
+  epochs: ReadEpochs
+  /** The leader epoch in which the position was last validated. */
+  checkedEpoch: number
+  /** The preferred read replica, or -1 to fetch from the leader. */
+  nearId: number
+  /** Monotonic time at which the consumer returns to the leader. */
+  nearUntilMs: number
+  /** The fetch that covers the partition, until a poll has taken its response. */
+  fetch: Fetch | undefined
+  /** Set while fetching fails. The times are monotonic. */
+  backoff:
+    | { readonly failures: number; readonly sinceMs: number; readonly untilMs: number }
+    | undefined
+}
+
+/** A Fetch request to one node. */
+interface Fetch {
+  readonly nodeId: number
+  readonly positions: readonly Position[]
+  readonly maxBytes: number
+  readonly sentMs: number
+  outcome: { readonly response: FetchResult } | { readonly error: unknown } | undefined
+}
+
+/** What one poll has found so far. */
+interface Fetched<T> {
+  readonly records: T[]
+  /** The last temporary error. */
+  failure: unknown
+  isAnswered: boolean
+  /** The partitions that have neither responded nor failed. */
+  readonly unheard: Set<Position>
+}
+
+/**
+ * Converts fetched batches into poll results. `end` is the position after the last batch that was
+ * converted, if the poll became full before the end. Throws CorruptionError.
+ */
+type Read<T> = (
+  batches: FetchedBatches,
+  budget: Budget,
+) => {
+  readonly results: readonly T[]
+  readonly end?: number
+}
+
+interface Taking<T> {
+  readonly found: Fetched<T>
+  readonly sentMs: number
+  readonly read: (batches: FetchedBatches) => ReturnType<Read<T>>
+}
+
+type FetchResult = Infer<typeof fetch.response>
+type PartitionResult = FetchResult['responses'][number]['partitions'][number]
+
+const POLL_BYTES = 32 * 1024 * 1024
+const PARTITION_BYTES_MAX = 1024 * 1024
+const PAUSE_MS = 100
+const MAX_WAIT_MS = 500
+/** The wait of a fetch that leaves out partitions of its node, which may need the next one soon. */
+const SHORT_WAIT_MS = 25
+/** How long a preferred read replica is used. Matches the metadata lifetime of other clients. */
+const NEAR_MS = 300_000
+/** Delay before asking other nodes whether an unresponsive leader is still the leader. */
+const FIRST_CHECK_MS = 250
+/** The last Fetch version that uses topic names rather than IDs. */
+const BY_NAME = 12
+/** From this Fetch version, the leader checks for diverging epochs itself. */
+const EPOCHS_SINCE = 12
+/** The replica ID that identifies a consumer. */
+const CONSUMER = -1
+
+export class Consumer {
+  readonly #cluster: Cluster
+  readonly #options: ConsumerOptions
+  /** By `topic/partition`. */
+  #positions = new Map<string, Position>()
+  /** The fetches whose responses no poll has taken yet, by node ID. */
+  readonly #fetches = new Map<number, Fetch>()
+  /**
+   * The number of the fetch since which a partition has had records but received none, by
+   * `topic/partition`. A broker fills its response in request order, so these partitions go first.
+   */
+  readonly #starvedSince = new Map<string, number>()
+  #fetchCount = 0
+  /** A permanent error, which is thrown once the records that came with it have been returned. */
+  #fatal: { readonly error: unknown } | undefined
+  #isWoken = false
+  /** Ends the wait of the poll in progress. */
+  #onEvent: (() => void) | undefined
+
+  constructor(cluster: Cluster, options: ConsumerOptions) {
+    this.#cluster = cluster
+    this.#options = options
+  }
+
+  /**
+   * Replaces the assignment. Partitions without an `offset` start at `startAt`. If all have one,
+   * the change takes effect before this function returns, even during a poll.
+   */
+  async assign(
+    partitions: readonly {
+      topic: string
+      partition: number
+      offset?: number | undefined
+      /** The leader epoch of the record before `offset`, or -1 if unknown. */
+      epoch?: number | undefined
+    }[],
+  ): Promise<void> {
+    const { startAt } = this.#options
+    const offsets = partitions.every(({ offset }) => offset !== undefined)
+      ? partitions.map(({ offset }) => offset!)
+      : await Promise.all(
+          partitions.map(({ topic, partition, offset }) => {
+            return offset ?? this.offset(topic, partition, startAt)
+          }),
+        )
+    const before = this.#positions
+    this.#positions = new Map()
+    partitions.forEach(({ topic, partition, offset: given, epoch: givenEpoch = -1 }, at) => {
+      const name = `${topic}/${partition}`
+      const [offset, epoch] = [offsets[at]!, given === undefined ? -1 : givenEpoch]
+      const known = before.get(name)
+      // A partition that stays where it is keeps its pending fetch.
+      const isSame = known?.offset === offset && known.epochs.last === epoch
+      this.#positions.set(name, isSame ? known : newPosition(topic, partition, offset, epoch))
+    })
+    for (const name of this.#starvedSince.keys()) {
+      if (!this.#positions.has(name)) this.#starvedSince.delete(name)
+    }
+    if (this.#onEvent !== undefined) this.wake()
+  }
+
+  /** Returns the next offsets to read, for committing. */
+  positions(): readonly ReadProgress[] {
+    return [...this.#positions.values()].map(({ topic, partition, offset, endOffset, epochs }) => {
+      return { topic, partition, offset, endOffset, epoch: epochs.last }
+    })
+  }
+
+  /**
+   * Returns the monotonic time at which a partition's last records were requested, which can be
+   * before the poll that returned them. Infinity if no fetch has succeeded.
+   */
+  fetchedMs(topic: string, partition: number): number {
+    return this.#positions.get(`${topic}/${partition}`)?.fetchedMs ?? Number.POSITIVE_INFINITY
+  }
+
+  /** Makes the poll in progress, or else the next one, return without waiting. */
+  wake(): void {
+    this.#isWoken = true
+    this.#onEvent?.()
+  }
+
+  /**
+   * Looks up the earliest or latest offset, or the offset for a timestamp (-1 if there is none).
+   * Throws KafkaError or ClientError.
+   */
+  offset(topic: string, partition: number, at: StartAt | number): Promise<number> {
+    return persist(this.#cluster, this.#deadlineMs(), async () => {
+      try {
+        return await this.#askOffset(topic, partition, at)
+      } catch (error) {
+        this.#cluster.suspect(topic)
+        throw error
+      }
+    })
+  }
+
+  async #askOffset(topic: string, partition: number, at: StartAt | number): Promise<number> {
+    const { leaderId } = await this.#cluster.leader(topic, partition)
+    const connection = await this.#cluster.leaderNode(leaderId, [{ topic, partition }])
+    const lookup = {
+      topic,
+      partitions: [partition],
+      at,
+      isReadCommitted: this.#isolationLevel === 1,
+    }
+    const { timeoutMs } = this.#cluster.options
+    const asked = connection.request(listOffsets, listOffsetsBody(lookup), timeoutMs)
+    const response = await this.#fromLeader(connection, asked, leaderId, [{ topic, partition }])
+    const [found] = listedOffsets(lookup, response)
+    if (typeof found === 'number') return found
+    throw found
+  }
+
+  /** Waits for a leader's response, giving up if leadership has moved. */
+  #fromLeader<T>(
+    connection: BrokerConnection,
+    asked: Promise<T>,
+    leaderId: number,
+    places: readonly { readonly topic: string; readonly partition: number }[],
+    waitMs = 0,
+  ): Promise<T> {
+    return this.#cluster.waitFor(connection, asked, {
+      firstLookMs: waitMs + FIRST_CHECK_MS,
+      looks: 1,
+      isElsewhere: () => this.#cluster.isLedElsewhere(leaderId, places),
+    })
+  }
+
+  #deadlineMs(): number {
+    return this.#cluster.clock.monotonicMs() + this.#retryTimeoutMs
+  }
+
+  get #retryTimeoutMs(): number {
+    return this.#options.retryTimeoutMs ?? this.#cluster.options.timeoutMs
+  }
+
+  get #isolationLevel(): number {
+    return this.#options.isolation === 'committed' ? 1 : 0
+  }
+
+  /**
+   * Returns the first records that arrive. Returns an empty list once every partition has responded
+   * without any, which takes up to `maxWaitMs`. Waits while no leader is reachable. Throws
+   * KafkaError or ClientError, in which case no position has passed a record.
+   */
+  poll(): Promise<ConsumedRecord[]> {
+    return this.#poll(recordsWithin)
+  }
+
+  /** Like `poll`, but returns undecoded batches for use with `BatchReader`. */
+  pollBatches(): Promise<FetchedBatches[]> {
+    return this.#poll((batches) => ({ results: [verified(batches)] }))
+  }
+
+  async #poll<T>(read: Read<T>): Promise<T[]> {
+    const { clock } = this.#cluster
+    const deadlineMs = this.#deadlineMs()
+    const unheard = new Set([...this.#positions.values()].filter((one) => !this.#isFull(one)))
+    const found: Fetched<T> = { records: [], failure: undefined, isAnswered: false, unheard }
+    const idleUntilMs = unheard.size === 0 ? clock.monotonicMs() + PAUSE_MS : Infinity
+    for (;;) {
+      for (const fetch of [...this.#fetches.values()]) {
+        if (fetch.outcome !== undefined) await this.#receive(fetch, found, read)
+      }
+      // One leader's records are not lost because another leader has failed.
+      if (found.records.length > 0) return found.records
+      const fatal = this.#fatal
+      this.#fatal = undefined
+      if (fatal !== undefined) throw fatal.error
+      const nowMs = clock.monotonicMs()
+      if (this.#isWoken || nowMs >= idleUntilMs || (unheard.size === 0 && found.isAnswered)) break
+      const isOver = this.#cluster.isClosed || nowMs >= deadlineMs || !this.#cluster.wasReached
+      if (isOver && unheard.size === 0 && found.failure !== undefined) throw found.failure
+      if (this.#cluster.isClosed && this.#fetches.size === 0) {
+        throw found.failure ?? new ClientError('closed', 'the client is closed')
+      }
+      await this.#startFetches(found)
+      const isDecided = this.#fatal !== undefined || (unheard.size === 0 && found.isAnswered)
+      if (!isDecided) await this.#nextEvent(idleUntilMs)
+    }
+    this.#isWoken = false
+    return []
+  }
+
+  /** Waits for a response, for the end of a backoff, for `wake`, or until `untilMs`. */
+  async #nextEvent(untilMs: number): Promise<void> {
+    if (this.#isWoken || [...this.#fetches.values()].some(({ outcome }) => outcome)) return
+    const { clock } = this.#cluster
+    const nowMs = clock.monotonicMs()
+    let dueMs = this.#fetches.size === 0 ? Math.min(untilMs, nowMs + PAUSE_MS) : untilMs
+    for (const { backoff } of this.#positions.values()) {
+      if (backoff !== undefined && backoff.untilMs > nowMs) dueMs = Math.min(dueMs, backoff.untilMs)
+    }
+    let timer: Timer | undefined
+    await new Promise<void>((resolve) => {
+      this.#onEvent = resolve
+      if (dueMs < Infinity) timer = clock.after(Math.max(0, dueMs - nowMs), resolve)
+    })
+    timer?.cancel()
+    this.#onEvent = undefined
+  }
+
+  /** Sends a fetch to each node that has none pending and has partitions to read. */
+  async #startFetches(found: Fetched<unknown>): Promise<void> {
+    const nowMs = this.#cluster.clock.monotonicMs()
+    const due = this.#inFetchOrder().filter((position) => {
+      if (position.fetch !== undefined) return false
+      const isDue = !this.#isFull(position) && (position.backoff?.untilMs ?? 0) <= nowMs
+      if (!isDue && (position.backoff === undefined || found.isAnswered)) {
+        found.unheard.delete(position)
+      }
+      return isDue
+    })
+    const leaders = await Promise.all(due.map((position) => this.#leaderOf(position)))
+    const byNode = new Map<number, Position[]>()
+    due.forEach((position, at) => {
+      const { leaderId, failure } = leaders[at]!
+      const nodeId = this.#isNear(position) ? position.nearId : leaderId
+      if (leaderId === -1) this.#onFailure(position, failure, found)
+      else if (byNode.has(nodeId)) byNode.get(nodeId)!.push(position)
+      else if (!this.#fetches.has(nodeId)) byNode.set(nodeId, [position])
+    })
+    const nodeCount = byNode.size + this.#fetches.size
+    const maxBytes = Math.ceil((this.#options.pollBytes ?? POLL_BYTES) / nodeCount)
+    const sentMs = this.#cluster.clock.monotonicMs()
+    for (const [nodeId, positions] of byNode) {
+      const fetch: Fetch = { nodeId, positions, maxBytes, sentMs, outcome: undefined }
+      this.#fetches.set(nodeId, fetch)
+      for (const position of positions) position.fetch = fetch
+      const settle = (outcome: Fetch['outcome']) => {
+        fetch.outcome = outcome
+        this.#onEvent?.()
+      }
+      this.#ask(fetch).then(
+        (response) => settle({ response }),
+        (error: unknown) => settle({ error }),
+      )
+    }
+  }
+
+  #isFull({ topic, partition }: Position): boolean {
+    return this.#options.isFull?.(topic, partition) ?? false
+  }
+
+  #isAssigned(position: Position): boolean {
+    return this.#positions.get(position.name) === position
+  }
+
+  #onFailure(position: Position, error: unknown, found: Fetched<unknown>): void {
+    found.unheard.delete(position)
+    if (!this.#isAssigned(position)) return
+    if (!isTransient(error)) {
+      this.#fatal ??= { error }
+      return
+    }
+    found.failure = error
+    const nowMs = this.#cluster.clock.monotonicMs()
+    const { failures = 0, sinceMs = nowMs } = position.backoff ?? {}
+    position.backoff = { failures: failures + 1, sinceMs, untilMs: nowMs + delayMs(failures + 1) }
+    if (nowMs - sinceMs >= this.#retryTimeoutMs) this.#options.onStalled?.(error)
+  }
+
+  /** Returns the positions, beginning with the partition that has been starved longest. */
+  #inFetchOrder(): readonly Position[] {
+    const now = ++this.#fetchCount
+    const positions = [...this.#positions.values()]
+    if (this.#starvedSince.size === 0) return positions
+    const since = ({ name }: Position) => this.#starvedSince.get(name) ?? now
+    return positions.sort((a, b) => since(a) - since(b))
+  }
+
+  /** Records whether a partition that was fetched at `fromOffset` has been left waiting. */
+  #noteProgress({ name, offset, endOffset }: Position, fromOffset: number): void {
+    const isStarved = offset === fromOffset && fromOffset < endOffset
+    if (!isStarved) this.#starvedSince.delete(name)
+    else if (!this.#starvedSince.has(name)) this.#starvedSince.set(name, this.#fetchCount)
+  }
+
+  #isNear({ nearId, nearUntilMs }: Position): boolean {
+    return nearId !== -1 && this.#cluster.clock.monotonicMs() < nearUntilMs
+  }
+
+  /** Returns the leader after validating the position against it, or -1 and the failure. */
+  async #leaderOf(position: Position): Promise<{ leaderId: number; failure?: unknown }> {
+    const { topic, partition } = position
+    try {
+      const { leaderId, leaderEpoch } = await this.#cluster.leader(topic, partition)
+      this.#followTopic(position)
+      if (position.epochs.last >= 0 && leaderEpoch > position.checkedEpoch) {
+        await this.#compare(position, leaderId, leaderEpoch)
+      }
+      position.checkedEpoch = leaderEpoch
+      return { leaderId }
+    } catch (failure) {
+      if (failure instanceof KafkaError) this.#cluster.suspect(topic)
+      return { leaderId: -1, failure }
+    }
+  }
+
+  /** Moves the position to the start if its topic has been recreated. */
+  #followTopic(position: Position): void {
+    const { topic, partition, topicId, offset: fromOffset } = position
+    const id = this.#cluster.known(topic)?.id ?? ZERO_UUID
+    if (id === ZERO_UUID) return
+    position.topicId = id
+    if (topicId === ZERO_UUID || topicId === id) return
+    position.offset = 0
+    position.epochs = new ReadEpochs(-1, 0)
+    if (fromOffset > 0) this.#options.onTruncation?.({ topic, partition, fromOffset, toOffset: 0 })
+  }
+
+  /** Validates the position against a new leader with OffsetForLeaderEpoch. */
+  async #compare(position: Position, leaderId: number, leaderEpoch: number): Promise<void> {
+    const { topic, partition, epochs } = position
+    const connection = await this.#cluster.leaderNode(leaderId, [position])
+    if (!connection.knows(offsetForLeaderEpoch.key)) return
+    const asked = connection.request(
+      offsetForLeaderEpoch,
+      {
+        replicaId: CONSUMER,
+        topics: [
+          {
+            topic,
+            partitions: [{ partition, currentLeaderEpoch: leaderEpoch, leaderEpoch: epochs.last }],
+          },
+        ],
+      },
+      this.#cluster.options.timeoutMs,
+    )
+    const answer = await this.#fromLeader(connection, asked, leaderId, [position])
+    const found = answer.topics[0]?.partitions[0]
+    check(found?.errorCode ?? -1, `${topic}-${partition}`)
+    const end = { epoch: found!.leaderEpoch, endOffset: found!.endOffset }
+    // The epoch is older than any that the leader knows. The next fetch validates the offset.
+    if (end.epoch === -1 || end.endOffset === -1) return
+    if (this.#isAssigned(position) && epochs.hasParted(end, position.offset)) {
+      this.#rewind(position, end)
+    }
+  }
+
+  #rewind(position: Position, end: EpochEnd): void {
+    const { topic, partition, offset } = position
+    position.offset = position.epochs.rewind(end, offset)
+    this.#options.onTruncation?.({
+      topic,
+      partition,
+      fromOffset: offset,
+      toOffset: position.offset,
+    })
+  }
+
+  /** Takes the outcome of a fetch, and advances the positions that are still assigned. */
+  async #receive<T>(fetch: Fetch, found: Fetched<T>, read: Read<T>): Promise<void> {
+    const { nodeId, positions, maxBytes, sentMs } = fetch
+    const outcome = fetch.outcome!
+    this.#fetches.delete(nodeId)
+    const results = new Map<string, PartitionResult>()
+    for (const { topic, topicId, partitions } of 'error' in outcome
+      ? []
+      : outcome.response.responses) {
+      for (const one of partitions) results.set(`${topic || topicId}/${one.partitionIndex}`, one)
+    }
+    const budget = { leftBytes: maxBytes }
+    const taking = { found, sentMs, read: (batches: FetchedBatches) => read(batches, budget) }
+    for (const position of positions) {
+      const { topic, partition, name, offset } = position
+      position.fetch = undefined
+      found.unheard.delete(position)
+      if (!this.#isAssigned(position)) continue
+      try {
+        if ('error' in outcome) throw outcome.error
+        const result = results.get(`${position.topicId}/${partition}`) ?? results.get(name)
+        // The topic was recreated, and the response is for the old one.
+        if (result === undefined) throw new KafkaError(UNKNOWN_TOPIC_ID, `${topic}-${partition}`)
+        await this.#take(position, result, outcome.response, taking)
+        this.#noteProgress(position, offset)
+      } catch (error) {
+        position.nearId = -1
+        this.#cluster.suspect(topic)
+        this.#onFailure(position, error, found)
+      }
+    }
+  }
+
+  async #ask({ nodeId, positions, maxBytes }: Fetch): Promise<FetchResult> {
+    const led = positions.filter(({ nearId }) => nearId !== nodeId)
+    const connection = await this.#cluster.leaderNode(nodeId, led, this.#options.lane ?? 'fetch')
+    const newest = connection.version(fetch as never)
+    const hasIds = positions.every(({ topicId }) => topicId !== ZERO_UUID)
+    const version = hasIds ? newest : Math.min(newest, BY_NAME)
+    const maxWaitMs = this.#maxWaitMs(nodeId)
+    const asked = connection.request(
+      fetch,
+      {
+        ...(version < 15 && { replicaId: CONSUMER }),
+        maxWaitMs,
+        minBytes: 1,
+        maxBytes,
+        isolationLevel: this.#isolationLevel,
+        sessionId: 0,
+        sessionEpoch: -1,
+        topics: this.#topicsOf(positions, version),
+        forgottenTopicsData: [],
+        rackId: this.#options.rack ?? '',
+      },
+      maxWaitMs + this.#cluster.options.timeoutMs,
+      version,
+    )
+    const response = await this.#fromLeader(connection, asked, nodeId, led, maxWaitMs)
+    check(response.errorCode, 'fetch')
+    return response
+  }
+
+  #maxWaitMs(nodeId: number): number {
+    const { maxWaitMs = MAX_WAIT_MS } = this.#options
+    for (const { topic, partition, fetch } of this.#positions.values()) {
+      if (fetch !== undefined) continue
+      const { leaderId = -1 } = this.#cluster.known(topic)?.partitions[partition] ?? {}
+      if (leaderId === nodeId) return Math.min(maxWaitMs, SHORT_WAIT_MS)
+    }
+    return maxWaitMs
+  }
+
+  #topicsOf(positions: readonly Position[], version: number) {
+    const isById = version > BY_NAME
+    const topics = new Map<string, Position[]>()
+    for (const position of positions) {
+      const row = topics.get(position.topic)
+      if (row === undefined) topics.set(position.topic, [position])
+      else row.push(position)
+    }
+    return [...topics].map(([topic, row]) => ({
+      ...(isById ? { topicId: row[0]!.topicId } : { topic }),
+      partitions: row.map(({ partition, offset, epochs }) => ({
+        partition,
+        // Fences a former leader that does not know yet that it was replaced (KIP-320).
+        currentLeaderEpoch: this.#cluster.known(topic)?.partitions[partition]?.leaderEpoch ?? -1,
+        fetchOffset: offset,
+        ...(version >= EPOCHS_SINCE && { lastFetchedEpoch: epochs.last }),
+        logStartOffset: -1,
+        partitionMaxBytes: this.#options.partitionBytes ?? PARTITION_BYTES_MAX,
+      })),
+    }))
+  }
+
+  async #take<T>(
+    position: Position,
+    answer: PartitionResult,
+    { nodeEndpoints }: FetchResult,
+    { found, sentMs, read }: Taking<T>,
+  ): Promise<void> {
+    const { topic, partition } = position
+    const wasNear = position.nearId !== -1
+    if (answer.errorCode !== 0) position.nearId = -1
+    if (answer.errorCode === OFFSET_OUT_OF_RANGE) {
+      found.isAnswered = true
+      if (wasNear) return // the leader may have the offset even though this follower does not
+      const fromOffset = position.offset
+      const toOffset = await this.offset(topic, partition, this.#options.startAt)
+      if (!this.#isAssigned(position)) return
+      position.offset = toOffset
+      position.epochs = new ReadEpochs(-1, toOffset)
+      this.#options.onReset?.({ topic, partition, fromOffset, toOffset })
+      return
+    }
+    if (answer.errorCode !== 0) {
+      this.#onFailure(position, new KafkaError(answer.errorCode, `${topic}-${partition}`), found)
+      if (!this.#cluster.learnLeader(position, answer.currentLeader, nodeEndpoints)) {
+        this.#cluster.suspect(topic)
+      }
+      return
+    }
+    found.isAnswered = true
+    position.backoff = undefined
+    const { divergingEpoch, preferredReadReplica, highWatermark, records: bytes } = answer
+    const endOffset =
+      this.#options.isolation === 'committed' ? answer.lastStableOffset : highWatermark
+    position.endOffset = endOffset
+    position.fetchedMs = sentMs
+    this.#options.onEndOffset?.(topic, partition, { endOffset, highWatermark, sentMs })
+    if (preferredReadReplica !== -1) {
+      position.nearId = preferredReadReplica
+      position.nearUntilMs = this.#cluster.clock.monotonicMs() + NEAR_MS
+      return
+    }
+    if (divergingEpoch.endOffset >= 0) {
+      this.#rewind(position, divergingEpoch)
+      return
+    }
+    if (bytes !== null && bytes.length > 0) {
+      for (const one of advancePast(position, bytes, answer, read)) found.records.push(one)
+    }
+    if (!FETCH_CHANNEL.hasSubscribers) return
+    const { clientId } = this.#cluster.options
+    const progress = { sizeBytes: bytes?.length ?? 0, offset: position.offset, endOffset }
+    FETCH_CHANNEL.publish({ clientId, topic, partition, ...progress })
+  }
+}
+
+function newPosition(topic: string, partition: number, offset: number, epoch: number): Position {
+  return {
+    topic,
+    partition,
+    name: `${topic}/${partition}`,
+    topicId: ZERO_UUID,
+    offset,
+    endOffset: 0,
+    fetchedMs: Number.POSITIVE_INFINITY,
+    epochs: new ReadEpochs(epoch, offset),
+    checkedEpoch: -1,
+    nearId: -1,
+    nearUntilMs: 0,
+    fetch: undefined,
+    backoff: undefined,
+  }
+}
+
+/** Converts as many of the batches as fit into the poll, and moves the position past them. */
+function advancePast<T>(
+  position: Position,
+  bytes: Buffer,
+  { abortedTransactions }: PartitionResult,
+  read: Taking<T>['read'],
+): T[] {
+  const { topic, partition, offset: fromOffset } = position
+  const batches = { topic, partition, source: bytes, start: 0, end: bytes.length, fromOffset }
+  const taken: T[] = []
+  let takenBytes = bytes.length
+  for (const part of committedBatches(batches, abortedTransactions ?? [])) {
+    const { results, end } = read(part)
+    for (const one of results) taken.push(one)
+    if (end === undefined) continue
+    takenBytes = end
+    break
+  }
+  // The broker may cut off a partition's first batch when the response is full.
+  const next = advance(position.epochs, bytes.subarray(0, takenBytes)) ?? fromOffset
+  assert(next >= fromOffset, 'a fetch moves forward')
+  position.offset = next
+  return taken
+}
+
+/**
+ * Records the leader epochs of the complete batches. Returns the offset after the last batch, even
+ * if compaction has left that batch empty, or undefined if no batch is complete.
+ */
+function advance(epochs: ReadEpochs, bytes: Buffer): number | undefined {
+  let next: number | undefined
+  for (let at = 0; at + RECORDS_AT <= bytes.length; ) {
+    const sizeBytes = batchSizeAt(bytes, at)
+    if (at + sizeBytes > bytes.length) break
+    epochs.onRead(leaderEpochAt(bytes, at), baseOffsetAt(bytes, at))
+    next = lastOffsetAt(bytes, at) + 1
+    at += sizeBytes
+  }
+  return next
+}

@@ -1,0 +1,308 @@
+/**
+ * Membership of a group under the consumer protocol (KIP-848). The coordinator computes the
+ * assignment and sends it in heartbeat responses, and the member reports what it owns.
+ *
+ * Invariant: a partition is reported as owned until the holder has released it.
+ */
+import type { Timer } from '../../../base/clock.ts'
+import {
+  FENCED_MEMBER_EPOCH,
+  GROUP_ID_NOT_FOUND,
+  STALE_MEMBER_EPOCH,
+  UNKNOWN_MEMBER_ID,
+  UNRELEASED_INSTANCE_ID,
+  UNSUPPORTED_VERSION,
+} from '../../../base/wire/errors.ts'
+import { consumerGroupHeartbeat } from '../../../base/wire/messages/68-consumer-group-heartbeat.ts'
+import type { Cluster } from '../cluster.ts'
+import type { Assigned } from '../consumer-protocol.ts'
+import { CoordinatorLink } from '../coordinator.ts'
+import { ClientError, hasCode, KafkaError } from '../errors.ts'
+import { delayMs, isTransient, persist } from '../retry.ts'
+import {
+  type Holder,
+  isAmong,
+  type MemberIdentity,
+  type Membership,
+  type MembershipOptions,
+} from './membership.ts'
+import {
+  byTopic,
+  type Commit,
+  type CommittedPosition,
+  commitOnce,
+  committedOnce,
+} from './offsets.ts'
+
+type Assignment = readonly { readonly topicId: string; readonly partitions: readonly number[] }[]
+
+/** A partition, with the ID that its topic had when it was assigned. */
+type Owned = Assigned & { readonly topicId: string }
+
+const JOINING = 0
+const LEAVING = -1
+/** A static member that leaves with this epoch keeps its assignment for its session timeout. */
+const LEAVING_BRIEFLY = -2
+/** Version 0 was a preview in Kafka 3.x. */
+const VERSION_MIN = 1
+const LEAVE_TIMEOUT_MS = 2000
+/** After a change, more usually follow, so heartbeats start fast and slow down to the interval. */
+const HEARTBEAT_MS_MIN = 50
+const HEARTBEAT_PART = 1 / 4
+const COMMIT_ATTEMPTS = 3
+/** How long to wait for an instance ID. By default, a session has at most 60 s. */
+const INSTANCE_ID_MS = 90_000
+
+/** Returns true if `start` failed because the broker or the group needs the classic protocol. */
+export function needsClassicProtocol(error: unknown): boolean {
+  if (error instanceof ClientError) return error.code === 'unsupported'
+  return hasCode(error, [UNSUPPORTED_VERSION, GROUP_ID_NOT_FOUND])
+}
+
+export class ConsumerMembership implements Membership {
+  readonly protocol = 'consumer'
+  readonly #cluster: Cluster
+  readonly #options: MembershipOptions
+  readonly #holder: Holder
+  readonly #coordinator: CoordinatorLink
+  readonly #memberId: string
+  #epoch = JOINING
+  #owned: readonly Owned[] = []
+  /** The coordinator's latest assignment, until reconciliation begins with it. */
+  #target: Assignment | undefined
+  #isReconciling = false
+  #lossCount = 0
+  #state: 'member' | 'stopped' | 'left' = 'member'
+  #intervalMs = HEARTBEAT_MS_MIN
+  #changedMs = 0
+  #failures = 0
+  #timer: Timer | undefined
+  #beating: Promise<void> | undefined
+
+  /** `memberId` is a random UUID, which the client chooses (KIP-1082). */
+  constructor(cluster: Cluster, memberId: string, options: MembershipOptions, holder: Holder) {
+    this.#cluster = cluster
+    this.#memberId = memberId
+    this.#options = options
+    this.#holder = holder
+    this.#coordinator = new CoordinatorLink(cluster, options.group)
+  }
+
+  get identity(): MemberIdentity {
+    return { memberId: this.#memberId, generation: this.#epoch }
+  }
+
+  get isRebalancing(): boolean {
+    return this.#isReconciling || this.#epoch === JOINING
+  }
+
+  async start(): Promise<void> {
+    await this.#join()
+    this.#changedMs = this.#cluster.clock.monotonicMs()
+    this.#schedule(HEARTBEAT_MS_MIN)
+    await this.#reconcile()
+  }
+
+  /** After a crash, the coordinator holds the instance ID until the old session has expired. */
+  async #join(): Promise<void> {
+    const deadlineMs = this.#cluster.clock.monotonicMs() + INSTANCE_ID_MS
+    for (let failures = 1; ; failures++) {
+      try {
+        return await this.#retried(() => this.#heartbeat())
+      } catch (error) {
+        const isOver = this.#cluster.clock.monotonicMs() >= deadlineMs
+        if (isOver || !hasCode(error, [UNRELEASED_INSTANCE_ID])) throw error
+        this.#options.onOutage?.(error)
+        await this.#cluster.pause(delayMs(failures))
+      }
+    }
+  }
+
+  committed(places: readonly Assigned[]): Promise<CommittedPosition[]> {
+    const options = { requireStable: true, timeoutMs: this.#cluster.options.timeoutMs }
+    return this.#retried(() =>
+      committedOnce(this.#coordinator, this.#options.group, places, options),
+    )
+  }
+
+  async commit(positions: readonly Commit[]): Promise<boolean> {
+    const lossCount = this.#lossCount
+    for (let attempt = 1; attempt <= COMMIT_ATTEMPTS; attempt++) {
+      try {
+        return await this.#retried(() => this.#commitOnce(positions, lossCount))
+      } catch (error) {
+        if (!hasCode(error, [STALE_MEMBER_EPOCH, FENCED_MEMBER_EPOCH, UNKNOWN_MEMBER_ID]))
+          throw error
+        // A heartbeat brings the new epoch, or shows that the partitions are lost.
+        await this.#beat()
+      }
+    }
+    return false
+  }
+
+  async checkPartitions(): Promise<void> {}
+
+  stop(): void {
+    if (this.#state === 'member') this.#state = 'stopped'
+  }
+
+  /** Never rejects, because the coordinator also removes a member whose session times out. */
+  async leave(): Promise<void> {
+    this.#state = 'left'
+    this.#timer?.cancel()
+    const { group: groupId, instanceId = null } = this.#options
+    const memberEpoch = instanceId === null ? LEAVING : LEAVING_BRIEFLY
+    const body = { groupId, memberId: this.#memberId, memberEpoch, instanceId }
+    const connection = this.#coordinator.openConnection
+    await connection?.request(consumerGroupHeartbeat, body, LEAVE_TIMEOUT_MS).catch(() => {})
+  }
+
+  #retried<T>(attempt: () => Promise<T>): Promise<T> {
+    const { clock, options } = this.#cluster
+    return persist(this.#cluster, clock.monotonicMs() + options.timeoutMs, attempt)
+  }
+
+  async #commitOnce(positions: readonly Commit[], lossCount: number): Promise<boolean> {
+    // Other members may have consumed the partitions and committed since.
+    if (lossCount !== this.#lossCount || this.#epoch === JOINING) return false
+    const { group, instanceId = null } = this.#options
+    const committer = {
+      groupId: group,
+      memberId: this.#memberId,
+      generationIdOrMemberEpoch: this.#epoch,
+      groupInstanceId: instanceId,
+    }
+    const { timeoutMs } = this.#cluster.options
+    const [code] = await commitOnce(this.#coordinator, committer, positions, timeoutMs)
+    if (code === undefined) return true
+    this.#coordinator.forget()
+    throw new KafkaError(code, `commit of group ${group}`)
+  }
+
+  #schedule(afterMs: number): void {
+    this.#timer?.cancel()
+    if (this.#state === 'left' || this.#cluster.isClosed) return
+    this.#timer = this.#cluster.clock.after(afterMs, () => void this.#beat())
+  }
+
+  /** Sends a heartbeat unless one is in flight, and schedules the next. Never rejects. */
+  #beat(): Promise<void> {
+    this.#beating ??= this.#heartbeat().then(
+      () => {
+        this.#beating = undefined
+        this.#failures = 0
+        const sinceMs = this.#cluster.clock.monotonicMs() - this.#changedMs
+        this.#schedule(
+          Math.min(this.#intervalMs, Math.max(HEARTBEAT_MS_MIN, sinceMs * HEARTBEAT_PART)),
+        )
+        this.#reconcile().catch((error) => this.#onError(error))
+      },
+      (error: unknown) => {
+        this.#beating = undefined
+        this.#schedule(delayMs(++this.#failures))
+        this.#onError(error)
+      },
+    )
+    return this.#beating
+  }
+
+  #onError(error: unknown): void {
+    if (this.#state !== 'member') return
+    // After this member was fenced, its former self may hold the instance ID for a moment.
+    if (!isTransient(error) && !hasCode(error, [UNRELEASED_INSTANCE_ID])) this.#holder.fail(error)
+    else if (delayMs(this.#failures) >= delayMs(Infinity)) this.#options.onOutage?.(error)
+  }
+
+  /** Every request has all fields, so the coordinator repeats an assignment that was lost. */
+  async #heartbeat(): Promise<void> {
+    const { group, topics, instanceId = null, rack = null, rebalanceTimeoutMs } = this.#options
+    const connection = await this.#coordinator.connection()
+    if (connection.version(consumerGroupHeartbeat as never) < VERSION_MIN) {
+      throw new ClientError('unsupported', 'the broker does not support the consumer protocol')
+    }
+    if (this.#state === 'left' || (this.#state === 'stopped' && this.#epoch === JOINING)) return
+    const body = {
+      groupId: group,
+      memberId: this.#memberId,
+      memberEpoch: this.#epoch,
+      instanceId,
+      rackId: rack,
+      rebalanceTimeoutMs,
+      subscribedTopicNames: topics,
+      topicPartitions: byTopic(this.#owned).map(([, row]) => {
+        return { topicId: row[0]!.topicId, partitions: row.map(({ partition }) => partition) }
+      }),
+    }
+    const { timeoutMs } = this.#cluster.options
+    const response = await this.#coordinator.ask(consumerGroupHeartbeat, () => body, { timeoutMs })
+    const { errorCode, errorMessage, assignment } = response
+    const isFenced = [UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH, GROUP_ID_NOT_FOUND].includes(
+      errorCode,
+    )
+    if (isFenced && this.#epoch !== JOINING) {
+      this.#lose()
+      return this.#heartbeat()
+    }
+    if (errorCode !== 0) {
+      this.#coordinator.forget()
+      throw new KafkaError(errorCode, errorMessage || `group ${group}`)
+    }
+    if (response.memberEpoch !== this.#epoch) this.#changedMs = this.#cluster.clock.monotonicMs()
+    this.#epoch = response.memberEpoch
+    this.#intervalMs = response.heartbeatIntervalMs
+    if (assignment !== null) this.#target = assignment.topicPartitions
+  }
+
+  #lose(): void {
+    this.#lossCount++
+    this.#epoch = JOINING
+    this.#owned = []
+    this.#target = undefined
+    this.#holder.lose()
+  }
+
+  /** Brings the holder to the latest assignment. Heartbeats continue meanwhile. */
+  async #reconcile(): Promise<void> {
+    if (this.#isReconciling) return
+    this.#isReconciling = true
+    try {
+      while (this.#target !== undefined && this.#state === 'member') await this.#step(this.#target)
+    } finally {
+      this.#isReconciling = false
+    }
+  }
+
+  async #step(target: Assignment): Promise<void> {
+    const wanted = await this.#named(target)
+    if (target !== this.#target) return
+    this.#target = undefined
+    const isIn = (all: readonly Owned[], one: Owned) => {
+      return isAmong(all, one) && all.some(({ topicId }) => topicId === one.topicId)
+    }
+    const revoked = this.#owned.filter((one) => !isIn(wanted, one))
+    const added = wanted.filter((one) => !isIn(this.#owned, one))
+    if (revoked.length + added.length === 0) return
+    const lossCount = this.#lossCount
+    if (revoked.length > 0) await this.#holder.release(revoked)
+    if (lossCount !== this.#lossCount) return
+    this.#owned = wanted
+    this.#holder.take(added)
+    this.#changedMs = this.#cluster.clock.monotonicMs()
+    this.#schedule(0)
+  }
+
+  /** Leaves out topic IDs that are not known yet. The next heartbeat response has them again. */
+  async #named(target: Assignment): Promise<Owned[]> {
+    const { topics } = this.#options
+    const nameOf = (id: string) => topics.find((topic) => this.#cluster.known(topic)?.id === id)
+    if (target.some(({ topicId }) => nameOf(topicId) === undefined)) {
+      await this.#cluster.metadata(topics)
+    }
+    return target.flatMap(({ topicId, partitions }) => {
+      const topic = nameOf(topicId)
+      return topic === undefined
+        ? []
+        : [...partitions].map((partition) => ({ topic, topicId, partition }))
+    })
+  }
+}

@@ -1,0 +1,172 @@
+/** The connection settings of an application: bootstrap servers, TLS and SASL credentials. */
+import { readFileSync } from 'node:fs'
+import { UserError } from '../../../base/errors.ts'
+import { realClock } from '../../../base/real/clock.ts'
+import { RealNetwork } from '../../../base/real/network.ts'
+import { realRandom } from '../../../base/real/random.ts'
+import type { TlsTrust } from '../../../base/real/tls.ts'
+import { clientIdentity } from '../../../base/security/client-identity.ts'
+import { checkKeysUrl } from '../../../base/security/issuer-keys.ts'
+import { KeyStoreError } from '../../../base/security/key-store.ts'
+import { tokenSupplier } from '../../../base/security/token-source.ts'
+import { awaitBrokers } from '../bootstrap.ts'
+import { Cluster } from '../cluster.ts'
+import type { SaslCredentials } from '../connection.ts'
+import { persist } from '../retry.ts'
+import type { ConnectionOptions, Login, OAuthLogin, TlsOptions } from './connection-options.ts'
+import { durationMs } from './duration.ts'
+
+/** Apart from a token function, it has only plain values, which a worker thread can receive. */
+export interface Access {
+  readonly clientId: string
+  readonly bootstrap: readonly string[]
+  readonly trust: TlsTrust | undefined
+  readonly login: Required<Login> | OAuthLogin | undefined
+  readonly connectTimeoutMs: number
+}
+
+const REQUEST_TIMEOUT_MS = 15_000
+const TOKEN_MS_MIN = 1000
+const CONNECT_TIMEOUT = '30s'
+const ADDRESS = /^(\[[0-9a-fA-F:.]+(%[\w.-]+)?\]|[^\s:]+):\d{1,5}$/
+const MECHANISMS: readonly Login['mechanism'][] = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN']
+
+/**
+ * Validates the connection options. Throws UserError, whose message never includes the password.
+ */
+export function accessOf(clientId: string, options: ConnectionOptions): Access {
+  const { brokers, tls, sasl, login = sasl, connectTimeout = CONNECT_TIMEOUT } = options
+  if (sasl !== undefined && login !== sasl) {
+    throw new UserError('sasl and login are two names for the same option; use only sasl')
+  }
+  return {
+    connectTimeoutMs: durationMs(connectTimeout),
+    clientId,
+    bootstrap: addressesOf(brokers),
+    trust: trustOf(tls),
+    login: login && (login.mechanism === 'OAUTHBEARER' ? oauthLoginOf(login) : loginOf(login)),
+  }
+}
+
+/** A token function gets no longer than the connect timeout or `deliveryTimeoutMs`. */
+export function clusterOf(access: Access, deliveryTimeoutMs = Infinity): Cluster {
+  const { clientId, bootstrap, trust, login, connectTimeoutMs } = access
+  const tokenMs = Math.max(TOKEN_MS_MIN, Math.min(connectTimeoutMs, deliveryTimeoutMs))
+  return new Cluster(
+    { network: new RealNetwork({ trust }), clock: realClock },
+    {
+      bootstrap,
+      clientId,
+      timeoutMs: REQUEST_TIMEOUT_MS,
+      login: login && clientLoginOf(login, tokenMs),
+    },
+  )
+}
+
+/**
+ * Waits for a broker and runs `prepare`, again after each temporary error. Both together get the
+ * connect timeout. `onWaiting` receives a message for the user if no broker is up yet.
+ */
+export async function startUp<T>(
+  cluster: Cluster,
+  { bootstrap, connectTimeoutMs }: Access,
+  onWaiting: (message: string) => void,
+  prepare: () => Promise<T>,
+): Promise<T> {
+  const deadlineMs = cluster.clock.monotonicMs() + connectTimeoutMs
+  await awaitBrokers(cluster, connectTimeoutMs, () => {
+    const at = bootstrap.join(',')
+    onWaiting(`no broker is reachable at ${at}; waiting up to ${connectTimeoutMs / 1000} s for one`)
+  })
+  return persist(cluster, deadlineMs, prepare)
+}
+
+function clientLoginOf(login: Required<Login> | OAuthLogin, timeoutMs: number): SaslCredentials {
+  if (login.mechanism !== 'OAUTHBEARER') {
+    const { delegationToken: isToken, ...rest } = login
+    return { ...rest, isToken, random: realRandom }
+  }
+  const readText = (path: string) => readFileSync(path, 'utf8')
+  const token = tokenSupplier(login, { clock: realClock, fetch, readText, timeoutMs })
+  return { mechanism: login.mechanism, token, extensions: login.extensions }
+}
+
+function addressesOf(brokers: string | readonly string[]): string[] {
+  const given = Array.isArray(brokers) ? brokers : String(brokers).split(',')
+  const addresses = given.map((one) => String(one).trim())
+  const invalid = addresses.find((address) => !ADDRESS.test(address))
+  if (invalid === undefined && addresses.length > 0) return addresses
+  throw new UserError(
+    `brokers must be a list of 'HOST:PORT' or '[IPV6]:PORT', not '${invalid ?? ''}'`,
+  )
+}
+
+function trustOf(tls: ConnectionOptions['tls'] = false): TlsTrust | undefined {
+  if (typeof tls === 'boolean')
+    return tls ? { authorities: undefined, checksHost: true } : undefined
+  if (typeof tls !== 'object' || tls === null)
+    throw new UserError(`tls must be true, false or an object, not ${JSON.stringify(tls)}`)
+  const identity = identityOf(tls)
+  const authorities = tls.ca === undefined && identity !== undefined ? undefined : String(tls.ca)
+  if (authorities === undefined || authorities.includes('-----BEGIN ')) {
+    return { authorities, checksHost: true, ...(identity && { identity }) }
+  }
+  throw new UserError("tls.ca must contain PEM certificates, as in { ca: readFileSync('ca.pem') }")
+}
+
+function identityOf({ cert, key, passphrase }: TlsOptions): TlsTrust['identity'] {
+  if (cert === undefined && key === undefined) return undefined
+  try {
+    return clientIdentity({ chain: String(cert), key: String(key) }, passphrase)
+  } catch (error) {
+    if (!(error instanceof KeyStoreError)) throw error
+    throw new UserError(`cannot use the pair of tls.cert and tls.key: ${error.message}`)
+  }
+}
+
+function oauthLoginOf(login: OAuthLogin): OAuthLogin {
+  const common = { mechanism: login.mechanism, extensions: extensionsOf(login) }
+  const isText = (value: unknown) => typeof value === 'string' && value !== ''
+  if ('token' in login && (isText(login.token) || typeof login.token === 'function')) {
+    return { ...common, token: login.token }
+  }
+  if ('tokenFile' in login && isText(login.tokenFile)) {
+    return { ...common, tokenFile: login.tokenFile }
+  }
+  if ('tokenEndpoint' in login && isText(login.clientId) && isText(login.clientSecret)) {
+    const { tokenEndpoint, clientId, clientSecret, scope } = login
+    const fault = checkKeysUrl(tokenEndpoint)
+    if (fault !== undefined) throw new UserError(`sasl.tokenEndpoint ${fault}`)
+    return { ...common, tokenEndpoint, clientId, clientSecret, ...(scope && { scope }) }
+  }
+  throw new UserError(
+    'OAUTHBEARER authentication requires a token, a tokenFile, or a tokenEndpoint with a ' +
+      'clientId and a clientSecret',
+  )
+}
+
+/** RFC 7628, 3.1. */
+function extensionsOf({ extensions = {} }: OAuthLogin): Record<string, string> {
+  for (const [name, value] of Object.entries(extensions)) {
+    const isValue = typeof value === 'string' && /^[\x20-\x7e\t\r\n]+$/.test(value)
+    if (isValue && /^[a-z]+$/i.test(name) && name !== 'auth') continue
+    throw new UserError(
+      `invalid SASL extension ${name}; a name has only letters and is not 'auth', and a value is ` +
+        'printable ASCII',
+    )
+  }
+  return { ...extensions }
+}
+
+function loginOf(login: Login): Required<Login> {
+  const { user, password, mechanism = 'SCRAM-SHA-512', delegationToken = false } = login
+  if (!user || !password) throw new UserError('sasl requires both a user and a password')
+  if (typeof user !== 'string' || typeof password !== 'string')
+    throw new UserError('sasl.user and sasl.password must be strings')
+  if (delegationToken && mechanism === 'PLAIN') {
+    throw new UserError('sasl.delegationToken requires a SCRAM mechanism')
+  }
+  if (MECHANISMS.includes(mechanism)) return { user, password, mechanism, delegationToken }
+  const expected = [...MECHANISMS, 'OAUTHBEARER'].join(', ')
+  throw new UserError(`sasl.mechanism must be one of ${expected}, not '${mechanism}'`)
+}

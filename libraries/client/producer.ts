@@ -1,0 +1,440 @@
+/**
+ * An idempotent producer with a record accumulator. Each partition has one batch in flight, which
+ * preserves order, and the records of all calls that arrive meanwhile form the next batches. There
+ * is no linger timer: an idle partition sends at the end of the event loop turn.
+ *
+ * Invariant: a call fails only for a reason that concerns its own records or its partition.
+ */
+import {
+  MESSAGE_TOO_LARGE,
+  RECORD_LIST_TOO_LARGE,
+  UNKNOWN_TOPIC_ID,
+  UNKNOWN_TOPIC_OR_PARTITION,
+} from '../../base/wire/errors.ts'
+import { BatchWriter, type BatchWriterOptions, type OutgoingBatch } from './batch-writer.ts'
+import type { Cluster } from './cluster.ts'
+import { ClientError, hasCode, KafkaError } from './errors.ts'
+import { partitionForKey } from './partitioner.ts'
+import { type ProducerRecord, sizeOf } from './producer-record.ts'
+import { isOfRecord, isTransient, persist } from './retry.ts'
+import type { TopicView } from './topic-table.ts'
+
+export { type ProducerRecord, sizeOf }
+
+export interface ProducerOptions extends BatchWriterOptions {
+  /** How long a send may be retried, measured from the call. */
+  readonly deliveryTimeoutMs?: number
+  /** The limits of one batch. A larger record is sent alone. */
+  readonly batch?: { readonly records: number; readonly sizeBytes: number }
+  /** `ready` waits while this much is unacknowledged. */
+  readonly bufferBytes?: number
+  /** A call is rejected if it arrives while this much is unacknowledged. Default: no limit. */
+  readonly bufferBytesMax?: number
+  /** Where the round-robin starts, so that short-lived processes do not all use partition 0. */
+  readonly firstTurn?: number
+  /** Creates the topic when it does not exist, also after it has been deleted. */
+  readonly createTopic?: (topic: string) => Promise<void>
+  /** Returns the error with which a call is rejected. Default: the cause. */
+  readonly errorFor?: (cause: Error, topic: string, mayHaveBeenWritten: boolean) => unknown
+}
+
+export interface Delivered {
+  readonly partition: number
+  /** -1 if the broker did not report it. */
+  readonly offset: number
+}
+
+/** One call of `send` or `write`, which settles when all its records have. */
+interface Call {
+  readonly serial: number
+  readonly topic: string
+  readonly records: readonly ProducerRecord[]
+  readonly deadlineMs: number
+  readonly sizeBytes: number
+  /** The position of each record, or only the end offset of each partition. */
+  readonly result: Delivered[] | Map<number, number>
+  readonly resolve: (result: never) => void
+  readonly reject: (error: unknown) => void
+  unsettled: number
+  /** The positions of the records that wait to be placed again, in a recreated topic. */
+  displaced: number[] | undefined
+  mayHaveBeenWritten: boolean
+  error: Error | undefined
+}
+
+/** `calls` and `indexes` give each record's call, and its position in that call. */
+interface Batch {
+  readonly records: ProducerRecord[]
+  readonly calls: Call[]
+  readonly indexes: number[]
+  sizeBytes: number
+}
+
+interface TopicQueue {
+  /** The calls that wait for metadata, or behind one that does. */
+  readonly unplaced: Call[]
+  /** The unsent batches of each partition that is being written. */
+  readonly batches: Map<number, Batch[]>
+  /** The topic ID for which all of `batches` were placed. */
+  id: string | undefined
+  /** Called when `batches` becomes empty. */
+  onDrained: (() => void) | undefined
+}
+
+/** The size is half of the default `max.message.bytes`. */
+const BATCH_LIMITS = { records: Number.POSITIVE_INFINITY, sizeBytes: 512 * 1024 }
+/** Covers a record's framing in a batch, so that many tiny records fill one too. */
+const RECORD_FRAME_BYTES = 12
+/** Roughly what a buffered record occupies on the heap, apart from its contents. */
+const RECORD_OBJECT_BYTES = 128
+/** A larger buffer adds latency, and no throughput. */
+export const BUFFER_BYTES = 32 * 1024 * 1024
+/**
+ * The partition count that places a record is at most twice this old. Nothing in a Produce response
+ * reveals that partitions were added.
+ */
+const PLACEMENT_REFRESH_MS = 5000
+/** A batch expires with its first call, so it takes no call that is much younger. */
+const DEADLINE_SPREAD = 0.1
+/** How often metadata is refreshed while records without a key avoid a partition. */
+const LEADERLESS_REFRESH_MS = 1000
+
+export class Producer {
+  readonly #cluster: Cluster
+  readonly #options: ProducerOptions
+  readonly #deliveryTimeoutMs: number
+  readonly #writer: BatchWriter
+  readonly #topics = new Map<string, TopicQueue>()
+  #bufferedBytes = 0
+  #callCount = 0
+  #pendingCount = 0
+  /** Each flush waits for `left` more calls whose serial is at most its own. */
+  readonly #flushes = new Set<{ readonly serial: number; left: number; resolve(): void }>()
+  #onRoom: (() => void)[] = []
+  #turn: number
+
+  constructor(cluster: Cluster, options: ProducerOptions = {}) {
+    this.#cluster = cluster
+    this.#options = options
+    this.#deliveryTimeoutMs = options.deliveryTimeoutMs ?? 120_000
+    this.#turn = options.firstTurn ?? 0
+    this.#writer = new BatchWriter(cluster, options)
+  }
+
+  /**
+   * Sends the records, preserving their order within each partition, also across calls. Throws
+   * KafkaError or ClientError; records may have been written despite the error.
+   */
+  send(topic: string, records: readonly ProducerRecord[]): Promise<Delivered[]> {
+    return this.#accept(topic, records, new Array<Delivered>(records.length))
+  }
+
+  /** Like `send`, but returns only the offset after the last record of each partition. */
+  write(topic: string, records: readonly ProducerRecord[]): Promise<Map<number, number>> {
+    return this.#accept(topic, records, new Map<number, number>())
+  }
+
+  /** Resolves when all earlier calls have settled. */
+  flush(): Promise<void> {
+    if (this.#pendingCount === 0) return Promise.resolve()
+    return new Promise((resolve) => {
+      this.#flushes.add({ serial: this.#callCount, left: this.#pendingCount, resolve })
+    })
+  }
+
+  /** Resolves when the buffer is below its high-water mark. */
+  ready(): Promise<void> {
+    if (this.#hasRoom) return Promise.resolve()
+    return new Promise((resolve) => this.#onRoom.push(resolve))
+  }
+
+  get #hasRoom(): boolean {
+    return this.#bufferedBytes < (this.#options.bufferBytes ?? BUFFER_BYTES)
+  }
+
+  #accept<R extends Call['result']>(
+    topic: string,
+    records: readonly ProducerRecord[],
+    result: R,
+  ): Promise<R> {
+    if (records.length === 0) return Promise.resolve(result)
+    return new Promise((resolve, reject) => {
+      let sizeBytes = records.length * RECORD_OBJECT_BYTES
+      for (const record of records) sizeBytes += sizeOf(record)
+      const call: Call = {
+        serial: ++this.#callCount,
+        topic,
+        records,
+        deadlineMs: this.#cluster.clock.monotonicMs() + this.#deliveryTimeoutMs,
+        sizeBytes,
+        result,
+        resolve,
+        reject,
+        unsettled: records.length,
+        displaced: undefined,
+        mayHaveBeenWritten: false,
+        error: undefined,
+      }
+      const bufferedBytes = this.#bufferedBytes
+      this.#bufferedBytes += sizeBytes
+      this.#pendingCount++
+      if (bufferedBytes < (this.#options.bufferBytesMax ?? Infinity)) this.#enqueue(call)
+      else {
+        const text = `sends with ${bufferedBytes} bytes are waiting for the brokers`
+        const advice = 'await each send, or client.ready() before it'
+        this.#failUnplaced(call, new ClientError('overloaded', `${text}; ${advice}`))
+      }
+    })
+  }
+
+  #enqueue(call: Call): void {
+    let queue = this.#topics.get(call.topic)
+    if (queue === undefined) {
+      queue = { unplaced: [], batches: new Map(), id: undefined, onDrained: undefined }
+      this.#topics.set(call.topic, queue)
+    }
+    // Stale leaders do no harm here, because they are looked up again when a batch is sent.
+    const view = this.#cluster.known(call.topic)
+    const ageMs = this.#cluster.clock.monotonicMs() - (view?.learnedMs ?? -Infinity)
+    const isUsable =
+      view !== undefined && ageMs < 2 * PLACEMENT_REFRESH_MS && !holdsOther(queue, view)
+    if (queue.unplaced.length === 0 && isUsable && missingPartition(call, view) === undefined) {
+      // A failure here is reported by the lookup of a later call.
+      if (ageMs > PLACEMENT_REFRESH_MS) this.#writer.refresh(call.topic).catch(() => {})
+      this.#place(call, view, queue)
+    } else this.#placeLater(call, queue)
+  }
+
+  #placeLater(call: Call, queue: TopicQueue): void {
+    if (queue.unplaced.push(call) === 1) void this.#placeAfterLookup(call.topic, queue)
+  }
+
+  async #placeAfterLookup(topic: string, queue: TopicQueue): Promise<void> {
+    while (queue.unplaced.length > 0) {
+      const { deadlineMs } = queue.unplaced[0]!
+      try {
+        const view = await this.#withTopic(topic, () => {
+          return persist(this.#cluster, deadlineMs, () => this.#writer.refresh(topic))
+        })
+        // The batches for a deleted topic of this name come back first, which keeps their order.
+        if (holdsOther(queue, view)) {
+          await new Promise<void>((resolve) => {
+            queue.onDrained = resolve
+          })
+          continue
+        }
+        for (const call of queue.unplaced.splice(0).sort((a, b) => a.serial - b.serial)) {
+          const missing = missingPartition(call, view)
+          if (missing === undefined) this.#place(call, view, queue)
+          else {
+            const text = `partition ${topic}-${missing} does not exist`
+            this.#failUnplaced(call, new KafkaError(UNKNOWN_TOPIC_OR_PARTITION, text, true))
+          }
+        }
+      } catch (error) {
+        const lastMs = this.#mayPass(error) ? this.#lastDeadlineMs(deadlineMs) : Infinity
+        for (const call of queue.unplaced.splice(0)) {
+          if (call.deadlineMs <= lastMs) this.#failUnplaced(call, error as Error)
+          else queue.unplaced.push(call)
+        }
+      }
+    }
+  }
+
+  /** Returns true if calls that still have time may succeed despite this error. */
+  #mayPass(error: unknown): boolean {
+    return isTransient(error) && !this.#cluster.isClosed && this.#cluster.wasReached
+  }
+
+  /** Returns the deadline of the last call that may expire together with one at `deadlineMs`. */
+  #lastDeadlineMs(deadlineMs: number): number {
+    return deadlineMs + this.#deliveryTimeoutMs * DEADLINE_SPREAD
+  }
+
+  /** Runs `attempt`, and once more after creating the topic if that is missing. */
+  async #withTopic<T>(topic: string, attempt: () => Promise<T>): Promise<T> {
+    const { createTopic } = this.#options
+    try {
+      return await attempt()
+    } catch (error) {
+      const isMissing = hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION]) && error.isFinal
+      if (createTopic === undefined || !isMissing) throw error
+      await createTopic(topic)
+      return attempt()
+    }
+  }
+
+  #place(call: Call, view: TopicView, queue: TopicQueue): void {
+    const { records, deadlineMs } = call
+    const limits = this.#options.batch ?? BATCH_LIMITS
+    const displaced = call.displaced?.sort((a, b) => a - b)
+    call.displaced = undefined
+    queue.id = view.id
+    for (let at = 0; at < (displaced ?? records).length; at++) {
+      const index = displaced?.[at] ?? at
+      const record = records[index]!
+      const partition = record.partition ?? this.#choose(record, view)
+      let batches = queue.batches.get(partition)
+      if (batches === undefined) {
+        batches = []
+        queue.batches.set(partition, batches)
+        void this.#drain(call.topic, partition, queue)
+      }
+      const sizeBytes = sizeOf(record) + RECORD_FRAME_BYTES
+      const last = batches[batches.length - 1]
+      const fits =
+        last !== undefined &&
+        last.records.length < limits.records &&
+        last.sizeBytes + sizeBytes <= limits.sizeBytes &&
+        deadlineMs <= this.#lastDeadlineMs(last.calls[0]!.deadlineMs)
+      if (fits) {
+        last.records.push(record)
+        last.calls.push(call)
+        last.indexes.push(index)
+        last.sizeBytes += sizeBytes
+      } else batches.push({ records: [record], calls: [call], indexes: [index], sizeBytes })
+    }
+  }
+
+  #choose({ key }: ProducerRecord, { name, partitions, learnedMs }: TopicView): number {
+    const count = partitions.length
+    if (key != null) return partitionForKey(key, count)
+    // A record without a key can go anywhere, so skip partitions that have no leader.
+    for (let tried = 1; tried < count; tried++) {
+      const partition = this.#turn++ % count
+      if (partitions[partition]!.leaderId >= 0) return partition
+      const ageMs = this.#cluster.clock.monotonicMs() - learnedMs
+      if (ageMs > LEADERLESS_REFRESH_MS) this.#cluster.suspect(name)
+    }
+    return this.#turn++ % count
+  }
+
+  async #drain(topic: string, partition: number, queue: TopicQueue): Promise<void> {
+    const { clock } = this.#cluster
+    const batches = queue.batches.get(partition)!
+    let outage: Error | undefined
+    for (;;) {
+      // The callers that the last acknowledgement has woken get their records into this batch.
+      await new Promise<void>((resolve) => clock.soon(resolve))
+      const batch = batches.shift()
+      if (batch === undefined) break
+      // An expired batch must not wait for another request timeout after the one before it.
+      if (outage !== undefined && batch.calls[0]!.deadlineMs <= clock.monotonicMs()) {
+        this.#fail(batch, outage, false)
+      } else {
+        const error = await this.#deliver(topic, partition, batch)
+        outage = isTransient(error) ? error : undefined
+      }
+    }
+    queue.batches.delete(partition)
+    if (queue.batches.size > 0) return
+    queue.onDrained?.()
+    if (queue.unplaced.length === 0) this.#topics.delete(topic)
+  }
+
+  /** Settles the records of a batch, and returns the error if the last of them failed. */
+  async #deliver(topic: string, partition: number, batch: Batch): Promise<Error | undefined> {
+    const { records, calls } = batch
+    const { deadlineMs } = calls[0]!
+    const queue = this.#topics.get(topic)!
+    const outgoing: OutgoingBatch = {
+      topic,
+      topicId: queue.id!,
+      partition,
+      records,
+      deadlineMs,
+      isInDoubt: false,
+    }
+    let baseOffset: number
+    try {
+      baseOffset = await this.#withTopic(topic, () => this.#writer.write(outgoing))
+    } catch (error) {
+      if (!outgoing.isInDoubt && hasCode(error, [UNKNOWN_TOPIC_ID]) && error.isFinal) {
+        this.#displace(batch, queue)
+        return undefined
+      }
+      const at = outgoing.isInDoubt ? 0 : splitPoint(batch, error)
+      if (at === 0) {
+        this.#fail(batch, error as Error, outgoing.isInDoubt)
+        return error as Error
+      }
+      await this.#deliver(topic, partition, sliceOf(batch, 0, at))
+      return this.#deliver(topic, partition, sliceOf(batch, at, records.length))
+    }
+    for (let at = 0; at < calls.length; at++) {
+      const call = calls[at]!
+      const { result } = call
+      const offset = baseOffset === -1 ? -1 : baseOffset + at
+      if (Array.isArray(result)) result[batch.indexes[at]!] = { partition, offset }
+      else if (calls[at + 1] !== call) result.set(partition, offset === -1 ? -1 : offset + 1)
+      call.mayHaveBeenWritten = true
+      if (--call.unsettled === 0) this.#settle(call)
+    }
+    return undefined
+  }
+
+  #displace({ calls, indexes }: Batch, queue: TopicQueue): void {
+    for (const [at, call] of calls.entries()) {
+      if (call.displaced?.push(indexes[at]!) !== undefined) continue
+      call.displaced = [indexes[at]!]
+      this.#placeLater(call, queue)
+    }
+  }
+
+  #fail({ calls }: Batch, error: Error, mayHaveBeenWritten: boolean): void {
+    for (const call of calls) {
+      call.error ??= error
+      call.mayHaveBeenWritten ||= mayHaveBeenWritten
+      if (--call.unsettled === 0) this.#settle(call)
+    }
+  }
+
+  #failUnplaced(call: Call, error: Error): void {
+    call.error ??= error
+    call.unsettled -= (call.displaced ?? call.records).length
+    call.displaced = undefined
+    if (call.unsettled === 0) this.#settle(call)
+  }
+
+  #settle(call: Call): void {
+    const { error, topic, mayHaveBeenWritten } = call
+    if (error === undefined) call.resolve(call.result as never)
+    else call.reject(this.#options.errorFor?.(error, topic, mayHaveBeenWritten) ?? error)
+    this.#bufferedBytes -= call.sizeBytes
+    if (this.#onRoom.length > 0 && this.#hasRoom)
+      for (const resolve of this.#onRoom.splice(0)) resolve()
+    this.#pendingCount--
+    if (this.#flushes.size === 0) return
+    for (const flush of this.#flushes) {
+      if (call.serial > flush.serial || --flush.left > 0) continue
+      this.#flushes.delete(flush)
+      flush.resolve()
+    }
+  }
+}
+
+function holdsOther({ batches, id }: TopicQueue, view: TopicView): boolean {
+  return batches.size > 0 && id !== view.id
+}
+
+function missingPartition({ records }: Call, { partitions }: TopicView): number | undefined {
+  for (const { partition = 0 } of records) if (partition >= partitions.length) return partition
+  return undefined
+}
+
+/** Returns where to split a rejected batch so that more of it can succeed, or 0 if nowhere. */
+function splitPoint({ calls }: Batch, error: unknown): number {
+  const middle = calls.length >> 1
+  if (hasCode(error, [MESSAGE_TOO_LARGE, RECORD_LIST_TOO_LARGE])) return middle
+  if (!isOfRecord(error) || calls[0] === calls.at(-1)) return 0
+  return calls.indexOf(calls[middle]!) || calls.lastIndexOf(calls[0]!) + 1
+}
+
+function sliceOf({ records, calls, indexes }: Batch, start: number, end: number): Batch {
+  return {
+    records: records.slice(start, end),
+    calls: calls.slice(start, end),
+    indexes: indexes.slice(start, end),
+    sizeBytes: 0,
+  }
+}

@@ -1,0 +1,134 @@
+/** A share group's dead-letter records (KIP-1191): their headers, and what a replay writes. */
+
+import type { LogRecord } from '../../../base/wire/batch/records.ts'
+import { RECEIPT_HEADER } from '../../../base/wire/messages/1000-queue-jobs.ts'
+import { partitionForKey } from '../partitioner.ts'
+import type { ProducerRecord } from '../producer.ts'
+
+const PREFIX = '__dlq.errors.'
+
+/** Where a dead letter comes from, and why it failed. */
+export interface Origin {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  readonly group: string
+  readonly deliveryCount: number
+  readonly message: string
+  /** The job's timestamp, which identifies the job of a letter that has no copy of it. */
+  readonly timestampMs?: number
+}
+
+/** Returns a copy of a record with the headers that a broker would add. */
+export function deadLetterOf(record: LogRecord, origin: Origin): ProducerRecord {
+  const { deliveryCount, timestampMs, ...named } = origin
+  const stamp = timestampMs === undefined ? {} : { timestamp: timestampMs }
+  const added = Object.entries({ ...named, 'delivery.count': deliveryCount, ...stamp }).map(
+    ([name, text]) => {
+      return { key: PREFIX + name, value: Buffer.from(String(text)) }
+    },
+  )
+  const { key, value, headers } = withoutOrigin(record)
+  return { key, value, headers: [...headers, ...added] }
+}
+
+/** Returns undefined if the record is not a dead letter. */
+export function originOf({ headers }: LogRecord): Origin | undefined {
+  const read = (name: string) =>
+    headers.findLast(({ key }) => key === PREFIX + name)?.value?.toString()
+  const topic = read('topic')
+  const group = read('group')
+  const timestamp = read('timestamp')
+  const isPlaced = [read('partition'), read('offset')].every((text) =>
+    /^\d{1,15}$/.test(text ?? ''),
+  )
+  if (topic === undefined || group === undefined || !isPlaced) return undefined
+  return {
+    topic,
+    partition: Number(read('partition')),
+    offset: Number(read('offset')),
+    group,
+    deliveryCount: Number(read('delivery.count')),
+    message: read('message') ?? '',
+    ...(timestamp !== undefined && { timestampMs: Number(timestamp) }),
+  }
+}
+
+/** Several queues and groups can have the same dead-letter topic. */
+export function isLetterOf(
+  origin: Origin | undefined,
+  { queue, group }: { readonly queue: string; readonly group: string },
+): origin is Origin {
+  return origin?.topic === queue && origin.group === group
+}
+
+/** The record at a job's offset. It is `uncommitted` if its transaction is aborted or open. */
+export type Original = LogRecord | 'uncommitted' | undefined
+
+/**
+ * `job` is missing if the letter cannot be replayed. A `doubt` completes "The dead letter ...". A
+ * letter with both may be genuine, but the queue holds no evidence of that.
+ */
+export interface Verdict {
+  readonly job?: LogRecord
+  readonly doubt?: string
+  /** Whether neither the letter nor the queue has the job. */
+  readonly isGone?: boolean
+  /** Whether the queue has the job, and the letter has nothing to compare with it. */
+  readonly isBare?: boolean
+}
+
+const isSame = (a: Buffer | null, b: Buffer | null) => (a && b ? a.equals(b) : a === b)
+
+function isCopy(letter: LogRecord, original: LogRecord): boolean {
+  const [own, other] = [withoutOrigin(letter).headers, withoutOrigin(original).headers]
+  return (
+    isSame(letter.key, original.key) &&
+    isSame(letter.value, original.value) &&
+    own.length === other.length &&
+    own.every(({ key, value }, at) => key === other[at]!.key && isSame(value, other[at]!.value))
+  )
+}
+
+/**
+ * Compares a letter with the job that it names. Anybody who may write to the dead-letter topic can
+ * forge one, so it is verified only if it repeats the job's contents or exact timestamp.
+ */
+export function verify(letter: LogRecord, origin: Origin, original: Original): Verdict {
+  if (original === 'uncommitted') return { doubt: 'names a record that is not committed' }
+  if (original !== undefined && isCopy(letter, original)) return { job: original }
+  const hasCopy = letter.key !== null || letter.value !== null
+  const { timestampMs } = origin
+  // If the topic has been recreated, the offset holds a later job.
+  const isThere =
+    original !== undefined &&
+    (timestampMs === undefined
+      ? original.timestampMs <= letter.timestampMs
+      : original.timestampMs === timestampMs)
+  if (!isThere) {
+    return hasCopy
+      ? { job: letter, doubt: 'names a job that the queue does not have' }
+      : { isGone: true, doubt: 'has no copy, and the queue no longer has the job' }
+  }
+  if (hasCopy) return { doubt: 'differs from the job that it names' }
+  if (timestampMs !== undefined) return { job: original }
+  return { job: original, isBare: true, doubt: 'has no copy, so it could name any job' }
+}
+
+/** Returns the record that replays a job into a queue of `partitionCount` partitions. */
+export function replayOf(job: LogRecord, origin: Origin, partitionCount: number) {
+  // The job's own partition is right whichever partitioner its producer uses.
+  const fallback = job.key === null ? 0 : partitionForKey(job.key, partitionCount)
+  const { key, value, headers } = withoutOrigin(job)
+  return {
+    key,
+    value,
+    headers: headers.filter((header) => header.key !== RECEIPT_HEADER),
+    partition: origin.partition < partitionCount ? origin.partition : fallback,
+  }
+}
+
+/** Returns the contents that a dead letter had before it failed. */
+export function withoutOrigin({ key, value, headers }: LogRecord) {
+  return { key, value, headers: headers.filter((header) => !header.key.startsWith(PREFIX)) }
+}

@@ -1,0 +1,61 @@
+/** A topic name together with the codecs for its keys and values. */
+import { UserError } from '../../../base/errors.ts'
+import { checkOptionNames } from '../../../base/option-names.ts'
+import type { Codec } from './codec.ts'
+
+export interface Topic<K, V> {
+  readonly name: string
+  /** If undefined, keys are ignored when reading and records are produced without a key. */
+  readonly key: Codec<K> | undefined
+  readonly value: Codec<V>
+}
+
+/** A topic to which records of these types can be written. Its own types may be wider. */
+export interface Target<K, V> {
+  readonly name: string
+  readonly key: { readonly encode: (key: K) => Uint8Array } | undefined
+  readonly value: { readonly encode: (value: V) => Uint8Array }
+}
+
+/** Declares a topic and its codecs. Without a key codec, keys are ignored. */
+export function topic<K, V>(
+  name: string,
+  codecs: { readonly key: Codec<K>; readonly value: Codec<V> },
+): Topic<K, V>
+export function topic<V>(name: string, codecs: { readonly value: Codec<V> }): Topic<null, V>
+export function topic<K, V>(
+  name: string,
+  codecs: { readonly key?: Codec<K>; readonly value: Codec<V> },
+): Topic<K, V> {
+  checkTopicName(name)
+  return { name, key: codecs.key, value: codecs.value }
+}
+
+/** Declares a topic and its codecs, like `topic`, but throws UserError for an invalid option. */
+export const strictTopic = ((name: string, codecs: { readonly value: Codec<unknown> }) => {
+  checkOptionNames('topic()', codecs, { key: true, value: true })
+  for (const [field, codec] of Object.entries({ value: undefined, ...(codecs as object) })) {
+    const { encode, decode } = (codec ?? {}) as Partial<Codec<unknown>>
+    if (typeof encode === 'function' && typeof decode === 'function') continue
+    if (field === 'key' && codec === undefined) continue
+    throw new UserError(`the ${field} of topic ${name} must be a codec, such as string or json()`)
+  }
+  return topic(name, codecs)
+}) as typeof topic
+
+/** Throws UserError unless the value is a topic. `what` names the function that received it. */
+export function expectTopic(what: string, value: unknown): void {
+  const { name, value: codec } = (value ?? {}) as Partial<Topic<unknown, unknown>>
+  if (typeof name === 'string' && typeof codec?.decode === 'function') return
+  const shown = typeof value === 'string' ? value : 'orders'
+  const example = `topic('${shown}', { key: string, value: json() })`
+  throw new UserError(`${what} needs a topic with its codecs, such as ${example}`)
+}
+
+const TOPIC_NAME = /^[\w.-]{1,249}$/
+
+export function checkTopicName(name: string): void {
+  if (TOPIC_NAME.test(name) && !/^\.\.?$/.test(name)) return
+  const rule = 'up to 249 letters, digits, dots, underscores and hyphens'
+  throw new UserError(`invalid name '${name}'; use ${rule}`)
+}

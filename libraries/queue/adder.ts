@@ -1,0 +1,231 @@
+/**
+ * Adds jobs and schedules. A plain job is an ordinary record. Everything else is an operation of
+ * QueueJobs, which the partition's leader decides.
+ *
+ * Invariants: operations take effect in the order of the calls, and so do jobs with the same key.
+ */
+import { UserError } from '../../base/errors.ts'
+import type { Random } from '../../base/random.ts'
+import {
+  CLUSTER_AUTHORIZATION_FAILED,
+  INVALID_REQUEST,
+  INVALID_TOPIC_EXCEPTION,
+  POLICY_VIOLATION,
+  UNKNOWN_TOPIC_OR_PARTITION,
+  UNSUPPORTED_VERSION,
+} from '../../base/wire/errors.ts'
+import {
+  ADD,
+  type CANCEL,
+  DECLARE,
+  type JobOperation,
+  queueJobs,
+  SCHEDULE,
+  type UNSCHEDULE,
+} from '../../base/wire/messages/1000-queue-jobs.ts'
+import {
+  BLANK,
+  contentsOf,
+  type JobCall,
+  type JobOutcome,
+  outcomesOf,
+  performJobs,
+  roundSize,
+} from '../client/admin/job-operations.ts'
+import type { Cluster } from '../client/cluster.ts'
+import { ClientError, hasCode } from '../client/errors.ts'
+import type { Log } from '../client/observe/log.ts'
+import type { Producer, ProducerRecord } from '../client/producer.ts'
+import { isTransient, persist } from '../client/retry.ts'
+import { explained } from './error-messages.ts'
+import type { AddedJob } from './job.ts'
+import { DELIVERY_TIMEOUT_MS, jobProducer } from './job-producer.ts'
+import type { Terms } from './options.ts'
+
+interface Call extends JobCall {
+  readonly deadlineMs: number
+  resolve(result: JobOutcome): void
+  reject(error: unknown): void
+}
+
+/** Older metadata could lack a partition that has the ID. */
+const METADATA_AGE_MS = 1000
+const FIRST_CHECK_MS = 1000
+const IMMEDIATE: Terms = { id: undefined, delayMs: 0, runAtMs: 0 }
+const DECLARE_MS = 5000
+/** Clients that contend for an ID wait up to this long, so that one of them gets it. */
+const CONTENTION_MS = 50
+/** The broker's messages for these errors say what to do. */
+const OF_USER = [
+  CLUSTER_AUTHORIZATION_FAILED,
+  INVALID_REQUEST,
+  INVALID_TOPIC_EXCEPTION,
+  POLICY_VIOLATION,
+  UNSUPPORTED_VERSION,
+]
+
+export class Adder {
+  readonly #cluster: Cluster
+  readonly #topic: string
+  readonly #random: Random
+  readonly #createTopic: () => Promise<void>
+  readonly #producer: Producer
+  readonly #log: Log
+  readonly #idPrefix: string
+  #calls: Call[] = []
+  #last: Promise<unknown> = Promise.resolve()
+  #declared: Promise<void> | undefined
+  #isRunning = false
+  #pendingWithKeys = 0
+  #serial = 0
+
+  constructor(
+    cluster: Cluster,
+    topic: string,
+    random: Random,
+    createTopic: () => Promise<void>,
+    log: Log,
+  ) {
+    this.#log = log
+    this.#cluster = cluster
+    this.#topic = topic
+    this.#random = random
+    this.#createTopic = createTopic
+    this.#producer = jobProducer(cluster, createTopic)
+    this.#idPrefix = random.bytes(12).toString('base64url')
+  }
+
+  async add(record: ProducerRecord, terms: Terms | undefined): Promise<AddedJob> {
+    this.#declared ??= this.#declare()
+    const hasKey = record.key != null
+    if (terms === undefined && !(hasKey && this.#pendingWithKeys > 0)) {
+      return (await this.#producer.send(this.#topic, [record]))[0]!
+    }
+    const { id = `${this.#idPrefix}-${this.#serial++}`, delayMs, runAtMs } = terms ?? IMMEDIATE
+    const fields = { ...contentsOf(record), delayMs, runAtMs, token: this.#random.uint32() | 0 }
+    const isOrdered = hasKey && delayMs === 0
+    this.#pendingWithKeys += Number(isOrdered)
+    try {
+      const called = this.#call({ ...BLANK, kind: ADD, id, ...fields }, terms?.id !== undefined)
+      const { partition, offset, existed } = await called
+      return { partition, offset, ...(terms && { id, isDuplicate: existed }) }
+    } finally {
+      this.#pendingWithKeys -= Number(isOrdered)
+    }
+  }
+
+  async schedule(id: string, timing: Partial<JobOperation>, record: ProducerRecord): Promise<void> {
+    await this.#call({ ...BLANK, kind: SCHEDULE, id, ...timing, ...contentsOf(record) }, true)
+  }
+
+  async remove(kind: typeof CANCEL | typeof UNSCHEDULE, id: string): Promise<boolean> {
+    return (await this.#call({ ...BLANK, kind, id }, true)).existed
+  }
+
+  /** Resolves when all earlier calls have settled. */
+  async flush(): Promise<void> {
+    await Promise.allSettled([this.#producer.flush(), this.#last, this.#declared])
+  }
+
+  #call(operation: JobOperation, mayExist: boolean): Promise<JobOutcome> {
+    const deadlineMs = this.#cluster.clock.monotonicMs() + DELIVERY_TIMEOUT_MS
+    const result = new Promise<JobOutcome>((resolve, reject) => {
+      this.#calls.push({ operation, mayExist, deadlineMs, resolve, reject })
+    })
+    this.#last = result
+    if (!this.#isRunning) void this.#run()
+    return result
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true
+    while (this.#calls.length > 0) {
+      await new Promise<void>((resolve) => this.#cluster.clock.soon(resolve))
+      const calls = this.#calls.splice(0, roundSize(this.#calls))
+      const results = await this.#perform(calls).catch((error) => calls.map(() => error as Error))
+      for (const [at, { resolve, reject }] of calls.entries()) {
+        const result = results[at]!
+        if (result instanceof Error) reject(this.#explained(result))
+        else resolve(result)
+      }
+    }
+    this.#isRunning = false
+  }
+
+  async #perform(calls: readonly Call[]): Promise<(JobOutcome | Error)[]> {
+    const { deadlineMs } = calls[0]!
+    await this.#declared
+    if (calls.some((one) => one.operation.key !== null)) await this.#producer.flush()
+    const send = (partition: number, operations: JobOperation[]) =>
+      this.#retried(deadlineMs, () => this.#send(partition, operations))
+    let attempts = 0
+    return this.#retried(deadlineMs, async () => {
+      if (attempts++ > 0) await this.#cluster.pause(this.#random.below(CONTENTION_MS))
+      return performJobs({ count: await this.#partitionCount(), send }, calls)
+    })
+  }
+
+  /** Has the broker keep unfinished jobs, also in a topic that somebody else has created. */
+  async #declare(): Promise<void> {
+    const deadlineMs = this.#cluster.clock.monotonicMs() + DECLARE_MS
+    const operations = [{ ...BLANK, kind: DECLARE, id: '' }]
+    try {
+      await this.#retried(deadlineMs, () => this.#send(0, operations))
+    } catch (error) {
+      if (isTransient(error)) this.#declared = undefined
+      else if (hasCode(error, OF_USER)) {
+        const text = `retention may delete jobs of ${this.#topic} (${textOf(error)})`
+        this.#log(text, { event: 'queue.no_retention_hold', queue: this.#topic })
+      }
+    }
+  }
+
+  async #partitionCount(): Promise<number> {
+    const cluster = this.#cluster
+    const known = cluster.known(this.#topic)
+    const isFresh = known && cluster.clock.monotonicMs() - known.learnedMs < METADATA_AGE_MS
+    return (isFresh ? known : await cluster.refresh(this.#topic)).partitions.length
+  }
+
+  async #send(partition: number, operations: JobOperation[]): Promise<(JobOutcome | Error)[]> {
+    const cluster = this.#cluster
+    const topic = this.#topic
+    const places = [{ topic, partition }]
+    const { leaderId } = await cluster.leader(topic, partition)
+    const connection = await cluster.leaderNode(leaderId, places, 'jobs')
+    const asked = connection.request(
+      queueJobs,
+      { topic, partition, operations },
+      cluster.options.timeoutMs,
+    )
+    const isElsewhere = () => cluster.isLedElsewhere(leaderId, places)
+    const watch = { firstLookMs: FIRST_CHECK_MS, looks: 1, isElsewhere }
+    return outcomesOf(places[0]!, operations, await cluster.waitFor(connection, asked, watch))
+  }
+
+  async #retried<R>(deadlineMs: number, attempt: () => Promise<R>): Promise<R> {
+    const run = () =>
+      persist(this.#cluster, deadlineMs, attempt, () => this.#cluster.suspect(this.#topic))
+    try {
+      return await run()
+    } catch (error) {
+      if (!(hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION]) && error.isFinal)) throw error
+      await this.#createTopic()
+      return run()
+    }
+  }
+
+  #explained(cause: Error): unknown {
+    if (cause instanceof ClientError && cause.code === 'unsupported') {
+      const text = 'job IDs, delays and schedules need Odradek 0.2 or later on every broker'
+      return new UserError(`${text} (${cause.message})`, 1, { cause })
+    }
+    if (!hasCode(cause, OF_USER)) return explained(cause, this.#cluster, this.#topic)
+    return new UserError(`queue ${this.#topic}: ${textOf(cause)}`, 1, { cause })
+  }
+}
+
+/** The broker's message, without the name of its error code. */
+function textOf({ message }: Error): string {
+  return message.replace(/^[A-Z_]+: /, '')
+}

@@ -1,0 +1,240 @@
+/** Validates the options of a queue, a worker and a job. All functions throw UserError. */
+import { UserError } from '../../base/errors.ts'
+import { checkOptionNames, type OptionNames } from '../../base/option-names.ts'
+import { DELAY_MS_MAX, ID_LENGTH_MAX } from '../../base/wire/messages/1000-queue-jobs.ts'
+import { durationMs } from '../client/options/duration.ts'
+import { LIBRARY_OPTIONS } from '../client/options/host.ts'
+import { between, text, wholeMs } from '../client/options/values.ts'
+import { checkTopicName } from '../client/topics/topic.ts'
+import { TIMEOUT_HEADER } from './context.ts'
+import type {
+  AddOptions,
+  ClientQueueOptions,
+  Handler,
+  QueueOptions,
+  ScheduleOptions,
+  WorkOptions,
+} from './job.ts'
+
+export interface JobRecord {
+  readonly key: Buffer | null
+  readonly value: Uint8Array
+  readonly headers: readonly { readonly key: string; readonly value: Buffer }[]
+}
+
+/** What the broker needs to know of a job with an ID or a delay. */
+export interface Terms {
+  readonly id: string | undefined
+  readonly delayMs: number
+  readonly runAtMs: number
+}
+
+/** The options of a worker that concern its share group, with defaults applied. */
+export interface GroupPlan {
+  readonly topic: string
+  readonly group: string
+  readonly attempts: number
+  readonly backoffMs: number
+  readonly maxBackoffMs: number
+  readonly deadLetter: string | undefined
+  readonly rateLimit: { readonly max: number; readonly perMs: number } | undefined
+  readonly ordering: 'none' | 'key'
+  readonly delayMs: number
+  readonly lockMs: number | undefined
+}
+
+export interface Plan<T> extends GroupPlan {
+  /** The options whose defaults may be changed to suit the broker and the ACLs. */
+  readonly isDefault: { readonly attempts: boolean; readonly deadLetter: boolean }
+  readonly jitter: number
+  readonly timeoutMs: number | undefined
+  readonly concurrency: number
+  readonly closeTimeoutMs: number
+  readonly handler: Handler<T>
+  readonly onCompleted: WorkOptions<T>['onCompleted']
+}
+
+const ATTEMPTS_MAX = 25
+const CONCURRENCY_MAX = 10_000
+
+const QUEUE_OPTIONS: OptionNames<QueueOptions> = { ...LIBRARY_OPTIONS, partitions: true }
+const CLIENT_QUEUE_OPTIONS: OptionNames<ClientQueueOptions> = { client: true, partitions: true }
+const ADD_OPTIONS: OptionNames<AddOptions> = {
+  key: true,
+  headers: true,
+  id: true,
+  delay: true,
+  runAt: true,
+  timeout: true,
+}
+const SCHEDULE_OPTIONS: OptionNames<ScheduleOptions> = {
+  cron: true,
+  timeZone: true,
+  every: true,
+  headers: true,
+  timeout: true,
+}
+const WORK_OPTIONS: OptionNames<WorkOptions> = {
+  concurrency: true,
+  attempts: true,
+  backoff: true,
+  maxBackoff: true,
+  jitter: true,
+  timeout: true,
+  rateLimit: true,
+  deadLetter: true,
+  group: true,
+  ordering: true,
+  delay: true,
+  lockDuration: true,
+  closeTimeout: true,
+  onCompleted: true,
+}
+
+export function checkQueueOptions(options: QueueOptions | ClientQueueOptions): void {
+  const { brokers, client } = (options ?? {}) as Partial<QueueOptions & ClientQueueOptions>
+  if (brokers === undefined && client === undefined) {
+    throw new UserError("queue() needs the option brokers, as in { brokers: 'localhost:9092' }")
+  }
+  if (client === undefined) checkOptionNames('queue()', options, QUEUE_OPTIONS)
+  else checkOptionNames('queue() with a client', options, CLIENT_QUEUE_OPTIONS)
+  if (options.partitions !== undefined) between('partitions', options.partitions, 1)
+}
+
+/** Returns undefined for a job that any producer can add. */
+export function termsOf(options: AddOptions, nowMs: number): Terms | undefined {
+  checkObject('the options of add()', options, "{ key: 'a' }")
+  checkOptionNames('add()', options, ADD_OPTIONS)
+  const { id, delay, runAt } = options
+  if (id === undefined && delay === undefined && runAt === undefined) return undefined
+  if (delay !== undefined && runAt !== undefined) {
+    throw new UserError('a job can have a delay or a runAt time, but not both')
+  }
+  const delayMs = Math.ceil(durationMs(delay ?? 0))
+  const timeMs = typeof runAt === 'object' ? runAt?.getTime?.() : (runAt ?? 0)
+  if (!Number.isFinite(timeMs)) {
+    throw new UserError(`runAt must be a Date or a time in milliseconds, not ${String(runAt)}`)
+  }
+  if (Math.max(delayMs, timeMs - nowMs) > DELAY_MS_MAX) {
+    throw new UserError(`a job can be delayed by at most 366 days, not ${String(delay ?? runAt)}`)
+  }
+  const runAtMs = Math.max(0, Math.ceil(timeMs))
+  return { id: id === undefined ? undefined : idOf('the ID of a job', id), delayMs, runAtMs }
+}
+
+export function idOf(what: string, id: string): string {
+  // UTF-8 would turn all unpaired surrogates into the same character.
+  if (/\p{Surrogate}/u.test(text(what, id))) throw new UserError(`${what} is not valid Unicode`)
+  if (id.length <= ID_LENGTH_MAX) return id
+  throw new UserError(`${what} can have at most ${ID_LENGTH_MAX} characters, not ${id.length}`)
+}
+
+export function timingOf(options: ScheduleOptions) {
+  checkObject('the options of schedule()', options, "{ cron: '0 8 * * 1' }")
+  checkOptionNames('schedule()', options, SCHEDULE_OPTIONS)
+  const { cron, timeZone, every } = options
+  if ((cron === undefined) === (every === undefined)) {
+    throw new UserError('a schedule needs either the option cron or the option every')
+  }
+  if (cron !== undefined) {
+    return { cron: text('cron', cron), timeZone: text('timeZone', timeZone ?? 'UTC'), everyMs: 0 }
+  }
+  if (timeZone !== undefined) throw new UserError('timeZone applies only to cron, not to every')
+  const everyMs = Math.ceil(durationMs(every!))
+  if (everyMs < 100 || everyMs > DELAY_MS_MAX) {
+    throw new UserError(`every must be from 100 ms to 366 days, not ${every}`)
+  }
+  return { cron: '', timeZone: '', everyMs }
+}
+
+export function recordOf(value: Uint8Array, options: AddOptions): JobRecord {
+  const { key, headers = {}, timeout } = options
+  checkObject('the headers of a job', headers, "{ name: 'value' }")
+  if (key !== undefined && typeof key !== 'string') {
+    throw new UserError(`the key of a job must be a string, not ${String(key)}`)
+  }
+  const own: AddOptions['headers'] =
+    timeout === undefined ? {} : { [TIMEOUT_HEADER]: `${wholeMs('timeout', timeout, 1)}` }
+  return {
+    key: key === undefined ? null : Buffer.from(key),
+    value,
+    headers: Object.entries({ ...headers, ...own }).map(([name, text]) => {
+      if (typeof text === 'string' || text instanceof Uint8Array) {
+        return { key: name, value: Buffer.from(text) }
+      }
+      throw new UserError(`header ${name} must be a string or bytes, not ${String(text)}`)
+    }),
+  }
+}
+
+export function planOf<T>(topic: string, options: WorkOptions<T>, handler: Handler<T>): Plan<T> {
+  if (typeof options !== 'object' || options === null || typeof handler !== 'function') {
+    throw new UserError('work() needs options and a handler, as in work({}, (job) => ...)')
+  }
+  checkOptionNames('work()', options, WORK_OPTIONS)
+  const {
+    group = topic,
+    ordering = 'none',
+    lockDuration,
+    onCompleted,
+    jitter = 0,
+    timeout,
+  } = options
+  const deadLetter = options.deadLetter === false ? undefined : options.deadLetter
+  checkTopicName(group)
+  if (deadLetter !== undefined) checkTopicName(deadLetter)
+  if (deadLetter === topic) throw new UserError(`queue ${topic} cannot be its own deadLetter topic`)
+  if (ordering !== 'none' && ordering !== 'key') {
+    throw new UserError(`ordering must be 'none' or 'key', not '${ordering}'`)
+  }
+  if (onCompleted !== undefined && typeof onCompleted !== 'function') {
+    throw new UserError(`onCompleted must be a function, not ${String(onCompleted)}`)
+  }
+  if (typeof jitter !== 'number' || !(jitter >= 0 && jitter <= 1)) {
+    throw new UserError(`jitter must be a number from 0 to 1, not ${String(jitter)}`)
+  }
+  const { backoff = '1s', maxBackoff } = options
+  const backoffMs = wholeMs('backoff', backoff)
+  const maxBackoffMs = wholeMs('maxBackoff', maxBackoff ?? '5m')
+  if (maxBackoff !== undefined && maxBackoffMs < backoffMs) {
+    throw new UserError(`maxBackoff must be at least the backoff of ${backoff}, not ${maxBackoff}`)
+  }
+  return {
+    topic,
+    group,
+    deadLetter,
+    ordering,
+    handler,
+    onCompleted,
+    jitter,
+    isDefault: {
+      attempts: options.attempts === undefined,
+      deadLetter: options.deadLetter === undefined,
+    },
+    rateLimit: rateLimitOf(options.rateLimit),
+    timeoutMs: timeout === undefined ? undefined : wholeMs('timeout', timeout, 1),
+    concurrency: between('concurrency', options.concurrency ?? 1, 1, CONCURRENCY_MAX),
+    attempts: between('attempts', options.attempts ?? 5, 1, ATTEMPTS_MAX),
+    backoffMs,
+    maxBackoffMs: Math.max(backoffMs, maxBackoffMs),
+    delayMs: wholeMs('delay', options.delay ?? 0),
+    lockMs: lockDuration === undefined ? undefined : wholeMs('lockDuration', lockDuration),
+    closeTimeoutMs: wholeMs('closeTimeout', options.closeTimeout ?? '30s'),
+  }
+}
+
+function rateLimitOf(limit: WorkOptions['rateLimit']): GroupPlan['rateLimit'] {
+  if (limit === undefined) return undefined
+  checkObject('rateLimit', limit, "{ max: 100, per: '1s' }")
+  checkOptionNames('rateLimit', limit, { max: true, per: true })
+  return {
+    max: between('rateLimit.max', limit.max, 1),
+    perMs: wholeMs('rateLimit.per', limit.per, 1),
+  }
+}
+
+/** Also rejects arrays and maps, whose entries are not named properties. */
+export function checkObject(what: string, value: unknown, example: string): void {
+  if (typeof value === 'object' && value !== null && !(Symbol.iterator in value)) return
+  throw new UserError(`${what} must be an object such as ${example}`)
+}

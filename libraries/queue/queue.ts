@@ -1,0 +1,299 @@
+/**
+ * `odradek/queue`: a job queue on a Kafka topic and a share group.
+ *
+ *     const mails = queue('mails', json<{ to: string }>(), { brokers: 'localhost:9092' })
+ *     await mails.add({ to: 'user@example.com' })
+ *     await mails.work({ concurrency: 20, deadLetter: 'dlq.mails' }, (mail) => send(mail))
+ */
+import { UserError } from '../../base/errors.ts'
+import { realClock } from '../../base/real/clock.ts'
+import { realRandom } from '../../base/real/random.ts'
+import { CANCEL, UNSCHEDULE } from '../../base/wire/messages/1000-queue-jobs.ts'
+import type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
+import type { Cluster } from '../client/cluster.ts'
+import { type Access, accessOf, clusterOf, startUp } from '../client/options/access.ts'
+import { type Host, hostOf, unknownNestedOptions, warnOfOptions } from '../client/options/host.ts'
+import { type Parent, parentOf } from '../client/parent.ts'
+import type { ProducerRecord } from '../client/producer.ts'
+import type { Codec } from '../client/topics/codec.ts'
+import { checkTopicName } from '../client/topics/topic.ts'
+import type { Client } from '../client/types.ts'
+import { Adder } from './adder.ts'
+import { explained } from './error-messages.ts'
+import { Inspection } from './inspection.ts'
+import type {
+  AddedJob,
+  AddOptions,
+  ClientQueueOptions,
+  DeadLetterOptions,
+  DrainOptions,
+  FailedJob,
+  GroupOptions,
+  Handler,
+  JobCounts,
+  Limit,
+  Queue,
+  QueueOptions,
+  Schedule,
+  ScheduleOptions,
+  Worker,
+  WorkOptions,
+} from './job.ts'
+import { keepLocks, onJobEnded } from './lock-keeper.ts'
+import {
+  checkObject,
+  checkQueueOptions,
+  idOf,
+  planOf,
+  recordOf,
+  termsOf,
+  timingOf,
+} from './options.ts'
+import { prepareGroup, prepareQueue } from './setup.ts'
+import { QueueWorker } from './worker.ts'
+
+export type { ReplayOptions, ReplayResult } from '../client/admin/types.ts'
+export type { LogFields } from '../client/observe/log.ts'
+export type { ConnectionOptions } from '../client/options/connection-options.ts'
+export type { Duration } from '../client/options/duration.ts'
+export type { Codec } from '../client/topics/codec.ts'
+export { bytes, json, string } from '../client/topics/codec.ts'
+export type {
+  AddedJob,
+  AddOptions,
+  ClientQueueOptions,
+  DeadLetterOptions,
+  DrainOptions,
+  FailedJob,
+  GroupOptions,
+  Handler,
+  JobContext,
+  JobCounts,
+  JobId,
+  Queue,
+  QueueOptions,
+  Schedule,
+  ScheduleOptions,
+  Worker,
+  WorkOptions,
+} from './job.ts'
+export { Reject, RetryAfter } from './job.ts'
+
+/** Declares a queue whose jobs are stored in the topic `name`. It connects on first use. */
+export function queue<T>(
+  name: string,
+  codec: Codec<T>,
+  options: QueueOptions | ClientQueueOptions | Client,
+): Queue<T> {
+  checkTopicName(name)
+  if (typeof codec?.encode !== 'function') {
+    throw new UserError(`queue ${name} needs a codec, as in queue('${name}', json(), { brokers })`)
+  }
+  const given = (parentOf(options) ? { client: options } : options) as
+    | QueueOptions
+    | ClientQueueOptions
+  checkQueueOptions(given)
+  return new TopicQueue(name, codec, given)
+}
+
+class TopicQueue<T> implements Queue<T> {
+  readonly name: string
+  readonly #codec: Codec<T>
+  readonly #access: Access
+  readonly #partitions: number
+  readonly #host: Host
+  readonly #leaveParent: (() => void) | undefined
+  readonly #workers = new Set<Promise<Worker>>()
+  /** The connection for everything but workers, which have their own. */
+  #connection: Promise<{ readonly cluster: Cluster; readonly adder: Adder }> | undefined
+  #forgetSignals: (() => void) | undefined
+  #closing: Promise<void> | undefined
+  /** Set after the workers have closed, because their last jobs may still add others. */
+  #isClosed = false
+
+  constructor(name: string, codec: Codec<T>, options: QueueOptions | ClientQueueOptions) {
+    this.name = name
+    this.#codec = codec
+    this.#partitions = options.partitions ?? -1
+    if ('client' in options) {
+      const parent: Parent | undefined = parentOf(options.client)
+      if (parent === undefined) throw new UserError('client must be the result of await connect()')
+      this.#access = parent.access
+      this.#host = parent.host
+      this.#leaveParent = parent.adopt({ drain: () => this.#drain(), close: () => this.close() })
+    } else {
+      this.#access = accessOf(name, options)
+      this.#host = hostOf(options)
+      warnOfOptions(this.#host.log, 'queue.unknown_option', unknownNestedOptions(options))
+    }
+  }
+
+  async add(job: T, options: AddOptions = {}): Promise<AddedJob> {
+    const terms = termsOf(options, realClock.nowMs())
+    const records = [recordOf(this.#codec.encode(job), options)]
+    const { adder } = await this.#connected()
+    const send = async (sent: readonly ProducerRecord[]) => [await adder.add(sent[0]!, terms)]
+    return (await (this.#host.tracer?.send(this.name, records, send) ?? send(records)))[0]!
+  }
+
+  async cancel(id: string): Promise<boolean> {
+    idOf('the ID of a job', id)
+    return (await this.#connected()).adder.remove(CANCEL, id)
+  }
+
+  async schedule(name: string, options: ScheduleOptions, job: T): Promise<void> {
+    idOf('the name of a schedule', name)
+    const timing = timingOf(options)
+    const record = recordOf(this.#codec.encode(job), options)
+    await (await this.#connected()).adder.schedule(name, timing, record)
+  }
+
+  async unschedule(name: string): Promise<boolean> {
+    idOf('the name of a schedule', name)
+    return (await this.#connected()).adder.remove(UNSCHEDULE, name)
+  }
+
+  schedules(): Promise<Schedule[]> {
+    return this.#inspect({ group: this.name }, (one) => one.schedules())
+  }
+
+  pause(options: GroupOptions = {}): Promise<void> {
+    return this.#inspect(options, (one) => one.setPaused(true, options))
+  }
+
+  resume(options: GroupOptions = {}): Promise<void> {
+    return this.#inspect(options, (one) => one.setPaused(false, options))
+  }
+
+  isPaused(options: GroupOptions = {}): Promise<boolean> {
+    return this.#inspect(options, (one) => one.isPaused(options))
+  }
+
+  counts(options: DeadLetterOptions = {}): Promise<JobCounts> {
+    return this.#inspect(options, (one) => one.counts(options))
+  }
+
+  drained(options: DrainOptions = {}): Promise<void> {
+    return this.#inspect(options, (one) => one.drained(options))
+  }
+
+  deadLetters(options: DeadLetterOptions & Limit = {}): Promise<FailedJob<T>[]> {
+    return this.#inspect(options, (one) => one.deadLetters(options, this.#codec))
+  }
+
+  replay(options: ReplayOptions = {}): Promise<ReplayResult> {
+    return this.#inspect(options, (one) => one.replay(options))
+  }
+
+  discard(options: DeadLetterOptions & Limit = {}): Promise<number> {
+    return this.#inspect(options, (one) => one.discard(options))
+  }
+
+  async work(options: WorkOptions<T>, handler: Handler<T>): Promise<Worker> {
+    if (this.#closing !== undefined) throw new UserError(`queue ${this.name} is closed`)
+    const starting = this.#start(options, handler, () => this.#workers.delete(starting))
+    this.#workers.add(starting)
+    starting.catch(() => this.#workers.delete(starting))
+    return await starting
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  async #drain(): Promise<void> {
+    await Promise.allSettled([...this.#workers].map(async (worker) => (await worker).close()))
+  }
+
+  async #close(): Promise<void> {
+    await this.#drain()
+    this.#isClosed = true
+    const connection = await this.#connection?.catch(() => undefined)
+    await connection?.adder.flush()
+    await connection?.cluster.close()
+    this.#forgetSignals?.()
+    this.#leaveParent?.()
+  }
+
+  async #start(options: WorkOptions<T>, handler: Handler<T>, onEnd: () => void): Promise<Worker> {
+    const asked = planOf(this.name, options, handler)
+    const { log, tracer, onSignals } = this.#host
+    const prepare = (one: Cluster) => prepareGroup(one, asked, log)
+    const [cluster, { plan, support }] = await this.#connect(prepare, asked.group)
+    const deps = { cluster, random: realRandom, log, tracer, codec: this.#codec, onJobEnded }
+    const worker = new QueueWorker(deps, plan, support)
+    try {
+      await worker.start()
+    } catch (error) {
+      await worker.close()
+      throw explained(error, cluster, this.name, plan.group)
+    }
+    const { extendableLockMs: lockMs } = support
+    const holder = {
+      access: this.#access,
+      topic: this.name,
+      groupId: plan.group,
+      memberId: worker.memberId,
+    }
+    const stopKeeping = lockMs === undefined ? undefined : keepLocks({ ...holder, lockMs }, log)
+    const ended = worker.finished.catch(() => {}).then(stopKeeping)
+    const close = () => worker.close().then(() => ended)
+    const forget = onSignals(close)
+    // If the caller ignores this promise, a rejection ends the process and prints the error.
+    const finished = worker.finished.finally(() => {
+      forget()
+      onEnd()
+    })
+    return { finished, close, [Symbol.asyncDispose]: close }
+  }
+
+  #connected(): Promise<{ readonly cluster: Cluster; readonly adder: Adder }> {
+    if (this.#isClosed) throw new UserError(`queue ${this.name} is closed`)
+    this.#connection ??= this.#connect(async () => {}).then(
+      ([cluster]) => {
+        const create = () => prepareQueue(cluster, this.name, this.#partitions)
+        return { cluster, adder: new Adder(cluster, this.name, realRandom, create, this.#host.log) }
+      },
+      (error: unknown) => {
+        this.#connection = undefined
+        throw error
+      },
+    )
+    this.#forgetSignals ??= this.#host.onSignals(
+      async () => (await this.#connection)?.adder.flush(),
+      'flush',
+    )
+    return this.#connection
+  }
+
+  /** Sees the jobs whose `add` has been called, also if it has not been awaited. */
+  async #inspect<R>(options: GroupOptions, run: (one: Inspection) => Promise<R>): Promise<R> {
+    checkObject('the options', options, "{ group: 'workers' }")
+    const { cluster, adder } = await this.#connected()
+    await adder.flush()
+    return run(await Inspection.of(cluster, this.name, options.group))
+  }
+
+  /** Returns a new client and the result of `prepare`, once the queue's topic exists. */
+  async #connect<R>(
+    prepare: (cluster: Cluster) => Promise<R>,
+    group?: string,
+  ): Promise<[Cluster, R]> {
+    const cluster = clusterOf(this.#access)
+    const onWaiting = (line: string) => this.#host.log(line, { event: 'queue.brokers_unavailable' })
+    try {
+      return await startUp(cluster, this.#access, onWaiting, async () => {
+        await prepareQueue(cluster, this.name, this.#partitions)
+        return [cluster, await prepare(cluster)]
+      })
+    } catch (error) {
+      await cluster.close()
+      throw explained(error, cluster, this.name, group)
+    }
+  }
+}

@@ -1,0 +1,382 @@
+/** Creates a queue's topics, and applies a worker's options as the settings of its share group. */
+import { UserError } from '../../base/errors.ts'
+import {
+  CLUSTER_AUTHORIZATION_FAILED,
+  GROUP_AUTHORIZATION_FAILED,
+  INVALID_CONFIG,
+  INVALID_REQUEST,
+  INVALID_TOPIC_EXCEPTION,
+  POLICY_VIOLATION,
+  TOPIC_AUTHORIZATION_FAILED,
+  UNSUPPORTED_VERSION,
+} from '../../base/wire/errors.ts'
+import { metadata } from '../../base/wire/messages/03-metadata.ts'
+import { apiVersions } from '../../base/wire/messages/18-api-versions.ts'
+import { shareFetch } from '../../base/wire/messages/78-share-fetch.ts'
+import { queueJobs } from '../../base/wire/messages/1000-queue-jobs.ts'
+import { SHARE_TOPICS, topicOverridesOf } from '../../base/wire/queue/share-topics.ts'
+import * as configs from '../client/admin/configs.ts'
+import {
+  brokerDefaultOf,
+  DEAD_LETTER_TOPIC,
+  DELIVERY_LIMIT,
+  declareQueue,
+  type QueueSettings,
+  readQueueSettings,
+  sharingOf,
+  untilApplied,
+  writeQueueSettings,
+} from '../client/admin/queue-settings.ts'
+import { remoteRequests } from '../client/admin/requests.ts'
+import { type Configs, createTopic, readConfigs, writeConfigs } from '../client/admin/setup.ts'
+import type { Cluster } from '../client/cluster.ts'
+import { check, hasCode } from '../client/errors.ts'
+import type { Log } from '../client/observe/log.ts'
+import { messageOf } from './error-messages.ts'
+import type { GroupPlan, Plan } from './options.ts'
+
+/** What the broker does itself. The worker makes up for the rest. */
+export interface BrokerSupport {
+  readonly hasBackoff: boolean
+  /** True if the broker keeps a rejected job until it has written the dead letter. */
+  readonly hasDeadLetters: boolean
+  /** True if it writes a dead letter for a rejected job, or at least tries to. */
+  readonly mayWriteDeadLetters: boolean
+  /** True if a delivery count above `attempts` asks the worker to run the job alone. */
+  readonly hasSpareDeliveries: boolean
+  /** The duration of a lock, if any connection can extend it. */
+  readonly extendableLockMs: number | undefined
+}
+
+/** A share group as a worker finds it. */
+interface Found {
+  readonly cluster: Cluster
+  readonly current: QueueSettings
+  /** Whether the group has other queues, whose settings must not change. */
+  readonly isShared: boolean
+  /** Whether the group's settings were made for another queue, and this one can have its own. */
+  readonly isJoining: boolean
+  readonly hasDeadLetters: boolean
+}
+
+/** No default is given up to make an option possible. */
+class AttemptsError extends UserError {}
+
+const BACKOFF = 'share.retry.backoff.ms'
+const SPARE = 'share.spare.delivery.count'
+const LOCK = 'share.record.lock.duration.ms'
+const RATE = 'share.rate.limit.records'
+/** A job uses one up whenever its worker dies while the job waits to run alone. */
+const SPARE_DELIVERIES = 20
+/** The highest delivery limit that brokers allow by default, and the limit if none is set. */
+const LIMIT_MAX = 10
+const LIMIT_DEFAULT = 5
+/** The level of `share.version` below which a broker ignores `DEAD_LETTER_TOPIC`. */
+const DEAD_LETTERS_LEVEL = 2
+const TAKES_DEAD_LETTERS = 'errors.deadletterqueue.group.enable'
+const DENIED = [
+  TOPIC_AUTHORIZATION_FAILED,
+  GROUP_AUTHORIZATION_FAILED,
+  CLUSTER_AUTHORIZATION_FAILED,
+]
+const INVALID = [
+  INVALID_CONFIG,
+  INVALID_REQUEST,
+  INVALID_TOPIC_EXCEPTION,
+  POLICY_VIOLATION,
+  UNSUPPORTED_VERSION,
+]
+/** The bit of the Write operation in a topic's authorized operations. */
+const MAY_WRITE = 1 << 4
+
+/** Creates a queue's topic unless it exists. -1 is the default partition count. */
+export async function prepareQueue(cluster: Cluster, name: string, partitions: number) {
+  // Compaction, if it is the broker's default, would delete jobs that have the same key.
+  const plain = { 'cleanup.policy': 'delete' }
+  if ((await cluster.any()).knows(queueJobs.key)) {
+    try {
+      return await prepareTopic(cluster, name, partitions, { ...plain, 'queue.enable': 'true' })
+    } catch (error) {
+      // During an upgrade, the controller may not know the setting yet.
+      if (!hasCode(error, [INVALID_CONFIG])) throw error
+    }
+  }
+  await prepareTopic(cluster, name, partitions, plain)
+}
+
+/** Creates a topic unless it exists, and waits until it is known. -1 is the default count. */
+async function prepareTopic(
+  cluster: Cluster,
+  name: string,
+  partitions: number,
+  configs: Configs,
+): Promise<void> {
+  try {
+    await createTopic(cluster, name, partitions, configs)
+  } catch (error) {
+    if (!hasCode(error, DENIED)) throw error
+    const flags = Object.entries(configs).map(([key, value]) => ` --config ${key}=${value}`)
+    const text =
+      `this client may not access topic ${name}, or may not create it; grant the ACLs, ` +
+      `and if the topic is missing, run: npx odradek topic create ${name}${flags.join('')}`
+    throw new UserError(text, 1, { cause: error })
+  }
+}
+
+/**
+ * Returns the plan with the defaults that this broker and its ACLs allow. Throws UserError if they
+ * do not allow what the options ask for.
+ */
+export async function prepareGroup<T>(cluster: Cluster, asked: Plan<T>, log: Log) {
+  // This throws on a broker without share groups, whose other errors would be confusing.
+  ;(await cluster.any()).version(shareFetch as never)
+  const found = await findGroup(cluster, asked, log)
+  const attempts = found.current.has(DELIVERY_LIMIT)
+    ? asked.attempts
+    : await fit(cluster, asked, log)
+  // The settings of the whole group are those of its first queue.
+  const { topic, group } = asked
+  const own = topicOverridesOf(found.current.get(SHARE_TOPICS), topic)
+  const isForeign = (name: string) => found.isJoining && !own.has(name)
+  const hasForeignLock = asked.lockMs === undefined && isForeign(LOCK)
+  const lock = hasForeignLock && (await brokerDefaultOf(remoteRequests(cluster), group, LOCK))
+  const plan = { ...asked, attempts }
+  const plans = (deadLetter: string | undefined) =>
+    lock
+      ? [
+          { ...plan, deadLetter, lockMs: Number(lock) },
+          { ...plan, deadLetter },
+        ]
+      : [{ ...plan, deadLetter }]
+  const stored = found.current.get(DEAD_LETTER_TOPIC) || `dlq.${topic}`
+  const defaults = isForeign(DEAD_LETTER_TOPIC) ? [`dlq.${topic}`, stored] : [stored]
+  const deadLetters = plan.isDefault.deadLetter
+    ? [...new Set(defaults), undefined]
+    : [plan.deadLetter]
+  // The ACLs may not allow a default, in which case the next one applies.
+  const failures: unknown[] = []
+  for (const candidate of deadLetters.flatMap(plans)) {
+    try {
+      const configured = await configure(found, candidate)
+      if (candidate.deadLetter !== undefined || !plan.isDefault.deadLetter) return configured
+      log(`the worker cannot use the dead-letter topic ${defaults[0]}: ${messageOf(failures[0])}`, {
+        event: 'queue.no_dead_letter_topic',
+        queue: topic,
+      })
+      return configured
+    } catch (error) {
+      if (error instanceof AttemptsError) throw error
+      if (!(error instanceof UserError || hasCode(error, INVALID))) throw error
+      failures.push(error)
+    }
+  }
+  throw failures.at(-1)
+}
+
+async function findGroup(cluster: Cluster, { topic, group }: GroupPlan, log: Log): Promise<Found> {
+  const requests = remoteRequests(cluster)
+  const source = { queue: topic, group }
+  const current = new Map(await readQueueSettings(requests, source))
+  try {
+    // Of two queues that start together, at least the second one then sees the other.
+    if (current.has(SHARE_TOPICS) && (await declareQueue(requests, source, current))) {
+      for (const entry of await untilApplied(cluster, source, {})) current.set(...entry)
+    }
+  } catch (error) {
+    if (!hasCode(error, [...DENIED, ...INVALID])) throw error
+    if (hasCode(error, INVALID)) current.delete(SHARE_TOPICS)
+    const text = `retention may delete jobs, because ${SHARE_TOPICS} of ${group} lacks ${topic}`
+    log(`${text} (${messageOf(error)})`, { event: 'queue.no_retention_hold', queue: topic })
+  }
+  // Kafka 4.4 has the setting too, but archives a job whose dead letter it cannot write.
+  const isOdradek = current.has(BACKOFF)
+  const hasDeadLetters = isOdradek && (await shareVersion(cluster)) >= DEAD_LETTERS_LEVEL
+  const sharing = await sharingOf(requests, source, current)
+  const isJoining = sharing === 'joining' && current.has(SHARE_TOPICS)
+  return { cluster, current, hasDeadLetters, isShared: sharing !== 'alone', isJoining }
+}
+
+/** Returns the attempts on Kafka 4.2, where all groups have the broker's delivery limit. */
+async function fit<T>(cluster: Cluster, { topic, attempts, isDefault }: Plan<T>, log: Log) {
+  const name = `group.${DELIVERY_LIMIT}`
+  const broker = (await cluster.metadata([])).brokers[0]!.nodeId
+  const limit = await configs.readConfigs(remoteRequests(cluster), { broker }).then(
+    (found) => Number(found.get(name)?.value ?? LIMIT_DEFAULT),
+    (error) => (hasCode(error, DENIED) ? LIMIT_DEFAULT : Promise.reject(error)),
+  )
+  if (isDefault.attempts) return Math.min(attempts, limit - 1)
+  if (attempts > limit)
+    throw new UserError(`attempts can be at most the broker's ${name} of ${limit}`)
+  if (attempts === limit) {
+    const text = `with ${limit} attempts, this broker drops a job whose last attempt is interrupted`
+    log(`${text}; use fewer, or raise ${name}`, { event: 'queue.no_spare_delivery', queue: topic })
+  }
+  return attempts
+}
+
+async function configure<T>(found: Found, plan: Plan<T>) {
+  const { cluster, current, hasDeadLetters } = found
+  const support: BrokerSupport = {
+    hasBackoff: current.has(BACKOFF),
+    hasDeadLetters,
+    mayWriteDeadLetters: hasDeadLetters || Boolean(current.get(DEAD_LETTER_TOPIC)),
+    // Without the broker's dead letters, a delivery beyond `attempts` is for writing one.
+    hasSpareDeliveries: current.has(SPARE) && (hasDeadLetters || plan.deadLetter === undefined),
+    extendableLockMs: current.has(SHARE_TOPICS)
+      ? (plan.lockMs ?? Number(current.get(LOCK)))
+      : undefined,
+  }
+  const settings = await withLimit(found, plan, support, settingsOf(plan, support, current))
+  if (plan.deadLetter !== undefined) await prepareDeadLetters(cluster, plan.deadLetter, support)
+  await apply(found, plan, settings)
+  return { plan, support }
+}
+
+/** Adds the highest useful delivery limit, and checks that the broker accepts the settings. */
+async function withLimit<T>(
+  found: Found,
+  plan: Plan<T>,
+  support: BrokerSupport,
+  settings: Configs,
+) {
+  const { attempts, deadLetter } = plan
+  if (!found.current.has(DELIVERY_LIMIT)) return settings
+  // A broker without spare deliveries would silently archive a job whose last attempt is
+  // interrupted. With a higher limit, a worker receives it once more and reports it.
+  const higher = [Math.max(LIMIT_MAX, attempts + 1), attempts + 1]
+  const isExact = support.hasSpareDeliveries || (support.hasBackoff && deadLetter === undefined)
+  const limits = isExact ? [attempts] : deadLetter === undefined ? [...higher, attempts] : higher
+  let rejection: UserError | undefined
+  for (const limit of limits) {
+    const limited = { ...settings, [DELIVERY_LIMIT]: `${limit}` }
+    try {
+      await apply(found, plan, limited, true)
+      return limited
+    } catch (error) {
+      if (!(error instanceof UserError)) throw error
+      rejection = error
+    }
+  }
+  if (!hasCode(rejection!.cause, INVALID)) throw rejection
+  // This throws if another setting is to blame.
+  await apply(found, plan, settings, true)
+  const spare = limits.at(-1)! > attempts ? ', which includes one for writing the dead letter' : ''
+  throw new AttemptsError(
+    `${attempts} attempts need a delivery limit of ${limits.at(-1)}${spare}; change attempts, or ` +
+      `the broker's bounds for ${DELIVERY_LIMIT}; ${rejection!.message}`,
+  )
+}
+
+async function shareVersion(cluster: Cluster): Promise<number> {
+  const software = { clientSoftwareName: 'odradek-queue', clientSoftwareVersion: '0' }
+  const { errorCode, finalizedFeatures } = await cluster.askAny(apiVersions, () => software)
+  check(errorCode, 'feature levels')
+  return finalizedFeatures.find(({ name }) => name === 'share.version')?.maxVersionLevel ?? 0
+}
+
+function settingsOf<T>(plan: Plan<T>, support: BrokerSupport, current: QueueSettings): Configs {
+  const { deadLetter, rateLimit } = plan
+  const settings: Record<string, string> = {
+    // Kafka's default would skip the jobs that were added before the first worker started.
+    'share.auto.offset.reset': 'earliest',
+    'share.isolation.level': 'read_committed',
+  }
+  if (current.has('share.renew.acknowledge.enable'))
+    settings['share.renew.acknowledge.enable'] = 'true'
+  if (plan.lockMs !== undefined) settings[LOCK] = `${plan.lockMs}`
+  if (support.hasSpareDeliveries) settings[SPARE] = `${SPARE_DELIVERIES}`
+  if (support.hasBackoff) {
+    settings[BACKOFF] = `${plan.backoffMs}`
+    settings['share.retry.backoff.max.ms'] = `${plan.maxBackoffMs}`
+  }
+  if (support.hasDeadLetters && (deadLetter !== undefined || !plan.isDefault.deadLetter)) {
+    settings[DEAD_LETTER_TOPIC] = deadLetter ?? ''
+    if (deadLetter !== undefined) settings['errors.deadletterqueue.copy.record.enable'] = 'true'
+  }
+  if (rateLimit !== undefined) settings['share.rate.limit.interval.ms'] = `${rateLimit.perMs}`
+  for (const [option, setting, value, unset] of [
+    ['ordering', 'share.ordering', plan.ordering, 'none'],
+    ['delay', 'share.delivery.delay.ms', `${plan.delayMs}`, '0'],
+    ['rateLimit', RATE, `${rateLimit?.max ?? 0}`, '0'],
+  ] as const) {
+    if (current.has(setting)) settings[setting] = value
+    else if (value !== unset) {
+      throw new UserError(`the option ${option} needs Odradek; this broker has no ${setting}`)
+    }
+  }
+  return settings
+}
+
+/** Writes the settings that differ, so that a prepared group needs no AlterConfigs ACL. */
+async function apply(found: Found, plan: GroupPlan, settings: Configs, validateOnly = false) {
+  const { cluster, current, isShared } = found
+  const { topic: queue, group } = plan
+  const changes = Object.entries(settings).filter(([name, value]) => current.get(name) !== value)
+  const list = changes.map(([name, value]) => `${name}=${value}`).join(', ')
+  if (
+    isShared &&
+    !current.has(SHARE_TOPICS) &&
+    changes.some(([name]) => name === 'share.ordering')
+  ) {
+    const text = `group ${group} also serves another queue, whose ordering would change`
+    throw new UserError(`${text}; choose another group with { group: 'NAME' }`)
+  }
+  try {
+    const options = { current, isShared, validateOnly }
+    const isWritten = await writeQueueSettings(
+      remoteRequests(cluster),
+      { queue, group },
+      settings,
+      options,
+    )
+    // A leader that still had the old settings at the first fetch would skip the existing jobs.
+    if (isWritten && !validateOnly) await untilApplied(cluster, { queue, group }, settings)
+  } catch (error) {
+    if (!hasCode(error, [...DENIED, ...INVALID])) throw error
+    // An administrator's group may lack spare deliveries, and may have a rate limit.
+    const isOptional = ([name, value]: string[]) =>
+      name === SPARE || (name === RATE && value === '0')
+    if (hasCode(error, DENIED) && changes.every(isOptional)) return
+    const text = hasCode(error, [GROUP_AUTHORIZATION_FAILED])
+      ? `the worker may not configure group ${group}; grant it AlterConfigs on the group, or set`
+      : hasCode(error, DENIED)
+        ? `the worker needs the ACL Write on its dead-letter topic ${plan.deadLetter} to set`
+        : `the broker rejected the settings of group ${group} (${(error as Error).message}):`
+    throw new UserError(`${text} ${list}`, 1, { cause: error })
+  }
+}
+
+/** Creates the dead-letter topic, and checks that the broker or the worker can write to it. */
+export async function prepareDeadLetters(
+  cluster: Cluster,
+  name: string,
+  { hasDeadLetters }: BrokerSupport,
+): Promise<void> {
+  const optIn = { [TAKES_DEAD_LETTERS]: 'true' }
+  await prepareTopic(cluster, name, -1, {
+    'cleanup.policy': 'delete',
+    ...(hasDeadLetters && optIn),
+  })
+  if (!hasDeadLetters) {
+    const body = {
+      topics: [{ name }],
+      allowAutoTopicCreation: false,
+      includeTopicAuthorizedOperations: true,
+    }
+    const [topic] = (await cluster.askAny(metadata, () => body)).topics
+    if (topic?.errorCode !== 0 || (topic.topicAuthorizedOperations & MAY_WRITE) !== 0) return
+    throw new UserError(`the worker needs the ACL Write on its dead-letter topic ${name}`)
+  }
+  const resource = { type: 'topic', name } as const
+  try {
+    const found = await readConfigs(cluster, resource)
+    if (found.get(TAKES_DEAD_LETTERS)?.value !== 'true')
+      await writeConfigs(cluster, resource, optIn)
+  } catch (error) {
+    if (!hasCode(error, DENIED)) throw error
+    const text =
+      `the worker needs the ACL DescribeConfigs on its dead-letter topic ${name}, which must ` +
+      `have opted in: npx odradek topic alter ${name} --config ${TAKES_DEAD_LETTERS}=true`
+    throw new UserError(text, 1, { cause: error })
+  }
+}

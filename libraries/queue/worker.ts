@@ -1,0 +1,513 @@
+/**
+ * Runs a handler for each job that a share consumer acquires, and acknowledges the result.
+ *
+ * Invariants: at most `concurrency` handlers run, including those whose locks have been lost but
+ * not those that have timed out. A job on a spare delivery runs alone until its result is
+ * confirmed, so that the broker can blame a crash on it.
+ */
+import type { Timer } from '../../base/clock.ts'
+import type { Random } from '../../base/random.ts'
+import { RepeatedLine } from '../../base/repeated-line.ts'
+import { UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
+import type { Cluster } from '../client/cluster.ts'
+import { hasCode } from '../client/errors.ts'
+import type { Log } from '../client/observe/log.ts'
+import { observed } from '../client/observe/observed.ts'
+import type { Tracer } from '../client/observe/tracing.ts'
+import { INT_MAX } from '../client/options/values.ts'
+import { ShareConsumer } from '../client/share/consumer.ts'
+import type { Delivery, Lock, Outcome, Release } from '../client/share/locks.ts'
+import { type Codec, NotReadyError, whenReady } from '../client/topics/codec.ts'
+import { Context, headerOf, TIMEOUT_HEADER } from './context.ts'
+import { CrashGuard } from './crash-guard.ts'
+import { DeadLetterWriter } from './dead-letter-writer.ts'
+import { explained, messageOf } from './error-messages.ts'
+import { Reject, RetryAfter } from './job.ts'
+import type { Plan } from './options.ts'
+import type { BrokerSupport } from './setup.ts'
+
+export interface WorkerDeps<T> {
+  readonly cluster: Cluster
+  readonly random: Random
+  readonly log: Log
+  readonly tracer?: Tracer | undefined
+  readonly codec: Codec<T>
+  readonly onJobEnded?: () => void
+}
+
+/** The end of an attempt. `outcome` is undefined if there is nothing to acknowledge now. */
+type Result<T> =
+  | { readonly isCompleted: true; readonly outcome: 'accept'; readonly job: T }
+  | {
+      readonly isCompleted: false
+      readonly outcome: Outcome | undefined
+      readonly release?: Release
+    }
+
+/** Failures are logged only once they have lasted this long, which a failover does not. */
+const QUIET_MS = 3000
+/** Failures that are further apart belong to different outages. */
+const OUTAGE_GAP_MS = 20_000
+/** How long `close` waits for the last acknowledgements, and again for `onCompleted`. */
+const SETTLE_MS = 5000
+/** After starting jobs for this long, the worker lets the event loop turn, which renews locks. */
+const SLICE_MS = 50
+/** A handler that runs for this long after its timeout is reported. */
+const OVERDUE_MS = 1000
+/** Gives a job back without using its attempt. */
+const UNSTARTED: Release = { delayMs: 0, isPostponed: true }
+const UNSETTLED = { isCompleted: false, outcome: undefined } as const
+
+export class QueueWorker<T> {
+  /** Resolves when the worker is closed, and rejects if it stops because of an error. */
+  readonly finished: Promise<void>
+  readonly #deps: WorkerDeps<T>
+  readonly #plan: Plan<T>
+  readonly #support: BrokerSupport
+  readonly #consumer: ShareConsumer
+  readonly #guard: CrashGuard
+  readonly #deadLetters: DeadLetterWriter
+  readonly #running = new Map<Context, Lock>()
+  /** The number of running jobs that have timed out, and only keep their key. */
+  #overdue = 0
+  /** Jobs that a broker delivered beyond the number asked for, or that must wait for others. */
+  #waiting: Delivery[] = []
+  #guardTimer: Timer | undefined
+  /** Set while no job may start until the event loop has turned. */
+  #sliceTimer: Timer | undefined
+  /** True while a job runs alone, or is about to. */
+  #isExclusive = false
+  /** The locks that are held until a wait ends, on a broker that cannot apply it. */
+  readonly #backoffs = new Map<Lock, Timer>()
+  readonly #outageLine = new RepeatedLine()
+  readonly #missingLine = new RepeatedLine()
+  readonly #codecLine = new RepeatedLine()
+  /** The number of jobs whose schema is being loaded. Nothing is fetched meanwhile. */
+  #codecWaits = 0
+  #outage = { sinceMs: 0, lastMs: Number.NEGATIVE_INFINITY }
+  /** The number of acknowledgements that the broker has yet to confirm. */
+  #unconfirmed = 0
+  /** The number of promises from `onCompleted` that have yet to settle. */
+  #completing = 0
+  #onProgress: (() => void) | undefined
+  #closing: Promise<void> | undefined
+  #isAbandoned = false
+  #failure: { readonly error: unknown } | undefined
+  #settle: { resolve: () => void; reject: (error: unknown) => void } | undefined
+
+  constructor(deps: WorkerDeps<T>, plan: Plan<T>, support: BrokerSupport) {
+    this.#deps = deps
+    this.#plan = plan
+    this.#support = support
+    this.#guard = new CrashGuard(deps.cluster.clock, plan.attempts)
+    this.#deadLetters = new DeadLetterWriter(deps, plan, support)
+    this.#consumer = new ShareConsumer(deps.cluster, {
+      group: plan.group,
+      topic: plan.topic,
+      random: deps.random,
+      capacity: () => this.#capacity,
+      onDeliveries: (deliveries) => {
+        for (const delivery of deliveries) {
+          if (this.#isAbandoned) this.#giveBack(delivery.lock)
+          else this.#waiting.push(delivery)
+        }
+        this.#startJobs()
+      },
+      onRetry: (error) => this.#onRetry(error),
+      onFailure: (error) => this.#fail(explained(error, deps.cluster, plan.topic, plan.group)),
+    })
+    this.finished = new Promise((resolve, reject) => {
+      this.#settle = { resolve, reject }
+    })
+  }
+
+  get memberId(): string {
+    return this.#consumer.memberId
+  }
+
+  start(): Promise<void> {
+    return this.#consumer.start()
+  }
+
+  /** Never rejects. The worker closes its client. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  get #jobCount(): number {
+    return this.#running.size + this.#waiting.length
+  }
+
+  get #capacity(): number {
+    if (this.#codecWaits > 0) return 0
+    if (this.#isExclusive || this.#waiting.some((one) => this.#mustRunAlone(one))) return 0
+    return Math.min(this.#plan.concurrency - this.#jobCount + this.#overdue, this.#guard.limit)
+  }
+
+  #mustRunAlone({ lock }: Delivery): boolean {
+    const isSpare = this.#support.hasSpareDeliveries && lock.deliveryCount > this.#plan.attempts
+    return isSpare && !lock.isLost
+  }
+
+  async #close(): Promise<void> {
+    // Jobs from a fetch in flight are run too, because on Kafka a release uses up an attempt.
+    let isFetching = true
+    void this.#consumer.stopFetching().then(() => {
+      isFetching = false
+      this.#onProgress?.()
+    })
+    await this.#until(() => !isFetching && this.#jobCount === 0, this.#plan.closeTimeoutMs)
+    this.#abandon()
+    const isSettled = () => !isFetching && this.#unconfirmed === 0
+    await this.#until(isSettled, SETTLE_MS + this.#consumer.throttleMs)
+    await this.#consumer.close()
+    await this.#deps.cluster.close()
+    await this.#until(() => this.#completing === 0, SETTLE_MS)
+    if (this.#failure === undefined) this.#settle!.resolve()
+    else this.#settle!.reject(this.#failure.error)
+  }
+
+  /** Stops the jobs that are left, and gives them back. */
+  #abandon(): void {
+    this.#isAbandoned = true
+    this.#guardTimer?.cancel()
+    this.#sliceTimer?.cancel()
+    for (const timer of this.#backoffs.values()) timer.cancel()
+    for (const lock of this.#running.values()) this.#giveBack(lock)
+    for (const { lock } of this.#waiting) this.#giveBack(lock)
+    if (this.#running.size === 0) return
+    const { topic, closeTimeoutMs } = this.#plan
+    const jobs = this.#running.size
+    const usesAttempt = [...this.#running.values()].some(({ isKept }) => !isKept)
+    const cost = usesAttempt ? '; on this broker, that uses one of their attempts' : ''
+    this.#deps.log(
+      `aborting ${jobs} jobs of ${topic} that did not end in ${closeTimeoutMs} ms${cost}`,
+      {
+        event: 'queue.jobs_aborted',
+        queue: topic,
+        jobs,
+        usesAttempt,
+      },
+    )
+    for (const context of this.#running.keys()) context.abort('the worker is closed')
+  }
+
+  /** Closing the consumer releases the locks that the broker does not keep. */
+  #giveBack(lock: Lock): void {
+    if (lock.isKept) void this.#acknowledge(lock, 'release', UNSTARTED)
+  }
+
+  async #until(isDone: () => boolean, limitMs: number): Promise<void> {
+    if (isDone()) return
+    let timer: Timer | undefined
+    await new Promise<void>((resolve) => {
+      timer = this.#deps.cluster.clock.after(limitMs, resolve)
+      this.#onProgress = () => isDone() && resolve()
+    })
+    timer?.cancel()
+    this.#onProgress = undefined
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= { error }
+    void this.close()
+  }
+
+  #startJobs(): void {
+    if (this.#isAbandoned || this.#isExclusive || this.#waiting.length === 0) return
+    if (this.#sliceTimer !== undefined) return
+    const { clock } = this.#deps.cluster
+    const sliceEndMs = clock.monotonicMs() + SLICE_MS
+    let isOver = false
+    const deliveries = this.#waiting
+    this.#waiting = []
+    let pauseMs = 0
+    for (const delivery of deliveries) {
+      if (delivery.lock.isLost) continue
+      const waitMs = this.#guard.waitMs(delivery.lock)
+      pauseMs ||= waitMs
+      const isFull = isOver || this.#running.size - this.#overdue >= this.#plan.concurrency
+      if (waitMs > 0 || isFull || this.#mustRunAlone(delivery)) this.#waiting.push(delivery)
+      else {
+        this.#run(delivery).catch((error) => this.#fail(error))
+        isOver = clock.monotonicMs() > sliceEndMs
+      }
+    }
+    if (isOver) {
+      this.#sliceTimer = clock.after(0, () => {
+        this.#sliceTimer = undefined
+        this.#startJobs()
+      })
+    }
+    this.#guardTimer?.cancel()
+    if (pauseMs > 0) {
+      this.#guardTimer = clock.after(pauseMs, () => this.#startJobs())
+    }
+    if (this.#nextAlone !== undefined) this.#runAlone().catch((error) => this.#fail(error))
+    this.#onProgress?.()
+  }
+
+  /** The job to run alone, once all jobs that need not run alone have been run and confirmed. */
+  get #nextAlone(): Delivery | undefined {
+    if (this.#isAbandoned || this.#running.size > this.#overdue || this.#unconfirmed > 0)
+      return undefined
+    return this.#waiting.every((one) => this.#mustRunAlone(one)) ? this.#waiting[0] : undefined
+  }
+
+  async #runAlone(): Promise<void> {
+    this.#isExclusive = true
+    try {
+      await this.#consumer.untilFetched()
+      const delivery = this.#nextAlone
+      if (delivery === undefined) return
+      await this.#consumer.declareAlone(delivery.record.partition)
+      this.#waiting.shift()
+      if (!delivery.lock.isLost && !this.#isAbandoned) await this.#run(delivery)
+    } finally {
+      this.#isExclusive = false
+      this.#startJobs()
+      this.#consumer.wake()
+      this.#onProgress?.()
+    }
+  }
+
+  async #run(delivery: Delivery): Promise<void> {
+    const { lock } = delivery
+    const context = new Context(delivery, this.#plan.attempts)
+    const isSuspect = this.#guard.onDelivery(lock)
+    this.#running.set(context, lock)
+    lock.onLost = () => this.#onLost(context)
+    let result: Result<T>
+    let confirmed: Promise<boolean> | undefined
+    try {
+      result = await this.#attempt(delivery, context)
+      const release = result.isCompleted ? undefined : result.release
+      if (result.outcome !== undefined) confirmed = this.#acknowledge(lock, result.outcome, release)
+      this.#deps.onJobEnded?.()
+    } finally {
+      this.#running.delete(context)
+      this.#startJobs()
+      this.#consumer.wake()
+      this.#onProgress?.()
+    }
+    const wasLost = lock.isLost
+    const isConfirmed = await confirmed
+    if (isSuspect) {
+      this.#guard.onSuspectSettled()
+      this.#startJobs()
+      this.#consumer.wake()
+    }
+    if (isConfirmed === false && !wasLost && !this.#isAbandoned) this.#logLost(context)
+    if (isConfirmed && result.isCompleted) this.#complete(result.job, context)
+  }
+
+  #complete(job: T, context: Context): void {
+    const returned: unknown = this.#plan.onCompleted?.(job, context)
+    if (typeof (returned as PromiseLike<unknown> | undefined)?.then !== 'function') return
+    this.#completing++
+    void Promise.resolve(returned)
+      .catch((error) => this.#fail(error))
+      .then(() => {
+        this.#completing--
+        this.#onProgress?.()
+      })
+  }
+
+  async #attempt(delivery: Delivery, context: Context): Promise<Result<T>> {
+    const { attempts, group, handler } = this.#plan
+    if (delivery.lock.deliveryCount > attempts && !this.#support.hasSpareDeliveries) {
+      return this.#giveUp(delivery, 'the last attempt was interrupted by a crash or a deploy')
+    }
+    let job: T
+    try {
+      job = this.#decode(delivery)
+    } catch (error) {
+      if (error instanceof NotReadyError) return this.#awaitCodec(delivery, context)
+      return this.#giveUp(delivery, `cannot decode the job: ${messageOf(error)}`)
+    }
+    try {
+      const { record } = delivery
+      const { cluster, tracer } = this.#deps
+      const observer = { clock: cluster.clock, clientId: cluster.options.clientId, group, tracer }
+      const ownMs = Number(headerOf(record, TIMEOUT_HEADER))
+      const timeoutMs = ownMs > 0 ? Math.min(ownMs, INT_MAX) : this.#plan.timeoutMs
+      const run = () => handler(job, context)
+      const timed = () => this.#within(timeoutMs!, context, run)
+      await observed(observer, record, [record], timeoutMs === undefined ? run : timed)
+      return { isCompleted: true, outcome: 'accept', job }
+    } catch (error) {
+      if (delivery.lock.isLost || this.#isAbandoned) return UNSETTLED
+      if (error instanceof RetryAfter) return this.#postpone(delivery, error.delayMs)
+      if (error instanceof Reject) return this.#giveUp(delivery, messageOf(error))
+      this.#guard.onHandlerError()
+      if (context.attempt >= attempts) return this.#giveUp(delivery, messageOf(error))
+      return this.#retry(delivery.lock, context, error)
+    }
+  }
+
+  #decode({ record: { value, headers } }: Delivery): T {
+    const { codec } = this.#deps
+    if (value === null) throw new Error('the record has no value')
+    return codec.decodeWithHeaders ? codec.decodeWithHeaders(value, headers) : codec.decode(value)
+  }
+
+  /**
+   * Stops fetching until the codec has loaded the job's schema. The job is given back, because a
+   * crash during the wait would use its attempt. On Kafka a release would too, so there it is held.
+   */
+  async #awaitCodec(delivery: Delivery, context: Context): Promise<Result<T>> {
+    const { cluster, log } = this.#deps
+    const report = (reason: string) =>
+      this.#codecLine.write(cluster.clock, () => log(reason, { event: 'queue.codec_waiting' }))
+    const resume = () => {
+      this.#codecWaits--
+      this.#consumer.wake()
+    }
+    this.#codecWaits++
+    // The next attempt reports a job that turns out to be undecodable.
+    const waited = whenReady(
+      () => this.#decode(delivery),
+      () => !this.#isAbandoned,
+      report,
+    ).then(resume, resume)
+    if (delivery.lock.isKept) return { isCompleted: false, outcome: 'release', release: UNSTARTED }
+    await waited
+    return delivery.lock.isLost || this.#isAbandoned ? UNSETTLED : this.#attempt(delivery, context)
+  }
+
+  /**
+   * Rejects after the timeout even if the handler ignores its signal, which frees the slot. A job
+   * that is ordered by key stays locked until its handler ends, so that the next one waits.
+   */
+  async #within(timeoutMs: number, context: Context, run: () => unknown): Promise<void> {
+    let timer: Timer | undefined
+    const timedOut = new Promise<true>((resolve) => {
+      timer = this.#deps.cluster.clock.after(timeoutMs, () => resolve(true))
+    })
+    context.signal.addEventListener('abort', () => this.#isAbandoned && timer?.cancel())
+    const handled = (async () => void (await run()))()
+    if (!(await Promise.race([handled, timedOut]).finally(() => timer?.cancel()))) return
+    const text = `the job timed out after ${timeoutMs} ms`
+    context.abort(text, 'TimeoutError')
+    const isOrdered = this.#plan.ordering === 'key' && context.key !== null
+    const ended = this.#watchOverdue(context, handled, isOrdered)
+    if (!isOrdered) throw new Error(text)
+    this.#overdue++
+    this.#startJobs()
+    this.#consumer.wake()
+    await ended
+    this.#overdue--
+    throw new Error(text)
+  }
+
+  async #watchOverdue(context: Context, handled: Promise<void>, isOrdered: boolean): Promise<void> {
+    let hasEnded = false
+    const report = () => {
+      if (hasEnded || this.#isAbandoned) return
+      const effect = isOrdered ? '; later jobs with its key wait for it' : ''
+      const text = `${this.#nameOf(context)} has timed out, but its handler ignores the signal`
+      this.#deps.log(text + effect, { event: 'queue.job_overdue', ...this.#fieldsOf(context) })
+    }
+    void this.#deps.cluster.pause(OVERDUE_MS).then(report, () => {})
+    await handled.catch(() => {})
+    hasEnded = true
+  }
+
+  #postpone(delivery: Delivery, delayMs: number): Result<T> {
+    const release = { delayMs, isPostponed: true }
+    if (delivery.lock.isKept) return { isCompleted: false, outcome: 'release', release }
+    this.#holdFor(delivery.lock, delayMs, () => {
+      this.#waiting.push(delivery)
+      this.#startJobs()
+    })
+    return UNSETTLED
+  }
+
+  async #giveUp(delivery: Delivery, reason: string): Promise<Result<T>> {
+    return { isCompleted: false, outcome: await this.#deadLetters.finish(delivery, reason) }
+  }
+
+  /** Releases the job now if the broker applies the backoff, and otherwise after it. */
+  #retry(lock: Lock, context: Context, error: unknown): Result<T> {
+    const { backoffMs, maxBackoffMs, attempts, jitter } = this.#plan
+    const { attempt } = context
+    const fullMs = Math.min(backoffMs * 2 ** (attempt - 1), maxBackoffMs)
+    const waitMs = Math.round(fullMs * (1 - jitter * this.#deps.random.unit()))
+    this.#deps.log(
+      `${this.#nameOf(context)} failed on attempt ${attempt} of ${attempts} ` +
+        `(${messageOf(error)}); retrying in ${waitMs} ms`,
+      { event: 'queue.job_failed', ...this.#fieldsOf(context), error },
+    )
+    if (this.#support.hasBackoff || waitMs === 0) {
+      const release = { delayMs: waitMs, isPostponed: false }
+      return { isCompleted: false, outcome: 'release', ...(jitter > 0 && { release }) }
+    }
+    this.#holdFor(lock, waitMs, () => void this.#acknowledge(lock, 'release'))
+    return UNSETTLED
+  }
+
+  #holdFor(lock: Lock, waitMs: number, then: () => void): void {
+    const timer = this.#deps.cluster.clock.after(waitMs, () => {
+      this.#backoffs.delete(lock)
+      then()
+    })
+    this.#backoffs.set(lock, timer)
+    lock.onLost = () => {
+      timer.cancel()
+      this.#backoffs.delete(lock)
+    }
+  }
+
+  async #acknowledge(lock: Lock, outcome: Outcome, release?: Release): Promise<boolean> {
+    this.#unconfirmed++
+    const isConfirmed = await lock.acknowledge(outcome, release)
+    this.#unconfirmed--
+    this.#startJobs()
+    this.#onProgress?.()
+    return isConfirmed
+  }
+
+  #onLost(context: Context): void {
+    if (this.#isAbandoned) return
+    context.abort('the lock on the job was lost')
+    this.#logLost(context)
+  }
+
+  #logLost(context: Context): void {
+    this.#deps.log(`lost the lock on ${this.#nameOf(context)}; it may be delivered again`, {
+      event: 'queue.lock_lost',
+      ...this.#fieldsOf(context),
+    })
+  }
+
+  #onRetry(error: unknown): void {
+    const { cluster, log } = this.#deps
+    const { topic } = this.#plan
+    // Only a metadata lookup reports this error as final. A single broker may just be behind.
+    if (hasCode(error, [UNKNOWN_TOPIC_OR_PARTITION]) && error.isFinal) {
+      this.#missingLine.write(cluster.clock, () => {
+        const text = `topic ${topic} has been deleted; waiting for it to be created again`
+        log(text, { event: 'queue.topic_missing', queue: topic })
+      })
+      return
+    }
+    if (hasCode(error, [UNKNOWN_TOPIC_ID])) return
+    const nowMs = cluster.clock.monotonicMs()
+    if (nowMs - this.#outage.lastMs > OUTAGE_GAP_MS) this.#outage.sinceMs = nowMs
+    this.#outage.lastMs = nowMs
+    if (nowMs - this.#outage.sinceMs < QUIET_MS) return
+    this.#outageLine.write(cluster.clock, () => {
+      const text = `cannot fetch jobs of ${topic} (${messageOf(error)}); retrying`
+      log(text, { event: 'queue.brokers_unavailable', queue: topic })
+    })
+  }
+
+  #nameOf({ partition, offset }: Context): string {
+    return `job ${this.#plan.topic}-${partition}@${offset}`
+  }
+
+  #fieldsOf({ partition, offset, attempt }: Context) {
+    return { queue: this.#plan.topic, partition, offset, attempt }
+  }
+}

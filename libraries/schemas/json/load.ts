@@ -1,0 +1,205 @@
+/** Parses a JSON Schema of draft 4 to 2020-12, and validates documents. It fetches nothing. */
+import { dereference, type Schema, type SchemaDraft, validate } from '@cfworker/json-schema'
+import { messageOf } from '../../../base/errors.ts'
+import { isObject, type JsonObject, parseJson } from '../json-text.ts'
+import { type Import, InvalidSchemaError, InvalidValueError, shown } from '../schema.ts'
+import { portable } from './patterns.ts'
+
+export type JsonNode = boolean | JsonObject
+
+export const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'object']
+/** The keywords whose value is a schema or a list of schemas, and those that have one per name. */
+const APPLICATORS = `additionalItems additionalProperties allOf anyOf contains else if items not
+  oneOf prefixItems propertyNames then unevaluatedItems unevaluatedProperties`.split(/\s+/)
+/** The applicators that apply to the same value as their parent. */
+const IN_PLACE = ['allOf', 'anyOf', 'oneOf', 'not', 'if', 'then', 'else']
+const LISTS = ['allOf', 'anyOf', 'oneOf', 'prefixItems']
+const MAPS = '$defs definitions dependencies dependentSchemas patternProperties properties'.split(
+  ' ',
+)
+const BOUNDS = [
+  ['minimum', 'exclusiveMinimum'],
+  ['maximum', 'exclusiveMaximum'],
+] as const
+const NUMBERS = /^(m(in|ax)(imum|Length|Items|Properties|Contains)|multipleOf)$/
+/** Relative references are resolved against this address, which belongs to no host. */
+const BASE = 'schema://registry/'
+
+const isNode = (json: unknown): json is JsonNode => typeof json === 'boolean' || isObject(json)
+
+export class JsonSchema {
+  readonly root: JsonNode
+  /** The schema with its exact numbers, for printing. */
+  readonly exact: unknown
+  readonly draft: SchemaDraft
+  readonly #lookup: Record<string, Schema | boolean> = Object.create(null)
+  /** Why documents cannot be validated. */
+  readonly #obstacle: string | undefined
+
+  /** Throws InvalidSchemaError. */
+  constructor(text: string, imports: readonly Import[]) {
+    try {
+      this.exact = parseJson(text)
+      this.root = JSON.parse(text)
+      const documents = [this.root, ...imports.map((one): JsonNode => JSON.parse(one.text))]
+      const nodes = documents.flatMap((document) => [...nodesOf(document, '#')])
+      this.#register(this.root, new URL('root', BASE))
+      // The name of a reference is the text of a `$ref`, which may be relative to an `$id`.
+      const bases = [(this.root as Schema).__absolute_uri__ ?? BASE]
+      for (let at = imports.length; at > 0; at--) {
+        const addresses = bases.map((base) => new URL(imports[at - 1]!.name, base))
+        bases.push(this.#register(documents[at]!, ...addresses))
+      }
+      for (const node of nodes) this.targetOf(node)
+      const all = [...new Set(Object.values(this.#lookup))]
+      this.#obstacle = all.flatMap(adapt)[0] ?? this.#loopIn(nodes)
+    } catch (cause) {
+      if (cause instanceof InvalidSchemaError) throw cause
+      throw new InvalidSchemaError(`it cannot be read as a JSON Schema: ${messageOf(cause)}`)
+    }
+    const version = String((this.root as JsonObject)['$schema'])
+    // `adapt` has converted the bounds of draft 4, which is otherwise validated like draft 7.
+    this.draft = /draft-0/.test(version) ? '7' : '2020-12'
+  }
+
+  /** Makes a document known under each address. Returns the base of its own references. */
+  #register(document: JsonNode, ...addresses: URL[]): string {
+    for (const address of addresses) address.hash = ''
+    const found = dereference(document as Schema, Object.create(null), addresses[0])
+    const base = (document as Schema).__absolute_uri__ ?? addresses[0]!.href
+    for (const [uri, node] of Object.entries(found)) {
+      this.#lookup[uri] ??= node
+      if (uri.split('#')[0] !== base) continue
+      for (const { href } of addresses) this.#lookup[href + uri.slice(base.length)] ??= node
+    }
+    return base
+  }
+
+  /** Returns what the `$ref` of a node points to, or undefined if it has none. */
+  targetOf(node: JsonObject): JsonNode | undefined {
+    const uri = (node as Schema).__absolute_ref__
+    if (uri === undefined) return undefined
+    const target = this.#lookup[uri]
+    if (target !== undefined) return target
+    const problem = `the $ref ${shown(node['$ref'])} cannot be resolved`
+    throw new InvalidSchemaError(`${problem}; another document needs a reference with that name`)
+  }
+
+  /** Throws InvalidSchemaError if documents cannot be validated. */
+  checkUsable(): void {
+    if (this.#obstacle === undefined) return
+    const advice = 'use a schema in which it is rewritten or removed'
+    throw new InvalidSchemaError(`${this.#obstacle}; ${advice}`)
+  }
+
+  /** Describes a `$ref` that leads back to itself without moving to a property or an item. */
+  #loopIn(nodes: readonly JsonObject[]): string | undefined {
+    const nextOf = (node: JsonObject) =>
+      [this.targetOf(node), ...IN_PLACE.flatMap((keyword) => node[keyword])].filter(isObject)
+    // A depth-first search with its own stack, because a chain of references can be long.
+    const stack = [{ node: {} as JsonObject, next: [...nodes] }]
+    const isOpen = new Map<JsonObject, boolean>()
+    while (stack.length > 0) {
+      const node = stack.at(-1)!.next.pop()
+      if (node === undefined) isOpen.set(stack.pop()!.node, false)
+      else if (isOpen.get(node) === true) {
+        const ref = stack.findLast((one) => '$ref' in one.node)?.node['$ref']
+        return `the $ref ${shown(ref)} leads back to itself`
+      } else if (!isOpen.has(node)) {
+        isOpen.set(node, true)
+        stack.push({ node, next: nextOf(node) })
+      }
+    }
+    return undefined
+  }
+
+  /** Throws InvalidValueError. `document` must consist only of JSON values. */
+  check(document: unknown): void {
+    this.checkUsable()
+    const { errors } = validate(document, this.root as Schema, this.draft, this.#lookup)
+    // The errors go from the root to the cause, which is vague only for a forbidden property.
+    const cause = errors.findLast(({ keyword }) => keyword !== 'false') ?? errors[0]
+    if (cause === undefined) return
+    throw new InvalidValueError(
+      `does not match the schema at ${cause.instanceLocation}: ${cause.error}`,
+    )
+  }
+
+  /** Returns undefined if that depends on a pattern that cannot be applied. */
+  accepts(node: JsonObject, document: unknown): boolean | undefined {
+    try {
+      return validate(document, node as Schema, this.draft, this.#lookup).valid
+    } catch (error) {
+      if (error instanceof SyntaxError) return undefined
+      throw error
+    }
+  }
+}
+
+/**
+ * Prepares a subschema for the validator, and describes the parts that it cannot apply. `format`
+ * is only an annotation, as in the compatibility check, so a compatible change never makes old
+ * documents invalid.
+ */
+function adapt(node: Schema | boolean): string[] {
+  if (typeof node === 'boolean') return []
+  const unsupported: string[] = []
+  const translated = (pattern: string) => {
+    const result = portable(pattern)
+    if (result === undefined) {
+      unsupported.push(`the pattern ${shown(pattern)} is not a regular expression of JavaScript`)
+    }
+    return result ?? pattern
+  }
+  for (const [bound, exclusive] of BOUNDS) {
+    if (typeof node[exclusive] !== 'boolean') continue
+    if (node[exclusive] && node[bound] !== undefined) node[exclusive] = node[bound]
+    else delete node[exclusive]
+  }
+  if (!Object.values(node.dependentRequired ?? {}).every(Array.isArray)) {
+    unsupported.push('a value of "dependentRequired" is not an array of names')
+  }
+  if (typeof node.format === 'string') delete node.format
+  if (typeof node.pattern === 'string') node.pattern = translated(node.pattern)
+  if (isObject(node.patternProperties)) {
+    node.patternProperties = Object.fromEntries(
+      Object.entries(node.patternProperties).map(([pattern, one]) => [translated(pattern), one]),
+    )
+  }
+  return unsupported
+}
+
+/** Yields a schema and its subschemas, after checking the types of their keywords. */
+function* nodesOf(json: unknown, path: string): Generator<JsonObject> {
+  const expect = (isValid: boolean, at: string, what: string) => {
+    if (!isValid) throw new InvalidSchemaError(`${at}: must be ${what}`)
+  }
+  expect(isNode(json), path, 'a schema, which is an object or a boolean')
+  if (!isObject(json)) return
+  yield json
+  for (const [keyword, value] of Object.entries(json)) {
+    const at = `${path}/${keyword}`
+    if (NUMBERS.test(keyword)) expect(typeof value === 'number', at, 'a number')
+    if (keyword === '$ref' || keyword === 'pattern')
+      expect(typeof value === 'string', at, 'a string')
+    if (keyword === 'enum' || LISTS.includes(keyword)) expect(Array.isArray(value), at, 'an array')
+    if (keyword === 'required') {
+      const areNames = Array.isArray(value) && value.every((one) => typeof one === 'string')
+      expect(areNames, at, 'an array of names')
+    }
+    if (keyword === 'type') {
+      const areKnown = [value].flat().every((one) => TYPES.includes(one as string))
+      expect(areKnown, at, `one of ${TYPES.join(', ')}`)
+    }
+    if (APPLICATORS.includes(keyword)) {
+      const isList = Array.isArray(value) && (keyword === 'items' || LISTS.includes(keyword))
+      if (!isList) yield* nodesOf(value, at)
+      else for (const [index, one] of value.entries()) yield* nodesOf(one, `${at}/${index}`)
+    }
+    if (!MAPS.includes(keyword)) continue
+    expect(isObject(value), at, 'an object')
+    for (const [name, one] of Object.entries(value as JsonObject)) {
+      if (keyword !== 'dependencies' || !Array.isArray(one)) yield* nodesOf(one, `${at}/${name}`)
+    }
+  }
+}

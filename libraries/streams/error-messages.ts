@@ -1,0 +1,91 @@
+/** User-facing error messages for missing topics, denied access and unreachable brokers. */
+import { messageOf, UserError } from '../../base/errors.ts'
+import { MESSAGE_TOO_LARGE, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
+import type { Cluster } from '../client/cluster.ts'
+import { KafkaError } from '../client/errors.ts'
+import { explainConnection } from '../client/options/connection-errors.ts'
+import { isTransient } from '../client/retry.ts'
+import type { Definition } from './definition.ts'
+
+export function isUnknownTopic(error: unknown): error is KafkaError {
+  return error instanceof KafkaError && error.code === UNKNOWN_TOPIC_OR_PARTITION
+}
+
+export function missingTopic(topic: string, cluster: Cluster, why: string): UserError {
+  const at = cluster.options.bootstrap.join(',')
+  return new UserError(
+    `topic ${topic}, ${why}, does not exist at ${at}. ` +
+      `Create it and restart: npx odradek topic create ${topic} --bootstrap ${at}`,
+  )
+}
+
+/** Explains why a topic cannot be written to. */
+export function unwritable(topic: string, error: unknown): unknown {
+  if (isUnknownTopic(error)) {
+    const text = `output topic ${topic} does not exist, and automatic topic creation is disabled`
+    return new UserError(`${text}; run npx odradek topic create ${topic}`, 1, { cause: error })
+  }
+  if (error instanceof KafkaError && error.code === MESSAGE_TOO_LARGE) {
+    const text = `a record for ${topic} exceeds the topic's size limit`
+    return new UserError(`${text}; send smaller records, or raise max.message.bytes`, 1, {
+      cause: error,
+    })
+  }
+  return error
+}
+
+export function outageMessage(cluster: Cluster, error: unknown): string {
+  const reason = messageOf(error)
+  const at = cluster.options.bootstrap.join(',')
+  return `the brokers at ${at} are not responding (${reason}); retrying`
+}
+
+/** Describes a commit that is still in progress, and names an output topic that is missing. */
+export function slowCommitMessage(
+  cluster: Cluster,
+  { name }: Definition,
+  topics: Iterable<string>,
+  forMs: number,
+): string {
+  const text = `a commit of ${name} has been waiting for ${forMs / 1000} s`
+  const missing = [...topics].find((topic) => cluster.known(topic) === undefined)
+  if (missing === undefined) return `${text}; check the health of the brokers`
+  return `${text}; if the topic ${missing} does not exist, run npx odradek topic create ${missing}`
+}
+
+/** Adds an explanation for the user to an error, or returns it unchanged if there is none. */
+export async function withExplanation(
+  error: unknown,
+  cluster: Cluster,
+  app: Definition,
+): Promise<unknown> {
+  const at = cluster.options.bootstrap.join(',')
+  const explained = explainConnection(error, cluster)
+  if (explained !== undefined) return explained
+  if (isUnknownTopic(error)) {
+    for (const { reader, topic } of readersOf(app)) {
+      try {
+        await cluster.refresh(topic)
+      } catch (missing) {
+        if (isUnknownTopic(missing)) return missingTopic(topic, cluster, `which ${reader} reads`)
+      }
+    }
+  }
+  if (!isTransient(error)) return error
+  const reason = messageOf(error)
+  const text = `the brokers at ${at} have not responded for minutes (${reason})`
+  return new UserError(`${text}; no data is lost, so restart when they are back`, 1, {
+    cause: error,
+  })
+}
+
+/** Lists the external input topics and the handler or application that reads each. */
+function readersOf({ name, globals, parts }: Definition): { reader: string; topic: string }[] {
+  const sources = parts.flatMap((part) => part.sources.map(({ source }) => source!))
+  return [
+    ...globals.map(({ changelog }) => ({ reader: name, topic: changelog })),
+    ...sources.flatMap(({ isOwn, topic, handler = name }) => {
+      return isOwn ? [] : [{ reader: handler, topic: topic.name }]
+    }),
+  ]
+}

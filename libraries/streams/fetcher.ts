@@ -1,0 +1,141 @@
+/** Fetches the open partitions of an instance, as far as their buffers have room. */
+import type { Cluster } from '../client/cluster.ts'
+import type { FetchedBatches } from '../client/fetched-batches.ts'
+import { Consumer, type PartitionEnd, type Truncation } from '../client/fetcher.ts'
+import type { Log } from '../client/observe/log.ts'
+import type { Input } from './flow/tasks/input.ts'
+import type { Tasks } from './flow/tasks/task-manager.ts'
+import type { TopicPartition } from './partition.ts'
+
+export interface FetcherOptions {
+  readonly retryTimeoutMs: number
+  readonly log: Log
+  readonly onRecords: (topic: string, count: number) => void
+  /** Called with the fetched batches. They are queued once the returned promise has resolved. */
+  readonly prepare: (fetched: readonly TopicPartition[]) => Promise<void> | undefined
+}
+
+/** Kept short, because a partition that has room again must wait for its broker's next fetch. */
+const POLL_MS = 50
+const PARTITION_BYTES = 512 * 1024
+/**
+ * Backpressure: a partition is not fetched while its unprocessed batches exceed its share of the
+ * first limit, or the second. One without any is always fetched, as its task may be waiting for it.
+ */
+const QUEUED_BYTES_MAX = 32 * 1024 * 1024
+const PARTITION_QUEUED_BYTES_MAX = 4 * 1024 * 1024
+
+export class Fetcher {
+  /** The partitions that are being revoked and are no longer fetched, as `topic/partition`. */
+  readonly leaving = new Set<string>()
+  readonly #tasks: Tasks
+  readonly #options: FetcherOptions
+  readonly #consumer: Consumer
+  /** The partitions that the consumer is fetching. */
+  readonly #reading = new Map<string, Input>()
+  /** The end offsets that the current poll has reported. Slower brokers report theirs later. */
+  readonly #ends = new Map<string, PartitionEnd>()
+
+  constructor(cluster: Cluster, tasks: Tasks, options: FetcherOptions) {
+    this.#tasks = tasks
+    this.#options = options
+    this.#consumer = new Consumer(cluster, {
+      startAt: 'earliest',
+      isolation: 'committed',
+      maxWaitMs: POLL_MS,
+      retryTimeoutMs: options.retryTimeoutMs,
+      partitionBytes: PARTITION_BYTES,
+      lane: 'records',
+      onEndOffset: (topic, partition, end) => this.#ends.set(keyOf({ topic, partition }), end),
+      onReset: (reset) => this.#onReset(reset),
+    })
+  }
+
+  async startOf(
+    { topic, partition }: TopicPartition,
+    at: 'earliest' | 'latest' | number,
+  ): Promise<number> {
+    // The end is read first, so that a record which arrives meanwhile is not skipped.
+    const end =
+      typeof at === 'number' ? await this.#consumer.offset(topic, partition, 'latest') : -1
+    const offset = await this.#consumer.offset(topic, partition, at)
+    return offset < 0 ? end : offset
+  }
+
+  /** Polls once and queues the records. Returns false if no partition has room. */
+  async fetch(): Promise<boolean> {
+    if (!(await this.#assign())) return false
+    this.#ends.clear()
+    const fetched = await this.#consumer.pollBatches()
+    const prepared = this.#options.prepare(fetched)
+    if (prepared !== undefined) await prepared
+    const loading = this.#tasks.prepare(fetched)
+    if (loading !== undefined) await loading
+    for (const batches of fetched) {
+      const input = this.#inputOf(batches)
+      if (input === undefined) continue
+      this.#rewindBefore(input, batches)
+      this.#options.onRecords(batches.topic, this.#tasks.add(batches))
+    }
+    for (const position of this.#consumer.positions()) {
+      const [input, ends] = [this.#inputOf(position), this.#ends.get(keyOf(position))]
+      if (ends === undefined) continue
+      input?.onFetched(position.offset, ends.endOffset, ends.sentMs, ends.highWatermark)
+    }
+    this.#tasks.wake()
+    return true
+  }
+
+  /** Assigns the consumer the partitions that have room. Returns false if there are none. */
+  async #assign(): Promise<boolean> {
+    const { partitions } = this.#tasks
+    const maxBytes = Math.min(QUEUED_BYTES_MAX / partitions.length, PARTITION_QUEUED_BYTES_MAX)
+    const open = partitions.filter((one) => {
+      return one.queuedBytes < maxBytes && !this.leaving.has(nameOf(one))
+    })
+    const isRead = (one: Input) => this.#reading.get(nameOf(one)) === one
+    if (open.length !== this.#reading.size || !open.every(isRead)) {
+      const positions = new Map(this.#consumer.positions().map((one) => [keyOf(one), one]))
+      await this.#consumer.assign(
+        open.map((one) => {
+          // A position from before the partition was reopened no longer applies.
+          const known = isRead(one) ? positions.get(nameOf(one)) : undefined
+          const offset = known?.offset ?? one.readTo
+          return { topic: one.topic, partition: one.index, offset, epoch: known?.epoch }
+        }),
+      )
+      this.#reading.clear()
+      for (const one of open) this.#reading.set(nameOf(one), one)
+    }
+    return open.length > 0
+  }
+
+  /** Returns undefined for a partition that was dropped or reopened since the fetch was sent. */
+  #inputOf(place: TopicPartition): Input | undefined {
+    const input = this.#tasks.partition(place)
+    const isSame = input === this.#reading.get(keyOf(place))
+    return isSame && !this.leaving.has(keyOf(place)) ? input : undefined
+  }
+
+  #onReset(reset: Truncation): void {
+    const input = this.#inputOf(reset)
+    if (input === undefined || reset.toOffset <= input.readTo) return
+    this.#tasks.drops.add(reset.topic, 'retention', reset.toOffset - input.readTo)
+    input.readTo = reset.toOffset
+  }
+
+  /** Rewinds a partition if its log diverged from what was fetched or the topic was recreated. */
+  #rewindBefore(input: Input, { topic, partition, fromOffset: offset }: FetchedBatches): void {
+    if (offset >= input.readTo) return
+    this.#options.log(
+      `${topic}-${partition} was truncated or recreated; ` +
+        `processing its new records from offset ${offset}`,
+      { event: 'streams.partition_rewound', topic, partition, offset },
+    )
+    input.rewind(offset)
+  }
+}
+
+const keyOf = ({ topic, partition }: TopicPartition): string => `${topic}/${partition}`
+
+const nameOf = ({ topic, index }: Input): string => `${topic}/${index}`

@@ -1,0 +1,226 @@
+/** Adds the operators that consist of several nodes to a topology: joins and grouped tables. */
+import { UserError } from '../../../../base/errors.ts'
+import type { Codec } from '../../../client/topics/codec.ts'
+import type { Topic } from '../../../client/topics/topic.ts'
+import type { Edge, Node } from '../graph.ts'
+import { map, probeOf, synchronous } from '../operators.ts'
+import type { Store } from '../stores/store.ts'
+import type { Fold } from '../stores/store-cache.ts'
+import { aggregate } from '../tables/table.ts'
+import {
+  changeCodec,
+  changesOf,
+  foldOfChanges,
+  type GroupFold,
+  regroup,
+  skipFailedRows,
+} from '../tables/table-groups.ts'
+import { type JoinWindow, joinBoundsOf } from '../windows/windows.ts'
+import {
+  type ForeignKeyJoin,
+  NO_FOREIGN_KEY,
+  resolve,
+  respond,
+  subscribe,
+} from './foreign-key-join.ts'
+import { responseCodec, subscriptionCodec } from './foreign-key-messages.ts'
+import {
+  bufferSpanOf,
+  type JoinKind,
+  type Pair,
+  type Side,
+  streamJoin,
+  unmatchedPort,
+  WITH_OUTER,
+} from './stream-join.ts'
+
+type AnyCodec = Codec<unknown>
+type KeyOf = (value: unknown, key: unknown) => unknown
+type Combine = (a: unknown, b: unknown, key: unknown) => unknown
+
+/** An output with its codecs. Values computed by a user function have none. */
+export interface Typed {
+  readonly edge: Edge
+  readonly key: AnyCodec | undefined
+  readonly value: AnyCodec | undefined
+}
+
+/** The parts of the topology builder that these operators use. */
+export interface Wiring {
+  readonly app: string
+  /** The codec of values that have none. */
+  readonly json: AnyCodec
+  add(node: Node): Node
+  /** Wraps an aggregation function, so that a result that cannot be stored fails its record. */
+  guarded(name: string, fold: Fold, codec: AnyCodec): Fold
+  /** Reserves an operator's name. */
+  claim(name: string): void
+  /** Defines the store of a table, and reserves its name. */
+  store(name: string, key: AnyCodec, value: AnyCodec): Store
+  /** Writes an output to an internal topic, and returns the node that reads that topic. */
+  repartition(from: Edge, topic: Topic<unknown, unknown>): Node
+  /** Returns a node that reads an internal topic, which a later part of the topology writes. */
+  feedback(topic: Topic<unknown, unknown>): Node
+  /** Whether the records that reach a node have a dead-letter topic. */
+  hasDeadLetter(node: Node): boolean
+  stream(output: Typed): object
+  table(node: Node): object
+  /** Returns the object through which a handler's state is queried. */
+  queryable(node: Node): object
+  /** Looks up a stream or table that the program has passed. */
+  typed(made: object): Typed
+}
+
+const resultsOf = (node: Node): Edge => ({ node, port: 'results' })
+
+/** Returns a function that passes a value through, or throws if the store cannot hold it. */
+export function checkOf(wiring: Wiring, { name, value: codec }: Store): KeyOf {
+  const { add } = wiring.guarded(name, { init: () => undefined, add: (_, value) => value }, codec)
+  return (value, key) => add(undefined, synchronous(value, name), key)
+}
+
+/** Returns the join methods of a stream. */
+export function streamJoins(wiring: Wiring, left: Typed) {
+  const method = (kind: JoinKind) => {
+    return (
+      name: string,
+      other: object,
+      window: JoinWindow,
+      combine: Combine,
+      codecs: Partial<Record<Side, AnyCodec>> = {},
+    ) => {
+      const right = wiring.typed(other)
+      const { key } = left
+      if (key === undefined || right.key === undefined) {
+        throw new UserError(`${name} joins by key, but one of its input topics has no key codec`)
+      }
+      wiring.claim(name)
+      const bounds = joinBoundsOf(window)
+      const bufferOf = (side: Side, { value = wiring.json }: Typed): Store => {
+        const store = wiring.store(`${name}-${side}`, key, codecs[side] ?? value)
+        return { ...store, ...bufferSpanOf(bounds, side) }
+      }
+      const stores = { left: bufferOf('left', left), right: bufferOf('right', right) }
+      const inputs = { left: left.edge, right: right.edge }
+      const checks = { left: checkOf(wiring, stores.left), right: checkOf(wiring, stores.right) }
+      const [leftBuffer, node] = streamJoin({ kind, name, bounds, inputs, stores, checks })
+      wiring.add(leftBuffer)
+      wiring.add(node)
+      const combined = (port: string) => {
+        const made = map({ node, port }, (pair, k) =>
+          combine((pair as Pair)[0], (pair as Pair)[1], k),
+        )
+        return wiring.stream({ edge: resultsOf(wiring.add(made)), key, value: undefined })
+      }
+      const joined = combined(kind === 'join' ? 'results' : WITH_OUTER)
+      return Object.assign(joined, {
+        matched: () => (kind === 'join' ? joined : combined('results')),
+        unmatched: (side: Side) => {
+          if (side !== 'left' && side !== 'right') {
+            throw new UserError(`unmatched() of ${name} takes 'left' or 'right', not ${side}`)
+          }
+          const edge = { node, port: unmatchedPort(side) }
+          return wiring.stream({ edge, key, value: stores[side].value })
+        },
+      })
+    }
+  }
+  return { join: method('join'), leftJoin: method('leftJoin'), outerJoin: method('outerJoin') }
+}
+
+const COUNT: GroupFold = {
+  init: () => 0,
+  add: (sum) => (sum as number) + 1,
+  subtract: (sum) => (sum as number) - 1,
+}
+
+/** Returns the methods of a table that group it or join it with another. */
+export function tableOperators(wiring: Wiring, table: Node) {
+  const joinBy = (isLeft: boolean) => {
+    return (name: string, other: object, keyOf: KeyOf, join: Combine, codec = wiring.json) => {
+      const right = wiring.typed(other).edge.node
+      return foreignKeyJoin(wiring, name, { left: table, right, isLeft, keyOf, join }, codec)
+    }
+  }
+  const groupBy = (name: string, keyOf: KeyOf, key: AnyCodec) => {
+    const { value } = table.store!
+    wiring.claim(name)
+    const topic = { name: `${wiring.app}-${name}-repartition`, key, value: changeCodec(value) }
+    const follows = { name, topic: topic.name }
+    const hasDeadLetter = wiring.hasDeadLetter(table)
+    const probes = [probeOf({ name, isKey: true }, keyOf, key)]
+    const groups = regroup(changesOf(table), keyOf, key, hasDeadLetter)
+    const changes = wiring.add({ ...groups, follows, probes })
+    let from = resultsOf(wiring.repartition(resultsOf(changes), topic))
+    if (hasDeadLetter) {
+      const store = { ...wiring.store(`${name}-skipped`, key, wiring.json), isPlaced: false }
+      const remedy =
+        'Keep deadLetter on its table, or give the groupBy and its aggregations new names'
+      const holdsWork = { remedy, follower: name }
+      from = resultsOf(wiring.add(Object.assign(skipFailedRows(from, store, value), { holdsWork })))
+    }
+    const sum = (storeName: string, fold: GroupFold, codec = wiring.json) => {
+      const own = wiring.store(storeName, key, codec)
+      const store = {
+        ...own,
+        detail: `of ${fold === COUNT ? 'counts' : 'aggregates'} of grouped rows`,
+      }
+      const guarded = wiring.guarded(storeName, foldOfChanges(fold), codec)
+      return wiring.table(wiring.add(aggregate(from, store, guarded, true)))
+    }
+    return {
+      // `count` and `reduce` have no probe, as they call no user function for a single row.
+      aggregate: (storeName: string, fold: GroupFold, codec = wiring.json) => {
+        const sums = sum(storeName, fold, codec)
+        const alone: KeyOf = (row, rowKey) => {
+          const group = keyOf(row, rowKey) ?? undefined
+          return group === undefined ? undefined : fold.add(fold.init(), row, group)
+        }
+        const stored = wiring.typed(sums).edge.node.store!.value
+        probes.push(probeOf({ name: storeName, isKey: false }, alone, stored))
+        return sums
+      },
+      count: (storeName: string) => sum(storeName, COUNT),
+      reduce: (storeName: string, add: Combine, subtract: Combine) => {
+        const addOrFirst: Combine = (a, b, k) => (a === undefined ? b : add(a, b, k))
+        return sum(storeName, { init: () => undefined, add: addOrFirst, subtract }, value)
+      },
+    }
+  }
+  return { groupBy, joinBy: joinBy(false), leftJoinBy: joinBy(true) }
+}
+
+function foreignKeyJoin(wiring: Wiring, name: string, spec: ForeignKeyJoin, codec: AnyCodec) {
+  const left = spec.left.store!
+  const right = spec.right.store!
+  const store = wiring.store(name, left.key, codec)
+  const prefix = `${wiring.app}-${name}-subscription`
+  const subscriber = wiring.add({
+    ...subscribe(spec),
+    follows: { name, topic: `${prefix}-registration-topic` },
+    probes: [probeOf({ name, isKey: true }, spec.keyOf, right.key)],
+  })
+  const subscriptions = wiring.repartition(resultsOf(subscriber), {
+    name: `${prefix}-registration-topic`,
+    key: right.key,
+    value: subscriptionCodec,
+  })
+  const topic = {
+    name: `${prefix}-response-topic`,
+    key: left.key,
+    value: responseCodec(right.value),
+  }
+  const stored = wiring.store(`${name}-subscription-store`, right.key, subscriptionCodec)
+  wiring.add(
+    respond(spec.right, resultsOf(subscriptions), { ...stored, kind: 'subscriptions' }, topic),
+  )
+  const responses = [resultsOf(wiring.feedback(topic)), { node: subscriber, port: NO_FOREIGN_KEY }]
+  const check = checkOf(wiring, store)
+  const join: Combine = (value, row, key) => check(spec.join(value, row, key), key)
+  const result = resolve({ ...spec, join }, responses, {
+    ...store,
+    isPlaced: left.isPlaced,
+    detail: `of ${spec.isLeft ? 'leftJoinBy' : 'joinBy'}`,
+  })
+  return wiring.table(wiring.add(result))
+}

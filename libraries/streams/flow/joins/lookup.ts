@@ -1,0 +1,71 @@
+/** Stream-table joins. */
+
+import { textOf } from '../../../../base/byte-text.ts'
+import { UserError } from '../../../../base/errors.ts'
+import { durationMs } from '../../../client/options/duration.ts'
+import { decodeText } from '../../../client/topics/codec.ts'
+import { unreadable } from '../../record-error.ts'
+import type { Edge, Node, TaskContext } from '../graph.ts'
+import { synchronous } from '../operators.ts'
+import type { LookupByOptions } from '../source-options.ts'
+import type { Store } from '../stores/store.ts'
+
+const GLOBAL = 'global table'
+
+/** Creates the node of a global table. It belongs to no task, and only lookups refer to it. */
+export function globalTableOf(store: Store): Node {
+  return { kind: GLOBAL, name: store.name, inputs: [], store, open: () => () => {} }
+}
+
+export function isGlobal({ kind }: Node): boolean {
+  return kind === GLOBAL
+}
+
+export interface Lookup extends Partial<LookupByOptions<unknown, unknown, unknown>> {
+  /** Whether records with no matching row are also forwarded. */
+  readonly isLeft: boolean
+  readonly join: (value: unknown, row: unknown, key: unknown) => unknown
+}
+
+export function lookup(input: Edge, table: Node, { by, wait, isLeft, join }: Lookup): Node {
+  if (by !== undefined && !isGlobal(table)) {
+    throw new UserError(
+      `a lookup with by needs every row of ${table.name} in every process; declare the table ` +
+        'with { global: true }, or use keyBy before the lookup',
+    )
+  }
+  const waitMs = wait === undefined ? 0 : durationMs(wait)
+  const node: Node = {
+    kind: isLeft ? 'leftLookup' : 'lookup',
+    name: table.name!,
+    inputs: [input],
+    reads: isGlobal(table) ? [] : [table],
+    isStrictWithQuiet: !isGlobal(table),
+    open(task, out) {
+      const forward = out('results')
+      return (key, value, timestampMs) => {
+        if (value === null) return task.drop(node, 'null_value')
+        const rowKey = by === undefined ? key : synchronous(by(value, key), 'by')
+        const hasKey = rowKey !== null && rowKey !== undefined
+        let row = hasKey ? find(task, table, rowKey, 0) : undefined
+        if (row === undefined && hasKey && waitMs > 0) row = find(task, table, rowKey, waitMs)
+        if (row === undefined && hasKey && waitMs > 0) task.awaitRow(waitMs)
+        if (row === undefined && !isLeft) return task.drop(node, hasKey ? 'unmatched' : 'null_key')
+        forward?.(key, synchronous(join(value, row, key), node.kind), timestampMs)
+      }
+    },
+  }
+  return node
+}
+
+function find(task: TaskContext, table: Node, key: unknown, aheadMs: number): unknown {
+  if (!isGlobal(table)) return task.rowOf(table, key, aheadMs).value
+  const store = table.store!
+  const kept = task.global(store).get(textOf(store.key.encode(key)))
+  try {
+    return kept === undefined ? undefined : decodeText(store.value, kept.value)
+  } catch (error) {
+    // The rows of a global table are not decoded when they are read, so the lookup fails instead.
+    throw unreadable(`row that it looks up in ${store.changelog}`, store.value.name, error)
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Infers which partitioner wrote a topic. The Java client and ours hash keys with murmur2, whereas
+ * librdkafka defaults to CRC-32. Topics are co-partitioned only if they use the same partitioner;
+ * otherwise joins would silently miss matches.
+ */
+
+import { textOf } from '../../../base/byte-text.ts'
+import { partitionForKey } from '../../client/partitioner.ts'
+
+export type Partitioner = (key: Uint8Array, partitionCount: number) => number
+
+/** The number of distinct keys to sample, enough to make a chance match unlikely. */
+const KEYS = 12
+const RULES = [
+  { name: 'murmur2', partitionOf: partitionForKey },
+  { name: 'CRC-32', partitionOf: (key: Uint8Array, count: number) => crc32(key) % count },
+]
+
+export class KeyRules {
+  readonly #keys = new Set<string>()
+  /** The partitioners that are consistent with every key seen so far. */
+  #rules = RULES
+
+  sample(key: Uint8Array, partition: number, count: number): void {
+    if (this.isKnown || count < 2) return
+    this.#keys.add(textOf(key))
+    this.#rules = this.#rules.filter(({ partitionOf }) => partitionOf(key, count) === partition)
+  }
+
+  /** Whether enough keys have been sampled. */
+  get isKnown(): boolean {
+    return this.#keys.size >= KEYS
+  }
+
+  /** Whether the keys so far have ruled out at least one of the two partitioners. */
+  get isDecided(): boolean {
+    return this.#rules.length < RULES.length
+  }
+
+  /** The inferred partitioner, if it is a known one other than murmur2. */
+  get other(): Partitioner | undefined {
+    return this.#rules[0] === RULES[0] ? undefined : this.#rules[0]?.partitionOf
+  }
+
+  /** The inferred partitioner, or undefined for a custom one, which is assumed to be deliberate. */
+  get name(): string | undefined {
+    return this.#rules[0]?.name
+  }
+
+  /** Whether the two topics may use the same partitioner. */
+  agreesWith(other: KeyRules): boolean {
+    if (!this.isKnown || !other.isKnown) return true
+    if (this.#rules.length === 0 && other.#rules.length === 0) return true
+    return this.#rules.some((rule) => other.#rules.includes(rule))
+  }
+}
+
+const CRC32_POLYNOMIAL = 0xedb88320
+
+const CRC32_TABLE = Int32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? CRC32_POLYNOMIAL : 0)
+  return crc
+})
+
+function crc32(bytes: Uint8Array): number {
+  let crc = -1
+  for (const byte of bytes) crc = (crc >>> 8) ^ CRC32_TABLE[(crc ^ byte) & 0xff]!
+  return ~crc >>> 0
+}

@@ -1,0 +1,133 @@
+/** The options with which a topic is read. */
+import { UserError } from '../../../base/errors.ts'
+import { type Duration, durationMs } from '../../client/options/duration.ts'
+import type { Topic } from '../../client/topics/topic.ts'
+import { deadLetterOf } from '../calls/options.ts'
+import type { Node, RecordInfo, Source } from './graph.ts'
+
+export interface TimeOptions<K = unknown, V = unknown> {
+  /** Returns a record's event time in milliseconds since 1970. Default: its timestamp. */
+  readonly time?: (value: V, key: K, record: RecordInfo) => number
+  /** A record whose time is further ahead of this machine's clock fails. Default: 1 hour. */
+  readonly maxAhead?: Duration
+  /**
+   * After this long without a record, a partition's time follows the wall clock, lagging by this
+   * duration, so that the last windows close. By default, they stay open until more records arrive.
+   */
+  readonly idle?: Duration
+  /**
+   * Without `idle`, how long a partition without new records holds back the time of the others.
+   * Default: 30 s, with which a partition that has never had a record waits only 5 s.
+   */
+  readonly quiet?: Duration
+  /**
+   * Makes the records of other partitions wait for a partition without new records, as windows and
+   * timers do. Set it if a producer writes records later than others write those of a later time.
+   */
+  readonly strict?: boolean
+  /**
+   * Where to begin when the application reads the topic for the first time: at its first record, at
+   * its end, or at the first record that was written at or after a time. Default: 'earliest'.
+   */
+  readonly startAt?: 'earliest' | 'latest' | Date | number
+}
+
+export interface StreamOptions<K = unknown, V = unknown> extends TimeOptions<K, V> {
+  /**
+   * The dead-letter topic for records that cannot be decoded or processed, here or in any operator
+   * downstream. Without one, such a record stops the application.
+   */
+  readonly deadLetter?: string
+  /** An older name for `deadLetter`. */
+  readonly dead?: string
+}
+
+export interface TableOptions<K = unknown, V = unknown>
+  extends Omit<StreamOptions<K, V>, 'startAt'> {
+  /** Gives every process a copy of all partitions, in memory, so that any key can be looked up. */
+  readonly global?: boolean
+}
+
+export interface LookupOptions {
+  /** How long a record without a row waits for one. Later records of its partition wait too. */
+  readonly wait?: Duration
+}
+
+export interface LookupByOptions<K, V, K2> extends LookupOptions {
+  /** Returns the key of the row, instead of the record's key. The table must be global. */
+  readonly by: (value: V, key: K) => K2 | null | undefined
+}
+
+export const MAX_AHEAD_MS = 3_600_000
+
+export function sourceOf(
+  topic: Topic<unknown, unknown>,
+  isOwn: boolean,
+  options: StreamOptions,
+): Source {
+  const { time, maxAhead, idle, quiet, strict } = options
+  if (idle !== undefined && quiet !== undefined) {
+    throw new UserError(`${topic.name} is read with both idle and quiet; set only one of them`)
+  }
+  const msOf = (duration?: Duration) => (duration === undefined ? undefined : durationMs(duration))
+  return {
+    topic,
+    isOwn,
+    dead: deadLetterOf(options),
+    time,
+    // The records of a repartition topic were checked when they entered the application.
+    maxAheadMs: msOf(maxAhead) ?? (isOwn ? Infinity : MAX_AHEAD_MS),
+    idleMs: msOf(idle),
+    quietMs: msOf(quiet),
+    isStrict: strict,
+    startAt: startOf(topic.name, options.startAt),
+  }
+}
+
+function startOf(topic: string, startAt: TimeOptions['startAt']): Source['startAt'] {
+  if (startAt === undefined || startAt === 'earliest' || startAt === 'latest') return startAt
+  const timeMs = typeof startAt === 'string' ? Number.NaN : Math.ceil(Number(startAt))
+  if (timeMs >= 0) return timeMs
+  throw new UserError(`startAt of ${topic} must be 'earliest', 'latest' or a time, not ${startAt}`)
+}
+
+/** Rejects options of a second `t.stream` call for a topic, unless they repeat the first call's. */
+export function checkSameOptions(first: Source, options: StreamOptions): void {
+  const defaults = sourceOf(first.topic, false, {})
+  const second = sourceOf(first.topic, false, options)
+  for (const field of [
+    'dead',
+    'time',
+    'maxAheadMs',
+    'idleMs',
+    'quietMs',
+    'isStrict',
+    'startAt',
+  ] as const) {
+    if (second[field] === defaults[field] || second[field] === first[field]) continue
+    throw new UserError(
+      `${first.topic.name} is read twice with different options; read it once and reuse the stream`,
+    )
+  }
+}
+
+/** Rejects a topic whose readers disagree about its time, which they have in common. */
+export function checkSameTime(nodes: readonly Node[]): void {
+  const sources = nodes.flatMap(({ source }) => source ?? [])
+  for (const [option, field] of [
+    ['time', 'time'],
+    ['idle', 'idleMs'],
+    ['quiet', 'quietMs'],
+    ['strict', 'isStrict'],
+    ['startAt', 'startAt'],
+  ] as const) {
+    const given = new Map<string, unknown>()
+    for (const { topic, [field]: value } of sources) {
+      if (value === undefined) continue
+      if ((given.get(topic.name) ?? value) !== value) {
+        throw new UserError(`${topic.name} is read with two values of ${option}; set it only once`)
+      }
+      given.set(topic.name, value)
+    }
+  }
+}

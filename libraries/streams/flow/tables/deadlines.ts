@@ -1,0 +1,140 @@
+/** Operators that remember a key until a deadline in event time: `distinct` and `expire`. */
+import { bytesOf } from '../../../../base/byte-text.ts'
+import type { Edge, Keeper, Node, TaskContext } from '../graph.ts'
+import { type RecordFunction, textOfIdentity } from '../operators.ts'
+import { KeyIndex } from '../stores/key-index.ts'
+import { dueText, indexPrefix, TIME_BYTES, timeAt } from '../stores/layout.ts'
+import { SortedKeys } from '../stores/sorted-keys.ts'
+import type { Store } from '../stores/store.ts'
+import { type Change, StoreCache } from '../stores/store-cache.ts'
+import { RESULTS_PER_STEP } from '../windows/window-clock.ts'
+import type { RowChange } from './table.ts'
+
+const NEVER = Number.MAX_SAFE_INTEGER
+
+/**
+ * Returns the definition of a store whose entries have deadlines. These are computed from the
+ * entries' timestamps, so that a release can change them.
+ */
+export function withDeadlines(store: Store, untilMs: (timestampMs: number) => number): Store {
+  return { ...store, isPlaced: false, dueMsOf: ({ timestampMs }) => untilMs(timestampMs) }
+}
+
+class Deadlines implements Keeper {
+  readonly cells: StoreCache
+  /** Holds `deadline id` for each entry that has a deadline. */
+  readonly #index: KeyIndex
+  readonly #onDue: (id: string, dueMs: number) => void
+  readonly #dueMsOf: Store['dueMsOf']
+
+  constructor(task: TaskContext, store: Store, onDue: (id: string, dueMs: number) => void) {
+    const { committed, index = new SortedKeys() } = task.load(store)
+    this.cells = new StoreCache(store, committed, task.undo)
+    this.#index = new KeyIndex(task.undo, index)
+    this.#onDue = onDue
+    this.#dueMsOf = store.dueMsOf
+  }
+
+  get(id: string): number | undefined {
+    const { value, timestampMs } = this.cells.at(id, undefined, false)
+    return value === undefined ? undefined : (this.#dueMsOf?.({ value: '', timestampMs }) ?? NEVER)
+  }
+
+  set(id: string, dueMs: number | undefined, timestampMs: number): void {
+    const beforeMs = this.get(id)
+    if (beforeMs === dueMs) return
+    if (beforeMs !== undefined) this.#index.delete(dueText(beforeMs) + id)
+    if (dueMs !== undefined && dueMs !== NEVER) this.#index.add(dueText(dueMs) + id)
+    this.cells.set(this.cells.at(id, undefined, false), dueMs, timestampMs)
+  }
+
+  dueMs(): number {
+    const first = this.#index.keys.first()
+    return first === undefined ? Number.POSITIVE_INFINITY : timeAt(first, 0)
+  }
+
+  pass(toMs: number): void {
+    for (let count = 0; count < RESULTS_PER_STEP && this.dueMs() <= toMs; count++) {
+      const first = this.#index.keys.first()!
+      const [id, dueMs] = [first.slice(TIME_BYTES), timeAt(first, 0)]
+      this.set(id, undefined, dueMs)
+      this.#onDue(id, dueMs)
+    }
+  }
+
+  get uncommittedBytes(): number {
+    return this.cells.uncommittedBytes
+  }
+
+  take(): readonly Change[] {
+    return this.cells.take(() => undefined)
+  }
+
+  onCommitted(): void {
+    this.cells.trim()
+  }
+}
+
+export interface Distinct {
+  /** Returns what makes two records of a key equal. By default, the key alone does. */
+  readonly by: RecordFunction<unknown> | undefined
+  /** Returns when a record stops hiding equal ones. Undefined means never. */
+  readonly untilMs: ((timestampMs: number) => number) | undefined
+  /** Whether records with different deadlines are different, as in different windows. */
+  readonly isByDeadline?: boolean
+}
+
+/** Creates a node that passes on only the first of equal records. */
+export function distinct(input: Edge, store: Store, { by, untilMs, isByDeadline }: Distinct): Node {
+  const node: Node = {
+    kind: 'distinct',
+    name: store.name,
+    inputs: [input],
+    store,
+    ...(untilMs !== undefined && { timing: { outputs: {} } }),
+    open(task, out) {
+      const seen = new Deadlines(task, store, () => {})
+      const forward = out('results')
+      task.keep(node, seen)
+      return (key, value, timestampMs) => {
+        if (value === null) return task.drop(node, 'null_value')
+        const info = { timestampMs, headers: task.headers() }
+        const identity = by === undefined ? '' : textOfIdentity(by(value, key, info), store.name)
+        const dueMs = untilMs?.(timestampMs) ?? NEVER
+        const scope = isByDeadline === true ? dueText(dueMs) : ''
+        const id = indexPrefix(seen.cells.textOf(key)) + scope + identity
+        const nowMs = untilMs === undefined ? -1 : task.eventMs()
+        if ((seen.get(id) ?? -1) > nowMs) return
+        if (dueMs > nowMs) seen.set(id, dueMs, timestampMs)
+        forward?.(key, value, timestampMs)
+      }
+    },
+  }
+  return node
+}
+
+/** Creates a node that passes on the changes of a table, and deletes rows that have not changed. */
+export function expiry(changes: Edge, store: Store, ttlMs: number): Node {
+  const node: Node = {
+    kind: 'expiry',
+    name: store.name,
+    inputs: [changes],
+    store,
+    timing: { outputs: { expired: (eventMs) => eventMs } },
+    open(task, out) {
+      const [forward, expired] = [out('results')!, out('expired')!]
+      const gone: RowChange = { before: undefined, after: undefined }
+      const deadlines = new Deadlines(task, store, (id, dueMs) => {
+        expired(store.key.decode(bytesOf(id)), gone, dueMs, dueText(dueMs) + id)
+      })
+      task.keep(node, deadlines)
+      return (key, change, timestampMs) => {
+        const dueMs = timestampMs + ttlMs
+        const isKept = (change as RowChange).after !== undefined && dueMs > task.eventMs()
+        deadlines.set(deadlines.cells.textOf(key), isKept ? dueMs : undefined, timestampMs)
+        forward(key, isKept ? change : gone, timestampMs)
+      }
+    },
+  }
+  return node
+}

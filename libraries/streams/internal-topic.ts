@@ -1,0 +1,134 @@
+/** Creates or checks a changelog or repartition topic, whatever the broker's defaults are. */
+import { UserError } from '../../base/errors.ts'
+import {
+  CLUSTER_AUTHORIZATION_FAILED,
+  INVALID_CONFIG,
+  POLICY_VIOLATION,
+  TOPIC_AUTHORIZATION_FAILED,
+} from '../../base/wire/errors.ts'
+import {
+  type Configs,
+  type ConfigValue,
+  createTopic,
+  readConfigs,
+  topicExists,
+  writeConfigs,
+} from '../client/admin/setup.ts'
+import type { Cluster } from '../client/cluster.ts'
+import { hasCode } from '../client/errors.ts'
+import type { Log } from '../client/observe/log.ts'
+import type { OwnTopic } from './flow/topics.ts'
+
+/** Only the application knows which records it still needs, however old they are. */
+const UNLIMITED: Configs = { 'retention.ms': '-1', 'retention.bytes': '-1' }
+/** A record's timestamp is its event time. */
+const REQUIRED: Configs = { 'message.timestamp.type': 'CreateTime', ...UNLIMITED }
+
+const LONG_MAX = '9223372036854775807'
+/** Settings that an older broker may not know, or that a broker's policy may forbid. */
+const PREFERRED: Configs = {
+  // Event time can be far from the broker's clock, as when a backlog is processed.
+  'message.timestamp.before.max.ms': LONG_MAX,
+  'message.timestamp.after.max.ms': LONG_MAX,
+  // Local state that is up to a day old relies on the changelog's tombstones.
+  'delete.retention.ms': '86400000',
+}
+
+const DENIED = [TOPIC_AUTHORIZATION_FAILED, CLUSTER_AUTHORIZATION_FAILED]
+const INVALID = [INVALID_CONFIG, POLICY_VIOLATION]
+
+/**
+ * Creates the topic if it does not exist, and otherwise checks its settings. An existing topic
+ * needs no Create ACL. Throws UserError, KafkaError or ClientError.
+ */
+export async function prepareInternalTopic(
+  cluster: Cluster,
+  { name, partitions, configs: own }: OwnTopic,
+  log: Log,
+): Promise<void> {
+  const configs = { ...REQUIRED, ...own }
+  if (await create(cluster, name, partitions, configs)) return
+  await correct(cluster, name, configs, log)
+}
+
+async function create(
+  cluster: Cluster,
+  name: string,
+  partitions: number,
+  configs: Configs,
+): Promise<boolean> {
+  try {
+    return await createTopic(cluster, name, partitions, { ...PREFERRED, ...configs })
+  } catch (error) {
+    if (hasCode(error, INVALID)) return createTopic(cluster, name, partitions, configs)
+    if (!hasCode(error, DENIED)) throw error
+    // Without the Describe ACL, this throws, because the topic may exist.
+    if (await topicExists(cluster, name)) return false
+    const flags = `--partitions ${partitions} ${flagsOf(configs)}`
+    throw new UserError(
+      `the internal topic ${name} does not exist, and the application may not create it. ` +
+        `Grant it the Create ACL, or run: npx odradek topic create ${name} ${flags}`,
+      1,
+      { cause: error },
+    )
+  }
+}
+
+/**
+ * Overrides unsuitable settings that the topic inherits from the broker. Values that someone set on
+ * the topic are kept, except for retention limits. Throws UserError if a setting remains that would
+ * cause wrong results, and logs a retention limit that remains.
+ */
+async function correct(cluster: Cluster, name: string, configs: Configs, log: Log): Promise<void> {
+  const topic = { type: 'topic', name } as const
+  let found: Map<string, ConfigValue>
+  try {
+    found = await readConfigs(cluster, topic)
+  } catch (error) {
+    // Without the DescribeConfigs ACL, whoever created the topic is responsible for its settings.
+    if (hasCode(error, DENIED)) return
+    throw error
+  }
+  let differing = Object.entries({ ...PREFERRED, ...configs }).filter(([setting, value]) => {
+    return found.has(setting) && found.get(setting)!.value !== value
+  })
+  const changed = differing.filter(
+    ([setting]) => setting in UNLIMITED || !found.get(setting)!.isOverride,
+  )
+  try {
+    if (changed.length > 0) await writeConfigs(cluster, topic, Object.fromEntries(changed))
+    differing = differing.filter((entry) => !changed.includes(entry))
+  } catch (error) {
+    if (!hasCode(error, [...DENIED, ...INVALID])) throw error
+  }
+  const harmful = differing.filter(([setting, value]) => {
+    return isHarmful(setting, found.get(setting)!.value ?? '', value)
+  })
+  const describe = (wrong: typeof differing, effect: string) => {
+    const actual = wrong.map(([setting]) => `${setting}=${found.get(setting)!.value}`).join(' and ')
+    return (
+      `the internal topic ${name} has ${actual}, which ${effect}. ` +
+      `Run: npx odradek topic alter ${name} ${flagsOf(Object.fromEntries(wrong))}`
+    )
+  }
+  if (harmful.length > 0) throw new UserError(describe(harmful, 'would cause wrong results'))
+  const limits = differing.filter(([setting]) => setting in UNLIMITED)
+  if (limits.length === 0 || !found.get('cleanup.policy')?.value?.includes('delete')) return
+  log(describe(limits, 'lets the broker delete records that are still needed'), {
+    event: 'streams.retention_limited',
+    topic: name,
+  })
+}
+
+function isHarmful(setting: string, actual: string, wanted: string): boolean {
+  if (setting === 'message.timestamp.type') return true
+  if (setting !== 'cleanup.policy') return false
+  // Compaction would drop records of a repartition topic, and a changelog depends on it.
+  return wanted.includes('compact') !== actual.includes('compact')
+}
+
+function flagsOf(configs: Configs): string {
+  return Object.entries(configs)
+    .map(([setting, value]) => `--config ${setting}=${value}`)
+    .join(' ')
+}

@@ -1,0 +1,135 @@
+/**
+ * Purges processed records from repartition topics, and expired windows from changelogs. Both have
+ * unlimited retention, because a broker would compare event time with its own clock.
+ */
+
+import { POLICY_VIOLATION, TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
+import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
+import type { Cluster } from '../client/cluster.ts'
+import { check, hasCode } from '../client/errors.ts'
+import { Consumer } from '../client/fetcher.ts'
+import type { Log } from '../client/observe/log.ts'
+import type { Definition } from './definition.ts'
+import { timeAt } from './flow/stores/layout.ts'
+import type { Store } from './flow/stores/store.ts'
+import type { Tasks } from './flow/tasks/task-manager.ts'
+import type { TopicPartition } from './partition.ts'
+
+const PURGE_EVERY_MS = 30_000
+/**
+ * How much longer than its store a changelog keeps a window, in event time. This keeps the local
+ * state of a former owner usable, and covers records that are older than the time in their key.
+ */
+const MARGIN_MS = 86_400_000
+/** A changelog is purged whenever its store's expiry has advanced by this much event time. */
+const STEP_MS = 3_600_000
+
+export class Purge {
+  readonly #cluster: Cluster
+  readonly #topics: ReadonlySet<string>
+  /** The offsets committed since the last purge, keyed by `topic/partition`. */
+  readonly #done = new Map<string, TopicPartition & { readonly offset: number }>()
+  #lastMs: number
+  readonly #windowed: readonly Store[]
+  readonly #tasks: Tasks
+  readonly #log: Log
+  /** The event time up to which each changelog was last purged, keyed by `topic/partition`. */
+  readonly #purgedToMs = new Map<string, number>()
+  #isPurgingChangelog = false
+  /** The topics for which a rejected purge has been logged. */
+  readonly #rejected = new Set<string>()
+
+  constructor(cluster: Cluster, app: Definition, tasks: Tasks, log: Log) {
+    const sources = app.parts.flatMap((part) => part.sources.map(({ source }) => source!))
+    const stores = app.parts.flatMap((part) => part.stores.map(({ store }) => store!))
+    this.#cluster = cluster
+    this.#windowed = stores.filter(({ retentionMs }) => retentionMs !== undefined)
+    this.#tasks = tasks
+    this.#log = log
+    this.#topics = new Set(sources.flatMap(({ isOwn, topic }) => (isOwn ? [topic.name] : [])))
+    this.#lastMs = cluster.clock.monotonicMs()
+  }
+
+  onCommitted(positions: readonly (TopicPartition & { readonly offset: number })[]): void {
+    if (!this.#isPurgingChangelog) this.#purgeNextChangelog()
+    for (const position of positions) {
+      if (!this.#topics.has(position.topic)) continue
+      this.#done.set(`${position.topic}/${position.partition}`, position)
+    }
+    const nowMs = this.#cluster.clock.monotonicMs()
+    if (this.#done.size === 0 || nowMs - this.#lastMs < PURGE_EVERY_MS) return
+    this.#lastMs = nowMs
+    const done = [...this.#done.values()]
+    this.#done.clear()
+    for (const position of done) void this.#delete(position, async () => position.offset)
+  }
+
+  /** Purges the changelogs that are due, one partition at a time. */
+  #purgeNextChangelog(): void {
+    for (const store of this.#windowed) {
+      for (const { partition, rows } of this.#tasks.committed(store)) {
+        if (rows.droppedTo === undefined) continue
+        const toMs = timeAt(rows.droppedTo, 0) - MARGIN_MS
+        const key = `${store.changelog}/${partition}`
+        if (toMs < (this.#purgedToMs.get(key) ?? 0) + STEP_MS) continue
+        this.#purgedToMs.set(key, toMs)
+        this.#isPurgingChangelog = true
+        const place = { topic: store.changelog, partition }
+        const purged = this.#delete(place, () => this.#firstOffsetFrom(place, toMs))
+        void purged.then(() => this.#purgeNextChangelog())
+        return
+      }
+    }
+    this.#isPurgingChangelog = false
+  }
+
+  /** Returns an offset before which every committed record is older than `timeMs`, or -1. */
+  async #firstOffsetFrom({ topic, partition }: TopicPartition, timeMs: number): Promise<number> {
+    const consumer = new Consumer(this.#cluster, {
+      startAt: 'earliest',
+      isolation: 'committed',
+      maxWaitMs: 0,
+      lane: 'state',
+    })
+    let offset = await consumer.offset(topic, partition, timeMs)
+    if (offset < 0) return offset
+    // The lookup also stops at transaction markers, which have the broker's time, so read on.
+    await consumer.assign([{ topic, partition, offset }])
+    for (;;) {
+      const needed = (await consumer.poll()).find(({ timestampMs }) => timestampMs >= timeMs)
+      if (needed !== undefined) return needed.offset
+      const next = consumer.positions()[0]!.offset
+      if (next <= offset) return offset
+      offset = next
+    }
+  }
+
+  /** Deletes the records before an offset. Never rejects, as the next purge covers them too. */
+  async #delete(
+    { topic, partition }: TopicPartition,
+    findOffset: () => Promise<number>,
+  ): Promise<void> {
+    const { timeoutMs } = this.#cluster.options
+    try {
+      const offset = await findOffset()
+      if (offset <= 0) return
+      const { leaderId } = await this.#cluster.leader(topic, partition)
+      const topics = [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }]
+      const response = await this.#cluster.request(leaderId, deleteRecords, { topics, timeoutMs })
+      check(response.topics[0]!.partitions[0]!.errorCode, topic)
+    } catch (error) {
+      if (hasCode(error, [TOPIC_AUTHORIZATION_FAILED, POLICY_VIOLATION])) this.#onRejected(topic)
+      else this.#cluster.suspect(topic)
+    }
+  }
+
+  #onRejected(topic: string): void {
+    if (this.#rejected.has(topic)) return
+    this.#rejected.add(topic)
+    this.#log(
+      `the broker rejected a purge of ${topic}, so the topic keeps growing; grant the ` +
+        "application the Delete ACL, and check that the topic's cleanup.policy includes delete",
+      { event: 'streams.purge_rejected', topic },
+    )
+  }
+}

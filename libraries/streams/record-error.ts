@@ -1,0 +1,123 @@
+/** Errors for records that cannot be processed, and the dead-letter records made from them. */
+
+import { messageOf, UserError } from '../../base/errors.ts'
+import type { RecordHeader } from '../../base/wire/batch/records.ts'
+import type { ConsumedRecord } from '../client/fetched-batches.ts'
+import type { Log } from '../client/observe/log.ts'
+import type { Position } from './partition.ts'
+
+/** A deserialization error. It is not retried, because a retry would read the same bytes. */
+export class Unreadable extends Error {
+  override readonly name = 'Unreadable'
+}
+
+/** The record has no timestamp, or one so far in the future that it would close every window. */
+export class BadTime extends Unreadable {}
+
+/** Stored state cannot be decoded. The current record is not at fault and is not dead-lettered. */
+export class UnreadableState extends UserError {}
+
+/** A result or a state value exceeds the size limit of the topic that it would be written to. */
+export class TooLarge extends Error {
+  override readonly name = 'RecordTooLarge'
+
+  constructor(topic: string, sizeBytes: number) {
+    super(`a record of ${sizeBytes} bytes for ${topic} exceeds the topic's max.message.bytes`)
+  }
+}
+
+/** Creates the error for a key or value that is missing or was written with another codec. */
+export function unreadable(what: string, codec?: string, error?: unknown): Unreadable {
+  if (codec === undefined) return new Unreadable(`the record has no ${what}`)
+  return new Unreadable(`the ${what} is not valid ${codec} (${messageOf(error)})`, { cause: error })
+}
+
+/** An input record, a result or a timer that could not be processed. */
+export interface Failed {
+  /** The handler or operator, or the application for an input record of its operators. */
+  readonly operator: string
+  /** Identifies the failed item in a message. */
+  readonly what: string
+  /** The input record that the item comes from, if it comes from a single one. */
+  readonly position?: Position
+  readonly record: Pick<ConsumedRecord, 'key' | 'value' | 'timestampMs' | 'headers'>
+}
+
+export function failedRecord(operator: string, record: ConsumedRecord): Failed {
+  return { operator, what: nameOf(record), position: record, record }
+}
+
+const KEY_CHARACTERS_MAX = 200
+
+/** Describes a value that an operator has computed. It is dead-lettered as JSON. */
+export function failedResult(
+  operator: string,
+  row: { readonly key: unknown; readonly value: unknown; readonly timestampMs: number },
+  headers: readonly RecordHeader[],
+  position?: Position,
+): Failed {
+  const key = typeof row.key === 'string' ? Buffer.from(row.key) : jsonOf(row.key)
+  const record = { key, value: jsonOf(row.value), timestampMs: row.timestampMs, headers }
+  if (position !== undefined && position.offset >= 0) {
+    return { operator, what: nameOf(position), position, record }
+  }
+  return {
+    operator,
+    what: `its result for key ${String(key).slice(0, KEY_CHARACTERS_MAX)}`,
+    record,
+  }
+}
+
+function nameOf({ topic, partition, offset }: Position): string {
+  return `${topic}-${partition} offset ${offset}`
+}
+
+function jsonOf(value: unknown): Buffer | null {
+  if (value === null || value === undefined) return null
+  try {
+    const text = JSON.stringify(value, (_, one) => (typeof one === 'bigint' ? String(one) : one))
+    return Buffer.from(text)
+  } catch {
+    // The value is cyclic or is a function.
+    return Buffer.from(Object.prototype.toString.call(value))
+  }
+}
+
+export class RecordError extends Error {
+  override readonly name = 'RecordError'
+  readonly failed: Failed
+
+  constructor(failed: Failed, attempts: number, cause: unknown) {
+    const often = attempts === 1 ? '' : ` ${attempts} times`
+    const verb = cause instanceof Unreadable ? 'cannot read' : `failed${often} at`
+    super(`${failed.operator} ${verb} ${failed.what}: ${messageOf(cause)}`, { cause })
+    this.failed = failed
+  }
+}
+
+/** Returns the error that stops the application when there is no dead-letter topic. */
+export function withAdvice({ failed, cause, message }: RecordError, input: string): Error {
+  const name = failed.position?.topic.endsWith('-repartition') ? failed.operator : input
+  const orElse = `or set a dead-letter topic: { deadLetter: '${name}-dead' }`
+  let advice = 'Fix the function that failed'
+  if (cause instanceof TooLarge) advice = 'Write smaller values, raise max.message.bytes'
+  if (cause instanceof Unreadable) advice = 'Read the topic with the codec that it was written with'
+  if (cause instanceof BadTime) advice = 'Check the clocks of its producer and of this machine'
+  const status = 'It had no effect and will be retried after a restart.'
+  return new Error(`${message}. ${status} ${advice}, ${orElse}`, { cause })
+}
+
+/** Logs that a record is being sent to the dead-letter topic. */
+export function logDeadLetter(log: Log, deadLetterTopic: string, error: RecordError): void {
+  const { operator, position } = error.failed
+  log(`${error.message}; sending it to the dead-letter topic ${deadLetterTopic}`, {
+    event: 'streams.dead_lettered',
+    handler: operator,
+    ...(position !== undefined && {
+      topic: position.topic,
+      partition: position.partition,
+      offset: position.offset,
+    }),
+    deadLetterTopic,
+  })
+}

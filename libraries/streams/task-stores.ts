@@ -1,0 +1,172 @@
+/** Restores the state stores of a task. */
+import { UserError } from '../../base/errors.ts'
+import type { Log } from '../client/observe/log.ts'
+import type { Definition } from './definition.ts'
+import type { Backfill, LoadedStore, Node } from './flow/graph.ts'
+import { rewriterOf, type SchemaWaiter } from './flow/schema-codecs.ts'
+import { loadStore } from './flow/stores/load.ts'
+import type { Store } from './flow/stores/store.ts'
+import { sourceOf } from './flow/stores/store-form.ts'
+import { RowSample, type Verdict } from './flow/tables/row-sample.ts'
+import type { Position } from './partition.ts'
+import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
+import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topology.ts'
+
+/** The samples are noted in the metadata of an offset, which is limited to 4 KiB. */
+const SAMPLES_MAX = 12
+
+export interface StoreAccess {
+  /** Restores a store up to the changelog offset `end`, or to the end of the changelog. */
+  open(source: StoreSource, partition: number, end?: number): Promise<CommittedStore>
+  /** Returns the changelog of a table that cannot be restored from its own topic. */
+  backupOf(store: Store): string | undefined
+  isCompacted(topic: string): boolean
+  isEmpty(source: StoreSource, partition: number): Promise<boolean>
+  readonly topology: Topology
+  readonly log: Log
+  readonly waiter: SchemaWaiter
+  /** Returns the keys of the committed records in the topic of the topology. */
+  topologyKeys(): Promise<{ has(key: string): boolean }>
+  /** Called for an added operator that has already received the rows of its table. */
+  onBuilt?(name: string): void
+}
+
+/** Restores the state stores for an input partition. */
+export async function loadStores(
+  access: StoreAccess,
+  app: Definition,
+  position: Position,
+): Promise<ReadonlyMap<string, LoadedStore>> {
+  const probes = probesOf(app, position.topic)
+  const loaded = storesWith(app, position.topic).map(async ({ store }) => {
+    const own = store!.isCopy
+      ? await loadTable(access, app, store!, position)
+      : await loadStore(store!, await access.open(sourceOf(store!), position.partition))
+    const backfill = await backfillOf(access, app, store!, own.committed, position.partition)
+    const samples: RowSample[] = []
+    for (const { table, probe } of probes) {
+      if (table !== store) continue
+      const sample = await RowSample.load(table, probe, own.committed.entries(), access.waiter)
+      if (compareSample(sample, position) === 'other results') {
+        const fields = { event: 'streams.state_reused', operator: probe.name }
+        access.log(otherResults(sample, position), fields)
+      }
+      samples.push(sample)
+    }
+    return [store!.name, { ...own, samples, ...(backfill && { backfill }) }] as const
+  })
+  return new Map<string, LoadedStore>(await Promise.all(loaded))
+}
+
+/** A task's stores are loaded with its first topic, and a table's store with its source topic. */
+function storesWith({ parts }: Definition, topic: string): Node[] {
+  return parts.flatMap(({ sources, stores }) => {
+    const first = sources[0]!.source!.topic.name
+    return stores.filter(({ store }) => topic === (store!.isCopy ? store!.changelog : first))
+  })
+}
+
+/** Returns the functions whose samples are noted with a topic. Those for keys matter most. */
+export function probesOf(app: Definition, topic: string) {
+  const tables = storesWith(app, topic)
+  const all = app.parts.flatMap(({ nodes }) => {
+    return nodes.flatMap(({ inputs: [input], probes = [] }) => {
+      if (input === undefined || !tables.includes(input.node)) return []
+      return probes.map((probe) => ({ table: input.node.store!, probe }))
+    })
+  })
+  return all.sort((a, b) => Number(b.probe.isKey) - Number(a.probe.isKey)).slice(0, SAMPLES_MAX)
+}
+
+/** Compares a sample with that of the last commit. Throws UserError for a changed key function. */
+export function compareSample(sample: RowSample, position: Position): Verdict {
+  const { name, isKey } = sample.probe
+  const { samples = {} } = position
+  const verdict = Object.hasOwn(samples, name) ? sample.compare(samples[name]!) : 'other rows'
+  if (isKey && verdict === 'other results') throw new UserError(otherResults(sample, position))
+  return verdict
+}
+
+function otherResults({ probe, table }: RowSample, { partition }: Position): string {
+  return (
+    `the function of ${probe.name} now has other results for the rows of ${table.name} in ` +
+    `partition ${partition}, but its state has the earlier ones; give it and its aggregations ` +
+    'new names, so that they are built from the current rows'
+  )
+}
+
+/** Finds the operators that were added to a table, and have not yet received its rows. */
+async function backfillOf(
+  access: StoreAccess,
+  app: Definition,
+  store: Store,
+  committed: CommittedStore,
+  partition: number,
+): Promise<Backfill | undefined> {
+  const added = app.parts.flatMap(({ nodes }) => {
+    return nodes.flatMap((node) => {
+      const state = followerIn(access.topology, node)
+      if (!state?.addedCount || !node.inputs.some((edge) => edge.node.store === store)) return []
+      return [{ node, key: builtKeyOf(`${node.follows!.name} ${store.name}`, state, partition) }]
+    })
+  })
+  if (added.length === 0) return undefined
+  const built = await access.topologyKeys()
+  const takers = added.flatMap(({ node, key }) => {
+    if (built.has(key)) access.onBuilt?.(node.follows!.name)
+    const record = { key: Buffer.from(key), value: Buffer.alloc(0), partition: 0 }
+    return built.has(key) ? [] : [{ node, note: { topic: topologyTopicOf(app.name), record } }]
+  })
+  if (takers.length === 0) return undefined
+  const rows: Backfill['rows'] = []
+  for await (const entry of committed.entries()) rows.push(entry)
+  return { rows, takers }
+}
+
+/** Restores a table as of its committed offset, from its changelog or else from its topic. */
+async function loadTable(access: StoreAccess, app: Definition, store: Store, position: Position) {
+  const { topic, partition, offset, loggedAs } = position
+  const changelog = access.backupOf(store)
+  const source = { ...sourceOf(store), rewrite: rewriterOf(store, access.waiter) }
+  if (changelog === undefined) return { committed: await access.open(source, partition, offset) }
+  const backup = { name: store.name, changelog }
+  // Every release keeps the changelog of a table whose topic is not compacted up to date.
+  const isCurrent =
+    loggedAs === store.name ||
+    offset === 0 ||
+    (loggedAs === undefined &&
+      !access.isCompacted(topic) &&
+      !(await access.isEmpty(backup, partition)))
+  if (isCurrent) return { committed: await access.open(backup, partition) }
+  const rows = new Map<string, StoredValue | null>()
+  const onGap = () => warnOfLostRows(access, app, store, position)
+  const copy = await access.open({ ...source, onGap }, partition, offset)
+  for await (const [key, kept] of copy.entries()) rows.set(key, kept)
+  await copy.close()
+  const committed = await access.open(backup, partition)
+  for await (const [key] of committed.entries()) if (!rows.has(key)) rows.set(key, null)
+  committed.write(rows, 0)
+  const seed = Array.from(rows, ([storeKey, kept]) => {
+    return { storeKey, kept, timestampMs: kept?.timestampMs ?? 0 }
+  })
+  return { committed, seed }
+}
+
+/**
+ * Version 0.1 kept no changelog for a compacted table. Without its local state, the rows that other
+ * operators have last seen can be lost, and an operator then cannot retract them.
+ */
+function warnOfLostRows(access: StoreAccess, app: Definition, store: Store, position: Position) {
+  const { topic, partition } = position
+  for (const node of app.parts.flatMap(({ nodes }) => nodes)) {
+    if (node.follows === undefined || followerIn(access.topology, node)?.addedCount) continue
+    if (!node.inputs.some((edge) => edge.node.store === store)) continue
+    const operator = node.follows.name
+    access.log(
+      `table ${store.name} has neither local state nor a changelog for ${topic}-${partition}, ` +
+        `and compaction may have removed rows that ${operator} has yet to retract; give it and ` +
+        'its aggregations new names, so that they are built from the current rows',
+      { event: 'streams.rows_lost', store: store.name, operator, topic, partition },
+    )
+  }
+}

@@ -1,0 +1,443 @@
+/**
+ * `odradek/streams/testing`: runs an application without a cluster, in virtual time, like the
+ * TopologyTestDriver of Kafka Streams. It works with any test runner.
+ *
+ *     const d = driver(shop)
+ *     await d.send(orders, 'ann', { user: 'ann', amount: 1000 })
+ *     assert.deepEqual(d.read(vips), [{ key: 'ann', value: { spent: 1000 } }])
+ *
+ * The driver runs the production engine on in-memory topics and commits results immediately.
+ */
+
+import { bytesOf, textOf } from '../../../base/byte-text.ts'
+import { UserError } from '../../../base/errors.ts'
+import { realClock } from '../../../base/real/clock.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import type { ConsumedRecord, FetchedBatches } from '../../client/fetched-batches.ts'
+import type { Log, LogFields } from '../../client/observe/log.ts'
+import { type Duration, durationMs } from '../../client/options/duration.ts'
+import { partitionForKey } from '../../client/partitioner.ts'
+import type { ProducerRecord } from '../../client/producer-record.ts'
+import type { Topic } from '../../client/topics/topic.ts'
+import type { App } from '../app.ts'
+import { changelogOf, type Definition, hasDependents, inputsOf, startAtOf } from '../definition.ts'
+import type { StoresOf } from '../flow/stores/queries.ts'
+import type { Store } from '../flow/stores/store.ts'
+import { Tasks } from '../flow/tasks/task-manager.ts'
+import type { Position } from '../partition.ts'
+import { PartitionMap } from '../partition-map.ts'
+import type { StoreSource } from '../state/committed-store.ts'
+import { MemoryStore } from '../state/memory-store.ts'
+import { loadStores } from '../task-stores.ts'
+import {
+  checkLeftovers,
+  compareTopology,
+  stateTopicsOf,
+  type Topology,
+  topologyTopicOf,
+} from '../topology.ts'
+import { VirtualClock } from './virtual-clock.ts'
+
+export interface DriverOptions {
+  /** Emit every update of a row. By default, only the last update before each commit is emitted. */
+  readonly everyUpdate?: boolean
+  /** The number of partitions in each topic. Default: 3. */
+  readonly partitions?: number
+  /** The initial virtual time, in milliseconds since the epoch. Default: 0. */
+  readonly startMs?: number
+  /** @internal Follows the rules of time of Kafka Streams, to compare the operators with it. */
+  readonly hasKafkaTime?: boolean
+}
+
+export interface KeyValue<K, V> {
+  readonly key: K
+  readonly value: V
+}
+
+export interface WrittenRecord<K, V> extends KeyValue<K, V> {
+  readonly timestampMs: number
+  readonly partition: number
+  /** Absent if the record has no headers. */
+  readonly headers?: ConsumedRecord['headers']
+}
+
+const PARTITIONS = 3
+/** Microtasks to wait for a handler before falling back to a slower turn of the event loop. */
+const MICROTASKS_MAX = 8
+/** Kafka's default limit on the size of a record, less the overhead of its batch. */
+const MAX_BYTES = 1_048_488
+const NO_HEADERS: ConsumedRecord['headers'] = []
+
+/** Creates a test driver that runs `app` on in-memory topics, in virtual time. */
+export function driver<R>(app: App<R>, options: DriverOptions = {}): Driver<R> {
+  return new Driver(app, options)
+}
+
+export class Driver<R = unknown> {
+  /** The messages that the application has logged. */
+  readonly log: string[] = []
+  /** The fields of each message in `log`, including its `event`. */
+  readonly logFields: LogFields[] = []
+  #app: App<R>
+  readonly #isEager: boolean
+  readonly #hasKafkaTime: boolean
+  readonly #partitions: number
+  readonly #clock: VirtualClock
+  /** The records of each topic, in the order in which they were written. */
+  readonly #topics = new Map<string, ConsumedRecord[]>()
+  /** The end offset of each partition. */
+  readonly #ends = new PartitionMap<number>()
+  readonly #read = new Map<string, number>()
+  readonly #committed = new PartitionMap<Position>()
+  #tasks: Tasks
+  /** Resolves when all partitions are open. */
+  #ready: Promise<void>
+  #failure: Error | undefined
+  #mustReopen = false
+  /** The records that the global tables have yet to receive. */
+  readonly #globalRows: ConsumedRecord[] = []
+  #topology: Topology = {}
+  /** The internal topics that the releases so far would have created. */
+  #created: ReadonlySet<string> = new Set()
+
+  /** Call `driver()` instead of this constructor. */
+  constructor(app: App<R>, options: DriverOptions) {
+    this.#app = app
+    this.#isEager = options.everyUpdate ?? false
+    this.#hasKafkaTime = options.hasKafkaTime ?? false
+    this.#partitions = options.partitions ?? PARTITIONS
+    this.#clock = new VirtualClock(options.startMs ?? 0)
+    this.#adopt(app, this.#compare(app))
+    this.#tasks = this.#makeTasks()
+    this.#ready = this.#open()
+  }
+
+  /** Interactive queries on the tables that the `build` function returned. */
+  get stores(): StoresOf<R> {
+    return this.#tasks.queries.storesOf(this.#app.made)
+  }
+
+  /**
+   * Writes a record and resolves when no handler is running, although some may be waiting for a
+   * retry. Rejects if the application fails. `timestampMs` defaults to the current virtual time.
+   */
+  async send<K, V>(
+    topic: Topic<K, V>,
+    key: K,
+    value: V | null,
+    options: Pick<ProducerRecord, 'timestampMs' | 'partition' | 'headers'> = {},
+  ): Promise<void> {
+    await this.#ready
+    this.#append(topic.name, {
+      key: topic.key === undefined ? null : topic.key.encode(key),
+      value: value === null ? null : topic.value.encode(value),
+      timestampMs: options.timestampMs ?? this.#clock.nowMs(),
+      ...(options.partition !== undefined && { partition: options.partition }),
+      ...(options.headers !== undefined && { headers: options.headers }),
+    })
+    await this.#settle()
+  }
+
+  /** Returns the records written to a topic since it was last read. */
+  read<K, V>(topic: Topic<K, V>): KeyValue<K, V>[] {
+    return this.readRecords(topic).map(({ key, value }) => ({ key, value }))
+  }
+
+  /** Like `read`, but includes timestamps and partitions. */
+  readRecords<K, V>({
+    name,
+    key: keyCodec,
+    value: valueCodec,
+  }: Topic<K, V>): WrittenRecord<K, V>[] {
+    const records = this.#topics.get(name) ?? []
+    const fresh = records.slice(this.#read.get(name) ?? 0)
+    this.#read.set(name, records.length)
+    return fresh.map(({ key, value, timestampMs, partition, headers }) => ({
+      key: keyCodec === undefined || key === null ? (null as K) : keyCodec.decode(key),
+      value: value === null ? (null as V) : valueCodec.decode(value),
+      timestampMs,
+      partition,
+      ...(headers.length > 0 && { headers }),
+    }))
+  }
+
+  /** Advances virtual time and runs the timers that become due. */
+  async advance(duration: Duration): Promise<void> {
+    await this.#ready
+    const untilMs = this.#clock.monotonicMs() + durationMs(duration)
+    do await this.#settle()
+    while (this.#clock.step(untilMs))
+    await this.#settle()
+  }
+
+  /** Returns the current state of an `each` handler, by key. */
+  store<S = unknown, K = string>(name: string): ReadonlyMap<K, S> {
+    const nodes = this.#app.parts.flatMap(({ stores }) => stores)
+    const stores = nodes.flatMap(({ kind, store }) => (kind === 'each' ? [store!] : []))
+    const store = stores.find((one) => one.name === name)
+    if (store === undefined) {
+      const names = stores.map((one) => one.name).join(', ')
+      throw new UserError(`unknown store '${name}'; available: ${names || 'none'}`)
+    }
+    const found = new Map<K, S>()
+    for (let partition = 0; partition < this.#partitions; partition++) {
+      for (const [key, { value }] of this.#rowsOf(store, partition).rows) {
+        found.set(store.key.decode(bytesOf(key)) as K, store.value.decode(bytesOf(value)) as S)
+      }
+    }
+    return found
+  }
+
+  /** Shuts the application down cleanly and restarts it from its committed offsets and state. */
+  async restart(): Promise<void> {
+    await this.#ready
+    await this.#settle()
+    await this.crash()
+  }
+
+  /** Shuts the application down cleanly and starts a new version on the same offsets and state. */
+  async upgrade<N>(app: App<N>): Promise<Driver<N>> {
+    await this.#ready
+    await this.#settle()
+    const upgraded = this as unknown as Driver<N>
+    const next = this.#compare(app)
+    await checkLeftovers(app, this.#topology, next, {
+      withRecords: async (isChosen) =>
+        this.#tasks.partitions.find((one) => one.isOwn && !one.isCaughtUp && isChosen(one.topic))
+          ?.topic,
+      hasEntries: async (changelog) =>
+        this.#tasks.partitions.some(
+          ({ index }) => this.#rowsOf({ name: changelog, changelog }, index).rows.size > 0,
+        ),
+    })
+    const previous = [this.#app, this.#topology, this.#created] as const
+    this.#adopt(app, next)
+    upgraded.#app = app
+    try {
+      await this.#reopen()
+    } catch (error) {
+      // The state has rejected the new version, so the previous one continues.
+      ;[this.#app, this.#topology, this.#created] = previous
+      await this.#reopen()
+      throw error
+    }
+    await this.#settle()
+    return upgraded
+  }
+
+  /** Simulates `kill -9` and a restart. Unfinished records are processed again. */
+  async crash(): Promise<void> {
+    await this.#ready
+    this.#failure = undefined
+    await this.#reopen()
+    await this.#settle()
+  }
+
+  #compare(app: Definition): Topology {
+    const exists = (topic: string) => this.#created.size === 0 || this.#created.has(topic)
+    const positions = inputsOf(app).flatMap((topic) => {
+      return Array.from({ length: this.#partitions }).flatMap(
+        (_, at) => this.#committed.get(topic, at) ?? [],
+      )
+    })
+    return compareTopology(app, { stored: this.#topology, exists, positions, log: this.#log })
+  }
+
+  #adopt(app: Definition, topology: Topology): void {
+    this.#topology = topology
+    this.#created = new Set([...this.#created, ...inputsOf(app), ...stateTopicsOf(app)])
+  }
+
+  readonly #log: Log = (line, fields) => {
+    this.log.push(line)
+    this.logFields.push(fields)
+  }
+
+  #startOf(topic: string, partition: number): number {
+    const at = startAtOf(this.#app, topic)
+    const records = at === 'earliest' ? [] : this.#written(topic, partition)
+    return records.find(({ timestampMs }) => timestampMs >= Number(at))?.offset ?? records.length
+  }
+
+  #reopen(): Promise<void> {
+    this.#tasks.close()
+    this.#mustReopen = false
+    this.#tasks = this.#makeTasks()
+    this.#ready = this.#open()
+    return this.#ready
+  }
+
+  #makeTasks(): Tasks {
+    const nodes = this.#app.parts.flatMap((part) => part.nodes)
+    const followsClock = nodes.some(
+      ({ source }) => (source?.idleMs ?? source?.quietMs) !== undefined,
+    )
+    const tasks = new Tasks(this.#app, {
+      clock: this.#clock,
+      timeoutClock: realClock,
+      wallClock: this.#clock.wallClock,
+      topics: {
+        partitionCount: () => this.#partitions,
+        maxBytes: () => MAX_BYTES,
+        partitionerOf: () => undefined,
+        backupOf: (store) => this.#backupOf(store),
+      },
+      isEager: this.#isEager,
+      hasKafkaTime: this.#hasKafkaTime,
+      groupReports: () => 'all',
+      quietMs: 0,
+      commitEveryMs: 0,
+      log: this.#log,
+      onFinished: () => {},
+      onFailure: (error) => {
+        this.#failure ??= error
+      },
+      onReset: () => {
+        this.#mustReopen = true
+      },
+    })
+    if (followsClock) tasks.startTicking()
+    return tasks
+  }
+
+  #backupOf(store: Store): string | undefined {
+    return hasDependents(this.#app, store) ? changelogOf(this.#app.name, store.name) : undefined
+  }
+
+  async #open(): Promise<void> {
+    const tasks = this.#tasks
+    const access = {
+      open: async (source: StoreSource, partition: number, end?: number) => {
+        return this.#rowsOf(source, partition, end)
+      },
+      backupOf: (store: Store) => this.#backupOf(store),
+      isCompacted: () => true,
+      isEmpty: async () => false,
+      topology: this.#topology,
+      log: this.#log,
+      waiter: tasks.waiter,
+      topologyKeys: async () => {
+        const records = this.#topics.get(topologyTopicOf(this.#app.name)) ?? []
+        return new Set(records.map(({ key }) => String(key)))
+      },
+    }
+    for (const topic of tasks.globals.topics) {
+      await tasks.globals.apply(this.#topics.get(topic) ?? [])
+    }
+    const opened = inputsOf(this.#app).flatMap((topic) => {
+      return Array.from({ length: this.#partitions }, async (_, partition) => {
+        const position = this.#committed.get(topic, partition) ?? {
+          topic,
+          partition,
+          offset: this.#startOf(topic, partition),
+        }
+        return { position, stores: await loadStores(access, this.#app, position) }
+      })
+    })
+    const all = await Promise.all(opened)
+    for (const { position } of all) {
+      this.#committed.set(position.topic, position.partition, position)
+      tasks.learn(position)
+    }
+    for (const { position, stores } of all) {
+      tasks.open(position, stores)
+      for (const record of this.#written(position.topic, position.partition)) {
+        if (record.offset >= position.offset) tasks.add(batchOf(record))
+      }
+      // Every record is added as soon as it is written, so an input without any is caught up.
+      tasks.partition(position)!.onFetched(position.offset, 0, Number.POSITIVE_INFINITY)
+    }
+  }
+
+  #rowsOf(source: StoreSource, partition: number, end = Number.POSITIVE_INFINITY): MemoryStore {
+    const { changelog, storeKey = (key: string) => key, accepts } = source
+    const rows = new MemoryStore()
+    for (const { key, value, timestampMs, headers, offset } of this.#written(
+      changelog,
+      partition,
+    )) {
+      if (offset >= end) break
+      if (key === null || accepts?.(key, value) === false) continue
+      const kept = value === null ? null : { value: textOf(value), timestampMs }
+      rows.write(new Map([[storeKey(textOf(key), headers), kept]]))
+    }
+    return rows
+  }
+
+  #written(topic: string, partition: number): ConsumedRecord[] {
+    return (this.#topics.get(topic) ?? []).filter((record) => record.partition === partition)
+  }
+
+  #append(topic: string, given: ProducerRecord): void {
+    const { key, value, headers } = given
+    const records = this.#topics.get(topic) ?? []
+    if (records.length === 0) this.#topics.set(topic, records)
+    const chosen =
+      given.partition ?? (key == null ? records.length : partitionForKey(key, this.#partitions))
+    const partition = chosen % this.#partitions
+    const offset = this.#ends.get(topic, partition) ?? 0
+    this.#ends.set(topic, partition, offset + 1)
+    const record = {
+      topic,
+      partition,
+      offset,
+      timestampMs: given.timestampMs ?? this.#clock.nowMs(),
+      key: bufferOf(key ?? null),
+      value: bufferOf(value),
+      headers: headers?.map((one) => ({ key: one.key, value: bufferOf(one.value) })) ?? NO_HEADERS,
+    }
+    records.push(record)
+    if (this.#tasks.globals.topics.includes(topic)) this.#globalRows.push(record)
+    if (this.#tasks.partition(record) !== undefined) this.#tasks.add(batchOf(record))
+  }
+
+  /** Processes everything, and then lets the partitions without records follow the others. */
+  async #settle(): Promise<void> {
+    await this.#drain()
+    // Each round carries the time through one more repartition topic.
+    for (let round = 0; round < this.#tasks.hopsOfTime; round++) {
+      this.#tasks.tick()
+      await this.#drain()
+    }
+    if (this.#failure !== undefined) throw this.#failure
+  }
+
+  /** Processes and commits until nothing is running and no written record remains unread. */
+  async #drain(): Promise<void> {
+    for (;;) {
+      if (this.#mustReopen) await this.#reopen()
+      const tasks = this.#tasks
+      if (this.#globalRows.length > 0) await tasks.globals.apply(this.#globalRows.splice(0))
+      if (tasks.loading !== undefined) await tasks.loading
+      const { progressCount } = tasks
+      tasks.processAll()
+      for (let i = 0; i < MICROTASKS_MAX && tasks.hasCalls; i++) await undefined
+      if (tasks.hasCalls) await tasks.idle()
+      if (tasks !== this.#tasks) return
+      const hadCalls = tasks.hasCalls
+      const batch = tasks.take()
+      if (batch === undefined) {
+        const hasChanged = tasks.progressCount !== progressCount || tasks.hasCalls !== hadCalls
+        if (hasChanged || this.#mustReopen || tasks.loading !== undefined) continue
+        return
+      }
+      for (const position of batch.positions) {
+        this.#committed.set(position.topic, position.partition, position)
+      }
+      for (const { topic, record } of batch.outputs) this.#append(topic, record)
+      batch.committed(({ topic, partition }) => this.#ends.get(topic, partition))
+    }
+  }
+}
+
+function bufferOf(bytes: Uint8Array | null): Buffer | null {
+  if (bytes === null || Buffer.isBuffer(bytes)) return bytes
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+}
+
+/** Wraps a record in a batch, as a fetch response would deliver it. */
+function batchOf(record: ConsumedRecord): FetchedBatches {
+  const { topic, partition, offset } = record
+  const source = encodeBatch([record], { baseOffset: offset })
+  return { topic, partition, source, start: 0, end: source.length, fromOffset: offset }
+}

@@ -1,0 +1,22 @@
+/** Reads one setting of a topic, which the application may not be authorized to do. */
+
+import { TOPIC_AUTHORIZATION_FAILED, UNKNOWN_TOPIC_OR_PARTITION } from '../../base/wire/errors.ts'
+import { readConfigs } from '../client/admin/setup.ts'
+import type { Cluster } from '../client/cluster.ts'
+import { KafkaError } from '../client/errors.ts'
+
+/** Returns undefined if the topic does not exist, and null if it may not be described. */
+export async function topicSetting(
+  cluster: Cluster,
+  name: string,
+  setting: string,
+): Promise<string | null | undefined> {
+  try {
+    return (await readConfigs(cluster, { type: 'topic', name })).get(setting)?.value ?? null
+  } catch (error) {
+    if (!(error instanceof KafkaError)) throw error
+    if (error.code === TOPIC_AUTHORIZATION_FAILED) return null
+    if (error.code === UNKNOWN_TOPIC_OR_PARTITION) return undefined
+    throw error
+  }
+}

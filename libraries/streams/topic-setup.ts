@@ -1,0 +1,81 @@
+/** Validates an application's topics and creates its internal topics. */
+import { UserError } from '../../base/errors.ts'
+import { topicExists } from '../client/admin/setup.ts'
+import type { Cluster, TopicOptions } from '../client/cluster.ts'
+import type { Log } from '../client/observe/log.ts'
+import type { Definition } from './definition.ts'
+import { isUnknownTopic, missingTopic } from './error-messages.ts'
+import type { Store } from './flow/stores/store.ts'
+import { ownTopics } from './flow/topics.ts'
+import { prepareInternalTopic } from './internal-topic.ts'
+
+/** Checks and creates the application's topics. Throws UserError, KafkaError or ClientError. */
+export async function prepareTopics(
+  cluster: Cluster,
+  app: Definition,
+  log: Log,
+  backupOf: (store: Store) => string | undefined = () => undefined,
+): Promise<void> {
+  const counts = new Map<string, number>()
+  for (const { changelog } of app.globals) await cluster.refresh(changelog)
+  for (const { source, calls } of app.parts.flatMap((part) => part.nodes)) {
+    if (source !== undefined) {
+      const { name } = source.topic
+      if (!source.isOwn) counts.set(name, (await cluster.refresh(name)).partitions.length)
+      else if (await topicExists(cluster, name)) {
+        counts.set(name, await partitionsOfMade(cluster, name))
+      }
+    }
+    const dead = calls?.deadLetter ?? (source?.handler === undefined ? source?.dead : undefined)
+    if (dead !== undefined) await prepareDead(cluster, dead, calls?.name ?? app.name)
+  }
+  for (const own of ownTopics(app, (one) => counts.get(one), backupOf)) {
+    const { name, partitions } = own
+    await prepareInternalTopic(cluster, own, log)
+    const count = await partitionsOfMade(cluster, name)
+    if (count === partitions) continue
+    throw new UserError(
+      `${mismatchOf(app, name, count, partitions)}, so its keys no longer match. ` +
+        `Start over under a new name: app('${app.name}-2', ...)`,
+    )
+  }
+}
+
+/** Describes an internal topic that has `count` partitions but needs `wanted`. */
+function mismatchOf(app: Definition, topic: string, count: number, wanted: number): string {
+  for (const { sources, stores } of app.parts) {
+    const state = stores.find(({ store }) => store!.changelog === topic)?.store?.name
+    const input = sources.find(({ source }) => !source!.isOwn)?.source?.topic.name
+    if (state === undefined || input === undefined) continue
+    return `${input} has ${wanted} partitions, but the state of ${state} has ${count}`
+  }
+  return `${topic} has ${count} partitions, but the input of ${app.name} now has ${wanted}`
+}
+
+async function prepareDead(cluster: Cluster, dead: string, reader: string): Promise<void> {
+  try {
+    await partitionsOfMade(cluster, dead, { allowAutoTopicCreation: true })
+  } catch (error) {
+    if (!isUnknownTopic(error)) throw error
+    throw missingTopic(dead, cluster, `the dead-letter topic of ${reader}`)
+  }
+}
+
+/**
+ * Returns a new topic's partition count. Retries, because a busy broker may take several seconds to
+ * learn of the topic.
+ */
+export async function partitionsOfMade(
+  cluster: Cluster,
+  name: string,
+  options: TopicOptions = {},
+): Promise<number> {
+  const deadlineMs = cluster.clock.monotonicMs() + cluster.options.timeoutMs
+  for (;;) {
+    try {
+      return (await cluster.refresh(name, options)).partitions.length
+    } catch (error) {
+      if (!isUnknownTopic(error) || cluster.clock.monotonicMs() >= deadlineMs) throw error
+    }
+  }
+}

@@ -1,0 +1,259 @@
+/**
+ * The description of an application's state, which is stored in the cluster so that a release can
+ * be compared with the one before it.
+ */
+import { UserError } from '../../base/errors.ts'
+import type { Log } from '../client/observe/log.ts'
+import { changelogOf, type Definition, inputsOf } from './definition.ts'
+import { Dataflow, reachable } from './flow/dataflow.ts'
+import type { HeldWork, Node } from './flow/graph.ts'
+import { formOf } from './flow/stores/store-form.ts'
+import { ROW_CHANGES } from './flow/tables/table.ts'
+import type { Position } from './partition.ts'
+
+export interface OperatorState {
+  /** What the entries of its store mean. A release must not change this. */
+  readonly form: string
+  /** The topics whose keys it has. */
+  readonly keys: string
+  readonly isRemoved?: true
+  /** Set if other state is wrong without the entries of this store. */
+  readonly holdsWork?: HeldWork
+  /** For an operator that was added to a table with rows, how often that has happened. */
+  readonly addedCount?: number
+  /** For a topic with `startAt: 'latest'`, how many partitions it had at the first start. */
+  readonly partitionCount?: number
+}
+
+/** The operators that have state or follow a table, by name. */
+export type Topology = Readonly<Record<string, OperatorState>>
+
+export function topologyTopicOf(app: string): string {
+  return changelogOf(app, '__topology')
+}
+
+/** Returns the key of the record which says that a task has given its rows to an added operator. */
+export function builtKeyOf(name: string, { addedCount }: OperatorState, partition: number): string {
+  return `built ${name} ${addedCount} ${partition}`
+}
+
+/** Returns the topics by which `compareTopology` tells whether an operator is new. */
+export function stateTopicsOf({ parts }: Definition): string[] {
+  return parts.flatMap(({ nodes }) => nodes.flatMap((node) => topicOf(node) ?? []))
+}
+
+/** Returns the stores whose changelogs do not exist yet. */
+export function newNamesOf({ parts }: Definition, exists: Comparison['exists']): string[] {
+  const stores = parts.flatMap((part) => part.stores.map(({ store }) => store!))
+  return stores.flatMap(({ name, isCopy, changelog }) =>
+    isCopy || exists(changelog) ? [] : [name],
+  )
+}
+
+function topicOf({ follows, store }: Node): string | undefined {
+  return follows?.topic ?? (store?.isGlobal === true ? undefined : store?.changelog)
+}
+
+export interface Comparison {
+  readonly stored: Topology
+  /** Whether a topic existed before this release started. */
+  readonly exists: (topic: string) => boolean
+  /** The positions that earlier releases have committed. */
+  readonly positions: readonly Position[]
+  readonly log: Log
+}
+
+/** Returns the description to store. Throws UserError if the state does not fit the program. */
+export function compareTopology(app: Definition, comparison: Comparison): Topology {
+  const { stored, exists, log } = comparison
+  const flow = new Dataflow(app.parts)
+  const next: Record<string, OperatorState> = {}
+  for (const [name, one] of Object.entries(stored)) next[name] = { ...one, isRemoved: true }
+  for (const node of flow.nodes) {
+    const topic = topicOf(node)
+    if (topic === undefined) continue
+    const name = node.follows?.name ?? node.store!.name
+    // A foreign-key join follows its table in one node, and keeps its result in another.
+    const id = node.store === undefined ? inputIdOf(name) : name
+    const own = { form: describeForm(node), keys: keysOf(flow, node) }
+    const before = stored[id]
+    const { addedCount = 0, isRemoved } = before ?? {}
+    const isNew = node.store?.isCopy !== true && !exists(topic)
+    if (!isNew && before !== undefined) checkSame(app.name, name, node, before, own, log)
+    if (node.follows !== undefined) checkFollowers(flow, node, exists, stored)
+    // An administrator may have created the topic of a new operator.
+    const isUnknown = before === undefined && Object.keys(stored).length > 0
+    if (isNew || isUnknown) logMissedRecords(app.name, flow, node, comparison)
+    const isAdded = node.follows !== undefined && isNew && (before === undefined || isRemoved)
+    const count = addedCount + Number(isAdded === true)
+    const { holdsWork } = node
+    next[id] = { ...own, ...(count > 0 && { addedCount: count }), ...(holdsWork && { holdsWork }) }
+  }
+  return next
+}
+
+/** What the earlier releases have left, in a cluster or in the test driver. */
+export interface Leftovers {
+  /** Returns one of the chosen repartition topics that has an unprocessed record. */
+  withRecords(isChosen: (topic: string) => boolean): Promise<string | undefined>
+  hasEntries(changelog: string): Promise<boolean>
+}
+
+/** Throws UserError if a release would drop records or entries that its results depend on. */
+export async function checkLeftovers(
+  app: Definition,
+  stored: Topology,
+  next: Topology,
+  left: Leftovers,
+): Promise<void> {
+  const topic = await left.withRecords((one) => !inputsOf(app).includes(one))
+  if (topic !== undefined) {
+    throw new UserError(
+      `${app.name} no longer reads ${topic}, which has records that were never processed. ` +
+        'Run the previous program in one process with start({ drain: true }) until it finishes, ' +
+        `or discard the records with: npx odradek topic delete ${topic}`,
+    )
+  }
+  for (const [name, { holdsWork, isRemoved }] of Object.entries(stored)) {
+    if (holdsWork === undefined || isRemoved || !next[name]?.isRemoved) continue
+    if (holdsWork.follower !== undefined && next[inputIdOf(holdsWork.follower)]?.isRemoved) continue
+    const changelog = changelogOf(app.name, name)
+    if (!(await left.hasEntries(changelog))) continue
+    throw new UserError(
+      `${app.name} no longer has the store ${name}, whose entries its results depend on. ` +
+        `${holdsWork.remedy}. To discard the entries, run: npx odradek topic delete ${changelog}`,
+    )
+  }
+}
+
+/** Identifies an operator that follows a table and has no store of its own. */
+const inputIdOf = (name: string): string => `${name} input`
+
+/** Returns the state of an operator that follows a table. */
+export function followerIn(
+  topology: Topology,
+  { follows, store }: Node,
+): OperatorState | undefined {
+  return follows && topology[store === undefined ? inputIdOf(follows.name) : follows.name]
+}
+
+/** Returns the names of the program's operators that were added to a table with rows. */
+export function addedFollowersOf({ parts }: Definition, topology: Topology): string[] {
+  const nodes = parts.flatMap((part) => part.nodes)
+  return nodes.flatMap((node) => (followerIn(topology, node)?.addedCount ? node.follows!.name : []))
+}
+
+export function missedChanges(name: string, when: string): UserError {
+  return new UserError(
+    `${name} has missed the changes of its table ${when}; ` +
+      'give it and its aggregations new names, so that they are built from the current rows',
+  )
+}
+
+function checkSame(
+  app: string,
+  name: string,
+  node: Node,
+  before: OperatorState,
+  own: OperatorState,
+  log: Log,
+) {
+  if (before.form !== own.form) {
+    throw new UserError(
+      `store ${name} was written as ${before.form} but is now declared as ${own.form}; ` +
+        'give the store a new name',
+    )
+  }
+  if (before.isRemoved && node.follows !== undefined) {
+    throw missedChanges(name, `since a release of ${app} removed it`)
+  }
+  if (node.store?.isCopy === true || node.pending !== undefined) return
+  const fields = { event: 'streams.state_reused', operator: name }
+  const advice = 'give it a new name unless you want to keep that state'
+  if (before.isRemoved) {
+    log(`${name} continues with the state from before a release removed it; ${advice}`, fields)
+  } else if (before.keys !== own.keys) {
+    const had = `${name} has state for the keys of ${before.keys}`
+    log(`${had}, but now receives those of ${own.keys}; ${advice}`, fields)
+  }
+}
+
+/** Logs that a new operator lacks the records of a stream that the application has already read. */
+function logMissedRecords(app: string, flow: Dataflow, added: Node, comparison: Comparison): void {
+  const { exists, positions, log } = comparison
+  const { store, source, follows, holdsWork } = added
+  if (store === undefined || (source ?? follows ?? holdsWork) !== undefined) return
+  const upstream = reachable([added], (node) => {
+    const isBuilt = node.kind === 'subscriptions' || (node.follows && !exists(node.follows.topic))
+    return isBuilt || node.source?.isOwn === false ? [] : flow.feeding(node)
+  })
+  const topics = [...upstream].flatMap((one) =>
+    one.source?.isOwn === false ? [one.source.topic.name] : [],
+  )
+  const read = positions.filter(({ topic, offset }) => offset > 0 && topics.includes(topic))
+  if (read.length === 0) return
+  const names = [...new Set(read.map(({ topic }) => topic))].join(' and ')
+  const untilMs = read.reduce((ms, { reachedMs = -1 }) => Math.max(ms, reachedMs), -1)
+  const until = untilMs < 0 ? '' : ` up to ${new Date(untilMs).toJSON()}`
+  log(
+    `${store.name} is new, and ${app} has already read ${names}${until}, so its totals and first ` +
+      `windows lack those records; to process all input again, run: ` +
+      `npx odradek streams reset ${app}`,
+    { event: 'streams.partial_state', operator: store.name, untilMs },
+  )
+}
+
+/** An aggregation of changes is right only if it has received all of them. */
+function checkFollowers(
+  flow: Dataflow,
+  groups: Node,
+  exists: Comparison['exists'],
+  stored: Topology,
+): void {
+  if (groups.kind !== 'groupBy') return
+  const downstream = reachable([groups], (node) => {
+    if (node.kind === 'aggregate') return []
+    const readers = flow.writtenBy(node).flatMap((topic) => flow.sourcesOf(topic))
+    return [...flow.takers(node).map((taker) => taker.node), ...readers]
+  })
+  const sums = [...downstream].filter(({ kind }) => kind === 'aggregate')
+  // Another process of the same release may still be creating the topics.
+  const isCurrent = (one: OperatorState | undefined) => one !== undefined && !one.isRemoved
+  const hasRun = exists(groups.follows!.topic) || isCurrent(followerIn(stored, groups))
+  const odd = sums.find(
+    ({ name, store }) => (exists(store!.changelog) || isCurrent(stored[name!])) !== hasRun,
+  )
+  if (odd === undefined) return
+  const { name } = groups.follows!
+  throw new UserError(
+    hasRun
+      ? `${odd.name} is new, but ${name} has already grouped the rows of its table; ` +
+          'give it a groupBy with a new name'
+      : `${name} is new, so it would add all rows to ${odd.name} again; give that a new name too`,
+  )
+}
+
+/** Describes everything that the entries of a store depend on, apart from the user's functions. */
+function describeForm({ store, inputs }: Node): string {
+  const tables = inputs.flatMap(({ node, port }) => (port === ROW_CHANGES ? [node.name] : []))
+  const from = tables.length === 0 ? '' : ` from ${tables.join(' and ')}`
+  if (store === undefined) return `the changes of a table${from}`
+  // The entries are stored under the encoded keys, which begin with the ID of their schema.
+  const keySchema = store.key.framing ? ` with keys of schema ${store.key.framing.id}` : ''
+  if (store.isCopy) return `a copy of ${store.changelog}${keySchema}`
+  const { advanceMs = store.sizeMs, sizeMs, key, detail } = store
+  return [
+    store.form ?? formOf(store),
+    advanceMs === sizeMs ? '' : ` every ${advanceMs} ms`,
+    store.kind === 'session' ? ` with a gap of ${store.reachMs / 2} ms` : '',
+    detail === undefined ? '' : ` ${detail}`,
+    from,
+    key.name === 'json' ? ' with JSON keys' : keySchema,
+  ].join('')
+}
+
+function keysOf(flow: Dataflow, node: Node): string {
+  const upstream = reachable([node], ({ inputs }) => inputs.map((edge) => edge.node))
+  const topics = flow.partOf(node).sources.filter((one) => upstream.has(one))
+  return [...new Set(topics.map(({ source }) => source!.topic.name))].sort().join(', ')
+}

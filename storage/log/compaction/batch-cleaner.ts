@@ -1,0 +1,414 @@
+/**
+ * Compaction of individual batches: reads their keys into the key map, or writes the records that
+ * are retained. `CleanedTransactions` tracks which transactions were aborted.
+ *
+ * Invariants: batches are processed once each and in log order, because removing a marker depends
+ * on what was read of its transaction. A batch keeps its base offset, last offset, leader epoch,
+ * producer, sequence and type, so the offsets, epochs and producer state derived from the log do
+ * not change.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import { varintBytes, writeVarint } from '../../../base/bytes.ts'
+import { CorruptionError } from '../../../base/errors.ts'
+import {
+  ATTRIBUTES_AT,
+  attributesAt,
+  BASE_TIMESTAMP_AT,
+  BATCH_LENGTH_AT,
+  baseOffsetAt,
+  baseTimestampAt,
+  batchSizeAt,
+  CODEC_MASK,
+  CONTROL_ABORT,
+  CONTROL_COMMIT,
+  DELETE_HORIZON_BIT,
+  deleteHorizonAt,
+  isControlAt,
+  isLogAppendTimeAt,
+  isTransactionalAt,
+  KNOWN_ATTRIBUTES,
+  LOG_OVERHEAD_BYTES,
+  lastOffsetAt,
+  MAX_TIMESTAMP_AT,
+  maxTimestampAt,
+  NO_TIMESTAMP,
+  producerEpochAt,
+  producerIdAt,
+  RECORD_COUNT_AT,
+  RECORDS_AT,
+  readInt16,
+  recordCountAt,
+  sealBatch,
+  writeInt16,
+  writeInt32,
+  writeInt64,
+} from '../../../base/wire/batch/batch-layout.ts'
+import { CODECS, type Codec, canCompress, compress } from '../../../base/wire/batch/compression.ts'
+import { emptyBatch } from '../../../base/wire/batch/empty-batch.ts'
+import { RecordCursor } from '../../../base/wire/batch/record-cursor.ts'
+import { DECODED_BYTES_MAX, recordBytes } from '../../../base/wire/batch/records.ts'
+import type { AbortedEntry } from '../producers/transaction-index.ts'
+import type { KeyMap } from './key-map.ts'
+
+/** Number of records between checks of the time slice. */
+const RECORDS_PER_SLICE_CHECK = 64
+
+export interface CleaningTally {
+  readBytes: number
+  writtenBytes: number
+  keptRecords: number
+  droppedRecords: number
+}
+
+export interface BatchCleanerOptions {
+  readonly map: KeyMap
+  readonly slices: { isOver(): boolean; rest(): Promise<void> }
+  readonly transactions: CleanedTransactions
+  /** The first offset whose key is added to the map. */
+  readonly startOffset: number
+  /** Records from this offset on are retained, because the map does not cover them. */
+  readonly endOffset: number
+  readonly nowMs: number
+  /** Tombstones and markers whose delete horizon is at or before this time may be removed. */
+  readonly deletionsNowMs: number
+  readonly deleteRetentionMs: number
+  readonly tally: CleaningTally
+}
+
+export interface BatchSink {
+  readonly cleaned: { appendAborted(range: AbortedEntry): void }
+  /** Copies the bytes, so the caller may reuse `source`. */
+  write(source: Buffer, start: number, end: number): void
+}
+
+export class BatchCleaner {
+  /** Keyed by producer ID. */
+  lastOfProducers: ReadonlyMap<number, LastOfProducer> = new Map()
+  /** The batch that ends here is never removed, because readers need it to reach the log end. */
+  logEndOffset = -1
+  /** The offset after the last expired tombstone or marker that was removed, or 0 if none was. */
+  deletionsGoneTo = 0
+  readonly #options: BatchCleanerOptions
+  readonly #cursor = new RecordCursor()
+
+  constructor(options: BatchCleanerOptions) {
+    this.#options = options
+  }
+
+  /** Adds the batch's keys to the map. Returns false if it filled up before all were added. */
+  async readKeys(source: Buffer, position: number): Promise<boolean> {
+    const { map, slices, startOffset } = this.#options
+    if (this.#isDiscarded(source, position, () => {})) return true
+    if (isControlAt(source, position)) return true
+    const baseOffset = baseOffsetAt(source, position)
+    const records = this.#open(source, position)
+    for (let index = recordCountAt(source, position); index > 0; index--) {
+      if (index % RECORDS_PER_SLICE_CHECK === 0 && slices.isOver()) await slices.rest()
+      this.#step(position)
+      const cursor = this.#cursor
+      const offset = baseOffset + cursor.offsetDelta
+      if (cursor.keyLength < 0 || offset < startOffset) continue
+      const key = records.subarray(cursor.keyStart, cursor.keyStart + cursor.keyLength)
+      if (!map.set(key, offset)) return false
+    }
+    return true
+  }
+
+  /** Writes the retained records of the batch to `sink`. */
+  async cleanBatch(source: Buffer, position: number, sink: BatchSink): Promise<void> {
+    const end = position + batchSizeAt(source, position)
+    const isDiscarded = this.#isDiscarded(source, position, (range) =>
+      sink.cleaned.appendAborted(range),
+    )
+    if (baseOffsetAt(source, position) >= this.#options.endOffset) {
+      sink.write(source, position, end)
+      return
+    }
+    const isControl = isControlAt(source, position)
+    const horizon = deleteHorizonAt(source, position)
+    const isPastHorizon = horizon !== undefined && horizon <= this.#options.deletionsNowMs
+    const count = recordCountAt(source, position)
+    // A marker is kept for as long as a tombstone, so that slow consumers still see how the
+    // transaction ended.
+    if (count === 0 || (isDiscarded && (!isControl || isPastHorizon))) {
+      if (count > 0 && isControl) this.#noteGone(lastOffsetAt(source, position))
+      this.#drop(source, position, count, sink)
+      return
+    }
+    const { slices } = this.#options
+    const records = this.#open(source, position)
+    const kept = new Uint8Array(count)
+    let keptCount = 0
+    let hasTombstone = false
+    for (let index = 0; index < count; index++) {
+      // Check at the first record too, because decompression may have used up the slice.
+      if (index % RECORDS_PER_SLICE_CHECK === 0 && slices.isOver()) await slices.rest()
+      this.#step(position)
+      if (!isControl && !this.#stays(records, source, position)) continue
+      kept[index] = 1
+      keptCount++
+      if (this.#cursor.valueLength < 0) hasTombstone = true
+    }
+    if (keptCount === 0) {
+      this.#drop(source, position, count, sink)
+      return
+    }
+    const isFirstSight = horizon === undefined && (isControl ? isDiscarded : hasTombstone)
+    this.#options.tally.keptRecords += keptCount
+    this.#options.tally.droppedRecords += count - keptCount
+    if (keptCount === count && !isFirstSight) {
+      sink.write(source, position, end)
+      return
+    }
+    // Yield first, because the batch may have to be compressed.
+    if (slices.isOver()) await slices.rest()
+    // The cluster's time can have a fraction, which would corrupt the timestamp deltas.
+    const deleteHorizonMs = isFirstSight
+      ? Math.floor(this.#options.nowMs) + this.#options.deleteRetentionMs
+      : undefined
+    const batch = rebuildBatch(source, position, { records, kept, deleteHorizonMs })
+    sink.write(batch, 0, batch.length)
+  }
+
+  /** Whether this is an aborted data batch, or a marker whose transaction has no batches left. */
+  #isDiscarded(source: Buffer, position: number, keep: (range: AbortedEntry) => void): boolean {
+    const { transactions } = this.#options
+    const producerId = producerIdAt(source, position)
+    const lastOffset = lastOffsetAt(source, position)
+    if (isControlAt(source, position)) {
+      const type = this.#controlType(source, position)
+      return transactions.mayDropMarker(producerId, type, lastOffset, keep)
+    }
+    return transactions.isAborted(producerId, isTransactionalAt(source, position), lastOffset)
+  }
+
+  #controlType(source: Buffer, position: number): number | undefined {
+    if (recordCountAt(source, position) === 0) return undefined
+    const records = this.#open(source, position)
+    this.#step(position)
+    const { keyStart, keyLength } = this.#cursor
+    return keyLength < 4 ? -1 : readInt16(records, keyStart + 2)
+  }
+
+  #open(source: Buffer, position: number): Buffer {
+    const records = recordBytes(source, position, DECODED_BYTES_MAX)
+    this.#cursor.reset(records, 0, records.length)
+    return records
+  }
+
+  #step(position: number): void {
+    if (this.#cursor.next()) return
+    const what = this.#cursor.fault ?? 'a record is corrupt'
+    throw new CorruptionError(`record batch at byte ${position}`, what)
+  }
+
+  /** Whether the current record is the latest for its key and is not an expired tombstone. */
+  #stays(records: Buffer, source: Buffer, position: number): boolean {
+    const { map, endOffset, deletionsNowMs } = this.#options
+    const cursor = this.#cursor
+    const offset = baseOffsetAt(source, position) + cursor.offsetDelta
+    if (offset >= endOffset) return true
+    // A record without a key was written before compaction was enabled, and is removed.
+    if (cursor.keyLength < 0) return false
+    const key = records.subarray(cursor.keyStart, cursor.keyStart + cursor.keyLength)
+    // Mutation test: compact-newest-record
+    if (offset < map.get(key)) return false
+    if (cursor.valueLength >= 0) return true
+    const horizon = deleteHorizonAt(source, position)
+    // Mutation test: drop-fresh-tombstone
+    if (horizon === undefined || deletionsNowMs < horizon) return true
+    this.#noteGone(offset)
+    return false
+  }
+
+  #noteGone(offset: number): void {
+    this.deletionsGoneTo = Math.max(this.deletionsGoneTo, offset + 1)
+  }
+
+  /** Drops a batch. An empty one remains if it ends the log or has a producer's last sequence. */
+  #drop(source: Buffer, position: number, count: number, sink: BatchSink): void {
+    this.#options.tally.droppedRecords += count
+    const isLastOfLog = lastOffsetAt(source, position) + 1 === this.logEndOffset
+    if (!isLastOfLog && !this.#isLastOfProducer(source, position)) return
+    const batch = emptyBatch(source, position)
+    assert(
+      lastOffsetAt(batch, 0) === lastOffsetAt(source, position),
+      'compaction preserves the last offset',
+    )
+    sink.write(batch, 0, batch.length)
+  }
+
+  /** Whether an active producer's state depends on this batch: its last data batch or marker. */
+  #isLastOfProducer(source: Buffer, position: number): boolean {
+    const producerId = producerIdAt(source, position)
+    const last = producerId < 0 ? undefined : this.lastOfProducers.get(producerId)
+    if (last === undefined) return false
+    if (last.lastDataOffset >= 0) return lastOffsetAt(source, position) === last.lastDataOffset
+    return isControlAt(source, position) && producerEpochAt(source, position) === last.producerEpoch
+  }
+}
+
+interface OpenAborted {
+  readonly range: AbortedEntry
+  hasBatches: boolean
+}
+
+/**
+ * Tracks the open transactions as a compaction pass reads the log.
+ *
+ * Invariant: a marker may be removed only if this pass has read no batch of its transaction, so an
+ * aborted record on disk is always followed by its marker.
+ */
+export class CleanedTransactions {
+  /** The aborted transactions, ordered by first offset. */
+  readonly #ranges: readonly AbortedEntry[]
+  #next = 0
+  /** Keyed by producer ID. */
+  readonly #aborted = new Map<number, OpenAborted>()
+  readonly #committed = new Set<number>()
+
+  constructor(ranges: readonly AbortedEntry[]) {
+    this.#ranges = [...ranges].sort((a, b) => a.firstOffset - b.firstOffset)
+  }
+
+  /** Reads a data batch; true when it belongs to an aborted transaction. */
+  isAborted(producerId: number, isTransactional: boolean, lastOffset: number): boolean {
+    this.#openUpTo(lastOffset)
+    if (!isTransactional) return false
+    assert(producerId >= 0, 'a transaction has a producer')
+    const open = this.#aborted.get(producerId)
+    if (open === undefined) {
+      this.#committed.add(producerId)
+      return false
+    }
+    open.hasBatches = true
+    return true
+  }
+
+  /**
+   * Reads a control batch and returns true if it may be removed. `type` is undefined for an empty
+   * batch. If an abort marker is retained, `keep` is called with its transaction index entry.
+   */
+  mayDropMarker(
+    producerId: number,
+    type: number | undefined,
+    lastOffset: number,
+    keep: (range: AbortedEntry) => void,
+  ): boolean {
+    this.#openUpTo(lastOffset)
+    if (type === undefined) return true
+    if (type === CONTROL_COMMIT) return !this.#committed.delete(producerId)
+    if (type !== CONTROL_ABORT) return false
+    const open = this.#aborted.get(producerId)
+    this.#aborted.delete(producerId)
+    if (open === undefined || !open.hasBatches) return true
+    keep(open.range)
+    return false
+  }
+
+  #openUpTo(offset: number): void {
+    for (;;) {
+      const range = this.#ranges[this.#next]
+      if (range === undefined || range.firstOffset > offset) return
+      this.#next++
+      if (!this.#aborted.has(range.producerId)) {
+        this.#aborted.set(range.producerId, { range, hasBatches: false })
+      }
+    }
+  }
+}
+
+export interface Rebuild {
+  /** The decompressed records of the batch. */
+  readonly records: Buffer
+  /** One entry per record: 1 if it is retained. */
+  readonly kept: Uint8Array
+  /** The delete horizon (KIP-534), if this pass assigns one. */
+  readonly deleteHorizonMs: number | undefined
+}
+
+/**
+ * Rebuilds the batch at `position` from its retained records, of which there must be at least one.
+ */
+function rebuildBatch(source: Buffer, position: number, rebuild: Rebuild): Buffer {
+  const { records, kept, deleteHorizonMs } = rebuild
+  const baseTimestamp = baseTimestampAt(source, position)
+  const target = Buffer.allocUnsafe(recordsBytesMax(records, kept, deleteHorizonMs))
+  const cursor = new RecordCursor()
+  cursor.reset(records, 0, records.length)
+  let maxTimestamp = NO_TIMESTAMP
+  let count = 0
+  let at = 0
+  for (let index = 0; index < kept.length; index++) {
+    const isThere = cursor.next()
+    assert(isThere, 'the records were validated')
+    if (kept[index] === 0) continue
+    const timestamp = baseTimestamp + cursor.timestampDelta
+    maxTimestamp = Math.max(maxTimestamp, timestamp)
+    count++
+    at =
+      deleteHorizonMs === undefined
+        ? at + records.copy(target, at, cursor.start, cursor.end)
+        : writeRebased(records, cursor, timestamp - deleteHorizonMs, target, at)
+  }
+  assert(count > 0, 'at least one record is retained')
+  return frame(source, position, target.subarray(0, at), { count, maxTimestamp, deleteHorizonMs })
+}
+
+/** Upper bound for the rebuilt records, whose timestamp delta and length varints may grow. */
+function recordsBytesMax(records: Buffer, kept: Uint8Array, deleteHorizonMs: number | undefined) {
+  return records.length + (deleteHorizonMs === undefined ? 0 : kept.length * 12)
+}
+
+/** Rewrites a record's timestamp delta, because the delete horizon replaces the base timestamp. */
+function writeRebased(
+  records: Buffer,
+  cursor: RecordCursor,
+  timestampDelta: number,
+  target: Buffer,
+  start: number,
+): number {
+  const offsetBytes = varintBytes(cursor.offsetDelta)
+  const restBytes = cursor.end - cursor.restStart
+  const bodyBytes = 1 + varintBytes(timestampDelta) + offsetBytes + restBytes
+  let at = writeVarint(target, start, bodyBytes)
+  target[at++] = cursor.attributes
+  at = writeVarint(target, at, timestampDelta)
+  at = writeVarint(target, at, cursor.offsetDelta)
+  return at + records.copy(target, at, cursor.restStart, cursor.end)
+}
+
+function frame(
+  source: Buffer,
+  position: number,
+  records: Buffer,
+  fields: { count: number; maxTimestamp: number; deleteHorizonMs: number | undefined },
+): Buffer {
+  const sent = CODECS[attributesAt(source, position) & CODEC_MASK]!
+  // If this Node version cannot compress zstd, use LZ4 so that the batch does not grow.
+  const codec: Codec = canCompress(sent) ? sent : 'lz4'
+  const body = compress(codec, records)
+  const batch = Buffer.allocUnsafe(RECORDS_AT + body.length)
+  source.copy(batch, 0, position, position + RECORDS_AT)
+  body.copy(batch, RECORDS_AT)
+  const horizonBit = fields.deleteHorizonMs === undefined ? 0 : DELETE_HORIZON_BIT
+  const attributes = (attributesAt(source, position) & KNOWN_ATTRIBUTES & ~CODEC_MASK) | horizonBit
+  const hasAppendTime = isLogAppendTimeAt(source, position)
+  writeInt32(batch, BATCH_LENGTH_AT, batch.length - LOG_OVERHEAD_BYTES)
+  writeInt16(batch, ATTRIBUTES_AT, attributes | CODECS.indexOf(codec))
+  if (fields.deleteHorizonMs !== undefined) {
+    writeInt64(batch, BASE_TIMESTAMP_AT, fields.deleteHorizonMs)
+  }
+  if (hasAppendTime) writeInt64(batch, MAX_TIMESTAMP_AT, maxTimestampAt(source, position))
+  else writeInt64(batch, MAX_TIMESTAMP_AT, fields.maxTimestamp)
+  writeInt32(batch, RECORD_COUNT_AT, fields.count)
+  sealBatch(batch, 0, batch.length)
+  return batch
+}
+
+export interface LastOfProducer {
+  readonly producerEpoch: number
+  /** Last offset of the producer's last data batch, or -1 if only a marker is known. */
+  readonly lastDataOffset: number
+}

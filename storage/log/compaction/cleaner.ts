@@ -1,0 +1,557 @@
+/**
+ * Log compaction, using Kafka's algorithm: build a map of each key's latest offset in the dirty
+ * section, then rewrite every segment from the log start offset to the end of the map without the
+ * superseded records. batch-cleaner.ts filters batches, replacement.ts swaps the files, and
+ * cleaning-schedule.ts chooses the next log.
+ *
+ * Invariants: offsets, batch offset ranges, leader epochs, the last sequence of each active
+ * producer and the latest record of each key are preserved. A tombstone is kept for
+ * `deleteRetentionMs` after the pass that first saw it (KIP-534). It is kept longer while any
+ * replica is out of sync, because that replica may still hold the deleted record. Nothing at or
+ * above the end of the map is removed. The work runs in 2 ms slices so that it does not block the
+ * event loop.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import type { Clock } from '../../../base/clock.ts'
+import { CorruptionError } from '../../../base/errors.ts'
+import {
+  batchSizeAt,
+  LOG_OVERHEAD_BYTES,
+  lastOffsetAt,
+  RECORDS_AT,
+} from '../../../base/wire/batch/batch-layout.ts'
+import { verifyBatch } from '../../../base/wire/batch/records.ts'
+import { Slices } from '../concurrency.ts'
+import type { LogConfig } from '../config.ts'
+import type { AbortedEntry } from '../producers/transaction-index.ts'
+import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'
+import type { LastOfProducer } from './batch-cleaner.ts'
+import { BatchCleaner, CleanedTransactions, type CleaningTally } from './batch-cleaner.ts'
+import { KEY_MAP_PLACE_BYTES, KeyMap } from './key-map.ts'
+
+/** A closed segment, as the cleaner sees it. */
+export interface CleanableSegment {
+  readonly baseOffset: number
+  /** Base offset of the next segment. */
+  readonly nextOffset: number
+  /** Size of the `.log` file. */
+  readonly sizeBytes: number
+  /** Max timestamp of the first batch, or -1 if the segment is empty. */
+  readonly firstTimestampMs: number
+  /** Largest timestamp in the segment; -1 when it is empty. */
+  readonly maxTimestampMs: number
+  /** Reads the `.log` file on the thread pool. The read is short if the segment was removed. */
+  readAsync(
+    target: Uint8Array,
+    targetStart: number,
+    length: number,
+    position: number,
+  ): Promise<number>
+  /**
+   * Whether the batch at source[at] has the right offsets for file position `position`, given that
+   * the previous batch ends just before offset `expected`. A valid CRC does not prove this, because
+   * the CRC covers neither the base offset nor the position.
+   */
+  isInPlace(source: Uint8Array, at: number, position: number, expected: number): boolean
+}
+
+/** A replacement segment that is being written: a `.log.cleaned` file and its indexes. */
+export interface CleanedSegment {
+  readonly baseOffset: number
+  /** Bytes appended so far. */
+  readonly sizeBytes: number
+  /** The offset after the last expired tombstone or marker that was removed, or 0 if none was. */
+  deletionsGoneTo: number
+  /** Appends and indexes whole batches, which must be in offset order and have valid CRCs. */
+  append(source: Buffer, start: number, end: number): void
+  /** Fsyncs the appended batches. Rejects with StorageError. */
+  sync(): Promise<void>
+  /** Adds to the aborted transaction index. Entries must be in order of their last offsets. */
+  appendAborted(range: AbortedEntry): void
+}
+
+export interface CleanableLog {
+  readonly topic: string
+  readonly partition: number
+  readonly directory: string
+  readonly config: LogConfig
+  readonly logStartOffset: number
+  readonly logEndOffset: number
+  /** Incremented whenever the log is truncated. */
+  readonly cuts: number
+  /** A repair may be writing a replacement segment, so compaction must not start one. */
+  readonly integrity: { readonly needsRepair: boolean }
+  readonly compaction: CleanableSegments
+  /** The aborted transactions that overlap [fromOffset, toOffset), ordered by first offset. */
+  abortedRanges(fromOffset: number, toOffset: number): readonly AbortedEntry[]
+}
+
+export interface CleanableSegments {
+  /**
+   * Compaction works only below this offset: the smallest of high watermark, first unstable
+   * offset and base offset of the active segment.
+   */
+  cleanableLimit(): number
+  /** All closed segments in offset order. Object identity implies identical files. */
+  closedSegments(): readonly CleanableSegment[]
+  /** The producers whose state must survive compaction, keyed by producer ID. */
+  lastOfProducers(): ReadonlyMap<number, LastOfProducer>
+  /** Creates the `.cleaned` files, overwriting those of an earlier attempt. Throws StorageError. */
+  startCleaned(baseOffset: number): CleanedSegment
+  /**
+   * Replaces the adjacent segments `replaced` with `cleaned`, which has the same base offset as the
+   * first of them. Fsyncs the new files, renames them to `.swap`, fsyncs the directory, renames the
+   * old files to `.deleted` (removed after `fileDeleteDelayMs`) and drops the `.swap` suffix.
+   *
+   * Discards `cleaned` and returns false if one of `replaced` has left the log (retention, close),
+   * or if the log has been truncated since `cuts` was read. After a truncation, a segment may hold
+   * different records, and the records that superseded others may be gone.
+   */
+  replace(
+    replaced: readonly CleanableSegment[],
+    cleaned: CleanedSegment,
+    cuts: number,
+  ): Promise<boolean>
+  /** Reports that the segment contains bytes that are not a valid batch. */
+  reportCorrupt(segment: CleanableSegment): void
+  /** Removes the files of an aborted attempt. */
+  discardCleaned(cleaned: CleanedSegment): Promise<void>
+}
+
+/**
+ * A log directory's `cleaner-offset-checkpoint`: the offset below which each log is compacted.
+ * Truncation must lower it, or records appended below it later would be considered clean.
+ */
+export interface CleanerCheckpoint {
+  firstDirtyOffset(topic: string, partition: number): number | undefined
+  /** Takes effect immediately and is saved later. A stale value only causes repeated work. */
+  setFirstDirtyOffset(topic: string, partition: number, offset: number): void
+}
+
+const MAP_BYTES_MAX = 32 * 1024 * 1024
+const MAP_PLACES_MIN = 1024
+/** Approximate minimum size of a keyed record. An undersized map only ends a pass early. */
+const RECORD_BYTES_MIN = 12
+const READ_BYTES = 256 * 1024
+/** Size of the write buffer. Small batches have a high per-batch cost, so it is kept small. */
+const WRITE_BYTES = 32 * 1024
+/** Limits the segments merged into one, because renaming more files would take too long. */
+const GROUP_SEGMENTS_MAX = 64
+/**
+ * Maximum extra time that a tombstone is kept for an offline replica. A replica that returns later
+ * must replicate the log from the start (see tombstones.ts).
+ */
+const HELD_MS_MAX = 30 * 86_400_000
+
+export interface CleanerOptions {
+  readonly clock: Clock
+  readonly checkpoint: CleanerCheckpoint
+  /** Maximum memory for the map of each key's latest offset. */
+  readonly mapBytesMax?: number
+  /** If this returns true, the pass in progress is aborted as if the log had changed. */
+  isStopped?(): boolean
+  /** Whether every replica of the log has all committed records. */
+  areAllInSync?(log: CleanableLog): boolean
+}
+
+/** The work that a compaction pass over a log would do. */
+export interface CleaningNeed {
+  /** The dirty section is large enough or old enough to be compacted. */
+  readonly isDue: boolean
+  /** Cleanable dirty bytes divided by all bytes to read. The highest ratio is compacted first. */
+  readonly dirtyRatio: number
+  readonly dirtyBytes: number
+  readonly firstDirtyOffset: number
+  /** The offset after the last record that may be compacted. */
+  readonly endOffset: number
+}
+
+export interface CleaningResult {
+  /** False if the pass was aborted because the log changed. The log is still consistent. */
+  readonly isComplete: boolean
+  readonly readBytes: number
+  readonly writtenBytes: number
+  readonly keptRecords: number
+  readonly droppedRecords: number
+}
+
+/** Aborts a pass because the log was truncated or removed, or the cleaner is stopping. */
+class LogChanged extends Error {
+  override readonly name = 'LogChanged'
+}
+
+/** Bytes between fsyncs. One fsync of a whole segment would stall producers for half a second. */
+const SYNC_BYTES = 4 * 1024 * 1024
+
+export class Cleaner {
+  readonly #clock: Clock
+  readonly #checkpoint: CleanerCheckpoint
+  readonly #placesMax: number
+  readonly #isStopped: () => boolean
+  readonly #areAllInSync: (log: CleanableLog) => boolean
+
+  constructor(options: CleanerOptions) {
+    this.#clock = options.clock
+    this.#areAllInSync = (log) => options.areAllInSync?.(log) ?? true
+    this.#isStopped = options.isStopped ?? (() => false)
+    this.#checkpoint = options.checkpoint
+    const places = (options.mapBytesMax ?? MAP_BYTES_MAX) / KEY_MAP_PLACE_BYTES
+    this.#placesMax = 2 ** Math.floor(Math.log2(Math.max(MAP_PLACES_MIN, places)))
+  }
+
+  /** Computes how dirty a compacted log is, without changing it or reading its records. */
+  need(log: CleanableLog, nowMs: number): CleaningNeed {
+    const { minCompactionLagMs, maxCompactionLagMs, minCleanableDirtyRatio } = log.config
+    const firstDirtyOffset = this.#firstDirtyOffset(log)
+    const limit = log.compaction.cleanableLimit()
+    let endOffset = firstDirtyOffset
+    let cleanBytes = 0
+    let dirtyBytes = 0
+    let isTooOld = false
+    for (const segment of log.compaction.closedSegments()) {
+      if (segment.nextOffset > limit) break
+      if (segment.nextOffset <= firstDirtyOffset) {
+        cleanBytes += segment.sizeBytes
+        continue
+      }
+      if (minCompactionLagMs > 0 && segment.maxTimestampMs > nowMs - minCompactionLagMs) break
+      dirtyBytes += segment.sizeBytes
+      endOffset = segment.nextOffset
+      const ageMs = segment.firstTimestampMs < 0 ? 0 : nowMs - segment.firstTimestampMs
+      if (ageMs > maxCompactionLagMs) isTooOld = true
+    }
+    const dirtyRatio = dirtyBytes === 0 ? 0 : dirtyBytes / (cleanBytes + dirtyBytes)
+    const isDue = dirtyBytes > 0 && (isTooOld || dirtyRatio > minCleanableDirtyRatio)
+    return { isDue, dirtyRatio, dirtyBytes, firstDirtyOffset, endOffset }
+  }
+
+  #firstDirtyOffset(log: CleanableLog): number {
+    const stored = this.#checkpoint.firstDirtyOffset(log.topic, log.partition)
+    const isUsable =
+      stored !== undefined && stored >= log.logStartOffset && stored <= log.logEndOffset
+    return isUsable ? stored : log.logStartOffset
+  }
+
+  /**
+   * Runs one pass over the range that `need` returns, even if it is not due. On StorageError or
+   * CorruptionError, segments that were already replaced stay replaced and the rest are unchanged.
+   */
+  async clean(log: CleanableLog, nowMs: number): Promise<CleaningResult> {
+    const tally: CleaningTally = {
+      readBytes: 0,
+      writtenBytes: 0,
+      keptRecords: 0,
+      droppedRecords: 0,
+    }
+    const need = this.need(log, nowMs)
+    if (need.dirtyBytes === 0) return { ...tally, isComplete: true }
+    try {
+      const pass = new Pass({
+        log,
+        need,
+        tally,
+        slices: new Slices(this.#clock),
+        places: this.#placesFor(need),
+        isStopped: this.#isStopped,
+        areAllInSync: () => this.#areAllInSync(log),
+      })
+      const endOffset = await pass.run(nowMs)
+      pass.checkLog()
+      this.#checkpoint.setFirstDirtyOffset(log.topic, log.partition, endOffset)
+      return { ...tally, isComplete: true }
+    } catch (error) {
+      if (error instanceof LogChanged) return { ...tally, isComplete: false }
+      throw error
+    }
+  }
+
+  #placesFor(need: CleaningNeed): number {
+    const wanted = need.dirtyBytes / RECORD_BYTES_MIN / 0.9
+    const places = 2 ** Math.ceil(Math.log2(Math.max(MAP_PLACES_MIN, wanted)))
+    return Math.min(places, this.#placesMax)
+  }
+}
+
+type VisitBatch = (buffer: Buffer, position: number) => Promise<boolean>
+
+interface PassDeps {
+  readonly log: CleanableLog
+  readonly need: CleaningNeed
+  readonly slices: Slices
+  readonly places: number
+  readonly tally: CleaningTally
+  isStopped(): boolean
+  areAllInSync(): boolean
+}
+
+/** One pass over one log. */
+class Pass {
+  readonly #log: CleanableLog
+  readonly #need: CleaningNeed
+  readonly #slices: Slices
+  readonly #places: number
+  readonly #tally: CleaningTally
+  readonly #isStopped: () => boolean
+  readonly #areAllInSync: () => boolean
+  /** Whether expired tombstones may be removed. */
+  readonly #dropsTombstones: boolean
+  /** The log's truncation count when the pass began. */
+  readonly #cuts: number
+  #buffer = Buffer.allocUnsafe(READ_BYTES)
+  /** The offset after the last batch visited in the current segment. */
+  #nextOffset = 0
+
+  constructor(deps: PassDeps) {
+    this.#log = deps.log
+    this.#need = deps.need
+    this.#slices = deps.slices
+    this.#places = deps.places
+    this.#tally = deps.tally
+    this.#isStopped = deps.isStopped
+    this.#areAllInSync = deps.areAllInSync
+    this.#dropsTombstones = deps.areAllInSync()
+    this.#cuts = deps.log.cuts
+  }
+
+  /** Throws LogChanged if the log has been truncated since the pass began. */
+  checkLog(): void {
+    if (this.#log.cuts !== this.#cuts) throw new LogChanged()
+  }
+
+  /** Returns the offset below which the log is clean. */
+  async run(nowMs: number): Promise<number> {
+    const { firstDirtyOffset, endOffset } = this.#need
+    const log = this.#log
+    const map = new KeyMap(this.#places)
+    const mapped = log.compaction.closedSegments().filter(({ baseOffset, nextOffset }) => {
+      return baseOffset < endOffset && nextOffset > firstDirtyOffset
+    })
+    const transactions = new CleanedTransactions(log.abortedRanges(firstDirtyOffset, endOffset))
+    const dirty = { start: firstDirtyOffset, end: endOffset, transactions }
+    const reading = this.#batchCleaner(map, dirty, nowMs)
+    const mapEnd = await this.#fillMap(reading, mapped)
+    this.#tally.readBytes = 0 // The rewrite reads the same bytes again, so count them only once.
+    assert(mapEnd > firstDirtyOffset && mapEnd <= endOffset, 'a pass makes progress')
+    const segments = log.compaction.closedSegments().filter(({ baseOffset }) => baseOffset < mapEnd)
+    const start = segments[0]?.baseOffset ?? mapEnd
+    // The last segment is rewritten in full, although the map may end inside it.
+    const aborted = log.abortedRanges(start, segments.at(-1)?.nextOffset ?? mapEnd)
+    const written = { start, end: mapEnd, transactions: new CleanedTransactions(aborted) }
+    const writing = this.#batchCleaner(map, written, nowMs)
+    for (const group of groupSegments(segments, log.config.segmentBytes)) {
+      writing.lastOfProducers = log.compaction.lastOfProducers()
+      writing.logEndOffset = log.logEndOffset
+      await this.#cleanGroup(writing, group)
+    }
+    return mapEnd
+  }
+
+  #batchCleaner(
+    map: KeyMap,
+    { start, end, transactions }: { start: number; end: number; transactions: CleanedTransactions },
+    nowMs: number,
+  ): BatchCleaner {
+    return new BatchCleaner({
+      map,
+      slices: this.#slices,
+      transactions,
+      startOffset: start,
+      endOffset: end,
+      nowMs,
+      // Mutation test: drop-tombstones-early
+      deletionsNowMs: this.#dropsTombstones ? nowMs : nowMs - HELD_MS_MAX,
+      deleteRetentionMs: this.#log.config.deleteRetentionMs,
+      tally: this.#tally,
+    })
+  }
+
+  /** Fills the key map and returns the offset after the last batch whose keys are all in it. */
+  async #fillMap(cleaner: BatchCleaner, segments: readonly CleanableSegment[]): Promise<number> {
+    let mapEnd = this.#need.firstDirtyOffset
+    for (const segment of segments) {
+      let isFull = false
+      await this.#eachBatch(segment, async (buffer, position) => {
+        const lastOffset = lastOffsetAt(buffer, position)
+        if (lastOffset < this.#need.firstDirtyOffset) return true
+        isFull = !(await cleaner.readKeys(buffer, position))
+        // If the very first batch overflows the map, treat it as read, so that the next pass starts
+        // after it. This is safe, because keys that are not in the map remove no records.
+        if (!isFull || mapEnd === this.#need.firstDirtyOffset) mapEnd = lastOffset + 1
+        return !isFull
+      })
+      if (isFull) return mapEnd
+      mapEnd = segment.nextOffset
+    }
+    return mapEnd
+  }
+
+  async #cleanGroup(cleaner: BatchCleaner, group: readonly CleanableSegment[]): Promise<void> {
+    const log = this.#log
+    if (log.integrity.needsRepair) throw new LogChanged()
+    const cleaned = log.compaction.startCleaned(group[0]!.baseOffset)
+    const writer = new Writer(cleaned, this.#tally)
+    const before = cleaner.deletionsGoneTo
+    let syncedBytes = 0
+    try {
+      for (const segment of group) {
+        await this.#eachBatch(segment, async (buffer, position) => {
+          await cleaner.cleanBatch(buffer, position, writer)
+          if (cleaned.sizeBytes - syncedBytes >= SYNC_BYTES) {
+            syncedBytes = cleaned.sizeBytes
+            await cleaned.sync()
+          }
+          return true
+        })
+      }
+      writer.flush()
+      // If a replica was added or left the ISR, abort so that the next pass keeps the tombstones.
+      const isMissed = cleaner.deletionsGoneTo > before && !this.#areAllInSync()
+      if (isMissed && this.#dropsTombstones) throw new LogChanged()
+    } catch (error) {
+      await log.compaction.discardCleaned(cleaned)
+      throw error
+    }
+    cleaned.deletionsGoneTo = cleaner.deletionsGoneTo
+    if (!(await log.compaction.replace(group, cleaned, this.#cuts))) throw new LogChanged()
+  }
+
+  /**
+   * Calls `visit` with each validated batch of the segment until it returns false. A batch stays
+   * valid in the buffer only until `visit` resolves.
+   */
+  async #eachBatch(segment: CleanableSegment, visit: VisitBatch): Promise<void> {
+    let filePosition = 0
+    let held = 0
+    this.#nextOffset = segment.baseOffset
+    while (filePosition + held < segment.sizeBytes) {
+      if (this.#isStopped()) throw new LogChanged()
+      this.checkLog()
+      const room = Math.min(this.#buffer.length - held, segment.sizeBytes - filePosition - held)
+      const read = await segment.readAsync(this.#buffer, held, room, filePosition + held)
+      if (read === 0) throw this.#corruption(segment, 'its file has become shorter')
+      this.#tally.readBytes += read
+      held += read
+      const used = await this.#visitHeld(segment, { filePosition, held }, visit)
+      if (used < 0) return
+      this.#keepRest(used, held)
+      filePosition += used
+      held -= used
+    }
+    if (held > 0) throw this.#corruption(segment, 'its last batch is truncated')
+  }
+
+  /** Reports corruption, unless the segment was truncated or removed during the read. */
+  #corruption(segment: CleanableSegment, what: string, cause?: Error): Error {
+    if (!this.#isThere(segment)) return new LogChanged()
+    this.#log.compaction.reportCorrupt(segment)
+    const path = `${this.#log.directory}, segment ${segment.baseOffset}`
+    return new CorruptionError(path, what, { cause })
+  }
+
+  /**
+   * Visits the whole batches in buffer[0, held), which was read at `filePosition`. Returns their
+   * total size, or -1 if `visit` returned false.
+   */
+  async #visitHeld(
+    segment: CleanableSegment,
+    { filePosition, held }: { filePosition: number; held: number },
+    visit: VisitBatch,
+  ): Promise<number> {
+    let at = 0
+    try {
+      for (;;) {
+        const size = verifyBatch(this.#buffer, at, held)
+        if (size === 0) return at
+        if (this.#slices.isOver()) await this.#slices.rest()
+        if (!segment.isInPlace(this.#buffer, at, filePosition + at, this.#nextOffset)) {
+          throw new CorruptionError(
+            `record batch at byte ${filePosition + at}`,
+            'its offsets do not match its position in the segment',
+          )
+        }
+        this.#nextOffset = lastOffsetAt(this.#buffer, at) + 1
+        if (!(await visit(this.#buffer, at))) return -1
+        at += size
+        if (this.#slices.isOver()) await this.#slices.rest()
+      }
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error
+      throw this.#corruption(segment, error.message, error)
+    }
+  }
+
+  /** Whether the segment is still in the log and the log has not been truncated. */
+  #isThere(segment: CleanableSegment): boolean {
+    return this.#log.cuts === this.#cuts && this.#log.compaction.closedSegments().includes(segment)
+  }
+
+  /** Moves the partial batch in buffer[at, held) to the front, growing the buffer if needed. */
+  #keepRest(at: number, held: number): void {
+    const size = held - at >= LOG_OVERHEAD_BYTES ? batchSizeAt(this.#buffer, at) : RECORDS_AT
+    if (size <= this.#buffer.length) {
+      this.#buffer.copyWithin(0, at, held)
+      return
+    }
+    const larger = Buffer.allocUnsafe(size)
+    this.#buffer.copy(larger, 0, at, held)
+    this.#buffer = larger
+  }
+}
+
+/** Buffers batches so that small ones are not written individually. */
+class Writer {
+  readonly cleaned: CleanedSegment
+  readonly #tally: CleaningTally
+  readonly #buffer = Buffer.allocUnsafe(WRITE_BYTES)
+  #used = 0
+
+  constructor(cleaned: CleanedSegment, tally: CleaningTally) {
+    this.cleaned = cleaned
+    this.#tally = tally
+  }
+
+  /** Copies source[start, end), so the caller may reuse `source`. */
+  write(source: Buffer, start: number, end: number): void {
+    const size = end - start
+    this.#tally.writtenBytes += size
+    if (this.#used + size > this.#buffer.length) this.flush()
+    if (size > this.#buffer.length) {
+      this.cleaned.append(source, start, end)
+      return
+    }
+    source.copy(this.#buffer, this.#used, start, end)
+    this.#used += size
+  }
+
+  flush(): void {
+    if (this.#used > 0) this.cleaned.append(this.#buffer, 0, this.#used)
+    this.#used = 0
+  }
+}
+
+/** Groups adjacent segments that fit into one segment together. */
+function groupSegments(
+  segments: readonly CleanableSegment[],
+  segmentBytes: number,
+): CleanableSegment[][] {
+  const groups: CleanableSegment[][] = []
+  let group: CleanableSegment[] = []
+  let bytes = 0
+  for (const segment of segments) {
+    const first = group[0]
+    const fits =
+      first !== undefined &&
+      group.length < GROUP_SEGMENTS_MAX &&
+      bytes + segment.sizeBytes <= segmentBytes &&
+      segment.nextOffset - 1 - first.baseOffset <= RELATIVE_OFFSET_MAX
+    if (!fits) {
+      group = []
+      bytes = 0
+      groups.push(group)
+    }
+    group.push(segment)
+    bytes += segment.sizeBytes
+  }
+  return groups
+}

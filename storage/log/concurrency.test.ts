@@ -1,0 +1,126 @@
+import assert from 'node:assert/strict'
+import { SimClock } from '../../base/sim/clock.ts'
+import { Scheduler } from '../../base/sim/scheduler.ts'
+import { Lock, SharedWork, Slices, Starts } from './concurrency.ts'
+
+describe('storage/log/concurrency: SharedWork', () => {
+  it('shares one further run among the calls that arrive during a run', async () => {
+    const ends: (() => void)[] = []
+    let runs = 0
+    const work = new SharedWork(() => {
+      runs++
+      return new Promise((resolve) => ends.push(resolve))
+    })
+    const first = work.request()
+    const second = work.request()
+    assert.equal(work.request(), second)
+    assert.equal(runs, 1)
+    ends[0]!()
+    await first
+    await new Promise((resolve) => setImmediate(resolve))
+    assert.equal(runs, 2, 'what was asked meanwhile is not served by a run that began before')
+    ends[1]!()
+    await second
+    assert.equal(work.current, undefined)
+  })
+
+  it('reports a failure only to the callers of that run', async () => {
+    let runs = 0
+    const work = new SharedWork(async () => {
+      if (++runs === 1) throw new Error('the first')
+    })
+    const first = work.request()
+    const second = work.request()
+    await assert.rejects(first, /the first/)
+    await second
+  })
+})
+
+describe('storage/log/concurrency: Lock', () => {
+  it('runs one operation at a time, even with many waiters', async () => {
+    const lock = new Lock()
+    let running = 0
+    const order: number[] = []
+    const operation = (i: number) => async () => {
+      assert.equal(++running, 1)
+      for (let turn = 0; turn < i; turn++) await Promise.resolve()
+      order.push(i)
+      running--
+      if (i === 3) throw new Error('three')
+      return i
+    }
+    const all = [5, 1, 3, 0, 4].map((i) => lock.run(operation(i)))
+    const results = await Promise.allSettled(all)
+    assert.deepEqual(
+      results.map((result) => (result.status === 'fulfilled' ? result.value : 'failed')),
+      [5, 1, 'failed', 0, 4],
+    )
+    assert.deepEqual(order.toSorted(), [0, 1, 3, 4, 5])
+    await lock.settled()
+    assert.ok(!lock.isBusy)
+  })
+})
+
+/** A clock that also advances while work is being done. */
+class BusyClock extends SimClock {
+  busyMs = 0
+
+  override monotonicMs(): number {
+    return super.monotonicMs() + this.busyMs
+  }
+}
+
+describe('storage/log/concurrency: bursts of thousands of operations', () => {
+  /** The largest amount of work done between two event loop turns. */
+  async function longestTurn(begin: (clock: BusyClock) => Promise<unknown>): Promise<number> {
+    const scheduler = new Scheduler()
+    const clock = new BusyClock(scheduler)
+    let longestMs = 0
+    let seenMs = 0
+    const look = () => {
+      longestMs = Math.max(longestMs, clock.busyMs - seenMs)
+      seenMs = clock.busyMs
+    }
+    const watch = () => {
+      look()
+      clock.soon(watch)
+    }
+    watch()
+    await scheduler.complete(begin(clock))
+    look()
+    return longestMs
+  }
+
+  it('yields to the event loop between starts, and keeps their order', async () => {
+    const order: number[] = []
+    const longestMs = await longestTurn((clock) => {
+      const starts = new Starts(clock)
+      const run = async (i: number) => {
+        await starts.wait()
+        clock.busyMs += 0.5
+        order.push(i)
+      }
+      return Promise.all(Array.from({ length: 500 }, (_, i) => run(i)))
+    })
+    assert.deepEqual(
+      order,
+      Array.from({ length: 500 }, (_, i) => i),
+    )
+    assert.ok(longestMs <= 5, `held for ${longestMs} ms`)
+  })
+
+  it('gives workers that share a time slice no more time than one worker', async () => {
+    const longestMs = await longestTurn((clock) => {
+      const slices = new Slices(clock)
+      let left = 500
+      const worker = async () => {
+        while (left-- > 0) {
+          clock.busyMs += 0.5
+          if (slices.isOver()) await slices.rest()
+        }
+      }
+      return Promise.all(Array.from({ length: 16 }, worker))
+    })
+    assert.ok(longestMs <= 12, `held for ${longestMs} ms`)
+  })
+})

@@ -1,0 +1,181 @@
+/**
+ * Concurrency primitives for background work: `SharedWork` coalesces calls, `Lock` is a mutex,
+ * `Slots` is a semaphore, and `Slices` and `Starts` yield to the event loop during long work.
+ */
+import { assert } from '../../base/assert.ts'
+import type { Clock } from '../../base/clock.ts'
+import { isShortage } from '../../base/errors.ts'
+
+/**
+ * Runs one operation at a time. All calls that arrive during a run share the next run.
+ *
+ * Invariant: `request` resolves when a run that began at or after the call has finished.
+ */
+export class SharedWork {
+  readonly #run: () => Promise<void>
+  #running: Promise<void> | undefined = undefined
+  #next: Promise<void> | undefined = undefined
+
+  constructor(run: () => Promise<void>) {
+    this.#run = run
+  }
+
+  /** The queued or running operation, or undefined if there is none. */
+  get current(): Promise<void> | undefined {
+    return this.#next ?? this.#running
+  }
+
+  /** Requests a run, and rejects if that run fails. */
+  request(): Promise<void> {
+    if (this.#next !== undefined) return this.#next
+    if (this.#running === undefined) return this.#start()
+    const start = () => this.#start()
+    this.#next = this.#running.then(start, start)
+    return this.#next
+  }
+
+  #start(): Promise<void> {
+    this.#next = undefined
+    this.#running = this.#run().finally(() => {
+      this.#running = undefined
+    })
+    return this.#running
+  }
+}
+
+/** A mutex. `settled` resolves when no operation holds it. */
+export class Lock {
+  #busy: Promise<void> | undefined = undefined
+
+  get isBusy(): boolean {
+    return this.#busy !== undefined
+  }
+
+  async run<T>(operation: () => Promise<T>): Promise<T> {
+    // There must be no await between the last check and the start, or two waiters would both run.
+    while (this.#busy !== undefined) await this.#busy
+    const running = operation()
+    this.#busy = running.then(
+      () => {},
+      () => {},
+    )
+    try {
+      return await running
+    } finally {
+      this.#busy = undefined
+    }
+  }
+
+  /** Takes the lock, which must be free, for an operation that has started and never rejects. */
+  holdUntil(operation: Promise<unknown>): void {
+    assert(this.#busy === undefined, 'the lock is free')
+    this.#busy = operation.then(() => {
+      this.#busy = undefined
+    })
+  }
+
+  async settled(): Promise<void> {
+    while (this.#busy !== undefined) await this.#busy
+  }
+}
+
+/** A FIFO semaphore. It keeps maintenance from taking all threads of the pool. */
+export class Slots {
+  #free: number
+  readonly #waiting: (() => void)[] = []
+
+  constructor(count: number) {
+    assert(count > 0, 'there is at least one slot')
+    this.#free = count
+  }
+
+  async run<T>(operation: () => Promise<T>): Promise<T> {
+    if (this.#free > 0) this.#free--
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve))
+    try {
+      return await operation()
+    } finally {
+      const next = this.#waiting.shift()
+      if (next === undefined) this.#free++
+      else next()
+    }
+  }
+}
+
+/** Like `Promise.all`, but waits for every promise to settle before it rejects. */
+export async function allOf(work: readonly Promise<unknown>[]): Promise<void> {
+  const results = await Promise.allSettled(work)
+  const errors: unknown[] = results.flatMap((one) =>
+    one.status === 'rejected' ? [one.reason] : [],
+  )
+  // Callers retry after a shortage of disk space or file descriptors, so throw any other error
+  // first. A shortage must not hide a failed fsync.
+  if (errors.length > 0) throw errors.find((error) => !isShortage(error)) ?? errors[0]
+}
+
+const SLICE_MS = 2
+
+/**
+ * Divides long work into time slices and yields to the event loop between them. Workers that share
+ * an instance yield together and then share the next slice.
+ */
+export class Slices {
+  readonly #clock: Clock
+  #since: number
+  #rest: Promise<void> | undefined = undefined
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+    this.#since = clock.monotonicMs()
+  }
+
+  isOver(): boolean {
+    return this.#clock.monotonicMs() - this.#since >= SLICE_MS
+  }
+
+  /** Yields without a timer, because timers that keep becoming due can starve Node's I/O. */
+  rest(): Promise<void> {
+    this.#rest ??= new Promise((resolve) => {
+      this.#clock.soon(() => {
+        this.#rest = undefined
+        this.#since = this.#clock.monotonicMs()
+        resolve()
+      })
+    })
+    return this.#rest
+  }
+}
+
+/**
+ * Paces a burst of operations. Calls to `wait` resolve in order, and the event loop gets a turn
+ * whenever the resumed callers have used up a time slice.
+ */
+export class Starts {
+  readonly #clock: Clock
+  #waiting: (() => void)[] = []
+  #isRunning = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  wait(): Promise<void> {
+    return new Promise((resolve) => {
+      this.#waiting.push(resolve)
+      if (!this.#isRunning) void this.#run()
+    })
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true
+    const slices = new Slices(this.#clock)
+    while (this.#waiting.length > 0) {
+      for (const start of this.#waiting.splice(0)) {
+        if (slices.isOver()) await slices.rest()
+        start()
+        await undefined // Let the resumed caller run before the clock is checked again.
+      }
+    }
+    this.#isRunning = false
+  }
+}

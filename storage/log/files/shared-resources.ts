@@ -1,0 +1,357 @@
+/**
+ * Resources that all logs of a node share, so that thousands of idle logs are cheap: a bounded
+ * cache of open files, a pool of gather buffers, and a buffer for reading batch headers.
+ *
+ * Invariant: a file with unsynced bytes or an operation in flight is never evicted.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import type { Disk, DiskFile } from '../../../base/disk.ts'
+import { isUnreadable, StorageError } from '../../../base/errors.ts'
+import { RECORDS_AT } from '../../../base/wire/batch/batch-layout.ts'
+import { BatchVerdict } from '../../../base/wire/batch/batch-validation.ts'
+import { Slots } from '../concurrency.ts'
+import type { LogProbe } from '../probe.ts'
+import type { FlushSchedule } from './flush-schedule.ts'
+import { type OnUnreadable, readAround, readBlocks } from './unreadable.ts'
+
+export const OPEN_FILES_MAX = 2000
+/**
+ * If no file can be evicted, the next attempt waits until the number of open files has grown by
+ * this fraction of the limit.
+ */
+const EVICT_AGAIN_AFTER = 1 / 32
+const WINDOW_BYTES = 16_384
+const WINDOW_READ_BYTES = 8192
+/** Memory limit for the indexes of closed segments. */
+const INDEX_MEMORY_BYTES = 67_108_864
+
+export class LogFile {
+  readonly path: string
+  /** 'write' creates the file if it is missing. */
+  readonly mode: 'read' | 'write'
+  /** The file has bytes that have not been fsynced. */
+  isDirty = false
+  isRecent = false
+  pins = 0
+  isClosing = false
+  open: DiskFile | undefined = undefined
+  /** If set, a block that cannot be read yields garbage and is reported here. */
+  onUnreadable: OnUnreadable | undefined = undefined
+  readonly #cache: FileCache
+
+  constructor(cache: FileCache, path: string, mode: 'read' | 'write') {
+    this.#cache = cache
+    this.path = path
+    this.mode = mode
+  }
+
+  /** Returns the open file, opening it if necessary. Throws StorageError. */
+  use(): DiskFile {
+    this.isRecent = true
+    return this.open ?? this.#cache.openFile(this)
+  }
+
+  /** Keeps the file open until `unpin`, for an asynchronous operation. */
+  pin(): DiskFile {
+    const file = this.use()
+    this.pins++
+    return file
+  }
+
+  unpin(): void {
+    assert(this.pins > 0, 'the file is pinned')
+    this.pins--
+    if (this.pins === 0 && this.isClosing) this.close()
+  }
+
+  /** Like `DiskFile.read`, but see `onUnreadable`. */
+  read(target: Uint8Array, start: number, length: number, position: number): number {
+    this.isRecent = true
+    const file = this.open ?? this.#cache.openFile(this)
+    try {
+      return file.read(target, start, length, position)
+    } catch (error) {
+      if (this.onUnreadable === undefined || !isUnreadable(error)) throw error
+      return readAround(file, target.subarray(start, start + length), position, this.onUnreadable)
+    }
+  }
+
+  /** Like `DiskFile.readAsync`, but see `onUnreadable`. */
+  async readAsync(
+    target: Uint8Array,
+    start: number,
+    length: number,
+    position: number,
+  ): Promise<number> {
+    const file = this.pin()
+    try {
+      return await file.readAsync(target, start, length, position)
+    } catch (error) {
+      if (this.onUnreadable === undefined || !isUnreadable(error)) throw error
+      return await readBlocks(
+        file,
+        target.subarray(start, start + length),
+        position,
+        this.onUnreadable,
+      )
+    } finally {
+      this.unpin()
+    }
+  }
+
+  /** Fsyncs the file. With `sizeBytes`, truncates it first. Rejects with StorageError. */
+  async sync(sizeBytes?: number): Promise<void> {
+    const file = this.pin()
+    try {
+      if (sizeBytes !== undefined) await file.truncate(sizeBytes)
+      await file.sync()
+    } finally {
+      this.unpin()
+    }
+  }
+
+  /** Closes the file, even if it has unsynced bytes. */
+  release(): void {
+    this.isDirty = false
+    this.close()
+  }
+
+  /** Closes the file now, or when its last pin is released. */
+  close(): void {
+    this.isClosing = this.pins > 0
+    if (this.open === undefined || this.isClosing) return
+    this.#cache.closeFile(this)
+  }
+}
+
+/** The unit in which the kernel reads, and so fails. */
+export class FileCache {
+  readonly #disk: Disk
+  readonly #probe: LogProbe
+  readonly #limit: number
+  readonly #open: LogFile[] = []
+  #hand = 0
+  /** Eviction is not attempted while fewer files than this are open. */
+  #evictFrom = 0
+
+  constructor(disk: Disk, probe: LogProbe, limit = OPEN_FILES_MAX) {
+    assert(limit > 0)
+    this.#disk = disk
+    this.#probe = probe
+    this.#limit = limit
+  }
+
+  file(path: string, mode: 'read' | 'write'): LogFile {
+    return new LogFile(this, path, mode)
+  }
+
+  openFile(file: LogFile): DiskFile {
+    if (this.#open.length >= Math.max(this.#limit, this.#evictFrom)) {
+      this.#evictFrom = this.#evict()
+        ? 0
+        : this.#open.length + Math.floor(this.#limit * EVICT_AGAIN_AFTER)
+    }
+    let opened: DiskFile
+    try {
+      opened = this.#disk.open(file.path, file.mode)
+    } catch (error) {
+      if (!(error instanceof StorageError) || error.code !== 'EMFILE') throw error
+      // The users of an unlimited cache rely on open files staying open, so evict nothing.
+      if (this.#limit === Number.POSITIVE_INFINITY) throw error
+      for (let i = this.#open.length >> 1; i > 0 && this.#evict(); i--);
+      opened = this.#disk.open(file.path, file.mode)
+    }
+    file.open = opened
+    this.#open.push(file)
+    this.#probe.openFiles++
+    return opened
+  }
+
+  /** Drops all handles without closing them, after a simulated process crash. */
+  forgetAll(): void {
+    for (const file of this.#open.splice(0)) file.open = undefined
+  }
+
+  closeFile(file: LogFile): void {
+    const at = this.#open.indexOf(file)
+    assert(at >= 0 && file.open !== undefined, 'an open file is in the cache')
+    this.#closeAt(at)
+  }
+
+  /**
+   * Closes one file, chosen by the clock (second chance) algorithm. Returns false if all files are
+   * dirty or pinned, in which case the cache exceeds its limit.
+   */
+  #evict(): boolean {
+    let first = -1
+    for (let steps = this.#open.length; steps > 0; steps--, this.#hand++) {
+      if (this.#hand >= this.#open.length) this.#hand = 0
+      const file = this.#open[this.#hand]!
+      if (file.isDirty || file.pins > 0) continue
+      if (!file.isRecent) {
+        this.#closeAt(this.#hand)
+        return true
+      }
+      file.isRecent = false
+      if (first === -1) first = this.#hand
+    }
+    if (first === -1) return false
+    this.#hand = first
+    this.#closeAt(first)
+    return true
+  }
+
+  #closeAt(at: number): void {
+    const file = this.#open[at]!
+    this.#open[at] = this.#open[this.#open.length - 1]!
+    this.#open.pop()
+    file.open!.close()
+    file.open = undefined
+    this.#probe.openFiles--
+  }
+}
+
+const POOL_CLASSES = [4096, 16_384, 65_536, 262_144]
+const POOL_BYTES_MAX = 16_777_216
+
+/**
+ * A pool of buffers that gather small batches into one write. A log holds one from its first small
+ * append until the write. These buffers do not count against the memory budget of the connections.
+ */
+export class GatherBufferPool {
+  readonly #free: Buffer[][] = POOL_CLASSES.map(() => [])
+  #freeBytes = 0
+
+  static readonly largestBytes = POOL_CLASSES[POOL_CLASSES.length - 1]!
+
+  take(bytes: number): Buffer {
+    const size = POOL_CLASSES.findIndex((classBytes) => classBytes >= bytes)
+    assert(size >= 0, 'the size fits a gather buffer')
+    const buffer = this.#free[size]!.pop()
+    if (buffer === undefined) return Buffer.allocUnsafeSlow(POOL_CLASSES[size]!)
+    this.#freeBytes -= buffer.length
+    return buffer
+  }
+
+  give(buffer: Buffer): void {
+    const size = POOL_CLASSES.indexOf(buffer.length)
+    assert(size >= 0, 'the buffer belongs to this pool')
+    if (this.#freeBytes + buffer.length > POOL_BYTES_MAX) return
+    this.#free[size]!.push(buffer)
+    this.#freeBytes += buffer.length
+  }
+}
+
+/** A read buffer for batch headers. Each lookup starts with `reset`, because files change. */
+class HeaderWindow {
+  readonly buffer = Buffer.allocUnsafeSlow(WINDOW_BYTES)
+  #file: LogFile | undefined
+  #start = 0
+  #length = 0
+  #readBytes = WINDOW_READ_BYTES
+
+  /** `firstBytes` is the size of the first read. It can be small if one header is enough. */
+  reset(file: LogFile, firstBytes = WINDOW_READ_BYTES): void {
+    this.#file = file
+    this.#readBytes = firstBytes
+    this.#start = 0
+    this.#length = 0
+  }
+
+  /** Returns the index in `buffer` of the header at `position`, or -1 if it is incomplete. */
+  headerAt(position: number, limitBytes: number): number {
+    assert(this.#file !== undefined && position >= 0)
+    if (position + RECORDS_AT > limitBytes) return -1
+    const at = position - this.#start
+    if (at >= 0 && at + RECORDS_AT <= this.#length) return at
+    const wanted = Math.min(this.#readBytes, limitBytes - position)
+    this.#readBytes = WINDOW_READ_BYTES
+    this.#length = this.#file.read(this.buffer, 0, wanted, position)
+    this.#start = position
+    return this.#length < RECORDS_AT ? -1 : 0
+  }
+}
+
+interface UnloadableSegment {
+  readonly indexes: { readonly memoryBytes: number }
+  unloadIndexes(): void
+}
+
+/** Limits the memory of closed segments' indexes by unloading the oldest loaded ones. */
+class IndexMemory {
+  readonly #segments: UnloadableSegment[] = []
+  #bytes = 0
+
+  admit(segment: UnloadableSegment): void {
+    this.#segments.push(segment)
+    this.#bytes += segment.indexes.memoryBytes
+    while (this.#bytes > INDEX_MEMORY_BYTES && this.#segments.length > 1) {
+      const oldest = this.#segments.shift()!
+      this.#bytes -= oldest.indexes.memoryBytes
+      oldest.unloadIndexes()
+    }
+  }
+}
+
+/** Updates a log's checkpoints, which must stay consistent with truncations. */
+export interface CheckpointKeeper {
+  /**
+   * Resolves when the log's durable recovery point and log start offset are at most `offset`.
+   * Otherwise a crash after truncating there would look like corruption.
+   */
+  lower(directory: string, offset: number): Promise<void>
+  /** Durably records that the log must be compacted again from `offset`. */
+  markDirty(directory: string, offset: number): Promise<void>
+  /** Makes the log start offset durable. Returns false if it was lowered meanwhile. */
+  saveStart(directory: string, offset: number): Promise<boolean>
+  /** Durably records that the log was emptied and now starts at `offset`. */
+  restart(directory: string, offset: number): Promise<void>
+}
+
+export interface SharedOptions {
+  readonly openFilesMax?: number
+  readonly checkpoints?: CheckpointKeeper
+  readonly flushes?: FlushSchedule
+  readonly snapshotBytes?: number
+}
+
+/** Bytes between snapshots of the active segment, which bounds the scan in crash recovery. */
+const SNAPSHOT_BYTES = 16_777_216
+/** Maximum concurrent maintenance fsyncs: half of the thread pool's 16 threads. */
+const MAINTENANCE_SYNCS = 8
+/** Maximum concurrent first fsyncs of logs. High enough for many to share one device flush. */
+const FIRST_SYNCS = 64
+/** With more logs than this being fsynced, the thread pool has no capacity for maintenance. */
+const CROWDED_SYNCS = 16
+
+export class LogShared {
+  readonly files: FileCache
+  readonly buffers = new GatherBufferPool()
+  readonly window = new HeaderWindow()
+  readonly verdict = new BatchVerdict()
+  /** Limits the maintenance fsyncs, which no request waits for. */
+  readonly upkeepSyncs = new Slots(MAINTENANCE_SYNCS)
+  /** Limits each log's first fsync, so that thousands of new logs do not delay active ones. */
+  readonly firstSyncs = new Slots(FIRST_SYNCS)
+  /** Number of logs with an fsync queued or in flight. */
+  syncingLogs = 0
+  /** Serializes file deletions, because concurrent ones would delay record fsyncs. */
+  readonly unlinks = new Slots(1)
+  readonly indexes = new IndexMemory()
+  readonly checkpoints: CheckpointKeeper | undefined
+  readonly flushes: FlushSchedule | undefined
+  /** Bytes written to a log between checkpoints that save its producer state and indexes. */
+  readonly snapshotBytes: number
+
+  constructor(disk: Disk, probe: LogProbe, options: SharedOptions = {}) {
+    this.files = new FileCache(disk, probe, options.openFilesMax)
+    this.checkpoints = options.checkpoints
+    this.flushes = options.flushes
+    this.snapshotBytes = options.snapshotBytes ?? SNAPSHOT_BYTES
+  }
+
+  get isCrowded(): boolean {
+    return this.syncingLogs > CROWDED_SYNCS
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * One generation of the journal: the file that frames are appended to between two checkpoints.
+ *
+ * Invariant: a frame only overwrites space that is already allocated and durable. Its fsync then
+ * needs no change to the file system's metadata, and a power loss cannot shorten the file.
+ */
+import type { Disk, DiskFile } from '../../../base/disk.ts'
+import { isShortage } from '../../../base/errors.ts'
+import { FILL, type FrameBuilder, SECTOR_BYTES, writeEndMarker } from './frames.ts'
+
+/** Generations alternate between two files. */
+export const JOURNAL_FILES = ['.journal-0', '.journal-1'] as const
+
+/**
+ * A checkpoint starts when a generation reaches this size. The file may keep growing until the
+ * checkpoint has switched to the next generation.
+ */
+export const CHECKPOINT_BYTES = 33_554_432
+const FILE_BYTES_MAX = 2 * CHECKPOINT_BYTES
+const GROWTH_BYTES_MIN = 32_768
+const GROWTH_BYTES_MAX = 1_048_576
+/**
+ * The file is filled in small writes. Large writes would make the kernel cache it in large pages,
+ * and every frame would then dirty a whole large page.
+ */
+const FILLER = Buffer.alloc(4096, FILL)
+
+export function journalPath(directory: string, generation: number): string {
+  return `${directory}/${JOURNAL_FILES[generation % JOURNAL_FILES.length]}`
+}
+
+export class Generation {
+  readonly number: number
+  readonly salt: Buffer
+  readonly #file: DiskFile
+  #allocatedBytes = 0
+  #sequence = 0
+  usedBytes = 0
+
+  private constructor(number: number, salt: Buffer, file: DiskFile) {
+    this.number = number
+    this.salt = salt
+    this.#file = file
+  }
+
+  /** Makes an empty generation durable, reusing any existing file. Rejects with StorageError. */
+  static async create(
+    disk: Disk,
+    directory: string,
+    number: number,
+    salt: Buffer,
+  ): Promise<Generation> {
+    const file = disk.open(journalPath(directory, number), 'write')
+    const generation = new Generation(number, salt, file)
+    try {
+      if (file.size() < GROWTH_BYTES_MIN) generation.#fill(0, GROWTH_BYTES_MIN)
+      const marker = Buffer.alloc(SECTOR_BYTES)
+      writeEndMarker(marker, 0, salt, 0, 0)
+      file.write(marker, 0, marker.length, 0)
+      await file.sync()
+      await disk.syncDirectory(directory)
+      generation.#allocatedBytes = file.size()
+      return generation
+    } catch (error) {
+      file.close()
+      throw error
+    }
+  }
+
+  /**
+   * Makes a frame durable, or resolves with false if it does not fit. The frame is written
+   * synchronously, so the caller may reuse its buffer immediately. After a StorageError the
+   * generation must not be written again.
+   */
+  async commit(frame: FrameBuilder, mayGrow: boolean): Promise<boolean> {
+    const { frameBytes } = frame
+    const fits = this.usedBytes + frameBytes + SECTOR_BYTES <= this.#allocatedBytes
+    if (fits) {
+      const length = frame.seal(this.#file, this.salt, this.usedBytes, this.#sequence++)
+      this.#file.write(frame.buffer, 0, length, this.usedBytes)
+      this.usedBytes += frameBytes
+    }
+    const allocatedBytes = mayGrow ? this.#grow(frameBytes) : this.#allocatedBytes
+    // Mutation test: skip-journal-fsync
+    if (fits || allocatedBytes > this.#allocatedBytes) await this.#file.sync()
+    this.#allocatedBytes = allocatedBytes
+    return fits
+  }
+
+  /** Extends the file if the next frames may not fit, and returns its new size. */
+  #grow(frameBytes: number): number {
+    const size = this.#allocatedBytes
+    const step = Math.min(size, GROWTH_BYTES_MAX)
+    if (size >= FILE_BYTES_MAX || size - this.usedBytes >= step / 2 + 2 * frameBytes) return size
+    try {
+      this.#fill(size, size + step)
+      return size + step
+    } catch (error) {
+      if (!isShortage(error)) throw error
+      return size
+    }
+  }
+
+  #fill(from: number, to: number): void {
+    for (let at = from; at < to; at += FILLER.length) this.#file.write(FILLER, 0, FILLER.length, at)
+  }
+
+  get isAtPath(): boolean {
+    return this.#file.isAtPath(this.#allocatedBytes)
+  }
+
+  close(): void {
+    this.#file.close()
+  }
+}

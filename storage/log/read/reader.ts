@@ -1,0 +1,429 @@
+/**
+ * The read path of one log, which serves consumers and followers by offset.
+ *
+ * Invariant: a batch is served only after its CRC, its offsets and its leader epoch (which the CRC
+ * does not cover) have been validated in the same bytes that are sent.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import { crc32c } from '../../../base/crc32c.ts'
+import { CorruptionError, isShortage, StorageError } from '../../../base/errors.ts'
+import { areCrcsValid } from '../../../base/wire/batch/batch-crcs.ts'
+import {
+  ATTRIBUTES_AT,
+  baseOffsetAt,
+  batchSizeAt,
+  crcAt,
+  lastOffsetDeltaAt,
+  leaderEpochAt,
+  RECORDS_AT,
+} from '../../../base/wire/batch/batch-layout.ts'
+import {
+  CORRUPT_MESSAGE,
+  KAFKA_STORAGE_ERROR,
+  NONE,
+  OFFSET_OUT_OF_RANGE,
+} from '../../../base/wire/errors.ts'
+import { Found, Segment } from '../segment/segment.ts'
+import type { LogState } from '../state/log-state.ts'
+
+export class ReadPlan {
+  /**
+   * NONE, OFFSET_OUT_OF_RANGE, CORRUPT_MESSAGE if the offset is in a corrupt range, or
+   * KAFKA_STORAGE_ERROR if the file cannot be read.
+   */
+  error = 0
+  segment: unknown = undefined
+  /** The segment's truncation count at the time of the lookup. */
+  cuts = 0
+  position = 0
+  firstBatchBytes = 0
+  /** Estimated bytes below the limit. At least 1 if there is something to read. */
+  availableBytes = 0
+  /** The data is probably not in the page cache and should be read with `copyAsync`. */
+  isCold = false
+  /** Set only by the log's owner, if it has the data in memory and no file read is needed. */
+  isInTail = false
+  /** Set only by the log's owner, if the data is in the object store. */
+  isInTier = false
+  /** The data is being loaded from the object store. Locate it again once this has resolved. */
+  loading: Promise<void> | undefined = undefined
+  /** Set by the caller, to make `copyAsync` verify what the device holds. */
+  isFromDevice = false
+  /** After a copy: the offset after the last batch copied. */
+  nextOffset = -1
+
+  /** Makes this a plan that reads nothing from `fromOffset`. */
+  reset(fromOffset: number): void {
+    this.error = NONE
+    this.segment = undefined
+    this.position = 0
+    this.firstBatchBytes = 0
+    this.availableBytes = 0
+    this.isCold = false
+    this.isInTail = false
+    this.isInTier = false
+    this.loading = undefined
+    this.nextOffset = fromOffset
+  }
+}
+
+const HINTS = 8
+const LOGGED_MAX = 100
+/** A read this far behind the log end is likely to miss the page cache. */
+const COLD_BYTES = 67_108_864
+
+interface Hint {
+  offset: number
+  segment: Segment
+  position: number
+}
+
+export class LogReader {
+  readonly #state: LogState
+  /** Positions where recent reads ended, and the next ones probably start. Allocated lazily. */
+  #hints: (Hint | undefined)[] | undefined = undefined
+  #nextHint = 0
+  #found: Found | undefined = undefined
+  /** Corrupt positions that have already been logged. Allocated lazily. */
+  #logged: Set<string> | undefined = undefined
+
+  constructor(state: LogState) {
+    this.#state = state
+  }
+
+  /**
+   * Finds the batch that contains `fromOffset`, or the next one. Sets `plan.error` to
+   * OFFSET_OUT_OF_RANGE outside [logStartOffset, logEndOffset], CORRUPT_MESSAGE in a corrupt range,
+   * and KAFKA_STORAGE_ERROR if the file cannot be read.
+   */
+  locate(fromOffset: number, upTo: number, plan: ReadPlan): void {
+    const state = this.#state
+    assert(state.active.state !== 'gone', 'the log is open')
+    plan.reset(fromOffset)
+    if (fromOffset < state.logStartOffset || fromOffset > state.logEndOffset) {
+      plan.error = OFFSET_OUT_OF_RANGE
+      return
+    }
+    const limit = Math.min(upTo, state.writtenOffset)
+    if (fromOffset >= limit) return
+    const intactLimit = Math.min(limit, state.integrity.readLimit(fromOffset))
+    try {
+      if (fromOffset < intactLimit) this.#find(fromOffset, intactLimit, plan)
+      if (intactLimit < limit && plan.segment === undefined) plan.error = CORRUPT_MESSAGE
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      if (!isShortage(error)) state.integrity.suspect(state.segmentAt(fromOffset))
+      plan.error = KAFKA_STORAGE_ERROR
+    }
+  }
+
+  /**
+   * Base offset of the batch that contains the log start offset, which DeleteRecords (KIP-107) can
+   * move into the middle of a batch. Returns the log start offset if no batch can be read there.
+   */
+  firstBatchOffset(): number {
+    const { logStartOffset, logEndOffset } = this.#state
+    const plan = new ReadPlan()
+    this.locate(logStartOffset, logEndOffset, plan)
+    if (plan.segment === undefined) return logStartOffset
+    return Math.min(this.#found!.baseOffset, logStartOffset)
+  }
+
+  #find(fromOffset: number, limit: number, plan: ReadPlan): void {
+    this.#found ??= new Found()
+    const found = this.#found
+    const { deps } = this.#state
+    let segment = this.#state.segmentAt(fromOffset)
+    if (deps.maybe('log.hints')) this.forgetHints()
+    if (deps.maybe('log.indexes')) segment.unloadIndexes()
+    const hint = this.#hintFor(fromOffset)
+    // Check the hint's segment: if a segment ends in garbage bytes, a hint can point there although
+    // the next batch is in the following segment.
+    if (hint !== undefined && hint.segment === segment) {
+      deps.probe.hintHits++
+      segment.load()
+      this.#state.shared.window.reset(segment.file, RECORDS_AT)
+      segment.walk(hint.position, fromOffset, fromOffset, found)
+    } else {
+      deps.probe.hintMisses++
+      segment.find(fromOffset, found)
+    }
+    // Compaction may have removed the rest of the segment.
+    while (found.outcome === 'beyond' && segment.next !== undefined) {
+      const { hasGaps, nextOffset, writtenBytes } = segment
+      if (nextOffset >= limit && hasGaps) return
+      if (!hasGaps && nextOffset > fromOffset) {
+        plan.error = CORRUPT_MESSAGE
+        this.#reportCorruption(
+          plan,
+          segment,
+          writtenBytes,
+          'the segment ends before its last offset',
+        )
+        return
+      }
+      segment = segment.next
+      segment.find(fromOffset, found)
+    }
+    if (found.outcome === 'damaged') {
+      plan.error = CORRUPT_MESSAGE
+      this.#reportCorruption(plan, segment, found.position, 'no valid batch header was found')
+      return
+    }
+    if (found.outcome === 'beyond' || found.baseOffset >= limit) return
+    plan.segment = segment
+    plan.cuts = segment.cuts
+    plan.position = found.position
+    plan.firstBatchBytes = found.sizeBytes
+    plan.nextOffset = Math.max(fromOffset, found.baseOffset)
+    plan.availableBytes = Math.max(1, this.#estimate(segment, found.position, fromOffset, limit))
+    plan.isCold = this.#isCold(segment, found.position)
+  }
+
+  /** Returns a valid hint for `offset`, discarding stale ones along the way. */
+  #hintFor(offset: number): Hint | undefined {
+    const hints = this.#hints
+    if (hints === undefined) return undefined
+    for (let i = 0; i < HINTS; i++) {
+      const hint = hints[i]
+      if (hint === undefined || hint.offset !== offset) continue
+      if (hint.segment.state !== 'gone' && hint.position < hint.segment.writtenBytes) return hint
+      hints[i] = undefined
+    }
+    return undefined
+  }
+
+  #remember(offset: number, segment: Segment, position: number): void {
+    this.#hints ??= new Array<Hint | undefined>(HINTS).fill(undefined)
+    const hints = this.#hints
+    for (let i = 0; i < HINTS; i++) if (hints[i]?.offset === offset) return
+    const at = this.#nextHint
+    this.#nextHint = (at + 1) % HINTS
+    const hint = hints[at]
+    if (hint === undefined) {
+      hints[at] = { offset, segment, position }
+      return
+    }
+    hint.offset = offset
+    hint.segment = segment
+    hint.position = position
+  }
+
+  forgetHints(): void {
+    this.#hints = undefined
+  }
+
+  /** Counts the bytes up to `limit`, interpolating if the limit falls inside a segment. */
+  #estimate(segment: Segment, position: number, fromOffset: number, limit: number): number {
+    const { next } = segment
+    const end = Math.min(segment.nextOffset, this.#state.writtenOffset)
+    const bytes = segment.writtenBytes - position
+    if (limit < end) return Math.floor((bytes * (limit - fromOffset)) / (end - fromOffset))
+    if (limit === end || next === undefined) return bytes
+    return bytes + this.#estimate(next, 0, next.baseOffset, limit)
+  }
+
+  #isCold(segment: Segment, position: number): boolean {
+    let behind = segment.writtenBytes - position
+    for (let { next } = segment; next !== undefined && behind <= COLD_BYTES; next = next.next) {
+      behind += next.writtenBytes
+    }
+    return behind > COLD_BYTES
+  }
+
+  /**
+   * Copies whole, validated batches below `upTo` into target[at, at + limitBytes), advances the
+   * plan and returns the byte count. The first batch fits only if `limitBytes` is at least
+   * `plan.firstBatchBytes`. The copy stops before a corrupt batch, or throws CorruptionError if
+   * that is the first batch. Also throws StorageError.
+   */
+  copy(plan: ReadPlan, upTo: number, target: Buffer, at: number, limitBytes: number): number {
+    assert(at + limitBytes <= target.length, 'the range is within the target')
+    const isFew = this.#state.deps.maybe('log.read')
+    const mostBytes = isFew ? Math.min(limitBytes, plan.firstBatchBytes) : limitBytes
+    let copied = 0
+    for (;;) {
+      const segment = this.#segmentOf(plan)
+      const wanted = wantedBytes(segment, plan, mostBytes - copied)
+      if (segment === undefined || wanted < RECORDS_AT) return copied
+      const length = segment.file.read(target, at + copied, wanted, plan.position)
+      if (length < wanted && copied === 0) this.#onShortFile(segment, plan)
+      const taken = this.#take(segment, plan, upTo, target, at + copied, length, copied === 0)
+      copied += taken
+      if (taken === 0 || !this.#moveOn(segment, plan, upTo)) return copied
+    }
+  }
+
+  /**
+   * Uses only the index to find how many of the located bytes, up to `limitBytes`, form whole
+   * batches. A result below 1 means that the index cannot tell.
+   */
+  wholeBytes(plan: ReadPlan, upTo: number, limitBytes: number): number {
+    const segment = this.#segmentOf(plan)
+    if (segment === undefined) return 0
+    try {
+      const limit = Math.min(upTo, this.#state.integrity.readLimit(plan.nextOffset))
+      return segment.boundaryBefore(plan.position + limitBytes, limit) - plan.position
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+      return 0 // The read that follows will report the error.
+    }
+  }
+
+  /** Like `copy`, but reads on the thread pool and from one segment only. */
+  async copyAsync(
+    plan: ReadPlan,
+    upTo: number,
+    target: Buffer,
+    at: number,
+    limitBytes: number,
+  ): Promise<number> {
+    assert(at + limitBytes <= target.length, 'the range is within the target')
+    const segment = this.#segmentOf(plan)
+    const wanted = wantedBytes(segment, plan, limitBytes)
+    if (segment === undefined || wanted < RECORDS_AT) return 0
+    const length = await (plan.isFromDevice
+      ? segment.readFromDevice(target.subarray(at, at + wanted), plan.position)
+      : segment.readAsync(target, at, wanted, plan.position))
+    if (this.#segmentOf(plan) !== segment) return 0
+    if (length < wanted) this.#onShortFile(segment, plan)
+    const taken = this.#take(segment, plan, upTo, target, at, length, true)
+    this.#moveOn(segment, plan, upTo)
+    return taken
+  }
+
+  /** Reports a file that was truncated or removed externally, unless the log is being truncated. */
+  #onShortFile(segment: Segment, plan: ReadPlan): void {
+    if (
+      plan.nextOffset >= this.#state.writtenOffset ||
+      segment.nextOffset > this.#state.logEndOffset
+    )
+      return
+    const fault = 'the file is shorter than what was written to it'
+    this.#reportCorruption(plan, segment, plan.position, fault)
+    throw new CorruptionError(segment.file.path, fault)
+  }
+
+  /** Undefined if there is nothing to read, or the segment has since been removed or truncated. */
+  #segmentOf(plan: ReadPlan): Segment | undefined {
+    const { segment } = plan
+    if (segment === undefined) return undefined
+    assert(segment instanceof Segment, 'the plan was filled in by locate')
+    return segment.state === 'gone' || segment.cuts !== plan.cuts ? undefined : segment
+  }
+
+  /** Advances the plan to the next segment if it has reached the end of a closed one. */
+  #moveOn(segment: Segment, plan: ReadPlan, upTo: number): boolean {
+    if (plan.position < segment.writtenBytes) return false
+    const { next } = segment
+    if (next === undefined || plan.nextOffset >= upTo) return false
+    // The next `locate` reports the records that are missing here.
+    if (!segment.hasGaps && plan.nextOffset < segment.nextOffset) return false
+    next.load() // Validation needs the segment's gaps flag and offset index.
+    plan.segment = next
+    plan.cuts = next.cuts
+    plan.position = 0
+    return true
+  }
+
+  /** Validates the bytes that were read and returns the size of the valid batches below `upTo`. */
+  #take(
+    segment: Segment,
+    plan: ReadPlan,
+    upTo: number,
+    target: Buffer,
+    start: number,
+    length: number,
+    isFirst: boolean,
+  ): number {
+    const { deps, writtenOffset, integrity } = this.#state
+    const { probe } = deps
+    const intactLimit = integrity.readLimit(plan.nextOffset)
+    const limit = Math.min(upTo, writtenOffset, intactLimit)
+    let at = start
+    let position = plan.position
+    let expected = plan.nextOffset
+    if (isFirst && expected >= intactLimit) {
+      throw new CorruptionError(segment.file.path, `offset ${expected} is in a corrupt range`)
+    }
+    // Batches are checked one by one only to locate a CRC error.
+    // Mutation test: serve-corrupt-batch
+    const hasCrcError = !areCrcsValid(target, start, start + length)
+    while (at + RECORDS_AT <= start + length && expected < intactLimit) {
+      const size = batchSizeAt(target, at)
+      const isWhole = size >= RECORDS_AT && at + size <= start + length
+      // If the batch fits in the segment, the read merely ended inside it. Any other incomplete
+      // batch has a corrupt length.
+      if (!isWhole && size >= RECORDS_AT && position + size <= segment.writtenBytes) break
+      let fault: string | undefined
+      if (!isWhole) fault = 'a batch has an invalid length'
+      else if (!segment.isPlausible(target, at, position)) fault = 'a batch header is invalid'
+      else if (hasCrcError && !isCrcValid(target, at, size)) fault = 'a batch fails its CRC'
+      else fault = this.#misplaced(segment, target, at, position, expected, at === start && isFirst)
+      if (fault !== undefined) {
+        this.#reportCorruption(plan, segment, position, fault)
+        if (at === start && isFirst) throw new CorruptionError(segment.file.path, fault)
+        break
+      }
+      const lastOffset = baseOffsetAt(target, at) + lastOffsetDeltaAt(target, at)
+      if (lastOffset >= limit) break
+      expected = lastOffset + 1
+      at += size
+      position += size
+      probe.readBatches++
+    }
+    if (at === start) return 0
+    plan.position = position
+    plan.nextOffset = expected
+    probe.readBytes += at - start
+    this.#remember(expected, segment, position)
+    return at - start
+  }
+
+  /** Reports corruption. Each position is logged only once, because readers will retry. */
+  #reportCorruption(plan: ReadPlan, segment: Segment, position: number, fault: string): void {
+    const { probe, logger } = this.#state.deps
+    probe.corruptReads++
+    this.#state.integrity.suspect(segment, plan.isFromDevice)
+    const place = `${segment.baseOffset}/${position}`
+    this.#logged ??= new Set()
+    if (this.#logged.has(place) || this.#logged.size === LOGGED_MAX) return
+    this.#logged.add(place)
+    const { baseOffset } = segment
+    const fields = { ...this.#state.fields(), baseOffset, position, fault }
+    logger.error('A read found a corrupt batch', { event: 'log.corrupt_read', ...fields })
+  }
+
+  /** Describes what is wrong with the offsets or the epoch of a batch, or returns undefined. */
+  #misplaced(
+    segment: Segment,
+    source: Buffer,
+    at: number,
+    position: number,
+    expected: number,
+    isFirst: boolean,
+  ): string | undefined {
+    const baseOffset = baseOffsetAt(source, at)
+    const lastOffset = baseOffset + lastOffsetDeltaAt(source, at)
+    // Three cases are not out of order: a read that starts in the middle of its first batch, a gap
+    // left by compaction, and a segment's first batch when offsets before the segment are missing.
+    const follows = position === 0 ? segment.baseOffset : expected
+    const isNext = segment.hasGaps ? baseOffset >= expected : baseOffset === follows
+    const isInOrder = lastOffset >= expected && (isNext || (isFirst && baseOffset <= expected))
+    if (!isInOrder) return 'a batch is out of order'
+    if (!segment.agreesWithIndex(position, lastOffset))
+      return 'the offset of a batch does not match the index'
+    const isExpected = this.#state.epochs.allows(leaderEpochAt(source, at), baseOffset)
+    return isExpected ? undefined : 'a batch has an unexpected leader epoch'
+  }
+}
+
+function isCrcValid(source: Buffer, at: number, size: number): boolean {
+  return crc32c(source, at + ATTRIBUTES_AT, at + size) === crcAt(source, at)
+}
+
+function wantedBytes(segment: Segment | undefined, plan: ReadPlan, limitBytes: number): number {
+  if (segment === undefined) return 0
+  return Math.min(limitBytes, segment.writtenBytes - plan.position)
+}

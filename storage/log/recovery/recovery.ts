@@ -1,0 +1,329 @@
+/**
+ * Opens a log, either from the files of a clean shutdown or, after a crash, by scanning from the
+ * recovery point.
+ *
+ * Invariants: nothing below the recovery point is truncated. Past it, the log is truncated at the
+ * first torn write. Once the log is open, all of it is durable.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import { parentOf } from '../../../base/directories.ts'
+import { StorageError } from '../../../base/errors.ts'
+import { LEADER_EPOCHS, readChecked } from '../files/checkpoints.ts'
+import { TRUNCATION_MARKER } from '../files/names.ts'
+import { LogShared } from '../files/shared-resources.ts'
+import { readOrGarbage } from '../files/unreadable.ts'
+import type { Segment } from '../segment/segment.ts'
+import { hasFailedSync, markFailedSync } from '../state/failed-sync.ts'
+import { type LogOptions, LogState, type NewLogOptions } from '../state/log-state.ts'
+import { rebuildEpochs, rebuildSegment } from '../state/rebuild-indexes.ts'
+import {
+  isFull,
+  loadSnapshot,
+  makeFile,
+  removeIfThere,
+  removeSegment,
+  sayFull,
+} from '../state/segment-files.ts'
+import { TOMBSTONES_FROM } from '../state/tombstones.ts'
+import { examine } from '../state/verification.ts'
+import { finishSwaps } from '../write/replacement.ts'
+import { findMissingSegments } from './missing-segments.ts'
+import type { Listing } from './recovery-scan.ts'
+import { recoverTail } from './recovery-scan.ts'
+import { loadSalvage, saveSalvage } from './salvage.ts'
+
+const NAME = /^(\d{20})\.(log|snapshot|index|timeindex|txnindex|sums)$/
+
+/**
+ * Opens a log. Throws StorageError on an I/O error, or if opening would lose durable data. In that
+ * case no file is left open.
+ */
+export async function openState(options: LogOptions): Promise<LogState> {
+  const { disk, probe } = options.deps
+  const shared = options.deps.shared ?? new LogShared(disk, probe)
+  const state = new LogState(options, shared)
+  try {
+    state.dropsUnreadableFrom = options.dropsUnreadableFrom ?? Number.POSITIVE_INFINITY
+    await open(state, options)
+    state.dropsUnreadableFrom = Number.POSITIVE_INFINITY
+    return state
+  } catch (error) {
+    state.release()
+    throw error
+  }
+}
+
+async function open(state: LogState, options: LogOptions): Promise<void> {
+  const { probe, clock } = options.deps
+  state.savedRecoveryPoint = Math.max(0, options.recoveryPoint)
+  state.savedLogStart = options.logStartOffset
+  let names = await listNames(state)
+  if (await finishSwaps(state, names)) names = await listNames(state)
+  if (names.includes(TRUNCATION_MARKER)) state.integrity.reportTruncation(markedBytes(state))
+  const { compactedTo = 0 } = options
+  if (compactedTo > 0 || names.includes(TOMBSTONES_FROM)) state.tombstones.load(compactedTo)
+  state.wasCompacted = compactedTo > 0
+  const listing = sortNames(names)
+  for (const name of listing.orphans) await removeIfThere(state, `${state.directory}/${name}`)
+  if (state.isDirectoryDirty) await state.syncNames()
+  createSegments(state, listing, options)
+  await dropNeverSynced(state, options)
+  loadEpochs(state)
+  const savedEpoch = state.epochs.latest
+  findMissingSegments(state, options)
+  if (options.isCleanShutdown && !hasFailedSync(state) && openClean(state, listing, options)) {
+    state.syncedOffset = state.logEndOffset
+  } else {
+    const startedMs = clock.monotonicMs()
+    try {
+      await recoverTail(state, options, listing)
+    } catch (error) {
+      if (error instanceof StorageError) markFailedSync(state)
+      throw error
+    }
+    probe.recoveredLogs++
+    probe.recoverySeconds.observe((clock.monotonicMs() - startedMs) / 1000)
+  }
+  if (options.makeDurable !== undefined) {
+    state.makeDurable = options.makeDurable
+    state.isDirectoryDirty = true
+    if (!state.isUntouched) await state.syncNames()
+  }
+  state.writtenOffset = state.logEndOffset
+  if (state.logStartOffset > state.logEndOffset) await restartAtLogStart(state)
+  await rebuildMissing(state, listing)
+  if (!areEpochsIntact(state) || epochBefore(state, options.recoveryPoint) > savedEpoch) {
+    await rebuildEpochs(state)
+  }
+  state.epochs.truncateFromStart(state.logStartOffset)
+  for (const segment of state.integrity.damagedSegments) await examine(state, segment)
+  await loadSalvage(state)
+  if (lacksAnEnd(state)) state.integrity.report({ kind: 'short' })
+  state.checkOrder()
+  assert(state.syncedOffset === state.logEndOffset, 'an open log is durable')
+}
+
+function markedBytes({ deps, directory }: LogState): number {
+  const text =
+    readOrGarbage(deps.disk, `${directory}/${TRUNCATION_MARKER}`)?.toString('latin1') ?? ''
+  // A corrupt marker still proves that a truncation happened.
+  return /^[1-9]\d{0,14}\n$/.test(text) ? Number(text) : 1
+}
+
+/** Whether the first or the last durable records are lost. */
+function lacksAnEnd({ integrity, first, logEndOffset }: LogState): boolean {
+  if (integrity.has('lost-start') || first.state === 'missing') return true
+  return integrity.holes.some(({ toOffset }) => toOffset === logEndOffset)
+}
+
+/** Creates the state of a new log without any I/O. The first fsync makes the log durable. */
+export function newState(options: NewLogOptions): LogState {
+  const { disk, probe } = options.deps
+  const state = new LogState(options, options.deps.shared ?? new LogShared(disk, probe))
+  state.replaceSegments([], state.emptySegment(0))
+  state.makeDurable = () => options.makeDurable()
+  state.isDirectoryDirty = true
+  state.checkOrder()
+  return state
+}
+
+/** Lists the log directory, creating it if it is missing. */
+async function listNames(state: LogState): Promise<string[]> {
+  const { disk } = state.deps
+  try {
+    return disk.list(state.directory).map(({ name }) => name)
+  } catch (error) {
+    if (!(error instanceof StorageError) || error.code !== 'ENOENT') throw error
+    disk.makeDirectory(state.directory)
+    await disk.syncDirectory(parentOf(state.directory))
+    return []
+  }
+}
+
+function sortNames(names: readonly string[]): Listing {
+  const segmentBases: number[] = []
+  const snapshots: number[] = []
+  const summed = new Set<number>()
+  const indexNames: [number, string][] = []
+  for (const name of names) {
+    const match = NAME.exec(name)
+    if (match === null) continue
+    const offset = Number(match[1])
+    if (!Number.isSafeInteger(offset)) continue
+    if (match[2] === 'log') segmentBases.push(offset)
+    else if (match[2] === 'snapshot') snapshots.push(offset)
+    else indexNames.push([offset, name])
+    if (match[2] === 'sums') summed.add(offset)
+  }
+  segmentBases.sort((a, b) => a - b)
+  snapshots.sort((a, b) => a - b)
+  const bases = new Set(segmentBases)
+  const orphans = indexNames.filter(([base]) => !bases.has(base)).map(([, name]) => name)
+  return { segmentBases, snapshots, summed, orphans }
+}
+
+function createSegments(state: LogState, listing: Listing, options: LogOptions): void {
+  const { disk, clock } = state.deps
+  for (const baseOffset of listing.segmentBases) {
+    const segment = state.newSegment(baseOffset)
+    segment.createdMs = clock.nowMs()
+    segment.setDurableSize(disk.sizeOf(segment.file.path))
+    state.replaceSegments([], segment)
+    if (segment.previous === undefined) continue
+    segment.previous.nextOffset = baseOffset
+    segment.previous.indexes.isDurable = true
+    segment.previous.become('sealed')
+  }
+  if (state.segmentCount === 0) {
+    state.replaceSegments([], state.emptySegment(Math.max(0, options.logStartOffset)))
+    if (state.first.baseOffset > 0) makeFile(state, state.first)
+  }
+  const { baseOffset } = state.first
+  state.logStartOffset = Math.max(options.logStartOffset, baseOffset)
+  // Compaction keeps the first segment even if it becomes empty, so a missing one was lost.
+  const isLost = options.areStartsKept === true && baseOffset > options.logStartOffset
+  if (isLost) state.integrity.report({ kind: 'lost-start' })
+}
+
+/**
+ * Drops all segments if the first one starts after the log start offset and the recovery point
+ * shows that nothing in the log was durable. Retention never deletes past the recovery point, so
+ * the earlier segments must have been unsynced and lost in a power loss. Does nothing for a log
+ * without checkpoints.
+ */
+async function dropNeverSynced(state: LogState, options: LogOptions): Promise<void> {
+  const first = state.first
+  const least = options.logStartOffset
+  if (state.shared.checkpoints === undefined || options.recoveryPoint < 0) return
+  if (options.recoveryPoint > least || first.baseOffset <= least) return
+  state.deps.logger.info('Dropped segments whose predecessors did not survive a crash', {
+    event: 'log.unsynced_segments_dropped',
+    ...state.fields(),
+    baseOffset: first.baseOffset,
+  })
+  state.active.nextOffset = Number.MAX_SAFE_INTEGER
+  const old = state.segmentsFrom()
+  const sources = old.map((segment) => ({ segment, position: 0 }))
+  await saveSalvage(state, sources, least)
+  for (const segment of old.toReversed()) await removeSegment(state, segment)
+  await state.syncNames()
+  const fresh = state.emptySegment(least)
+  if (least > 0) makeFile(state, fresh)
+  state.replaceSegments(old, fresh)
+  state.logStartOffset = least
+}
+
+/** Opens the log from the files of a clean shutdown. Returns false if they are not sufficient. */
+function openClean(state: LogState, listing: Listing, options: LogOptions): boolean {
+  const { active } = state
+  const { clock } = state.deps
+  let endOffset = active.baseOffset
+  if (active.writtenBytes === 0) {
+    active.startEmpty(clock.nowMs())
+  } else {
+    // Indexes are loaded on the first read or append, so that thousands of idle logs open quickly.
+    const { indexes } = active
+    const sums = indexes.storedSums()
+    if (sums?.logBytes !== active.writtenBytes) return reset(active)
+    if (sums.abortedBytes > 0) indexes.load(sums)
+    else indexes.aborted = []
+    if (indexes.aborted === undefined) return reset(active)
+    indexes.adopt(sums)
+    endOffset = sums.nextOffset
+  }
+
+  if (endOffset < Math.max(options.recoveryPoint, active.baseOffset)) return reset(active)
+  active.nextOffset = endOffset
+  const newest = listing.snapshots.at(-1)
+  const isKnown = newest === endOffset && loadSnapshot(state, newest)
+  if (!isKnown && endOffset > 0) return reset(active)
+  state.logEndOffset = endOffset
+  state.isDirectoryDirty = true // A file may be newer than the last fsync of the directory.
+  state.snapshotOffset = isKnown ? endOffset : -1
+  return true
+}
+
+function reset(active: Segment): false {
+  active.indexes.clear()
+  active.indexes.aborted = undefined
+  return false
+}
+
+function loadEpochs(state: LogState): void {
+  const stored = readChecked(state.deps.disk, `${state.directory}/${LEADER_EPOCHS}`)
+  if (stored === undefined || !stored.isIntact || !state.epochs.decode(stored.text)) {
+    state.epochs.clear()
+  }
+  state.epochs.markSaved()
+}
+
+/** Every record has an epoch, so a non-empty log needs an entry at or before its start offset. */
+function areEpochsIntact(state: LogState): boolean {
+  const { epochs, logStartOffset, logEndOffset } = state
+  if (logStartOffset === logEndOffset) return true
+  const first = epochs.entries[0]
+  return first !== undefined && first.startOffset <= logStartOffset
+}
+
+/**
+ * Returns the leader epoch of the last batch before the recovery point, or -1. That epoch was saved
+ * before the recovery point was, so an epoch checkpoint without it has been replaced by an older
+ * one.
+ */
+function epochBefore(state: LogState, recoveryPoint: number): number {
+  const offset = Math.min(recoveryPoint, state.logEndOffset) - 1
+  if (offset < state.logStartOffset) return -1
+  const segment = state.segmentAt(offset)
+  if (segment.state === 'missing' || segment.isEmpty) return -1
+  // Loading the indexes of thousands of idle logs would slow down the start.
+  const { indexes, file } = segment
+  const wasOpen = file.open !== undefined
+  let position = indexes.isLoaded ? segment.find(offset).position : indexes.lastSavedPosition()
+  let batch = segment.batchAt(position)
+  while (batch !== undefined && batch.lastOffset < offset) {
+    position += batch.sizeBytes
+    batch = segment.batchAt(position)
+  }
+  if (!wasOpen) file.close()
+  return batch !== undefined && batch.baseOffset <= offset ? batch.leaderEpoch : -1
+}
+
+/** Restarts the log, empty, at a log start offset that is past all surviving records. */
+async function restartAtLogStart(state: LogState): Promise<void> {
+  state.deps.logger.warn('No records remain after the log start offset; restarting the log there', {
+    event: 'log.restarted_at_start_offset',
+    ...state.fields(),
+    logStartOffset: state.logStartOffset,
+    logEndOffset: state.logEndOffset,
+  })
+  const old = state.segmentsFrom()
+  const fresh = state.emptySegment(state.logStartOffset)
+  makeFile(state, fresh)
+  await state.syncNames()
+  for (const segment of old) await removeSegment(state, segment)
+  await state.syncNames()
+  state.replaceSegments(old, fresh)
+  state.producers.clear()
+  state.epochs.clear()
+  state.logEndOffset = state.logStartOffset
+  state.writtenOffset = state.logStartOffset
+  state.syncedOffset = state.logStartOffset
+}
+
+/** Rebuilds the indexes of closed segments without a `.sums` file (from Kafka, or a crash). */
+async function rebuildMissing(state: LogState, listing: Listing): Promise<void> {
+  for (const segment of state.segmentsFrom()) {
+    if (segment.state === 'active' || listing.summed.has(segment.baseOffset)) continue
+    if (segment.indexes.isLoaded && segment.indexes.aborted !== undefined) continue
+    try {
+      await rebuildSegment(state, segment)
+    } catch (error) {
+      // If the indexes are in memory and only the files are missing, maintenance writes them.
+      const isKept = segment.indexes.isLoaded && segment.indexes.needsRebuild
+      const areGapsLost = segment.hasGaps && segment.indexes.gapsRecord === 'absent'
+      if (!isFull(error) || !isKept || areGapsLost) throw error
+      sayFull(state, error)
+    }
+  }
+}

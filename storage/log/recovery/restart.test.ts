@@ -1,0 +1,140 @@
+import assert from 'node:assert/strict'
+import { SIM_EPOCH_MS, SimClock } from '../../../base/sim/clock.ts'
+import { SimDisk } from '../../../base/sim/disk.ts'
+import { SimLogger } from '../../../base/sim/logger.ts'
+import { SimRandom } from '../../../base/sim/random.ts'
+import { Scheduler } from '../../../base/sim/scheduler.ts'
+import { encodeBatch } from '../../../base/wire/batch/records.ts'
+import { DEFAULT_LOG_CONFIG } from '../config.ts'
+import { AppendOutcome } from '../partition-log.ts'
+import { LogStore } from '../store/store.ts'
+
+const BATCH_BYTES = 500_000
+const BATCHES = 40
+const CHECKPOINT_MS = 5000
+/** The size of each read during recovery, equal to `CHUNK_BYTES` in scan.ts. */
+const PIECE_BYTES = 1_048_576
+
+class Bench {
+  readonly scheduler = new Scheduler()
+  readonly disk: SimDisk
+  store!: LogStore
+  #process = 0
+
+  constructor() {
+    const { scheduler } = this
+    // A power loss can tear the index, which is never fsynced. With this seed it does not.
+    this.disk = new SimDisk({ random: new SimRandom(3).split('disk'), scheduler })
+  }
+
+  async open(): Promise<void> {
+    const { disk, scheduler } = this
+    const process = ++this.#process
+    const life = { run: (act: () => void) => (process === this.#process ? act() : undefined) }
+    const clock = new SimClock(scheduler, life)
+    const random = new SimRandom(2)
+    const deps = { disk, clock, random, logger: new SimLogger(), maybe: () => false }
+    this.store = await scheduler.complete(LogStore.open({ directories: ['/data'], deps }))
+    await scheduler.complete(this.store.openLogs(() => DEFAULT_LOG_CONFIG))
+    this.store.startMaintenance((log) => log.syncedOffset)
+  }
+
+  async append(count: number): Promise<void> {
+    const log = this.store.get('t', 0)!
+    const nowMs = Math.floor(SIM_EPOCH_MS + this.scheduler.nowMs)
+    const record = { timestampMs: nowMs, key: null, value: Buffer.alloc(BATCH_BYTES, 'v') }
+    const context = { leaderEpoch: 0, nowMs, origin: 'client' as const, allowsZstd: true }
+    const outcome = new AppendOutcome()
+    for (let i = 0; i < count; i++) {
+      const batch = encodeBatch([record])
+      log.append(batch, 0, batch.length, context, outcome)
+      assert.equal(outcome.error, 0)
+    }
+    await this.scheduler.complete(log.sync())
+  }
+
+  /** Restarts the store and returns the number of reads, less those that check the last epoch. */
+  async restart(headerReads = 3): Promise<number> {
+    let reads = -headerReads
+    this.disk.fault = (operation, path) => {
+      if (operation === 'read' && path.endsWith('.log')) reads++
+      return undefined
+    }
+    await this.open()
+    this.disk.fault = () => undefined
+    return reads
+  }
+}
+
+describe('log/recovery/restart', () => {
+  let bench: Bench
+
+  beforeEach(async () => {
+    bench = new Bench()
+    await bench.open()
+    const topicId = 'AAAAAAAAAAAAAAAAAAAAAQ'
+    const options = { topic: 't', partition: 0, topicId, config: DEFAULT_LOG_CONFIG }
+    await bench.scheduler.complete(bench.store.create(options))
+    await bench.append(BATCHES)
+    await bench.scheduler.runFor(2 * CHECKPOINT_MS)
+  })
+
+  afterEach(async () => {
+    await bench.scheduler.complete(bench.store.close())
+  })
+
+  it('reads only the records since the last checkpoint after a crash', async () => {
+    await bench.append(2)
+    bench.disk.killProcess()
+    const reads = await bench.restart()
+    assert.equal(bench.store.get('t', 0)!.logEndOffset, BATCHES + 2)
+    assert.ok(reads * PIECE_BYTES < 8 * BATCH_BYTES, `${reads} reads`)
+  })
+
+  it('reads only the records since the last checkpoint after a power loss', async () => {
+    await bench.append(2)
+    bench.disk.powerLoss()
+    const reads = await bench.restart()
+    assert.equal(bench.store.get('t', 0)!.logEndOffset, BATCHES + 2)
+    assert.ok(reads * PIECE_BYTES < 8 * BATCH_BYTES, `${reads} reads`)
+  })
+
+  it('does not fsync at a clean shutdown if the records are durable', async () => {
+    await bench.append(1)
+    const synced: string[] = []
+    bench.disk.fault = (operation, path) => {
+      if (operation.startsWith('sync') && path.startsWith('/data/t-0')) synced.push(path)
+      return undefined
+    }
+    await bench.scheduler.complete(bench.store.close())
+    assert.deepEqual(synced, [])
+    assert.equal(await bench.restart(1), 0)
+    assert.equal(bench.store.get('t', 0)!.logEndOffset, BATCHES + 1)
+  })
+
+  it('reads little when the power fails after a clean shutdown', async () => {
+    await bench.append(2)
+    await bench.scheduler.complete(bench.store.close())
+    bench.disk.powerLoss()
+    const reads = await bench.restart()
+    assert.equal(bench.store.get('t', 0)!.logEndOffset, BATCHES + 2)
+    assert.ok(reads * PIECE_BYTES < 8 * BATCH_BYTES, `${reads} reads`)
+  })
+
+  it('reads little after a crash in the middle of a checkpoint', async () => {
+    await bench.append(BATCHES)
+    const points = 'recovery-point-offset-checkpoint'
+    let hasCrashed = false
+    bench.disk.fault = (operation, path) => {
+      if (operation !== 'open' || !path.includes(points) || hasCrashed) return undefined
+      hasCrashed = true
+      bench.disk.killProcess()
+      return 'EIO'
+    }
+    await bench.scheduler.runFor(2 * CHECKPOINT_MS)
+    assert.ok(hasCrashed)
+    const reads = await bench.restart()
+    assert.equal(bench.store.get('t', 0)!.logEndOffset, 2 * BATCHES)
+    assert.ok(reads * PIECE_BYTES < 1.5 * BATCHES * BATCH_BYTES, `${reads} reads`)
+  })
+})

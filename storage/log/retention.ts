@@ -1,0 +1,104 @@
+/** Pure functions that decide when segments are deleted by retention and when they roll. */
+import { assert } from '../../base/assert.ts'
+import type { LogConfig } from './config.ts'
+
+export interface SegmentFacts {
+  readonly baseOffset: number
+  /** First offset after the segment. */
+  readonly nextOffset: number
+  readonly sizeBytes: number
+  /** Largest record timestamp, or the file's modification time if there is none. */
+  readonly largestTimestampMs: number
+}
+
+/** `compaction` means that several segments were merged into one. */
+export type DeletionReason = 'time' | 'size' | 'start_offset' | 'compaction'
+
+/** Whether the oldest records have expired, if `remainingBytes` would be left without them. */
+export function isExpired(
+  { isDeleted, retentionMs, retentionBytes }: LogConfig,
+  ageMs: number,
+  remainingBytes: number,
+): 'time' | 'size' | undefined {
+  if (isDeleted && retentionMs >= 0 && ageMs > retentionMs) return 'time'
+  return isDeleted && retentionBytes >= 0 && remainingBytes >= retentionBytes ? 'size' : undefined
+}
+
+/** Keeps segments that retention would delete, because their records are still needed. */
+export interface RetentionHold {
+  /** The records from this offset on are kept, in at most `bytesMax` of expired segments. */
+  readonly offset: number
+  readonly bytesMax: number
+  /** The records from this offset on are kept at any size. It is at least `offset`. */
+  readonly firmOffset: number
+  /** Receives the size of the expired segments that are needed, before `bytesMax` is applied. */
+  onHeld(bytes: number): void
+}
+
+/** Returns how many of the `expired` oldest segments may be deleted despite a hold. */
+export function releasedCount(
+  expired: readonly Pick<SegmentFacts, 'nextOffset' | 'sizeBytes'>[],
+  hold: RetentionHold,
+  logStartOffset: number,
+): number {
+  const isBelow = (at: number, offset: number) =>
+    at < expired.length && expired[at]!.nextOffset <= Math.max(offset, logStartOffset)
+  let count = 0
+  while (isBelow(count, hold.offset)) count++
+  let heldBytes = expired.slice(count).reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  hold.onHeld(heldBytes)
+  while (heldBytes > hold.bytesMax && isBelow(count, hold.firmOffset)) {
+    heldBytes -= expired[count++]!.sizeBytes
+  }
+  return count
+}
+
+/**
+ * Returns a deletion reason for each of the oldest segments, up to the first one that is retained.
+ * Nothing above the high watermark is deleted. The active segment expires if all its records are
+ * too old or `retentionBytes` is 0; the log then rolls before deleting it. Records from
+ * `keptOffset` on do not expire.
+ */
+export function expiredSegments(
+  segments: readonly SegmentFacts[],
+  config: LogConfig,
+  limits: { nowMs: number; highWatermark: number; logStartOffset: number },
+  keptOffset = Number.POSITIVE_INFINITY,
+): DeletionReason[] {
+  assert(segments.length > 0, 'a log has a segment')
+  const reasons: DeletionReason[] = []
+  let remainingBytes = 0
+  for (const segment of segments) remainingBytes += segment.sizeBytes
+  for (const segment of segments) {
+    const isActive = reasons.length === segments.length - 1
+    if (segment.nextOffset > limits.highWatermark) break
+    // A closed segment can be empty after compaction, and is deleted.
+    if (isActive && segment.sizeBytes === 0) break
+    const isBelowStart = !isActive && segment.nextOffset <= limits.logStartOffset
+    remainingBytes -= segment.sizeBytes
+    const ageMs = limits.nowMs - segment.largestTimestampMs
+    const isKept = segment.nextOffset > keptOffset
+    const expiry = isKept ? undefined : isExpired(config, ageMs, remainingBytes)
+    const reason = isBelowStart ? 'start_offset' : expiry
+    if (reason === undefined) break
+    reasons.push(reason)
+  }
+  return reasons
+}
+
+/**
+ * The age at which a segment rolls: `segmentMs` minus a jitter that is fixed per segment.
+ * `maxCompactionLagMs` also limits it, because only closed segments can be compacted.
+ */
+export function rollAfterMs(config: LogConfig, topic: string, baseOffset: number): number {
+  const { segmentMs, segmentJitterMs, isCompacted, maxCompactionLagMs } = config
+  const mayReach = isCompacted && maxCompactionLagMs > 0
+  const limitMs = mayReach ? Math.min(segmentMs, maxCompactionLagMs) : segmentMs
+  if (segmentJitterMs <= 0 || limitMs < 1) return limitMs
+  let hash = 2_166_136_261
+  for (const char of `${topic}/${baseOffset}`) {
+    hash = Math.imul(hash ^ char.charCodeAt(0), 16_777_619)
+  }
+  const jitterMs = (hash >>> 0) % Math.min(segmentJitterMs, limitMs, 4_294_967_295)
+  return Math.max(1, limitMs - jitterMs)
+}

@@ -1,0 +1,140 @@
+/**
+ * Scans a segment in large chunks on the thread pool, validating each batch as crash recovery
+ * requires: its format, CRC, offsets and leader epoch.
+ */
+import { crc32c } from '../../../base/crc32c.ts'
+import {
+  ATTRIBUTES_AT,
+  baseOffsetAt,
+  batchSizeAt,
+  crcAt,
+  lastOffsetDeltaAt,
+  leaderEpochAt,
+  MAGIC,
+  MAGIC_AT,
+  RECORDS_AT,
+} from '../../../base/wire/batch/batch-layout.ts'
+import { resync } from './resync.ts'
+import { RELATIVE_OFFSET_MAX, type Segment } from './segment.ts'
+
+const CHUNK_BYTES = 1_048_576
+
+export interface ScanStart {
+  readonly position: number
+  /** Base offset of the batch at `position`, or its minimum if gaps are allowed. */
+  readonly offset: number
+  /** The minimum leader epoch, since epochs never decrease within a log. */
+  readonly epoch: number
+  readonly allowsGaps: boolean
+  /** If set, the scan ends after one read of this size, or after one batch if that is larger. */
+  readonly pieceBytes?: number
+  /** Reads what the device holds, instead of the page cache. */
+  readonly isFromDevice?: boolean
+}
+
+export interface ScanEnd {
+  /** The position after the last valid batch. */
+  readonly position: number
+  /** The offset after the last valid batch, or `ScanStart.offset` if there was none. */
+  readonly offset: number
+  readonly epoch: number
+  /** The scan stopped at bytes that are not a valid next batch. */
+  readonly isCorrupt: boolean
+}
+
+/** Receives the batch in buffer[at, end), valid only during the call. Return true to stop. */
+export type VisitBatch = (
+  buffer: Buffer,
+  at: number,
+  end: number,
+  position: number,
+  baseOffset: number,
+  lastOffset: number,
+) => boolean | undefined
+
+/** Visits batches up to the first invalid one. Throws StorageError. */
+export async function scanSegment(
+  segment: Segment,
+  start: ScanStart,
+  visit: VisitBatch,
+): Promise<ScanEnd> {
+  const total = segment.writtenBytes
+  const lastMax = Math.min(segment.nextOffset - 1, segment.baseOffset + RELATIVE_OFFSET_MAX)
+  let { position, offset, epoch } = start
+  const chunkBytes = start.pieceBytes ?? CHUNK_BYTES
+  let chunk = Buffer.allocUnsafe(Math.min(chunkBytes, Math.max(RECORDS_AT, total - position)))
+  const end = (isCorrupt: boolean): ScanEnd => ({ position, offset, epoch, isCorrupt })
+  while (position < total) {
+    const length = await (start.isFromDevice
+      ? segment.readFromDevice(chunk, position)
+      : segment.readAsync(chunk, 0, chunk.length, position))
+    if (length < RECORDS_AT) return end(true)
+    let at = 0
+    while (at + RECORDS_AT <= length) {
+      const size = batchSizeAt(chunk, at)
+      if (size < RECORDS_AT || position + size > total) return end(true)
+      if (at + size > length) break
+      if (!isGood(chunk, at, size, offset, epoch, start.allowsGaps)) return end(true)
+      const baseOffset = baseOffsetAt(chunk, at)
+      const lastOffset = baseOffset + lastOffsetDeltaAt(chunk, at)
+      if (lastOffset > lastMax) return end(true)
+      epoch = leaderEpochAt(chunk, at)
+      const isEnough = visit(chunk, at, at + size, position, baseOffset, lastOffset)
+      offset = lastOffset + 1
+      at += size
+      position += size
+      if (isEnough === true) return end(false)
+    }
+    if (at > 0 && start.pieceBytes !== undefined) return end(false)
+    if (at === 0) {
+      const size = batchSizeAt(chunk, 0)
+      if (size <= chunk.length) return end(true)
+      chunk = Buffer.allocUnsafe(size) // `size` was checked against the rest of the file.
+    }
+  }
+  return end(false)
+}
+
+function isGood(
+  chunk: Buffer,
+  at: number,
+  size: number,
+  expected: number,
+  epoch: number,
+  allowsGaps: boolean,
+): boolean {
+  if (chunk[at + MAGIC_AT] !== MAGIC) return false
+  const baseOffset = baseOffsetAt(chunk, at)
+  if (!Number.isSafeInteger(baseOffset)) return false
+  if (allowsGaps ? baseOffset < expected : baseOffset !== expected) return false
+  if (lastOffsetDeltaAt(chunk, at) < 0 || leaderEpochAt(chunk, at) < epoch) return false
+  return crc32c(chunk, at + ATTRIBUTES_AT, at + size) === crcAt(chunk, at)
+}
+
+/**
+ * Visits every intact batch from a batch boundary on. Skips corrupt bytes and returns their count.
+ * With `offset`, the first batch must start there, and a batch that does not follow the one
+ * directly before it is skipped too, because the CRC does not cover its base offset.
+ */
+export async function scanIntact(
+  segment: Segment,
+  position: number,
+  visit: VisitBatch,
+  offset?: number,
+): Promise<number> {
+  const allowsGaps = offset === undefined
+  let damagedBytes = 0
+  for (let from = { position, offset: offset ?? segment.baseOffset }; ; ) {
+    const end = await scanSegment(segment, { ...from, epoch: -1, allowsGaps }, visit)
+    if (!end.isCorrupt) return damagedBytes
+    // The batch may only look wrong because the leader epoch of the one before it is corrupt.
+    if (end.position > from.position) {
+      from = end
+      continue
+    }
+    const next = resync(segment, end.position + 1, end.offset)
+    damagedBytes += (next?.position ?? segment.writtenBytes) - end.position
+    if (next === undefined) return damagedBytes
+    from = { position: next.position, offset: next.baseOffset }
+  }
+}

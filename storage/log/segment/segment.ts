@@ -1,0 +1,526 @@
+/**
+ * One log segment: its `.log` file, its indexes, and the lookup of batches by offset. A "gap" is a
+ * range of offsets that compaction has removed. A "hole" is a range that is corrupt or lost.
+ *
+ * Invariants: `writtenBytes` is at a batch boundary. The indexes cover exactly those bytes, plus
+ * the buffered batches of the active segment. A batch header is used only if it follows the
+ * previous batch, and no part of a batch is served before its CRC has been verified.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import type { Disk } from '../../../base/disk.ts'
+import { isUnreadable, StorageError } from '../../../base/errors.ts'
+import {
+  baseOffsetAt,
+  batchSizeAt,
+  lastOffsetAt,
+  lastOffsetDeltaAt,
+  leaderEpochAt,
+  MAGIC,
+  MAGIC_AT,
+  maxTimestampAt,
+  RECORDS_AT,
+} from '../../../base/wire/batch/batch-layout.ts'
+import type { LogFile, LogShared } from '../files/shared-resources.ts'
+import { NO_RECORDS, UnreadableLogError } from '../files/unreadable.ts'
+import type { LogProbe } from '../probe.ts'
+import type { Stretch, Verification } from './corrupt-ranges.ts'
+import { resync } from './resync.ts'
+import { RELATIVE_OFFSET_MAX, SegmentIndexes } from './segment-indexes.ts'
+
+export { RELATIVE_OFFSET_MAX }
+export const LOG_SUFFIX = '.log'
+/** Index interval for rebuilt indexes, whose original interval is unknown. */
+const REBUILD_INTERVAL_BYTES = 4096
+
+export function segmentName(baseOffset: number): string {
+  return String(baseOffset).padStart(20, '0')
+}
+
+/** A file tail up to this size is read synchronously, which is cheaper than the thread pool. */
+const SMALL_BYTES = 16_384
+
+/** The result of an offset lookup. The object is reused. */
+export class Found {
+  /**
+   * 'beyond': all batches of the segment end below the offset. 'damaged': the offset is in a
+   * corrupt range.
+   */
+  outcome: 'batch' | 'beyond' | 'damaged' = 'beyond'
+  /** Where the batch or the corrupt range starts, or else the end of the segment. */
+  position = 0
+  sizeBytes = 0
+  baseOffset = -1
+  lastOffset = -1
+  maxTimestampMs = -1
+  /** The offset after this segment's last batch that ends below the requested offset. */
+  endBefore = -1
+}
+
+type BatchHeader = Record<'baseOffset' | 'lastOffset' | 'leaderEpoch' | 'sizeBytes', number>
+
+const NONE: readonly never[] = []
+
+/**
+ * The life cycle of a segment:
+ * - `active`: accepts appends. Only this state has batches that are not written to the file yet.
+ * - `sealed`: is closed. A truncation can make it active again.
+ * - `missing`: has no file, and stands for lost offsets until a repair replaces it.
+ * - `gone`: has left the log, so readers must repeat their lookup. This state is final.
+ */
+export type SegmentState = 'active' | 'sealed' | 'missing' | 'gone'
+
+const NEXT_STATES: Readonly<Record<SegmentState, readonly SegmentState[]>> = {
+  active: ['sealed', 'missing', 'gone'],
+  sealed: ['active', 'gone'],
+  missing: ['active', 'gone'],
+  gone: [],
+}
+
+export interface SegmentDeps {
+  readonly disk: Disk
+  readonly probe: LogProbe
+  readonly shared: LogShared
+  readonly log: {
+    readonly mayHaveGaps: boolean
+    readonly dropsUnreadableFrom: number
+    readonly swappedOut: readonly Segment[]
+    readonly integrity: {
+      suspect(segment: Segment, isUnsound: boolean): void
+      isUnsound(segment: Segment): boolean
+    }
+  }
+}
+
+export class Segment {
+  readonly baseOffset: number
+  /** The path of the segment's files, without a suffix. */
+  readonly stem: string
+  readonly file: LogFile
+  readonly indexes: SegmentIndexes
+  /** The neighbours in the log, which `LogState` maintains. */
+  previous: Segment | undefined = undefined
+  next: Segment | undefined = undefined
+  /** The bytes of all batches, including those that are buffered but not yet written. */
+  sizeBytes = 0
+  /** Bytes written to the page cache. */
+  writtenBytes = 0
+  syncedBytes = 0
+  /** Some of the synced bytes are durable only in the journal. */
+  isJournaled = false
+  /** The first offset after the segment, including buffered batches. */
+  nextOffset: number
+  /** Offsets may be missing between batches, because this replica or the leader compacted them. */
+  hasGaps = false
+  createdMs = -1
+  /** Number of times the segment has been truncated. */
+  cuts = 0
+  /** Monotonic time at which the whole segment was last read without an error. */
+  scrubbedMs = Number.NEGATIVE_INFINITY
+  /** The result of the last verification, while `Integrity` lists the segment as damaged. */
+  verification: Verification | undefined = undefined
+  /** The end of the last block that could not be read, or 0. */
+  unreadableTo = 0
+  /** Producer state was derived while some of the batches could not be replayed. */
+  wasReplayedInPart = false
+  #state: SegmentState = 'active'
+  /** The timestamp for retention, cached once the segment is closed. */
+  #retentionMs: number | undefined = undefined
+  readonly #deps: SegmentDeps
+
+  constructor(directory: string, baseOffset: number, deps: SegmentDeps, file?: LogFile) {
+    assert(Number.isSafeInteger(baseOffset) && baseOffset >= 0, 'an offset is a safe integer')
+    this.baseOffset = baseOffset
+    this.nextOffset = baseOffset
+    this.stem = `${directory}/${segmentName(baseOffset)}`
+    this.#deps = deps
+    this.file = file ?? deps.shared.files.file(this.stem + LOG_SUFFIX, 'write')
+    this.indexes = new SegmentIndexes(this, deps.disk)
+    // Only a replica can be repaired. Any other log, which has no checkpoints, gets the error.
+    if (file !== undefined || deps.shared.checkpoints === undefined) return
+    this.file.onUnreadable = (from, to) => {
+      this.unreadableTo = Math.max(this.unreadableTo, to)
+      const isKnown = this.holes.some((hole) => hole.fromPosition < to && hole.toPosition > from)
+      if (!isKnown) deps.log.integrity.suspect(this, true)
+    }
+  }
+
+  /**
+   * Throws StorageError if a block past `position` could not be read. A read error can be
+   * temporary, so such bytes must not be dropped or passed over as if they were known to be wrong.
+   */
+  checkReadable(position: number, part = NO_RECORDS): void {
+    const mayDrop = part.fromOffset >= this.#deps.log.dropsUnreadableFrom
+    if (this.unreadableTo > position && !mayDrop) throw new UnreadableLogError(this.file.path, part)
+  }
+
+  /**
+   * Reports an open file that was removed, replaced or shortened. Its readers and writers may never
+   * notice, and the records of a removed file can be saved only for as long as it is open.
+   */
+  checkFile(): void {
+    const { log } = this.#deps
+    const { open } = this.file
+    if (open === undefined || this.writtenBytes === 0 || log.swappedOut.includes(this)) return
+    if (!log.integrity.isUnsound(this) && !open.isAtPath(this.writtenBytes)) {
+      log.integrity.suspect(this, true)
+    }
+  }
+
+  /** Reads the last unreadable block again, and returns true if that succeeds now. */
+  async hasRecovered(): Promise<boolean> {
+    const end = this.unreadableTo
+    this.unreadableTo = 0
+    return (
+      end > 0 && (await this.readAsync(Buffer.alloc(1), 0, 1, end - 1)) === 1 && !this.unreadableTo
+    )
+  }
+
+  get state(): SegmentState {
+    return this.#state
+  }
+
+  /**
+   * Changes the state. Does nothing to a segment that is gone, because an operation may still be in
+   * flight when its log is deleted.
+   */
+  become(state: SegmentState): void {
+    if (this.#state === 'gone' || this.#state === state) return
+    assert(NEXT_STATES[this.#state].includes(state), 'the segment may enter this state')
+    this.#state = state
+    this.#retentionMs = undefined
+    this.scrubbedMs = Number.NEGATIVE_INFINITY
+    if (state === 'gone') this.file.release()
+    else this.check()
+  }
+
+  check(): void {
+    const { sizeBytes, writtenBytes, state } = this
+    assert(this.syncedBytes <= writtenBytes && writtenBytes <= sizeBytes, 'sizes are in order')
+    assert(this.nextOffset >= this.baseOffset, 'a segment does not end before it starts')
+    if (state === 'sealed') assert(writtenBytes === sizeBytes, 'a closed segment is written')
+    if (state === 'missing') assert(sizeBytes === 0, 'a missing segment has no bytes')
+  }
+
+  /** Initializes a new segment with empty indexes. No files are created yet. */
+  startEmpty(nowMs: number): void {
+    this.indexes.clear()
+    this.indexes.aborted = []
+    this.createdMs = nowMs
+  }
+
+  /** Sets the size of a segment whose file has been found, recovered or installed. */
+  setDurableSize(bytes: number): void {
+    this.sizeBytes = this.writtenBytes = this.syncedBytes = bytes
+  }
+
+  /** The known corrupt or missing ranges, in order. */
+  get holes(): readonly Stretch[] {
+    return this.verification?.cuts === this.cuts ? this.verification.holes : NONE
+  }
+
+  get isEmpty(): boolean {
+    return this.sizeBytes === 0
+  }
+
+  /** Max timestamp of the first batch, used for time-based rolling, or -1 if there is none. */
+  get firstTimestampMs(): number {
+    if (this.indexes.firstTimestampMs === undefined) {
+      if (this.writtenBytes < RECORDS_AT) return -1
+      const { window } = this.#deps.shared
+      window.reset(this.file)
+      const at = window.headerAt(0, this.writtenBytes)
+      this.indexes.firstTimestampMs = at < 0 ? -1 : maxTimestampAt(window.buffer, at)
+    }
+    return this.indexes.firstTimestampMs
+  }
+
+  get maxTimestampMs(): number {
+    return this.indexes.maxTimestampMs
+  }
+
+  /**
+   * The timestamp for retention: the largest record timestamp, or else the file's mtime. Also sets
+   * `maxTimestampMs`, from the `.sums` file if possible.
+   */
+  largestTimestampMs(): number {
+    if (this.#retentionMs !== undefined) return Math.max(this.maxTimestampMs, this.#retentionMs)
+    const sums = this.indexes.isLoaded ? undefined : this.indexes.storedSums()
+    if (sums?.logBytes === this.writtenBytes) this.indexes.adopt(sums)
+    else this.load()
+    const { disk } = this.#deps
+    const { path } = this.file
+    let largestMs = this.maxTimestampMs
+    if (largestMs < 0) largestMs = disk.exists(path) ? disk.modifiedMs(path) : this.createdMs
+    if (this.#state !== 'active') this.#retentionMs = largestMs
+    return largestMs
+  }
+
+  /** Saves the indexes of a closing segment, ending the time index with the largest timestamp. */
+  saveSealed(suffix = ''): void {
+    assert(this.sizeBytes === this.writtenBytes, 'indexes are saved for what is written')
+    this.load()
+    this.indexes.noteTime()
+    this.indexes.save(suffix)
+  }
+
+  /** Updates the segment after its file was truncated. The next save rewrites the indexes. */
+  shorten(position: number, endOffset: number): void {
+    const { indexes } = this
+    this.writtenBytes = this.sizeBytes = position
+    this.syncedBytes = Math.min(this.syncedBytes, position)
+    this.unreadableTo = Math.min(this.unreadableTo, position)
+    this.nextOffset = endOffset
+    this.cuts++
+    indexes.rewind(indexes.offsets!.floorOfPosition(position - 1) + 1, endOffset - 1)
+    indexes.aborted = indexes.aborted?.filter(({ lastOffset }) => lastOffset < endOffset) ?? []
+    if (position === 0) indexes.firstTimestampMs = undefined
+    this.check()
+  }
+
+  /** Raises the largest timestamp to that of the batches from the last index entry on. */
+  recountTimestamp(): void {
+    const { indexes } = this
+    const { window } = this.#deps.shared
+    window.reset(this.file)
+    for (let position = this.writtenBytes - indexes.bytesSinceEntry; ; ) {
+      const at = window.headerAt(position, this.writtenBytes)
+      if (at < 0 || !this.isPlausible(window.buffer, at, position)) return
+      if (maxTimestampAt(window.buffer, at) > indexes.maxTimestampMs) {
+        indexes.maxTimestampMs = maxTimestampAt(window.buffer, at)
+        indexes.maxTimestampOffset = lastOffsetAt(window.buffer, at)
+      }
+      position += batchSizeAt(window.buffer, at)
+    }
+  }
+
+  unloadIndexes(): void {
+    if (this.#state === 'active' || this.#state === 'missing' || this.indexes.needsRebuild) return
+    this.indexes.offsets = this.indexes.times = undefined
+  }
+
+  /** Loads the indexes. Any that fail their checksum are rebuilt from the batch headers (slow). */
+  load(): void {
+    const { indexes } = this
+    if (indexes.offsets !== undefined) return
+    const sums = indexes.storedSums()
+    if (sums?.logBytes !== this.writtenBytes || !indexes.load(sums)) {
+      this.#deps.probe.rebuiltIndexes++
+      indexes.needsRebuild ||= this.#state !== 'active'
+      this.hasGaps = sums === undefined ? this.#deps.log.mayHaveGaps : sums.gaps === 1
+      this.#indexHeaders()
+    }
+    if (this.#state !== 'active') this.#deps.shared.indexes.admit(this)
+  }
+
+  /** Rebuilds the offset and time indexes from the batch headers, skipping corrupt ranges. */
+  #indexHeaders(): void {
+    const { window } = this.#deps.shared
+    // Open the file first, so that a lack of descriptors leaves the indexes unloaded.
+    if (this.writtenBytes > 0) this.file.use()
+    this.indexes.clear()
+    window.reset(this.file)
+    const found = new Found()
+    for (let position = 0, offset = this.baseOffset; position < this.writtenBytes; ) {
+      this.walk(position, offset, offset, found)
+      if (found.outcome === 'batch') {
+        const { sizeBytes, lastOffset, maxTimestampMs } = found
+        this.indexes.note(
+          found.position,
+          sizeBytes,
+          lastOffset,
+          maxTimestampMs,
+          REBUILD_INTERVAL_BYTES,
+        )
+        position = found.position + sizeBytes
+        offset = lastOffset + 1
+        continue
+      }
+      const next = resync(this, position + 1, offset)
+      if (next === undefined) return
+      position = next.position
+      offset = next.baseOffset
+    }
+  }
+
+  /**
+   * Finds the batch that contains `offset`, or the next one. Reads only a few batch headers, unless
+   * the index is corrupt.
+   */
+  find(offset: number, found = new Found()): Found {
+    this.load()
+    if (this.writtenBytes < RECORDS_AT) {
+      this.walk(this.writtenBytes, this.baseOffset, offset, found)
+      return found
+    }
+    this.#deps.shared.window.reset(this.file)
+    const start = this.#startOf(offset)
+    // Start after any corrupt range that precedes the offset, because the batch lengths in that
+    // range cannot be trusted.
+    const hole = this.holes.findLast(({ toOffset }) => toOffset <= offset)
+    if (hole !== undefined && hole.toPosition > start.position) {
+      this.walk(hole.toPosition, hole.toOffset, offset, found)
+    } else this.walk(start.position, start.offset, offset, found)
+    return found
+  }
+
+  /** Returns the last index entry below `offset` that matches the batch it points to. */
+  #startOf(offset: number): { position: number; offset: number } {
+    const index = this.indexes.offsets!
+    const { window } = this.#deps.shared
+    let entry = index.floor(Math.min(offset - 1 - this.baseOffset, RELATIVE_OFFSET_MAX))
+    for (let step = 1; entry >= 0; entry -= step, step *= 2) {
+      const position = index.positionAt(entry)
+      if (position >= this.writtenBytes) continue // gathered, not written yet
+      const at = window.headerAt(position, this.writtenBytes)
+      if (at >= 0 && this.isPlausible(window.buffer, at, position)) {
+        const base = baseOffsetAt(window.buffer, at)
+        const last = base + lastOffsetDeltaAt(window.buffer, at)
+        if (last - this.baseOffset === index.offsetAt(entry)) return { position, offset: base }
+      }
+      this.#deps.probe.distrustedIndexEntries++
+      this.indexes.needsRebuild = true
+    }
+    return { position: 0, offset: this.baseOffset }
+  }
+
+  /** Returns the offsets of the batch at `position`, or undefined if its header is implausible. */
+  batchAt(position: number): BatchHeader | undefined {
+    const { window } = this.#deps.shared
+    window.reset(this.file)
+    const at = window.headerAt(position, this.writtenBytes)
+    if (at < 0 || !this.isPlausible(window.buffer, at, position)) return undefined
+    const baseOffset = baseOffsetAt(window.buffer, at)
+    return {
+      baseOffset,
+      lastOffset: baseOffset + lastOffsetDeltaAt(window.buffer, at),
+      leaderEpoch: leaderEpochAt(window.buffer, at),
+      sizeBytes: batchSizeAt(window.buffer, at),
+    }
+  }
+
+  /**
+   * Scans headers for `offset`, from a batch boundary whose base offset is at least `startOffset`.
+   */
+  walk(start: number, startOffset: number, offset: number, found: Found): void {
+    const { window } = this.#deps.shared
+    let position = start
+    let expected = startOffset
+    found.outcome = 'beyond'
+    found.position = this.writtenBytes
+    found.endBefore = startOffset
+    while (position < this.writtenBytes) {
+      const at = window.headerAt(position, this.writtenBytes)
+      if (at < 0 || !this.continues(window.buffer, at, position, expected)) {
+        const next = resync(this, position + 1, expected)
+        const nextOffset = next?.baseOffset ?? this.nextOffset
+        if (offset < nextOffset) {
+          found.outcome = 'damaged'
+          found.position = position
+          return
+        }
+        if (next === undefined) return
+        position = next.position
+        expected = next.baseOffset
+        continue
+      }
+      const base = baseOffsetAt(window.buffer, at)
+      const last = base + lastOffsetDeltaAt(window.buffer, at)
+      const size = batchSizeAt(window.buffer, at)
+      if (last >= offset) {
+        found.outcome = 'batch'
+        found.position = position
+        found.sizeBytes = size
+        found.baseOffset = base
+        found.lastOffset = last
+        found.maxTimestampMs = maxTimestampAt(window.buffer, at)
+        return
+      }
+      expected = last + 1
+      found.endBefore = expected
+      position += size
+    }
+  }
+
+  /** Whether the header could belong to a batch of this segment. Does not verify the CRC. */
+  isPlausible(source: Uint8Array, at: number, position: number): boolean {
+    const size = batchSizeAt(source, at)
+    if (size < RECORDS_AT || position + size > this.writtenBytes) return false
+    if (source[at + MAGIC_AT] !== MAGIC) return false
+    const delta = lastOffsetDeltaAt(source, at)
+    const base = baseOffsetAt(source, at)
+    if (base + delta - this.baseOffset > RELATIVE_OFFSET_MAX) return false
+    return delta >= 0 && base >= this.baseOffset && base + delta < this.nextOffset
+  }
+
+  /** Whether the header is plausible and follows a batch that ends just before `expected`. */
+  continues(source: Uint8Array, at: number, position: number, expected: number): boolean {
+    if (!this.isPlausible(source, at, position)) return false
+    const base = baseOffsetAt(source, at)
+    return this.hasGaps ? base >= expected : base === expected
+  }
+
+  /** The last batch boundary that the index knows at or before `position` and below `upTo`. */
+  boundaryBefore(position: number, upTo: number): number {
+    if (position >= this.writtenBytes && this.nextOffset <= upTo) return this.writtenBytes
+    this.load()
+    const index = this.indexes.offsets!
+    const entry = Math.min(
+      index.floorOfPosition(position),
+      index.floor(Math.min(upTo - 1 - this.baseOffset, RELATIVE_OFFSET_MAX)),
+    )
+    return entry < 0 ? 0 : index.positionAt(entry)
+  }
+
+  /** False if the index has an entry for `position` and the batch does not end at its offset. */
+  agreesWithIndex(position: number, lastOffset: number): boolean {
+    return this.indexes.needsRebuild || !this.contradictsIndex(position, lastOffset)
+  }
+
+  /**
+   * Whether the index gives a different last offset for the batch at `position`. Checked only in
+   * segments with compaction gaps, where the previous batch does not determine the offset.
+   */
+  contradictsIndex(position: number, lastOffset: number): boolean {
+    if (!this.hasGaps || this.indexes.offsets === undefined) return false
+    const entry = this.indexes.offsets.floorOfPosition(position)
+    if (entry < 0 || this.indexes.offsets.positionAt(entry) !== position) return false
+    return this.indexes.offsets.offsetAt(entry) !== lastOffset - this.baseOffset
+  }
+
+  /** See `CleanableSegment.isInPlace`. */
+  isInPlace(source: Uint8Array, at: number, position: number, expected: number): boolean {
+    if (this.#state === 'gone') return true // A removed segment is not read again.
+    this.load() // Loads `hasGaps`.
+    const lastOffset = baseOffsetAt(source, at) + lastOffsetDeltaAt(source, at)
+    return (
+      this.continues(source, at, position, expected) && this.agreesWithIndex(position, lastOffset)
+    )
+  }
+
+  /** See `CleanableSegment.readAsync`. */
+  async readAsync(
+    target: Uint8Array,
+    targetStart: number,
+    length: number,
+    position: number,
+  ): Promise<number> {
+    const room = Math.max(0, Math.min(length, this.writtenBytes - position))
+    if (room === 0 || this.#state === 'gone') return 0
+    const isSmallTail = room <= SMALL_BYTES && room === this.writtenBytes - position
+    if (isSmallTail) return this.file.read(target, targetStart, room, position)
+    return await this.file.readAsync(target, targetStart, room, position)
+  }
+
+  /** Reads past the page cache. The read is empty if the file is gone or a block is unreadable. */
+  async readFromDevice(target: Uint8Array, position: number): Promise<number> {
+    const part = target.subarray(0, Math.max(0, this.writtenBytes - position))
+    try {
+      return await this.#deps.disk.readFromDevice(this.file.path, part, position)
+    } catch (error) {
+      if (isUnreadable(error) || (error instanceof StorageError && error.code === 'ENOENT'))
+        return 0
+      throw error
+    }
+  }
+}

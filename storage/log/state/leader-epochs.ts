@@ -1,0 +1,168 @@
+/**
+ * The leader epoch cache, stored in Kafka's `leader-epoch-checkpoint` format. It maps offsets to
+ * epochs, which determines where a follower truncates (KIP-101, KIP-279) and which epoch a stored
+ * batch must carry.
+ *
+ * Invariant: epochs and start offsets are strictly increasing.
+ */
+import { assert } from '../../../base/assert.ts'
+import { parseTable, renderTable } from '../files/checkpoints.ts'
+
+export interface EpochEnd {
+  readonly epoch: number
+  readonly endOffset: number
+}
+
+export interface EpochStart {
+  readonly epoch: number
+  readonly startOffset: number
+}
+
+const UNKNOWN: EpochEnd = { epoch: -1, endOffset: -1 }
+
+export class LeaderEpochs {
+  #entries: EpochStart[] = []
+  /**
+   * The first offset whose epoch is not in the saved file; undefined when the file is up to date.
+   */
+  #unsavedFrom: number | undefined = undefined
+  /** The value that `#unsavedFrom` had when the save in progress began. */
+  #savingFrom: number | undefined = undefined
+
+  get latest(): number {
+    return this.#entries.length === 0 ? -1 : this.#entries[this.#entries.length - 1]!.epoch
+  }
+
+  get entries(): readonly EpochStart[] {
+    return this.#entries
+  }
+
+  get unsavedFrom(): number | undefined {
+    const saving = this.#savingFrom
+    const unsaved = this.#unsavedFrom
+    return saving === undefined ? unsaved : Math.min(saving, unsaved ?? saving)
+  }
+
+  /** Starts `epoch` at `startOffset`. Does nothing unless it is newer than the latest epoch. */
+  assign(epoch: number, startOffset: number): void {
+    if (epoch <= this.latest || epoch < 0) return
+    // Drop the entries of leaders that wrote no records in their epoch.
+    this.#dropFrom(startOffset)
+    this.#entries.push({ epoch, startOffset })
+    this.#markUnsaved(startOffset)
+    const count = this.#entries.length
+    assert(count < 2 || this.#entries[count - 2]!.epoch < epoch, 'leader epochs increase')
+  }
+
+  /** Adds the history before the first entry. `earlier` must end with that entry's epoch. */
+  prepend(earlier: readonly EpochStart[]): void {
+    const [first, ...later] = this.#entries
+    const last = earlier.at(-1)
+    assert(last !== undefined && last.epoch === first?.epoch, 'the histories share an epoch')
+    assert(last.startOffset <= first.startOffset, 'the shared epoch does not start later')
+    this.#entries = [...earlier, ...later]
+    this.#markUnsaved(earlier[0]!.startOffset)
+  }
+
+  /** The epoch of the record at `offset`, or -1 if it is unknown. */
+  at(offset: number): number {
+    for (let i = this.#entries.length - 1; i >= 0; i--) {
+      if (this.#entries[i]!.startOffset <= offset) return this.#entries[i]!.epoch
+    }
+    return -1
+  }
+
+  /** Checks a stored batch's epoch, which its CRC does not cover, as far as it is known. */
+  allows(epoch: number, baseOffset: number): boolean {
+    const expected = this.at(baseOffset)
+    return expected === epoch || expected === -1
+  }
+
+  /** Returns the largest epoch at or below the requested one, and its end offset. */
+  endOf(requestedEpoch: number, logEndOffset: number): EpochEnd {
+    if (requestedEpoch < 0 || this.#entries.length === 0) return UNKNOWN
+    if (requestedEpoch === this.latest) return { epoch: requestedEpoch, endOffset: logEndOffset }
+    // This log has not seen the requested epoch, so it cannot tell where it ends.
+    if (requestedEpoch > this.latest) return UNKNOWN
+    const higher = this.#entries.findIndex((entry) => entry.epoch > requestedEpoch)
+    assert(higher >= 0, 'a higher epoch exists')
+    // A requested epoch that is older than all known epochs has no records left. It ends at the
+    // start offset of the first known epoch.
+    const epoch = higher === 0 ? requestedEpoch : this.#entries[higher - 1]!.epoch
+    return { epoch, endOffset: this.#entries[higher]!.startOffset }
+  }
+
+  truncateFromEnd(endOffset: number): void {
+    const before = this.#entries.length
+    this.#dropFrom(endOffset)
+    if (this.#entries.length !== before) this.#markUnsaved(endOffset)
+  }
+
+  /** Drops entries below the new log start offset. The epoch that contains it now starts there. */
+  truncateFromStart(startOffset: number): void {
+    const kept = this.#entries.filter((entry) => entry.startOffset > startOffset)
+    if (kept.length === this.#entries.length) return
+    const holder = this.#entries[this.#entries.length - kept.length - 1]!
+    if (kept.length === this.#entries.length - 1 && holder.startOffset === startOffset) return
+    this.#entries = [{ epoch: holder.epoch, startOffset }, ...kept]
+    this.#markUnsaved(Number.MAX_SAFE_INTEGER)
+  }
+
+  clear(): void {
+    if (this.#entries.length > 0) this.#markUnsaved(0)
+    this.#entries = []
+  }
+
+  /** Encodes the entries in Kafka's checkpoint file format. */
+  encode(): string {
+    return renderTable(this.#entries.map(({ epoch, startOffset }) => `${epoch} ${startOffset}`))
+  }
+
+  /** Returns the current file contents to write. Must be followed by `endSave`. */
+  beginSave(): string {
+    assert(this.#savingFrom === undefined, 'one save at a time')
+    this.#savingFrom = this.#unsavedFrom
+    this.#unsavedFrom = undefined
+    return this.encode()
+  }
+
+  endSave(isSaved: boolean): void {
+    const from = this.#savingFrom
+    this.#savingFrom = undefined
+    if (!isSaved && from !== undefined) this.#markUnsaved(from)
+  }
+
+  /** Records that the entries match the file. */
+  markSaved(): void {
+    this.#unsavedFrom = undefined
+  }
+
+  /** Loads a checkpoint file. If it is invalid, returns false and leaves the cache empty. */
+  decode(text: string): boolean {
+    this.#entries = []
+    const rows = parseTable(text)
+    if (rows === undefined) return false
+    const entries: EpochStart[] = []
+    for (const row of rows) {
+      const match = /^(\d{1,10}) (\d{1,16})$/.exec(row)
+      if (match === null) return false
+      const entry = { epoch: Number(match[1]), startOffset: Number(match[2]) }
+      const last = entries.at(-1)
+      if (last !== undefined && entry.epoch <= last.epoch) return false
+      if (last !== undefined && entry.startOffset <= last.startOffset) return false
+      entries.push(entry)
+    }
+    this.#entries = entries
+    return true
+  }
+
+  #dropFrom(offset: number): void {
+    while (this.#entries.length > 0 && this.#entries.at(-1)!.startOffset >= offset) {
+      this.#entries.pop()
+    }
+  }
+
+  #markUnsaved(offset: number): void {
+    this.#unsavedFrom = Math.min(this.#unsavedFrom ?? Number.MAX_SAFE_INTEGER, offset)
+  }
+}

@@ -1,0 +1,310 @@
+/**
+ * The mutable state of one log. PartitionLog owns it and shares it with the modules for recovery,
+ * reading and compaction.
+ *
+ * Invariants: segments are in offset order and the last one is active; logStartOffset <=
+ * syncedOffset, unless the log has just begun there; syncedOffset <= writtenOffset <= logEndOffset.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import type { Clock } from '../../../base/clock.ts'
+import type { Disk } from '../../../base/disk.ts'
+import type { Logger } from '../../../base/logger.ts'
+import { allOf } from '../concurrency.ts'
+import type { LogConfig } from '../config.ts'
+import type { JournalPort } from '../files/journal-port.ts'
+import { TRUNCATION_MARKER } from '../files/names.ts'
+import type { LogFile, LogShared } from '../files/shared-resources.ts'
+import { Integrity } from '../integrity/integrity.ts'
+import type { LogProbe } from '../probe.ts'
+import { Producers } from '../producers/producer-state.ts'
+import { Segment } from '../segment/segment.ts'
+import { type FullDiskGate, ignoreStorageError, ShortageRetries } from '../shortage.ts'
+import { LeaderEpochs } from './leader-epochs.ts'
+import { Tombstones } from './tombstones.ts'
+
+/** A log's dependencies: a subset of World, plus the resources it shares with other logs. */
+export interface LogDeps {
+  readonly disk: Disk
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly probe: LogProbe
+  maybe(name: string): boolean
+  /** See `World.trackAllocation`. */
+  trackAllocation?(bytes: number): void
+  /** Called when the disk is full. Returns true if the write can be retried immediately. */
+  freeSpace?(): boolean
+  /** Shared by the logs of one log directory. The metadata log has none. */
+  readonly gate?: FullDiskGate
+  readonly journal?: JournalPort
+  /** Resources shared between logs. A standalone log creates its own. */
+  readonly shared?: LogShared
+}
+
+export interface LogOptions {
+  readonly directory: string
+  readonly topic: string
+  readonly partition: number
+  readonly config: LogConfig
+  /** The offset below which everything was durable, or -1 if it is unknown. */
+  readonly recoveryPoint: number
+  readonly logStartOffset: number
+  readonly isCleanShutdown: boolean
+  /** The offset in the cleaner checkpoint, or 0 if the log was never compacted. */
+  readonly compactedTo?: number
+  /**
+   * True if earlier runs made `logStartOffset` durable before they deleted segments. A missing
+   * first segment then means data loss, and not retention.
+   */
+  readonly areStartsKept?: boolean
+  /**
+   * The log is never compacted, so an offset gap is corruption whatever its auxiliary files say.
+   */
+  readonly isContinuous?: boolean
+  /** An fsync may have failed in an earlier attempt to open the log, so the tail is rewritten. */
+  readonly hasFailedSync?: boolean
+  /** Recovery may drop the end of the log from this offset on, although it cannot read it. */
+  readonly dropsUnreadableFrom?: number | undefined
+  /** See `NewLogOptions.makeDurable`. Absent if the directory is known to be durable. */
+  readonly makeDurable?: () => Promise<void>
+  readonly deps: LogDeps
+}
+
+/** Options for a log in a newly created, empty directory. */
+export interface NewLogOptions
+  extends Pick<LogOptions, 'directory' | 'topic' | 'partition' | 'config' | 'deps'> {
+  /** Makes the directory and its contents durable. Called before any record counts as durable. */
+  makeDurable(): Promise<void>
+}
+
+export class LogState {
+  /** `LogOptions.dropsUnreadableFrom`, until the log is open. */
+  dropsUnreadableFrom = Number.POSITIVE_INFINITY
+  readonly topic: string
+  readonly partition: number
+  readonly directory: string
+  readonly deps: LogDeps
+  readonly shared: LogShared
+  readonly epochs = new LeaderEpochs()
+  readonly producers = new Producers()
+  readonly integrity: Integrity = new Integrity(this)
+  readonly tombstones: Tombstones
+  readonly retries: ShortageRetries
+  config: LogConfig
+  logStartOffset = 0
+  logEndOffset = 0
+  writtenOffset = 0
+  syncedOffset = 0
+  /** The durably checkpointed recovery point. Recovery after a crash scans from here. */
+  savedRecoveryPoint = 0
+  /** The durably checkpointed log start offset. Records below it do not reappear after a crash. */
+  savedLogStart = 0
+  /** The cleaner's checkpoint had an offset for this log when it was opened. */
+  wasCompacted = false
+  /** Replacement segments that are being written, by compaction or by a repair. */
+  openReplacements = 0
+  /** The segments whose files a replacement is renaming. They are gone once it has finished. */
+  swappedOut: readonly Segment[] = []
+  /** Files were created or removed since the directory was last fsynced. */
+  isDirectoryDirty = false
+  /** Number of truncations. Data read before a truncation may belong to a divergent history. */
+  cuts = 0
+  /** Number of times that compacted segments have replaced others. */
+  compactions = 0
+  /** No compacted segment replaces another while this is above 0. */
+  compactionPauses = 0
+  /** The offset below which a tiered log may delete records, because its tier has them. */
+  tieredOffset: () => number = () => 0
+  /** Offset of the newest snapshot file. */
+  snapshotOffset = -1
+  /** Offsets of snapshots written by checkpoints, ascending. They are deleted once superseded. */
+  looseSnapshots: number[] = []
+  /** Makes the log directory itself durable. Undefined once that is done. */
+  makeDurable: (() => Promise<void>) | undefined = undefined
+  readonly #segments: Segment[] = []
+  /** The most recent directory fsync in flight. */
+  #nameSync: Promise<void> | undefined = undefined
+
+  constructor(options: Omit<NewLogOptions, 'makeDurable'>, shared: LogShared) {
+    this.topic = options.topic
+    this.partition = options.partition
+    this.directory = options.directory
+    this.config = options.config
+    this.deps = options.deps
+    this.shared = shared
+    this.retries = new ShortageRetries(options.deps)
+    this.tombstones = new Tombstones(options.deps.disk, options.directory)
+  }
+
+  get active(): Segment {
+    const active = this.#segments[this.#segments.length - 1]
+    assert(active !== undefined, 'a log has a segment')
+    return active
+  }
+
+  get first(): Segment {
+    return this.#segments[0]!
+  }
+
+  get segmentCount(): number {
+    return this.#segments.length
+  }
+
+  /** The last segment whose base is at or below `offset`, or the first one if there is none. */
+  segmentAt(offset: number): Segment {
+    const segments = this.#segments
+    let low = 0
+    let high = segments.length
+    // Most reads are near the end of the log.
+    if (segments[high - 1]!.baseOffset <= offset) return segments[high - 1]!
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if (segments[middle]!.baseOffset <= offset) low = middle + 1
+      else high = middle
+    }
+    return segments[Math.max(0, low - 1)]!
+  }
+
+  /** A copy of the list of segments, from `segmentAt(offset)` on. */
+  segmentsFrom(offset = 0): Segment[] {
+    return this.#segments.slice(this.#segments.indexOf(this.segmentAt(offset)))
+  }
+
+  /**
+   * Replaces the adjacent segments `old` with `fresh`, or appends `fresh` if `old` is empty. The
+   * list of segments changes in no other way. The caller removes the old files.
+   */
+  replaceSegments(old: readonly Segment[], ...fresh: Segment[]): void {
+    const segments = this.#segments
+    const from = old.length === 0 ? segments.length : segments.indexOf(old[0]!)
+    assert(
+      old.every((one, i) => segments[from + i] === one),
+      'the old segments are adjacent',
+    )
+    segments.splice(from, old.length, ...fresh)
+    assert(segments.length > 0, 'a log has a segment')
+    for (const one of old) one.previous = one.next = undefined
+    for (let i = from; i <= from + fresh.length; i++) {
+      const [before, after] = [segments[i - 1], segments[i]]
+      if (before !== undefined) before.next = after
+      if (after !== undefined) after.previous = before
+      assert(!before || !after || before.baseOffset < after.baseOffset, 'segments are in order')
+    }
+  }
+
+  /** Returns an active segment without records. It has no files and is not in the log yet. */
+  emptySegment(baseOffset: number): Segment {
+    const segment = this.newSegment(baseOffset)
+    segment.startEmpty(this.deps.clock.nowMs())
+    return segment
+  }
+
+  /** Returns a segment for scanning a file of batches that is not in the log. */
+  fileSegment(baseOffset: number, path: string): Segment {
+    const segment = this.newSegment(baseOffset, this.shared.files.file(path, 'read'))
+    segment.setDurableSize(this.deps.disk.sizeOf(path))
+    segment.nextOffset = Number.MAX_SAFE_INTEGER
+    return segment
+  }
+
+  newSegment(baseOffset: number, file?: LogFile): Segment {
+    const { disk, probe } = this.deps
+    const deps = { disk, probe, shared: this.shared, log: this }
+    return new Segment(this.directory, baseOffset, deps, file)
+  }
+
+  /**
+   * The last stable offset (LSO), which limits read_committed consumers. It is at most the high
+   * watermark, and precedes every transaction that is open or whose marker is not yet committed.
+   */
+  lastStableOffset(highWatermark: number): number {
+    const { producers, logStartOffset } = this
+    const undecided = producers.firstUndecidedOffset(highWatermark)
+    if (undecided === undefined) return highWatermark
+    // DeleteRecords may have removed the first records of an open transaction.
+    return Math.min(Math.max(undecided, logStartOffset), highWatermark)
+  }
+
+  /** Advances the log start offset in memory, unless it is at or past `offset` already. */
+  advanceStart(offset: number): void {
+    if (offset <= this.logStartOffset) return
+    this.logStartOffset = offset
+    this.epochs.truncateFromStart(offset)
+  }
+
+  /** Whether compaction can explain a missing offset. */
+  get mayHaveGaps(): boolean {
+    return this.config.isCompacted || this.wasCompacted || this.tombstones.from > 0
+  }
+
+  /** The log is new and empty, so nothing is lost if its directory does not survive a crash. */
+  get isUntouched(): boolean {
+    return this.makeDurable !== undefined && this.logEndOffset === 0 && this.active.isEmpty
+  }
+
+  sizeBytes(): number {
+    let bytes = 0
+    for (const segment of this.#segments) bytes += segment.sizeBytes
+    return bytes
+  }
+
+  /**
+   * Fsyncs the directory to persist created, removed and renamed files. Rejects with StorageError.
+   */
+  async syncNames(): Promise<void> {
+    this.isDirectoryDirty = false
+    const sync = this.#syncDirectory()
+    this.#nameSync = sync
+    try {
+      await sync
+    } catch (error) {
+      this.isDirectoryDirty = true
+      throw error
+    } finally {
+      if (this.#nameSync === sync) this.#nameSync = undefined
+    }
+  }
+
+  async #syncDirectory(): Promise<void> {
+    const { makeDurable } = this
+    const names = this.deps.disk.syncDirectory(this.directory)
+    await (makeDurable === undefined ? names : allOf([names, makeDurable()]))
+    this.makeDurable = undefined
+  }
+
+  /** Whether all directory entries are durable: none has changed and no fsync is in flight. */
+  get areNamesDurable(): boolean {
+    return !this.isDirectoryDirty && this.#nameSync === undefined
+  }
+
+  /** Like `syncNames`, but only waits for the fsync in flight if that covers all changes. */
+  async settleNames(): Promise<void> {
+    await (this.isDirectoryDirty ? this.syncNames() : this.#nameSync)
+  }
+
+  /** If the removal fails, the next startup reports the truncation again. */
+  async removeTruncationMarker(): Promise<void> {
+    await this.deps.disk.remove(`${this.directory}/${TRUNCATION_MARKER}`).catch(ignoreStorageError)
+    this.isDirectoryDirty = true
+  }
+
+  /** Closes the segment files, even if they have unsynced writes. */
+  release(): void {
+    for (const segment of this.#segments) {
+      segment.become('gone')
+      segment.file.release() // An operation in flight may have reopened it.
+    }
+  }
+
+  fields(): { topic: string; partition: number; directory: string } {
+    return { topic: this.topic, partition: this.partition, directory: this.directory }
+  }
+
+  checkOrder(): void {
+    assert(this.writtenOffset <= this.logEndOffset, 'written <= end')
+    assert(this.syncedOffset <= this.writtenOffset, 'synced <= written')
+    assert(this.logStartOffset <= this.logEndOffset, 'start <= end')
+    assert(this.active.nextOffset === this.logEndOffset, 'the active segment ends the log')
+    this.active.check()
+  }
+}

@@ -1,0 +1,107 @@
+/** Rebuilds a segment's indexes and the leader epochs from the records. */
+
+import { assert } from '../../../base/assert.ts'
+import { leaderEpochAt, maxTimestampAt } from '../../../base/wire/batch/batch-layout.ts'
+import { replayBatch } from '../producers/producer-state.ts'
+import type { AbortedEntry } from '../producers/transaction-index.ts'
+import { scanIntact, type VisitBatch } from '../segment/scan.ts'
+import type { Segment } from '../segment/segment.ts'
+import type { LogState } from './log-state.ts'
+import { producersAt } from './rebuild-producers.ts'
+import { markTruncation, removeIndexes } from './segment-files.ts'
+import { examine } from './verification.ts'
+
+/**
+ * Rebuilds the leader epochs after their checkpoint was lost. The epochs of corrupt records cannot
+ * be recovered, and if this replica led without them, its followers would truncate those records.
+ * Any corrupt bytes are therefore reported like a truncation, so that the controller prefers
+ * another leader.
+ */
+export async function rebuildEpochs(state: LogState): Promise<void> {
+  const { deps, epochs } = state
+  deps.probe.rebuiltCheckpoints++
+  deps.logger.warn('Rebuilding the leader epoch cache from the records', {
+    event: 'log.epochs_rebuilt',
+    ...state.fields(),
+  })
+  epochs.clear()
+  let corruptBytes = 0
+  // The CRC does not cover a batch's epoch, so trust it only if the next batch's is not lower.
+  let last = { epoch: -1, baseOffset: -1, lastOffset: -1 }
+  let mayHideEpoch = false
+  const segments = state.segmentsFrom(state.logStartOffset)
+  const visit: VisitBatch = (buffer, at, _end, _position, baseOffset, lastOffset) => {
+    const epoch = leaderEpochAt(buffer, at)
+    if (epoch < epochs.latest) return
+    mayHideEpoch ||= last.epoch >= 0 && epoch !== last.epoch && baseOffset > last.lastOffset + 1
+    epochs.assign(Math.min(last.epoch, epoch), last.baseOffset)
+    last = { epoch, baseOffset, lastOffset }
+  }
+  let unreadableBytes = 0
+  for (const segment of segments) {
+    const bytes = await scanIntact(segment, 0, visit)
+    if (segment.unreadableTo > 0) unreadableBytes += bytes
+    else corruptBytes += bytes
+  }
+  // A wrong entry would make intact records look corrupt once they can be read again. Otherwise the
+  // unreadable bytes are ordinary holes, which are reported too, and the log's end stays certain.
+  if (mayHideEpoch || last.lastOffset + 1 < state.logEndOffset) {
+    for (const segment of segments) segment.checkReadable(0)
+    corruptBytes += unreadableBytes
+  }
+  epochs.assign(last.epoch, last.baseOffset)
+  epochs.truncateFromStart(state.logStartOffset)
+  if (corruptBytes > 0) await markTruncation(state, corruptBytes)
+}
+
+/** Rebuilds the offset, time and transaction indexes of a closed segment from its records. */
+export async function rebuildSegment(state: LogState, segment: Segment): Promise<void> {
+  assert(segment.state !== 'active', 'only a closed segment has its indexes rebuilt')
+  // Running out of file descriptors must not interrupt the scan and leave partial indexes.
+  const isPinned = !segment.isEmpty
+  if (isPinned) segment.file.pin()
+  try {
+    await rebuildIndexes(state, segment)
+  } finally {
+    if (isPinned) segment.file.unpin()
+  }
+}
+
+async function rebuildIndexes(state: LogState, segment: Segment): Promise<void> {
+  const { deps } = state
+  // Do not rebuild the indexes of a corrupt segment, because they would make the lost records look
+  // like a compaction gap. The repair writes new indexes instead.
+  const verification = await examine(state, segment)
+  if (verification === undefined) return
+  if (verification.holes.length > 0) {
+    segment.indexes.needsRebuild = false
+    return
+  }
+  deps.probe.rebuiltIndexes++
+  deps.logger.warn('Rebuilding the indexes of a segment from its records', {
+    event: 'log.indexes_rebuilt',
+    ...state.fields(),
+    baseOffset: segment.baseOffset,
+  })
+  const producers = await producersAt(state, segment.baseOffset)
+  const { nextOffset } = segment
+  await removeIndexes(state, segment)
+  segment.indexes.clear()
+  segment.hasGaps = false
+  const aborted: AbortedEntry[] = []
+  let expected = segment.baseOffset
+  await scanIntact(segment, 0, (buffer, at, end, position, base, last) => {
+    const interval = state.config.indexIntervalBytes
+    segment.indexes.note(position, end - at, last, maxTimestampAt(buffer, at), interval)
+    if (base > expected) segment.hasGaps = true
+    expected = last + 1
+    const entry = replayBatch(producers, buffer, at, end, base, deps.clock.nowMs())
+    if (entry !== undefined) aborted.push(entry)
+  })
+  if (expected < nextOffset) segment.hasGaps = true
+  segment.indexes.aborted = aborted
+  segment.indexes.mayLackAborts = false
+  segment.indexes.needsRebuild = true
+  segment.saveSealed()
+  segment.indexes.needsRebuild = false
+}

@@ -1,0 +1,77 @@
+/** Rebuilds the producer state and its snapshots from the records, skipping corrupt batches. */
+import { assert } from '../../../base/assert.ts'
+import { allOf } from '../concurrency.ts'
+import { encodeSnapshot } from '../producers/producer-snapshot.ts'
+import { Producers, replayBatch } from '../producers/producer-state.ts'
+import { scanIntact } from '../segment/scan.ts'
+import type { LogState } from './log-state.ts'
+import { loadSnapshot, snapshotOffsets, snapshotPath, syncFile } from './segment-files.ts'
+
+/** Computes the producer state at `offset` from the newest usable snapshot and later records. */
+export async function producersAt(
+  state: LogState,
+  offset: number,
+  producers = new Producers(),
+  snapshots: readonly number[] = snapshotOffsets(state),
+): Promise<Producers> {
+  const nowMs = state.deps.clock.nowMs()
+  let from = state.first.baseOffset
+  for (const snapshot of snapshots.toReversed()) {
+    if (snapshot > offset || snapshot < from) continue
+    if (!loadSnapshot(state, snapshot, producers)) continue
+    // Skip a snapshot with an open transaction if compaction may have removed the marker that ends
+    // it. The transaction would otherwise stay open forever.
+    if (snapshot < state.tombstones.from && producers.firstOpenOffset !== undefined) {
+      producers.clear()
+      continue
+    }
+    from = snapshot
+    break
+  }
+  for (const segment of state.segmentsFrom(from)) {
+    if (segment.baseOffset >= offset || from >= offset) break
+    let position = 0
+    if (from > segment.baseOffset) {
+      const found = segment.find(from)
+      segment.wasReplayedInPart ||= found.outcome === 'damaged'
+      if (found.outcome !== 'batch') continue
+      position = found.position
+    }
+    const skippedBytes = await scanIntact(segment, position, (buffer, at, end, _position, base) => {
+      if (base >= from && base < offset) replayBatch(producers, buffer, at, end, base, nowMs)
+    })
+    if (skippedBytes > 0) segment.wasReplayedInPart = true
+  }
+  const isBeforeLog = state.first.baseOffset > offset
+  assert(from <= offset || isBeforeLog, 'the snapshot is not newer than the requested offset')
+  return producers
+}
+
+/**
+ * Rebuilds the producer state after a failed write or a truncation. Readers keep seeing the old
+ * state until the new one is complete; a partial one would expose open transactions.
+ */
+export async function rebuildProducers(state: LogState): Promise<void> {
+  const rebuilt = await producersAt(state, state.writtenOffset)
+  state.producers.replaceWith(rebuilt, state.first.baseOffset, state.writtenOffset)
+}
+
+/**
+ * Ensures that a durable producer snapshot exists at each of `bases`. Called before segments are
+ * deleted, with every offset at which the log could start if a crash interrupts the deletion.
+ */
+export async function ensureSnapshots(state: LogState, bases: readonly number[]): Promise<void> {
+  const ensure = async (offset: number) => {
+    const isValid = loadSnapshot(state, offset, new Producers())
+    if (isValid) await syncFile(state, snapshotPath(state, offset))
+    else await makeSnapshot(state, offset)
+  }
+  await allOf(bases.map((offset) => state.shared.upkeepSyncs.run(() => ensure(offset))))
+  await state.syncNames()
+}
+
+/** Writes a durable snapshot of the producer state at `offset`. */
+export async function makeSnapshot(state: LogState, offset: number): Promise<void> {
+  const producers = await producersAt(state, offset)
+  await state.deps.disk.replaceFile(snapshotPath(state, offset), encodeSnapshot(producers))
+}

@@ -1,0 +1,205 @@
+/** Helpers that create, fsync and remove a log's segment, snapshot and leader epoch files. */
+
+import { assert } from '../../../base/assert.ts'
+import { StorageError } from '../../../base/errors.ts'
+import { LEADER_EPOCHS, writeRebuildable } from '../files/checkpoints.ts'
+import { TRUNCATION_MARKER } from '../files/names.ts'
+import { readOrGarbage } from '../files/unreadable.ts'
+import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.ts'
+import type { Producers } from '../producers/producer-state.ts'
+import { LOG_SUFFIX, type Segment, segmentName } from '../segment/segment.ts'
+import { INDEX_SUFFIXES, SUMS_SUFFIX } from '../segment/segment-indexes.ts'
+import { withRecoverySpace } from '../shortage.ts'
+import type { LogState } from './log-state.ts'
+
+const SNAPSHOT_SUFFIX = '.snapshot'
+
+/**
+ * Creates an empty segment file, whose name records its base offset. The file becomes durable with
+ * the next directory fsync.
+ */
+export function makeFile(state: LogState, segment: Segment): void {
+  segment.file.use()
+  state.isDirectoryDirty = true
+}
+
+export function snapshotPath(state: LogState, offset: number): string {
+  return `${state.directory}/${segmentName(offset)}${SNAPSHOT_SUFFIX}`
+}
+
+/** Loads the producer snapshot at `offset`. Returns false if it is missing or corrupt. */
+export function loadSnapshot(
+  state: LogState,
+  offset: number,
+  producers: Producers = state.producers,
+): boolean {
+  const bytes = readOrGarbage(state.deps.disk, snapshotPath(state, offset))
+  producers.clear()
+  if (bytes === undefined) return false
+  const isIntact = decodeSnapshot(bytes, producers, state.deps.clock.nowMs())
+  // The checksum does not cover the offset, so an intact snapshot may belong somewhere else.
+  const isEarlier = [...producers.values()].every((one) => one.transactionStart < offset)
+  if (isIntact && isEarlier) return true
+  producers.clear()
+  state.deps.probe.rebuiltSnapshots++
+  state.deps.logger.warn('Producer snapshot is corrupt; falling back to an older one', {
+    event: 'log.snapshot_corrupt',
+    ...state.fields(),
+    offset,
+  })
+  return false
+}
+
+/** Deletes a segment's files immediately. The caller fsyncs the directory. */
+export async function removeSegment(state: LogState, segment: Segment): Promise<void> {
+  segment.become('gone')
+  for (const suffix of [LOG_SUFFIX, ...INDEX_SUFFIXES]) {
+    await removeIfThere(state, segment.stem + suffix)
+  }
+}
+
+/**
+ * Deletes the indexes of a segment that stays in the log. If the segment has offset gaps, its
+ * `.sums` file is kept to record that.
+ */
+export async function removeIndexes(state: LogState, segment: Segment): Promise<void> {
+  const { disk } = state.deps
+  const keepsSums = segment.hasGaps && disk.exists(segment.stem + SUMS_SUFFIX)
+  if (keepsSums) segment.indexes.invalidateSums()
+  for (const suffix of INDEX_SUFFIXES) {
+    if (suffix !== SUMS_SUFFIX || !keepsSums) await removeIfThere(state, segment.stem + suffix)
+  }
+  segment.indexes.forgetSaved()
+  if (keepsSums) segment.indexes.gapsRecord = 'written'
+}
+
+export async function removeIfThere(state: LogState, path: string): Promise<void> {
+  if (!state.deps.disk.exists(path)) return
+  try {
+    await state.shared.unlinks.run(() => state.deps.disk.remove(path, { isGradual: true }))
+    state.isDirectoryDirty = true
+  } catch (error) {
+    if (!(error instanceof StorageError)) throw error
+    if (error.code === 'EISDIR') renameForeignDirectory(state, path)
+    else if (error.code !== 'ENOENT') throw error
+  }
+}
+
+/** Frees the name of a log's file. The log did not create the directory, so it is not deleted. */
+function renameForeignDirectory(state: LogState, path: string): void {
+  const { disk } = state.deps
+  let number = 0
+  while (disk.exists(`${path}.directory-${number}`)) number++
+  disk.rename(path, `${path}.directory-${number}`)
+  state.isDirectoryDirty = true
+}
+
+/** Fsyncs a file's content if the file exists. Does not fsync its directory entry. */
+export async function syncFile(state: LogState, path: string): Promise<void> {
+  const { disk } = state.deps
+  if (!disk.exists(path)) return
+  const file = disk.open(path, 'write')
+  try {
+    await file.sync()
+  } finally {
+    file.close()
+  }
+}
+
+/**
+ * Durably records that a segment has gaps. This must happen before records after a gap count as
+ * durable, or recovery would truncate at the gap. The caller fsyncs the directory, and may do so
+ * concurrently.
+ */
+export async function makeGapsDurable(state: LogState, segment: Segment): Promise<void> {
+  segment.indexes.saveGaps()
+  state.isDirectoryDirty = true
+  await syncFile(state, segment.stem + SUMS_SUFFIX)
+  segment.indexes.gapsRecord = 'durable'
+}
+
+/** Offsets of the snapshot files, in ascending order. */
+export function snapshotOffsets(state: LogState): number[] {
+  const offsets: number[] = []
+  for (const { name } of state.deps.disk.list(state.directory)) {
+    const match = /^(\d{20})\.snapshot$/.exec(name)
+    if (match !== null && Number.isSafeInteger(Number(match[1]))) offsets.push(Number(match[1]))
+  }
+  return offsets.sort((a, b) => a - b)
+}
+
+export function isFull(error: unknown): error is StorageError {
+  return error instanceof StorageError && error.code === 'ENOSPC'
+}
+
+/** Logs that the disk is full. Startup continues regardless. */
+export function sayFull(state: LogState, error: StorageError): void {
+  const message = 'Disk is full; opening the log without saving its indexes and other metadata'
+  state.deps.logger.warn(message, {
+    event: 'log.opened_on_full_disk',
+    ...state.fields(),
+    error: error.message,
+  })
+}
+
+/**
+ * Saves indexes while a log is being opened. If the disk is full, they stay in memory and
+ * maintenance rebuilds the files later. Other StorageErrors are thrown.
+ */
+export function saveSealedOrLater(state: LogState, segment: Segment): void {
+  try {
+    segment.saveSealed()
+  } catch (error) {
+    if (!isFull(error)) throw error
+    sayFull(state, error)
+    assert(segment.indexes.isLoaded, 'the indexes are in memory')
+    segment.indexes.needsRebuild = true
+    segment.indexes.isDurable = false
+  }
+}
+
+/** Writes the producer snapshot for `offset` without an fsync. Throws StorageError. */
+export function writeSnapshot(state: LogState, offset: number): void {
+  const { disk } = state.deps
+  const path = snapshotPath(state, offset)
+  const bytes = encodeSnapshot(state.producers)
+  // A file left over from a full disk may be longer than the new snapshot.
+  if (disk.exists(path)) disk.rename(path, `${path}.deleted`)
+  const file = disk.open(path, 'write')
+  try {
+    file.write(bytes, 0, bytes.length, 0)
+  } finally {
+    file.close()
+  }
+  state.isDirectoryDirty = true
+}
+
+/** Saves the leader epochs if they changed. Needs the log's lock. Rejects with StorageError. */
+export async function saveEpochs(state: LogState): Promise<void> {
+  const { epochs, directory, deps } = state
+  if (epochs.unsavedFrom === undefined) return
+  const text = epochs.beginSave()
+  let isSaved = false
+  try {
+    await writeRebuildable(deps.disk, `${directory}/${LEADER_EPOCHS}`, text)
+    isSaved = true
+  } finally {
+    epochs.endSave(isSaved)
+  }
+}
+
+/**
+ * Reports that recovery is about to drop bytes, and makes that durable unless the log is not a
+ * replica (no checkpoints). Rejects with StorageError.
+ */
+export async function markTruncation(state: LogState, bytes: number): Promise<void> {
+  const text = Buffer.from(`${state.integrity.reportTruncation(bytes)}\n`)
+  if (state.shared.checkpoints === undefined) return
+  try {
+    const path = `${state.directory}/${TRUNCATION_MARKER}`
+    await withRecoverySpace(state.deps, () => state.deps.disk.replaceFile(path, text))
+  } catch (error) {
+    if (!isFull(error)) throw error
+    sayFull(state, error)
+  }
+}

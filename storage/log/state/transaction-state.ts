@@ -1,0 +1,153 @@
+/**
+ * Producer state and transaction indexes are derived from the records. If they were derived while
+ * a segment had a hole, they have to be derived again once the hole is filled.
+ */
+
+import { producerIdAt } from '../../../base/wire/batch/batch-layout.ts'
+import { decodeSnapshot, encodeSnapshot } from '../producers/producer-snapshot.ts'
+import { Producers, replayBatch } from '../producers/producer-state.ts'
+import { type AbortedEntry, encodeAborted } from '../producers/transaction-index.ts'
+import type { CorruptRange } from '../segment/corrupt-ranges.ts'
+import { scanIntact } from '../segment/scan.ts'
+import type { Segment } from '../segment/segment.ts'
+import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
+import type { LogState } from './log-state.ts'
+import { producersAt } from './rebuild-producers.ts'
+import {
+  loadSnapshot,
+  removeIfThere,
+  removeIndexes,
+  snapshotOffsets,
+  snapshotPath,
+  syncFile,
+} from './segment-files.ts'
+
+export interface Replayed {
+  /** The state at the end of the segment. */
+  readonly producers: Producers
+  /** The producers that have a batch in the segment. */
+  readonly producerIds: ReadonlySet<number>
+  readonly aborted: AbortedEntry[]
+  /**
+   * For each hole that starts while a transaction is open: the offsets from the start of the oldest
+   * open transaction to the hole.
+   */
+  readonly undecided: CorruptRange[]
+  readonly hasBadBytes: boolean
+}
+
+/** Replays the intact batches of a segment. Rejects with StorageError. */
+export async function replayTransactions(
+  state: LogState,
+  segment: Segment,
+  holes: readonly CorruptRange[],
+  before?: Producers,
+): Promise<Replayed> {
+  const producers = before ?? (await producersAt(state, segment.baseOffset))
+  const nowMs = state.deps.clock.nowMs()
+  const producerIds = new Set<number>()
+  const aborted: AbortedEntry[] = []
+  const undecided: CorruptRange[] = []
+  let passed = 0
+  const passHoles = (offset: number) => {
+    for (; passed < holes.length && holes[passed]!.toOffset <= offset; passed++) {
+      const fromOffset = producers.firstOpenOffset
+      const toOffset = holes[passed]!.fromOffset
+      if (fromOffset !== undefined) undecided.push({ fromOffset, toOffset })
+    }
+  }
+  const badBytes = await scanIntact(segment, 0, (buffer, at, end, _position, baseOffset) => {
+    passHoles(baseOffset)
+    const producerId = producerIdAt(buffer, at)
+    if (producerId >= 0) producerIds.add(producerId)
+    const entry = replayBatch(producers, buffer, at, end, baseOffset, nowMs)
+    if (entry !== undefined) aborted.push(entry)
+  })
+  passHoles(Number.MAX_SAFE_INTEGER)
+  return { producers, producerIds, aborted, undecided, hasBadBytes: badBytes > 0 }
+}
+
+/** Adds the entries of `known` whose markers are in one of the ranges, and so were not replayed. */
+export function withLostMarkers(
+  replayed: readonly AbortedEntry[],
+  known: readonly AbortedEntry[],
+  ranges: readonly CorruptRange[],
+): AbortedEntry[] {
+  // Prefer the existing index entry, which has the transaction's true first offset.
+  const byMarker = new Map(known.map((entry) => [entry.lastOffset, entry]))
+  const lost = known.filter(({ lastOffset }) => {
+    return ranges.some(({ fromOffset, toOffset }) => {
+      return fromOffset <= lastOffset && lastOffset < toOffset
+    })
+  })
+  const found = replayed.map((entry) => byMarker.get(entry.lastOffset) ?? entry)
+  return [...found, ...lost].sort((a, b) => a.lastOffset - b.lastOffset)
+}
+
+/**
+ * Whether the producer state and transaction indexes after a repaired segment may be wrong, because
+ * they were derived without the segment's lost records.
+ */
+export function isLaterStateStale(state: LogState, segment: Segment, replayed: Replayed): boolean {
+  if (replayed.producerIds.size === 0) return false
+  // A compacted log is always rebuilt. The donor's copy may contain aborted records that local
+  // compaction has already removed, along with their transaction index entries.
+  if (state.mayHaveGaps || segment.wasReplayedInPart) return true
+  const stored = new Producers()
+  if (!loadSnapshot(state, segment.nextOffset, stored)) return true
+  return [...replayed.producerIds].some((id) => {
+    const [actual, expected] = [stored.get(id), replayed.producers.get(id)]
+    return (
+      actual?.epoch !== expected?.epoch ||
+      actual?.transactionStart !== expected?.transactionStart ||
+      actual?.lastSequence !== expected?.lastSequence
+    )
+  })
+}
+
+/**
+ * Rebuilds the producer snapshots, transaction indexes and in-memory producer state from a repaired
+ * segment on. Stops at the next corrupt segment, whose repair continues from there. The log must
+ * not accept appends meanwhile. Rejects with StorageError.
+ */
+export async function rederiveAfter(state: LogState, repaired: Segment): Promise<void> {
+  if (repaired.state === 'gone') return
+  const { disk, clock } = state.deps
+  const producers = await producersAt(state, repaired.baseOffset)
+  for (const segment of state.segmentsFrom(repaired.baseOffset)) {
+    if (state.integrity.damagedSegments.includes(segment)) return
+    const { aborted, hasBadBytes } = await replayTransactions(state, segment, [], producers)
+    if (hasBadBytes) return state.integrity.suspect(segment)
+    await replaceAborted(state, segment, aborted)
+    for (const offset of snapshotOffsets(state)) {
+      const isInside = offset > segment.baseOffset && offset < segment.nextOffset
+      if (isInside) await removeIfThere(state, snapshotPath(state, offset))
+    }
+    await disk.replaceFile(snapshotPath(state, segment.nextOffset), encodeSnapshot(producers))
+  }
+  if (!state.active.isEmpty) state.looseSnapshots.push(state.logEndOffset)
+  state.snapshotOffset = state.logEndOffset
+  await state.syncNames()
+  state.producers.clear()
+  decodeSnapshot(encodeSnapshot(producers), state.producers, clock.nowMs())
+}
+
+async function replaceAborted(
+  state: LogState,
+  segment: Segment,
+  aborted: AbortedEntry[],
+): Promise<void> {
+  segment.load()
+  const known = segment.indexes.aborted
+  if (known !== undefined && encodeAborted(known).equals(encodeAborted(aborted))) return
+  segment.indexes.aborted = aborted
+  // Keeps the indexes in memory while their files are gone.
+  segment.indexes.needsRebuild = true
+  await removeIndexes(state, segment)
+  segment.indexes.save()
+  for (const suffix of INDEX_SUFFIXES) await syncFile(state, segment.stem + suffix)
+  await state.syncNames()
+  segment.indexes.isDurable = segment.state !== 'active'
+  if (segment.hasGaps) segment.indexes.gapsRecord = 'durable'
+  segment.indexes.needsRebuild = false
+}

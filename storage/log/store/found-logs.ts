@@ -1,0 +1,152 @@
+/**
+ * Classifies logs at startup. `newestCopies` chooses between copies in different directories,
+ * `isNeverSynced` identifies logs that had no durable data, and `MissingLogs` tracks logs that are
+ * in the checkpoints but have no directory.
+ *
+ * Invariant: a missing log stays in the checkpoints until it is recreated or removed, so that every
+ * startup detects it.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import type { Disk } from '../../../base/disk.ts'
+import { LEADER_EPOCHS, readChecked, readTopicIdFile } from '../files/checkpoints.ts'
+import { removedStem } from '../files/names.ts'
+import { LeaderEpochs } from '../state/leader-epochs.ts'
+import type { LogDirectory } from './log-directory.ts'
+import type { ListedLog, LogLocation } from './log-opener.ts'
+
+/** Ranks a copy of a log. The numbers are compared in order, and the larger one wins. */
+export type CopyRank = (copy: ListedLog) => readonly number[]
+
+export interface Copies {
+  readonly newest: readonly ListedLog[]
+  readonly older: readonly ListedLog[]
+}
+
+/** Picks the newest copy of each log: by rank, then by the later log end, then the first listed. */
+export function newestCopies(disk: Disk, listed: readonly ListedLog[], rank: CopyRank): Copies {
+  const byName = new Map<string, ListedLog[]>()
+  for (const one of listed) {
+    const name = `${one.topic}-${one.partition}`
+    const copies = byName.get(name)
+    if (copies === undefined) byName.set(name, [one])
+    else copies.push(one)
+  }
+  const newest: ListedLog[] = []
+  const older: ListedLog[] = []
+  for (const copies of byName.values()) {
+    const [first] = copies
+    assert(first !== undefined, 'each name has at least one copy')
+    const best = copies.length === 1 ? first : newestOf(disk, copies, rank)
+    newest.push(best)
+    for (const one of copies) if (one !== best) older.push(one)
+  }
+  return { newest, older }
+}
+
+function newestOf(disk: Disk, copies: readonly ListedLog[], rank: CopyRank): ListedLog {
+  const ranked = copies.map((copy) => ({ copy, ranks: [...rank(copy), ...endOf(disk, copy)] }))
+  // Mutation test: first-copy-wins
+  return ranked.reduce((best, one) => (isAbove(one.ranks, best.ranks) ? one : best)).copy
+}
+
+function isAbove(one: readonly number[], other: readonly number[]): boolean {
+  assert(one.length === other.length, 'ranks have the same length')
+  const at = one.findIndex((value, i) => value !== other[i])
+  return at >= 0 && one[at]! > other[at]!
+}
+
+/** Returns the copy's latest leader epoch, and the base offset and size of its last segment. */
+function endOf(disk: Disk, { parent, topic, partition }: ListedLog): number[] {
+  const directory = `${parent}/${topic}-${partition}`
+  const stored = readChecked(disk, `${directory}/${LEADER_EPOCHS}`)
+  const epochs = new LeaderEpochs()
+  const isKnown = stored?.isIntact === true && epochs.decode(stored.text)
+  const last = disk.list(directory).findLast(({ name }) => /^\d{20}\.log$/.test(name))?.name
+  const lastBytes = last === undefined ? 0 : disk.sizeOf(`${directory}/${last}`)
+  return [
+    isKnown ? epochs.latest : -1,
+    last === undefined ? -1 : Number(last.slice(0, 20)),
+    lastBytes,
+  ]
+}
+
+/**
+ * Logs that had durable records but whose directories are gone. The node checks here before it
+ * creates a log, because a missing directory does not prove that the log never existed.
+ */
+export class MissingLogs {
+  readonly #names = new Set<string>()
+  /**
+   * The logs found at startup. Set only if a directory's checkpoints were lost, in which case any
+   * log outside this set may be missing.
+   */
+  #found: ReadonlySet<string> | undefined
+
+  /**
+   * Finds the missing logs. `deletedStems` has the name stems of logs that were deleted on purpose.
+   */
+  scan(
+    directories: readonly LogDirectory[],
+    listed: readonly LogLocation[],
+    deletedStems: ReadonlySet<string>,
+  ): void {
+    const found = new Set<string>()
+    const paths = new Set<string>()
+    for (const { parent, topic, partition } of listed) {
+      found.add(`${topic}-${partition}`)
+      paths.add(`${parent}/${topic}-${partition}`)
+    }
+    for (const directory of directories) {
+      const remembered = directory.rememberedLogs
+      if (remembered === undefined) this.#found = found
+      const isMissing = (name: string) => !found.has(name) && !deletedStems.has(removedStem(name))
+      const missing = new Set(remembered?.filter(isMissing))
+      for (const name of missing) this.#names.add(name)
+      for (const name of directory.names()) {
+        if (!missing.has(name) && !paths.has(`${directory.path}/${name}`)) directory.forget(name)
+      }
+    }
+  }
+
+  /** Whether the log is missing and had, or may have had, durable records. */
+  has(name: string): boolean {
+    return this.#names.has(name) || this.#found?.has(name) === false
+  }
+
+  /** Forgets a recreated or removed log. Returns true if the checkpoints list it. */
+  delete(name: string): boolean {
+    return this.#names.delete(name)
+  }
+
+  /** Marks exactly these logs as missing, and returns the names that no longer are. */
+  keep(names: ReadonlySet<string>): string[] {
+    this.#found = undefined
+    const unwanted = [...this.#names].filter((name) => !names.has(name))
+    for (const name of unwanted) this.#names.delete(name)
+    for (const name of names) this.#names.add(name)
+    return unwanted
+  }
+}
+
+/** Matches a file whose name was durable but whose content was not: it is empty or all zeros. */
+const NEVER_WRITTEN = /^\0*$/
+
+/**
+ * Whether the log has neither a topic ID nor a checkpointed fsync. The topic ID becomes durable
+ * with the first records, so such a log never had durable data. Without an ID, the log could also
+ * belong to a deleted topic whose name has been reused.
+ */
+export function isNeverSynced(disk: Disk, directory: LogDirectory, place: LogLocation): boolean {
+  const name = `${place.topic}-${place.partition}`
+  const path = `${directory.path}/${name}`
+  const id = readTopicIdFile(disk, path)
+  if (id !== undefined && !NEVER_WRITTEN.test(id)) return false
+  if (directory.wasSynced(name) !== false) return false
+  return !directory.isClean || bytesOfRecords(disk, path) === 0
+}
+
+export function bytesOfRecords(disk: Disk, directory: string): number {
+  const files = disk.list(directory).filter(({ name }) => name.endsWith('.log'))
+  return files.reduce((sum, { name }) => sum + disk.sizeOf(`${directory}/${name}`), 0)
+}

@@ -1,0 +1,549 @@
+/**
+ * The write path of one log. Batches are validated and assigned offsets. Small batches are then
+ * collected ("gathered") in a pooled buffer and written once per event loop turn, whereas large
+ * batches are written immediately.
+ *
+ * Invariants: a leader assigns offsets without gaps. The remains of a failed write are removed from
+ * memory immediately, and from the file before the next append. `source` is never retained.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import { crc32c } from '../../../base/crc32c.ts'
+import { CorruptionError, StorageError } from '../../../base/errors.ts'
+import {
+  ATTRIBUTES_AT,
+  BASE_OFFSET_AT,
+  baseOffsetAt,
+  batchSizeAt,
+  crcAt,
+  LEADER_EPOCH_AT,
+  lastOffsetDeltaAt,
+  leaderEpochAt,
+  MAGIC,
+  MAGIC_AT,
+  maxTimestampAt,
+  RECORDS_AT,
+  writeInt32,
+  writeInt64,
+} from '../../../base/wire/batch/batch-layout.ts'
+import { checkBatch } from '../../../base/wire/batch/batch-validation.ts'
+import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
+import { KAFKA_STORAGE_ERROR, NONE } from '../../../base/wire/errors.ts'
+import { GatherBufferPool } from '../files/shared-resources.ts'
+import { abortedBy, type ProducerBatch, replayBatch } from '../producers/producer-state.ts'
+import { type Marker, readMarker } from '../producers/transaction-index.ts'
+import { rollAfterMs } from '../retention.ts'
+import { OFFSET_ENTRY_BYTES } from '../segment/offset-index.ts'
+import { RELATIVE_OFFSET_MAX } from '../segment/segment.ts'
+import { TIME_ENTRY_BYTES } from '../segment/time-index.ts'
+import type { LogState } from '../state/log-state.ts'
+import { rebuildProducers } from '../state/rebuild-producers.ts'
+import { isFull, makeFile, writeSnapshot } from '../state/segment-files.ts'
+import type { AppendContext, AppendOutcome } from './append-outcome.ts'
+
+/** From this size on, copying a batch into the gather buffer costs more than a separate write. */
+const DIRECT_BYTES = 32_768
+
+/** The kernel may write back and evict the pages of a log that has been idle for this long. */
+const IDLE_MS = 1000
+const LAST_BYTE = Buffer.alloc(1)
+
+/** State of the active segment before the gathered batches. A failed write rolls back to it. */
+interface Mark {
+  indexCount: number
+  timeCount: number
+  maxTimestampMs: number
+  maxTimestampOffset: number
+  bytesSinceEntry: number
+  abortedCount: number
+  hasProducers: boolean
+}
+
+/** The CRC does not cover a batch's offset. A gap of this size takes 65,536 segments to bridge. */
+const GAP_MAX = 2 ** 47
+
+export class Appender {
+  readonly #state: LogState
+  #gather: Buffer | undefined = undefined
+  #gathered = 0
+  #appendedMs = Number.NEGATIVE_INFINITY
+  /** A failed write may have left bytes past the end of the active segment. */
+  isTorn = false
+  /** The producer state includes batches that a failed write removed from the log. */
+  areProducersWrong = false
+  readonly #mark: Mark = {
+    indexCount: 0,
+    timeCount: 0,
+    maxTimestampMs: -1,
+    maxTimestampOffset: -1,
+    bytesSinceEntry: 0,
+    abortedCount: 0,
+    hasProducers: false,
+  }
+  readonly #rules = {
+    recordFilter: undefined as LogState['config']['recordFilter'],
+    maxMessageBytes: 0,
+    timestampType: 'CreateTime' as 'CreateTime' | 'LogAppendTime',
+    timestampBeforeMaxMs: 0,
+    timestampAfterMaxMs: 0,
+    requiresKey: false,
+    compressionType: 'producer' as LogState['config']['compressionType'],
+    allowsZstd: true,
+    isClient: true,
+  }
+  readonly #batch: ProducerBatch = {
+    producerId: -1,
+    producerEpoch: -1,
+    baseSequence: -1,
+    lastOffsetDelta: 0,
+    maxTimestampMs: -1,
+    isTransactional: false,
+  }
+
+  constructor(state: LogState) {
+    this.#state = state
+    this.updateRules()
+  }
+
+  updateRules(): void {
+    const { config } = this.#state
+    const rules = this.#rules
+    rules.recordFilter = config.recordFilter
+    rules.maxMessageBytes = config.maxMessageBytes
+    rules.timestampType = config.timestampType
+    rules.timestampBeforeMaxMs = config.timestampBeforeMaxMs
+    rules.timestampAfterMaxMs = config.timestampAfterMaxMs
+    rules.requiresKey = config.isCompacted
+    rules.compressionType = config.compressionType
+  }
+
+  /** Appends one batch as the leader. If this throws StorageError, the batch is not in the log. */
+  append(
+    source: Buffer,
+    start: number,
+    end: number,
+    context: AppendContext,
+    outcome: AppendOutcome,
+  ): void {
+    const state = this.#state
+    const { verdict } = state.shared
+    if (context.leaderEpoch < state.epochs.latest) {
+      // The CRC does not cover a batch's epoch, so the log's latest epoch may be a corrupt value.
+      throw new StorageError('UNKNOWN', state.directory, 'append with a stale leader epoch to')
+    }
+    const isClient = context.origin === 'client'
+    this.#rules.isClient = isClient
+    this.#rules.allowsZstd = context.allowsZstd
+    checkBatch(source, start, end, this.#rules, context.nowMs, verdict)
+    if (verdict.inflatedBytes > 0) state.deps.trackAllocation?.(verdict.inflatedBytes)
+    outcome.error = verdict.error
+    outcome.message = verdict.message
+    outcome.recordErrors = verdict.recordErrors
+    outcome.recordCount = verdict.recordCount
+    outcome.sizeBytes = verdict.sizeBytes
+    outcome.logStartOffset = state.logStartOffset
+    outcome.isDuplicate = false
+    outcome.isRewritten = verdict.rewritten !== undefined
+    outcome.firstOffset = -1
+    outcome.lastOffset = -1
+    outcome.logAppendTimeMs = -1
+    if (verdict.error !== NONE) {
+      state.deps.probe.rejectedBatches++
+      return
+    }
+    const bytes = verdict.rewritten ?? source
+    const at = verdict.rewritten === undefined ? start : 0
+    let marker: Marker | undefined
+    if (verdict.producerId >= 0 && context.origin !== 'raft') {
+      if (verdict.isControl) {
+        marker = readMarker(bytes, at, at + verdict.sizeBytes)
+        if (marker !== undefined && !this.#isMarkerAllowed(marker, outcome)) return
+      } else if (!this.#isProducerAllowed(isClient, outcome)) return
+    }
+    const size = verdict.sizeBytes
+    const lastOffsetDelta = verdict.lastOffsetDelta
+    if (this.#mustRoll(size, lastOffsetDelta, verdict.maxTimestampMs, context.nowMs)) {
+      this.#withFreedSpace(() => this.roll())
+    }
+    const firstOffset = state.logEndOffset
+    const lastOffset = firstOffset + lastOffsetDelta
+    this.#put(bytes, at, size, firstOffset, lastOffset, verdict.maxTimestampMs, context.leaderEpoch)
+    if (verdict.producerId >= 0 && context.origin !== 'raft') {
+      this.#replay(marker, firstOffset, lastOffset, context.nowMs)
+    }
+    outcome.firstOffset = firstOffset
+    outcome.lastOffset = lastOffset
+    if (state.config.timestampType === 'LogAppendTime') outcome.logAppendTimeMs = context.nowMs
+    state.deps.probe.appendedBatches++
+    state.deps.probe.appendedRecords += verdict.recordCount
+    state.deps.probe.appendedBytes += size
+  }
+
+  #isProducerAllowed(isClient: boolean, outcome: AppendOutcome): boolean {
+    const { shared, producers, config, deps } = this.#state
+    const { verdict } = shared
+    const batch = this.#batch
+    batch.producerId = verdict.producerId
+    batch.producerEpoch = verdict.producerEpoch
+    batch.baseSequence = verdict.baseSequence
+    batch.lastOffsetDelta = verdict.lastOffsetDelta
+    batch.maxTimestampMs = verdict.maxTimestampMs
+    batch.isTransactional = verdict.isTransactional
+    // Mutation test: no-deduplication
+    const duplicate = isClient ? producers.findDuplicate(batch) : undefined
+    if (duplicate !== undefined) {
+      outcome.isDuplicate = true
+      outcome.firstOffset = duplicate.lastOffset - duplicate.offsetDelta
+      outcome.lastOffset = duplicate.lastOffset
+      if (config.timestampType === 'LogAppendTime') outcome.logAppendTimeMs = duplicate.timestampMs
+      deps.probe.duplicateBatches++
+      return false
+    }
+    outcome.error = producers.check(batch, isClient)
+    if (outcome.error !== NONE) deps.probe.rejectedBatches++
+    return outcome.error === NONE
+  }
+
+  #isMarkerAllowed(marker: Marker, outcome: AppendOutcome): boolean {
+    const { producers } = this.#state
+    const { producerId, producerEpoch, coordinatorEpoch } = marker
+    outcome.error = producers.checkMarker(producerId, producerEpoch, coordinatorEpoch)
+    return outcome.error === NONE
+  }
+
+  #replay(
+    marker: Marker | undefined,
+    firstOffset: number,
+    lastOffset: number,
+    nowMs: number,
+  ): void {
+    const { producers, active, shared } = this.#state
+    if (this.#gathered > 0) this.#mark.hasProducers = true
+    if (marker !== undefined) {
+      const ended = producers.replayMarker(marker, firstOffset, nowMs)
+      const aborted = abortedBy(ended, producers)
+      if (aborted !== undefined) active.indexes.aborted!.push(aborted)
+      return
+    }
+    if (!shared.verdict.isControl) producers.replay(this.#batch, firstOffset, lastOffset, nowMs)
+  }
+
+  /**
+   * Appends fetched batches, keeping their offsets and epochs. Throws CorruptionError or
+   * StorageError.
+   */
+  appendAsFollower(source: Buffer, start: number, end: number): void {
+    const state = this.#state
+    const nowMs = state.deps.clock.nowMs()
+    for (let at = start; at < end; ) {
+      const size = end - at < RECORDS_AT ? 0 : batchSizeAt(source, at)
+      const fault = faultOf(source, at, end, size, state.logEndOffset, state.epochs.latest)
+      if (fault !== undefined) throw new CorruptionError(state.directory, fault)
+      this.#bridgeGap(source, at, nowMs)
+      this.#putFetched(source, at, size, nowMs)
+      at += size
+      state.deps.probe.appendedBatches++
+      state.deps.probe.appendedBytes += size
+    }
+  }
+
+  #putFetched(source: Buffer, at: number, size: number, nowMs: number): void {
+    const state = this.#state
+    const firstOffset = baseOffsetAt(source, at)
+    const lastOffsetDelta = lastOffsetDeltaAt(source, at)
+    const lastOffset = firstOffset + lastOffsetDelta
+    const maxTimestampMs = maxTimestampAt(source, at)
+    const reach = lastOffset - state.logEndOffset
+    if (this.#mustRoll(size, reach, maxTimestampMs, nowMs)) {
+      this.#withFreedSpace(() => this.roll())
+    }
+    if (firstOffset > state.logEndOffset) this.#noteGap()
+    const epoch = leaderEpochAt(source, at)
+    this.#put(source, at, size, firstOffset, lastOffset, maxTimestampMs, epoch)
+    if (this.#gathered > 0) this.#mark.hasProducers = true
+    const aborted = replayBatch(state.producers, source, at, at + size, firstOffset, nowMs)
+    if (aborted !== undefined) state.active.indexes.aborted!.push(aborted)
+  }
+
+  /**
+   * Compaction can leave a gap that is wider than the offsets that a segment's index can hold. This
+   * ends each segment in such a gap with an empty batch, so that the next one starts further on.
+   * Without that batch, recovery would take the gap at the segment's end for a torn write.
+   */
+  #bridgeGap(source: Buffer, at: number, nowMs: number): void {
+    const state = this.#state
+    const firstOffset = baseOffsetAt(source, at)
+    const lastOffset = firstOffset + lastOffsetDeltaAt(source, at)
+    while (lastOffset - state.logEndOffset > RELATIVE_OFFSET_MAX) {
+      const { epochs, logEndOffset } = state
+      const batch = placeholderBatch(
+        // This timestamp keeps the segment from outliving the records after it.
+        maxTimestampAt(source, at),
+        {
+          baseOffset: Math.min(logEndOffset + RELATIVE_OFFSET_MAX, firstOffset - 1),
+          leaderEpoch: epochs.latest >= 0 ? epochs.latest : leaderEpochAt(source, at),
+        },
+      )
+      this.#putFetched(batch, 0, batch.length, nowMs)
+    }
+  }
+
+  /**
+   * Flags the active segment as having offset gaps, before the batch after a gap is written. See
+   * `makeGapsDurable`.
+   */
+  #noteGap(): void {
+    const { active } = this.#state
+    active.hasGaps = true
+    if (active.indexes.gapsRecord !== 'absent') return
+    active.indexes.saveGaps()
+    this.#state.isDirectoryDirty = true
+  }
+
+  /** Adds the batch to the end of the log. If this throws, the batch was not added. */
+  #put(
+    source: Buffer,
+    at: number,
+    size: number,
+    firstOffset: number,
+    lastOffset: number,
+    maxTimestampMs: number,
+    leaderEpoch: number,
+  ): void {
+    const state = this.#state
+    const { active } = state
+    assert(firstOffset >= state.logEndOffset && lastOffset >= firstOffset, 'offsets increase')
+    assert(leaderEpoch >= state.epochs.latest, 'leader epochs never decrease')
+    const isDirect = size >= DIRECT_BYTES
+    if (isDirect || this.#gathered + size > GatherBufferPool.largestBytes) this.write()
+    const position = active.sizeBytes
+    if (isDirect) {
+      writeInt64(source, at + BASE_OFFSET_AT, firstOffset)
+      writeInt32(source, at + LEADER_EPOCH_AT, leaderEpoch)
+      this.#writeFile(source, at, at + size)
+    } else {
+      if (this.#gathered === 0) this.#setMark()
+      const gather = this.#room(size)
+      source.copy(gather, this.#gathered, at, at + size)
+      writeInt64(gather, this.#gathered + BASE_OFFSET_AT, firstOffset)
+      writeInt32(gather, this.#gathered + LEADER_EPOCH_AT, leaderEpoch)
+      this.#gathered += size
+    }
+    active.sizeBytes = position + size
+    active.indexes.note(position, size, lastOffset, maxTimestampMs, state.config.indexIntervalBytes)
+    state.epochs.assign(leaderEpoch, firstOffset)
+    state.logEndOffset = active.nextOffset = lastOffset + 1
+    if (isDirect) state.writtenOffset = state.logEndOffset
+  }
+
+  #room(size: number): Buffer {
+    const { buffers } = this.#state.shared
+    const needed = this.#gathered + size
+    let gather = this.#gather
+    if (gather !== undefined && gather.length >= needed) return gather
+    const larger = buffers.take(needed)
+    if (gather !== undefined) {
+      gather.copy(larger, 0, 0, this.#gathered)
+      buffers.give(gather)
+    }
+    gather = larger
+    this.#gather = gather
+    return gather
+  }
+
+  #setMark(): void {
+    const { active } = this.#state
+    active.load()
+    const mark = this.#mark
+    mark.indexCount = active.indexes.offsets!.count
+    mark.timeCount = active.indexes.times!.count
+    mark.maxTimestampMs = active.indexes.maxTimestampMs
+    mark.maxTimestampOffset = active.indexes.maxTimestampOffset
+    mark.bytesSinceEntry = active.indexes.bytesSinceEntry
+    mark.abortedCount = active.indexes.aborted!.length
+    mark.hasProducers = false
+  }
+
+  /**
+   * Writes the gathered batches to the page cache. On StorageError they are removed from the log.
+   */
+  write(): void {
+    if (this.#gathered === 0) return
+    const state = this.#state
+    const { clock, probe } = state.deps
+    const gather = this.#gather!
+    const startedMs = clock.monotonicMs()
+    try {
+      this.#writeFile(gather, 0, this.#gathered)
+    } catch (error) {
+      this.#dropGathered()
+      throw error
+    }
+    probe.writeSeconds.observe((clock.monotonicMs() - startedMs) / 1000)
+    this.#releaseGather()
+    state.writtenOffset = state.logEndOffset
+    assert(state.active.writtenBytes === state.active.sizeBytes, 'all gathered batches are written')
+  }
+
+  #writeFile(source: Buffer, start: number, end: number): void {
+    const { active, deps } = this.#state
+    if (active.writtenBytes === 0 && active.file.open === undefined) {
+      this.#withFreedSpace(() => makeFile(this.#state, active))
+    }
+    try {
+      // A retry writes the whole range again, overwriting the previous attempt.
+      this.#withFreedSpace(() => active.file.use().write(source, start, end, active.writtenBytes))
+    } catch (error) {
+      this.isTorn = true
+      throw error
+    }
+    active.file.isDirty = true
+    active.writtenBytes += end - start
+    deps.probe.writes++
+    deps.probe.writtenBytes += end - start
+  }
+
+  /** Retries `run` on a full disk for as long as the log's owner can free space. */
+  #withFreedSpace(run: () => void): void {
+    for (;;) {
+      try {
+        run()
+        return
+      } catch (error) {
+        if (!isFull(error) || this.#state.deps.freeSpace?.() !== true) throw error
+      }
+    }
+  }
+
+  #releaseGather(): void {
+    this.#state.shared.buffers.give(this.#gather!)
+    this.#gather = undefined
+    this.#gathered = 0
+  }
+
+  #dropGathered(): void {
+    const state = this.#state
+    const { active } = state
+    const mark = this.#mark
+    this.#releaseGather()
+    active.sizeBytes = active.writtenBytes
+    active.nextOffset = state.writtenOffset
+    active.indexes.offsets!.truncate(mark.indexCount)
+    active.indexes.times!.truncate(mark.timeCount)
+    active.indexes.maxTimestampMs = mark.maxTimestampMs
+    active.indexes.maxTimestampOffset = mark.maxTimestampOffset
+    active.indexes.bytesSinceEntry = mark.bytesSinceEntry
+    active.indexes.aborted!.length = mark.abortedCount
+    state.epochs.truncateFromEnd(state.writtenOffset)
+    state.logEndOffset = state.writtenOffset
+    if (mark.hasProducers) this.areProducersWrong = true
+  }
+
+  /** Discards the gathered batches without writing them, because the log is being abandoned. */
+  abandon(): void {
+    if (this.#gathered > 0) this.#dropGathered()
+  }
+
+  get needsRepair(): boolean {
+    return this.isTorn || this.areProducersWrong
+  }
+
+  /** Cleans up after failed writes. The caller holds the log's lock. Throws StorageError. */
+  async repair(): Promise<void> {
+    const state = this.#state
+    const { active } = state
+    assert(this.#gathered === 0, 'nothing is gathered while a log is repaired')
+    if (this.isTorn) {
+      await active.file.sync(active.writtenBytes)
+      active.syncedBytes = active.writtenBytes
+      this.isTorn = false
+    }
+    if (this.areProducersWrong) {
+      await rebuildProducers(state)
+      this.areProducersWrong = false
+    }
+  }
+
+  #mustRoll(size: number, reach: number, maxTimestampMs: number, nowMs: number): boolean {
+    const { active, config, topic, logEndOffset } = this.#state
+    if (this.#isEndUnreadable(nowMs)) return true
+    if (active.isEmpty) return false
+    if (this.#state.deps.maybe('log.roll')) return true
+    active.load()
+    if (active.sizeBytes + size > config.segmentBytes) return true
+    if (logEndOffset + reach - active.baseOffset > RELATIVE_OFFSET_MAX) return true
+    const indexRoom = Math.floor(config.segmentIndexBytes / OFFSET_ENTRY_BYTES)
+    const timeRoom = Math.floor(config.segmentIndexBytes / TIME_ENTRY_BYTES) - 1
+    if (active.indexes.offsets!.count >= indexRoom || active.indexes.times!.count >= timeRoom)
+      return true
+    const firstMs = active.firstTimestampMs
+    const isTimed = firstMs >= 0 && maxTimestampMs >= 0
+    const ageMs = isTimed ? maxTimestampMs - firstMs : nowMs - active.createdMs
+    return ageMs > rollAfterMs(config, topic, active.baseOffset)
+  }
+
+  /**
+   * An append fails if the file system cannot read the last block. That block can leave the page
+   * cache only while the log is idle, so it is read before the first append after a pause.
+   */
+  #isEndUnreadable(nowMs: number): boolean {
+    const { active } = this.#state
+    const wasIdle = Math.abs(nowMs - this.#appendedMs) >= IDLE_MS
+    this.#appendedMs = nowMs
+    if (active.writtenBytes === 0) return false
+    if (wasIdle) active.file.read(LAST_BYTE, 0, 1, active.writtenBytes - 1)
+    return active.unreadableTo >= active.writtenBytes
+  }
+
+  /** Closes the active segment and starts a new one at the log end offset. Throws StorageError. */
+  roll(): void {
+    const state = this.#state
+    this.write()
+    // Do not roll before a failed write has been cleaned up: its bytes would remain in the closed
+    // segment, and the producer snapshot would include its batches.
+    if (this.needsRepair) throw new StorageError('ENOSPC', state.directory, 'roll')
+    const old = state.active
+    assert(!old.isEmpty, 'an empty segment does not roll')
+    assert(state.writtenOffset === state.logEndOffset, 'a snapshot covers only written records')
+    // The snapshot is optional: without it, recovery replays more of the log.
+    if (!state.deps.maybe('log.snapshot')) writeSnapshot(state, state.logEndOffset)
+    // A failure before the new file exists leaves the old segment active and no stray file.
+    old.saveSealed()
+    const fresh = state.emptySegment(state.logEndOffset)
+    makeFile(state, fresh)
+    old.become('sealed')
+    state.replaceSegments([], fresh)
+    state.snapshotOffset = state.logEndOffset
+    state.deps.probe.rolledSegments++
+  }
+}
+
+function faultOf(
+  source: Buffer,
+  at: number,
+  end: number,
+  size: number,
+  least: number,
+  epoch: number,
+): string | undefined {
+  if (size < RECORDS_AT || at + size > end) return 'a fetched batch has an invalid length'
+  if (source[at + MAGIC_AT] !== MAGIC) return 'a fetched batch has an unsupported magic byte'
+  const baseOffset = baseOffsetAt(source, at)
+  if (!Number.isSafeInteger(baseOffset) || baseOffset < least) {
+    return 'a fetched batch has an invalid base offset for this log'
+  }
+  if (baseOffset - least > GAP_MAX) return 'a fetched batch starts implausibly far after the log'
+  if (lastOffsetDeltaAt(source, at) < 0) return 'a fetched batch has a negative last offset delta'
+  if (leaderEpochAt(source, at) < epoch)
+    return 'a fetched batch has an older leader epoch than the log'
+  if (crc32c(source, at + ATTRIBUTES_AT, at + size) !== crcAt(source, at)) {
+    return 'a fetched batch fails its CRC'
+  }
+  return undefined
+}
+
+/** Maps a StorageError to KAFKA_STORAGE_ERROR. Any other error is a bug and is rethrown. */
+export function storageErrorCode(error: unknown): number {
+  if (!(error instanceof StorageError)) throw error
+  return KAFKA_STORAGE_ERROR
+}

@@ -1,0 +1,337 @@
+/**
+ * Background maintenance of one log: retention, time-based rolls, saving indexes and snapshots, and
+ * delayed file deletion.
+ *
+ * Invariants: everything here runs under the log's lock and touches no bytes that an fsync may be
+ * covering. A segment is deleted only if crash recovery does not need it: the next segment's file
+ * and producer snapshot are durable, and the recovery point is past it. A pass ends early if a
+ * truncation or close is waiting for the lock.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import type { Timer } from '../../../base/clock.ts'
+import { StorageError } from '../../../base/errors.ts'
+import { allOf } from '../concurrency.ts'
+import { encodeSnapshot } from '../producers/producer-snapshot.ts'
+import {
+  type DeletionReason,
+  expiredSegments,
+  type RetentionHold,
+  releasedCount,
+  rollAfterMs,
+  type SegmentFacts,
+} from '../retention.ts'
+import type { Segment } from '../segment/segment.ts'
+import { INDEX_SUFFIXES } from '../segment/segment-indexes.ts'
+import { ignoreStorageError } from '../shortage.ts'
+import type { LogState } from '../state/log-state.ts'
+import { rebuildSegment } from '../state/rebuild-indexes.ts'
+import { ensureSnapshots, makeSnapshot } from '../state/rebuild-producers.ts'
+import {
+  isFull,
+  removeIfThere,
+  saveEpochs,
+  snapshotOffsets,
+  snapshotPath,
+  syncFile,
+  writeSnapshot,
+} from '../state/segment-files.ts'
+import type { Appender } from './appender.ts'
+import { markSegmentDeleted } from './replacement.ts'
+
+/** Segments that are fsynced together, between checks for operations waiting for the lock. */
+const GROUP_SEGMENTS = 16
+
+export class Housekeeping {
+  readonly #state: LogState
+  readonly #appender: () => Appender
+  readonly #isAwaited: () => boolean
+  #bytesAtSnapshot = 0
+  #isStopped = false
+  /** True during the final save at close, which completes even if an operation is waiting. */
+  #isLast = false
+  /** Timers for delayed deletions, keyed by path. Allocated lazily. */
+  #removals: Map<string, Timer> | undefined = undefined
+
+  /** `isAwaited` returns true if an operation is waiting and the current pass should end early. */
+  constructor(state: LogState, appender: () => Appender, isAwaited: () => boolean) {
+    this.#state = state
+    this.#appender = appender
+    this.#isAwaited = isAwaited
+  }
+
+  #mustEnd(): boolean {
+    return this.#isStopped || (!this.#isLast && this.#isAwaited())
+  }
+
+  /** Rolls the active segment if its first record is too old. Throws StorageError. */
+  rollIfOld(nowMs: number): void {
+    const { active, config, topic } = this.#state
+    if (active.isEmpty) return
+    const firstMs = active.firstTimestampMs >= 0 ? active.firstTimestampMs : active.createdMs
+    if (nowMs - firstMs <= rollAfterMs(config, topic, active.baseOffset)) return
+    this.#appender().roll()
+  }
+
+  /** Deletes the segments that retention has expired. Rejects with StorageError. */
+  async retain(nowMs: number, highWatermark: number, hold?: RetentionHold): Promise<void> {
+    const state = this.#state
+    const reasons = this.#expired(nowMs, highWatermark, hold)
+    const count = reasons.length
+    if (count === 0) return
+    if (count < state.segmentCount) return this.#drop(reasons)
+    // Delete the closed segments first, which frees space for the roll on a full disk.
+    if (count > 1) {
+      await this.#drop(reasons.slice(0, -1))
+      // Check again, because records may have been appended to the active segment meanwhile.
+      const isStill = this.#expired(nowMs, highWatermark, hold).length === state.segmentCount
+      if (this.#mustEnd() || !isStill) return
+    }
+    this.#appender().roll()
+    // The new segment's name holds the log end offset, so it must be durable before the deletion.
+    await state.syncNames()
+    await this.#drop(reasons.slice(-1))
+  }
+
+  async #drop(reasons: readonly DeletionReason[]): Promise<void> {
+    const state = this.#state
+    const starts = state
+      .segmentsFrom()
+      .map(({ baseOffset }) => baseOffset)
+      .slice(1, reasons.length + 1)
+    await this.#begin(starts.at(-1)!)
+    for (let at = 0; at < reasons.length && !this.#mustEnd(); at += GROUP_SEGMENTS) {
+      const bases = starts.slice(at, at + GROUP_SEGMENTS)
+      await ensureSnapshots(state, bases)
+      for (let i = 0; i < bases.length && !this.#mustEnd(); i++) {
+        await this.#dropOldest(reasons[at + i]!)
+      }
+    }
+    const least = state.first.baseOffset
+    for (const offset of snapshotOffsets(state)) {
+      if (offset < least) await removeIfThere(state, snapshotPath(state, offset))
+    }
+  }
+
+  /**
+   * Durably advances the log start offset before segments are deleted, so that recovery can tell a
+   * lost segment from a deleted one. A full disk does not prevent the deletion.
+   */
+  async #begin(offset: number): Promise<void> {
+    const state = this.#state
+    if (offset <= state.savedLogStart) return
+    // DeleteRecords may already have advanced it further, though not durably.
+    state.advanceStart(offset)
+    try {
+      await state.shared.checkpoints?.saveStart(state.directory, offset)
+    } catch (error) {
+      if (!(error instanceof StorageError) || !isFull(error)) throw error
+    }
+  }
+
+  #expired(nowMs: number, highWatermark: number, hold?: RetentionHold): DeletionReason[] {
+    const { config, logStartOffset, savedRecoveryPoint, tieredOffset } = this.#state
+    // Keep the segments at or above the recovery point (see `dropNeverSynced` in recovery.ts).
+    const limit = Math.min(highWatermark, savedRecoveryPoint)
+    const limits = { nowMs, highWatermark: limit, logStartOffset }
+    const keptOffset = config.tier === undefined ? undefined : tieredOffset()
+    const facts = this.#facts(nowMs)
+    const reasons = expiredSegments(facts, { ...config, ...config.tier }, limits, keptOffset)
+    // The tier has what a tiered log deletes, and applies the hold itself.
+    if (hold === undefined || config.tier !== undefined) return reasons
+    return reasons.slice(0, releasedCount(facts.slice(0, reasons.length), hold, logStartOffset))
+  }
+
+  /**
+   * The end of the segments that have expired, whether or not the tier has them. The limits are
+   * those of a tiered topic's local log, or those of the whole partition.
+   */
+  expiredOffset(nowMs: number, limits: 'local' | 'total'): number {
+    const { config, logStartOffset, writtenOffset: highWatermark } = this.#state
+    const facts = this.#facts(nowMs)
+    const applied = limits === 'local' ? { ...config, ...config.tier } : config
+    const { length } = expiredSegments(facts, applied, { nowMs, highWatermark, logStartOffset })
+    return facts[length - 1]?.nextOffset ?? logStartOffset
+  }
+
+  #facts(nowMs: number): SegmentFacts[] {
+    const isNew = (segment: Segment) => segment.isEmpty && segment.state === 'active'
+    return this.#state.segmentsFrom().map((segment) => ({
+      baseOffset: segment.baseOffset,
+      nextOffset: segment.nextOffset,
+      sizeBytes: segment.sizeBytes,
+      largestTimestampMs: isNew(segment) ? nowMs : segment.largestTimestampMs(),
+    }))
+  }
+
+  /** Deletes the oldest segment durably before the next one, so that a crash leaves no hole. */
+  async #dropOldest(reason: DeletionReason): Promise<void> {
+    const state = this.#state
+    const segment = state.first
+    state.replaceSegments([segment])
+    const { baseOffset } = state.first
+    state.advanceStart(baseOffset)
+    state.syncedOffset = Math.max(state.syncedOffset, baseOffset)
+    await markSegmentDeleted(state, segment, this.removeLater)
+    state.deps.probe.deletedSegments[reason]++
+  }
+
+  /** Rebuilds the indexes that readers found to be invalid. */
+  async rebuildIndexes(): Promise<void> {
+    for (const segment of this.#state.segmentsFrom()) {
+      if (this.#mustEnd()) return
+      if (!isRebuildable(segment)) continue
+      await rebuildSegment(this.#state, segment)
+    }
+  }
+
+  isRebuildDue(): boolean {
+    return this.#state
+      .segmentsFrom()
+      .some((one) => one.indexes.needsRebuild && one.state !== 'active')
+  }
+
+  /** Whether `checkpoint` may have something to save. Most logs have nothing. */
+  isCheckpointDue(): boolean {
+    const { epochs, segmentCount, active } = this.#state
+    if (epochs.unsavedFrom !== undefined) return true
+    return segmentCount > 1 || active.sizeBytes >= this.#snapshotBytes()
+  }
+
+  /** Bytes written between saves of the producer snapshot and the active segment's indexes. */
+  #snapshotBytes(): number {
+    const { deps, shared } = this.#state
+    return deps.maybe('log.early-snapshot') ? 1 : shared.snapshotBytes
+  }
+
+  /** Saves the leader epochs, indexes and producer snapshot. Rejects with StorageError. */
+  async checkpoint(snapshotBytes = this.#snapshotBytes()): Promise<void> {
+    const state = this.#state
+    await saveEpochs(state)
+    const unsaved = state.segmentsFrom().filter((segment) => {
+      return (
+        segment.state !== 'active' && !segment.indexes.isDurable && !segment.indexes.needsRebuild
+      )
+    })
+    for (let at = 0; at < unsaved.length; at += GROUP_SEGMENTS) {
+      if (this.#mustEnd()) return
+      const group = unsaved.slice(at, at + GROUP_SEGMENTS)
+      await allOf(group.map((segment) => syncIndexes(state, segment)))
+      await state.syncNames()
+      for (const segment of group) segment.indexes.isDurable = true
+    }
+    const { active } = state
+    const isSaved = active.isEmpty || active.writtenBytes !== active.sizeBytes
+    if (isSaved || !active.indexes.isLoaded) return
+    // After a failed write, the producer state includes batches that are not in the log.
+    if (this.#appender().needsRepair) return
+    const size = state.sizeBytes()
+    if (Math.abs(size - this.#bytesAtSnapshot) < snapshotBytes) return
+    this.#bytesAtSnapshot = size
+    active.indexes.save()
+    // Recovery resumes from these indexes, so fsync them. Saving the snapshot also fsyncs the
+    // directory, which makes their directory entries durable.
+    const { upkeepSyncs } = state.shared
+    const paths = INDEX_SUFFIXES.map((suffix) => active.stem + suffix)
+    await allOf([
+      this.#saveProducers(),
+      ...paths.map((path) => upkeepSyncs.run(() => syncFile(state, path))),
+    ])
+  }
+
+  async #saveProducers(): Promise<void> {
+    const state = this.#state
+    const offset = state.logEndOffset
+    if (state.snapshotOffset === offset) return
+    const bytes = encodeSnapshot(state.producers)
+    assert(state.writtenOffset === offset, 'a snapshot covers only written records')
+    await state.deps.disk.replaceFile(snapshotPath(state, offset), bytes)
+    state.snapshotOffset = offset
+    state.looseSnapshots.push(offset)
+    await this.#dropSnapshots()
+  }
+
+  /** Deletes the snapshots older than the one that crash recovery would use now. */
+  async #dropSnapshots(): Promise<void> {
+    const state = this.#state
+    const { looseSnapshots, savedRecoveryPoint } = state
+    const needed = looseSnapshots.findLastIndex((offset) => offset <= savedRecoveryPoint)
+    for (const offset of looseSnapshots.splice(0, Math.max(0, needed))) {
+      const isOfSegment = state.segmentAt(offset).baseOffset === offset
+      if (!isOfSegment) await removeIfThere(state, snapshotPath(state, offset))
+    }
+  }
+
+  /**
+   * Saves everything that a synced log needs for a fast restart. The indexes and the producer
+   * snapshot need no fsync, because startup verifies their checksums and falls back to older,
+   * synced files if they do not match.
+   */
+  async saveAll(): Promise<void> {
+    const state = this.#state
+    this.#isLast = true
+    const { active } = state
+    if (!active.isEmpty && active.indexes.isLoaded) active.saveSealed()
+    await this.rebuildIndexes() // Startup after a clean shutdown does not check them.
+    await this.checkpoint(Number.POSITIVE_INFINITY)
+    const offset = state.logEndOffset
+    if (offset === 0 || state.snapshotOffset === offset) return
+    // Replace an existing snapshot atomically: it may be the only record of some producers.
+    if (state.deps.disk.exists(snapshotPath(state, offset))) await this.#saveProducers()
+    else writeSnapshot(state, offset)
+  }
+
+  /** Deletes a file after a delay, because readers and tools may still have it open. */
+  readonly removeLater = (path: string): void => {
+    if (this.#isStopped) return // The next startup removes it.
+    const { deps, shared } = this.#state
+    const { clock, disk } = deps
+    const timer = clock.after(this.#state.config.fileDeleteDelayMs, () => {
+      this.#removals?.delete(path)
+      const removal = shared.unlinks.run(() => disk.remove(path, { isGradual: true }))
+      removal.catch(ignoreStorageError) // The next startup removes it.
+    })
+    this.#removals ??= new Map()
+    this.#removals.get(path)?.cancel() // An earlier file may have had the same name.
+    this.#removals.set(path, timer)
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    for (const timer of this.#removals?.values() ?? []) timer.cancel()
+  }
+
+  /** Performs the delayed deletions immediately. Must be called after `stop`. */
+  async removeNow(): Promise<void> {
+    assert(this.#isStopped, 'no further deletions are scheduled')
+    const paths = [...(this.#removals?.keys() ?? [])]
+    this.#removals = undefined
+    await Promise.all(paths.map((path) => removeIfThere(this.#state, path)))
+  }
+}
+
+/**
+ * Whether the segment's indexes can be rebuilt now. A segment with unsynced bytes has to wait,
+ * because a rebuild may change the `hasGaps` flag that the syncer relies on.
+ */
+function isRebuildable(segment: Segment): boolean {
+  const { indexes, state, syncedBytes, writtenBytes } = segment
+  return (
+    indexes.needsRebuild && state !== 'active' && state !== 'gone' && syncedBytes >= writtenBytes
+  )
+}
+
+/**
+ * Fsyncs a closed segment's indexes and the producer snapshot at its end, so that the recovery
+ * point can advance past it. The caller fsyncs the directory.
+ */
+async function syncIndexes(state: LogState, segment: Segment): Promise<void> {
+  const { disk } = state.deps
+  const { upkeepSyncs } = state.shared
+  const path = snapshotPath(state, segment.nextOffset)
+  const paths = INDEX_SUFFIXES.map((suffix) => segment.stem + suffix)
+  if (disk.exists(path)) paths.push(path)
+  const work = paths.map((one) => upkeepSyncs.run(() => syncFile(state, one)))
+  if (!disk.exists(path)) work.push(upkeepSyncs.run(() => makeSnapshot(state, segment.nextOffset)))
+  await allOf(work)
+}

@@ -1,0 +1,607 @@
+/**
+ * Orders the operations on one log's files (fsync, truncation, retention, compaction, close) and
+ * handles their failures.
+ *
+ * Invariants: fsyncs are serialized by one lock, and housekeeping and compaction by another, so
+ * neither kind waits for the other. Truncation, repair and close take both locks. Appends continue
+ * during all of these except truncation. After a failed write or fsync the log accepts no more
+ * appends, unless the cause was a shortage of disk space or file descriptors.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import { CorruptionError, isShortage, messageOf, StorageError } from '../../../base/errors.ts'
+import type { CleanableSegment, CleanedSegment } from '../compaction/cleaner.ts'
+import { Lock } from '../concurrency.ts'
+import type { Flushable } from '../files/flush-schedule.ts'
+import type { JournaledLog } from '../files/journal-port.ts'
+import type { AbortedEntry } from '../producers/transaction-index.ts'
+import type { RetentionHold } from '../retention.ts'
+import type { Segment } from '../segment/segment.ts'
+import type { ShortageRetries } from '../shortage.ts'
+import { ignoreStorageError } from '../shortage.ts'
+import { markFailedSync } from '../state/failed-sync.ts'
+import type { LogState } from '../state/log-state.ts'
+import { Appender } from './appender.ts'
+import { Housekeeping } from './housekeeping.ts'
+import { copyToQuarantine, type QuarantineCopy } from './quarantine.ts'
+import { discard, prepareReplacement, swapIn } from './replacement.ts'
+import { Syncer } from './syncer.ts'
+import type { Truncation } from './truncation.ts'
+
+export class LogWork {
+  readonly #state: LogState
+  readonly #log: Flushable
+  readonly #syncer: Syncer
+  readonly #journaled: JournaledLog
+  readonly #housekeeping: Housekeeping
+  readonly #lock = new Lock()
+  /** Serializes fsyncs. An operation that needs both locks acquires `#lock` first. */
+  readonly #syncLock = new Lock()
+  #appender: Appender | undefined = undefined
+  #failure: unknown
+  #isClosed = false
+  #isClosing = false
+  #isEndChanging = false
+  #isRepairing = false
+  #shortage: StorageError | undefined = undefined
+  /** The quarantine copy in progress. No segment is replaced or removed until it finishes. */
+  #copying: Promise<QuarantineCopy | undefined> | undefined = undefined
+  /**
+   * A write error that occurred during an append and dropped earlier batches. The next `write`
+   * rethrows it, so that the replica can fail the requests for those batches.
+   */
+  #pendingError: unknown
+  /** The upper limit for retention and compaction. */
+  highWatermark = 0
+
+  constructor(state: LogState, log: Flushable) {
+    this.#state = state
+    this.#log = log
+    const name = state.directory.slice(state.directory.lastIndexOf('/') + 1)
+    const syncJournaled = () => this.#syncLock.run(() => this.#syncJournaled())
+    this.#journaled = { name, syncJournaled }
+    this.#syncer = new Syncer(state, log, this.#journaled)
+    const isAwaited = () => this.#isEndChanging || this.#isClosing
+    this.#housekeeping = new Housekeeping(state, () => this.#writer(), isAwaited)
+  }
+
+  get failure(): unknown {
+    return this.#failure
+  }
+
+  /** The most recent shortage of disk space or file descriptors that made a write fail. */
+  get shortage(): StorageError | undefined {
+    const { deps, directory } = this.#state
+    if (deps.gate?.isFull === true && this.#shortage?.code !== 'ENOSPC') {
+      this.#shortage = new StorageError('ENOSPC', directory, 'append to')
+    }
+    return this.#shortage
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** A truncation is in progress, and appends are rejected. */
+  get isEndChanging(): boolean {
+    return this.#isEndChanging
+  }
+
+  /** The offset to checkpoint: below it, the indexes and other auxiliary files are durable too. */
+  get recoveryPoint(): number {
+    const { epochs, syncedOffset, first } = this.#state
+    const point = Math.min(syncedOffset, epochs.unsavedFrom ?? syncedOffset)
+    let segment = first
+    while (segment.next !== undefined && segment.indexes.isDurable) segment = segment.next
+    return segment.next === undefined ? point : Math.min(point, segment.baseOffset)
+  }
+
+  /** Repeats steps that lack disk space or file descriptors, until the log is closed. */
+  get retries(): ShortageRetries {
+    return this.#state.retries
+  }
+
+  /** Whether the log's directory and its topic ID would survive a power loss. */
+  get isDirectoryDurable(): boolean {
+    return this.#state.makeDurable === undefined
+  }
+
+  /** Whether the leader epoch cache has changes for the next checkpoint to write. */
+  get hasUnsavedEpochs(): boolean {
+    return this.#state.epochs.unsavedFrom !== undefined
+  }
+
+  /** Called once a checkpoint with this recovery point is durable. */
+  recoveryPointSaved(offset: number): void {
+    assert(offset <= this.#state.syncedOffset, 'a recovery point is durable')
+    this.#state.savedRecoveryPoint = offset
+  }
+
+  /** Called once a checkpoint with this log start offset is durable. */
+  logStartSaved(offset: number): void {
+    const state = this.#state
+    state.savedLogStart = Math.max(state.savedLogStart, Math.min(offset, state.logStartOffset))
+  }
+
+  /**
+   * Makes `logStartOffset` durable, unless a truncation or repair is in progress. Rejects with
+   * StorageError.
+   */
+  async saveLogStart(): Promise<void> {
+    const { shared, directory, logStartOffset, savedLogStart } = this.#state
+    if (logStartOffset <= savedLogStart || this.isEndChanging || this.isClosed) return
+    try {
+      const isSaved = (await shared.checkpoints?.saveStart(directory, logStartOffset)) ?? true
+      if (isSaved && !this.isEndChanging) this.logStartSaved(logStartOffset)
+    } catch (error) {
+      // Count this as a full-disk rejection, so that retention runs early. Deleting the segments
+      // below the log start offset frees space.
+      if (isShortage(error)) this.#state.deps.probe.fullDiskRejections++
+      throw error
+    }
+  }
+
+  /** Records the high watermark, which is the upper limit for retention and compaction. */
+  noteHighWatermark(highWatermark: number): void {
+    this.highWatermark = Math.min(highWatermark, this.#state.writtenOffset)
+  }
+
+  /** See `LogState.tieredOffset`. */
+  followTier(tieredOffset: () => number): void {
+    this.#state.tieredOffset = tieredOffset
+  }
+
+  /** See `Housekeeping.expiredOffset`. Throws StorageError. */
+  expiredOffset(nowMs: number, limits: 'local' | 'total'): number {
+    return this.#housekeeping.expiredOffset(nowMs, limits)
+  }
+
+  /** All segments before this offset are closed. */
+  get activeBaseOffset(): number {
+    return this.#state.active.baseOffset
+  }
+
+  /**
+   * Keeps compaction from removing records that a backup has yet to copy, until the returned
+   * function is called. Further calls of that function do nothing.
+   */
+  pauseCompaction(): () => void {
+    this.#state.compactionPauses++
+    let isPaused = true
+    return () => {
+      if (isPaused) this.#state.compactionPauses--
+      isPaused = false
+    }
+  }
+
+  /** Removes the state of producers that have been idle for `expirationMs`. */
+  expireProducers(nowMs: number, expirationMs: number): void {
+    if (this.isClosed || this.#failure !== undefined) return
+    const { producers, deps } = this.#state
+    deps.probe.expiredProducers += producers.expire(nowMs, expirationMs)
+  }
+
+  /**
+   * The segment files in offset order, each with the size of its completely written batches. A file
+   * that replaces another under the same name has a different `identity`.
+   */
+  segmentFiles(): { name: string; sizeBytes: number; identity: object }[] {
+    return this.#state.segmentsFrom().map((segment) => ({
+      name: segment.file.path.slice(this.#state.directory.length + 1),
+      sizeBytes: segment.writtenBytes,
+      identity: segment,
+    }))
+  }
+
+  /** Returns the appender, or undefined while the log rejects appends. */
+  writable(): Appender | undefined {
+    assert(!this.#isClosed, 'the log is open')
+    if (this.#failure !== undefined || this.#isEndChanging) return undefined
+    if (this.#pendingError !== undefined) return undefined
+    const appender = this.#writer()
+    const { gate, probe } = this.#state.deps
+    if (!appender.needsRepair && gate?.isFull !== true) return appender
+    probe.fullDiskRejections++
+    this.#startRepair()
+    return undefined
+  }
+
+  /** Creates the appender on first use, so that idle logs have none. */
+  #writer(): Appender {
+    this.#appender ??= new Appender(this.#state)
+    return this.#appender
+  }
+
+  /**
+   * Writes the gathered batches to the page cache. On StorageError they are removed from the log.
+   */
+  write(): void {
+    if (this.#pendingError !== undefined) {
+      const error = this.#pendingError
+      this.#pendingError = undefined
+      throw error
+    }
+    const appender = this.#appender
+    if (appender === undefined || this.#failure !== undefined) return
+    try {
+      appender.write()
+    } catch (error) {
+      this.onWriteError(error)
+      throw error
+    }
+    if (!this.#syncer.noteWritten() || this.#syncLock.isBusy) return
+    this.#log.sync().catch(ignoreStorageError)
+  }
+
+  /** Called when a failed append also dropped the batches that were gathered before it. */
+  onAppendError(error: unknown): void {
+    this.#pendingError = error
+  }
+
+  onWriteError(error: unknown): void {
+    if (this.#survives(error)) this.#startRepair()
+  }
+
+  /** Records a shortage and returns true, or takes the log offline for any other error. */
+  #survives(error: unknown): boolean {
+    if (!isShortage(error)) {
+      this.#fail(error)
+      return false
+    }
+    const { gate, probe } = this.#state.deps
+    this.#shortage = error
+    if (error.code !== 'ENOSPC') return true
+    probe.fullDiskRejections++
+    gate?.onFull()
+    return true
+  }
+
+  #fail(error: unknown): void {
+    if (this.#failure !== undefined) return
+    this.#failure = error
+    if (this.#isClosed) return // Its directory was removed.
+    this.#appender?.abandon()
+    markFailedSync(this.#state)
+    const { deps } = this.#state
+    deps.probe.failedLogs++
+    deps.logger.error('Log is offline after a storage failure', {
+      event: 'log.offline',
+      ...this.#state.fields(),
+      error: messageOf(error),
+    })
+  }
+
+  #startRepair(): void {
+    const appender = this.#appender
+    if (appender?.needsRepair !== true || this.#isRepairing || this.#isEndChanging) return
+    this.#isRepairing = true
+    const repair = this.#exclusively(async () => {
+      try {
+        const isOpen = !this.#isClosed && this.#failure === undefined
+        if (isOpen && appender.needsRepair) await appender.repair()
+      } finally {
+        this.#isRepairing = false
+      }
+    })
+    // After a shortage, the next append or maintenance pass starts the repair again.
+    repair.catch((error: unknown) => this.#survives(error))
+  }
+
+  #exclusively<T>(run: () => Promise<T>): Promise<T> {
+    return this.#lock.run(() => this.#syncLock.run(run))
+  }
+
+  /** See `PartitionLog.sync`. */
+  sync(): Promise<void> {
+    const isFree = this.#failure === undefined && !this.#isClosed && !this.#syncLock.isBusy
+    const journaled = isFree ? this.#syncer.syncByJournal() : undefined
+    if (journaled === undefined) return this.#syncFully()
+    this.#syncLock.holdUntil(journaled)
+    return journaled.then((isDurable) => (isDurable ? undefined : this.#syncFully()))
+  }
+
+  #syncFully(): Promise<void> {
+    return this.#state.retries.run(() => this.#trySync())
+  }
+
+  /** Rejects during a shortage instead of waiting for its end. */
+  async #trySync(): Promise<void> {
+    if (this.#failure !== undefined) throw this.#failure
+    await this.#syncLock.run(async () => {
+      if (this.#isClosed) return
+      if (this.#failure !== undefined) throw this.#failure
+      try {
+        await this.#syncer.sync()
+      } catch (error) {
+        this.#survives(error)
+        throw error
+      }
+    })
+  }
+
+  /**
+   * Fsyncs the segments that rely on the journal. The caller holds the sync lock. For a failed log
+   * this throws, so that its entries stay in the journal until the next startup.
+   */
+  async #syncJournaled(): Promise<void> {
+    if (!this.#syncer.hasJournaled) return
+    if (this.#failure !== undefined) throw this.#failure
+    try {
+      await this.#syncer.syncJournaled()
+    } catch (error) {
+      this.#survives(error)
+      throw error
+    } finally {
+      if (this.#isClosed) this.#state.release()
+    }
+  }
+
+  /**
+   * Fsyncs the journaled segments and releases the log from the journal. This must precede any
+   * change to written bytes, because a replay of the journal would undo that change.
+   */
+  async #leaveJournal(): Promise<void> {
+    await this.#syncJournaled()
+    await this.#state.deps.journal?.release(this.#journaled.name)
+  }
+
+  /**
+   * Truncates the log, and retries while disk space or file descriptors are short. The lock is
+   * released between calls to `prepare`, so that retention can free space. If this rejects, the log
+   * is offline or closing.
+   */
+  changeEnd(prepare: () => Promise<Truncation>): Promise<void> {
+    return this.#state.retries.run(() => this.#tryChangeEnd(prepare))
+  }
+
+  async #tryChangeEnd(prepare: () => Promise<Truncation>): Promise<void> {
+    while (this.#isEndChanging) await this.#lock.settled()
+    if (this.#failure !== undefined) throw this.#failure
+    this.#isEndChanging = true
+    let isPrepared = false
+    try {
+      this.#appender?.write()
+      await this.#copying?.catch(ignoreStorageError)
+      await this.#exclusively(async () => {
+        // The directory may now belong to a newer log with the same name.
+        if (this.#isClosed) throw new StorageError('ENOENT', this.#state.directory, 'truncate')
+        // Mutation test: truncate-in-journal
+        await this.#leaveJournal()
+        const truncate = await prepare()
+        isPrepared = true
+        await truncate()
+      })
+    } catch (error) {
+      if (isPrepared) this.#fail(error)
+      else this.#survives(error)
+      throw error
+    } finally {
+      this.#isEndChanging = false
+    }
+  }
+
+  get #mayCopy(): boolean {
+    return !this.#isClosed && !this.#isClosing && !this.#isEndChanging && !this.#failure
+  }
+
+  /**
+   * Quarantines records before a truncation: copies the batch that contains `offset` and all later
+   * ones to a directory next to the log. Retention and compaction wait meanwhile. Returns undefined
+   * if the log closes or `goesOn` returns false. A StorageError leaves the log usable; too little
+   * free space is reported as ENOSPC before the copy starts.
+   */
+  async copyToQuarantine(
+    offset: number,
+    goesOn: () => boolean,
+    isLossy = false,
+  ): Promise<QuarantineCopy | undefined> {
+    const { logStartOffset, logEndOffset } = this.#state
+    assert(offset >= logStartOffset && offset < logEndOffset, 'the offset is in the log')
+    await this.#lock.run(async () => {
+      assert(this.#copying === undefined, 'one copy at a time')
+      if (!this.#mayCopy) return
+      this.write()
+      const isWanted = () => this.#mayCopy && goesOn()
+      this.#copying = copyToQuarantine(this.#state, offset, isWanted, isLossy)
+    })
+    try {
+      return await this.#copying
+    } finally {
+      this.#copying = undefined
+    }
+  }
+
+  /**
+   * Applies retention, rolls the active segment by age and rebuilds indexes. Rejects with
+   * StorageError, which takes the log offline unless the error is transient.
+   */
+  async maintain(nowMs: number, highWatermark: number, hold?: RetentionHold): Promise<void> {
+    if (this.#isClosed || this.#failure !== undefined) return
+    this.noteHighWatermark(highWatermark)
+    if (this.#isEndChanging) return
+    this.#startRepair()
+    // Retention must run even if there is no space to sync or roll, because it frees the space.
+    const tolerate = (error: unknown) => {
+      if (!this.#survives(error)) throw error
+    }
+    if (this.#syncer.isDue()) await this.#trySync().catch(tolerate)
+    await this.#runHousekeeping(async () => {
+      try {
+        this.#housekeeping.rollIfOld(nowMs)
+      } catch (error) {
+        tolerate(error)
+      }
+      await this.#housekeeping.retain(nowMs, this.highWatermark, hold)
+    })
+    if (this.#housekeeping.isRebuildDue()) await this.#rebuildIndexes()
+  }
+
+  /** Closes the segment if it is still the active one. Rejects with StorageError. */
+  roll(segment: Segment): Promise<void> {
+    return this.#runHousekeeping(async () => {
+      const appender = this.#writer()
+      // Do not roll while batches are buffered. A roll would write them, and the log's owner would
+      // not learn of a failed write.
+      const isQuiet = !appender.needsRepair && segment.sizeBytes === segment.writtenBytes
+      if (segment !== this.#state.active || segment.isEmpty || !isQuiet) return
+      appender.roll()
+    })
+  }
+
+  /**
+   * Returns the aborted transactions that overlap [fromOffset, toOffset). Throws CorruptionError if
+   * they are not known, and starts to rebuild a corrupt index so that the reader can retry soon.
+   */
+  abortedRanges(fromOffset: number, toOffset: number): AbortedEntry[] {
+    const { integrity, directory } = this.#state
+    if (integrity.hasUndecided(fromOffset, toOffset)) {
+      throw new CorruptionError(directory, 'a transaction marker may be in a corrupt range')
+    }
+    const ranges: AbortedEntry[] = []
+    let segment: Segment | undefined = this.#state.segmentAt(fromOffset)
+    for (; segment !== undefined; segment = segment.next) {
+      const { indexes } = segment
+      if (indexes.aborted === undefined) segment.load()
+      if (indexes.aborted === undefined) {
+        indexes.needsRebuild = true
+        this.#rebuildIndexes().catch(ignoreStorageError)
+        throw new CorruptionError(segment.stem, 'the transaction index is corrupt')
+      }
+      for (const entry of indexes.aborted) {
+        if (entry.lastOffset >= fromOffset && entry.firstOffset < toOffset) ranges.push(entry)
+        if (entry.lastStableOffset >= toOffset) return ranges
+      }
+    }
+    return ranges
+  }
+
+  async #rebuildIndexes(): Promise<void> {
+    await this.#runHousekeeping(async () => {
+      await this.#trySync()
+      await this.#housekeeping.rebuildIndexes()
+    })
+  }
+
+  /**
+   * Saves the indexes and other auxiliary files to advance `recoveryPoint`. Throws StorageError.
+   */
+  async checkpoint(): Promise<void> {
+    this.checkFiles()
+    if (!this.#housekeeping.isCheckpointDue() || this.#state.deps.maybe('log.checkpoint')) return
+    await this.#runHousekeeping(() => this.#housekeeping.checkpoint())
+  }
+
+  /** See `Segment.checkFile`. */
+  checkFiles(): void {
+    if (this.#isEndChanging) return
+    for (let one: Segment | undefined = this.#state.first; one; one = one.next) one.checkFile()
+  }
+
+  #runHousekeeping(run: () => Promise<void>): Promise<void> {
+    return this.#lock.run(async () => {
+      if (this.#isClosed || this.#isClosing) return
+      if (this.#isEndChanging || this.#copying !== undefined) return
+      if (this.#failure !== undefined) return
+      try {
+        await run()
+      } catch (error) {
+        this.onWriteError(error)
+        throw error
+      }
+    })
+  }
+
+  /** See `CleanableLog.replace`. */
+  replace(
+    replaced: readonly CleanableSegment[],
+    cleaned: CleanedSegment,
+    cuts: number,
+    isRepair = false,
+  ): Promise<boolean> {
+    return this.#lock.run(async () => {
+      let isReady = false
+      try {
+        const isUsable = !this.#isClosed && this.#failure === undefined
+        // Mutation test: replace-in-journal
+        if (isUsable) await this.#syncLock.run(() => this.#leaveJournal())
+        // Compaction must wait for repairs, because it would make records lost to corruption look
+        // like a normal compaction gap.
+        const { integrity, compactionPauses } = this.#state
+        const mayReplace = isRepair || (!integrity.needsRepair && compactionPauses === 0)
+        // Mutation test: compact-truncated-log
+        const isAsRead = this.#state.cuts === cuts && mayReplace
+        const isOpen = !this.#isClosed && this.#failure === undefined
+        const isFree = isOpen && this.#copying === undefined
+        isReady = isFree && isAsRead && (await prepareReplacement(this.#state, replaced, cleaned))
+      } finally {
+        if (!isReady) await discard(this.#state, cleaned)
+      }
+      if (!isReady) return false
+      this.#state.compactions++
+      if (isRepair) this.#state.cuts++
+      try {
+        await swapIn(this.#state, replaced, cleaned, this.#housekeeping.removeLater)
+      } catch (error) {
+        this.#fail(error) // It is no longer known which files make up the log.
+        throw error
+      }
+      return true
+    })
+  }
+
+  updateConfig(): void {
+    this.#appender?.updateRules()
+    this.#syncer.schedule()
+  }
+
+  /** See `PartitionLog.close`. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return
+    this.#isClosing = true
+    this.#state.retries.stop()
+    try {
+      if (this.#failure === undefined && !this.#state.isUntouched) {
+        while (this.#isEndChanging) await this.#lock.settled()
+        if (this.#failure !== undefined) throw this.#failure
+        this.write()
+        await this.#trySync()
+        await this.#exclusively(async () => {
+          if (this.#appender?.needsRepair) await this.#appender.repair()
+          await this.#syncJournaled()
+          await this.#housekeeping.saveAll()
+        })
+      }
+    } finally {
+      await this.settled()
+      this.#release()
+      await this.#housekeeping.removeNow()
+    }
+    if (this.#failure !== undefined) throw this.#failure
+  }
+
+  #release(): void {
+    this.#isClosed = true
+    this.#state.retries.stop()
+    this.#housekeeping.stop()
+    this.#state.shared.flushes?.remove(this.#log)
+    this.#state.release()
+  }
+
+  /** See `PartitionLog.abandon`. */
+  abandon(): void {
+    if (this.#isClosed) return
+    this.#appender?.abandon()
+    this.#release()
+    // An operation in flight may reopen a file, so release the files again afterwards.
+    void this.settled().then(() => this.#state.release())
+  }
+
+  /** Resolves when no file operation is in flight. After `abandon`, no new one starts. */
+  async settled(): Promise<void> {
+    while (this.#lock.isBusy || this.#syncLock.isBusy || this.#copying !== undefined) {
+      await this.#copying?.catch(ignoreStorageError) // The caller of the copy gets the error.
+      await this.#lock.settled()
+      await this.#syncLock.settled()
+    }
+  }
+}

@@ -1,0 +1,223 @@
+/**
+ * Fsyncs one log and tracks how long its records have been waiting for an fsync.
+ *
+ * Invariants: `syncedOffset` advances only after an fsync, of the segment or of the journal, that
+ * began after the records were written. While there are unsynced records, either the log's owner
+ * syncs them (group commit, `flush=group`) or the log is in the flush schedule.
+ */
+import { assert } from '../../../base/assert.ts'
+import { StorageError } from '../../../base/errors.ts'
+import { allOf } from '../concurrency.ts'
+import type { Flushable } from '../files/flush-schedule.ts'
+import type { JournaledLog } from '../files/journal-port.ts'
+import type { Segment } from '../segment/segment.ts'
+import type { LogState } from '../state/log-state.ts'
+import { makeGapsDurable } from '../state/segment-files.ts'
+
+/** Under every flush policy, this many unsynced bytes start a background fsync. */
+const BACKGROUND_SYNC_BYTES = 16_777_216
+/** Maximum time that a record waits for an fsync, under every flush policy. */
+const SYNC_AT_LEAST_MS = 60_000
+
+/** Copying this many bytes to the journal costs about as much as waiting for one more fsync. */
+const BYTES_PER_FSYNC = 32_768
+/** A device completes this many concurrent fsyncs in about the time of one. */
+const CONCURRENT_FSYNCS = 6
+/** Beyond this size, writing the bytes twice costs more than any fsync saves. */
+const ENTRY_BYTES_MAX = 262_144
+
+export class Syncer {
+  readonly #state: LogState
+  readonly #log: Flushable
+  readonly #journaled: JournaledLog
+  #unsyncedSinceMs = -1
+  #hasSynced = false
+
+  constructor(state: LogState, log: Flushable, journaled: JournaledLog) {
+    this.#journaled = journaled
+    this.#state = state
+    this.#log = log
+  }
+
+  /** Called after a write. Returns true if enough data is unsynced to start an fsync now. */
+  noteWritten(): boolean {
+    const { active, config, deps, syncedOffset, writtenOffset } = this.#state
+    if (syncedOffset === writtenOffset) return false
+    if (this.#unsyncedSinceMs < 0) {
+      this.#unsyncedSinceMs = deps.clock.monotonicMs()
+      this.schedule()
+    }
+    const isLong = active.writtenBytes - active.syncedBytes >= BACKGROUND_SYNC_BYTES
+    return isLong || writtenOffset - syncedOffset >= config.flushMessages
+  }
+
+  /**
+   * Adds the log to the flush schedule if it has unsynced records. Also called on config changes.
+   */
+  schedule(): void {
+    if (this.#unsyncedSinceMs < 0 || this.#state.config.flush === 'group') return
+    this.#state.shared.flushes?.add(this.#log, this.#unsyncedSinceMs + this.#limitMs)
+  }
+
+  get #limitMs(): number {
+    const { flush, flushMs } = this.#state.config
+    return flush === 'interval' ? Math.min(flushMs, SYNC_AT_LEAST_MS) : SYNC_AT_LEAST_MS
+  }
+
+  /** Whether an fsync is overdue. Used for logs that are not in a flush schedule. */
+  isDue(): boolean {
+    if (this.#unsyncedSinceMs < 0) return false
+    return this.#state.deps.clock.monotonicMs() - this.#unsyncedSinceMs >= this.#limitMs
+  }
+
+  /**
+   * Fsyncs the written records. Must not overlap with another sync or with a truncation. Rejects
+   * with StorageError, and may be retried only if disk space or file descriptors ran out.
+   */
+  async sync(): Promise<void> {
+    const { shared } = this.#state
+    const isFirst = !this.#hasSynced
+    this.#hasSynced = true
+    shared.syncingLogs++
+    try {
+      await (isFirst ? shared.firstSyncs.run(() => this.#sync()) : this.#sync())
+    } finally {
+      shared.syncingLogs--
+    }
+  }
+
+  async #sync(): Promise<void> {
+    const state = this.#state
+    const { clock } = state.deps
+    const target = state.writtenOffset
+    const { tombstones } = state
+    if (target === state.syncedOffset && state.areNamesDurable && tombstones.isSaved) {
+      this.#unsyncedSinceMs = -1 // A truncation may have removed the unsynced records.
+      return
+    }
+    const startedMs = clock.monotonicMs()
+    const work: Promise<void>[] = []
+    try {
+      for (let segment: Segment | undefined = state.active; segment; segment = segment.previous) {
+        if (segment.writtenBytes > segment.syncedBytes) {
+          work.push(this.#makeDurable(segment))
+          const areGapsUnsaved = segment.hasGaps && segment.indexes.gapsRecord !== 'durable'
+          if (areGapsUnsaved) work.push(makeGapsDurable(state, segment))
+        } else if (segment.state !== 'active' && segment.isJournaled) work.push(syncFile(segment))
+        else if (segment.nextOffset <= state.syncedOffset) break
+      }
+      // Mutation test: skip-directory-fsync
+      if (!state.areNamesDurable) work.push(state.settleNames())
+      if (!tombstones.isSaved) work.push(tombstones.save())
+      await Promise.all(work)
+    } catch (error) {
+      await allOf(work) // Throws the most serious of the errors.
+      throw error
+    }
+    this.#onSynced(target, startedMs)
+  }
+
+  #onSynced(target: number, startedMs: number): void {
+    const state = this.#state
+    const { clock, probe } = state.deps
+    assert(
+      target >= state.syncedOffset && target <= state.writtenOffset,
+      'the synced offset only advances',
+    )
+    state.syncedOffset = target
+    this.#unsyncedSinceMs = target === state.writtenOffset ? -1 : startedMs
+    this.schedule()
+    probe.syncs++
+    probe.syncSeconds.observe((clock.monotonicMs() - startedMs) / 1000)
+  }
+
+  /**
+   * A shortcut for the common case of `sync`, in which one journal entry is all that is needed. It
+   * runs for every small append on every replica, so it allocates a single promise, which never
+   * rejects. If it returns undefined or resolves with false, the caller must use `sync`.
+   */
+  syncByJournal(): Promise<boolean> | undefined {
+    const { active, deps, writtenOffset: target } = this.#state
+    if (deps.journal === undefined || !this.#isOnlyActiveUnsynced) return undefined
+    const { baseOffset, syncedBytes, writtenBytes } = active
+    if (!this.#isJournalCheaper(writtenBytes - syncedBytes)) return undefined
+    const startedMs = deps.clock.monotonicMs()
+    let commit: Promise<boolean> | undefined
+    try {
+      const file = active.file.use()
+      commit = deps.journal.append(this.#journaled, baseOffset, file, syncedBytes, writtenBytes)
+    } catch (error) {
+      if (!(error instanceof StorageError)) throw error
+    }
+    // Mutation test: ack-before-journal
+    return commit?.then((isDurable) => {
+      if (!isDurable) return false
+      active.isJournaled = true
+      active.syncedBytes = Math.max(active.syncedBytes, writtenBytes)
+      this.#onSynced(target, startedMs)
+      return true
+    })
+  }
+
+  /**
+   * Chooses between the journal and an fsync of the segment by the work of all logs. The more logs
+   * are waiting, the longer another fsync takes, and the more bytes are worth writing twice.
+   */
+  #isJournalCheaper(bytes: number): boolean {
+    const { shared, deps } = this.#state
+    const queued = shared.syncingLogs + (deps.journal?.waitingLogs ?? 0) - CONCURRENT_FSYNCS
+    return bytes <= Math.min(BYTES_PER_FSYNC * Math.max(1, queued), ENTRY_BYTES_MAX)
+  }
+
+  get #isOnlyActiveUnsynced(): boolean {
+    const { active, areNamesDurable, config, syncedOffset, tombstones } = this.#state
+    if (config.flush !== 'group' || !areNamesDurable || !tombstones.isSaved) return false
+    if (active.state !== 'active' || active.writtenBytes <= active.syncedBytes) return false
+    if (active.hasGaps && active.indexes.gapsRecord !== 'durable') return false
+    if (active.previous === undefined) return true
+    const { isJournaled, nextOffset, syncedBytes, writtenBytes } = active.previous
+    return !isJournaled && writtenBytes <= syncedBytes && nextOffset <= syncedOffset
+  }
+
+  /** Makes a segment's written bytes durable, through the journal if it takes them. */
+  async #makeDurable(segment: Segment): Promise<void> {
+    const { config, deps } = this.#state
+    const { baseOffset, syncedBytes, writtenBytes } = segment
+    const mayJournal = config.flush === 'group' && segment.state === 'active'
+    const isCheaper = mayJournal && this.#isJournalCheaper(writtenBytes - syncedBytes)
+    const journal = isCheaper ? deps.journal : undefined
+    const file = segment.file.use()
+    const commit = journal?.append(this.#journaled, baseOffset, file, syncedBytes, writtenBytes)
+    if (commit !== undefined && (await commit)) segment.isJournaled = true
+    else await syncFile(segment)
+    segment.syncedBytes = Math.max(segment.syncedBytes, writtenBytes)
+  }
+
+  get hasJournaled(): boolean {
+    return this.#state.segmentsFrom().some(({ isJournaled }) => isJournaled)
+  }
+
+  /** Fsyncs the segments that rely on the journal. The rules of `sync` apply. */
+  syncJournaled(): Promise<void> {
+    return allOf(
+      this.#state
+        .segmentsFrom()
+        .filter(({ isJournaled }) => isJournaled)
+        .map(syncFile),
+    )
+  }
+}
+
+async function syncFile(segment: Segment): Promise<void> {
+  const bytes = segment.writtenBytes
+  const file = segment.file.pin()
+  try {
+    // Mutation test: ignore-fsync-error
+    await file.sync()
+  } finally {
+    segment.file.unpin()
+  }
+  segment.checkFile()
+  segment.isJournaled = false
+  if (bytes === segment.writtenBytes) segment.file.isDirty = false
+}

@@ -1,0 +1,152 @@
+/**
+ * Copies a partition's records from a backup into its leader's log, with their offsets. The log end
+ * offset is the only progress, so any leader can continue the copy.
+ */
+import { StorageError } from '../../../base/errors.ts'
+import {
+  BASE_OFFSET_AT,
+  baseOffsetAt,
+  batchSizeAt,
+  LEADER_EPOCH_AT,
+  lastOffsetAt,
+  NO_TIMESTAMP,
+  PRODUCER_ID_AT,
+  producerIdAt,
+  sealBatch,
+  writeInt32,
+  writeInt64,
+} from '../../../base/wire/batch/batch-layout.ts'
+import { placeholderBatch } from '../../../base/wire/batch/empty-batch.ts'
+import { errorName, NONE } from '../../../base/wire/errors.ts'
+import { encodeMarker } from '../../log/producers/transaction-index.ts'
+import type { Bucket } from '../bucket.ts'
+import type { Extent, PartitionCopy } from '../format.ts'
+import { StoredLog } from '../stored-log.ts'
+import type { TieredTerm } from '../tiering.ts'
+import { checkCurrent, localBytesFrom, OBJECT_BYTES, Superseded } from '../upload.ts'
+
+/**
+ * Added to the producer ID of each restored batch. Every cluster counts its IDs from 0, so the
+ * first batch of a new producer could otherwise be taken for a duplicate, and never be written.
+ */
+const RESTORED_PRODUCER_IDS = 2 ** 52
+
+const BLOCKS_AHEAD = 4
+const UNCOMMITTED_BLOCKS_MAX = 8
+/** A tiered partition may not fit on a disk, so the copy waits while this much is not uploaded. */
+const UNTIERED_BYTES_MAX = 8 * OBJECT_BYTES
+const POLL_MS = 100
+
+export interface RestoredTerm extends TieredTerm {
+  /** Returns an error code. Throws CorruptionError. */
+  append(batches: Buffer): number
+  /** Resolves when the records below `offset` are committed, or after an error or a timeout. */
+  committed(offset: number): Promise<void>
+  /** DeleteRecords. Resolves with an error code. */
+  deleteBefore(offset: number): Promise<number>
+  /** Opens the partition to clients. Rejects with Superseded. */
+  finishRestore(): Promise<void>
+}
+
+/** Rejects with Superseded, ObjectStoreError, CorruptionError or StorageError. */
+export async function restorePartition(
+  bucket: Bucket,
+  term: RestoredTerm,
+  source: PartitionCopy,
+): Promise<void> {
+  const { log, leaderEpoch } = term
+  const { endOffset } = source
+  checkCurrent(term)
+  const uncommitted: number[] = []
+  let offset = log.logEndOffset
+  for await (const block of blocksOf(bucket, source, offset)) {
+    await waitForTier(bucket, term)
+    offset = append(term, adapt(block, offset, endOffset, leaderEpoch), offset)
+    uncommitted.push(offset)
+    if (uncommitted.length > UNCOMMITTED_BLOCKS_MAX) await commit(term, uncommitted.shift()!)
+  }
+  if (offset < endOffset) {
+    // Compaction has removed the last batches.
+    const last = placeholderBatch(NO_TIMESTAMP, { baseOffset: endOffset - 1, leaderEpoch })
+    offset = append(term, last, offset)
+  }
+  for (const producer of log.producers.describe()) {
+    if (producer.currentTransactionStartOffset < 0) continue
+    const timestampMs = producer.lastTimestampMs
+    const marker = encodeMarker({ ...producer, coordinatorEpoch: 0, timestampMs, isAbort: true })
+    writeInt64(marker, BASE_OFFSET_AT, offset)
+    writeInt32(marker, LEADER_EPOCH_AT, leaderEpoch)
+    offset = append(term, marker, offset)
+  }
+  await commit(term, offset)
+  const error = await term.deleteBefore(source.earliestOffset)
+  if (error !== NONE) throw new Superseded(`deleting old records failed: ${errorName(error)}`)
+  await term.finishRestore()
+}
+
+/** Yields the verified blocks of a copy that end after `offset`, and reads a few ahead. */
+async function* blocksOf(bucket: Bucket, copy: PartitionCopy, offset: number) {
+  const ahead: Promise<Buffer>[] = []
+  // An extent without bytes stands for records that the cluster had lost before the backup.
+  const isWanted = ({ startOffset, endOffset, sizeBytes }: Extent) =>
+    endOffset > offset && startOffset < copy.endOffset && sizeBytes > 0
+  for (const { directory, manifest } of offset < copy.endOffset ? copy.parts : []) {
+    const log = new StoredLog(bucket, directory, manifest)
+    for await (const { object, entry } of log.blocks(isWanted)) {
+      await bucket.pace('fetch', entry.sizeBytes)
+      const read = log.read(object, entry)
+      read.catch(() => {}) // The error is thrown when the block is due.
+      ahead.push(read)
+      if (ahead.length > BLOCKS_AHEAD) yield await ahead.shift()!
+    }
+  }
+  for (const read of ahead) yield await read
+}
+
+/** Returns the batches of the offsets [fromOffset, toOffset), after changing them in place. */
+function adapt(block: Buffer, fromOffset: number, toOffset: number, leaderEpoch: number): Buffer {
+  let start = 0
+  let at = 0
+  for (; at < block.length && baseOffsetAt(block, at) < toOffset; at += batchSizeAt(block, at)) {
+    const end = at + batchSizeAt(block, at)
+    if (lastOffsetAt(block, at) < fromOffset) start = end
+    writeInt32(block, at + LEADER_EPOCH_AT, leaderEpoch)
+    const producerId = producerIdAt(block, at)
+    // Mutation test: restore-producer-ids
+    if (producerId < 0 || producerId >= RESTORED_PRODUCER_IDS) continue
+    writeInt64(block, at + PRODUCER_ID_AT, producerId + RESTORED_PRODUCER_IDS)
+    sealBatch(block, at, end)
+  }
+  return block.subarray(start, at)
+}
+
+/** Returns the new log end offset. */
+function append(term: RestoredTerm, batches: Buffer, expectedOffset: number): number {
+  const { log } = term
+  checkCurrent(term)
+  // A full disk removes the batches that it could not write.
+  if (log.logEndOffset !== expectedOffset) {
+    throw new StorageError('ENOSPC', log.directory, 'restore records to')
+  }
+  const error = term.append(batches)
+  if (error === NONE) return log.logEndOffset
+  const reason = errorName(error)
+  throw new StorageError('UNKNOWN', log.directory, 'restore records to', { reason })
+}
+
+async function commit(term: RestoredTerm, offset: number): Promise<void> {
+  if (term.highWatermark() < offset) await term.committed(offset)
+  checkCurrent(term)
+  if (term.highWatermark() < offset) throw new Superseded('the followers have not caught up')
+}
+
+async function waitForTier(bucket: Bucket, term: RestoredTerm): Promise<void> {
+  for (;;) {
+    checkCurrent(term)
+    if (term.log.config.tier?.isCopyDisabled !== false) return
+    const untiered = localBytesFrom(term.log, term.pointer()?.range.endOffset ?? 0)
+    if (untiered - localBytesFrom(term.log, term.lastStableOffset()) < UNTIERED_BYTES_MAX) return
+    if (bucket.isClosed) throw new Superseded('the node is stopping')
+    await bucket.sleep(POLL_MS)
+  }
+}

@@ -1,0 +1,280 @@
+/**
+ * A node's access to the object store. It adds the key prefix, retries, rate limits and checksums,
+ * caches documents, and remembers whether the store is failing.
+ *
+ * Every method rejects with ObjectStoreError after a bounded number of attempts.
+ */
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { Logger } from '../../base/logger.ts'
+import {
+  type ByteRange,
+  isMissing,
+  type ObjectStore,
+  ObjectStoreError,
+} from '../../base/object-store.ts'
+import type { Random } from '../../base/random.ts'
+import { decodeDocument, encodeDocument } from './format.ts'
+import { type StoreOperation, TierProbe } from './probe.ts'
+import { SpareBuffers } from './spare-buffers.ts'
+
+const ATTEMPTS = 4
+const BACKOFF_MS = 100
+/** A changed rate limit applies to waiting transfers within this time. */
+const PACE_MS_MAX = 1000
+/** The limit on the JSON of cached documents. Parsed, they take about twice as much. */
+const DOCUMENT_BYTES_MAX = 8 * 1024 * 1024
+
+export interface BucketDeps {
+  readonly store: ObjectStore
+  /** Empty, or ends with a slash. */
+  readonly prefix: string
+  readonly clock: Clock
+  readonly random: Random
+  readonly logger: Logger
+  /** The current limit in bytes per second. */
+  rateOf(direction: 'copy' | 'fetch'): number
+}
+
+export interface StoreFailure {
+  /** In monotonic time. */
+  readonly sinceMs: number
+  readonly message: string
+}
+
+interface CachedDocument {
+  readonly value: Promise<unknown>
+  sizeBytes: number
+}
+
+export class Bucket {
+  readonly name: string
+  readonly probe = new TierProbe()
+  readonly random: Random
+  readonly buffers: SpareBuffers
+  readonly #deps: BucketDeps
+  /** A store may allow reads and reject writes, so each operation has its own entry. */
+  readonly #failures = new Map<StoreOperation | 'marker', StoreFailure>()
+  /** Least recently used first. */
+  readonly #documents = new Map<string, CachedDocument>()
+  #documentBytes = 0
+  readonly #sleepers = new Map<Timer, () => void>()
+  /** The bytes that callers have asked for, and those that the rate limit has paid for. */
+  readonly #paces = {
+    copy: { askedBytes: 0, paidBytes: 0, atMs: 0 },
+    fetch: { askedBytes: 0, paidBytes: 0, atMs: 0 },
+  }
+  #isClosed = false
+
+  constructor(deps: BucketDeps) {
+    this.#deps = deps
+    this.name = deps.store.name
+    this.random = deps.random
+    this.buffers = new SpareBuffers(deps.clock)
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** The oldest failure that no success of the same operation has followed. */
+  get failure(): StoreFailure | undefined {
+    const [first] = this.#failures.values()
+    return first
+  }
+
+  /** The key as it appears in the store. */
+  fullKey(key: string): string {
+    return this.#deps.prefix + key
+  }
+
+  async put(key: string, bytes: Buffer): Promise<void> {
+    await this.#retried('put', () => this.#deps.store.put(this.fullKey(key), bytes))
+    this.probe.writtenBytes += bytes.length
+  }
+
+  /** `decode` returns undefined for corrupt bytes, which are then read again. */
+  get<T>(key: string, decode: (bytes: Buffer) => T | undefined, range?: ByteRange): Promise<T> {
+    return this.#retried('get', async () => {
+      const bytes = await this.#deps.store.get(this.fullKey(key), range)
+      this.probe.readBytes += bytes.length
+      const value = decode(bytes)
+      if (value !== undefined) return value
+      const message = `Object ${this.fullKey(key)} in ${this.name} does not match its checksum`
+      throw new ObjectStoreError('corrupt', message)
+    })
+  }
+
+  /** Yields the keys below `directory`. */
+  async *list(directory: string): AsyncGenerator<string> {
+    const { store, prefix } = this.#deps
+    let token: string | undefined
+    do {
+      const page = await this.#retried('list', () => store.list(prefix + directory, token))
+      for (const key of page.keys) yield key.slice(prefix.length)
+      token = page.next
+    } while (token !== undefined)
+  }
+
+  delete(key: string): Promise<void> {
+    return this.#retried('delete', () => this.#deps.store.delete(this.fullKey(key)))
+  }
+
+  /** Writes a document, and reads it back. */
+  async putDocument(key: string, value: unknown): Promise<void> {
+    const bytes = encodeDocument(key, value)
+    await this.put(key, bytes)
+    await this.get(key, (stored) => stored.equals(bytes) || undefined)
+  }
+
+  /** Reads a document from the store. */
+  getDocument<T>(key: string): Promise<T> {
+    return this.get(key, (bytes) => decodeDocument<T>(key, bytes))
+  }
+
+  /** Reads a document that never changes, through the cache. */
+  cachedDocument<T>(key: string): Promise<T> {
+    const documents = this.#documents
+    const cached = documents.get(key) ?? this.#loadDocument(key)
+    documents.delete(key)
+    documents.set(key, cached)
+    return cached.value as Promise<T>
+  }
+
+  #loadDocument(key: string): CachedDocument {
+    const value = this.get(key, (bytes) => {
+      const decoded = decodeDocument(key, bytes)
+      if (decoded === undefined || this.#documents.get(key) !== cached) return decoded
+      cached.sizeBytes = bytes.length
+      this.#documentBytes += bytes.length
+      for (const oldest of this.#documents.keys()) {
+        if (this.#documentBytes <= DOCUMENT_BYTES_MAX) break
+        this.#forgetDocument(oldest)
+      }
+      return decoded
+    })
+    const cached: CachedDocument = { value, sizeBytes: 0 }
+    value.catch(() => this.#forgetDocument(key)) // The callers get the error.
+    return cached
+  }
+
+  #forgetDocument(key: string): void {
+    this.#documentBytes -= this.#documents.get(key)?.sizeBytes ?? 0
+    this.#documents.delete(key)
+  }
+
+  /**
+   * Checks that this is the store that the cluster has used so far, and not a wrong bucket or an
+   * empty mount point. `isInUse` says whether the metadata refers to any object.
+   */
+  async checkMarker(clusterId: string, isInUse: () => boolean): Promise<void> {
+    const key = `${clusterId}/cluster`
+    const wasInUse = isInUse()
+    try {
+      await this.get(key, () => true)
+    } catch (error) {
+      if (!isMissing(error)) throw error
+      if (wasInUse) {
+        const message =
+          `The marker ${this.fullKey(key)} is missing from ${this.name}, although the cluster ` +
+          'has tiered records; check that every node has the same store and key prefix'
+        throw this.#fail('marker', new ObjectStoreError('rejected', message))
+      }
+      await this.putDocument(key, { clusterId })
+    }
+    this.#succeed('marker')
+  }
+
+  /** Writes, reads, lists and deletes a small object in `directory`. */
+  async test(directory: string): Promise<void> {
+    const key = `${directory}test`
+    // Some services create a missing bucket on a put, which would hide a wrong name.
+    await this.list(directory).next()
+    await this.putDocument(key, {})
+    let isListed = false
+    for await (const listed of this.list(directory)) isListed ||= listed === key
+    await this.delete(key)
+    if (isListed) return
+    const message = `The ${this.name} does not list the object ${this.fullKey(key)}`
+    throw this.#fail('list', new ObjectStoreError('rejected', message))
+  }
+
+  /** Waits until the rate limit allows the transfer of more records. */
+  async pace(direction: 'copy' | 'fetch', sizeBytes: number): Promise<void> {
+    const pace = this.#paces[direction]
+    const msUntilPaid = (bytes: number) => {
+      const nowMs = this.#deps.clock.monotonicMs()
+      const bytesPerMs = this.#deps.rateOf(direction) / 1000
+      pace.paidBytes = Math.min(pace.askedBytes, pace.paidBytes + bytesPerMs * (nowMs - pace.atMs))
+      pace.atMs = nowMs
+      return (bytes - pace.paidBytes) / bytesPerMs
+    }
+    const aheadBytes = pace.askedBytes
+    let waitMs = msUntilPaid(aheadBytes)
+    pace.askedBytes += sizeBytes
+    for (; waitMs >= 1 && !this.#isClosed; waitMs = msUntilPaid(aheadBytes)) {
+      await this.sleep(Math.min(waitMs, PACE_MS_MAX))
+    }
+  }
+
+  /** Resolves after `delayMs`, or earlier if the bucket is closed. */
+  sleep(delayMs: number): Promise<void> {
+    if (this.#isClosed) return Promise.resolve()
+    return new Promise((resolve) => {
+      const timer = this.#deps.clock.after(delayMs, () => {
+        this.#sleepers.delete(timer)
+        resolve()
+      })
+      this.#sleepers.set(timer, resolve)
+    })
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#deps.store.close()
+    this.buffers.clear()
+    for (const [timer, resolve] of this.#sleepers) {
+      timer.cancel()
+      resolve()
+    }
+    this.#sleepers.clear()
+  }
+
+  async #retried<T>(operation: StoreOperation, attempt: () => Promise<T>): Promise<T> {
+    for (let count = 1; ; count++) {
+      if (this.#isClosed) throw new ObjectStoreError('unavailable', 'The node is stopping')
+      this.probe.requests[operation]++
+      try {
+        const result = await attempt()
+        this.#succeed(operation)
+        return result
+      } catch (error) {
+        if (!(error instanceof ObjectStoreError)) throw error
+        const { code } = error
+        if (code === 'missing' || code === 'corrupt') this.#succeed(operation)
+        if (code === 'missing') throw error
+        this.probe.errors[operation]++
+        if (code === 'corrupt' && count === ATTEMPTS) throw error
+        if (code === 'rejected' || count === ATTEMPTS) throw this.#fail(operation, error)
+      }
+      await this.sleep(BACKOFF_MS * 2 ** count * this.random.unit())
+    }
+  }
+
+  #fail(operation: StoreOperation | 'marker', error: ObjectStoreError): ObjectStoreError {
+    const { clock, logger } = this.#deps
+    if (this.#failures.size === 0 && !this.#isClosed) {
+      logger.error('The object store is failing; records stay on local disks meanwhile', {
+        event: 'tier.store_failed',
+        error: error.message,
+      })
+    }
+    const sinceMs = this.failure?.sinceMs ?? clock.monotonicMs()
+    this.#failures.set(operation, { sinceMs, message: error.message })
+    return error
+  }
+
+  #succeed(operation: StoreOperation | 'marker'): void {
+    if (!this.#failures.delete(operation) || this.#failures.size > 0) return
+    this.#deps.logger.info('The object store works again', { event: 'tier.store_recovered' })
+  }
+}

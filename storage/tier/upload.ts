@@ -1,0 +1,172 @@
+/**
+ * Copies the next records of a leader's log into one object. The log is read as a consumer reads
+ * it, never from its files, which can shrink or be replaced.
+ */
+import { crc32c } from '../../base/crc32c.ts'
+import { CorruptionError, StorageError } from '../../base/errors.ts'
+import {
+  baseOffsetAt,
+  batchSizeAt,
+  leaderEpochAt,
+  maxTimestampAt,
+} from '../../base/wire/batch/batch-layout.ts'
+import { NONE, OFFSET_OUT_OF_RANGE } from '../../base/wire/errors.ts'
+import { type PartitionLog, ReadPlan } from '../log/partition-log.ts'
+import type { EpochStart } from '../log/state/leader-epochs.ts'
+import type { Bucket } from './bucket.ts'
+import {
+  type BlockEntry,
+  extentOf,
+  newName,
+  type ObjectIndex,
+  type Span,
+  type Writer,
+} from './format.ts'
+import { type NewObject, StoredLog } from './stored-log.ts'
+
+export const OBJECT_BYTES = 16 * 1024 * 1024
+const BLOCK_BYTES = 1024 * 1024
+
+/** A replica during one term as the leader. */
+export interface Term {
+  readonly topic: string
+  readonly topicId: string
+  readonly index: number
+  readonly leaderEpoch: number
+  readonly log: PartitionLog
+  /** False once the epoch has ended, or the replica has been closed. */
+  isCurrent(): boolean
+  highWatermark(): number
+  lastStableOffset(): number
+}
+
+/** The work was overtaken by a change of the leader, the log or the metadata. */
+export class Superseded extends Error {
+  override readonly name = 'Superseded'
+}
+
+export function checkCurrent(term: Term): void {
+  if (!term.isCurrent()) throw new Superseded('the leader has changed')
+}
+
+export interface Upload {
+  readonly term: Term
+  readonly directory: string
+  readonly writer: Writer
+  readonly fromOffset: number
+  readonly upTo: number
+  /** Stands in for the timestamp of records that have none. */
+  readonly nowMs: number
+}
+
+/** The bytes in the local log from `offset` on, or 0 if they cannot be determined. */
+export function localBytesFrom(log: PartitionLog, offset: number): number {
+  const plan = new ReadPlan()
+  log.reader.locate(Math.max(offset, log.logStartOffset), log.writtenOffset, plan)
+  return plan.availableBytes
+}
+
+/**
+ * Returns undefined if there is no batch in the range. Rejects with Superseded, ObjectStoreError,
+ * and with CorruptionError or StorageError if the log cannot be read.
+ */
+export async function uploadObject(bucket: Bucket, upload: Upload): Promise<NewObject | undefined> {
+  const { term, directory, writer, nowMs } = upload
+  const object = await readObject(bucket, upload)
+  if (object.blocks.length === 0) return undefined
+  const extent = extentOf(object.blocks)
+  const name = newName(extent.startOffset, writer, bucket.random)
+  await putObject(bucket, { term, directory, name }, object)
+  const maxTimestampMs = extent.maxTimestampMs < 0 ? nowMs : extent.maxTimestampMs
+  return { span: { name, ...extent, maxTimestampMs }, epochs: object.epochs }
+}
+
+/**
+ * Writes an object of the tier again, under its name. Returns false if the log does not have all of
+ * its batches. They are the same on every leader, because a leader's log continues the tier.
+ */
+export async function uploadObjectAgain(bucket: Bucket, term: Term, directory: string, span: Span) {
+  const { name, startOffset: fromOffset, endOffset: upTo } = span
+  if (name === '' || fromOffset < term.log.logStartOffset) return false
+  const object = await readObject(bucket, { term, fromOffset, upTo })
+  // The transaction index forgets the records that were deleted meanwhile.
+  if (object.bytes.length !== span.sizeBytes || fromOffset < term.log.logStartOffset) return false
+  await putObject(bucket, { term, directory, name }, object)
+  return true
+}
+
+async function putObject(
+  bucket: Bucket,
+  { term, directory, name }: Pick<Upload, 'term' | 'directory'> & { readonly name: string },
+  { bytes, blocks }: { readonly bytes: Buffer; readonly blocks: BlockEntry[] },
+): Promise<void> {
+  const { startOffset, endOffset } = extentOf(blocks)
+  const ranges = term.log.abortedRanges(startOffset, endOffset)
+  const aborted = ranges.map(({ lastStableOffset: _, ...transaction }) => transaction)
+  const index: ObjectIndex = { blocks, aborted }
+  await bucket.pace('copy', bytes.length)
+  checkCurrent(term)
+  await bucket.put(`${directory}${name}.log`, bytes)
+  // This proves that the node may read the object, and that it has its full length.
+  await new StoredLog(bucket, directory, '').read({ name }, blocks.at(-1)!)
+  if (bytes.buffer.byteLength === OBJECT_BYTES && !bucket.isClosed) bucket.buffers.giveBack(bytes)
+  await bucket.putDocument(`${directory}${name}.meta`, index)
+}
+
+async function readObject(
+  bucket: Bucket,
+  { term, fromOffset, upTo }: Pick<Upload, 'term' | 'fromOffset' | 'upTo'>,
+) {
+  const { log } = term
+  const blocks: BlockEntry[] = []
+  const epochs: EpochStart[] = []
+  const plan = new ReadPlan()
+  let bytes: Buffer = Buffer.alloc(0)
+  let position = 0
+  for (let offset = fromOffset; ; offset = plan.nextOffset) {
+    checkCurrent(term)
+    log.reader.locate(offset, upTo, plan)
+    if (plan.error === OFFSET_OUT_OF_RANGE) throw new Superseded('the records were deleted')
+    if (plan.error !== NONE && position === 0) {
+      throw new CorruptionError(log.directory, `cannot read offset ${offset}`)
+    }
+    const { firstBatchBytes } = plan
+    if (plan.error !== NONE || firstBatchBytes === 0) break
+    if (position === 0) {
+      const wantedBytes = Math.min(OBJECT_BYTES, localBytesFrom(log, offset))
+      bytes = bucket.buffers.take(Math.max(wantedBytes, firstBatchBytes))
+    }
+    const limitBytes = Math.min(bytes.length - position, Math.max(BLOCK_BYTES, firstBatchBytes))
+    if (limitBytes < firstBatchBytes) break
+    const sizeBytes = await log.reader.copyAsync(plan, upTo, bytes, position, limitBytes)
+    if (sizeBytes === 0 && position === 0) {
+      const reason = 'the segment was replaced during the read'
+      throw new StorageError('UNKNOWN', log.directory, 'copy', { reason })
+    }
+    if (sizeBytes === 0) break
+    const block = bytes.subarray(position, position + sizeBytes)
+    blocks.push({
+      // DeleteRecords can leave the start of a log in the middle of a batch.
+      startOffset: Math.min(offset, baseOffsetAt(block, 0)),
+      endOffset: plan.nextOffset,
+      sizeBytes,
+      maxTimestampMs: scanBlock(block, epochs),
+      position,
+      crc: crc32c(block),
+    })
+    position += sizeBytes
+  }
+  checkCurrent(term)
+  return { bytes: bytes.subarray(0, position), blocks, epochs }
+}
+
+/** Returns the largest timestamp, and adds the leader epochs that begin in the block. */
+function scanBlock(block: Buffer, epochs: EpochStart[]): number {
+  let maxTimestampMs = -1
+  for (let at = 0; at < block.length; at += batchSizeAt(block, at)) {
+    maxTimestampMs = Math.max(maxTimestampMs, maxTimestampAt(block, at))
+    const epoch = leaderEpochAt(block, at)
+    if (epoch !== epochs.at(-1)?.epoch) epochs.push({ epoch, startOffset: baseOffsetAt(block, at) })
+  }
+  return maxTimestampMs
+}

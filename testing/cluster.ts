@@ -1,0 +1,413 @@
+/**
+ * An in-process cluster for testing Kafka applications. It runs real nodes with in-memory disks (or
+ * a directory) and a network that can be partitioned, behind real TCP ports that any Kafka client
+ * can use. It is the simulation in `base/sim`, driven by the real clock.
+ *
+ * ```ts
+ * import { startCluster } from 'odradek/testing'
+ * await using cluster = await startCluster({ nodes: 3 })
+ * const kafka = new Kafka({ brokers: cluster.brokers })
+ * await cluster.nodes[0].kill()
+ * ```
+ */
+
+import { assert } from '../base/assert.ts'
+import { UserError } from '../base/errors.ts'
+import type { ObjectStore, StoreLocation } from '../base/object-store.ts'
+import { realClock } from '../base/real/clock.ts'
+import { RealDisk } from '../base/real/disk.ts'
+import { realNetwork } from '../base/real/network.ts'
+import { openObjectStore as openRealStore } from '../base/real/object-stores.ts'
+import { realRandom } from '../base/real/random.ts'
+import { SIM_EPOCH_MS } from '../base/sim/clock.ts'
+import { type SimHost, SimWorld } from '../base/sim/world.ts'
+import { loadSettings } from '../kafka/config/load.ts'
+import { localStoreSettings } from '../kafka/config/object-store.ts'
+import { rejectForeignLocation } from '../kafka/metadata/identity/foreign-directories.ts'
+import { newUuid } from '../kafka/metadata/identity/meta-properties.ts'
+import { Node } from '../node/node.ts'
+import { Bridge } from './bridge.ts'
+import { FolderDisk } from './folder-disk.ts'
+import { Pump } from './pump.ts'
+import type { RegistryListener } from './registry-listener.ts'
+
+export interface TestClusterOptions {
+  /** Number of nodes, from 1 to 9. Defaults to 3. */
+  readonly nodes?: number
+  /** Settings for every node, named as in a properties file. */
+  readonly settings?: Readonly<Record<string, string | number | boolean>>
+  /**
+   * Seed for elections, latencies and other random choices. Defaults to 1. A cluster that reopens
+   * a `directory` makes different choices each time.
+   */
+  readonly seed?: number
+  /** Directory for the nodes' files, created if it is missing. By default, files are in memory. */
+  readonly directory?: string
+  /** Whether each node serves the schema registry's REST API. */
+  readonly schemaRegistry?: boolean
+  /**
+   * Gives the cluster an object store, for tiered topics and backups. It is in memory, or below
+   * `directory`. Retention is checked every second.
+   */
+  readonly tiered?: boolean
+}
+
+const KAFKA_PORT = 9092
+const CLUSTER_PORT = 9093
+const READY_WITHIN_MS = 60_000
+const DATA = '/data'
+const STORE = '/store'
+
+const OPTIONS: readonly string[] = [
+  'nodes',
+  'settings',
+  'seed',
+  'directory',
+  'schemaRegistry',
+  'tiered',
+]
+const NODES_MAX = 9
+
+/** `listener` is a RegistryListener, a type that the published declarations must not refer to. */
+export async function startCluster(
+  options: TestClusterOptions = {},
+  listener?: unknown,
+): Promise<TestCluster> {
+  checkRuntime()
+  checkOptions(options)
+  const cluster = new TestCluster(options, listener)
+  try {
+    await cluster.start()
+  } catch (error) {
+    await cluster.stop()
+    throw error
+  }
+  return cluster
+}
+
+/** The scheduler drains the microtask queue through an internal function that only Node.js has. */
+function checkRuntime(): void {
+  const runtime = ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions)
+  if (runtime === undefined) return
+  throw new UserError(
+    `odradek/testing needs Node.js and does not run on ${runtime}; run the tests with Node.js, ` +
+      'or connect them to a cluster that you start with `npx odradek dev --ephemeral`',
+  )
+}
+
+function checkOptions(options: TestClusterOptions): void {
+  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name))
+  if (unknown !== undefined) {
+    throw new UserError(`startCluster has no option ${unknown}; it takes ${OPTIONS.join(', ')}`)
+  }
+  const { nodes = 1 } = options
+  if (!Number.isInteger(nodes) || nodes < 1 || nodes > NODES_MAX) {
+    throw new UserError(`startCluster takes one to ${NODES_MAX} nodes, not ${String(nodes)}`)
+  }
+  const { directory, tiered = false } = options
+  if (typeof tiered !== 'boolean') {
+    throw new UserError(`tiered of startCluster must be true or false, not '${String(tiered)}'`)
+  }
+  if (directory !== undefined && (typeof directory !== 'string' || directory === '')) {
+    throw new UserError(`the directory of startCluster must be a path, not '${String(directory)}'`)
+  }
+}
+
+function isNew(directory: string | undefined): boolean {
+  const disk = new RealDisk()
+  return directory === undefined || !disk.exists(directory) || disk.list(directory).length === 0
+}
+
+export class TestCluster {
+  readonly nodes: readonly TestNode[]
+  readonly #world: SimWorld
+  readonly #pump: Pump
+  readonly #isOnDisk: boolean
+
+  /** Use `startCluster`. */
+  constructor(options: TestClusterOptions, listener?: unknown) {
+    const count = options.nodes ?? 3
+    const { directory, seed = 1 } = options
+    if (directory !== undefined) rejectForeignLocation(new RealDisk(), directory)
+    // The same seed would repeat the incarnation and topic IDs that the directory already contains.
+    this.#world = new SimWorld(isNew(directory) ? seed : `${seed} ${newUuid(realRandom)}`)
+    this.#pump = new Pump(this.#world.scheduler, realClock)
+    this.#isOnDisk = directory !== undefined
+    const names = Array.from({ length: count }, (_, at) => `node-${at + 1}`)
+    const voters = names.map((name, at) => `${at + 1}@${name}:${CLUSTER_PORT}`).join(',')
+    const settings: Record<string, string> = { 'controller.quorum.voters': voters }
+    // All other IDs derive from the seed, so clients could otherwise confuse two new clusters.
+    if (isNew(directory)) settings['cluster.id'] = newUuid(realRandom)
+    if (options.tiered === true) Object.assign(settings, localStoreSettings(STORE))
+    for (const [name, value] of Object.entries(options.settings ?? {})) {
+      settings[name] = String(value)
+    }
+    assert(!options.schemaRegistry || listener !== undefined, 'the registry needs its listener')
+    const registry = options.schemaRegistry ? listener : undefined
+    this.nodes = names.map((name, at) => {
+      const deps = { id: at + 1, name, world: this.#world, pump: this.#pump, settings }
+      return new TestNode({ ...deps, registry, folder: directory && `${directory}/${name}` })
+    })
+  }
+
+  /** The 'host:port' address of each node, for clients. */
+  get brokers(): string[] {
+    return this.nodes.map((node) => node.bootstrap)
+  }
+
+  /** The same addresses as a comma-separated string. */
+  get bootstrap(): string {
+    return this.brokers.join(',')
+  }
+
+  /** The schema registry of the first node. Throws UserError without the option for it. */
+  get schemaRegistryUrl(): string {
+    return this.nodes[0]!.schemaRegistryUrl
+  }
+
+  async start(): Promise<void> {
+    for (const node of this.nodes) await node.listen()
+    const starts = Promise.all(this.nodes.map((node) => node.boot()))
+    // No client is connected yet, so virtual time can run ahead unless a real disk is in use.
+    if (!this.#isOnDisk) await this.#world.complete(starts, READY_WITHIN_MS)
+    const { nowMs } = this.#world.scheduler
+    for (const node of this.nodes) node.setClock(realClock.nowMs(), nowMs)
+    this.#pump.start()
+    await starts
+    for (const node of this.nodes) await node.serveRegistry()
+  }
+
+  /** Partitions the network between two nodes. Clients can still reach both. */
+  cut(a: TestNode, b: TestNode): void {
+    this.#world.links.cut(a.name, b.name)
+    this.#world.links.cut(b.name, a.name)
+    this.#pump.wake()
+  }
+
+  /** Restores all links between nodes. */
+  heal(): void {
+    for (const a of this.nodes) {
+      for (const b of this.nodes) if (a !== b) this.#world.links.heal(a.name, b.name)
+    }
+    this.#pump.wake()
+  }
+
+  /** Stops all nodes. Data held in memory is lost. Safe to call more than once. */
+  async stop(): Promise<void> {
+    for (const node of this.nodes) await node.kill()
+    await this.#pump.close()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+}
+
+interface TestNodeDeps {
+  readonly id: number
+  readonly name: string
+  readonly world: SimWorld
+  readonly pump: Pump
+  readonly settings: Readonly<Record<string, string>>
+  /** The directory for the node's disk; undefined for an in-memory disk. */
+  readonly folder: string | undefined
+  readonly registry: unknown
+}
+
+export class TestNode {
+  readonly id: number
+  readonly name: string
+  readonly #deps: TestNodeDeps
+  readonly #host: SimHost
+  readonly #bridge: Bridge
+  /** The disk of the running process. */
+  #folderDisk: FolderDisk | undefined
+  #store: ObjectStore | undefined
+  #failure: unknown
+  #node: Node | undefined
+  #registry: Awaited<ReturnType<RegistryListener>> | undefined
+
+  constructor(deps: TestNodeDeps) {
+    const { id, name, world, pump } = deps
+    this.id = id
+    this.name = name
+    this.#deps = deps
+    this.#host = world.host(name)
+    // Cluster time would ignore a later jump to the real date, so that nothing would expire.
+    this.#host.setClock(realClock.nowMs() - SIM_EPOCH_MS)
+    this.#bridge = new Bridge({
+      real: realNetwork,
+      inside: world.host('outside').world.network,
+      target: { host: name, port: KAFKA_PORT },
+      wake: () => pump.wake(),
+    })
+  }
+
+  get bootstrap(): string {
+    return `127.0.0.1:${this.#bridge.port}`
+  }
+
+  /** Stays the same when the node restarts. Throws UserError without the option for it. */
+  get schemaRegistryUrl(): string {
+    if (this.#registry !== undefined) return `http://127.0.0.1:${this.#registry.port}`
+    throw new UserError('the cluster has no schema registry; pass { schemaRegistry: true }')
+  }
+
+  get isRunning(): boolean {
+    return this.#host.isRunning
+  }
+
+  /**
+   * Kills the node as `kill -9` would. An in-memory disk also loses power, and with it all data
+   * that was not fsynced.
+   */
+  async kill(): Promise<void> {
+    this.#host.kill()
+    this.#host.disk.powerLoss()
+    this.#store?.close()
+    const disk = this.#folderDisk
+    this.#folderDisk = undefined
+    await disk?.end()
+    await this.#bridge.close()
+    await this.#registry?.close()
+    this.#deps.pump.wake()
+  }
+
+  /** Restarts a killed node from its disk. Resolves when it serves clients. */
+  async start(): Promise<void> {
+    assert(!this.isRunning, 'the node is already running')
+    await this.#bridge.open()
+    const serves = this.boot()
+    this.#deps.pump.wake()
+    await serves
+    await this.serveRegistry()
+  }
+
+  /** Internal: opens the port of the schema registry once the node runs. */
+  async serveRegistry(): Promise<void> {
+    const listen = this.#deps.registry as RegistryListener | undefined
+    if (listen === undefined) return
+    const node = this.#node!
+    const { clock, logger } = this.#host.world
+    const resume = () =>
+      new Promise<void>((resolve) => {
+        clock.after(0, resolve)
+        this.#deps.pump.wake()
+      })
+    await resume()
+    node.schemas.follow()
+    this.#registry = await listen({
+      ...{ settings: node.settings, logger, port: this.#registry?.port ?? 0 },
+      run: (work) => resume().then(() => work(node, resume)),
+    })
+  }
+
+  /** Pauses the node as SIGSTOP would: connections stay open, but it does not respond. */
+  pause(): void {
+    this.#host.freeze()
+  }
+
+  resume(): void {
+    this.#host.thaw()
+    this.#deps.pump.wake()
+  }
+
+  /** Returns the node's log lines so far. */
+  log(): string[] {
+    return this.#host.logLines.map(({ level, message, fields }) => {
+      return `${level} ${message} ${JSON.stringify(fields)}`
+    })
+  }
+
+  /** Internal: opens the node's port before anything runs. */
+  listen(): Promise<void> {
+    return this.#bridge.open()
+  }
+
+  /** Internal: starts a new process. Resolves when it serves clients. */
+  async boot(): Promise<void> {
+    this.#failure = undefined
+    const world = this.#host.boot()
+    const disk = this.#makeDisk()
+    this.#folderDisk = disk
+    const onFatal = (error: unknown) => {
+      if (this.#folderDisk !== disk) return // a process that was killed meanwhile
+      this.#failure = error
+      this.#host.kill()
+      void disk?.end()
+    }
+    const openObjectStore = (location: StoreLocation) => {
+      const isOwn = location.kind === 'directory' && location.root === STORE
+      return isOwn && disk === undefined
+        ? world.openObjectStore!(location)
+        : this.#realStore(location, isOwn)
+    }
+    this.#node = await Node.start(
+      { ...world, openObjectStore, ...(disk && { disk }) },
+      this.#settings(),
+      onFatal,
+    )
+    if (this.#failure !== undefined) throw this.#failure
+  }
+
+  /** Internal: sets the wall clock to show `wallMs` at the virtual time `virtualMs`. */
+  setClock(wallMs: number, virtualMs: number): void {
+    const { clock } = this.#host.world
+    this.#host.setClock(
+      wallMs - (clock.nowMs() - clock.offsetMs) - (virtualMs - clock.monotonicMs()),
+    )
+  }
+
+  /** Opens the store next to the nodes' directories, or the one that the settings name. */
+  #realStore(location: StoreLocation, isOwn: boolean): ObjectStore {
+    const { folder, pump } = this.#deps
+    const root = `${folder?.slice(0, folder.lastIndexOf('/'))}${STORE}`
+    if (isOwn && !new RealDisk().exists(root)) new RealDisk().makeDirectory(root)
+    const real = openRealStore(isOwn ? { kind: 'directory', root } : location)
+    const { clock } = this.#host.world
+    this.#store = real
+    const deliver = <T>(result: Promise<T>) =>
+      new Promise<T>((resolve) => {
+        const settle = () => {
+          clock.soon(() => resolve(result)) // never, if the process has been killed
+          pump.wake()
+        }
+        result.then(settle, settle)
+      })
+    return {
+      name: real.name,
+      put: (key, bytes) => deliver(real.put(key, bytes)),
+      get: (key, range) => deliver(real.get(key, range)),
+      list: (prefix, token) => deliver(real.list(prefix, token)),
+      delete: (key) => deliver(real.delete(key)),
+      close: () => real.close(),
+    }
+  }
+
+  #makeDisk(): FolderDisk | undefined {
+    const { folder, pump } = this.#deps
+    if (folder === undefined) return undefined
+    const tell = (settle: () => void) => {
+      this.#host.disk.tell(settle) // deferred while the process is paused
+      pump.wake()
+    }
+    return new FolderDisk({ disk: new RealDisk(), folder, deliver: tell })
+  }
+
+  #settings() {
+    const { id, name, settings } = this.#deps
+    return loadSettings({
+      profile: 'test',
+      flags: {
+        'process.roles': 'broker,controller',
+        'node.id': String(id),
+        listeners: `PLAINTEXT://:${KAFKA_PORT},CONTROLLER://${name}:${CLUSTER_PORT}`,
+        'advertised.listeners': `PLAINTEXT://${this.bootstrap}`,
+        'controller.listener.names': 'CONTROLLER',
+        'log.dirs': DATA,
+        'http.address': '',
+        ...settings,
+      },
+    })
+  }
+}

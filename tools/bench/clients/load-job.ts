@@ -1,0 +1,41 @@
+/* The messages exchanged with the load generator process (load.ts). */
+import type { Codec } from '../../../base/wire/batch/compression.ts'
+
+export interface LoadJob {
+  /** `fetch` reads one partition per request; `consume` reads all partitions in each request. */
+  kind: 'produce' | 'fetch' | 'consume'
+  port: number
+  /** Path of a CA certificate. If set, connections use TLS with a fixed cipher suite. */
+  authority?: string
+  topic: string
+  partitions: number
+  connections: number
+  inFlight: number
+  /** Duration of the measurement. With `isOnce`, this is an upper limit. */
+  seconds: number
+  warmSeconds: number
+  recordCount: number
+  valueBytes: number
+  /** Send JSON documents of about 200 bytes instead of values of `valueBytes`. */
+  isJson?: boolean
+  /** Each value starts with this schema ID, in Confluent's wire format. */
+  schemaId?: number
+  codec: Codec
+  acks: number
+  /** The per-partition fetch size for `consume`. */
+  partitionBytes: number
+  /** The offset range to read or write in each partition. With `isOnce`, stop at its end. */
+  fromOffset: number
+  toOffset: number
+  isOnce: boolean
+}
+
+export interface LoadResult {
+  requests: number
+  bytes: number
+  seconds: number
+  p50Ms: number
+  p99Ms: number
+  p999Ms: number
+  error: string | undefined
+}

@@ -1,0 +1,49 @@
+/** The record batch that a produce benchmark sends. */
+import { execFileSync } from 'node:child_process'
+import { CODECS, type Codec, canCompress, compress } from '../../../base/wire/batch/compression.ts'
+import { idFrame } from '../../../libraries/schemas/framing.ts'
+import { recordBatch, sampleValues } from '../../rig/frames.ts'
+import type { LoadJob } from './load-job.ts'
+
+export function sampleBatch(job: LoadJob): Buffer {
+  const { codec, recordCount, valueBytes } = job
+  const values =
+    job.isJson === true ? jsonValues(recordCount) : sampleValues(recordCount, valueBytes)
+  for (const value of job.schemaId === undefined ? [] : values) idFrame(job.schemaId!).copy(value)
+  if (codec === 'none') return recordBatch({ values })
+  const apply = (records: Buffer) => compressed(codec, records)
+  return recordBatch({ values, compress: { codec: CODECS.indexOf(codec), apply } })
+}
+
+/** Node.js 20 cannot compress with zstd, so the `zstd` program must be installed there. */
+function compressed(codec: Codec, records: Buffer): Buffer {
+  if (canCompress(codec)) return compress(codec, records)
+  return execFileSync('zstd', ['-3', '--no-check', `--stream-size=${records.length}`], {
+    input: records,
+  })
+}
+
+const PAGES = ['/', '/cart', '/checkout', '/search', '/products/shoes', '/products/books']
+const COUNTRIES = ['DE', 'US', 'FR', 'JP', 'BR']
+
+/** Page views of about 200 bytes each. */
+function jsonValues(count: number): Buffer[] {
+  let state = 1
+  const below = (bound: number): number => {
+    state = (Math.imul(state, 1664525) + 1013904223) | 0
+    return (state >>> 8) % bound
+  }
+  return Array.from({ length: count }, (_, i) => {
+    const view = {
+      id: `${below(1e7).toString(16)}-${below(1e7).toString(16)}`,
+      type: 'page_view',
+      user: `user-${below(100_000)}`,
+      page: PAGES[below(PAGES.length)],
+      country: COUNTRIES[below(COUNTRIES.length)],
+      durationMs: below(5000),
+      at: new Date(1_700_000_000_000 + i * 37).toISOString(),
+      client: { name: 'web', version: `4.${below(9)}.0` },
+    }
+    return Buffer.from(JSON.stringify(view))
+  })
+}

@@ -1,0 +1,268 @@
+/**
+ * Measures the pause that a producer sees when one of three nodes fails. The producer sends one
+ * record at a time with acks=all and retries quickly. The result is the longest gap between two
+ * acknowledgements.
+ */
+import { realClock } from '../../../base/real/clock.ts'
+import { realNetwork } from '../../../base/real/network.ts'
+import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
+import { Cluster, type ClusterOptions } from '../../../libraries/client/cluster.ts'
+import { Producer } from '../../../libraries/client/producer.ts'
+import { type ServerProcess, sleep } from '../../rig/processes.ts'
+import { ServerGroup, waitUntilInSync } from '../../rig/server-group.ts'
+import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
+
+export type Fault = 'kill' | 'stop' | 'restart'
+
+const NODES = 3
+const TOPIC = 'failover'
+/** The observer's request timeout. It is generous, because the machine may be busy. */
+const OBSERVER_TIMEOUT_MS = 5000
+/**
+ * As in our CLI, the producer abandons an unresponsive leader as soon as other nodes report a new
+ * one, without waiting for this timeout.
+ */
+const WRITER_TIMEOUT_MS = 5000
+const SETTLE_MS = 1500
+const WAIT_LIMIT_MS = 60_000
+const ACKS_AFTER = 20
+
+/** Sends one record at a time and tracks the gaps between acknowledgements. */
+class Writer {
+  lastAckMs = 0
+  count = 0
+  longestGapMs = 0
+  /** The partition that the next record goes to. */
+  partition = 0
+  readonly #producer: Producer
+  #isStopped = false
+  #ended: Promise<void> = Promise.resolve()
+
+  constructor(cluster: Cluster) {
+    this.#producer = new Producer(cluster, { deliveryTimeoutMs: WAIT_LIMIT_MS })
+  }
+
+  start(): void {
+    this.#ended = this.#run()
+    this.#ended.catch(() => undefined) // stop() reports the error
+  }
+
+  stop(): Promise<void> {
+    this.#isStopped = true
+    return this.#ended
+  }
+
+  async #run(): Promise<void> {
+    const value = Buffer.alloc(100)
+    while (!this.#isStopped) {
+      await this.#producer.send(TOPIC, [{ value, partition: this.partition }])
+      const nowMs = performance.now()
+      if (this.lastAckMs > 0)
+        this.longestGapMs = Math.max(this.longestGapMs, nowMs - this.lastAckMs)
+      this.lastAckMs = nowMs
+      this.count++
+    }
+  }
+}
+
+/** The id of the node that leads the Raft group. */
+export async function controllerOf(group: ServerGroup): Promise<number> {
+  const response = await fetch(`http://127.0.0.1:${group.nodes[0]!.ports.http}/api/v1/quorum`, {
+    signal: AbortSignal.timeout(OBSERVER_TIMEOUT_MS),
+  })
+  const { leader } = (await response.json()) as { leader: number }
+  return leader
+}
+
+async function inject(fault: Fault, node: ServerProcess): Promise<void> {
+  if (fault === 'kill') await node.kill()
+  else if (fault === 'stop') node.signal('SIGSTOP')
+  else await node.stop()
+}
+
+async function recover(fault: Fault, node: ServerProcess): Promise<void> {
+  if (fault === 'stop') node.signal('SIGCONT')
+  else await node.start()
+}
+
+/**
+ * Creates a topic with three replicas and waits until it accepts records. The first node leads all
+ * partitions, unless `isSpread` distributes the leaders round-robin.
+ */
+export async function makeReplicatedTopic(
+  group: ServerGroup,
+  name: string,
+  options: {
+    partitions: number
+    configs: Readonly<Record<string, string>>
+    isSpread?: boolean
+  },
+): Promise<void> {
+  const { partitions, configs, isSpread = false } = options
+  const bootstrap = group.nodes.map((node) => node.bootstrap)
+  const cluster = new Cluster(
+    { network: realNetwork, clock: realClock },
+    { bootstrap, clientId: 'bench', timeoutMs: WAIT_LIMIT_MS },
+  )
+  const assignments = Array.from({ length: partitions }, (_, partitionIndex) => ({
+    partitionIndex,
+    brokerIds: [0, 1, 2].map((at) => 1 + ((at + (isSpread ? partitionIndex : 0)) % NODES)),
+  }))
+  const entries = Object.entries(configs).map(([key, value]) => ({ name: key, value }))
+  await cluster.request(undefined, createTopics, {
+    topics: [{ name, numPartitions: -1, replicationFactor: -1, assignments, configs: entries }],
+    timeoutMs: WAIT_LIMIT_MS,
+    validateOnly: false,
+  })
+  const producer = new Producer(cluster, { deliveryTimeoutMs: WAIT_LIMIT_MS })
+  for (let partition = 0; partition < partitions; partition++) {
+    await producer.send(name, [{ value: Buffer.from('first'), partition }])
+  }
+  await cluster.close()
+}
+
+/** The outcome of one fault injected into the partition leader. */
+interface Outcome {
+  readonly gapMs: number
+  readonly wasController: boolean
+}
+
+async function makeTopic(observer: Cluster): Promise<void> {
+  const topic = { name: TOPIC, numPartitions: NODES, replicationFactor: NODES }
+  await observer.request(
+    undefined,
+    createTopics,
+    {
+      topics: [{ ...topic, assignments: [], configs: [] }],
+      timeoutMs: WAIT_LIMIT_MS,
+      validateOnly: false,
+    },
+    WAIT_LIMIT_MS,
+  )
+}
+
+async function measureOne(
+  { group, observer, writer }: { group: ServerGroup; observer: Cluster; writer: Writer },
+  fault: Fault,
+  wantsController: boolean,
+): Promise<Outcome> {
+  await waitUntilInSync(observer, [TOPIC], WAIT_LIMIT_MS)
+  const leaders = await observer.leaders(TOPIC)
+  const controller = await controllerOf(group)
+  // If no partition has the desired kind of leader, use the first partition.
+  const wanted = leaders.findIndex((leader) => (leader === controller) === wantsController)
+  const partition = Math.max(0, wanted)
+  const leader = leaders[partition]!
+  const node = group.nodes[leader - 1]!
+  const wasController = leader === controller
+  writer.partition = partition
+  await sleep(SETTLE_MS)
+  writer.longestGapMs = 0
+  const countBefore = writer.count
+  await inject(fault, node)
+  const until = performance.now() + WAIT_LIMIT_MS
+  while (writer.count < countBefore + ACKS_AFTER && performance.now() < until) await sleep(5)
+  await sleep(SETTLE_MS)
+  const gapMs = writer.longestGapMs
+  // If the leader did not change, the run did not measure a failover.
+  if ((await observer.leaders(TOPIC))[partition] === leader)
+    throw new Error(`node ${leader} still leads`)
+  await recover(fault, node)
+  return { gapMs, wasController }
+}
+
+/**
+ * Injects `count` faults into the leader of the producer's partition. Every second fault targets a
+ * leader that is also the controller.
+ */
+async function faults(group: ServerGroup, fault: Fault, count: number): Promise<Outcome[]> {
+  const bootstrap = group.nodes.map((node) => node.bootstrap)
+  const deps = { network: realNetwork, clock: realClock }
+  const clientOf = (clientId: string, timeoutMs: number) =>
+    new Cluster(deps, { bootstrap, clientId, timeoutMs })
+  const observer = clientOf('observer', OBSERVER_TIMEOUT_MS)
+  const own = clientOf('failover', WRITER_TIMEOUT_MS)
+  const writer = new Writer(own)
+  const outcomes: Outcome[] = []
+  try {
+    await makeTopic(observer)
+    writer.start()
+    for (let i = 0; i < count; i++) {
+      outcomes.push(await measureOne({ group, observer, writer }, fault, i % 2 === 1))
+    }
+    await waitUntilInSync(observer, [TOPIC], WAIT_LIMIT_MS)
+  } finally {
+    await writer.stop()
+    await own.close()
+    await observer.close()
+  }
+  return outcomes
+}
+
+export async function failoverBenchmark(
+  { target }: BenchmarkContext,
+  fault: Fault,
+  count: number,
+): Promise<Results> {
+  const group = await ServerGroup.start({ ...target.options, count: NODES })
+  let outcomes: Outcome[]
+  try {
+    outcomes = await faults(group, fault, count)
+  } catch (error) {
+    // Keep the nodes' directories, so that their logs can be inspected.
+    await Promise.all(group.nodes.map((node) => node.kill()))
+    const logs = group.nodes.map(({ logFile }) => logFile).join(' ')
+    throw new Error(`${error instanceof Error ? error.message : error}; see ${logs}`, {
+      cause: error,
+    })
+  }
+  await group.remove()
+  const sorted = outcomes.map(({ gapMs }) => gapMs).sort((a, b) => a - b)
+  return {
+    'p50 ms': sorted[Math.floor(sorted.length / 2)]!,
+    'p90 ms': sorted[Math.floor(sorted.length * 0.9)]!,
+    'max ms': sorted.at(-1)!,
+    faults: count,
+    'of the controller': outcomes.filter(({ wasController }) => wasController).length,
+  }
+}
+
+/** Returns false if no broker is reachable or the partition has no leader yet. */
+async function sendsOne(options: ClusterOptions): Promise<boolean> {
+  const cluster = new Cluster({ network: realNetwork, clock: realClock }, options)
+  try {
+    await new Producer(cluster).send(TOPIC, [{ value: Buffer.from('first') }])
+    return true
+  } catch {
+    return false
+  } finally {
+    await cluster.close()
+  }
+}
+
+/** Measures the time from launching three nodes to the first fully replicated record. */
+export async function groupStartBenchmark({ target }: BenchmarkContext): Promise<Results> {
+  const group = await ServerGroup.prepare({ ...target.options, count: NODES })
+  const options = {
+    bootstrap: group.nodes.map((node) => node.bootstrap),
+    clientId: 'start',
+    timeoutMs: 2000,
+  }
+  const first = async (): Promise<number> => {
+    const beganMs = performance.now()
+    await Promise.all(group.nodes.map((node) => node.launch()))
+    while (!(await sendsOne(options))) {
+      if (performance.now() - beganMs > WAIT_LIMIT_MS) throw new Error('no record was acknowledged')
+      await sleep(5)
+    }
+    return (performance.now() - beganMs) / 1000
+  }
+  try {
+    await Promise.all(group.nodes.map((node) => node.format()))
+    const fresh = await first()
+    await group.stop()
+    return { 'fresh s': fresh, 'restart s': await first() }
+  } finally {
+    await group.remove()
+  }
+}

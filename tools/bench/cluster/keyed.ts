@@ -1,0 +1,186 @@
+/**
+ * Keyed records of 1,000 bytes from a real client, on three nodes with three replicas. The client
+ * is franz-go (tools/compat/go/load.go). Latency includes its linger time of 5 ms.
+ */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readdirSync } from 'node:fs'
+import { createInterface } from 'node:readline'
+import { until } from '../../../base/testing/until.ts'
+import { connect } from '../../../libraries/client/client.ts'
+import { ServerGroup } from '../../rig/server-group.ts'
+import { prepareGo } from '../../rig/toolchains.ts'
+import {
+  alternating,
+  type Benchmark,
+  type BenchmarkContext,
+  type Prepared,
+  type Results,
+} from '../harness/benchmark.ts'
+import { cpuSeconds, peakResidentBytes } from '../harness/measure.ts'
+import {
+  compilingShare,
+  FRESH_WARM_SECONDS,
+  STEP_SECONDS,
+  usageOf,
+  warmUp,
+} from '../harness/warm-up.ts'
+import { makeReplicatedTopic } from './failover.ts'
+
+/** A new topic is loaded for at least this long, because its first writes create files. */
+const TOPIC_WARM_SECONDS = STEP_SECONDS
+const DELETION_LIMIT_MS = 600_000
+/** At the workload's rate, this stays within the topic's retention. */
+const BACKLOG_SECONDS = 15
+
+interface Workload {
+  readonly partitions: number
+  /** Records per second. Without it, the producer sends as fast as it can. */
+  readonly rate?: number
+  /** With a codec, the values are JSON. Otherwise they are random bytes. */
+  readonly codec?: string
+  /** Measures a consumer of the records that the producer has left. */
+  readonly isConsumed?: boolean
+  /** Topic settings that only Odradek gets. */
+  readonly configs?: Readonly<Record<string, string>>
+}
+
+interface Load extends Workload {
+  readonly topic: string
+  readonly seconds: number
+  readonly warmSeconds: number
+  /** Makes the client a consumer, which starts again after this many records. */
+  readonly records?: number
+}
+
+async function load(group: ServerGroup, job: Load): Promise<Results> {
+  const command = job.records === undefined ? 'load' : 'reread'
+  const child = spawn(await prepareGo(), [command, JSON.stringify(job)], {
+    env: { ...process.env, INTEROP_BOOTSTRAP: group.nodes[0]!.bootstrap },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  const exited = once(child, 'close')
+  const pids = group.nodes.map(({ pid }) => pid)
+  const usage = usageOf(pids)
+  const used = () => [usage(), cpuSeconds(child.pid!)] as const
+  let before = used()
+  let results: Results | undefined
+  for await (const line of createInterface(child.stdout)) {
+    if (line === 'measuring') {
+      before = used()
+      continue
+    }
+    const [brokers, client] = used()
+    const brokerSeconds = brokers.totalSeconds - before[0].totalSeconds
+    const { records, bytes, p50Ms, p99Ms } = JSON.parse(line) as Results
+    results = {
+      'records/s': records! / job.seconds,
+      ...(p50Ms !== undefined && { 'p50 ms': p50Ms, 'p99 ms': p99Ms! }),
+      'CPU s/GB': brokerSeconds / (bytes! / 1e9),
+      cores: brokerSeconds / job.seconds,
+      'JVM compiling %': 100 * compilingShare(before[0], brokers),
+      'client cores': (client - before[1]) / job.seconds,
+      'peak MB': Math.max(...pids.map(peakResidentBytes)) / 1e6,
+    }
+  }
+  const [code] = await exited
+  if (code !== 0 || results === undefined) throw new Error(`the client exited with code ${code}`)
+  return results
+}
+
+function warmUpWith(group: ServerGroup, job: Load): Promise<void> {
+  const usage = usageOf(group.nodes.map(({ pid }) => pid))
+  return warmUp(usage, job.seconds, (seconds) => load(group, { ...job, seconds }))
+}
+
+/** Creates a topic whose segments roll and are deleted, so that the page cache stops growing. */
+async function createTopic(
+  group: ServerGroup,
+  topic: string,
+  { partitions, configs }: Workload,
+): Promise<void> {
+  const bytes = String(Math.max(2 ** 20, Math.floor(2 ** 29 / partitions)))
+  await makeReplicatedTopic(group, topic, {
+    partitions,
+    configs: { ...configs, 'segment.bytes': bytes, 'retention.bytes': bytes },
+    isSpread: true,
+  })
+}
+
+/**
+ * Deletes a topic and waits until its files are gone. Kafka removes them a minute later, which
+ * would otherwise load the disk during the next benchmark.
+ */
+async function deleteTopic(group: ServerGroup, topic: string): Promise<void> {
+  const client = await connect({ brokers: group.bootstrap })
+  await client.admin.deleteTopics([topic]).finally(() => client.close())
+  const isGone = () =>
+    group.nodes.every(({ dataDirectory }) =>
+      readdirSync(dataDirectory).every((name) => !name.startsWith(`${topic}-`)),
+    )
+  await until(`the files of topic ${topic} are deleted`, isGone, {
+    timeoutMs: DELETION_LIMIT_MS,
+    intervalMs: 500,
+  })
+}
+
+async function startWarmedUp({ target }: BenchmarkContext): Promise<ServerGroup> {
+  const group = await ServerGroup.start({ ...target.options, count: 3 })
+  const job = { topic: 'warm-up', partitions: 100, warmSeconds: 0 }
+  try {
+    await createTopic(group, job.topic, job)
+    await warmUpWith(group, { ...job, seconds: FRESH_WARM_SECONDS[target.options.peer] })
+    await deleteTopic(group, job.topic)
+  } catch (error) {
+    await group.remove()
+    throw error
+  }
+  return group
+}
+
+async function prepare(
+  topic: string,
+  workload: Workload,
+  context: BenchmarkContext,
+): Promise<Prepared> {
+  const { seconds, warmSeconds, target } = context
+  const group = await target.sharedCluster(() => startWarmedUp(context))
+  const isKafka = target.options.peer === 'kafka'
+  await createTopic(group, topic, isKafka ? { partitions: workload.partitions } : workload)
+  let job: Load = { ...workload, topic, seconds: TOPIC_WARM_SECONDS, warmSeconds: 0 }
+  if (workload.isConsumed) {
+    const written = await load(group, { ...job, seconds: BACKLOG_SECONDS })
+    job = { ...job, records: Math.floor(written['records/s']! * BACKLOG_SECONDS) }
+  }
+  await warmUpWith(group, job)
+  return {
+    measure: () => load(group, { ...job, seconds, warmSeconds }),
+    close: () => deleteTopic(group, topic),
+  }
+}
+
+const UNSYNCED = { flush: 'none' }
+const WORKLOADS: Readonly<Record<string, Workload>> = {
+  'keyed-100p': { partitions: 100, rate: 3000 },
+  'keyed-20k-100p': { partitions: 100, rate: 20_000 },
+  'keyed-max-100p': { partitions: 100 },
+  'keyed-consume-100p': { partitions: 100, rate: 20_000, isConsumed: true },
+  'keyed-unsynced-100p': { partitions: 100, rate: 3000, configs: UNSYNCED },
+  'keyed-unsynced-max-100p': { partitions: 100, configs: UNSYNCED },
+  ...Object.fromEntries(
+    ['gzip', 'snappy', 'lz4', 'zstd'].map((codec) => [
+      `keyed-${codec}`,
+      { partitions: 6, rate: 20_000, codec },
+    ]),
+  ),
+  'keyed-1000p': { partitions: 1000, rate: 3000 },
+  'keyed-max-1000p': { partitions: 1000 },
+  'keyed-unsynced-1000p': { partitions: 1000, rate: 3000, configs: UNSYNCED },
+}
+
+export const KEYED_BENCHMARKS: readonly Benchmark[] = Object.entries(WORKLOADS).map(
+  ([name, workload]) => ({
+    ...alternating({ name, prepare: (context) => prepare(name, workload, context) }),
+    usesSharedCluster: true,
+  }),
+)

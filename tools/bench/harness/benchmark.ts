@@ -1,0 +1,71 @@
+/* The interface between the runner and the individual benchmarks. */
+import type { Peer, ServerOptions } from '../../rig/processes.ts'
+import type { ServerGroup } from '../../rig/server-group.ts'
+
+export interface Target {
+  options: ServerOptions
+  port: number
+  pid: number
+  /** Returns the cluster of the previous benchmark, or starts one. See `usesSharedCluster`. */
+  sharedCluster(start: () => Promise<ServerGroup>): Promise<ServerGroup>
+}
+
+export interface BenchmarkContext {
+  target: Target
+  seconds: number
+  warmSeconds: number
+  /** Number of faults to inject. Overrides the benchmark's default. */
+  faults?: number
+}
+
+/** Named measurements of one run. The names are keys in the JSON output. */
+export type Results = Record<string, number>
+
+/** The runs of one benchmark on one system, summarized. */
+export interface Measured {
+  /** The name of the benchmark. */
+  row: string
+  peer: Peer
+  figures: Record<string, { median: number; min: number; max: number }>
+  error?: string
+}
+
+export interface Benchmark {
+  name: string
+  /** Another name that selects this benchmark. Results are always stored under `name`. */
+  alias?: string
+  startsOwnServers: boolean
+  /** Maximum repetitions of a benchmark that starts its own servers. Others follow `--runs`. */
+  runs?: number
+  /** Consecutive benchmarks with this flag use one cluster, which is warmed up only once. */
+  usesSharedCluster?: boolean
+  /** Whether `--short` includes this benchmark. */
+  inShort: boolean
+  run: (context: BenchmarkContext) => Promise<Results>
+  /** Set by `alternating`. The runner then uses this instead of `run`. */
+  prepare?: AlternatingBenchmark['prepare']
+}
+
+/** Servers that have been started and warmed up for one benchmark. */
+export interface Prepared {
+  measure(): Promise<Results>
+  close(): Promise<void>
+}
+
+/**
+ * A benchmark whose servers stay up between its runs. With a peer, both systems keep running and
+ * are loaded in turn, so that both are warm and see the same conditions.
+ */
+export interface AlternatingBenchmark {
+  name: string
+  prepare: (context: BenchmarkContext) => Promise<Prepared>
+}
+
+/** Turns an alternating benchmark into an entry of the benchmark list. */
+export function alternating({ name, prepare }: AlternatingBenchmark): Benchmark {
+  const run = async (context: BenchmarkContext): Promise<Results> => {
+    const prepared = await prepare(context)
+    return await prepared.measure().finally(() => prepared.close())
+  }
+  return { name, startsOwnServers: true, inShort: false, run, prepare }
+}

@@ -1,0 +1,226 @@
+/**
+ * Runs the benchmarks against Odradek and, on request, against Apache Kafka. Prints a table and
+ * writes the results as JSON. To show how noisy the machine was, the output includes a calibration
+ * before and after.
+ */
+
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { cpus, tmpdir } from 'node:os'
+import { join } from 'node:path'
+import {
+  checkedArgs,
+  exitWithUsage,
+  NOT_NEGATIVE,
+  oneOf,
+  POSITIVE,
+  whole,
+} from '../../base/testing/flags.ts'
+import { type Peer, type ServerOptions, type ServerProcess, startServer } from '../rig/processes.ts'
+import type { ServerGroup } from '../rig/server-group.ts'
+import { prepareKafkaLibs, prepareNode } from '../rig/toolchains.ts'
+import { BENCHMARKS } from './benchmarks.ts'
+import type { Benchmark, BenchmarkContext, Measured } from './harness/benchmark.ts'
+import { calibrate } from './harness/measure.ts'
+import { fillPageCache, flushPageCache } from './harness/page-cache.ts'
+import { repeat } from './harness/repeat.ts'
+import {
+  HEADLINE_BENCHMARKS,
+  HEADLINE_NODE,
+  HEADLINE_RUNS,
+  HEADLINE_SECONDS,
+  headlineTable,
+} from './headlines.ts'
+
+const HELP = `Usage: npm run bench -- [NAME or prefix...] [flags]
+
+  --headlines      Measure the README's table, beside Kafka and on Node.js ${HEADLINE_NODE}
+  --peer kafka     Also run each benchmark against Apache Kafka, from its published jars
+  --node MAJOR     Run Odradek on this version of Node.js, which is installed from npm
+  --only-peer      Run against the peer only
+  --seconds S      Duration of each run (default: 4, or ${HEADLINE_SECONDS} with --headlines)
+  --runs N         Repetitions of each benchmark (default: 3, or ${HEADLINE_RUNS} with --headlines)
+  --faults N       Faults per failover benchmark (default: 20 or 10)
+  --warm S         Seconds to warm up the Kafka node that single-node benchmarks share
+                   (default: 30); Odradek's is warmed up for 10 seconds
+  --fresh-memory   Do not fill the page cache first. Untouched memory can double the CPU
+                   usage of the first server.
+  --short          Run a subset once, for a few seconds each, as a smoke test
+  --output FILE    Write the JSON results to FILE (default: a file in the temporary directory)
+
+Benchmarks: BENCHMARKS`
+
+const ODRADEK_WARM_SECONDS = 10
+
+const print = (line: string): void => {
+  process.stdout.write(`${line}\n`)
+}
+
+function parseFlags() {
+  const { values, positionals } = checkedArgs(
+    {
+      peer: oneOf(['kafka']),
+      seconds: POSITIVE,
+      node: whole(20),
+      runs: whole(1),
+      faults: whole(1),
+      warm: NOT_NEGATIVE,
+    },
+    {
+      allowPositionals: true,
+      options: {
+        peer: { type: 'string' },
+        node: { type: 'string' },
+        'only-peer': { type: 'boolean' },
+        seconds: { type: 'string' },
+        runs: { type: 'string' },
+        headlines: { type: 'boolean' },
+        faults: { type: 'string' },
+        warm: { type: 'string', default: '30' },
+        'fresh-memory': { type: 'boolean' },
+        short: { type: 'boolean' },
+        output: { type: 'string' },
+        help: { type: 'boolean' },
+      },
+    },
+  )
+  if (values.help === true) {
+    print(HELP.replace('BENCHMARKS', BENCHMARKS.map(({ name, alias }) => alias ?? name).join(' ')))
+    process.exit(0)
+  }
+  const isShort = values.short === true
+  const isNamed = (benchmark: Benchmark, name: string) =>
+    benchmark.name.startsWith(name) || benchmark.alias?.startsWith(name)
+  const unknown = positionals.find((name) => !BENCHMARKS.some((one) => isNamed(one, name)))
+  if (unknown !== undefined) exitWithUsage(`unknown benchmark '${unknown}'; see --help`)
+  const hasHeadlines = values.headlines === true
+  const isWanted = (benchmark: Benchmark) => {
+    if (positionals.some((name) => isNamed(benchmark, name))) return true
+    if (hasHeadlines) return HEADLINE_BENCHMARKS.has(benchmark.name)
+    return positionals.length === 0 && (!isShort || benchmark.inShort)
+  }
+  const ownNode = process.versions.node.split('.')[0]
+  return {
+    hasHeadlines,
+    peers: peersOf(hasHeadlines ? 'kafka' : values.peer, values['only-peer'] === true),
+    benchmarks: BENCHMARKS.filter(isWanted),
+    seconds: isShort ? 1 : Number(values.seconds ?? (hasHeadlines ? HEADLINE_SECONDS : 4)),
+    warmSeconds: isShort ? 0.5 : 1.5,
+    runs: isShort ? 1 : Number(values.runs ?? (hasHeadlines ? HEADLINE_RUNS : 3)),
+    warmUpSeconds: {
+      kafka: isShort ? 2 : Number(values.warm),
+      odradek: isShort ? 0 : ODRADEK_WARM_SECONDS,
+    },
+    fillsPageCache: !isShort && values['fresh-memory'] !== true && process.platform === 'linux',
+    faults: values.faults === undefined ? undefined : Number(values.faults),
+    node: Number(values.node ?? (hasHeadlines ? HEADLINE_NODE : ownNode)),
+    output: values.output,
+  }
+}
+
+function peersOf(peer: string | undefined, isAlone: boolean): Peer[] {
+  if (peer === undefined && isAlone) exitWithUsage('--only-peer requires --peer')
+  if (peer === undefined) return ['odradek']
+  return isAlone ? ['kafka'] : ['odradek', 'kafka']
+}
+
+async function optionsOf(peer: Peer, nodeMajor: number): Promise<ServerOptions> {
+  const properties = { 'log.retention.check.interval.ms': '2000' }
+  if (peer === 'odradek') return { peer, properties, node: await prepareNode(nodeMajor) }
+  return { peer, properties, kafkaLibs: await prepareKafkaLibs() }
+}
+
+function show(value: number): string {
+  if (value >= 1000) return Math.round(value).toLocaleString('en-US')
+  return value >= 100 ? value.toFixed(0) : value >= 10 ? value.toFixed(1) : value.toPrecision(2)
+}
+
+function printMeasured({ row: benchmark, peer, figures, error }: Measured): void {
+  if (error !== undefined) {
+    print(`${benchmark.padEnd(20)} ${peer.padEnd(8)} failed: ${error}`)
+    return
+  }
+  const cells = Object.entries(figures).map(([name, { median, min, max }]) => {
+    const range = min === max ? '' : ` (${show(min)} to ${show(max)})`
+    return `${name} ${show(median)}${range}`
+  })
+  print(`${benchmark.padEnd(20)} ${peer.padEnd(8)} ${cells.join(', ')}`)
+}
+
+async function printCalibration(when: string): Promise<unknown> {
+  const result = await calibrate()
+  const crc = show(result.crcMegabytesPerSecond)
+  print(`calibration ${when}: CRC-32C ${crc} MB/s, ${show(result.echoesPerSecond)} echoes/s`)
+  return result
+}
+
+/** Warm up with the benchmarks' own requests. A JVM needs minutes to settle, and V8 seconds. */
+const WARM_UP = ['produce-100b-8x5', 'produce-64k-6', 'produce-64k-6-lz4', 'fetch-cached']
+
+async function warmUp(context: BenchmarkContext, seconds: number): Promise<void> {
+  if (seconds === 0) return
+  const shortened = { ...context, seconds: seconds / WARM_UP.length, warmSeconds: 0 }
+  for (const name of WARM_UP) {
+    const benchmark = BENCHMARKS.find((one) => one.name === name)
+    await benchmark?.run(shortened)
+  }
+}
+
+async function main(): Promise<void> {
+  const flags = parseFlags()
+  const needsServer = flags.benchmarks.some((benchmark) => !benchmark.startsOwnServers)
+  const servers: ServerProcess[] = []
+  const contexts: BenchmarkContext[] = []
+  const clusters = new Map<Peer, ServerGroup>()
+  const removeClusters = async () => {
+    for (const cluster of clusters.values()) await cluster.remove()
+    clusters.clear()
+  }
+  for (const peer of flags.peers) {
+    const options = await optionsOf(peer, flags.node)
+    const server = needsServer ? await startServer(options) : undefined
+    if (server !== undefined) servers.push(server)
+    const sharedCluster = async (start: () => Promise<ServerGroup>) => {
+      if (!clusters.has(peer)) clusters.set(peer, await start())
+      return clusters.get(peer)!
+    }
+    const target = { options, port: server?.ports.kafka ?? 0, pid: server?.pid ?? 0, sharedCluster }
+    const { seconds, warmSeconds, faults } = flags
+    contexts.push({ target, seconds, warmSeconds, ...(faults === undefined ? {} : { faults }) })
+  }
+  print(`${cpus().length} cores, ${cpus()[0]?.model ?? ''}, Node ${flags.node}`)
+  const filled = flags.fillsPageCache ? fillPageCache() : undefined
+  if (filled !== undefined) {
+    print(`page cache filled: ${show(filled.bytes / 1e9)} GB in ${show(filled.seconds)} s`)
+  }
+  const before = await printCalibration('before')
+  const results: Measured[] = []
+  try {
+    for (const context of contexts) {
+      if (needsServer) await warmUp(context, flags.warmUpSeconds[context.target.options.peer])
+    }
+    for (const benchmark of flags.benchmarks) {
+      if (benchmark.usesSharedCluster !== true) await removeClusters()
+      for (const measured of await repeat(benchmark, contexts, flags.runs, flushPageCache)) {
+        printMeasured(measured)
+        results.push(measured)
+      }
+    }
+  } finally {
+    await removeClusters()
+    for (const server of servers) await server.remove()
+    filled?.remove()
+  }
+  const after = await printCalibration('after')
+  const file = flags.output ?? join(tmpdir(), `odradek-bench-${Date.now()}.json`)
+  mkdirSync(join(file, '..'), { recursive: true })
+  const machine = { cores: cpus().length, model: cpus()[0]?.model, node: flags.node }
+  const calibration = { before, after }
+  writeFileSync(file, `${JSON.stringify({ machine, calibration, results }, undefined, 2)}\n`)
+  if (flags.hasHeadlines) print(`\n${headlineTable(results)}\n`)
+  print(`written to ${file}`)
+  const failed = results.filter((result) => result.error !== undefined).length
+  print(`${results.length - failed} passed, ${failed} failed`)
+  process.exit(failed > 0 ? 1 : 0)
+}
+
+await main()

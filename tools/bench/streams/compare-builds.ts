@@ -1,0 +1,105 @@
+/**
+ * Compares the CPU time of the streams library with that of another build, such as the last
+ * release. The builds take turns, so that a change in the machine's speed affects both.
+ *
+ *     node dist/tools/bench/streams/compare-builds.js DIRECTORY [--runs N] [--cases json,fill]
+ *
+ * DIRECTORY is a checkout in which `npm run build` has run. A ratio above 1 means that this build
+ * is faster. The exit code is 1 if any ratio is below 0.9.
+ */
+
+import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { parseArgs, promisify } from 'node:util'
+import { spread } from '../harness/measure.ts'
+import { fillCpuSeconds } from './streams-state.ts'
+
+interface Case {
+  readonly unit: string
+  /** The number of measurements in each run. */
+  readonly repeats: number
+  /** Returns the CPU time of the build in a directory. */
+  measure(root: string): Promise<number>
+}
+
+const ROOT = fileURLToPath(new URL('../../../../', import.meta.url))
+const RATIO_MIN = 0.9
+const KEYS = 1_000_000
+/** Import by package name, as an application would. */
+const PACKAGE = 'odradek/streams'
+/** A small module of every build. It starts Node's loader, as an application's own code would. */
+const FIRST_MODULE = './dist/base/assert.js'
+const IMPORT = `
+  await import('${FIRST_MODULE}')
+  const before = process.cpuUsage()
+  await import('${PACKAGE}')
+  const { user, system } = process.cpuUsage(before)
+  console.log((user + system) / 1000)`
+
+/** Release 0.2.0 has its benchmarks in a top-level folder. */
+const programIn = (root: string, name: string) =>
+  join(root, 'dist', existsSync(join(root, 'bench')) ? 'bench' : 'tools/bench', 'streams', name)
+
+async function outputOf(root: string, args: readonly string[]) {
+  return JSON.parse((await promisify(execFile)(process.execPath, args, { cwd: root })).stdout)
+}
+
+function driverCase(work: string): Case {
+  const measure = async (root: string) => {
+    const results = await outputOf(root, [programIn(root, 'streams-driver-work.js'), work])
+    return 1e6 / results[`${work} records/CPU-s`]
+  }
+  return { unit: 'µs/record', repeats: 1, measure }
+}
+
+const CASES: Readonly<Record<string, Case>> = {
+  import: {
+    unit: 'ms',
+    repeats: 10,
+    measure: (root) => outputOf(root, ['--input-type=module', '--eval', IMPORT]),
+  },
+  json: driverCase('json'),
+  count: driverCase('count'),
+  each: driverCase('each'),
+  fill: {
+    unit: 's',
+    repeats: 1,
+    measure: (root) => fillCpuSeconds(programIn(root, 'streams-program.js'), KEYS),
+  },
+}
+
+function textOf(times: readonly number[], unit: string): string {
+  const { median, min, max } = spread(times)
+  return `${median.toFixed(1)} ${unit} (${min.toFixed(1)} to ${max.toFixed(1)})`.padEnd(34)
+}
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { runs: { type: 'string', default: '5' }, cases: { type: 'string' } },
+})
+const runs = Number(values.runs)
+const names = values.cases?.split(',') ?? Object.keys(CASES)
+const isValid = Number.isInteger(runs) && runs > 0 && names.every((n) => Object.hasOwn(CASES, n))
+if (positionals.length !== 1 || !isValid) {
+  const cases = Object.keys(CASES).join(',')
+  process.stderr.write(`Usage: compare-builds.js DIRECTORY [--runs N] [--cases ${cases}]\n`)
+  process.exit(2)
+}
+
+process.stdout.write(`${'case'.padEnd(8)}${'this build'.padEnd(34)}${'other'.padEnd(34)}ratio\n`)
+for (const name of names) {
+  const { unit, repeats, measure } = CASES[name]!
+  const own = { root: ROOT, times: [] as number[] }
+  const other = { root: resolve(positionals[0]!), times: [] as number[] }
+  for (let run = 0; run < runs * repeats; run++) {
+    for (const { root, times } of run % 2 === 0 ? [own, other] : [other, own]) {
+      times.push(await measure(root))
+    }
+  }
+  const ratio = spread(own.times.map((time, run) => other.times[run]! / time)).median
+  if (ratio < RATIO_MIN) process.exitCode = 1
+  const columns = [own, other].map(({ times }) => textOf(times, unit)).join('')
+  process.stdout.write(`${name.padEnd(8)}${columns}${ratio.toFixed(2)}\n`)
+}
