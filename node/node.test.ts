@@ -8,7 +8,7 @@ import { realClock } from '../base/real/clock.ts'
 import { realWorld } from '../base/real/world.ts'
 import { nodeSettings } from '../kafka/config/testing/node-settings.ts'
 import { Cluster } from '../libraries/client/cluster.ts'
-import { Consumer } from '../libraries/client/fetcher.ts'
+import { Fetcher } from '../libraries/client/fetcher.ts'
 import { GroupMember } from '../libraries/client/group-member.ts'
 import { Producer } from '../libraries/client/producer.ts'
 import { GrpcRpc } from '../proto/rpc.ts'
@@ -51,7 +51,7 @@ describe('node', () => {
 
     node = await Node.start(world, nodeSettings({ 'log.dirs': directory }), onFatal)
     cluster = connect(node)
-    const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100 })
+    const consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100 })
     await consumer.assign([{ topic: 't', partition: 0 }])
     const records = await consumer.poll()
     assert.deepEqual(

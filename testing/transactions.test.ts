@@ -9,7 +9,7 @@ import { deleteTopics } from '../kafka/api/20-delete-topics.ts'
 import { Cluster } from '../libraries/client/cluster.ts'
 import { fetchCommitted, lookUpCoordinator } from '../libraries/client/coordinator.ts'
 import { KafkaError } from '../libraries/client/errors.ts'
-import { Consumer } from '../libraries/client/fetcher.ts'
+import { Fetcher } from '../libraries/client/fetcher.ts'
 import { GroupMember } from '../libraries/client/group-member.ts'
 import { Producer } from '../libraries/client/producer.ts'
 import { TransactionalProducer } from '../libraries/client/transactional-producer.ts'
@@ -44,9 +44,9 @@ describe('testing: transactions of our own client', () => {
    * stable offsets may lag.
    */
   const read = async (topic: string, isolation: 'committed' | 'uncommitted' = 'committed') => {
-    const consumer = new Consumer(cluster, { startAt: 'earliest', isolation, maxWaitMs: 50 })
+    const consumer = new Fetcher(cluster, { startAt: 'earliest', isolation, maxWaitMs: 50 })
     await consumer.assign([0, 1].map((partition) => ({ topic, partition })))
-    const ends = new Consumer(cluster, { startAt: 'earliest', isolation: 'uncommitted' })
+    const ends = new Fetcher(cluster, { startAt: 'earliest', isolation: 'uncommitted' })
     const values: string[] = []
     const isAtEnd = async () => {
       for (const { partition, offset } of consumer.positions()) {

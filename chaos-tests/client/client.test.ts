@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { connect, json, SendError, string, topic } from '../../libraries/client/client.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { accessOf, clusterOf } from '../../libraries/client/options/access.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { startCluster, type TestCluster } from '../../testing/cluster.ts'
@@ -162,7 +162,7 @@ describe('odradek/client', function () {
     await f.fill(0, 10)
     const connections = clusterOf(accessOf('fetcher', { brokers: brokers() }))
     try {
-      const fetcher = new Consumer(connections, { startAt: 'earliest' })
+      const fetcher = new Fetcher(connections, { startAt: 'earliest' })
       const nextOffset = async () => {
         for (;;) for (const { offset } of await fetcher.poll()) return offset
       }

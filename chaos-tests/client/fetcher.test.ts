@@ -4,18 +4,18 @@ import { LEADER_EPOCH_AT, writeInt32 } from '../../base/wire/batch/batch-layout.
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { ClientError, KafkaError } from '../../libraries/client/errors.ts'
-import { Consumer, type Truncation } from '../../libraries/client/fetcher.ts'
+import { Fetcher, type Truncation } from '../../libraries/client/fetcher.ts'
 import { FakeCluster } from './testing/fake-cluster.ts'
 
 describe('libraries/client/fetcher', () => {
   let fake: FakeCluster
   let cluster: Cluster
-  let consumer: Consumer
+  let consumer: Fetcher
 
   beforeEach(async () => {
     fake = await FakeCluster.start({ orders: 3, others: 1 })
     cluster = fake.client()
-    consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100 })
+    consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100 })
   })
 
   afterEach(() => cluster.close())
@@ -41,7 +41,7 @@ describe('libraries/client/fetcher', () => {
   const nowMs = () => cluster.clock.monotonicMs()
 
   it('takes turns, so that a backlog does not starve the other partitions', async () => {
-    consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100, pollBytes: 1000 })
+    consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100, pollBytes: 1000 })
     for (const partition of [0, 1, 2]) {
       fake.partition('orders', partition).moveTo(1)
       write(partition, ...Array.from({ length: 20 }, () => 'x'.repeat(900)))
@@ -53,7 +53,7 @@ describe('libraries/client/fetcher', () => {
   })
 
   it('limits a poll by the size of the decompressed records, and loses none', async () => {
-    consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100, pollBytes: 150_000 })
+    consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100, pollBytes: 150_000 })
     const { log } = fake.partition('orders', 0)
     const record = { timestampMs: 1, key: null, value: Buffer.alloc(100_000) }
     for (let i = 0; i < 5; i++) log.store(encodeBatch([record], { compression: 'gzip' }))
@@ -64,7 +64,7 @@ describe('libraries/client/fetcher', () => {
   })
 
   it('returns the records of one broker without waiting for an idle one', async () => {
-    consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 5000 })
+    consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 5000 })
     await assign(0, 1, 2)
     for (const value of ['a', 'b', 'c']) {
       fake.after(20, () => write(0, value))
@@ -87,7 +87,7 @@ describe('libraries/client/fetcher', () => {
   })
 
   it('reads from a replica in its rack while that serves (KIP-392)', async () => {
-    consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100, rack: 'here' })
+    consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100, rack: 'here' })
     write(0, 'a')
     const shared = fake.partition('orders', 0)
     shared.nearId = 2
@@ -167,7 +167,7 @@ describe('libraries/client/fetcher', () => {
     beforeEach(() => {
       truncations = []
       const onTruncation = (truncation: Truncation) => truncations.push(truncation)
-      consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100, onTruncation })
+      consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100, onTruncation })
     })
 
     it('is detected at a new leader, whose records are then read', async () => {
@@ -261,7 +261,7 @@ describe('libraries/client/fetcher', () => {
 
   it('times out when no leader responds, without skipping records', async () => {
     write(0, 'a')
-    consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100, retryTimeoutMs: 1000 })
+    consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100, retryTimeoutMs: 1000 })
     await assign(0)
     fake.partition('orders', 0).moveTo(-1)
     await assert.rejects(

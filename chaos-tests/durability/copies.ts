@@ -12,7 +12,7 @@ import { join } from 'node:path'
 import { checkedArgs, oneOf, whole } from '../../base/testing/flags.ts'
 import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { clientOf, readCommitted, textOf } from '../../tools/rig/java-program.ts'
 import { type Peer, sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
@@ -93,8 +93,8 @@ class StallWatcher {
   }
 
   async #watch(client: Cluster, partition: number): Promise<void> {
-    const all = new Consumer(client, { startAt: 'earliest', retryTimeoutMs: SYNC_TIMEOUT_MS })
-    const committed = new Consumer(client, {
+    const all = new Fetcher(client, { startAt: 'earliest', retryTimeoutMs: SYNC_TIMEOUT_MS })
+    const committed = new Fetcher(client, {
       startAt: 'earliest',
       retryTimeoutMs: SYNC_TIMEOUT_MS,
       isolation: 'committed',

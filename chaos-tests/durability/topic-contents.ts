@@ -2,7 +2,7 @@
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 
 const TIMEOUT_MS = 30_000
 
@@ -26,7 +26,7 @@ export async function valuesOf(
   topic: string,
   partition: number,
 ): Promise<Map<number, string>> {
-  const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 10 })
+  const consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 10 })
   const endOffset = await consumer.offset(topic, partition, 'latest')
   await consumer.assign([{ topic, partition }])
   const values = new Map<number, string>()

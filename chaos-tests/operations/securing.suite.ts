@@ -14,7 +14,7 @@ import { until } from '../../base/testing/until.ts'
 import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
 import type { PasswordLogin } from '../../libraries/client/connection.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { splitAddress } from '../../libraries/client/nodes.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { TestAuthority } from '../../proto/testing/certificates.ts'
@@ -196,7 +196,7 @@ async function clusterIdOf(http: number): Promise<string> {
 }
 
 async function read(cluster: Cluster, count: number): Promise<string[]> {
-  const consumer = new Consumer(cluster, { startAt: 'earliest' })
+  const consumer = new Fetcher(cluster, { startAt: 'earliest' })
   const partitions = Array.from({ length: PARTITIONS }, (_, partition) => partition)
   await consumer.assign(partitions.map((partition) => ({ topic: TOPIC, partition })))
   const values: string[] = []

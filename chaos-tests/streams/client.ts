@@ -5,7 +5,7 @@ import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
 import { deleteTopics } from '../../base/wire/messages/20-delete-topics.ts'
 import { ZERO_UUID } from '../../base/wire/schema.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 
 export type Pair = readonly [key: string, value: unknown]
@@ -38,7 +38,7 @@ export class Client {
     startAt: 'earliest' | 'latest' = 'earliest',
   ): Promise<Pair[]> {
     const { partitions } = await this.cluster.topic(topic, { allowAutoTopicCreation: true })
-    const consumer = new Consumer(this.cluster, {
+    const consumer = new Fetcher(this.cluster, {
       startAt,
       isolation: 'committed',
       maxWaitMs: 50,
@@ -60,9 +60,9 @@ export class Client {
   /** Returns all currently committed records of the topic. */
   async readAll(topic: string): Promise<Pair[]> {
     const { partitions } = await this.cluster.topic(topic)
-    const ends = new Consumer(this.cluster, { startAt: 'latest', isolation: 'committed' })
+    const ends = new Fetcher(this.cluster, { startAt: 'latest', isolation: 'committed' })
     await ends.assign(partitions.map((_, partition) => ({ topic, partition })))
-    const consumer = new Consumer(this.cluster, { startAt: 'earliest', isolation: 'committed' })
+    const consumer = new Fetcher(this.cluster, { startAt: 'earliest', isolation: 'committed' })
     await consumer.assign(partitions.map((_, partition) => ({ topic, partition })))
     const found: Pair[] = []
     while (consumer.positions().some(({ offset }, i) => offset < ends.positions()[i]!.offset)) {

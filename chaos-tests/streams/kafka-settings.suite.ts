@@ -11,7 +11,7 @@ import { produce } from '../../base/wire/messages/00-produce.ts'
 import { metadata } from '../../base/wire/messages/03-metadata.ts'
 import { addPartitionsToTxn } from '../../base/wire/messages/24-add-partitions-to-txn.ts'
 import { createTopic, readConfigs } from '../../libraries/client/admin/setup.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { accessOf, clusterOf } from '../../libraries/client/options/access.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { TransactionalProducer } from '../../libraries/client/transactional-producer.ts'
@@ -339,7 +339,7 @@ function requestTests(): void {
     const value = Buffer.alloc(50_000)
     for (let i = 0; i < 20; i++) await producer.send('skewed', [{ partition: 0, value }])
     await producer.send('skewed', [{ partition: 1, value }])
-    const consumer = new Consumer(client.cluster, { startAt: 'earliest', pollBytes: 60_000 })
+    const consumer = new Fetcher(client.cluster, { startAt: 'earliest', pollBytes: 60_000 })
     await consumer.assign([0, 1].map((partition) => ({ topic: 'skewed', partition })))
     const polled = [...(await consumer.poll()), ...(await consumer.poll())]
     assert.deepEqual(

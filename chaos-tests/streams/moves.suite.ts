@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import type { ChildProcess } from 'node:child_process'
 import { delay } from '../../base/clock.ts'
 import { realClock } from '../../base/real/clock.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { partitionForKey } from '../../libraries/client/partitioner.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { Client } from './client.ts'
@@ -126,7 +126,7 @@ class Watch {
     const { cluster } = this.#client
     const { partitions } = await cluster.topic('totals', { allowAutoTopicCreation: true })
     const options = { startAt: 'earliest', isolation: 'committed', maxWaitMs: 20 } as const
-    const consumer = new Consumer(cluster, options)
+    const consumer = new Fetcher(cluster, options)
     await consumer.assign(partitions.map((_, partition) => ({ topic: 'totals', partition })))
     while (!this.#isOver || this.seen.length < this.#sent * KEYS.length) {
       for (const { key, value } of await consumer.poll()) {

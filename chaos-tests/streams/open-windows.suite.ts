@@ -8,7 +8,7 @@ import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { until } from '../../base/testing/until.ts'
 import { CoordinatorLink, fetchCommitted } from '../../libraries/client/coordinator.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { temporaryDirectory } from '../../tools/rig/processes.ts'
@@ -67,7 +67,7 @@ async function check(
   if (LASTING.includes(kind)) await sendKeys(client, 'replies')
   else for (const topic of ['events', 'replies']) await client.send(topic, [['end', 1]])
 
-  const consumer = new Consumer(client.cluster, { startAt: 'earliest', isolation: 'committed' })
+  const consumer = new Fetcher(client.cluster, { startAt: 'earliest', isolation: 'committed' })
   await consumer.assign([{ topic: 'results', partition: 0 }])
   const seen = new Set<string>()
   const readUntil = (count: number) => {

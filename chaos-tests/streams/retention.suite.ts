@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { createTopic } from '../../libraries/client/admin/setup.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { app, json, session, string, topic, tumbling } from '../../libraries/streams/app.ts'
 import { partitionsOfMade } from '../../libraries/streams/topic-setup.ts'
@@ -50,7 +50,7 @@ function send(name: string, key: string, timestampMs: number): Promise<unknown> 
 }
 
 function offsetOf(name: string, at: 'earliest' | 'latest'): Promise<number> {
-  return new Consumer(client.cluster, { startAt: at }).offset(name, 0, at)
+  return new Fetcher(client.cluster, { startAt: at }).offset(name, 0, at)
 }
 
 /** Waits for the new topic, as a broker that has just started can take seconds to learn of it. */

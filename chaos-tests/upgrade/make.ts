@@ -8,7 +8,7 @@
 import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { check } from '../../libraries/client/errors.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { GroupMember } from '../../libraries/client/group-member.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { VERSION } from '../../node/version.ts'
@@ -63,7 +63,7 @@ async function commit(cluster: Cluster): Promise<void> {
 
 /** Sends the read requests to be replayed: metadata, offsets, records and committed offsets. */
 async function read(cluster: Cluster): Promise<void> {
-  const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100 })
+  const consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100 })
   for (const topic of ['orders', 'users']) {
     for (let partition = 0; partition < PARTITIONS; partition++) {
       await consumer.offset(topic, partition, 'earliest')

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { until } from '../../base/testing/until.ts'
 import { type Client, connect, string, topic } from '../../libraries/client/client.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { queue } from '../../libraries/queue/queue.ts'
 import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
 import { runCommand } from '../operations/command.ts'
@@ -34,7 +34,7 @@ const queueOf = (node: FixtureNode, name: string) =>
 
 async function firstLocalOffset({ server }: FixtureNode): Promise<number> {
   const cluster = clientOf(server.ports.kafka)
-  const consumer = new Consumer(cluster, { startAt: 'earliest' })
+  const consumer = new Fetcher(cluster, { startAt: 'earliest' })
   return await consumer.offset('parcels', 0, EARLIEST_LOCAL).finally(() => cluster.close())
 }
 

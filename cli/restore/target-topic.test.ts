@@ -18,7 +18,7 @@ import { until } from '../../base/testing/until.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import { createTopics } from '../../base/wire/messages/19-create-topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { startCluster } from '../../testing/cluster.ts'
 import { withCluster } from '../client/session.ts'
@@ -37,7 +37,7 @@ async function create(cluster: Cluster, name: string, partitions: number, settin
 }
 
 async function read(cluster: Cluster, topic: string, partition: number) {
-  const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 1 })
+  const consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 1 })
   const end = await consumer.offset(topic, partition, 'latest')
   await consumer.assign([{ topic, partition }])
   const found = []

@@ -13,7 +13,7 @@ import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { createTopic } from '../../libraries/client/admin/topics.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
 import { check, hasCode, KafkaError } from '../../libraries/client/errors.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { KeyMap } from '../../storage/log/compaction/key-map.ts'
 import { EXIT } from '../client/session.ts'
 import { hasPolicy, type Obstacle, obstaclesTo, type Settings, type Survey } from './obstacles.ts'
@@ -119,7 +119,7 @@ function keyMapFor(count: number): KeyMap {
 
 /** In a compacted topic, a restored record replaces the current value of its key. */
 async function overwrites(cluster: Cluster, source: Source, to: Target): Promise<Obstacle[]> {
-  const consumer = new Consumer(cluster, { startAt: 'earliest' })
+  const consumer = new Fetcher(cluster, { startAt: 'earliest' })
   const endOffset = await consumer.offset(to.topic, to.partition, 'latest')
   await consumer.assign([to])
   const isAtEnd = () => consumer.positions()[0]!.offset >= endOffset

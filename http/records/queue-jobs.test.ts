@@ -6,7 +6,7 @@ import { shareFetch } from '../../kafka/api/78-share-fetch.ts'
 import { alterConfigs } from '../../libraries/client/admin/configs.ts'
 import { DeadLetters } from '../../libraries/client/admin/dead-letters.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { deadLetterOf } from '../../libraries/client/share/dead-letters.ts'
 import { type ApiCluster, startApiCluster } from '../testing/api-cluster.ts'
@@ -33,7 +33,7 @@ describe('http/records/queue-jobs', () => {
     const settings = { [DEAD]: 'dlq.a', 'share.topics': `a,b,b:${DEAD}=dlq.b` }
     await alterConfigs(remoteRequests(client), { group }, settings)
     const producer = new Producer(client)
-    const consumer = new Consumer(client, { startAt: 'earliest' })
+    const consumer = new Fetcher(client, { startAt: 'earliest' })
     for (const [topic, failedIn] of [
       ['a', [group, 'other']],
       ['b', [group, 'other', group, group]],

@@ -40,7 +40,7 @@ export type { ConsumedRecord } from './fetched-batches.ts'
 
 export type StartAt = 'earliest' | 'latest'
 
-export interface ConsumerOptions {
+export interface FetcherOptions {
   readonly startAt: StartAt
   readonly isolation?: 'uncommitted' | 'committed'
   readonly maxWaitMs?: number
@@ -187,9 +187,9 @@ const EPOCHS_SINCE = 12
 /** The replica ID that identifies a consumer. */
 const CONSUMER = -1
 
-export class Consumer {
+export class Fetcher {
   readonly #cluster: Cluster
-  readonly #options: ConsumerOptions
+  readonly #options: FetcherOptions
   /** By `topic/partition`. */
   #positions = new Map<string, Position>()
   /** The fetches whose responses no poll has taken yet, by node ID. */
@@ -206,7 +206,7 @@ export class Consumer {
   /** Ends the wait of the poll in progress. */
   #onEvent: (() => void) | undefined
 
-  constructor(cluster: Cluster, options: ConsumerOptions) {
+  constructor(cluster: Cluster, options: FetcherOptions) {
     this.#cluster = cluster
     this.#options = options
   }

@@ -1,7 +1,11 @@
 /** Fetches the open partitions of an instance, as far as their buffers have room. */
 import type { Cluster } from '../client/cluster.ts'
 import type { FetchedBatches } from '../client/fetched-batches.ts'
-import { Consumer, type PartitionEnd, type Truncation } from '../client/fetcher.ts'
+import {
+  type PartitionEnd,
+  Fetcher as PartitionFetcher,
+  type Truncation,
+} from '../client/fetcher.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Input } from './flow/tasks/input.ts'
 import type { Tasks } from './flow/tasks/task-manager.ts'
@@ -30,7 +34,7 @@ export class Fetcher {
   readonly leaving = new Set<string>()
   readonly #tasks: Tasks
   readonly #options: FetcherOptions
-  readonly #consumer: Consumer
+  readonly #consumer: PartitionFetcher
   /** The partitions that the consumer is fetching. */
   readonly #reading = new Map<string, Input>()
   /** The end offsets that the current poll has reported. Slower brokers report theirs later. */
@@ -39,7 +43,7 @@ export class Fetcher {
   constructor(cluster: Cluster, tasks: Tasks, options: FetcherOptions) {
     this.#tasks = tasks
     this.#options = options
-    this.#consumer = new Consumer(cluster, {
+    this.#consumer = new PartitionFetcher(cluster, {
       startAt: 'earliest',
       isolation: 'committed',
       maxWaitMs: POLL_MS,

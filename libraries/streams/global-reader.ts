@@ -1,6 +1,6 @@
 /** Reads all partitions of the topics of global tables, outside the consumer group. */
 import type { Cluster } from '../client/cluster.ts'
-import { Consumer } from '../client/fetcher.ts'
+import { Fetcher } from '../client/fetcher.ts'
 import type { GlobalTables } from './flow/tables/global-tables.ts'
 
 const POLL_MS = 200
@@ -11,14 +11,14 @@ type OnMissed = (topic: string, count: number) => void
 export class GlobalReader {
   readonly #cluster: Cluster
   readonly #tables: GlobalTables
-  readonly #consumer: Consumer
+  readonly #consumer: Fetcher
   readonly #onMissed: OnMissed
 
   constructor(cluster: Cluster, tables: GlobalTables, retryTimeoutMs: number, onMissed: OnMissed) {
     this.#onMissed = onMissed
     this.#cluster = cluster
     this.#tables = tables
-    this.#consumer = new Consumer(cluster, {
+    this.#consumer = new Fetcher(cluster, {
       startAt: 'earliest',
       isolation: 'committed',
       maxWaitMs: POLL_MS,

@@ -7,7 +7,7 @@ import { POLICY_VIOLATION, TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/er
 import { deleteRecords } from '../../base/wire/messages/21-delete-records.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { check, hasCode } from '../client/errors.ts'
-import { Consumer } from '../client/fetcher.ts'
+import { Fetcher } from '../client/fetcher.ts'
 import type { Log } from '../client/observe/log.ts'
 import type { Definition } from './definition.ts'
 import { timeAt } from './flow/stores/layout.ts'
@@ -85,7 +85,7 @@ export class Purge {
 
   /** Returns an offset before which every committed record is older than `timeMs`, or -1. */
   async #firstOffsetFrom({ topic, partition }: TopicPartition, timeMs: number): Promise<number> {
-    const consumer = new Consumer(this.#cluster, {
+    const consumer = new Fetcher(this.#cluster, {
       startAt: 'earliest',
       isolation: 'committed',
       maxWaitMs: 0,

@@ -5,7 +5,7 @@ import { TOPIC_AUTHORIZATION_FAILED } from '../../base/wire/errors.ts'
 import { topicExists } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
-import { Consumer } from '../client/fetcher.ts'
+import { Fetcher } from '../client/fetcher.ts'
 import type { Log } from '../client/observe/log.ts'
 import { Producer } from '../client/producer.ts'
 import { type Definition, inputsOf, startAtOf } from './definition.ts'
@@ -219,7 +219,7 @@ export class StoredTopology {
       maxWaitMs: 0,
       lane: 'state',
     } as const
-    const consumer = new Consumer(this.#cluster, options)
+    const consumer = new Fetcher(this.#cluster, options)
     const endOffset = await consumer.offset(topic, partition, 'latest')
     const queue = new RecordQueue(position, stampOf)
     await consumer.assign([position])

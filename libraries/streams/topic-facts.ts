@@ -4,7 +4,7 @@ import { bytesOf, textOf } from '../../base/byte-text.ts'
 import { UserError } from '../../base/errors.ts'
 import { topicExists } from '../client/admin/setup.ts'
 import type { Cluster } from '../client/cluster.ts'
-import { Consumer } from '../client/fetcher.ts'
+import { Fetcher } from '../client/fetcher.ts'
 import { changelogOf, type Definition, hasDependents } from './definition.ts'
 import { type Part, topicsOf } from './flow/graph.ts'
 import { KeyRules, type Partitioner } from './flow/key-rules.ts'
@@ -167,7 +167,7 @@ export class ClusterTopics implements TopicFacts {
     const count = (await this.#cluster.topic(topic)).partitions.length
     if (count < 2) return rules
     const options = { startAt: 'earliest', maxWaitMs: 0, partitionBytes: SAMPLE_BYTES } as const
-    const consumer = new Consumer(this.#cluster, options)
+    const consumer = new Fetcher(this.#cluster, options)
     await consumer.assign(Array.from({ length: count }, (_, partition) => ({ topic, partition })))
     for (let polls = 0; polls < SAMPLE_POLLS && !rules.isKnown; polls++) {
       const records = await consumer.poll()

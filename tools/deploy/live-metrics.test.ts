@@ -14,7 +14,7 @@ import { planNodes } from '../../cli/dev/dev-node.ts'
 import { remoteRequests } from '../../libraries/client/admin/requests.ts'
 import { createTopic } from '../../libraries/client/admin/topics.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
-import { Consumer } from '../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../libraries/client/fetcher.ts'
 import { GroupMember } from '../../libraries/client/group-member.ts'
 import { Producer } from '../../libraries/client/producer.ts'
 import { HELD_RECORDS, REBALANCING_GROUP, SHARE_GROUP, withStuckGroups } from './stuck-groups.ts'
@@ -142,7 +142,7 @@ describe('tools/deploy/live-metrics', () => {
     const large = [{ value: Buffer.alloc(TOO_LARGE_BYTES) }]
     await assert.rejects(producer.send(TOPIC, large), /MESSAGE_TOO_LARGE|10/)
     member = new GroupMember(client, { group: 'readers', topics: [TOPIC] })
-    const consumer = new Consumer(client, { startAt: 'earliest' })
+    const consumer = new Fetcher(client, { startAt: 'earliest' })
     await consumer.assign(await member.join())
     for (let read = 0; read < SENDS; read += (await consumer.poll()).length);
     await member.commit(consumer.positions())

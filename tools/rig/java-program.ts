@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { realClock } from '../../base/real/clock.ts'
 import { realNetwork } from '../../base/real/network.ts'
 import { Cluster } from '../../libraries/client/cluster.ts'
-import { type ConsumedRecord, Consumer } from '../../libraries/client/fetcher.ts'
+import { type ConsumedRecord, Fetcher } from '../../libraries/client/fetcher.ts'
 
 /** The runner keeps this directory when a check fails. */
 export const LOG_DIRECTORY = process.env['INTEROP_LOG_DIRECTORY'] ?? '.'
@@ -87,7 +87,7 @@ export async function readCommitted(
   topic: string,
   partition = 0,
 ): Promise<ConsumedRecord[]> {
-  const consumer = new Consumer(client, { startAt: 'earliest', isolation: 'committed' })
+  const consumer = new Fetcher(client, { startAt: 'earliest', isolation: 'committed' })
   const end = await consumer.offset(topic, partition, 'latest')
   await consumer.assign([{ topic, partition }])
   const records: ConsumedRecord[] = []

@@ -4,7 +4,7 @@
  */
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { fetchCommitted, lookUpCoordinator } from '../../../libraries/client/coordinator.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { FINAL_SESSION } from '../../checkers/log-index.ts'
 import { isCompacted, type Topic } from '../runner/topics.ts'
 import type { ClientContext } from '../workloads/client-context.ts'
@@ -56,7 +56,7 @@ function readLastTable(
   { name: topic, configs }: Topic,
   partition: number,
 ): Promise<void> {
-  const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100 })
+  const consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100 })
   const deletionMs = Number(configs['delete.retention.ms'])
   return readTable(context, consumer, { topic, partition, deletionMs, isCalm: true })
 }
@@ -69,7 +69,7 @@ async function readPartition(
 ): Promise<void> {
   const { recorder } = context
   const startMs = recorder.nowMs
-  const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100 })
+  const consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100 })
   const fromOffset = await consumer.offset(topic, partition, 'earliest')
   const toOffset = await consumer.offset(topic, partition, 'latest')
   await consumer.assign([{ topic, partition, offset: fromOffset }])
@@ -104,7 +104,7 @@ interface Dated {
 /** Looks up some timestamps with ListOffsets. `times` lists every record of the partition. */
 async function searchTimes(
   { random, recorder, name: client }: ClientContext,
-  consumer: Consumer,
+  consumer: Fetcher,
   { topic, partition, times }: { topic: string; partition: number; times: readonly Dated[] },
 ): Promise<void> {
   if (times.length === 0) return

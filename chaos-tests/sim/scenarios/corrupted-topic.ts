@@ -13,7 +13,7 @@ import {
   RECORDS_AT,
 } from '../../../base/wire/batch/batch-layout.ts'
 import { incrementalAlterConfigs } from '../../../base/wire/messages/44-incremental-alter-configs.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
 import type { Partition } from '../../../replication/partition.ts'
@@ -345,7 +345,7 @@ export class CorruptedTopic {
   /** The values in [fromOffset, toOffset) that a read_committed consumer gets. */
   read(fromOffset = 0, toOffset?: number): Promise<string[]> {
     return this.#all.withClient(async (client) => {
-      const consumer = new Consumer(client, { startAt: 'earliest', isolation: 'committed' })
+      const consumer = new Fetcher(client, { startAt: 'earliest', isolation: 'committed' })
       const { leader = -1 } = this.#all.partition(this.name) ?? {}
       const endOffset = toOffset ?? this.replica(leader)!.logEndOffset
       await consumer.assign([{ topic: this.name, partition: 0, offset: fromOffset }])

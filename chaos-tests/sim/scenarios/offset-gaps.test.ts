@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { segmentsOf } from '../observers/disk-contents.ts'
 import { Operated } from './operated-cluster.ts'
@@ -93,7 +93,7 @@ class Site {
 
   read(): Promise<Table> {
     return this.#all.withClient(async (client) => {
-      const consumer = new Consumer(client, { startAt: 'earliest' })
+      const consumer = new Fetcher(client, { startAt: 'earliest' })
       const endOffset = await consumer.offset(TOPIC, 0, 'latest')
       await consumer.assign([{ topic: TOPIC, partition: 0 }])
       const table: Table = new Map()

@@ -14,7 +14,7 @@ import { forceQuorum } from '../../../kafka/metadata/quorum/forced-quorum.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { CoordinatorLink, fetchCommitted } from '../../../libraries/client/coordinator.ts'
 import { check, KafkaError } from '../../../libraries/client/errors.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { LogProbe } from '../../../storage/log/probe.ts'
 import { watchRejections } from '../observers/unhandled-rejections.ts'
@@ -208,7 +208,7 @@ export class Operated {
 
   async read(topic: string): Promise<string[]> {
     return await this.withClient(async (client) => {
-      const consumer = new Consumer(client, { startAt: 'earliest' })
+      const consumer = new Fetcher(client, { startAt: 'earliest' })
       const endOffset = await consumer.offset(topic, 0, 'latest')
       await consumer.assign([{ topic, partition: 0 }])
       const values: string[] = []

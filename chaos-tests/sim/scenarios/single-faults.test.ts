@@ -15,7 +15,7 @@ import { unregisterBroker } from '../../../base/wire/messages/64-unregister-brok
 import { addRaftVoter } from '../../../base/wire/messages/80-add-raft-voter.ts'
 import { removeRaftVoter } from '../../../base/wire/messages/81-remove-raft-voter.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { filesBelow } from '../faults/corruption.ts'
 import { segmentsOf } from '../observers/disk-contents.ts'
 import { PEER_PORT, type SimNode } from '../runner/cluster.ts'
@@ -300,7 +300,7 @@ describe('chaos-tests/sim: disk and log faults', () => {
       const world = day.cluster.clientWorld('consumer')
       const { bootstrap } = day.cluster
       const cluster = new Cluster(world, { bootstrap, clientId: 'consumer', timeoutMs: 1000 })
-      const consumer = new Consumer(cluster, { startAt: 'latest', maxWaitMs: 500 })
+      const consumer = new Fetcher(cluster, { startAt: 'latest', maxWaitMs: 500 })
       await day.ask(consumer.assign([{ topic: TOPIC, partition: 0 }]))
       for (const { name } of day.cluster.nodes) {
         if (name !== old.name) day.cluster.sim.links.cut(old.name, name)

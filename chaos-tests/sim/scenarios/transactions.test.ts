@@ -9,7 +9,7 @@ import { INVALID_TXN_STATE } from '../../../base/wire/errors.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { CoordinatorLink, fetchCommitted } from '../../../libraries/client/coordinator.ts'
 import { KafkaError } from '../../../libraries/client/errors.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { TransactionalProducer } from '../../../libraries/client/transactional-producer.ts'
 import { Operated } from './operated-cluster.ts'
 
@@ -99,8 +99,8 @@ class Copier {
 
 async function committedValues(all: Operated, topic: string): Promise<number[]> {
   return all.withClient(async (client) => {
-    const everything = new Consumer(client, { startAt: 'earliest' })
-    const readers = new Consumer(client, { startAt: 'earliest', isolation: 'committed' })
+    const everything = new Fetcher(client, { startAt: 'earliest' })
+    const readers = new Fetcher(client, { startAt: 'earliest', isolation: 'committed' })
     const endOffset = await readers.offset(topic, 0, 'latest')
     assert.equal(endOffset, await everything.offset(topic, 0, 'latest'), 'no transaction is open')
     await readers.assign([{ topic, partition: 0 }])

@@ -14,7 +14,7 @@ import { alterConfigs } from '../../../libraries/client/admin/configs.ts'
 import { readQueueSettings } from '../../../libraries/client/admin/queue-settings.ts'
 import { ReplayMarks } from '../../../libraries/client/admin/replay.ts'
 import { ask, remoteRequests, succeeded } from '../../../libraries/client/admin/requests.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Inspection } from '../../../libraries/queue/inspection.ts'
 import { Reject, RetryAfter } from '../../../libraries/queue/job.ts'
 import { planOf } from '../../../libraries/queue/options.ts'
@@ -368,7 +368,7 @@ function progressTests(): void {
   scenario('takes no copy of a job for a step of the leader', async (all) => {
     const q = await SimQueue.open(all)
     await all.ask(q.add('first', { id: 'a' }))
-    const consumer = new Consumer(q.client, { startAt: 'earliest' })
+    const consumer = new Fetcher(q.client, { startAt: 'earliest' })
     await all.ask(consumer.assign([{ topic: 'jobs', partition: 0 }]))
     const [job] = await all.ask(consumer.poll())
     await (await q.work({}, () => {}).finally(() => q.drained())).close()

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
 import { CANCEL, UNSCHEDULE } from '../../../base/wire/messages/1000-queue-jobs.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { headerOf } from '../../../libraries/queue/context.ts'
 import type { Operated } from '../scenarios/operated-cluster.ts'
 import { playQueues, SimQueue } from './sim-queue.ts'
@@ -25,7 +25,7 @@ interface Expected {
 }
 
 async function readJobs(q: SimQueue) {
-  const consumer = new Consumer(q.client, { startAt: 'earliest', maxWaitMs: 50 })
+  const consumer = new Fetcher(q.client, { startAt: 'earliest', maxWaitMs: 50 })
   const jobs: { id: string; timestampMs: number }[] = []
   for (let partition = 0; partition < PARTITIONS; partition++) {
     const endOffset = await consumer.offset(q.name, partition, 'latest')

@@ -2,7 +2,7 @@
  * Producers and consumers for compacted topics. Producers keep overwriting a few keys and sometimes
  * delete them. Consumers repeatedly read a whole partition.
  */
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import type { Put, Row, Table } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
@@ -76,7 +76,7 @@ export async function runTableReader(context: ClientContext, spec: TableReaderSp
     const cluster = context.connect(spec.timeoutMs)
     const partition = random.below(spec.partitions)
     try {
-      await readTable(context, new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100 }), {
+      await readTable(context, new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100 }), {
         topic: spec.topic,
         partition,
         deletionMs: spec.deletionMs,
@@ -94,7 +94,7 @@ export async function runTableReader(context: ClientContext, spec: TableReaderSp
 /** Reads a partition from its start to its current end. Client errors propagate. */
 export async function readTable(
   context: ClientContext,
-  consumer: Consumer,
+  consumer: Fetcher,
   what: Pick<Table, 'topic' | 'partition' | 'deletionMs' | 'isCalm'>,
 ): Promise<void> {
   const { recorder } = context

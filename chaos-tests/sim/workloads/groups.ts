@@ -1,6 +1,6 @@
 /** A consumer group member that joins, consumes, commits and sometimes leaves. */
 import type { Cluster } from '../../../libraries/client/cluster.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { type CommittedPosition, GroupMember } from '../../../libraries/client/group-member.ts'
 import type { Commit } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
@@ -57,7 +57,7 @@ async function live(
 ): Promise<void> {
   const { recorder, random } = context
   const { cluster, member } = deps
-  const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100 })
+  const consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100 })
   let reading: Reading | undefined
   let lossCount = 0
   for (let round = 0; !context.isOver; round++) {

@@ -1,5 +1,5 @@
 /** Clients that consume all partitions of a topic, or poll their latest offsets. */
-import { type ConsumedRecord, Consumer } from '../../../libraries/client/fetcher.ts'
+import { type ConsumedRecord, Fetcher } from '../../../libraries/client/fetcher.ts'
 import type { ClientContext } from './client-context.ts'
 import { decodePayload } from './payload.ts'
 
@@ -23,10 +23,10 @@ export interface PartitionOffset {
 export class Reading {
   readonly #context: ClientContext
   readonly #session: string
-  readonly #consumer: Consumer
+  readonly #consumer: Fetcher
   #places: readonly PartitionOffset[] = []
 
-  constructor(context: ClientContext, session: string, consumer: Consumer) {
+  constructor(context: ClientContext, session: string, consumer: Fetcher) {
     this.#context = context
     this.#session = session
     this.#consumer = consumer
@@ -90,7 +90,7 @@ export async function runReader(context: ClientContext, spec: ReaderSpec): Promi
     maxWaitMs,
     ...(rack === undefined ? {} : { rack }),
   } as const
-  const consumer = new Consumer(cluster, options)
+  const consumer = new Fetcher(cluster, options)
   const reading = new Reading(context, context.name, consumer)
   const partitions = Array.from({ length: spec.partitions }, (_, partition) => {
     return { topic: spec.topic, partition }
@@ -121,7 +121,7 @@ export interface WatcherSpec {
 export async function runWatcher(context: ClientContext, spec: WatcherSpec): Promise<void> {
   const { recorder, random } = context
   const cluster = context.connect(spec.timeoutMs)
-  const consumer = new Consumer(cluster, { startAt: 'latest' })
+  const consumer = new Fetcher(cluster, { startAt: 'latest' })
   while (!context.isOver) {
     const partition = random.below(spec.partitions)
     const { name: client } = context

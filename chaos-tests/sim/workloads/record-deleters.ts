@@ -3,7 +3,7 @@
 import { deleteRecords } from '../../../base/wire/messages/21-delete-records.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { check } from '../../../libraries/client/errors.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import type { Trim } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
 
@@ -34,7 +34,7 @@ async function trim(cluster: Cluster, context: ClientContext, spec: TrimmerSpec)
   const { random, recorder } = context
   const { topic, timeoutMs } = spec
   const partition = random.below(spec.partitions)
-  const consumer = new Consumer(cluster, { startAt: 'earliest' })
+  const consumer = new Fetcher(cluster, { startAt: 'earliest' })
   const first = await consumer.offset(topic, partition, 'earliest')
   const end = await consumer.offset(topic, partition, 'latest')
   const offset = first + Math.floor((end - first) * spec.share * random.unit())

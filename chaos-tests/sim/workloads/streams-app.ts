@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { SimRandom } from '../../../base/sim/random.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { partitionForKey } from '../../../libraries/client/partitioner.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { app, json, string, topic } from '../../../libraries/streams/app.ts'
@@ -154,7 +154,7 @@ export class Shop {
 
   async #read(): Promise<void> {
     const options = { startAt: 'earliest', isolation: 'committed', maxWaitMs: 10 } as const
-    const consumer = new Consumer(this.#client, { ...options, retryTimeoutMs: WAIT_LIMIT_MS })
+    const consumer = new Fetcher(this.#client, { ...options, retryTimeoutMs: WAIT_LIMIT_MS })
     await consumer.assign(KEYS.map((_, partition) => ({ topic: 'totals', partition })))
     while (!this.#isAllSent || this.seen.length < this.#sent * KEYS.length) {
       for (const { key, value } of await consumer.poll()) {

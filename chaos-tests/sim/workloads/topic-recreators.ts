@@ -8,7 +8,7 @@ import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { deleteTopics } from '../../../base/wire/messages/20-delete-topics.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { check } from '../../../libraries/client/errors.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import type { Remade } from '../../checkers/history.ts'
 import type { ClientContext } from './client-context.ts'
@@ -112,7 +112,7 @@ async function read(
 ): Promise<Remade | undefined> {
   const { recorder, name: client, isCalm } = context
   const startMs = recorder.nowMs
-  const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 100 })
+  const consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 100 })
   const found: string[] = []
   let isAssigned = false
   const isWhole = () => made.acknowledged.every((value) => found.includes(value))

@@ -12,7 +12,7 @@ import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { clientOn } from '../../../libraries/client/connected-client.ts'
 import { KafkaError } from '../../../libraries/client/errors.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { faultOf } from '../../../libraries/client/retry.ts'
 import { string } from '../../../libraries/client/topics/codec.ts'
 import { topic } from '../../../libraries/client/topics/topic.ts'
@@ -65,7 +65,7 @@ class Transactor {
   #producer: TransactionalProducer | undefined
   #client: Client | undefined
   #transactional: ReturnType<Client['transactional']> | undefined
-  #reader: Consumer | undefined
+  #reader: Fetcher | undefined
   #written = 0
 
   constructor(context: ClientContext, spec: TransactorSpec, cluster: Cluster) {
@@ -240,15 +240,15 @@ class Transactor {
     }
   }
 
-  async #read(): Promise<Consumer> {
+  async #read(): Promise<Fetcher> {
     const options = { startAt: 'earliest', isolation: 'committed', maxWaitMs: 100 } as const
-    const reader = new Consumer(this.#cluster, options)
+    const reader = new Fetcher(this.#cluster, options)
     await reader.assign(this.#topics.map((topic) => ({ topic, partition: 0, offset: 0 })))
     return reader
   }
 
   /** Returns the new values of each topic. */
-  async #poll(reader: Consumer): Promise<string[][]> {
+  async #poll(reader: Fetcher): Promise<string[][]> {
     const records = await reader.poll()
     return this.#topics.map((name) => {
       const own = records.filter(({ topic }) => topic === name)
@@ -289,7 +289,7 @@ class Transactor {
 
   /** Returns each topic's high watermark, which includes uncommitted records. */
   #ends(): Promise<number[]> {
-    const all = new Consumer(this.#cluster, { startAt: 'earliest' })
+    const all = new Fetcher(this.#cluster, { startAt: 'earliest' })
     return Promise.all(this.#topics.map((topic) => all.offset(topic, 0, 'latest')))
   }
 

@@ -1,7 +1,7 @@
 /** A simulated cluster with the instances of a streams application and a client for its topics. */
 import { type Configs, createTopic } from '../../../libraries/client/admin/setup.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import type { LogFields } from '../../../libraries/client/observe/log.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import type { Definition } from '../../../libraries/streams/definition.ts'
@@ -84,7 +84,7 @@ export class Site {
     const read = async () => {
       const { clock } = this.client
       const { partitions } = await this.client.refresh(topic)
-      const consumer = new Consumer(this.client, { startAt: 'earliest', isolation: 'committed' })
+      const consumer = new Fetcher(this.client, { startAt: 'earliest', isolation: 'committed' })
       await consumer.assign(partitions.map((_, partition) => ({ topic, partition })))
       const found = []
       for (let untilMs = clock.monotonicMs() + WAIT_LIMIT_MS; clock.monotonicMs() < untilMs; ) {

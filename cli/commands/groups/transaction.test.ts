@@ -9,7 +9,7 @@ import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { HangingFilter } from '../../../libraries/client/admin/types.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import { CoordinatorLink, fetchCommitted } from '../../../libraries/client/coordinator.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { GroupMember } from '../../../libraries/client/group-member.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { isTransient } from '../../../libraries/client/retry.ts'
@@ -91,7 +91,7 @@ describe('cli/commands/groups/transaction', () => {
 
     await run(live.commit())
     await world.runFor(500)
-    const consumer = new Consumer(cluster, { startAt: 'earliest', isolation: 'committed' })
+    const consumer = new Fetcher(cluster, { startAt: 'earliest', isolation: 'committed' })
     await run(consumer.assign([{ topic: 't', partition: 0 }]))
     const values = (await run(consumer.poll())).map(({ value }) => String(value))
     assert.deepEqual(values, ['first', 'live'])

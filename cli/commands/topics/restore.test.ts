@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { encodeBatch } from '../../../base/wire/batch/records.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { encodeMarker } from '../../../storage/log/producers/transaction-index.ts'
 import { startCluster } from '../../../testing/cluster.ts'
 import { withCluster } from '../../client/session.ts'
@@ -107,7 +107,7 @@ describe('cli/commands/topics/restore', () => {
       await withCluster(options, async (cluster) => {
         await cluster.leaders('orders', true)
         await restore(cluster, folder, target)
-        const consumer = new Consumer(cluster, { startAt: 'earliest' })
+        const consumer = new Fetcher(cluster, { startAt: 'earliest' })
         await consumer.assign([target])
         const found: string[] = []
         while (!found.includes('11')) {
@@ -147,7 +147,7 @@ describe('cli/commands/topics/restore', () => {
       const request = { topics, timeoutMs: 5000, validateOnly: false }
       await cluster.request(undefined, createTopics, request)
       await restore(cluster, folder, target)
-      const consumer = new Consumer(cluster, { startAt: 'earliest' })
+      const consumer = new Fetcher(cluster, { startAt: 'earliest' })
       await consumer.assign([target])
       const found: string[] = []
       while (found.length < 3) {

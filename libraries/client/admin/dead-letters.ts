@@ -4,7 +4,7 @@
 import { UserError } from '../../../base/errors.ts'
 import { checkOptionNames } from '../../../base/option-names.ts'
 import type { Cluster } from '../cluster.ts'
-import { type ConsumedRecord, Consumer } from '../fetcher.ts'
+import { type ConsumedRecord, Fetcher } from '../fetcher.ts'
 import { between, checkFlags, text } from '../options/values.ts'
 import { Producer } from '../producer.ts'
 import { isLetterOf, originOf } from '../share/dead-letters.ts'
@@ -82,7 +82,7 @@ export class DeadLetters {
    */
   async *pages(limit = Number.POSITIVE_INFINITY): AsyncGenerator<Page> {
     const { topic } = this
-    const consumer = new Consumer(this.#cluster, { startAt: 'earliest', maxWaitMs: WAIT_MS })
+    const consumer = new Fetcher(this.#cluster, { startAt: 'earliest', maxWaitMs: WAIT_MS })
     const indexes = (await this.#cluster.topic(topic)).partitions.map((_, index) => index)
     const ends = await Promise.all(indexes.map((index) => consumer.offset(topic, index, 'latest')))
     const source = { topic: this.#source.queue, group: this.#source.group }
@@ -186,7 +186,7 @@ async function queueAccess(cluster: Cluster, topic: string): Promise<QueueAccess
       let last = fetched.get(key)
       if (last === undefined || offset < last.from || offset >= last.to) {
         const options = { maxWaitMs: WAIT_MS, partitionBytes: READ_BYTES, isolation }
-        const consumer = new Consumer(cluster, { ...options, startAt: 'earliest' })
+        const consumer = new Fetcher(cluster, { ...options, startAt: 'earliest' })
         if (offset >= (await consumer.offset(topic, partition, 'latest'))) return undefined
         await consumer.assign([{ topic, partition, offset }])
         last = { from: offset, to: offset, records: [] }

@@ -11,7 +11,7 @@ import { OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC_OR_PARTITION } from '../../../base/w
 import type { Cluster } from '../cluster.ts'
 import type { Assigned } from '../consumer-protocol.ts'
 import { KafkaError } from '../errors.ts'
-import { Consumer, type Truncation } from '../fetcher.ts'
+import { Fetcher, type Truncation } from '../fetcher.ts'
 import { type Holder, isAmong, type Membership } from '../group/membership.ts'
 import type { Commit, CommittedPosition } from '../group/offsets.ts'
 import { publishCommits } from '../observe/channels.ts'
@@ -78,9 +78,9 @@ export class Subscription {
   hasIdleHandler = false
   readonly #cluster: Cluster
   readonly #options: SubscriptionOptions
-  readonly #fetcher: Consumer
+  readonly #fetcher: Fetcher
   /** Looks up offsets and times, which may lie behind an open transaction. */
-  readonly #wholeLog: Consumer
+  readonly #wholeLog: Fetcher
   /** The size of the claims that are not paused. */
   #heldBytes = 0
   readonly #byName = new Map<string, Claim>()
@@ -108,8 +108,8 @@ export class Subscription {
   constructor(cluster: Cluster, options: SubscriptionOptions) {
     this.#cluster = cluster
     this.#options = options
-    this.#wholeLog = new Consumer(cluster, { startAt: 'earliest' })
-    this.#fetcher = new Consumer(cluster, {
+    this.#wholeLog = new Fetcher(cluster, { startAt: 'earliest' })
+    this.#fetcher = new Fetcher(cluster, {
       pollBytes: POLL_BYTES,
       startAt: 'earliest',
       isolation: options.isolation,

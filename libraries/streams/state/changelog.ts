@@ -3,7 +3,7 @@
 import { textOf } from '../../../base/byte-text.ts'
 import type { Cluster } from '../../client/cluster.ts'
 import { check } from '../../client/errors.ts'
-import { Consumer } from '../../client/fetcher.ts'
+import { Fetcher } from '../../client/fetcher.ts'
 import { topicSetting } from '../topic-setting.ts'
 import type { StoredValue, StoreSource } from './committed-store.ts'
 
@@ -41,7 +41,7 @@ export class TopicChangelog implements Changelog {
   readonly #partition: number
   readonly #onStalled: () => Promise<void>
   /** A read_uncommitted consumer. */
-  readonly #all: Consumer
+  readonly #all: Fetcher
 
   private constructor(
     cluster: Cluster,
@@ -55,7 +55,7 @@ export class TopicChangelog implements Changelog {
     this.#source = source
     this.#partition = place.partition
     this.#onStalled = onStalled
-    this.#all = new Consumer(cluster, { startAt: 'earliest' })
+    this.#all = new Fetcher(cluster, { startAt: 'earliest' })
   }
 
   /**
@@ -84,7 +84,7 @@ export class TopicChangelog implements Changelog {
 
   /** Returns the last stable offset, up to which reading waits for no transaction. */
   stableEnd(): Promise<number> {
-    const consumer = new Consumer(this.#cluster, { startAt: 'earliest', isolation: 'committed' })
+    const consumer = new Fetcher(this.#cluster, { startAt: 'earliest', isolation: 'committed' })
     return consumer.offset(this.name, this.#partition, 'latest')
   }
 
@@ -95,7 +95,7 @@ export class TopicChangelog implements Changelog {
 
   async *read(from: number, to: number): AsyncGenerator<Changes> {
     const { storeKey = (key: string) => key, accepts, rewrite, onGap } = this.#source
-    const consumer = new Consumer(this.#cluster, {
+    const consumer = new Fetcher(this.#cluster, {
       startAt: 'earliest',
       isolation: 'committed',
       maxWaitMs: WAIT_MS,

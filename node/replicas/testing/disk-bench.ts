@@ -6,7 +6,7 @@ import { createTopics } from '../../../kafka/api/19-create-topics.ts'
 import { simNodeSettings } from '../../../kafka/config/testing/node-settings.ts'
 import type { PartitionImage } from '../../../kafka/metadata/image/image.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { Node } from '../../node.ts'
 
@@ -115,7 +115,7 @@ export class Bench {
   /** Reads a whole partition and returns the number of records. */
   read(topic: string, partition = 0): Promise<number> {
     return this.withClient(async (cluster) => {
-      const consumer = new Consumer(cluster, { startAt: 'earliest', maxWaitMs: 20 })
+      const consumer = new Fetcher(cluster, { startAt: 'earliest', maxWaitMs: 20 })
       await consumer.assign([{ topic, partition }])
       const end = await consumer.offset(topic, partition, 'latest')
       const found = new Set<string>()

@@ -7,7 +7,7 @@
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { sleep } from '../../rig/processes.ts'
 import { ServerGroup } from '../../rig/server-group.ts'
@@ -50,7 +50,7 @@ async function measure(
   [sending, reading]: readonly [Cluster, Cluster],
   { seconds, warmSeconds }: { seconds: number; warmSeconds: number },
 ): Promise<Results> {
-  const consumer = new Consumer(reading, { startAt: 'latest' })
+  const consumer = new Fetcher(reading, { startAt: 'latest' })
   const partitions = Array.from({ length: PARTITIONS }, (_, partition) => partition)
   await consumer.assign(partitions.map((partition) => ({ topic: TOPIC, partition })))
   const beginMs = performance.now()

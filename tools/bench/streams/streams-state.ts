@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url'
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
-import { Consumer } from '../../../libraries/client/fetcher.ts'
+import { Fetcher } from '../../../libraries/client/fetcher.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { prepareServer, type ServerOptions } from '../../rig/processes.ts'
 import { createTopics } from '../../rig/wire.ts'
@@ -136,7 +136,7 @@ class StateClient {
     const records = Array.from({ length: PARTITIONS }, (_, partition) => {
       return { key: Buffer.from(`visitor-${partition}`), value, partition }
     })
-    const consumer = new Consumer(this.#cluster, {
+    const consumer = new Fetcher(this.#cluster, {
       startAt: 'earliest',
       isolation: 'committed',
       maxWaitMs: 20,
