@@ -8,20 +8,21 @@
  */
 
 import { UserError } from '../../base/errors.ts'
-import type { LibraryOptions } from '../client/options/connection-options.ts'
-import type { Duration } from '../client/options/duration.ts'
 import { checkTopicName, type Topic } from '../client/topics/topic.ts'
-import type { EachFunction, EachOptions, KeyOfTopics, Tagged, Topics } from './calls/each-types.ts'
-import { eachOfTopics } from './calls/each-wiring.ts'
-import type { Definition } from './definition.ts'
-import { describe } from './flow/describe.ts'
+import type {
+  EachFunction,
+  EachOptions,
+  KeyOfTopics,
+  Tagged,
+  Topics,
+} from './flow/calls/each-types.ts'
+import { eachOfTopics } from './flow/each-wiring.ts'
 import {
   checkSameTime,
   type StreamOptions,
   type TableOptions,
   type TimeOptions,
 } from './flow/source-options.ts'
-import type { StoresOf } from './flow/stores/queries.ts'
 import {
   Flow,
   type GlobalTable,
@@ -29,6 +30,9 @@ import {
   type Stream,
   type Table,
 } from './flow/stream.ts'
+import type { Definition } from './graph/definition.ts'
+import { describe } from './graph/describe.ts'
+import type { Running, StartOptions } from './running.ts'
 import { takeUnknownOptions } from './unknown-options.ts'
 
 export type { LogFields } from '../client/observe/log.ts'
@@ -43,7 +47,7 @@ export type { Codec } from '../client/topics/codec.ts'
 export { bytes, json, string } from '../client/topics/codec.ts'
 export type { Topic } from '../client/topics/topic.ts'
 export { topic } from '../client/topics/topic.ts'
-export type { SinkRow } from './calls/async-operators.ts'
+export type { SinkRow } from './flow/calls/async-operators.ts'
 export type {
   EachFunction,
   EachOptions,
@@ -53,9 +57,8 @@ export type {
   State,
   Tagged,
   TimerContext,
-} from './calls/each-types.ts'
-export type { MapAsyncOptions, RetryOptions, SinkOptions } from './calls/options.ts'
-export type { RecordInfo } from './flow/graph.ts'
+} from './flow/calls/each-types.ts'
+export type { MapAsyncOptions, RetryOptions, SinkOptions } from './flow/calls/options.ts'
 export type {
   LookupByOptions,
   LookupOptions,
@@ -63,7 +66,6 @@ export type {
   TableOptions,
   TimeOptions,
 } from './flow/source-options.ts'
-export type { Row, SessionRows, TableRows, WindowRows } from './flow/stores/queries.ts'
 export type {
   DistinctOptions,
   GlobalTable,
@@ -82,7 +84,6 @@ export type {
   WindowedStream,
   WindowedTable,
 } from './flow/stream.ts'
-export type { CalendarUnit } from './flow/windows/calendar.ts'
 export type {
   Grace,
   JoinWindow,
@@ -93,6 +94,10 @@ export type {
   Windowed,
 } from './flow/windows/windows.ts'
 export { calendar, hopping, session, sliding, tumbling } from './flow/windows/windows.ts'
+export type { RecordInfo } from './graph/graph.ts'
+export type { Running, StartOptions } from './running.ts'
+export type { Row, SessionRows, TableRows, WindowRows } from './tasks/queries.ts'
+export type { CalendarUnit } from './time/calendar.ts'
 
 /** Declares the topology of an application. */
 export interface Builder {
@@ -120,49 +125,6 @@ export interface Builder {
   table<K, V>(name: string, from: Topic<K, V>, options: { global: true }): GlobalTable<K, V>
   /** Reads a topic as a table of the latest value per key (a KTable). `name` names its store. */
   table<K, V>(name: string, from: Topic<K, V>, options?: TableOptions<K, V>): Table<K, V>
-}
-
-/** Options for `App.start`. */
-export interface StartOptions extends LibraryOptions {
-  /**
-   * The processing guarantee. With 'at-least-once', results may be written again after a crash.
-   * Default: 'exactly-once'.
-   */
-  readonly guarantee?: 'exactly-once' | 'at-least-once'
-  /** The commit interval, which determines how often results are written. Default: 100 ms. */
-  readonly commitEvery?: Duration
-  /**
-   * How long an instance may miss heartbeats before its partitions are reassigned. Default: 10 s.
-   */
-  readonly sessionTimeout?: Duration
-  /**
-   * The root directory for local state stores, which several applications can share. Default:
-   * `~/.cache/odradek/streams`.
-   */
-  readonly state?: string
-  /**
-   * Reads the input only up to the time that the application has already reached, and closes once
-   * the repartition topics are empty. A release can then remove them.
-   */
-  readonly drain?: boolean
-}
-
-/** A running instance of an application. */
-export interface Running<R = unknown> {
-  /** Interactive queries on the tables that the `build` function returned. */
-  readonly stores: StoresOf<R>
-  /**
-   * Works like `stores`, but `get` and `entries` cover the partitions of all instances. This
-   * instance keeps a copy of each other partition that it is asked for.
-   */
-  readonly allStores: StoresOf<R>
-  /** Returns the application's metrics in the Prometheus text format. */
-  metrics(): Promise<string>
-  /** Resolves when the application is closed, and rejects if it stops because of an error. */
-  readonly finished: Promise<void>
-  /** Commits finished work and leaves the group, so that its partitions are reassigned promptly. */
-  close(): Promise<void>
-  [Symbol.asyncDispose](): Promise<void>
 }
 
 /** An application definition, created by `app()`. */

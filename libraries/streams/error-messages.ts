@@ -5,7 +5,7 @@ import type { Cluster } from '../client/cluster.ts'
 import { KafkaError } from '../client/errors.ts'
 import { explainConnection } from '../client/options/connection-errors.ts'
 import { isTransient } from '../client/retry.ts'
-import type { Definition } from './definition.ts'
+import type { Definition } from './graph/definition.ts'
 
 export function isUnknownTopic(error: unknown): error is KafkaError {
   return error instanceof KafkaError && error.code === UNKNOWN_TOPIC_OR_PARTITION

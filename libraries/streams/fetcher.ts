@@ -7,9 +7,9 @@ import {
   type Truncation,
 } from '../client/fetcher.ts'
 import type { Log } from '../client/observe/log.ts'
-import type { Input } from './flow/tasks/input.ts'
-import type { Tasks } from './flow/tasks/task-manager.ts'
 import type { TopicPartition } from './partition.ts'
+import type { Input } from './tasks/input.ts'
+import type { Tasks } from './tasks/task-manager.ts'
 
 export interface FetcherOptions {
   readonly retryTimeoutMs: number

@@ -1,7 +1,7 @@
 /** Reads all partitions of the topics of global tables, outside the consumer group. */
 import type { Cluster } from '../client/cluster.ts'
 import { Fetcher } from '../client/fetcher.ts'
-import type { GlobalTables } from './flow/tables/global-tables.ts'
+import type { GlobalTables } from './tasks/global-tables.ts'
 
 const POLL_MS = 200
 

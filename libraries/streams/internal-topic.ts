@@ -17,7 +17,7 @@ import {
 import type { Cluster } from '../client/cluster.ts'
 import { hasCode } from '../client/errors.ts'
 import type { Log } from '../client/observe/log.ts'
-import type { OwnTopic } from './flow/topics.ts'
+import type { OwnTopic } from './graph/topics.ts'
 
 /** Only the application knows which records it still needs, however old they are. */
 const UNLIMITED: Configs = { 'retention.ms': '-1', 'retention.bytes': '-1' }

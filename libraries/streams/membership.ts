@@ -9,13 +9,13 @@ import type { Holder } from '../client/group/membership.ts'
 import type { GroupMember } from '../client/group-member.ts'
 import type { Log } from '../client/observe/log.ts'
 import { RANGE } from '../client/range-assignor.ts'
-import { type Definition, inputsOf } from './definition.ts'
 import { Fence } from './fence.ts'
-import { topicsOf } from './flow/graph.ts'
-import type { GroupReports } from './flow/time/task-time.ts'
+import { type Definition, inputsOf } from './graph/definition.ts'
+import { topicsOf } from './graph/graph.ts'
 import type { Identity } from './identity.ts'
 import type { TopicPartition } from './partition.ts'
 import { groupReportsIn, isPassing, processIdOf, TaskAssignor } from './task-assignor.ts'
+import type { GroupReports } from './tasks/task-time.ts'
 
 export interface MembershipOptions {
   readonly identity: Identity

@@ -1,9 +1,9 @@
 /** The Prometheus metrics of an application. Recording a value costs only a field increment. */
 import { Histogram, type MetricFamily, SECONDS_BUCKETS } from '../../base/metrics.ts'
-import type { SlowFunction } from './calls/calls.ts'
 import type { Outcome } from './committer.ts'
-import type { Drops } from './flow/tasks/drops.ts'
-import type { Input } from './flow/tasks/input.ts'
+import type { SlowFunction } from './flow/calls/calls.ts'
+import type { Drops } from './tasks/drops.ts'
+import type { Input } from './tasks/input.ts'
 import type { Block } from './watchdog/monitor.ts'
 
 /** A counter with one label. */

@@ -1,7 +1,7 @@
 /** Partitions, positions in them and output records. */
 import type { ProducerRecord } from '../client/producer-record.ts'
-import type { Highest } from './flow/time/feed.ts'
-import type { ProgressMs, Stamp } from './flow/time/stamp.ts'
+import type { Highest } from './time/feed.ts'
+import type { ProgressMs, Stamp } from './time/stamp.ts'
 
 export interface TopicPartition {
   readonly topic: string

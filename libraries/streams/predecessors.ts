@@ -2,8 +2,8 @@
 import type { Cluster } from '../client/cluster.ts'
 import { CoordinatorLink, fetchCommitted } from '../client/coordinator.ts'
 import { isTransient, persist } from '../client/retry.ts'
-import type { Definition } from './definition.ts'
-import { topicsOf } from './flow/graph.ts'
+import type { Definition } from './graph/definition.ts'
+import { topicsOf } from './graph/graph.ts'
 import { progressIn } from './offset-metadata.ts'
 import type { Position } from './partition.ts'
 

@@ -9,11 +9,11 @@ import type { Cluster } from '../client/cluster.ts'
 import { check, hasCode } from '../client/errors.ts'
 import { Fetcher } from '../client/fetcher.ts'
 import type { Log } from '../client/observe/log.ts'
-import type { Definition } from './definition.ts'
-import { timeAt } from './flow/stores/layout.ts'
-import type { Store } from './flow/stores/store.ts'
-import type { Tasks } from './flow/tasks/task-manager.ts'
+import type { Definition } from './graph/definition.ts'
 import type { TopicPartition } from './partition.ts'
+import { timeAt } from './state/layout.ts'
+import type { Store } from './stores/store.ts'
+import type { Tasks } from './tasks/task-manager.ts'
 
 const PURGE_EVERY_MS = 30_000
 /**

@@ -121,3 +121,13 @@ export function logDeadLetter(log: Log, deadLetterTopic: string, error: RecordEr
     deadLetterTopic,
   })
 }
+
+/** Returns the result of a user function. Throws UserError if it is a promise. */
+export function synchronous<T>(result: T, what: string): T {
+  if (!(result instanceof Promise)) return result
+  result.catch(() => {})
+  throw new UserError(
+    `the function passed to ${what} returned a promise, but it must be synchronous; ` +
+      'use mapAsync for asynchronous work',
+  )
+}

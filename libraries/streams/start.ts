@@ -12,11 +12,11 @@ import {
   unknownNestedOptions,
   warnOfOptions,
 } from '../client/options/host.ts'
-import type { Running, StartOptions } from './app.ts'
-import type { Definition } from './definition.ts'
 import { withExplanation } from './error-messages.ts'
+import type { Definition } from './graph/definition.ts'
 import { cacheDirectory, hostName } from './process.ts'
 import { Run } from './run.ts'
+import type { Running, StartOptions } from './running.ts'
 import { Watchdog } from './watchdog/watchdog.ts'
 
 const COMMIT_EVERY = '100ms'

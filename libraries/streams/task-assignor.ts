@@ -17,7 +17,7 @@ import {
   type JoinedMember,
   type Share,
 } from '../client/consumer-protocol.ts'
-import type { GroupReports } from './flow/time/task-time.ts'
+import type { GroupReports } from './tasks/task-time.ts'
 
 export interface TaskAssignorOptions {
   /** Identifies this instance, and survives a restart with the same state directory. */

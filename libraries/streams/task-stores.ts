@@ -1,15 +1,15 @@
 /** Restores the state stores of a task. */
 import { UserError } from '../../base/errors.ts'
 import type { Log } from '../client/observe/log.ts'
-import type { Definition } from './definition.ts'
-import type { Backfill, LoadedStore, Node } from './flow/graph.ts'
-import { rewriterOf, type SchemaWaiter } from './flow/schema-codecs.ts'
-import { loadStore } from './flow/stores/load.ts'
-import type { Store } from './flow/stores/store.ts'
-import { sourceOf } from './flow/stores/store-form.ts'
-import { RowSample, type Verdict } from './flow/tables/row-sample.ts'
+import type { Definition } from './graph/definition.ts'
+import type { Backfill, LoadedStore, Node } from './graph/graph.ts'
 import type { Position } from './partition.ts'
 import type { CommittedStore, StoredValue, StoreSource } from './state/committed-store.ts'
+import { RowSample, type Verdict } from './stores/row-sample.ts'
+import { rewriterOf, type SchemaWaiter } from './stores/schema-codecs.ts'
+import type { Store } from './stores/store.ts'
+import { sourceOf } from './stores/store-form.ts'
+import { loadStore } from './tasks/load.ts'
 import { builtKeyOf, followerIn, type Topology, topologyTopicOf } from './topology.ts'
 
 /** The samples are noted in the metadata of an offset, which is limited to 4 KiB. */

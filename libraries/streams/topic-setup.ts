@@ -3,11 +3,11 @@ import { UserError } from '../../base/errors.ts'
 import { topicExists } from '../client/admin/setup.ts'
 import type { Cluster, TopicOptions } from '../client/cluster.ts'
 import type { Log } from '../client/observe/log.ts'
-import type { Definition } from './definition.ts'
 import { isUnknownTopic, missingTopic } from './error-messages.ts'
-import type { Store } from './flow/stores/store.ts'
-import { ownTopics } from './flow/topics.ts'
+import type { Definition } from './graph/definition.ts'
+import { ownTopics } from './graph/topics.ts'
 import { prepareInternalTopic } from './internal-topic.ts'
+import type { Store } from './stores/store.ts'
 
 /** Checks and creates the application's topics. Throws UserError, KafkaError or ClientError. */
 export async function prepareTopics(

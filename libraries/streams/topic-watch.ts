@@ -1,7 +1,7 @@
 /** Detects input topics that gain partitions or are deleted while the application runs. */
 import type { Cluster } from '../client/cluster.ts'
 import type { Log } from '../client/observe/log.ts'
-import { type Definition, inputsOf } from './definition.ts'
+import { type Definition, inputsOf } from './graph/definition.ts'
 import type { TopicPartition } from './partition.ts'
 import { ClusterTopics } from './topic-facts.ts'
 import { prepareTopics } from './topic-setup.ts'

@@ -4,12 +4,12 @@
  */
 import { UserError } from '../../base/errors.ts'
 import type { Log } from '../client/observe/log.ts'
-import { changelogOf, type Definition, inputsOf } from './definition.ts'
-import { Dataflow, reachable } from './flow/dataflow.ts'
-import type { HeldWork, Node } from './flow/graph.ts'
-import { formOf } from './flow/stores/store-form.ts'
 import { ROW_CHANGES } from './flow/tables/table.ts'
+import { Dataflow, reachable } from './graph/dataflow.ts'
+import { changelogOf, type Definition, inputsOf } from './graph/definition.ts'
+import type { HeldWork, Node } from './graph/graph.ts'
 import type { Position } from './partition.ts'
+import { formOf } from './stores/store-form.ts'
 
 export interface OperatorState {
   /** What the entries of its store mean. A release must not change this. */

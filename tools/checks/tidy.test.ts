@@ -112,16 +112,16 @@ const AMBIENT: readonly (readonly [path: string, names: string, reason: string])
   ['libraries/client/options/access.ts', 'node:fs', 'reads the token file of an application'],
   ['libraries/client/topics/codec.ts', 'Date', 'a type that JSON does not preserve'],
   ['libraries/streams/flow/flow.test.ts', 'Date', 'a type that JSON does not preserve'],
-  ['libraries/streams/calls/each.test.ts', 'Date', 'a type that JSON does not preserve'],
+  ['libraries/streams/flow/calls/each.test.ts', 'Date', 'a type that JSON does not preserve'],
   [
     'libraries/streams/task-assignor.test.ts',
     'process.cpuUsage',
     'measures the CPU time of a large group',
   ],
-  ['libraries/streams/flow/windows/calendar.ts', 'Date', 'counts the days of a date'],
+  ['libraries/streams/time/calendar.ts', 'Date', 'counts the days of a date'],
   ['libraries/streams/flow/source-options.ts', 'Date', 'the type of an option'],
   ['libraries/streams/offset-metadata.ts', 'node:zlib', 'synchronous and pure'],
-  ['libraries/streams/flow/time/pending.ts', 'node:v8', 'serializes values that have no codec'],
+  ['libraries/streams/stores/pending.ts', 'node:v8', 'serializes values that have no codec'],
   ['libraries/streams/process.ts', '*', 'the host name and the cache directory'],
   ['libraries/client/options/signals.ts', '*', 'handles process signals'],
   ['libraries/client/consume/attempt.ts', 'node:async_hooks', 'finds the running attempt: no I/O'],
@@ -422,6 +422,28 @@ function importCycles(files: readonly SourceFile[]): string[] {
       return [file.path, names.map(({ name }) => posix.join(posix.dirname(file.path), name))]
     }),
   )
+  return cyclesIn(targets)
+}
+
+/**
+ * Returns the cycles among the files and subfolders of each folder under `root`. A subfolder stands
+ * for all its files. Type-only and dynamic imports count, and tests do not.
+ */
+function folderCycles(files: readonly SourceFile[], root: string): string[] {
+  const targets = new Map<string, string[]>()
+  for (const file of files.filter(({ path }) => path.startsWith(root) && !isTest(path))) {
+    for (const { name } of imports(file).filter(({ name }) => name.startsWith('.'))) {
+      const from = file.path.split('/')
+      const to = posix.join(posix.dirname(file.path), name).split('/')
+      const depth = from.findIndex((part, at) => part !== to[at]) + 1
+      const [entry, target] = [from.slice(0, depth).join('/'), to.slice(0, depth).join('/')]
+      targets.set(entry, [...new Set([...(targets.get(entry) ?? []), target])])
+    }
+  }
+  return cyclesIn(targets)
+}
+
+function cyclesIn(targets: ReadonlyMap<string, readonly string[]>): string[] {
   const cycles: string[] = []
   const done = new Set<string>()
   const visit = (path: string, chain: readonly string[]) => {
@@ -478,6 +500,10 @@ function codeTests(findings: Findings): void {
 
 function importTests(findings: Findings, files: () => readonly SourceFile[]): void {
   it('has no import cycles', () => assertNone(importCycles(files())))
+
+  it('has no cycles among the files and subfolders of the streams library', () => {
+    assertNone(folderCycles(files(), 'libraries/streams/'))
+  })
 
   it('imports npm packages only in the designated files', () => {
     findings((file) => {

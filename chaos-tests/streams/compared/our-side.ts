@@ -16,8 +16,8 @@ import {
   type WindowedStream,
   type WindowedTable,
 } from '../../../libraries/streams/app.ts'
-import type { Part } from '../../../libraries/streams/flow/graph.ts'
-import { CLOCK_IN_CHANGELOG } from '../../../libraries/streams/flow/stores/layout.ts'
+import type { Part } from '../../../libraries/streams/graph/graph.ts'
+import { CLOCK_IN_CHANGELOG } from '../../../libraries/streams/state/layout.ts'
 import { type Driver, driver } from '../../../libraries/streams/testing/driver.ts'
 import type { InputRecord, Operator, Outcome, Topology, Window, Written } from './topology.ts'
 

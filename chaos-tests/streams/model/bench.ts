@@ -14,16 +14,16 @@ import {
   changelogOf,
   type Definition,
   hasDependents,
-} from '../../../libraries/streams/definition.ts'
-import { topicsOf } from '../../../libraries/streams/flow/graph.ts'
-import type { Store } from '../../../libraries/streams/flow/stores/store.ts'
-import type { Input } from '../../../libraries/streams/flow/tasks/input.ts'
-import { type Batch, Tasks } from '../../../libraries/streams/flow/tasks/task-manager.ts'
+} from '../../../libraries/streams/graph/definition.ts'
+import { topicsOf } from '../../../libraries/streams/graph/graph.ts'
 import { metadataOf, progressIn } from '../../../libraries/streams/offset-metadata.ts'
 import type { Position, TopicPartition } from '../../../libraries/streams/partition.ts'
 import type { StoreSource } from '../../../libraries/streams/state/committed-store.ts'
 import { MemoryStore } from '../../../libraries/streams/state/memory-store.ts'
+import type { Store } from '../../../libraries/streams/stores/store.ts'
 import { loadStores } from '../../../libraries/streams/task-stores.ts'
+import type { Input } from '../../../libraries/streams/tasks/input.ts'
+import { type Batch, Tasks } from '../../../libraries/streams/tasks/task-manager.ts'
 import { VirtualClock } from '../../../libraries/streams/testing/virtual-clock.ts'
 
 /** Far after the timestamps of the records. */

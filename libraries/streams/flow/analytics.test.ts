@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { app, bytes, calendar, hopping, json, session, string, topic, tumbling } from '../app.ts'
 import { driver } from '../testing/driver.ts'
-import { Calendar } from './windows/calendar.ts'
+import { Calendar } from '../time/calendar.ts'
 
 const numbers = topic('numbers', { key: string, value: json<number>() })
 const out = topic('out', { key: json<unknown>(), value: json<unknown>() })

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
 import { app, type Codec, json, session, string, topic, tumbling } from '../app.ts'
+import { ownTopics } from '../graph/topics.ts'
 import { driver } from '../testing/driver.ts'
-import { ownTopics } from './topics.ts'
 
 /** The CRC-32 that librdkafka's default partitioner uses. */
 const crc32Of = (key: string) => Buffer.from(gzipSync(key)).readUInt32LE(gzipSync(key).length - 8)

@@ -1,9 +1,11 @@
 /** Stateless operators. */
+
 import { UserError } from '../../../base/errors.ts'
 import { type Codec, encodeText, storedCodecOf } from '../../client/topics/codec.ts'
 import type { Topic } from '../../client/topics/topic.ts'
-import type { Edge, Forward, Node, RecordInfo, Source, TaskContext } from './graph.ts'
-import type { Probe } from './tables/row-sample.ts'
+import type { Edge, Forward, Node, RecordInfo, Source, TaskContext } from '../graph/graph.ts'
+import { synchronous } from '../record-error.ts'
+import type { Probe } from '../stores/row-sample.ts'
 
 const discard: Forward = () => {}
 
@@ -27,16 +29,6 @@ export function source(from: Source): Node {
 
 /** A function that a program has passed to an operator. */
 export type RecordFunction<R> = (value: unknown, key: unknown, record: RecordInfo) => R
-
-/** Returns the result of a user function. Throws UserError if it is a promise. */
-export function synchronous<T>(result: T, what: string): T {
-  if (!(result instanceof Promise)) return result
-  result.catch(() => {})
-  throw new UserError(
-    `the function passed to ${what} returned a promise, but it must be synchronous; ` +
-      'use mapAsync for asynchronous work',
-  )
-}
 
 /** Returns the same text for values that are equal as JSON, in any order of properties. */
 export function textOfIdentity(identity: unknown, name: string): string {

@@ -2,8 +2,8 @@
 import { UserError } from '../../../base/errors.ts'
 import { type Duration, durationMs } from '../../client/options/duration.ts'
 import type { Topic } from '../../client/topics/topic.ts'
-import { deadLetterOf } from '../calls/options.ts'
-import type { Node, RecordInfo, Source } from './graph.ts'
+import type { Node, RecordInfo, Source } from '../graph/graph.ts'
+import { deadLetterOf } from './calls/options.ts'
 
 export interface TimeOptions<K = unknown, V = unknown> {
   /** Returns a record's event time in milliseconds since 1970. Default: its timestamp. */

@@ -13,28 +13,28 @@ import {
   storedJson,
 } from '../../client/topics/codec.ts'
 import { checkTopicName, type Target, type Topic } from '../../client/topics/topic.ts'
+import { Dataflow, deadLetterOf } from '../graph/dataflow.ts'
+import { changelogOf } from '../graph/definition.ts'
+import { type Edge, type Node, type Part, partsOf, type RecordInfo } from '../graph/graph.ts'
+import { withPendingStores } from '../graph/stages.ts'
+import { ValueGuard } from '../graph/value-guard.ts'
+import type { StoreKind } from '../state/layout.ts'
+import { entryCodec } from '../stores/pending.ts'
+import { type Store, windowedKeys } from '../stores/store.ts'
+import type { Fold } from '../stores/store-cache.ts'
+import { noteOptions } from '../unknown-options.ts'
 import {
   type AsyncChange,
   batchedSink,
   mapAsync,
   type SinkRow,
   type Write,
-} from '../calls/async-operators.ts'
-import type { EachSpec } from '../calls/each.ts'
-import type { EachFunction, EachOptions } from '../calls/each-types.ts'
-import { addEach } from '../calls/each-wiring.ts'
-import type { MapAsyncOptions, SinkOptions } from '../calls/options.ts'
-import { changelogOf } from '../definition.ts'
-import {
-  EACH_OPTIONS,
-  MAP_ASYNC_OPTIONS,
-  SINK_OPTIONS,
-  STREAM_OPTIONS,
-  TABLE_OPTIONS,
-} from '../option-names.ts'
-import { noteOptions } from '../unknown-options.ts'
-import { Dataflow, deadLetterOf } from './dataflow.ts'
-import { type Edge, type Node, type Part, partsOf, type RecordInfo } from './graph.ts'
+} from './calls/async-operators.ts'
+import type { EachSpec } from './calls/each.ts'
+import type { EachFunction, EachOptions } from './calls/each-types.ts'
+import type { MapAsyncOptions, SinkOptions } from './calls/options.ts'
+import { derivedTables } from './derived-tables.ts'
+import { addEach } from './each-wiring.ts'
 import { streamJoins, type Typed, tableOperators, type Wiring } from './joins/join-wiring.ts'
 import { globalTableOf, isGlobal, type Lookup, lookup } from './joins/lookup.ts'
 import {
@@ -49,6 +49,13 @@ import {
   split,
 } from './operators.ts'
 import {
+  EACH_OPTIONS,
+  MAP_ASYNC_OPTIONS,
+  SINK_OPTIONS,
+  STREAM_OPTIONS,
+  TABLE_OPTIONS,
+} from './option-names.ts'
+import {
   checkSameOptions,
   type LookupByOptions,
   type LookupOptions,
@@ -56,16 +63,10 @@ import {
   sourceOf,
   type TableOptions,
 } from './source-options.ts'
-import { type Store, type StoreKind, windowedKeys } from './stores/store.ts'
-import type { Fold } from './stores/store-cache.ts'
-import { ValueGuard } from './stores/value-guard.ts'
 import { type Distinct, distinct, withDeadlines } from './tables/deadlines.ts'
-import { derivedTables } from './tables/derived-tables.ts'
 import { aggregate, tableOf } from './tables/table.ts'
 import { byWindow, listCodec, ofWindow, rowCodec, type Score, topFold } from './tables/top.ts'
-import { EVERY_UPDATE, keepEveryUpdate } from './tables/updates.ts'
-import { withPendingStores } from './tasks/stages.ts'
-import { entryCodec } from './time/pending.ts'
+import { EVERY_UPDATE, keepEveryUpdate } from './updates.ts'
 import { aggregateSessions, type SessionFold } from './windows/session-windows.ts'
 import { aggregateSlidingWindows } from './windows/sliding-windows.ts'
 import { aggregateTimeWindows } from './windows/time-windows.ts'

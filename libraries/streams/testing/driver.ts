@@ -20,15 +20,21 @@ import { partitionForKey } from '../../client/partitioner.ts'
 import type { ProducerRecord } from '../../client/producer-record.ts'
 import type { Topic } from '../../client/topics/topic.ts'
 import type { App } from '../app.ts'
-import { changelogOf, type Definition, hasDependents, inputsOf, startAtOf } from '../definition.ts'
-import type { StoresOf } from '../flow/stores/queries.ts'
-import type { Store } from '../flow/stores/store.ts'
-import { Tasks } from '../flow/tasks/task-manager.ts'
+import {
+  changelogOf,
+  type Definition,
+  hasDependents,
+  inputsOf,
+  startAtOf,
+} from '../graph/definition.ts'
 import type { Position } from '../partition.ts'
 import { PartitionMap } from '../partition-map.ts'
 import type { StoreSource } from '../state/committed-store.ts'
 import { MemoryStore } from '../state/memory-store.ts'
+import type { Store } from '../stores/store.ts'
 import { loadStores } from '../task-stores.ts'
+import type { StoresOf } from '../tasks/queries.ts'
+import { Tasks } from '../tasks/task-manager.ts'
 import {
   checkLeftovers,
   compareTopology,

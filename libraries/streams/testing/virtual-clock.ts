@@ -1,6 +1,6 @@
 /** A clock that advances only when a test tells it to. */
 import type { Clock, Timer } from '../../../base/clock.ts'
-import type { WallClock } from '../flow/time/wall-clock.ts'
+import type { WallClock } from '../time/wall-clock.ts'
 
 const READING_MS = 2 ** -18
 

@@ -3,7 +3,7 @@
  * Each record costs four plain writes. There are no locks, so the watchdog trusts a value only
  * after it has been unchanged for a second.
  */
-import type { Reader } from '../definition.ts'
+import type { Reader } from '../graph/definition.ts'
 
 /** A handler, or the application's operators, processing one record. */
 export interface Call extends Reader {

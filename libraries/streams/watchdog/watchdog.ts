@@ -7,7 +7,7 @@ import { Worker } from 'node:worker_threads'
 import type { Log } from '../../client/observe/log.ts'
 import type { Access } from '../../client/options/access.ts'
 import type { OAuthLogin } from '../../client/options/connection-options.ts'
-import type { Reader } from '../definition.ts'
+import type { Reader } from '../graph/definition.ts'
 import type { Activity } from './activity.ts'
 import { type Block, PULSE_MS } from './monitor.ts'
 

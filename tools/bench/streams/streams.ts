@@ -16,7 +16,7 @@ import { CoordinatorLink, fetchCommitted } from '../../../libraries/client/coord
 import { check } from '../../../libraries/client/errors.ts'
 import { Producer } from '../../../libraries/client/producer.ts'
 import { app } from '../../../libraries/streams/app.ts'
-import { inputsOf } from '../../../libraries/streams/definition.ts'
+import { inputsOf } from '../../../libraries/streams/graph/definition.ts'
 import { type ServerProcess, startServer, temporaryDirectory } from '../../rig/processes.ts'
 import { prepareJava } from '../../rig/toolchains.ts'
 import { createTopics } from '../../rig/wire.ts'

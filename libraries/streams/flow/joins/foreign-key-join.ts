@@ -7,11 +7,12 @@
 
 import { bytesOf } from '../../../../base/byte-text.ts'
 import { type Codec, encodeText } from '../../../client/topics/codec.ts'
-import type { Edge, Node, TaskContext } from '../graph.ts'
-import { KeyIndex } from '../stores/key-index.ts'
-import { indexPrefix } from '../stores/layout.ts'
-import type { Store } from '../stores/store.ts'
-import { StoreCache } from '../stores/store-cache.ts'
+import type { Edge, Node, TaskContext } from '../../graph/graph.ts'
+import { indexPrefix } from '../../state/layout.ts'
+import { KeyIndex } from '../../stores/key-index.ts'
+import { murmur3Text } from '../../stores/murmur3.ts'
+import type { Store } from '../../stores/store.ts'
+import { StoreCache } from '../../stores/store-cache.ts'
 import { type RowChange, Rows } from '../tables/table.ts'
 import { changesOf } from '../tables/table-groups.ts'
 import {
@@ -21,7 +22,6 @@ import {
   UNSUBSCRIBE,
   UNSUBSCRIBE_AND_RESPOND,
 } from './foreign-key-messages.ts'
-import { murmur3Text } from './murmur3.ts'
 
 export interface ForeignKeyJoin {
   readonly left: Node

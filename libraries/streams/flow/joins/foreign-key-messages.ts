@@ -2,7 +2,7 @@
 
 import { bytesOf, textOf } from '../../../../base/byte-text.ts'
 import { type Codec, decodeText, encodeText } from '../../../client/topics/codec.ts'
-import { UINT32_BYTES, uint32At, uint32Text } from '../stores/layout.ts'
+import { UINT32_BYTES, uint32At, uint32Text } from '../../state/layout.ts'
 
 /** The instructions of a subscription. We never send the fourth: respond only to a match. */
 export const UNSUBSCRIBE = 0

@@ -16,9 +16,9 @@ import {
   UINT32_BYTES,
   uint32At,
   uint32Text,
-} from '../stores/layout.ts'
-import { CHANGE_BYTES, type Change } from '../stores/store-cache.ts'
-import type { UndoLog } from '../stores/undo.ts'
+} from '../../state/layout.ts'
+import { CHANGE_BYTES, type Change } from '../../stores/store-cache.ts'
+import type { UndoLog } from '../../stores/undo.ts'
 
 export const ADDRESS_BYTES = 2 * UINT32_BYTES
 const HEADER_BYTES = 3 * UINT32_BYTES

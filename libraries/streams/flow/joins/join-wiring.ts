@@ -1,11 +1,13 @@
 /** Adds the operators that consist of several nodes to a topology: joins and grouped tables. */
+
 import { UserError } from '../../../../base/errors.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
 import type { Topic } from '../../../client/topics/topic.ts'
-import type { Edge, Node } from '../graph.ts'
-import { map, probeOf, synchronous } from '../operators.ts'
-import type { Store } from '../stores/store.ts'
-import type { Fold } from '../stores/store-cache.ts'
+import type { Edge, Node } from '../../graph/graph.ts'
+import { synchronous } from '../../record-error.ts'
+import type { Store } from '../../stores/store.ts'
+import type { Fold } from '../../stores/store-cache.ts'
+import { map, probeOf } from '../operators.ts'
 import { aggregate } from '../tables/table.ts'
 import {
   changeCodec,

@@ -8,8 +8,7 @@
 
 import { bytesOf } from '../../../../base/byte-text.ts'
 import { type Codec, encodeText } from '../../../client/topics/codec.ts'
-import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from '../graph.ts'
-import { KeyIndex } from '../stores/key-index.ts'
+import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from '../../graph/graph.ts'
 import {
   indexedTimeMs,
   indexPrefix,
@@ -17,9 +16,10 @@ import {
   timeAt,
   timeText,
   uint32Text,
-} from '../stores/layout.ts'
-import type { Store } from '../stores/store.ts'
-import { type Change, decoded, keyTextOf } from '../stores/store-cache.ts'
+} from '../../state/layout.ts'
+import { KeyIndex } from '../../stores/key-index.ts'
+import type { Store } from '../../stores/store.ts'
+import { type Change, decoded, keyTextOf } from '../../stores/store-cache.ts'
 import { Expiry, RESULTS_PER_STEP, WindowClock } from '../windows/window-clock.ts'
 import type { JoinBounds, Span } from '../windows/windows.ts'
 import { ADDRESS_BYTES, JoinBlocks } from './join-blocks.ts'

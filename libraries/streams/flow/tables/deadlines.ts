@@ -1,12 +1,12 @@
 /** Operators that remember a key until a deadline in event time: `distinct` and `expire`. */
 import { bytesOf } from '../../../../base/byte-text.ts'
-import type { Edge, Keeper, Node, TaskContext } from '../graph.ts'
+import type { Edge, Keeper, Node, TaskContext } from '../../graph/graph.ts'
+import { dueText, indexPrefix, TIME_BYTES, timeAt } from '../../state/layout.ts'
+import { KeyIndex } from '../../stores/key-index.ts'
+import { SortedKeys } from '../../stores/sorted-keys.ts'
+import type { Store } from '../../stores/store.ts'
+import { type Change, StoreCache } from '../../stores/store-cache.ts'
 import { type RecordFunction, textOfIdentity } from '../operators.ts'
-import { KeyIndex } from '../stores/key-index.ts'
-import { dueText, indexPrefix, TIME_BYTES, timeAt } from '../stores/layout.ts'
-import { SortedKeys } from '../stores/sorted-keys.ts'
-import type { Store } from '../stores/store.ts'
-import { type Change, StoreCache } from '../stores/store-cache.ts'
 import { RESULTS_PER_STEP } from '../windows/window-clock.ts'
 import type { RowChange } from './table.ts'
 

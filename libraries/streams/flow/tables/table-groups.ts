@@ -5,10 +5,10 @@
 import { varintBytes, writeVarint } from '../../../../base/bytes.ts'
 import { UserError } from '../../../../base/errors.ts'
 import { type Codec, encodeText } from '../../../client/topics/codec.ts'
-import type { Edge, Node } from '../graph.ts'
-import { murmur3Text } from '../joins/murmur3.ts'
-import type { Store } from '../stores/store.ts'
-import { type Fold, StoreCache } from '../stores/store-cache.ts'
+import type { Edge, Node } from '../../graph/graph.ts'
+import { murmur3Text } from '../../stores/murmur3.ts'
+import type { Store } from '../../stores/store.ts'
+import { type Fold, StoreCache } from '../../stores/store-cache.ts'
 import { ROW_CHANGES, type RowChange } from './table.ts'
 
 /** An aggregation from which a value can be removed again. */

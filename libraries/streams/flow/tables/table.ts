@@ -1,9 +1,18 @@
 /** Table operators: tables read from a topic, and aggregations by key. */
 
-import type { Edge, Forward, Keeper, Node, Outputs, Row, Source, TaskContext } from '../graph.ts'
-import type { Store } from '../stores/store.ts'
-import { type CacheEntry, type Change, type Fold, StoreCache } from '../stores/store-cache.ts'
-import { Updates } from './updates.ts'
+import type {
+  Edge,
+  Forward,
+  Keeper,
+  Node,
+  Outputs,
+  Row,
+  Source,
+  TaskContext,
+} from '../../graph/graph.ts'
+import type { Store } from '../../stores/store.ts'
+import { type CacheEntry, type Change, type Fold, StoreCache } from '../../stores/store-cache.ts'
+import { Updates } from '../updates.ts'
 
 /** The output of a table that has a `RowChange` for every update. */
 export const ROW_CHANGES = 'row changes'

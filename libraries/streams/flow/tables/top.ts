@@ -1,8 +1,8 @@
 /** The aggregation that keeps the values with the highest scores. */
 import { UserError } from '../../../../base/errors.ts'
 import type { Codec } from '../../../client/topics/codec.ts'
-import type { Edge, Node } from '../graph.ts'
-import { UINT32_BYTES } from '../stores/layout.ts'
+import type { Edge, Node } from '../../graph/graph.ts'
+import { UINT32_BYTES } from '../../state/layout.ts'
 import type { SessionFold } from '../windows/session-windows.ts'
 import type { Windowed } from '../windows/windows.ts'
 

@@ -3,12 +3,12 @@
  * record that falls between two sessions can merge them.
  */
 
-import type { Edge, Node, Outputs, TaskContext } from '../graph.ts'
-import { KeyIndex } from '../stores/key-index.ts'
-import { CLOCK_KEY, indexPrefix, TIME_BYTES, timeAt, timeText } from '../stores/layout.ts'
-import { mergeableSessions } from '../stores/session-keys.ts'
-import type { Store } from '../stores/store.ts'
-import type { CacheEntry, Fold } from '../stores/store-cache.ts'
+import type { Edge, Node, Outputs, TaskContext } from '../../graph/graph.ts'
+import { CLOCK_KEY, indexPrefix, TIME_BYTES, timeAt, timeText } from '../../state/layout.ts'
+import { KeyIndex } from '../../stores/key-index.ts'
+import { mergeableSessions } from '../../stores/session-keys.ts'
+import type { Store } from '../../stores/store.ts'
+import type { CacheEntry, Fold } from '../../stores/store-cache.ts'
 import { type OnLate, WindowedState, windowedNode } from './windowed-state.ts'
 import type { SessionWindows } from './windows.ts'
 

@@ -7,11 +7,11 @@
  * starts before the epoch: the records before time `d` share the window that starts at 0.
  */
 
-import type { Edge, Node, Outputs, TaskContext } from '../graph.ts'
-import { KeyIndex } from '../stores/key-index.ts'
-import { indexedTimeMs, indexPrefix, timeAt, timeText } from '../stores/layout.ts'
-import type { Store } from '../stores/store.ts'
-import type { Fold } from '../stores/store-cache.ts'
+import type { Edge, Node, Outputs, TaskContext } from '../../graph/graph.ts'
+import { indexedTimeMs, indexPrefix, timeAt, timeText } from '../../state/layout.ts'
+import { KeyIndex } from '../../stores/key-index.ts'
+import type { Store } from '../../stores/store.ts'
+import type { Fold } from '../../stores/store-cache.ts'
 import { type OnLate, WindowedState, windowedNode } from './windowed-state.ts'
 
 interface Arrival {

@@ -3,9 +3,9 @@
  * no more records, when stream time passes its end plus the grace period.
  */
 
-import type { Edge, Node, Outputs, TaskContext } from '../graph.ts'
-import type { Store } from '../stores/store.ts'
-import type { Fold } from '../stores/store-cache.ts'
+import type { Edge, Node, Outputs, TaskContext } from '../../graph/graph.ts'
+import type { Store } from '../../stores/store.ts'
+import type { Fold } from '../../stores/store-cache.ts'
 import { type OnLate, WindowedState, windowedNode } from './windowed-state.ts'
 import { endMsOf, firstStartMs, type TimeWindows } from './windows.ts'
 

@@ -6,13 +6,15 @@
  * Invariant: `closedMs` never decreases. It is persisted instead of being derived from the grace
  * period, so a release that changes `grace` neither reopens a window nor skips its result.
  */
+
+import type { ClockState } from '../../graph/graph.ts'
 import type { CommittedStore, StoredValue } from '../../state/committed-store.ts'
-import { KeyIndex } from '../stores/key-index.ts'
-import { CLOCK_KEY, timeAt, timeText } from '../stores/layout.ts'
-import type { SortedKeys } from '../stores/sorted-keys.ts'
-import type { Store } from '../stores/store.ts'
-import type { Change } from '../stores/store-cache.ts'
-import { OperatorTime, type UndoLog } from '../stores/undo.ts'
+import { CLOCK_KEY, timeAt, timeText } from '../../state/layout.ts'
+import { KeyIndex } from '../../stores/key-index.ts'
+import type { SortedKeys } from '../../stores/sorted-keys.ts'
+import type { Store } from '../../stores/store.ts'
+import type { Change } from '../../stores/store-cache.ts'
+import { OperatorTime, type UndoLog } from '../../stores/undo.ts'
 import { closedBeforeMs, closesAtMs } from './windows.ts'
 
 /**
@@ -20,30 +22,6 @@ import { closedBeforeMs, closesAtMs } from './windows.ts'
  * the task can commit in between and their number does not determine its memory.
  */
 export const RESULTS_PER_STEP = 1000
-
-/** The persisted state of a clock. */
-export interface ClockState {
-  /** The stream time, or -1 if there is none yet. */
-  readonly timeMs: number
-  readonly closedMs: number
-  /** The results of all store keys before this one have been emitted. */
-  readonly emittedTo: string
-  /** The highest timestamp of any record, which can be ahead of stream time. */
-  readonly latestMs: number
-  /** For a join buffer, the time before which no record is needed any more. */
-  readonly keptFromMs?: number
-  /** For a join buffer, the sequence number of its next block. */
-  readonly nextSequence?: number | undefined
-}
-
-/** What a windowed operator needs from its store when it opens. */
-export interface LoadedWindows {
-  readonly clock: ClockState
-  /** The store keys of the windows whose results have not been emitted. */
-  readonly due: SortedKeys
-  /** The highest time at the beginning of a store key, or -1 if the store is empty. */
-  readonly newestMs: number
-}
 
 /** Returns undefined for the entry of an earlier release, which has only a timestamp. */
 export function decodeClock(kept: StoredValue | undefined): ClockState | undefined {

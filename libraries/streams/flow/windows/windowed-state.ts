@@ -1,10 +1,11 @@
 /** The state that the aggregations over time windows, sliding windows and sessions share. */
+
+import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from '../../graph/graph.ts'
 import type { CommittedStore } from '../../state/committed-store.ts'
-import type { Edge, Forward, Keeper, Node, Outputs, TaskContext } from '../graph.ts'
-import { CLOCK_KEY, PREFIX, TIME_BYTES, timeAt, timeText } from '../stores/layout.ts'
-import type { Store } from '../stores/store.ts'
-import { type Change, type Fold, StoreCache } from '../stores/store-cache.ts'
-import { Updates } from '../tables/updates.ts'
+import { CLOCK_KEY, PREFIX, TIME_BYTES, timeAt, timeText } from '../../state/layout.ts'
+import type { Store } from '../../stores/store.ts'
+import { type Change, type Fold, StoreCache } from '../../stores/store-cache.ts'
+import { Updates } from '../updates.ts'
 import { decodeClock, Expiry, WindowClock } from './window-clock.ts'
 import { closedBeforeMs, endMsOf, type Windowed } from './windows.ts'
 

@@ -1,9 +1,9 @@
 /** Window definitions: tumbling, hopping, sliding and session windows, and join windows. */
 import { UserError } from '../../../../base/errors.ts'
 import { type Duration, durationMs } from '../../../client/options/duration.ts'
+import type { Store } from '../../stores/store.ts'
+import { Calendar, type CalendarUnit } from '../../time/calendar.ts'
 import { noteOptions } from '../../unknown-options.ts'
-import type { Store } from '../stores/store.ts'
-import { Calendar, type CalendarUnit } from './calendar.ts'
 
 /** Fixed-size windows, tumbling or hopping. Each starts at a multiple of `advanceMs`. */
 export interface TimeWindows {

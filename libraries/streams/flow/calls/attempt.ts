@@ -1,0 +1,164 @@
+/** One call of a handler. Its output and its changes are kept only if it succeeds. */
+
+import type { RecordHeader } from '../../../../base/wire/batch/records.ts'
+import { durationMs } from '../../../client/options/duration.ts'
+import type { Codec } from '../../../client/topics/codec.ts'
+import type { Topic } from '../../../client/topics/topic.ts'
+import type { Output } from '../../partition.ts'
+import { decoded } from '../../stores/store-cache.ts'
+import type { Moment } from '../../time/stamp.ts'
+import type { KeyTimer, SendOptions, State } from './each-types.ts'
+
+/** What an attempt needs to know about its handler. */
+export interface Handler {
+  readonly name: string
+  readonly codec: Codec<unknown> | undefined
+  readonly hasTimers: boolean
+  readonly hasStream: boolean
+  stateOf(id: string): string | undefined
+  dueMsOf(id: string): number | undefined
+  checkState(id: string, value: Uint8Array): void
+  /** Returns a record as it will be written. Throws if it is too large. */
+  prepare(output: Output, cause: Moment): Output
+}
+
+export class Attempt {
+  readonly outputs: Output[] = []
+  /** The values that the handler has emitted, each with its stamp. */
+  readonly emitted: (readonly [value: unknown, moment: Moment])[] = []
+  readonly timestampMs: number
+  readonly moment: Moment
+  /** The encoded state that the handler set, or null if it deleted the state. */
+  change: Uint8Array | null | undefined
+  /** The time to which the handler set the timer, or null if the timer is to be removed. */
+  dueMs: number | null | undefined
+  readonly #handler: Handler
+  readonly #id: string
+  /** Undefined when a timer is firing. */
+  readonly headers: readonly RecordHeader[] | undefined
+  #isOver = false
+
+  constructor(
+    handler: Handler,
+    id: string,
+    timestampMs: number,
+    headers: readonly RecordHeader[] | undefined,
+    moment: Moment,
+  ) {
+    this.moment = moment
+    this.#handler = handler
+    this.#id = id
+    this.timestampMs = timestampMs
+    this.headers = headers
+    if (headers === undefined) this.dueMs = null
+  }
+
+  /** Ends the attempt. Any later use of the context by the handler is rejected. */
+  end(): void {
+    this.#isOver = true
+  }
+
+  state(): State<unknown> {
+    return {
+      get: () => {
+        const codec = this.#codec()
+        if (this.change === null) return undefined
+        if (this.change !== undefined) return codec.decode(Buffer.from(this.change))
+        const text = this.#handler.stateOf(this.#id)
+        if (text === undefined) return undefined
+        return decoded({ name: this.#handler.name, value: codec }, text)
+      },
+      set: (value) => {
+        const bytes = this.#codec().encode(value)
+        this.#handler.checkState(this.#id, bytes)
+        this.change = bytes
+      },
+      delete: () => {
+        this.#codec()
+        this.change = null
+      },
+    }
+  }
+
+  timer(): KeyTimer {
+    return new AttemptTimer(this)
+  }
+
+  currentDueMs(): number | undefined {
+    return this.dueMs === undefined ? this.#handler.dueMsOf(this.#id) : (this.dueMs ?? undefined)
+  }
+
+  setTimer(dueMs: number | null): void {
+    const { name, hasTimers } = this.#handler
+    this.#expectRunning('timer')
+    if (!hasTimers) throw new Error(`${name} has no timers; add the option onTimer`)
+    if (dueMs !== null && !(Number.isFinite(dueMs) && dueMs >= 0)) {
+      throw new RangeError(`a timer needs a time in milliseconds since 1970, not ${dueMs}`)
+    }
+    if (dueMs !== null && this.headers === undefined && dueMs <= this.timestampMs) {
+      throw new RangeError('onTimer must set the timer to a later time than the one that fired')
+    }
+    this.dueMs = dueMs === null ? null : Math.ceil(dueMs)
+  }
+
+  send(to: Topic<unknown, unknown>, key: unknown, value: unknown, options?: SendOptions): void {
+    this.#expectRunning('send')
+    const record = {
+      key: to.key === undefined || key === null ? null : to.key.encode(key),
+      value: value === null ? null : to.value.encode(value),
+      timestampMs: options?.timestampMs ?? this.timestampMs,
+      headers: options?.headers ?? this.headers ?? [],
+    }
+    if (!Number.isSafeInteger(record.timestampMs) || record.timestampMs < -1) {
+      throw new RangeError(`timestampMs must be a whole number, not ${record.timestampMs}`)
+    }
+    this.outputs.push(this.#handler.prepare({ topic: to.name, record }, this.moment))
+  }
+
+  emit(value: unknown): void {
+    const { name, hasStream } = this.#handler
+    this.#expectRunning('emit')
+    if (!hasStream)
+      throw new Error(`${name} has no stream; add an option such as { emits: json() }`)
+    this.emitted.push([value, this.moment.deferred()])
+  }
+
+  #codec(): Codec<unknown> {
+    const { name, codec } = this.#handler
+    this.#expectRunning('state')
+    if (codec !== undefined) return codec
+    throw new Error(`${name} has no state store; add an option such as { state: json<number>() }`)
+  }
+
+  #expectRunning(what: string): void {
+    if (!this.#isOver) return
+    throw new Error(
+      `${what} was used after the handler ${this.#handler.name} returned; ` +
+        'await all asynchronous work before returning',
+    )
+  }
+}
+
+class AttemptTimer implements KeyTimer {
+  readonly #attempt: Attempt
+
+  constructor(attempt: Attempt) {
+    this.#attempt = attempt
+  }
+
+  get dueMs(): number | undefined {
+    return this.#attempt.currentDueMs()
+  }
+
+  in(delay: Parameters<KeyTimer['in']>[0]): void {
+    this.#attempt.setTimer(this.#attempt.timestampMs + durationMs(delay))
+  }
+
+  at(timestampMs: number): void {
+    this.#attempt.setTimer(timestampMs)
+  }
+
+  cancel(): void {
+    this.#attempt.setTimer(null)
+  }
+}

@@ -1,0 +1,327 @@
+/** Runs the asynchronous calls of all tasks, with bounded concurrency, timeouts and retries. */
+import type { Clock, Timer } from '../../../../base/clock.ts'
+import type { RecordHeader } from '../../../../base/wire/batch/records.ts'
+import type { Log } from '../../../client/observe/log.ts'
+import { isObserved, isPromise, type Observer, observed } from '../../../client/observe/observed.ts'
+import { attemptDelayMs } from '../../../client/retry.ts'
+import type { CallPolicy, Job } from '../../graph/call.ts'
+import { Unreadable, UnreadableState } from '../../record-error.ts'
+import { notReadyIn } from '../../stores/schema-codecs.ts'
+import type { Activity } from '../../watchdog/activity.ts'
+import { Lanes } from './lanes.ts'
+
+export interface CallsDeps {
+  readonly clock: Clock
+  /** Measures the timeouts of calls, if `clock` cannot advance while a call is running. */
+  readonly timeoutClock?: Clock | undefined
+  readonly activity: Activity
+  readonly observer?: Observer | undefined
+  readonly log: Log
+}
+
+/** The task that a job belongs to. */
+export interface Owner {
+  /** Changes when the task is reopened, so that a hung earlier call does not block its lane. */
+  readonly serial: number
+  /** Whether the task is gone, so that results still in progress are discarded. */
+  readonly isDropped: boolean
+  /** Whether the task starts no more calls. */
+  readonly isHalted: boolean
+}
+
+/** The record that caused a job. */
+export interface Origin {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  readonly headers?: readonly RecordHeader[]
+}
+
+/** A call that has been running for a long time. */
+export interface SlowFunction {
+  readonly name: string
+  readonly record: Origin
+  readonly forMs: number
+}
+
+interface Entry {
+  readonly job: Job
+  readonly policy: CallPolicy
+  readonly owner: Owner
+  readonly origin: Origin
+  /** The monotonic start time of the current attempt, or undefined between attempts. */
+  sinceMs: number | undefined
+  controller: AbortController | undefined
+  isReported: boolean
+}
+
+/** A caller waiting until no call of these tasks, or of any task, is running. */
+interface Waiter {
+  readonly of: ReadonlySet<Owner> | undefined
+  readonly tell: () => void
+}
+
+/** A call that takes longer than this is reported as slow. */
+const SLOW_MS = 30_000
+const POLL_EVERY_MS = 5000
+/** After running calls for this long, yield to the event loop for heartbeats and commits. */
+const BUSY_MS_MAX = 50
+
+export class Calls {
+  readonly #deps: CallsDeps
+  readonly #lanes = new Map<CallPolicy, Lanes<Entry>>()
+  /** The jobs that are awaiting a promise or a retry. */
+  readonly #entries = new Set<Entry>()
+  readonly #pauses = new Map<Timer, () => void>()
+  #serial = 0
+  #isPaused = false
+  #busyMs = 0
+  #firstLanes = 0
+  #idle: Waiter[] = []
+  #watch: Timer | undefined
+
+  constructor(policies: readonly CallPolicy[], deps: CallsDeps) {
+    this.#deps = deps
+    for (const policy of policies) {
+      this.#lanes.set(policy, new Lanes(policy.concurrency, (entry) => this.#work(entry)))
+    }
+  }
+
+  /** Whether a call is running or waiting for a retry. */
+  get isBusy(): boolean {
+    for (const { isRunning } of this.#lanes.values()) if (isRunning) return true
+    return false
+  }
+
+  /** Whether new calls would be queued until the next turn of the event loop. */
+  get isYielding(): boolean {
+    return this.#busyMs >= BUSY_MS_MAX
+  }
+
+  /** The calls that have been running for at least SLOW_MS. */
+  get slow(): SlowFunction[] {
+    const nowMs = this.#deps.clock.monotonicMs()
+    return [...this.#entries].flatMap(({ policy, origin, sinceMs = nowMs }) => {
+      const forMs = nowMs - sinceMs
+      return forMs < SLOW_MS ? [] : [{ name: policy.name, record: origin, forMs }]
+    })
+  }
+
+  add(job: Job, policy: CallPolicy, owner: Owner, origin: Origin): void {
+    const lane = job.lane === undefined ? `#${this.#serial++}` : `${owner.serial} ${job.lane}`
+    this.#lanes.get(policy)!.add(lane, {
+      job,
+      policy,
+      owner,
+      origin,
+      sinceMs: undefined,
+      controller: undefined,
+      isReported: false,
+    })
+  }
+
+  /** Stops starting new calls. Running calls continue. */
+  pause(): void {
+    this.#isPaused = true
+    for (const lanes of this.#lanes.values()) lanes.pause()
+  }
+
+  resume(): void {
+    this.#isPaused = false
+    const all = [...this.#lanes.values()]
+    for (let i = 0; i < all.length && this.#busyMs < BUSY_MS_MAX; i++) {
+      all[(this.#firstLanes + i) % all.length]!.resume()
+    }
+  }
+
+  /** Resolves when no call of the given tasks is running. Some may be waiting for a retry. */
+  idle(of?: readonly Owner[]): Promise<void> {
+    return new Promise((resolve) => {
+      this.#idle.push({ of: of === undefined ? undefined : new Set(of), tell: resolve })
+      this.#notifyIdle()
+    })
+  }
+
+  /** Aborts the signals of the calls whose tasks have been dropped. */
+  abortDropped(): void {
+    for (const { owner, controller } of this.#entries) if (owner.isDropped) controller?.abort()
+  }
+
+  close(): void {
+    for (const [timer, resolve] of this.#pauses) {
+      timer.cancel()
+      resolve()
+    }
+    this.#pauses.clear()
+    this.#watch?.cancel()
+    this.#watch = undefined
+    for (const { tell } of this.#idle.splice(0)) tell()
+  }
+
+  /** Avoids creating a promise for a synchronous call; it would dominate a small one's cost. */
+  #work(entry: Entry): void | Promise<void> {
+    while (!entry.owner.isHalted) {
+      let result: unknown
+      try {
+        result = this.#attempt(entry)
+      } catch (error) {
+        return this.#rest(entry, Promise.reject(error))
+      }
+      if (result instanceof Promise) return this.#rest(entry, result)
+      if (!entry.job.onSuccess(result)) return
+    }
+  }
+
+  /** Awaits the first attempt, and then makes the retries and the job's remaining calls. */
+  async #rest(entry: Entry, first: Promise<unknown>): Promise<void> {
+    const { job, owner, policy } = entry
+    this.#entries.add(entry)
+    for (let attempt = first, count = 1; ; attempt = this.#again(entry)) {
+      let result: unknown
+      let failure: { readonly cause: unknown } | undefined
+      try {
+        result = await attempt
+      } catch (cause) {
+        failure = { cause }
+      }
+      if (owner.isDropped || (failure !== undefined && owner.isHalted)) break
+      const canRetry = count < (job.attempts ?? policy.attempts)
+      if (failure !== undefined && canRetry && !isPermanent(failure.cause)) {
+        await this.#pause(attemptDelayMs(count++))
+      } else {
+        if (!(failure ? job.onFailure(failure.cause, count) : job.onSuccess(result))) break
+        count = 1
+      }
+      if (owner.isHalted) break
+    }
+    this.#entries.delete(entry)
+    this.#notifyIdle()
+  }
+
+  async #again(entry: Entry): Promise<unknown> {
+    return this.#attempt(entry)
+  }
+
+  /** Makes one attempt. Returns its result or a promise of it, or throws its error. */
+  #attempt(entry: Entry): unknown {
+    const { clock, activity, observer } = this.#deps
+    const { job, policy, origin } = entry
+    const startedMs = clock.monotonicMs()
+    const reader = activity.numberOf({ name: policy.name, topic: origin.topic })
+    let isOver = true
+    entry.controller = undefined
+    activity.enter(reader, origin.partition, origin.offset)
+    try {
+      const signal = () => {
+        entry.controller ??= new AbortController()
+        return entry.controller.signal
+      }
+      const returned =
+        observer !== undefined && isObserved(observer)
+          ? observed(observer, origin, [origin], () => job.run(signal))
+          : job.run(signal)
+      if (!isPromise(returned)) return returned
+      isOver = false
+      entry.sinceMs = startedMs
+      return this.#settle(entry, reader, returned)
+    } finally {
+      if (isOver) job.end?.()
+      activity.leave()
+      this.#onBusy(clock.monotonicMs() - startedMs)
+    }
+  }
+
+  async #settle(entry: Entry, reader: number, returned: PromiseLike<unknown>): Promise<unknown> {
+    const { clock, activity, timeoutClock = clock } = this.#deps
+    const { origin, policy } = entry
+    this.#watch ??= clock.after(POLL_EVERY_MS, () => this.#reportSlowCalls())
+    const slot = activity.addAwaited(reader, origin.partition, origin.offset)
+    let timer: Timer | undefined
+    try {
+      const { timeoutMs } = policy
+      if (timeoutMs === undefined) return await returned
+      return await new Promise((resolve, reject) => {
+        timer = timeoutClock.after(timeoutMs, () => {
+          const error = new Error(`the call did not finish within ${timeoutMs} ms`)
+          error.name = 'TimeoutError'
+          reject(error)
+          entry.controller?.abort(error)
+        })
+        returned.then(resolve, reject)
+      })
+    } finally {
+      timer?.cancel()
+      entry.sinceMs = undefined
+      entry.job.end?.()
+      activity.deleteAwaited(slot)
+    }
+  }
+
+  #onBusy(forMs: number): void {
+    const wasYielding = this.isYielding
+    this.#busyMs += forMs
+    if (wasYielding || this.#busyMs < BUSY_MS_MAX) return
+    for (const lanes of this.#lanes.values()) lanes.pause()
+    this.#deps.clock.soon(() => {
+      this.#busyMs = 0
+      // Rotate which operator resumes first, so that a slow one does not starve the others.
+      this.#firstLanes++
+      if (!this.#isPaused) this.resume()
+      this.#notifyIdle()
+    })
+  }
+
+  #pause(delayMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#deps.clock.after(delayMs, () => {
+        this.#pauses.delete(timer)
+        resolve()
+      })
+      this.#pauses.set(timer, resolve)
+      this.#notifyIdle()
+    })
+  }
+
+  #notifyIdle(): void {
+    if (this.#idle.length === 0) return
+    // Defer the check, because follow-up work starts within the same turn of the event loop.
+    this.#deps.clock.soon(() => {
+      if (this.isYielding) return
+      const running = [...this.#entries].filter(({ sinceMs }) => sinceMs !== undefined)
+      const isBusy = ({ of }: Waiter) => running.some(({ owner }) => of?.has(owner) ?? true)
+      const told = this.#idle.filter((one) => !isBusy(one))
+      this.#idle = this.#idle.filter(isBusy)
+      for (const { tell } of told) tell()
+    })
+  }
+
+  /** Logs a warning for each slow call. */
+  #reportSlowCalls(): void {
+    const nowMs = this.#deps.clock.monotonicMs()
+    for (const entry of this.#entries) {
+      const { sinceMs = nowMs, policy, origin } = entry
+      if (entry.isReported || nowMs - sinceMs < SLOW_MS) continue
+      entry.isReported = true
+      const { topic, partition, offset } = origin
+      this.#deps.log(
+        `${policy.name} has been processing ${topic}-${partition} offset ${offset} for ` +
+          `${Math.round((nowMs - sinceMs) / 1000)} s; the results of later records are not ` +
+          'committed until it returns',
+        { event: 'streams.handler_slow', handler: policy.name, topic, partition, offset },
+      )
+    }
+    this.#watch =
+      this.#entries.size === 0
+        ? undefined
+        : this.#deps.clock.after(POLL_EVERY_MS, () => this.#reportSlowCalls())
+  }
+}
+
+/** A retry would read the same bytes. */
+function isPermanent(cause: unknown): boolean {
+  return (
+    cause instanceof Unreadable ||
+    cause instanceof UnreadableState ||
+    notReadyIn(cause) !== undefined
+  )
+}

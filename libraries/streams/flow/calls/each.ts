@@ -1,0 +1,388 @@
+/**
+ * The `each` operator: calls a handler for each record, with per-key state, timers and expiry.
+ *
+ * Invariant: a key's records, its timer and its expiry are handled one at a time, and whatever is
+ * due by the time of a record comes before that record.
+ */
+
+import { bytesOf, textOf } from '../../../../base/byte-text.ts'
+import type { ConsumedRecord } from '../../../client/fetched-batches.ts'
+import { type Codec, decodeAt } from '../../../client/topics/codec.ts'
+import type { Topic } from '../../../client/topics/topic.ts'
+import type { CallPolicy, Job, Ticket } from '../../graph/call.ts'
+import type { Edge, Forward, Keeper, Node, TaskContext } from '../../graph/graph.ts'
+import type { Output } from '../../partition.ts'
+import { type Failed, failedRecord, failedResult, unreadable } from '../../record-error.ts'
+import { dueText } from '../../state/layout.ts'
+import { rewritten } from '../../stores/schema-codecs.ts'
+import type { Store } from '../../stores/store.ts'
+import type { Change } from '../../stores/store-cache.ts'
+import { isBefore, type Moment } from '../../time/stamp.ts'
+import { RESULTS_PER_STEP } from '../windows/window-clock.ts'
+import { Attempt, type Handler } from './attempt.ts'
+import { Checks } from './checks.ts'
+import type { EachFunction, SendOptions, TimerContext } from './each-types.ts'
+import { HandlerStore } from './handler-store.ts'
+
+export interface EachSpec {
+  readonly policy: CallPolicy
+  readonly key: Codec<unknown> | undefined
+  readonly state: Store | undefined
+  readonly timers: Node | undefined
+  readonly ttlMs: number | undefined
+  /** Whether the handler may emit values. */
+  readonly hasStream: boolean
+  /** Whether the inputs are topics, whose records arrive as `Undecoded`, rather than a stream. */
+  readonly isUndecoded: boolean
+  readonly onTimer: ((context: TimerContext<unknown, unknown, unknown>) => unknown) | undefined
+  readonly run: EachFunction<unknown, unknown, unknown, unknown>
+}
+
+/** A record that is decoded again for each attempt, because a handler may modify its value. */
+export interface Undecoded {
+  readonly record: ConsumedRecord
+  readonly topic: Topic<unknown, unknown>
+  /** The name of the topic, if the handler reads several. */
+  readonly from: string | undefined
+}
+
+interface Arrival {
+  readonly key: unknown
+  readonly value: unknown
+  readonly timestampMs: number
+}
+
+/** The state and timers of one handler in one task. */
+class Keys implements Handler, Keeper {
+  readonly name: string
+  readonly codec: Codec<unknown> | undefined
+  readonly hasTimers: boolean
+  readonly hasStream: boolean
+  readonly spec: EachSpec
+  readonly isTimed: boolean
+  readonly #task: TaskContext
+  readonly #state: HandlerStore | undefined
+  readonly #timers: HandlerStore | undefined
+  /** When to check each key next, which is no later than its timer or its expiry. */
+  readonly #checks = new Checks()
+  /** The stamps of the timers that were already due when they were set. */
+  readonly #overdue = new Map<string, Moment>()
+  readonly #forward: Forward | undefined
+  timeMs = -1
+
+  constructor(node: Node, spec: EachSpec, task: TaskContext, forward: Forward | undefined) {
+    this.#forward = forward
+    this.hasStream = spec.hasStream
+    const { state, timers } = spec
+    this.name = spec.policy.name
+    this.codec = state?.value
+    this.hasTimers = timers !== undefined
+    this.isTimed = node.timing !== undefined
+    this.spec = spec
+    this.#task = task
+    this.#state = state && this.#open(state)
+    this.#timers = timers && this.#open(timers.store!)
+    task.keep(node, this)
+    if (timers !== undefined) task.keep(timers, this.#timers!)
+  }
+
+  #open(store: Store): HandlerStore {
+    const { committed, index } = this.#task.load(store)
+    if (index !== undefined) this.#checks.moveFrom(index)
+    return new HandlerStore(committed)
+  }
+
+  get uncommittedBytes(): number {
+    return this.#state?.uncommittedBytes ?? 0
+  }
+
+  take(): readonly Change[] {
+    return this.#state?.take() ?? []
+  }
+
+  onCommitted(): void {
+    this.#state?.onCommitted()
+  }
+
+  stateOf(id: string): string | undefined {
+    return this.#state?.find(id)?.value
+  }
+
+  /** Throws NotReadyError here, where the handler cannot catch it. */
+  prepareState(id: string): void {
+    const text = this.codec?.framing && this.stateOf(id)
+    if (text !== undefined) this.codec!.framing!.prepare(bytesOf(text), [])
+  }
+
+  dueMsOf(id: string): number | undefined {
+    const kept = this.#timers?.find(id)
+    return kept === undefined ? undefined : Number(kept.value)
+  }
+
+  expiryMsOf(id: string): number | undefined {
+    const { ttlMs } = this.spec
+    const kept = ttlMs === undefined ? undefined : this.#state!.find(id)
+    return kept === undefined ? undefined : kept.timestampMs + ttlMs!
+  }
+
+  checkState(id: string, value: Uint8Array): void {
+    const record = { key: bytesOf(id), value }
+    this.#task.calls.checkSize({ topic: this.spec.state!.changelog, record })
+  }
+
+  prepare({ topic, record }: Output, cause: Moment): Output {
+    const output = { topic, record: this.#task.stamped(topic, record, cause) }
+    this.#task.calls.checkSize(output)
+    return output
+  }
+
+  /** Returns the stamp at which a key's timer fires. */
+  momentOf(id: string, dueMs: number): Moment {
+    return this.#overdue.get(id) ?? this.#task.momentOf(dueMs).of(dueText(dueMs) + id)
+  }
+
+  /** Keeps the output and the changes of a successful attempt. */
+  keep(id: string, key: unknown, attempt: Attempt, ticket: Ticket): void {
+    const { outputs, emitted, change, dueMs, timestampMs, headers = [] } = attempt
+    for (const output of outputs) ticket.send(output)
+    for (const [value, moment] of emitted) {
+      ticket.resume(() => this.#forward?.(key, value, timestampMs), { headers, moment })
+    }
+    if (change !== undefined) {
+      // A record that is out of order must not bring the expiry forward.
+      const beforeMs = (this.expiryMsOf(id) ?? -1) - (this.spec.ttlMs ?? 0)
+      const value = change === null ? null : textOf(change)
+      this.#state!.set(id, value, Math.max(timestampMs, beforeMs), ticket)
+    }
+    if (dueMs === undefined || (dueMs === null && this.dueMsOf(id) === undefined)) return
+    this.#timers!.set(id, dueMs === null ? null : String(dueMs), timestampMs, ticket)
+    this.#overdue.delete(id)
+    if (dueMs === null || isBefore(attempt.moment, this.momentOf(id, dueMs))) return
+    this.#overdue.set(id, attempt.moment.deferred())
+  }
+
+  /** Schedules the next check of a key, after a job that may have changed its timer or state. */
+  schedule(id: string): void {
+    const dueMs = Math.min(this.dueMsOf(id) ?? Infinity, this.expiryMsOf(id) ?? Infinity)
+    this.#checks.add(id, dueMs)
+  }
+
+  dueMs(): number {
+    return this.#checks.firstMs
+  }
+
+  pass(toMs: number): void {
+    this.timeMs = Math.max(this.timeMs, toMs)
+    for (let count = 0; count < RESULTS_PER_STEP && this.#checks.firstMs <= toMs; count++) {
+      this.#check(this.#checks.shift())
+    }
+  }
+
+  #check(id: string): void {
+    const { timeMs } = this
+    this.#task.calls.begin((ticket) => ticket.call(new KeyJob(this, id, timeMs, undefined, ticket)))
+  }
+}
+
+/**
+ * Handles whatever is due for a key by `timeMs`, and then the record. Without a record, it handles
+ * only the first thing that is due, so that the task can commit while a repeating timer catches up.
+ */
+class KeyJob implements Job {
+  readonly lane: string | undefined
+  readonly #keys: Keys
+  readonly #id: string
+  readonly #timeMs: number
+  readonly #arrival: Arrival | undefined
+  readonly #ticket: Ticket
+  #attempt: Attempt | undefined
+  /** The decoded key, once a function has been called with it. */
+  #key: unknown
+  /** Whether the current attempt is for the record, and whether the record is done. */
+  #isForRecord = false
+  #isHandled = false
+
+  constructor(
+    keys: Keys,
+    id: string | undefined,
+    timeMs: number,
+    arrival: Arrival | undefined,
+    ticket: Ticket,
+  ) {
+    this.lane = id
+    this.#keys = keys
+    this.#id = id ?? ''
+    this.#timeMs = timeMs
+    this.#arrival = arrival
+    this.#ticket = ticket
+  }
+
+  run(): unknown {
+    this.#attempt = undefined
+    this.#keys.prepareState(this.#id)
+    if (this.#keys.isTimed) {
+      const dueMs = this.#keys.dueMsOf(this.#id) ?? Infinity
+      const expiryMs = this.#keys.expiryMsOf(this.#id) ?? Infinity
+      if (dueMs <= Math.min(expiryMs, this.#timeMs)) return this.#fire(dueMs)
+      if (expiryMs <= this.#timeMs) {
+        this.#attempt = new Attempt(this.#keys, this.#id, expiryMs, [], this.#ticket.moment)
+        this.#attempt.change = null
+        return undefined
+      }
+    }
+    return this.#arrival === undefined || this.#isHandled ? undefined : this.#handle(this.#arrival)
+  }
+
+  end(): void {
+    this.#attempt?.end()
+  }
+
+  onSuccess(): boolean {
+    if (this.#attempt !== undefined)
+      this.#keys.keep(this.#id, this.#key, this.#attempt, this.#ticket)
+    return this.#goOn()
+  }
+
+  onFailure(cause: unknown, attempts: number): boolean {
+    if (!this.#ticket.fail(this.#failed(), cause, attempts)) return false
+    if (!this.#isForRecord) {
+      // Remove the timer, and nothing else.
+      const { timestampMs, moment } = this.#attempt!
+      const empty = new Attempt(this.#keys, this.#id, timestampMs, undefined, moment)
+      this.#keys.keep(this.#id, this.#key, empty, this.#ticket)
+    }
+    return this.#goOn()
+  }
+
+  #goOn(): boolean {
+    this.#isHandled ||= this.#isForRecord
+    this.#isForRecord = false
+    if (this.#arrival !== undefined) {
+      // The stamp of a timer in the past is not stored, so no commit may come before it has fired.
+      const isOverdue = (this.#keys.dueMsOf(this.#id) ?? Infinity) <= this.#timeMs
+      if (!this.#isHandled || isOverdue) return true
+    }
+    if (this.#keys.isTimed) this.#keys.schedule(this.#id)
+    this.#ticket.done()
+    return false
+  }
+
+  #failed(): Failed {
+    const { name, spec } = this.#keys
+    if (!this.#isForRecord) {
+      const state = this.#keys.stateOf(this.#id)
+      const [key, value] = [bytesOf(this.#id), state === undefined ? null : bytesOf(state)]
+      const record = { key, value, timestampMs: this.#attempt?.timestampMs ?? -1, headers: [] }
+      return { operator: name, what: `the timer of key ${key.toString()}`, record }
+    }
+    if (spec.isUndecoded) return failedRecord(name, (this.#arrival!.value as Undecoded).record)
+    return failedResult(name, this.#arrival!, this.#ticket.headers, this.#ticket)
+  }
+
+  #fire(timestampMs: number): unknown {
+    const moment = this.#keys.momentOf(this.#id, timestampMs)
+    const attempt = new Attempt(this.#keys, this.#id, timestampMs, undefined, moment)
+    this.#attempt = attempt
+    this.#key = decodedPart(bytesOf(this.#id), this.#keys.spec.key!, 'key')
+    return this.#keys.spec.onTimer!({
+      key: this.#key,
+      emit: (value) => attempt.emit(value),
+      timestampMs,
+      state: attempt.state(),
+      timer: attempt.timer(),
+      send: senderOf(attempt),
+    })
+  }
+
+  #handle(arrival: Arrival): unknown {
+    const { topic, partition, offset, headers, moment } = this.#ticket
+    const { timestampMs } = arrival
+    const attempt = new Attempt(this.#keys, this.#id, timestampMs, headers, moment)
+    this.#isForRecord = true
+    this.#attempt = attempt
+    const { spec } = this.#keys
+    const { key, value } = spec.isUndecoded ? decodedRecord(arrival.value as Undecoded) : arrival
+    this.#key = key
+    return spec.run(value, {
+      emit: (emitted) => attempt.emit(emitted),
+      key,
+      topic,
+      partition,
+      offset,
+      timestampMs,
+      headers,
+      state: attempt.state(),
+      timer: attempt.timer(),
+      send: senderOf(attempt),
+    })
+  }
+}
+
+function senderOf(attempt: Attempt): TimerContext<unknown, unknown>['send'] {
+  return (to: unknown, key: unknown, value: unknown, options?: SendOptions) => {
+    attempt.send(to as Topic<unknown, unknown>, key, value, options)
+  }
+}
+
+function keyBytesOf({ record: { key, headers }, topic }: Undecoded): Buffer | null {
+  return key === null || topic.key === undefined ? key : rewritten(topic.key, key, headers)
+}
+
+function decodedRecord({ record, topic, from }: Undecoded): { key: unknown; value: unknown } {
+  const key =
+    topic.key === undefined ? null : decodedPart(record.key, topic.key, 'key', record.headers)
+  const value = decodedPart(record.value, topic.value, 'value', record.headers)
+  return { key, value: from === undefined ? value : { from, value } }
+}
+
+/** Decodes a key or value. Throws Unreadable if it is missing or invalid. */
+function decodedPart(
+  bytes: Buffer | null,
+  codec: Codec<unknown>,
+  what: string,
+  headers: ConsumedRecord['headers'] = [],
+): unknown {
+  if (bytes === null) throw unreadable(what)
+  try {
+    if (codec.decodeWithHeaders !== undefined) return codec.decodeWithHeaders(bytes, headers)
+    return decodeAt(codec, bytes, 0, bytes.length)
+  } catch (error) {
+    throw unreadable(what, codec.name, error)
+  }
+}
+
+/** Creates the node that owns a handler's timers. The handler's own node operates it. */
+export function timersOf(store: Store): Node {
+  return { kind: 'timers', name: store.name, inputs: [], store, open: () => () => {} }
+}
+
+export function each(inputs: readonly Edge[], spec: EachSpec): Node {
+  const { policy, state, timers, ttlMs } = spec
+  const node: Node = {
+    kind: 'each',
+    name: policy.name,
+    inputs,
+    calls: policy,
+    isStrictWithQuiet: (state ?? timers) !== undefined,
+    ...((timers ?? ttlMs) !== undefined && {
+      timing: { outputs: timers === undefined ? {} : { results: (eventMs) => eventMs } },
+    }),
+    ...(state !== undefined && { store: state }),
+    ...(timers !== undefined && { reads: [timers] }),
+    open(task, out): Forward {
+      const keys = new Keys(node, spec, task, out('results'))
+      return (key, value, timestampMs) => {
+        const record = spec.isUndecoded ? (value as Undecoded).record : undefined
+        if ((record === undefined ? value : record.value) === null) {
+          return task.drop(node, 'null_value')
+        }
+        const bytes = record === undefined ? spec.key?.encode(key) : keyBytesOf(value as Undecoded)
+        const id = bytes === undefined || bytes === null ? undefined : textOf(bytes)
+        const timeMs = keys.isTimed ? Math.max(keys.timeMs, task.eventMs()) : -1
+        const arrival = { key, value, timestampMs }
+        task.calls.defer((ticket) => ticket.call(new KeyJob(keys, id, timeMs, arrival, ticket)))
+      }
+    },
+  }
+  return node
+}

@@ -1,0 +1,59 @@
+/** The options of the operators that call user functions asynchronously. */
+import { UserError } from '../../../../base/errors.ts'
+import { type Duration, durationMs } from '../../../client/options/duration.ts'
+import { checkTopicName } from '../../../client/topics/topic.ts'
+import type { CallPolicy } from '../../graph/call.ts'
+
+export interface RetryOptions {
+  /** The maximum number of attempts, with increasing backoff between them. Default: 1. */
+  readonly attempts?: number
+  /**
+   * The dead-letter topic for records that cannot be decoded or that fail every attempt. Without
+   * one, such a record stops the application.
+   */
+  readonly deadLetter?: string
+  /** An older name for `attempts`. */
+  readonly tries?: number
+  /** An older name for `deadLetter`. */
+  readonly dead?: string
+}
+
+export interface MapAsyncOptions extends RetryOptions {
+  /** The maximum number of concurrent calls in one process. Default: 16. */
+  readonly concurrency?: number
+  /** An attempt that takes longer than this fails, and its signal is aborted. Default: none. */
+  readonly timeout?: Duration
+}
+
+export interface SinkOptions extends MapAsyncOptions {
+  /** The maximum number of rows in one call. Default: 500. */
+  readonly batch?: number
+}
+
+const CONCURRENCY = 16
+/** Enough records to keep every call busy, and few enough to drain them quickly. */
+const AHEAD_PER_CALL = 4
+
+export function policyOf(name: string, options: MapAsyncOptions, batch = 1): CallPolicy {
+  const { concurrency = CONCURRENCY, timeout } = options
+  const attempts = options.attempts ?? options.tries ?? 1
+  const counts = { [options.attempts === undefined ? 'tries' : 'attempts']: attempts }
+  for (const [what, count] of Object.entries({ ...counts, concurrency, batch })) {
+    if (Number.isSafeInteger(count) && count > 0) continue
+    throw new UserError(`${what} of ${name} must be a positive integer, not ${count}`)
+  }
+  return {
+    name,
+    attempts,
+    concurrency,
+    timeoutMs: timeout === undefined ? undefined : durationMs(timeout),
+    deadLetter: deadLetterOf(options),
+    aheadMax: Math.max(concurrency, batch) * AHEAD_PER_CALL,
+  }
+}
+
+export function deadLetterOf(options: RetryOptions): string | undefined {
+  const topic = options.deadLetter ?? options.dead
+  if (topic !== undefined) checkTopicName(topic)
+  return topic
+}

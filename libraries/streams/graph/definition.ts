@@ -1,0 +1,62 @@
+/** The definition of an application. */
+
+import type { Store } from '../stores/store.ts'
+import { type Part, type Source, topicsOf } from './graph.ts'
+import type { ValueGuard } from './value-guard.ts'
+
+export interface Definition {
+  /** The application name, which is also the consumer group ID. */
+  readonly name: string
+  /** The operators, grouped into sub-topologies. */
+  readonly parts: readonly Part[]
+  /** The global tables, whose topics every instance reads outside the group. */
+  readonly globals: readonly Store[]
+  /** The guard of each aggregation, by store name. */
+  readonly guards: ReadonlyMap<string, ValueGuard>
+  /** The handlers that have been seen to send to an input topic, as `HANDLER TOPIC`. */
+  readonly loops: Set<string>
+}
+
+/**
+ * Whether other operators depend on the rows of a table that is read from a topic. Compaction
+ * removes the rows that they have last seen, so the table then needs a changelog of its own.
+ */
+export function hasDependents({ parts }: Definition, store: Store): boolean {
+  return parts.some(({ nodes }) => {
+    return nodes.some(({ inputs, reads = [] }) => {
+      return [...inputs.map(({ node }) => node), ...reads].some((node) => node.store === store)
+    })
+  })
+}
+
+/** Returns the topics that the group reads, including the repartition topics. */
+export function inputsOf({ parts }: Definition): string[] {
+  return parts.flatMap(topicsOf)
+}
+
+/** Returns where the application begins in an input topic for which it has no offsets. */
+export function startAtOf({ parts }: Definition, topic: string): NonNullable<Source['startAt']> {
+  const sources = parts.flatMap((part) => part.sources.map(({ source }) => source!))
+  return (
+    sources.find((one) => one.topic.name === topic && one.startAt !== undefined)?.startAt ??
+    'earliest'
+  )
+}
+
+/** Returns the name of a store's changelog topic, following the Kafka Streams convention. */
+export function changelogOf(app: string, store: string): string {
+  return `${app}-${store}-changelog`
+}
+
+/** An input topic and the name of its reader: an asynchronous operator, or the application. */
+export interface Reader {
+  readonly name: string
+  readonly topic: string
+}
+
+export function allReadersOf({ name: app, parts }: Definition): Reader[] {
+  return parts.flatMap((part) => {
+    const names = [...part.nodes.flatMap(({ calls }) => calls?.name ?? []), app]
+    return names.flatMap((name) => topicsOf(part).map((topic) => ({ name, topic })))
+  })
+}

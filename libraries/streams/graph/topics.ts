@@ -1,0 +1,87 @@
+/**
+ * Determines the partition count of each sub-topology and the internal topics (changelog and
+ * repartition topics) that the operators need.
+ */
+import { UserError } from '../../../base/errors.ts'
+import type { Store } from '../stores/store.ts'
+import type { Definition } from './definition.ts'
+import type { Part } from './graph.ts'
+
+/** An internal topic, which the application creates if it does not exist. */
+export interface OwnTopic {
+  readonly name: string
+  readonly partitions: number
+  readonly configs: Readonly<Record<string, string>>
+}
+
+/** The records of a repartition topic are purged once processed. */
+const BETWEEN = { 'cleanup.policy': 'delete' }
+
+/**
+ * Lists the internal topics. `countOf` returns the partition count of a topic, which is undefined
+ * for a repartition topic that does not exist yet. Throws if
+ * the inputs of a sub-topology are not co-partitioned.
+ */
+export function ownTopics(
+  app: Definition,
+  countOf: (topic: string) => number | undefined,
+  backupOf: (store: Store) => string | undefined = () => undefined,
+): OwnTopic[] {
+  return app.parts.flatMap((part) => {
+    const partitions = partitionsOf(app, part, countOf)
+    checkCounts(app.name, part, countOf, partitions)
+    const stores = part.stores.flatMap(({ store }) => {
+      const name = store!.isCopy ? backupOf(store!) : store!.changelog
+      return name === undefined ? [] : [{ name, partitions, configs: configsOf(store!) }]
+    })
+    const between = part.sources.flatMap(({ source }) => {
+      return source!.isOwn ? [{ name: source!.topic.name, partitions, configs: BETWEEN }] : []
+    })
+    return [...stores, ...between]
+  })
+}
+
+/**
+ * Returns the partition count of a part's inputs. If it reads only repartition topics and they do
+ * not exist yet, that is the maximum among upstream parts.
+ */
+function partitionsOf(
+  app: Definition,
+  part: Part,
+  countOf: (topic: string) => number | undefined,
+  /** The sub-topologies already visited, since the topology may contain cycles. */
+  passed: readonly Part[] = [],
+): number {
+  const topics = part.sources.map(({ source }) => source!)
+  const outer = topics.find(({ isOwn }) => !isOwn)
+  if (outer !== undefined) return countOf(outer.topic.name)!
+  const names = topics.map(({ topic }) => topic.name)
+  // A repartition topic keeps its partitions when an upstream topic gains some.
+  const existing = names.map(countOf).find((count) => count !== undefined)
+  if (existing !== undefined) return existing
+  const feeding = app.parts.filter((one) => {
+    const feeds = one.nodes.some(({ sink }) => sink !== undefined && names.includes(sink.topic))
+    return feeds && one !== part && !passed.includes(one)
+  })
+  return Math.max(...feeding.map((one) => partitionsOf(app, one, countOf, [...passed, part])))
+}
+
+function checkCounts(
+  app: string,
+  { sources }: Part,
+  countOf: (topic: string) => number | undefined,
+  partitions: number,
+): void {
+  const names = sources.flatMap(({ source }) => (source!.isOwn ? [] : [source!.topic.name]))
+  const odd = names.find((name) => countOf(name) !== partitions)
+  if (odd === undefined) return
+  throw new UserError(
+    `${app}: topics ${names[0]} (${partitions} partitions) and ${odd} (${countOf(odd)}) are not ` +
+      'co-partitioned; repartition one of them with keyBy',
+  )
+}
+
+/** Expired windows are purged with DeleteRecords, which needs the `delete` policy. */
+function configsOf({ retentionMs }: Store): Record<string, string> {
+  return { 'cleanup.policy': retentionMs === undefined ? 'compact' : 'compact,delete' }
+}

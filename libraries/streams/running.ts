@@ -1,0 +1,47 @@
+/** The options and the result of starting an application. */
+import type { LibraryOptions } from '../client/options/connection-options.ts'
+import type { Duration } from '../client/options/duration.ts'
+import type { StoresOf } from './tasks/queries.ts'
+
+/** Options for `App.start`. */
+export interface StartOptions extends LibraryOptions {
+  /**
+   * The processing guarantee. With 'at-least-once', results may be written again after a crash.
+   * Default: 'exactly-once'.
+   */
+  readonly guarantee?: 'exactly-once' | 'at-least-once'
+  /** The commit interval, which determines how often results are written. Default: 100 ms. */
+  readonly commitEvery?: Duration
+  /**
+   * How long an instance may miss heartbeats before its partitions are reassigned. Default: 10 s.
+   */
+  readonly sessionTimeout?: Duration
+  /**
+   * The root directory for local state stores, which several applications can share. Default:
+   * `~/.cache/odradek/streams`.
+   */
+  readonly state?: string
+  /**
+   * Reads the input only up to the time that the application has already reached, and closes once
+   * the repartition topics are empty. A release can then remove them.
+   */
+  readonly drain?: boolean
+}
+
+/** A running instance of an application. */
+export interface Running<R = unknown> {
+  /** Interactive queries on the tables that the `build` function returned. */
+  readonly stores: StoresOf<R>
+  /**
+   * Works like `stores`, but `get` and `entries` cover the partitions of all instances. This
+   * instance keeps a copy of each other partition that it is asked for.
+   */
+  readonly allStores: StoresOf<R>
+  /** Returns the application's metrics in the Prometheus text format. */
+  metrics(): Promise<string>
+  /** Resolves when the application is closed, and rejects if it stops because of an error. */
+  readonly finished: Promise<void>
+  /** Commits finished work and leaves the group, so that its partitions are reassigned promptly. */
+  close(): Promise<void>
+  [Symbol.asyncDispose](): Promise<void>
+}

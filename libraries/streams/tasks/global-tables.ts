@@ -1,0 +1,66 @@
+/** The rows of the global tables, of which every instance holds a whole copy in memory. */
+
+import { textOf } from '../../../base/byte-text.ts'
+import type { ConsumedRecord } from '../../client/fetched-batches.ts'
+import { MemoryStore } from '../state/memory-store.ts'
+import { rewriterOf, type SchemaWaiter } from '../stores/schema-codecs.ts'
+import type { Store } from '../stores/store.ts'
+import { type Change, decoded } from '../stores/store-cache.ts'
+import type { Drops } from './drops.ts'
+import type { Queries } from './queries.ts'
+
+export class GlobalTables {
+  readonly topics: readonly string[]
+  readonly #rows: ReadonlyMap<Store, MemoryStore>
+  readonly #queries: Queries
+  readonly #drops: Drops
+  readonly #waiter: SchemaWaiter
+
+  constructor(stores: readonly Store[], queries: Queries, drops: Drops, waiter: SchemaWaiter) {
+    this.topics = [...new Set(stores.map(({ changelog }) => changelog))]
+    this.#waiter = waiter
+    this.#rows = new Map(stores.map((store) => [store, new MemoryStore()]))
+    this.#queries = queries
+    this.#drops = drops
+  }
+
+  /** Returns undefined if the store is not a global table. */
+  rowsOf(store: Store): MemoryStore | undefined {
+    return this.#rows.get(store)
+  }
+
+  /** Applies records in order. Without schema codecs, it has done so when it returns. */
+  async apply(records: readonly ConsumedRecord[]): Promise<void> {
+    for (const store of this.#rows.keys()) {
+      const rewrite = rewriterOf(store, this.#waiter)
+      for (const record of records) {
+        if (record.topic === store.changelog)
+          this.#write(store, rewrite ? await rewrite(record) : record)
+      }
+    }
+  }
+
+  #write(store: Store, { key, value, timestampMs }: ConsumedRecord): void {
+    const rows = this.#rows.get(store)!
+    if (key === null) {
+      this.#drops.add(store.name, 'null_key')
+      return
+    }
+    const storeKey = textOf(key)
+    const kept = value === null ? null : { value: textOf(value), timestampMs }
+    rows.write(new Map([[storeKey, kept]]))
+    // Rows are decoded only if they are watched or looked up.
+    const change: Change = {
+      get key() {
+        return store.key.decode(key)
+      },
+      get value() {
+        return kept === null ? undefined : decoded(store, kept.value)
+      },
+      timestampMs,
+      storeKey,
+      kept,
+    }
+    this.#queries.onChange(store, [change])
+  }
+}

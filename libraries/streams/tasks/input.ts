@@ -1,0 +1,554 @@
+/**
+ * A cursor over the fetched records of one input partition of a task. It gives each record its
+ * stamp, and tells the task which stamps are still to come.
+ *
+ * Invariant: the current record is the first one that has not been processed, by offset or, if the
+ * application writes the topic itself, by stamp.
+ */
+
+import type { Clock } from '../../../base/clock.ts'
+import type { RecordHeader } from '../../../base/wire/batch/records.ts'
+import type { BatchReader, ConsumedRecord, FetchedBatches } from '../../client/fetched-batches.ts'
+import { type Codec, decodeAt } from '../../client/topics/codec.ts'
+import type { Topic } from '../../client/topics/topic.ts'
+import type { Node, Source } from '../graph/graph.ts'
+import type { Position } from '../partition.ts'
+import { BadTime, unreadable } from '../record-error.ts'
+import { hasSchemas, notReadyIn, withoutFraming } from '../stores/schema-codecs.ts'
+import { Feed, type Highest } from '../time/feed.ts'
+import { isWatermark, type Reports } from '../time/reports.ts'
+import type { Spill } from '../time/spill.ts'
+import {
+  END,
+  type EventMs,
+  earlier,
+  Moment,
+  type ProgressMs,
+  recordTie,
+  START,
+  type Stamp,
+  type WallMs,
+} from '../time/stamp.ts'
+import { loopStampOf, stampOf, withoutStamp } from '../time/stamp-headers.ts'
+import type { WallClock } from '../time/wall-clock.ts'
+import { KeyRules } from './key-rules.ts'
+import type { InputPlan } from './plan.ts'
+import { RecordQueue } from './record-queue.ts'
+import { SortBuffer } from './sort-buffer.ts'
+
+/** A fetch that is older than this no longer shows that a partition has no records. */
+const FRESH_MS = 2000
+/** How long a partition without traffic holds time back, and one that never had a record. */
+export const QUIET_MS = 30_000
+const QUIET_IF_EMPTY_MS = 5000
+const NOT_DECODED = Symbol('not decoded')
+/** Stands for a value that no operator uses. */
+const UNUSED = Symbol('unused')
+const NEVER = Number.NEGATIVE_INFINITY
+
+export interface InputDeps {
+  readonly app: string
+  readonly clock: Clock
+  readonly wallClock: WallClock
+  readonly spill: Spill
+  /** Whether a record advances the time only after it has been processed without failing. */
+  readonly hasKafkaTime: boolean
+  /** Replaces the default for sources that do not set `quiet`. */
+  readonly quietMs?: number
+  /** Called when a handler of the application turns out to write to one of its input topics. */
+  readonly onLoops: (loops: readonly string[]) => void
+}
+
+export class Input {
+  readonly topic: string
+  readonly index: number
+  readonly plan: InputPlan
+  readonly isOwn: boolean
+  /** The index of this input's reader in `Activity`. */
+  readonly reader: number
+  /** The declarations of the topic whose codecs load schemas. */
+  readonly framed: readonly Topic<unknown, unknown>[]
+  readonly rules = new KeyRules()
+  /** Set if the application writes the topic, whose records are then sorted by their stamps. */
+  readonly buffer: SortBuffer | undefined
+  /** The partition's end offset as of the last fetch, or undefined before the first. */
+  endOffset: number | undefined
+  /** When the current or last record arrived, or the input was opened. */
+  arrivedMs: WallMs
+  /** The position to commit, as of the last `take`. */
+  committed: Position
+  /** The number of records processed since the last `take`. */
+  doneCount = 0
+  /** The offset of the current record, or -1 if there is none. */
+  offset = -1
+  /** The event time of the current record, or -1 if it has none. */
+  timestampMs: EventMs = -1
+  /** The stamp of the current record. */
+  moment: Moment | undefined
+  /** How far past its stamp the current record lets other inputs go, to wait for a row. */
+  waitMs = 0
+  /** Whether the current record has begun to wait for a row. */
+  isWaiting = false
+  /** The result of the last `lookAhead`. */
+  ahead: Highest | undefined
+  /** The current record at the last `lookAhead`, and `readTo` when `ahead` was last computed. */
+  #lookedAt: Moment | undefined
+  #aheadOffset = -1
+  readonly #deps: InputDeps
+  /** The time of the records that other programs write. Undefined until there is one. */
+  #feed: Feed | undefined
+  /** The highest timestamp among those that have been processed. */
+  #reachedMs: ProgressMs
+  /** The source whose codecs decode a record to find its time. */
+  readonly #decoding: Source | undefined
+  readonly #time: Source['time']
+  /** See `Position.delayMs`. It is -1 if unknown. */
+  #delayMs: number
+  readonly #queue: RecordQueue
+  /** When the last successful fetch was sent, and the last one that reached the partition's end. */
+  #fetchedMs: WallMs = NEVER
+  #atEndMs: WallMs = NEVER
+  /**
+   * The records that were written before this time precede `endOffset`. It is earlier than
+   * `#fetchedMs` while a transaction is open.
+   */
+  #stableMs: WallMs = NEVER
+  /** A high watermark that `endOffset` has yet to reach, and when it was fetched. */
+  #unstable: { readonly offset: number; readonly atMs: WallMs } | undefined
+  /** The records before this offset were known to exist at this time. A backlog shares one time. */
+  #known: { readonly toOffset: number; readonly atMs: WallMs } = { toOffset: -1, atMs: 0 }
+  /** Reports that did not come through the topic, each with the time at which it was learned. */
+  readonly #reports: { readonly reports: Reports; readonly atMs: WallMs }[] = []
+  #reader: BatchReader | undefined
+  #headers: readonly RecordHeader[] | undefined
+  /** The current key and value as decoded by `#decoding`, and the error if `time` failed. */
+  #key: unknown = NOT_DECODED
+  #value: unknown = NOT_DECODED
+  #timeError: unknown
+  /** The last reading of the clock, which suffices for timestamps that are not ahead of it. */
+  #nowMs = NEVER
+
+  constructor(plan: InputPlan, position: Position, reader: number, deps: InputDeps) {
+    const sources = plan.nodes.map(({ source }) => source!)
+    const timed = sources.find(({ time }) => time !== undefined)
+    this.plan = plan
+    this.reader = reader
+    this.#deps = deps
+    this.isOwn = sources[0]!.isOwn
+    this.framed = sources.map(({ topic }) => topic).filter(hasSchemas)
+    this.#time = timed?.time
+    this.#decoding = timed ?? sources.find(({ handler }) => handler === undefined)
+    this.#delayMs = position.delayMs ?? -1
+    this.topic = position.topic
+    this.index = position.partition
+    const loop = { app: deps.app, topic: this.topic }
+    this.#queue = new RecordQueue(
+      position,
+      this.isOwn ? stampOf : (one, arrivedMs) => loopStampOf(one, loop, arrivedMs)?.moment,
+    )
+    this.buffer = plan.isSorted ? new SortBuffer(position, this.#queue, deps.spill) : undefined
+    this.committed = position
+    const { timeMs = -1, reachedMs = -1 } = position
+    this.#reachedMs = reachedMs !== -1 || plan.isSorted ? reachedMs : timeMs
+    if (!plan.isSorted || (!this.isOwn && reachedMs !== -1)) this.#feed = new Feed(timeMs)
+    this.arrivedMs = deps.wallClock.nowMs()
+  }
+
+  /** The source nodes that read the topic: its stream or table, and one for each handler. */
+  get nodes(): readonly Node[] {
+    return this.plan.nodes
+  }
+
+  /** All records before this offset have been fetched. */
+  get readTo(): number {
+    return this.#queue.readTo
+  }
+
+  set readTo(offset: number) {
+    this.#queue.readTo = offset
+  }
+
+  /** The size of the batches that have been fetched but neither processed nor sorted. */
+  get queuedBytes(): number {
+    return this.#queue.sizeBytes
+  }
+
+  /** Whether every record that the partition had at the last fetch has been processed. */
+  get isCaughtUp(): boolean {
+    if (this.moment !== undefined || (this.buffer?.size ?? 0) > 0) return false
+    return this.endOffset !== undefined && this.readTo >= this.endOffset
+  }
+
+  /** The time that the partition has reached, or the lowest among the tasks that write to it. */
+  get timeMs(): ProgressMs {
+    const writersMs = this.buffer?.upstream.timeMs ?? Number.POSITIVE_INFINITY
+    return this.#feed === undefined ? writersMs : Math.min(writersMs, this.#feed.timeMs)
+  }
+
+  /** The highest time that the partition or one of its writers has reached by itself. */
+  get highestMs(): ProgressMs {
+    return Math.max(this.#feed?.ownMs ?? -1, this.buffer?.upstream.highestMs ?? -1)
+  }
+
+  /** While the input has no records, how long it waits before it follows the others. */
+  get quietMs(): number | undefined {
+    const ownMs = this.#feed === undefined ? 0 : this.#feed.quietMs
+    if (this.buffer === undefined || ownMs === undefined) return ownMs
+    const writersMs = this.buffer.size > 0 ? undefined : this.buffer.upstream.quietMs
+    return writersMs === undefined ? undefined : Math.max(ownMs, writersMs)
+  }
+
+  /** The latest `seenMs` for which `bound` has its highest value. */
+  get asOfMs(): WallMs {
+    if (this.moment !== undefined) return Number.POSITIVE_INFINITY
+    const writersMs = this.buffer?.upstream.asOfMs ?? Number.POSITIVE_INFINITY
+    const completeMs = this.#completeMs
+    return completeMs === NEVER ? writersMs : Math.min(writersMs, completeMs)
+  }
+
+  /** Returns the earliest stamp that the input which existed at `seenMs` can still cause here. */
+  bound(seenMs: WallMs): Stamp {
+    if (this.moment !== undefined) return this.moment
+    const sorted = this.buffer?.bound(seenMs) ?? END
+    if (this.#completeMs >= seenMs) return sorted
+    if (this.#feed === undefined) return this.isOwn ? START : sorted
+    return earlier(sorted, { ms: this.#reachedMs, tie: this.#tieAt(this.readTo) })
+  }
+
+  /** The records that other programs wrote before this time have all been fetched. */
+  get #completeMs(): WallMs {
+    if (this.isOwn && this.buffer?.upstream.isComplete) return Number.POSITIVE_INFINITY
+    if (this.endOffset === undefined || this.readTo < this.endOffset) return NEVER
+    const { isTable, isStrict } = this.plan
+    if (isStrict && this.#silentMs < this.#quietMsMax) return NEVER
+    // One producer's open transaction must not stop every stream that looks up the table.
+    return isTable || this.isOwn ? this.#fetchedMs : this.#stableMs
+  }
+
+  get #silentMs(): number {
+    return Math.min(this.#stableMs, this.#deps.wallClock.nowMs()) - this.arrivedMs
+  }
+
+  get #quietMsMax(): number {
+    const { idleMs, quietMs = this.#deps.quietMs ?? QUIET_MS } = this.plan
+    return idleMs ?? (quietMs === QUIET_MS && this.readTo === 0 ? QUIET_IF_EMPTY_MS : quietMs)
+  }
+
+  /** Called periodically, to account for a partition that has no records. */
+  tick(highest: Highest): void {
+    const feed = this.#feed
+    if (feed === undefined) return
+    const nowMs = this.#deps.wallClock.nowMs()
+    const fetchedMs = Math.min(nowMs, this.#fetchedMs)
+    const isRead = this.#queue.reader === undefined && this.readTo >= (this.endOffset ?? Infinity)
+    if (!isRead || nowMs - fetchedMs > FRESH_MS || this.#stableMs === NEVER) {
+      feed.onActive(-1)
+      return
+    }
+    const atMs = Math.floor(this.#deps.clock.nowMs() - (nowMs - fetchedMs))
+    // An open transaction hides the newest records, which prolongs the wait by its age.
+    const hiddenMs = Math.ceil(Math.max(0, fetchedMs - this.#stableMs))
+    const { idleMs } = this.plan
+    if (idleMs === undefined) feed.onQuiet(atMs, this.#quietMsMax + hiddenMs, highest)
+    else if (this.#silentMs >= idleMs) feed.onActive(atMs - hiddenMs - idleMs)
+  }
+
+  /**
+   * Finds the time of the last fetched record, for quiet partitions to follow. The current record
+   * may be waiting for such a partition, and each record after it would otherwise wait again.
+   */
+  lookAhead(): void {
+    const isStalled = this.moment !== undefined && this.moment === this.#lookedAt
+    this.#lookedAt = this.moment
+    if (!isStalled || this.buffer !== undefined || this.#aheadOffset === this.readTo) return
+    this.#aheadOffset = this.readTo
+    const { clock, wallClock } = this.#deps
+    const last = this.#queue.last((reader) => this.#trustedMsOf(reader) !== -1)
+    if (last === undefined) return
+    const ms = Math.max(this.moment!.ms, this.#trustedMsOf(last.reader))
+    const isKnown = last.reader.offset < this.#known.toOffset
+    const seenMs = isKnown ? Math.min(this.#known.atMs, last.arrivedMs) : last.arrivedMs
+    this.ahead = { ms, sinceMs: Math.ceil(clock.nowMs() - (wallClock.nowMs() - seenMs)) }
+  }
+
+  /** Returns the time to which a later record is going to advance the clock, or else -1. */
+  #trustedMsOf(reader: BatchReader): EventMs {
+    const current = [this.#reader, this.#headers, this.#key, this.#value, this.#timeError] as const
+    const times = [this.timestampMs, this.#delayMs] as const
+    this.#read(reader)
+    const timeMs = this.#isTrusted() ? this.timestampMs : -1
+    ;[this.#reader, this.#headers, this.#key, this.#value, this.#timeError] = current
+    ;[this.timestampMs, this.#delayMs] = times
+    return timeMs
+  }
+
+  /** The number of fetched records whose results have not yet been taken for a commit. */
+  get size(): number {
+    return this.doneCount + this.#queue.size + (this.buffer?.size ?? 0)
+  }
+
+  /** The offset of the oldest unprocessed record. */
+  get nextOffset(): number {
+    return (this.buffer ?? this.#queue).offset
+  }
+
+  /** Returns the position from which another instance would continue with the current record. */
+  position(): Position {
+    const { offset, processed } = this.buffer ?? this.#queue
+    const { topic, index: partition, buffer } = this
+    const reachedMs = this.#reachedMs
+    const timeMs =
+      buffer === undefined
+        ? this.#feed!.ownMs
+        : this.plan.eventMsAt(Math.min(this.timeMs, buffer.held.ms))
+    const position = { topic, partition, offset, timeMs, reachedMs }
+    // This runs for every record of a handler, and even an empty spread is slow.
+    if (this.#delayMs === -1 && processed === undefined) return position
+    return {
+      ...position,
+      ...(this.#delayMs !== -1 && { delayMs: this.#delayMs }),
+      ...(processed !== undefined && { processed }),
+    }
+  }
+
+  /** Queues fetched batches and returns their number of records. Throws CorruptionError. */
+  add(batches: FetchedBatches): number {
+    const nowMs = this.#deps.wallClock.nowMs()
+    const count = this.#queue.add(batches, nowMs, Math.min(this.#atEndMs, nowMs))
+    this.refresh()
+    return count
+  }
+
+  /**
+   * Records the outcome of a fetch, which may have skipped offsets that have no record. It was sent
+   * at the monotonic time `sentAtMs`.
+   */
+  onFetched(offset: number, endOffset: number, sentAtMs: number, highWatermark = endOffset): void {
+    const sentMs = this.#deps.wallClock.at(sentAtMs)
+    if (this.#unstable !== undefined && endOffset >= this.#unstable.offset) {
+      this.#stableMs = this.#unstable.atMs
+      this.#unstable = undefined
+    }
+    if (highWatermark > endOffset) this.#unstable ??= { offset: highWatermark, atMs: sentMs }
+    else {
+      this.#stableMs = sentMs
+      this.#unstable = undefined
+    }
+    this.readTo = Math.max(this.readTo, offset)
+    this.endOffset = endOffset
+    this.#fetchedMs = sentMs
+    if (offset >= endOffset) this.#atEndMs = sentMs
+    this.#placeReports()
+  }
+
+  /** Accepts reports that did not come through the topic. They cover what it has by now. */
+  addReports(reports: Reports): void {
+    this.#reports.push({ reports, atMs: this.#deps.wallClock.nowMs() })
+    this.#placeReports()
+  }
+
+  #placeReports(): void {
+    while (this.#reports.length > 0 && this.#reports[0]!.atMs <= this.#stableMs) {
+      const toOffset = Math.max(this.readTo, this.endOffset!)
+      this.buffer!.addReports(this.#reports.shift()!.reports, toOffset)
+    }
+    this.refresh()
+  }
+
+  /** Looks for a record again, if there is no current one. */
+  refresh(): void {
+    if (this.moment === undefined) this.#next()
+  }
+
+  /** Reads past the current record, for the reports behind it. Returns false if it cannot. */
+  readOn(): boolean {
+    if (this.moment === undefined || this.buffer?.readOn() !== true) return false
+    this.#next()
+    return true
+  }
+
+  rewind(offset: number): void {
+    this.buffer?.clear()
+    this.#queue.rewind(offset)
+    this.#known = { toOffset: -1, atMs: 0 }
+    this.#aheadOffset = -1
+    this.#next()
+  }
+
+  /** Marks the current record as processed and moves to the next. Throws CorruptionError. */
+  shift(hasFailed = false): void {
+    this.doneCount++
+    if (this.buffer?.moment === undefined && !(hasFailed && this.#deps.hasKafkaTime)) {
+      this.#reachedMs = this.moment!.ms
+      this.#feed!.onActive(this.#reachedMs)
+    }
+    ;(this.buffer ?? this.#queue).shift()
+    this.#next()
+  }
+
+  get hasKey(): boolean {
+    return this.#reader!.keyLength !== -1
+  }
+
+  get keyBytes(): Buffer | null {
+    const { bytes, keyStart, keyLength } = this.#reader!
+    return keyLength === -1 ? null : bytes.subarray(keyStart, keyStart + keyLength)
+  }
+
+  get valueBytes(): Buffer | null {
+    const { bytes, valueStart, valueLength } = this.#reader!
+    return valueLength === -1 ? null : bytes.subarray(valueStart, valueStart + valueLength)
+  }
+
+  get sizeBytes(): number {
+    return this.#reader!.sizeBytes
+  }
+
+  /** The timestamp that the producer or the broker gave the current record. */
+  get writtenMs(): number {
+    return this.#reader!.timestampMs
+  }
+
+  get headers(): readonly RecordHeader[] {
+    if (this.#headers !== undefined) return this.#headers
+    const headers = withoutStamp(this.#reader!.headers())
+    this.#headers = this.framed.length === 0 ? headers : withoutFraming(headers, this.framed)
+    return this.#headers
+  }
+
+  /** Whether the current record is a watermark that no sort buffer has taken in. */
+  get isWatermark(): boolean {
+    return this.isOwn && isWatermark(this.#reader!)
+  }
+
+  /** Decodes the current record's key. Throws Unreadable. */
+  key(topic: Topic<unknown, unknown>): unknown {
+    if (this.#key !== NOT_DECODED && topic === this.#decoding!.topic) return this.#key
+    const { bytes, keyStart, keyLength } = this.#reader!
+    return topic.key === undefined
+      ? null
+      : this.#decoded(topic.key, 'key', bytes, keyStart, keyLength)
+  }
+
+  /** Decodes the current record's value, which may be null. Throws Unreadable. */
+  value(topic: Topic<unknown, unknown>): unknown {
+    if (this.#value !== NOT_DECODED && topic === this.#decoding!.topic) return this.#value
+    const { bytes, valueStart, valueLength } = this.#reader!
+    if (this.plan.skipsValues) return valueLength === -1 ? null : UNUSED
+    return valueLength === -1
+      ? null
+      : this.#decoded(topic.value, 'value', bytes, valueStart, valueLength)
+  }
+
+  /** Throws the error, if any, that occurred while the time was taken from the record's value. */
+  checkTime(): void {
+    if (this.#timeError !== undefined) throw this.#timeError
+  }
+
+  /** Returns how far a timestamp is ahead of the clock if that exceeds a limit, and otherwise 0. */
+  aheadMs(timestampMs: EventMs, limitMs: number): number {
+    if (timestampMs - limitMs <= this.#nowMs) return 0
+    this.#nowMs = this.#deps.clock.nowMs()
+    return timestampMs - limitMs > this.#nowMs ? timestampMs - this.#nowMs : 0
+  }
+
+  /** Returns the current record as a ConsumedRecord. With `isRaw`, it keeps its stamp. */
+  record(isRaw = false): ConsumedRecord {
+    const record = this.#reader!.record()
+    if (isRaw || record.headers.length === 0) return record
+    return { ...record, headers: withoutStamp(record.headers) }
+  }
+
+  #next(): void {
+    const { buffer } = this
+    const reader = buffer === undefined ? this.#queue.reader : buffer.next()
+    this.waitMs = 0
+    this.isWaiting = false
+    this.#read(reader)
+    this.offset = reader?.offset ?? -1
+    this.moment = reader && buffer?.moment
+    if (reader === undefined) return
+    this.arrivedMs = this.moment?.seenMs ?? this.#queue.arrivedMs
+    if (this.moment !== undefined) {
+      if (!this.isOwn) this.#findTime()
+      return
+    }
+    const isTrusted = this.#isTrusted()
+    if (this.plan.mayLoop) this.#checkLoop(reader)
+    const ms = Math.max(0, this.#reachedMs, isTrusted ? this.timestampMs : 0)
+    this.moment = new Moment(ms, this.#tieAt(this.offset), this.#seenMs())
+    this.#feed ??= new Feed(-1)
+    this.#feed.onActive(this.#deps.hasKafkaTime ? -1 : ms)
+  }
+
+  #read(reader: BatchReader | undefined): void {
+    this.#headers = this.#timeError = undefined
+    this.#key = this.#value = NOT_DECODED
+    this.#reader = reader
+    if (reader !== undefined) this.timestampMs = reader.timestampMs
+  }
+
+  /** A record that is going to fail for its time or its encoding does not advance the clock. */
+  #isTrusted(): boolean {
+    const isValid = this.isOwn || this.#findTime()
+    return isValid && this.aheadMs(this.timestampMs, this.plan.maxAheadMs) === 0
+  }
+
+  #tieAt(offset: number): string {
+    return recordTie(this.plan.rank, this.index, offset)
+  }
+
+  #seenMs(): WallMs {
+    if (this.offset >= this.#known.toOffset) {
+      const toOffset = Math.max(this.readTo, this.endOffset ?? 0)
+      this.#known = { toOffset, atMs: this.#deps.wallClock.nowMs() }
+    }
+    return Math.min(this.#known.atMs, this.arrivedMs)
+  }
+
+  #checkLoop(reader: BatchReader): void {
+    const found = loopStampOf(reader, { app: this.#deps.app, topic: this.topic }, 0)
+    if (found !== undefined) this.#deps.onLoops(found.loops.split(','))
+  }
+
+  /** Decodes the current record and finds its event time. Returns false if that fails. */
+  #findTime(): boolean {
+    const time = this.#time
+    if (this.#decoding === undefined) return true
+    if (time !== undefined && this.#reader!.valueLength === -1) {
+      const estimatedMs = this.#delayMs === -1 ? 0 : this.writtenMs - this.#delayMs
+      this.timestampMs = Math.max(0, this.#reachedMs, estimatedMs)
+      return false
+    }
+    try {
+      const { topic } = this.#decoding
+      this.#key = this.key(topic)
+      this.#value = this.value(topic)
+      if (time === undefined) return true
+      const info = { timestampMs: this.writtenMs, headers: this.headers }
+      const timeMs = time(this.#value, this.#key, info)
+      if (typeof timeMs !== 'number' || !(timeMs >= 0 && timeMs <= Number.MAX_SAFE_INTEGER)) {
+        throw new BadTime(`time returned ${String(timeMs)} instead of milliseconds since 1970`)
+      }
+      this.timestampMs = Math.floor(timeMs)
+      if (this.plan.isTable) this.#delayMs = Math.max(0, this.writtenMs - this.timestampMs)
+      return true
+    } catch (error) {
+      if (time === undefined && notReadyIn(error) === undefined) return false
+      this.timestampMs = -1
+      this.#timeError = error ?? new BadTime('time failed')
+      return false
+    }
+  }
+
+  #decoded(codec: Codec<unknown>, what: string, bytes: Buffer, at: number, length: number) {
+    if (length === -1) throw unreadable(what)
+    try {
+      if (codec.decodeWithHeaders === undefined || this.isOwn)
+        return decodeAt(codec, bytes, at, at + length)
+      return codec.decodeWithHeaders(bytes.subarray(at, at + length), this.#reader!.headers())
+    } catch (error) {
+      throw unreadable(what, codec.name, error)
+    }
+  }
+}

@@ -1,0 +1,333 @@
+/**
+ * Decides what a task does next. This is the only place where records, closing windows, timers and
+ * the results of calls are put in order.
+ *
+ * Invariant: each stage of a lane does its work in the order of the stamps. Work starts only when
+ * no input, no earlier lane and no earlier stage can still produce an earlier stamp from the
+ * records that exist. Results that only leave the application are exempt, so that records do not
+ * wait for them.
+ */
+import { Heap } from '../../../base/heap.ts'
+import type { Progress } from '../time/reports.ts'
+import {
+  AFTER_PHASES,
+  after,
+  END,
+  earlier,
+  isBefore,
+  later,
+  type Moment,
+  type ProgressMs,
+  passedMs,
+  START,
+  type Stamp,
+  type WallMs,
+} from '../time/stamp.ts'
+import type { WallClock } from '../time/wall-clock.ts'
+import type { OperatorClock } from './clock.ts'
+import type { Input } from './input.ts'
+import type { Waiting } from './pending-stores.ts'
+
+/** The task that does the work. */
+export interface Worker {
+  /** The clock does not advance past this time. */
+  readonly untilMs: ProgressMs
+  /** Whether more calls may start. */
+  hasRoom(): boolean
+  /** Processes an input's current record. Returns false if it remains unprocessed. */
+  process(input: Input): boolean
+  /** Runs work that no current record causes. */
+  run(moment: Moment | undefined, work: () => void): void
+  /** Called for a record that has arrived after others with a later stamp were processed. */
+  onBehind(input: Input, behindMs: number): void
+  /** Called when an operator's time has advanced. */
+  onTime(): void
+  /** Called when work waits for other tasks to report on the input that existed at a time. */
+  onWanted(seenMs: WallMs): void
+}
+
+/** Keeps later stages from passing the stamp of a call until it is released. */
+export interface Barrier {
+  readonly stamp: Stamp
+  isReleased: boolean
+}
+
+interface Deferred {
+  readonly moment: Moment
+  readonly work: () => void
+}
+
+export class Stage {
+  readonly clocks: OperatorClock[] = []
+  /** The records that earlier stages have passed on. They never outlast a commit. */
+  readonly inbox = new Heap<Deferred>((a, b) => isBefore(a.moment, b.moment))
+  readonly #holds = new Heap<Barrier>((a, b) => isBefore(a.stamp, b.stamp))
+
+  hold(stamp: Stamp): Barrier {
+    const hold = { stamp, isReleased: false }
+    this.#holds.push(hold)
+    return hold
+  }
+
+  /** Returns the earliest stamp that the stage can still pass on, if it is before `limit`. */
+  bound(limit: Stamp): Stamp {
+    while (this.#holds.peek()?.isReleased === true) this.#holds.pop()
+    let bound = earlier(limit, this.#holds.peek()?.stamp ?? END)
+    bound = earlier(bound, this.inbox.peek()?.moment ?? END)
+    for (const clock of this.clocks) {
+      if (clock.plan.isOrdered) bound = earlier(bound, clock.dueBefore(bound))
+    }
+    return bound
+  }
+}
+
+type Source = Input | Waiting
+
+export class Lane {
+  readonly inputs: readonly Input[]
+  readonly waiting: Waiting[] = []
+  readonly #stages = [new Stage()]
+  readonly #before: Lane | undefined
+  readonly #worker: Worker
+  readonly #wallClock: WallClock
+  /** The inputs of this lane and of earlier ones that time has to wait for. */
+  readonly #timed: readonly Input[]
+  /** The latest stamp among the records that have been processed. */
+  #reached: Stamp = START
+  /** Works like `#reached`, but stays behind a record that waits for a row. */
+  #done: Stamp = START
+  /** Windows close and timers fire before this stamp. */
+  #horizon: Stamp = START
+  /** The last horizon before which nothing is due, if no record can make anything due before it. */
+  #settledAt: Stamp | undefined
+  /** A time that the inputs have reached while none had a record, and when that was noticed. */
+  #target: { readonly timeMs: ProgressMs; readonly seenMs: WallMs } = { timeMs: -1, seenMs: -1 }
+  /** The `seenMs` of the results that time causes. */
+  #seenMs: WallMs = -1
+
+  constructor(inputs: readonly Input[], before: Lane | undefined, worker: Worker, wall: WallClock) {
+    this.inputs = inputs
+    this.#before = before
+    this.#worker = worker
+    this.#wallClock = wall
+    const earlierInputs = before === undefined ? [] : before.#timed
+    this.#timed = [...earlierInputs, ...inputs.filter(({ plan }) => plan.isTimed)]
+  }
+
+  stage(depth: number): Stage {
+    while (this.#stages.length <= depth) this.#stages.push(new Stage())
+    return this.#stages[depth]!
+  }
+
+  /** The stamp up to which the lane has processed its records. */
+  get done(): Stamp {
+    return this.#done
+  }
+
+  get isDrained(): boolean {
+    return this.#stages.every(({ inbox }) => inbox.size === 0)
+  }
+
+  /** Does one piece of the work that earlier records have left. Returns false if none is ready. */
+  finishStep(): boolean {
+    for (let depth = this.#stages.length - 1; depth > 0; depth--) {
+      if (this.#stepAt(depth)) return true
+    }
+    const { clocks } = this.#stages[0]!
+    // A commit leaves no result behind that belongs before work that it includes.
+    const mustFire = this.#stages.length > 1 || clocks.some(({ plan }) => plan.node.calls)
+    return mustFire && clocks.some(({ plan }) => plan.isOrdered) && this.#fire(clocks, END)
+  }
+
+  /** Does one piece of work. Returns false if nothing can be done now. */
+  step(): boolean {
+    const source = this.#next()
+    if (this.#timed.length > 0) this.#advance(source?.moment)
+    if (this.#horizon !== this.#settledAt && this.#stepStages()) return true
+    if (source === undefined || !this.#worker.hasRoom()) return false
+    if ('shift' in source && source.plan.isReadAhead) return this.#worker.process(source)
+    const moment = source.moment!
+    if (moment.ms > this.#worker.untilMs && 'shift' in source && !source.isOwn) return false
+    const due = this.#settledAt === undefined ? this.#dueBefore(moment) : END
+    if (due !== END) return this.inputs.some((input) => input.timeMs < due.ms && input.readOn())
+    if (isBefore(this.#reached, moment)) this.#reached = moment
+    else if ('shift' in source && !source.isWaiting)
+      this.#worker.onBehind(source, this.#reached.ms - moment.ms)
+    if ('shift' in source && !this.#worker.process(source)) {
+      return source.waitMs > 0 && (this.#next() ?? source) !== source
+    }
+    if ('deliver' in source) this.#worker.run(moment, () => source.deliver())
+    if (this.inputs.length === 1 || !this.inputs.some(isWaiting)) this.#done = this.#reached
+    return true
+  }
+
+  #stepStages(): boolean {
+    for (let depth = this.#stages.length - 1; depth >= 0; depth--) {
+      if (this.#stepAt(depth)) return true
+    }
+    const { clocks } = this.#stages[0]!
+    const isSimple = clocks.every(({ plan }) => !plan.isOrdered && plan.node.calls === undefined)
+    if (isSimple && this.#stages.length === 1 && this.#nextDue(clocks, END) === undefined) {
+      this.#settledAt = this.#horizon
+    }
+    return false
+  }
+
+  /** Returns the source with the earliest record, unless an earlier one can still arrive. */
+  #next(): Source | undefined {
+    const { inputs, waiting } = this
+    if (inputs.length === 1 && this.#before === undefined) {
+      return inputs[0]!.moment === undefined ? this.#blocked() : inputs[0]
+    }
+    let next: Source | undefined
+    let first = END
+    for (let at = 0; at < inputs.length + waiting.length; at++) {
+      const source = inputs[at] ?? waiting[at - inputs.length]!
+      const { moment, waitMs } = source
+      if (moment === undefined) continue
+      const stamp = waitMs === 0 ? moment : { ms: moment.ms + waitMs, tie: moment.tie }
+      if (!isBefore(stamp, first)) continue
+      next = source
+      first = stamp
+    }
+    if (next === undefined) return this.#blocked()
+    const { seenMs } = next.moment!
+    let isReady = this.#before === undefined || !isBefore(this.#before.#passedOn(seenMs), first)
+    for (const input of inputs) {
+      isReady &&= input.moment !== undefined || !isBefore(input.bound(seenMs), first)
+    }
+    if (isReady) return next
+    this.#worker.onWanted(seenMs)
+    return undefined
+  }
+
+  #blocked(): undefined {
+    for (const { buffer } of this.inputs) {
+      const { seenMs } = (buffer?.held ?? END) as Partial<Moment>
+      if (seenMs !== undefined) this.#worker.onWanted(seenMs)
+    }
+    return undefined
+  }
+
+  /** Returns the earliest stamp that the input which existed at `seenMs` can still bring. */
+  #incoming(seenMs: WallMs): Stamp {
+    let bound = this.#before === undefined ? END : this.#before.#passedOn(seenMs)
+    for (const input of this.inputs) bound = earlier(bound, input.bound(seenMs))
+    for (const { moment } of this.waiting) bound = earlier(bound, moment ?? END)
+    return bound
+  }
+
+  /** Returns the earliest stamp at which the lane can still do work for such input. */
+  bound(seenMs: WallMs): Stamp {
+    let bound = this.#incoming(seenMs)
+    for (const stage of this.#stages) bound = stage.bound(bound)
+    return bound
+  }
+
+  /** Works like `bound`, for later lanes, which see the rows of a table at their own times. */
+  #passedOn(seenMs: WallMs): Stamp {
+    for (const input of this.inputs) {
+      if (input.plan.isUnordered && input.bound(seenMs) !== END) return START
+    }
+    return this.bound(seenMs)
+  }
+
+  /** Moves the horizon to the time of the inputs, but not past a record that is still to come. */
+  #advance(next: Moment | undefined): void {
+    let timeMs = this.#worker.untilMs
+    for (const input of this.#timed) timeMs = Math.min(timeMs, input.timeMs)
+    const horizon = this.#horizon
+    if (timeMs < horizon.ms || (timeMs === horizon.ms && horizon.tie === AFTER_PHASES)) return
+    if (next === undefined && passedMs(horizon, AFTER_PHASES) >= this.#target.timeMs) {
+      this.#target = { timeMs, seenMs: this.#wallClock.nowMs() }
+    }
+    const { seenMs } = next ?? this.#target
+    const wanted = { ms: timeMs, tie: AFTER_PHASES }
+    const limit = next ?? this.#incoming(seenMs)
+    this.#horizon = later(horizon, earlier(wanted, limit))
+    if (this.#horizon !== horizon) this.#seenMs = seenMs
+    if (next === undefined && isBefore(limit, wanted)) this.#worker.onWanted(seenMs)
+  }
+
+  /** Returns the stamp of an ordered result that precedes a record but must wait for time. */
+  #dueBefore(moment: Moment): Stamp {
+    const passed = later(this.#horizon, this.#reached)
+    for (const { clocks } of this.#stages) {
+      for (const clock of clocks) {
+        const due = clock.plan.isOrdered ? clock.dueBefore(moment) : END
+        if (due !== END && !isBefore(due, passed)) return due
+      }
+    }
+    return END
+  }
+
+  /** Fires the next results of a stage or takes a record from its inbox, whichever is earlier. */
+  #stepAt(depth: number): boolean {
+    const { clocks, inbox } = this.#stages[depth]!
+    if (clocks.length === 0 && inbox.size === 0) return false
+    let limit = END
+    for (let at = 0; at < depth; at++) limit = this.#stages[at]!.bound(limit)
+    const first = inbox.peek()
+    const isReady = first !== undefined && isBefore(first.moment, limit)
+    if (isReady) limit = first.moment
+    const clock = this.#nextDue(clocks, limit)
+    if (clock !== undefined) return this.#fire(clocks, limit)
+    const to = earlier(this.#horizon, limit)
+    for (const one of clocks) if (one.pass(to)) this.#worker.onTime()
+    if (!isReady) return false
+    inbox.pop()
+    this.#worker.run(first.moment, first.work)
+    return true
+  }
+
+  #nextDue(clocks: readonly OperatorClock[], limit: Stamp): OperatorClock | undefined {
+    let next: OperatorClock | undefined
+    for (const clock of clocks) {
+      const due = clock.dueBefore(earlier(limit, this.#passed(clock)))
+      if (due === END) continue
+      next = clock
+      limit = due
+    }
+    return next
+  }
+
+  /** A call can set a timer after later records have started. It then cannot wait for time. */
+  #passed({ plan }: OperatorClock): Stamp {
+    return plan.isOrdered ? later(this.#horizon, this.#reached) : this.#horizon
+  }
+
+  #fire(clocks: readonly OperatorClock[], limit: Stamp): boolean {
+    const clock = this.#nextDue(clocks, limit)
+    if (clock === undefined || !this.#worker.hasRoom()) return false
+    const due = clock.dueBefore(END)
+    this.#worker.run(undefined, () => clock.fire(due, this.#seenMs))
+    this.#worker.onTime()
+    return true
+  }
+
+  /** The latest `seenMs` for which `bound` has its highest value. */
+  get asOfMs(): WallMs {
+    let asOfMs = this.#before?.asOfMs ?? this.#wallClock.nowMs()
+    for (const input of this.inputs) asOfMs = Math.min(asOfMs, input.asOfMs)
+    return asOfMs
+  }
+
+  /** Returns what the lane reports to the readers of the topics that it writes. */
+  progress(): Progress {
+    const { asOfMs } = this
+    let unfinished = END
+    for (const stage of this.#stages) unfinished = stage.bound(unfinished)
+    const done = later(this.#done === START ? START : after(this.#done), this.#horizon)
+    const waitsMs = this.#timed.map(({ quietMs }) => quietMs ?? Number.NaN)
+    const quietMs = Math.max(0, ...waitsMs)
+    return {
+      timeMs: Math.max(-1, passedMs(earlier(this.#horizon, unfinished), AFTER_PHASES)),
+      quietMs: Number.isNaN(quietMs) ? undefined : quietMs,
+      done: earlier(done, unfinished),
+      next: this.bound(asOfMs),
+      asOfMs: Math.max(-1, asOfMs),
+    }
+  }
+}
+
+const isWaiting = (input: Input): boolean => input.isWaiting

@@ -1,0 +1,169 @@
+/**
+ * What a task keeps for a stage that is behind: the records that wait on an edge, and the earlier
+ * rows of a table. Both are stores whose keys sort by stamp.
+ */
+
+import type { Codec } from '../../client/topics/codec.ts'
+import type { Keeper, LoadedStore, Row } from '../graph/graph.ts'
+import { indexPrefix, TIME_BYTES, timeAt, UINT32_BYTES, uint32At } from '../state/layout.ts'
+import { KeyIndex } from '../stores/key-index.ts'
+import type { Entry } from '../stores/pending.ts'
+import { SortedKeys } from '../stores/sorted-keys.ts'
+import type { Store } from '../stores/store.ts'
+import { type Change, keyTextOf, StoreCache } from '../stores/store-cache.ts'
+import type { UndoLog } from '../stores/undo.ts'
+import {
+  after,
+  END,
+  isBefore,
+  LAST_TIE,
+  Moment,
+  type ProgressMs,
+  type Stamp,
+  stampText,
+  type WallMs,
+} from '../time/stamp.ts'
+
+const stampAt = (text: string, at: number): Stamp => {
+  return { ms: timeAt(text, at), tie: text.slice(at + TIME_BYTES) }
+}
+
+abstract class PendingStore implements Keeper {
+  protected readonly cells: StoreCache
+  protected readonly index: KeyIndex
+
+  constructor(store: Store, { committed, index }: LoadedStore, undo: UndoLog) {
+    this.cells = new StoreCache(store, committed, undo)
+    this.index = new KeyIndex(undo, index!)
+  }
+
+  get uncommittedBytes(): number {
+    return this.cells.uncommittedBytes
+  }
+
+  take(): readonly Change[] {
+    return this.cells.take(() => undefined)
+  }
+
+  onCommitted(): void {
+    this.cells.trim()
+  }
+
+  /** Does nothing and returns false if the key exists. */
+  protected put(storeKey: string, entry: Entry): boolean {
+    if (!this.index.add(storeKey)) return false
+    this.cells.set(this.cells.at(storeKey, undefined, true), entry, Math.max(0, entry.timestampMs))
+    return true
+  }
+
+  protected read(storeKey: string): Entry {
+    return this.cells.at(storeKey, undefined, false).value as Entry
+  }
+
+  protected remove(storeKey: string): void {
+    const cell = this.cells.at(storeKey, undefined, false)
+    this.index.delete(storeKey)
+    this.cells.set(cell, undefined, cell.timestampMs)
+  }
+}
+
+/** The records of an edge that leads to a later lane, by their stamp. */
+export class Waiting extends PendingStore {
+  readonly waitMs = 0
+  /** Receives each record when its turn has come. */
+  onRecord: (entry: Entry) => void = () => {}
+  #first: { readonly storeKey: string; readonly moment: Moment } | undefined
+
+  /** The stamp of the earliest record. */
+  get moment(): Moment | undefined {
+    const storeKey = this.index.keys.first()
+    if (storeKey === undefined) return undefined
+    if (storeKey !== this.#first?.storeKey) {
+      const { ms, tie } = stampAt(storeKey, 0)
+      this.#first = { storeKey, moment: new Moment(ms, tie, this.read(storeKey).seenMs) }
+    }
+    return this.#first.moment
+  }
+
+  add(stamp: Stamp, entry: Entry): void {
+    // The records that version 0.1 has repartitioned can have equal stamps.
+    for (let at = stamp; !this.put(stampText(at), entry); ) at = after(at)
+  }
+
+  /** Returns the records in the order in which they will be delivered. */
+  *entries(): Generator<Entry> {
+    for (const storeKey of this.index.keys.between('', LAST_TIE)) yield this.read(storeKey)
+  }
+
+  deliver(): void {
+    const storeKey = this.index.keys.first()!
+    const entry = this.read(storeKey)
+    this.remove(storeKey)
+    this.onRecord(entry)
+  }
+}
+
+/** The rows that a table had before its recent changes, by `length key stamp` of the change. */
+export class History extends PendingStore {
+  readonly #key: Codec<unknown>
+  /** Holds the time of each change followed by its store key. */
+  readonly #byTime: KeyIndex
+
+  constructor(store: Store, loaded: LoadedStore, undo: UndoLog) {
+    super(store, loaded, undo)
+    this.#key = store.key
+    const byTime = new SortedKeys()
+    for (const storeKey of loaded.index!) byTime.add(timeKeyOf(storeKey))
+    this.#byTime = new KeyIndex(undo, byTime)
+  }
+
+  /**
+   * Records a change. It takes effect at `stamp`, but not before the key's earlier changes. Returns
+   * the millisecond in which it does.
+   */
+  add(stamp: Stamp, seenMs: WallMs, key: unknown, { value, timestampMs }: Row): ProgressMs {
+    const prefix = indexPrefix(keyTextOf(this.#key, key))
+    const last = this.index.keys.before(prefix + LAST_TIE)
+    const ms = Math.max(stamp.ms, last?.startsWith(prefix) ? timeAt(last, prefix.length) : -1)
+    const own = prefix + stampText({ ms, tie: stamp.tie })
+    if (last?.startsWith(prefix) && last > own) return ms
+    if (this.put(own, { key: undefined, value, timestampMs, headers: [], seenMs }))
+      this.#byTime.add(timeKeyOf(own))
+    return ms
+  }
+
+  /** Returns the row as of a stamp, or undefined if it has not changed since. */
+  find(key: unknown, stamp: Stamp): Row | undefined {
+    const prefix = indexPrefix(keyTextOf(this.#key, key))
+    const [found] = this.index.keys.between(`${prefix}${stampText(stamp)}\0`, prefix + LAST_TIE, 1)
+    return found === undefined ? undefined : this.read(found)
+  }
+
+  /** Forgets all changes of a history that has no changelog. */
+  clear(): void {
+    this.trim(() => END)
+    this.take()
+    this.onCommitted()
+  }
+
+  /** Forgets the changes that the readers have passed. */
+  trim(boundOf: (seenMs: WallMs) => Stamp): void {
+    let known: { readonly seenMs: WallMs; readonly bound: Stamp } | undefined
+    for (let first = this.#byTime.keys.first(); first !== undefined; ) {
+      const storeKey = first.slice(TIME_BYTES)
+      const { seenMs } = this.read(storeKey)
+      if (known?.seenMs !== seenMs) known = { seenMs, bound: boundOf(seenMs) }
+      if (!isBefore(stampAt(storeKey, stampStart(storeKey)), known.bound)) return
+      this.remove(storeKey)
+      this.#byTime.delete(first)
+      first = this.#byTime.keys.first()
+    }
+  }
+}
+
+const stampStart = (storeKey: string): number => UINT32_BYTES + uint32At(storeKey, 0)
+
+function timeKeyOf(storeKey: string): string {
+  const at = stampStart(storeKey)
+  return storeKey.slice(at, at + TIME_BYTES) + storeKey
+}

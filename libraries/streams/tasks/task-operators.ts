@@ -1,0 +1,315 @@
+/** Opens the operators of a task, and connects them within and across its stages. */
+import type { ProducerRecord } from '../../client/producer-record.ts'
+import { ROW_CHANGES, type RowChange } from '../flow/tables/table.ts'
+import { eagerPortOf } from '../flow/updates.ts'
+import { isDeclared } from '../graph/dataflow.ts'
+import type { Forward, Keeper, LoadedStore, Node, Row, TaskContext } from '../graph/graph.ts'
+import { historiesOf, isUnordered, pendingFor } from '../graph/stages.ts'
+import type { CommittedStore } from '../state/committed-store.ts'
+import { MemoryStore } from '../state/memory-store.ts'
+import { type Entry, entryCodec } from '../stores/pending.ts'
+import { SortedKeys } from '../stores/sorted-keys.ts'
+import type { Store } from '../stores/store.ts'
+import { beforePhases, END, earlier, Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
+import { withLoopStamp, withStamp } from '../time/stamp-headers.ts'
+import type { WallClock } from '../time/wall-clock.ts'
+import { OperatorClock } from './clock.ts'
+import type { Partitioner } from './key-rules.ts'
+import type { Lane } from './lane.ts'
+import { History, Waiting } from './pending-stores.ts'
+import type { Plan } from './plan.ts'
+import type { Steps } from './steps.ts'
+
+export interface OperatorsDeps {
+  readonly app: string
+  readonly wallClock: WallClock
+  readonly isEager: boolean
+  readonly hasKafkaTime: boolean
+  readonly partitionCount: (topic: string) => number
+  /** Returns the partitioner of a topic, if it is known not to be the default one. */
+  readonly partitionerOf: (topic: string) => Partitioner | undefined
+  readonly global: (store: Store) => CommittedStore
+  /** Called when other tasks should report on the input that existed at a time. */
+  readonly onWanted: (seenMs: WallMs) => void
+  /** Called when a handler turns out to write to an input topic. */
+  readonly onLoops: (loops: readonly string[]) => void
+  /** Called when an operator is known to write to a topic. It may be called again for the same. */
+  readonly onWriter: (writer: Node, topic: string) => void
+}
+
+/** The task in which the operators run. */
+export interface Host {
+  readonly plan: Plan
+  readonly partition: number
+  readonly steps: Steps
+  readonly lanes: ReadonlyMap<number, Lane>
+  readonly loaded: ReadonlyMap<string, LoadedStore>
+  awaitRow(waitMs: number): void
+}
+
+/** How long a table with `time` keeps the rows that no record has passed. */
+const UNREAD_HISTORY_MS = 3_600_000
+
+export class Operators {
+  readonly keepers = new Map<Node, Keeper>()
+  readonly #host: Host
+  readonly #deps: OperatorsDeps
+  readonly #opened = new Map<Node, Forward>()
+  /** The tables that an operator in a later stage reads. */
+  readonly #histories = new Map<Node, { readonly history: History; readonly readers: Node[] }>()
+  /** When the current change of a table with `time` takes effect. */
+  #changeMs: ProgressMs = -1
+
+  constructor(host: Host, deps: OperatorsDeps) {
+    this.#host = host
+    this.#deps = deps
+    const { part, stageOf } = host.plan
+    for (const node of part.nodes) {
+      if (node.pending === undefined) continue
+      const Kind = node.pending.table === undefined ? Waiting : History
+      this.keepers.set(node, new Kind(node.store!, host.loaded.get(node.name!)!, host.steps.undo))
+    }
+    for (const reader of part.nodes) {
+      for (const table of historiesOf(reader)) {
+        const [own, other] = [stageOf(reader), stageOf(table)]
+        if (own.lane !== other.lane || own.depth !== other.depth) this.#follow(table, reader)
+      }
+    }
+    for (const node of part.nodes) this.entranceOf(node)
+  }
+
+  /** Opens downstream operators first, so that no record is emitted into a closed one. */
+  entranceOf(node: Node): Forward {
+    const known = this.#opened.get(node)
+    if (known !== undefined) return known
+    const plan = this.#host.plan.clocks.find((one) => one.node === node)
+    const clock = plan && new OperatorClock(plan)
+    const forward = node.open(this.#contextOf(node, clock), (port) => {
+      const all = this.#connect(node, port)
+      const emitsLater = port !== ROW_CHANGES && (node.store ?? node.calls) !== undefined
+      return all && emitsLater ? this.#host.steps.isolated(node, port, all, clock) : all
+    })
+    if (clock !== undefined && (!this.#deps.hasKafkaTime || node.calls !== undefined)) {
+      clock.keeper = this.keepers.get(node)!
+      this.#stageOf(node).clocks.push(clock)
+    }
+    this.#opened.set(node, forward)
+    return forward
+  }
+
+  /** Forgets the earlier rows that no reader needs any more. No call may be in progress. */
+  trimHistories(): void {
+    const { lanes, plan, steps } = this.#host
+    steps.undo.begin()
+    for (const [table, { history, readers }] of this.#histories) {
+      const lastLane = Math.max(...readers.map((reader) => plan.stageOf(reader).lane))
+      const lane = lanes.get(lastLane)!
+      if (lastLane === plan.stageOf(table).lane) history.clear()
+      else if (!isUnordered(table)) history.trim((seenMs) => lane.bound(seenMs))
+      else {
+        // Such a table is read ahead of the stream, whose records may not even be written yet.
+        const keptFromMs = this.#deps.wallClock.nowMs() - UNREAD_HISTORY_MS
+        // The next change of a key must also find those that are still waiting.
+        const waiting = [...lanes.values()].flatMap((one) => one.waiting)
+        const first = waiting.map(({ moment }) => moment ?? END).reduce(earlier, END)
+        history.trim((seenMs) =>
+          earlier(first, seenMs < keptFromMs ? lane.bound(seenMs) : lane.done),
+        )
+      }
+    }
+  }
+
+  /** Returns the changes of a table that an operator is still going to receive. */
+  waitingFor(table: Node, taker: Node): Iterable<Entry> {
+    const { part, stageOf } = this.#host.plan
+    const store = pendingFor(part.nodes, stageOf(taker).lane, { node: table, port: ROW_CHANGES })
+    return store === undefined ? [] : (this.keepers.get(store) as Waiting).entries()
+  }
+
+  /**
+   * Passes a table's changes to an operator, when a failure can no longer undo them. The operator
+   * then fails alone, so that the others miss no change, and the row counts as absent for it.
+   */
+  follower(table: Node, taker: Node): Forward {
+    const forward = this.entranceOf(taker)
+    return this.#host.steps.alone(table, forward, (key, change, timestampMs) => {
+      const { before } = change as RowChange
+      forward(key, { before, after: undefined } satisfies RowChange, timestampMs)
+    })
+  }
+
+  #stageOf(node: Node) {
+    const { lane, depth } = this.#host.plan.stageOf(node)
+    return this.#host.lanes.get(lane)!.stage(depth)
+  }
+
+  /** Keeps a table's earlier rows. They need a store only if they can outlast a commit. */
+  #follow(table: Node, reader: Node): void {
+    const { plan, steps } = this.#host
+    if (!this.#histories.has(table)) {
+      const stored = pendingFor(plan.part.nodes, 0, table)
+      const store = { ...table.store!, kind: 'pending', value: entryCodec() } as const
+      const loaded = { committed: new MemoryStore(), index: new SortedKeys() }
+      const history = stored ? this.keepers.get(stored) : new History(store, loaded, steps.undo)
+      this.#histories.set(table, { history: history as History, readers: [] })
+    }
+    this.#histories.get(table)!.readers.push(reader)
+  }
+
+  /** Returns the function that passes the records of an output to the operators that take them. */
+  #connect(node: Node, port: string): Forward | undefined {
+    const { flow, stageOf } = this.#host.plan
+    const own = stageOf(node)
+    // Merging two `updates()` streams of one table delivers each record twice.
+    const takers = flow.takers(node).filter((taker) => {
+      const isEager = this.#deps.isEager && stageOf(taker.node).lane === own.lane
+      return (isEager ? eagerPortOf(taker.edge) : taker.edge.port) === port
+    })
+    takers.sort((a, b) => (a.edge.serial ?? 0) - (b.edge.serial ?? 0))
+    const direct: Forward[] = []
+    const lanes = new Map<number, Map<number, Forward[]>>()
+    for (const { node: taker } of takers) {
+      const { lane, depth } = stageOf(taker)
+      const depths = lanes.get(lane) ?? new Map<number, Forward[]>()
+      const isFinal = node.isIsolated === true || lane !== own.lane || depth !== own.depth
+      const entrance =
+        port === ROW_CHANGES && isFinal ? this.follower(node, taker) : this.entranceOf(taker)
+      lanes.set(lane, depths.set(depth, [...(depths.get(depth) ?? []), entrance]))
+    }
+    // A record takes the direct way to a later lane before any way through a topic.
+    for (const [lane, depths] of [...lanes].sort(([a], [b]) => b - a)) {
+      const arrivalDepth = lane === own.lane ? own.depth : 0
+      const entrances = [...depths].map(([depth, all]) => {
+        const forward = joined(all)!
+        return depth === arrivalDepth ? forward : this.#toStage(node, lane, depth, forward)
+      })
+      if (lane === own.lane) direct.push(...entrances)
+      else direct.push(this.#toLane(node, port, lane, joined(entrances)!))
+    }
+    return joined(direct)
+  }
+
+  #toStage(from: Node, lane: number, depth: number, forward: Forward): Forward {
+    const { steps, lanes } = this.#host
+    const { inbox } = lanes.get(lane)!.stage(depth)
+    return (key, value, timestampMs) => {
+      const { headers, origin } = steps
+      const row = { key, value, timestampMs, headers }
+      const work = () => steps.deliver(from, forward, row, origin)
+      const moment = steps.moment.continued()
+      steps.onSuccess(() => inbox.push({ moment, work }))
+    }
+  }
+
+  #toLane(from: Node, port: string, lane: number, forward: Forward): Forward {
+    const { steps, lanes, plan } = this.#host
+    const waiting = this.keepers.get(
+      pendingFor(plan.part.nodes, lane, { node: from, port })!,
+    ) as Waiting
+    waiting.onRecord = (entry) => steps.deliver(from, forward, entry, undefined)
+    lanes.get(lane)!.waiting.push(waiting)
+    // The output 'results' has the updates that a commit causes.
+    const hasOwnTime = isUnordered(from) && port !== 'results'
+    return (key, value, timestampMs) => {
+      const moment = steps.moment.continued()
+      waiting.add(
+        { ms: hasOwnTime ? this.#changeMs : moment.ms, tie: moment.tie },
+        {
+          key,
+          value,
+          timestampMs,
+          headers: steps.headers,
+          seenMs: moment.seenMs,
+        },
+      )
+    }
+  }
+
+  #contextOf(node: Node, clock: OperatorClock | undefined): TaskContext {
+    const { steps, plan, partition, loaded } = this.#host
+    const { flow } = plan
+    const { hasKafkaTime, isEager, global } = this.#deps
+    const written = hasKafkaTime ? [] : flow.writtenBy(node)
+    const isOrdered =
+      written.length > 0 || flow.takers(node).some((one) => flow.needsOrder(one.node))
+    const history = this.#histories.get(node)?.history
+    const sentTo = new Set<string>()
+    if (node.sink?.isOwn === false) this.#onWriter(node, node.sink.topic)
+    return {
+      partition,
+      undo: steps.undo,
+      isEager,
+      hasKafkaTime,
+      calls: steps.callsOf(node, isOrdered ? this.#stageOf(node) : undefined, clock),
+      // A record without a stamp may have been written before the results that are due by its time.
+      eventMs: () => (steps.moment.tie === '' ? -1 : clock!.eventMsAt(steps.moment)),
+      momentOf: (dueMs) => {
+        const { ms, tie } = clock!.stampOf(dueMs)
+        return new Moment(ms, tie, clock!.instant.seenMs)
+      },
+      headers: () => steps.headers,
+      valueBytes: () => steps.input?.valueBytes,
+      send: (topic, record) => {
+        const placed = node.sink?.isOwn ? this.#placed(topic, record) : record
+        const isStamped = written.length > 0
+        steps.send(topic, isStamped ? this.#stamped(node, topic, placed, steps.moment) : placed)
+      },
+      stamped: (topic, record, moment) => {
+        if (!sentTo.has(topic)) this.#onWriter(node, topic)
+        sentTo.add(topic)
+        return written.includes(topic) ? this.#stamped(node, topic, record, moment) : record
+      },
+      load: (store) => loaded.get(store.name)!,
+      global,
+      keep: (owner, keeper) => this.keepers.set(owner, keeper),
+      rowOf: (table, key, aheadMs = 0) => this.#rowOf(table, key, aheadMs),
+      beforeChange:
+        history &&
+        ((key, row, timestampMs) => {
+          const { ms, tie, seenMs } = steps.moment
+          if (!isUnordered(node)) history.add({ ms, tie }, seenMs, key, row)
+          else this.#changeMs = history.add({ ms: Number(timestampMs), tie }, seenMs, key, row)
+        }),
+      drop: (owner, reason) => steps.drop(owner, reason),
+      awaitRow: (waitMs) => this.#host.awaitRow(waitMs),
+      ifFailed: (...recoveries) => steps.ifFailed(recoveries),
+    }
+  }
+
+  #onWriter(node: Node, topic: string): void {
+    const { hasKafkaTime, onLoops, onWriter } = this.#deps
+    if (hasKafkaTime) return
+    if (this.#host.plan.flow.canLoop(node, topic)) onLoops([`${node.name} ${topic}`])
+    else onWriter(node, topic)
+  }
+
+  #rowOf(table: Node, key: unknown, aheadMs: number): Row {
+    const history = this.#histories.size === 0 ? undefined : this.#histories.get(table)?.history
+    const { moment } = this.#host.steps
+    const earlier = history?.find(key, { ms: moment.ms + aheadMs, tie: moment.tie })
+    return earlier ?? this.keepers.get(table)!.row!(key)
+  }
+
+  #stamped(node: Node, topic: string, record: ProducerRecord, cause: Moment): ProducerRecord {
+    const moment = cause.deferred()
+    this.#deps.onWanted(moment.seenMs)
+    if (node.sink?.isOwn === true) return withStamp(record, moment)
+    const { ms, tie } = isDeclared(node, topic) ? moment : beforePhases(moment)
+    const loop = { app: this.#deps.app, topic }
+    return withLoopStamp(record, loop, this.#host.plan.loops, new Moment(ms, tie, moment.seenMs))
+  }
+
+  /** Partitions a record of a repartition topic like the topics that it will be joined with. */
+  #placed(topic: string, record: ProducerRecord): ProducerRecord {
+    const partitioner = this.#deps.partitionerOf(topic)
+    if (partitioner === undefined || record.key == null) return record
+    return { ...record, partition: partitioner(record.key, this.#deps.partitionCount(topic)) }
+  }
+}
+
+function joined(takers: readonly Forward[]): Forward | undefined {
+  if (takers.length < 2) return takers[0]
+  return (key, value, timestampMs) => {
+    for (const take of takers) take(key, value, timestampMs)
+  }
+}

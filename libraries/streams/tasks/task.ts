@@ -1,0 +1,506 @@
+/**
+ * A task runs one partition of a sub-topology. Its lanes choose what to process next, and it
+ * buffers the results until the next commit.
+ */
+
+import { assert } from '../../../base/assert.ts'
+import { bytesOf } from '../../../base/byte-text.ts'
+import type { Clock } from '../../../base/clock.ts'
+import { messageOf } from '../../../base/errors.ts'
+import type { NotReadyError } from '../../client/topics/codec.ts'
+import type { RowChange } from '../flow/tables/table.ts'
+import type { Backfill, Forward, Keeper, LoadedStore, Node } from '../graph/graph.ts'
+import { isSamePosition, type Notes, type Output, type Position } from '../partition.ts'
+import { BadTime, failedRecord } from '../record-error.ts'
+import { changelogKey, uint32Text } from '../state/layout.ts'
+import { lostPartOf } from '../stores/lossy-state.ts'
+import type { RowSample } from '../stores/row-sample.ts'
+import { notReadyIn } from '../stores/schema-codecs.ts'
+import type { Store } from '../stores/store.ts'
+import { type Change, decoded, keyTextOf } from '../stores/store-cache.ts'
+import { formHeaders } from '../stores/store-form.ts'
+import { Moment, type ProgressMs, type WallMs } from '../time/stamp.ts'
+import type { Activity } from '../watchdog/activity.ts'
+import { checkCoPartitioning } from './co-partitioning.ts'
+import type { Input } from './input.ts'
+import type { Worker } from './lane.ts'
+import type { Plan } from './plan.ts'
+import { NO_HEADERS } from './results.ts'
+import { Steps, type StepsDeps, type StepsOwner } from './steps.ts'
+import { Operators, type OperatorsDeps } from './task-operators.ts'
+import { TaskTime, type TimeDeps, type TopicReport } from './task-time.ts'
+
+const HOUR_MS = 3_600_000
+/** The limit on the records of one task whose calls have not finished. */
+const UNFINISHED_BYTES_MAX = 4 * 1024 * 1024
+/** Stores estimate their changes from samples, so the size of the input is a lower bound. */
+const STATE_BYTES_PER_INPUT_BYTE = 0.25
+/** The most records that a task processes to reach the end of a millisecond before it stops. */
+const LAST_RECORDS_MAX = 10_000
+/** Producers that write at the same time differ by less than this. */
+const LOGGED_BEHIND_MS = 1000
+
+export interface TaskDeps extends StepsDeps, TimeDeps, OperatorsDeps {
+  readonly clock: Clock
+  readonly activity: Activity
+  readonly mayCommitInPart?: boolean
+  readonly onBehind: (topic: string, behindMs: number) => void
+  /** Called when a store has a value with a part that its codec does not preserve. */
+  readonly onLossy: (store: Store, part: string) => void
+  readonly untilMs: () => ProgressMs
+  /** Returns the changelog of a table that cannot be restored from its own topic. */
+  readonly backupOf: (store: Store) => string | undefined
+  /** Called when asynchronous work has finished. */
+  readonly onProgress: (task: Task) => void
+  readonly onFailure: (error: Error) => void
+  /** Called when the task must be redone, because it has met a schema that is not loaded. */
+  readonly onNotReady: (error: NotReadyError) => void
+  /** Called when a store's changes cannot be written. Returns true if the task will be redone. */
+  readonly onUnwritable: (store: Store) => boolean
+}
+
+export interface TakenStore {
+  readonly store: Store
+  readonly changes: readonly Change[]
+  /** The topic to which the changes are written, or else the offset of the table's own topic. */
+  readonly written: string | number
+}
+
+export interface Taken {
+  readonly outputs: readonly Output[]
+  readonly stores: readonly TakenStore[]
+  readonly reports: readonly TopicReport[]
+}
+
+/** Thrown by a lookup that has found no row yet, to undo the record and try it again later. */
+const ROW_MISSING = Symbol('row missing')
+
+export class Task implements StepsOwner, Worker {
+  readonly partition: number
+  readonly serial: number
+  readonly inputs: readonly Input[]
+  readonly plan: Plan
+  /** When 'stopped', results so far are still committed. When 'broken', nothing more is. */
+  state: 'running' | 'stopped' | 'broken' = 'running'
+  isDropped = false
+  readonly #deps: TaskDeps
+  readonly #steps: Steps
+  readonly #time: TaskTime
+  readonly #operators: Operators
+  readonly #keepers: readonly Keeper[]
+  /** For each input, the step of each of its source nodes. */
+  readonly #entrances: ReadonlyMap<Input, readonly (readonly [Node, () => void])[]>
+  readonly #aheadMax: number
+  readonly #backfills: (readonly [table: Node, Backfill])[] = []
+  /** The samples of each table's rows, and the input with whose offset they are noted. */
+  readonly #samples = new Map<Node, { input: Input; samples: readonly RowSample[] }>()
+  /** Whether an operator's time has advanced since the last commit. */
+  #hasTimePassed = false
+  #inputBytes = 0
+  /** The commit that is being prepared while it waits for calls. No record starts meanwhile. */
+  #flush: { at: number; readonly stores: TakenStore[] } | undefined
+
+  constructor(
+    plan: Plan,
+    parts: { readonly inputs: readonly Input[]; readonly loaded: ReadonlyMap<string, LoadedStore> },
+    serial: number,
+    deps: TaskDeps,
+  ) {
+    const { inputs, loaded } = parts
+    const partition = inputs[0]!.index
+    this.plan = plan
+    this.inputs = inputs
+    this.partition = partition
+    this.serial = serial
+    this.#deps = deps
+    const steps = new Steps(plan, this, deps)
+    this.#steps = steps
+    this.#time = new TaskTime(plan, inputs, this, deps)
+    const limits = plan.part.nodes.map(({ calls }) => calls?.aheadMax ?? 0)
+    const isOnlyEach = plan.part.nodes.every(({ calls, kind }) => !calls || kind === 'each')
+    this.#aheadMax = isOnlyEach && !plan.mustDrain ? Infinity : Math.max(...limits)
+    const { lanes } = this.#time
+    const awaitRow = (waitMs: number) => this.#awaitRow(waitMs)
+    this.#operators = new Operators({ plan, partition, steps, lanes, loaded, awaitRow }, deps)
+    this.#entrances = new Map(
+      inputs.map((input) => {
+        const entrances = input.nodes.map((node) => {
+          const forward = this.#operators.entranceOf(node)
+          return [node, () => this.#enter(input, node, forward)] as const
+        })
+        return [input, entrances]
+      }),
+    )
+    this.#keepers = [...this.#operators.keepers.values()]
+    for (const node of plan.part.stores) {
+      const { seed, backfill, samples = [] } = loaded.get(node.store!.name)!
+      const input = inputs.find(({ topic }) => topic === node.store!.changelog) ?? inputs[0]!
+      if (samples.length > 0) this.#samples.set(node, { input, samples })
+      if (seed !== undefined) this.#log(node.store!, seed.splice(0))
+      if (backfill !== undefined) this.#backfills.push([node, backfill])
+    }
+  }
+
+  /** Whether no more calls start. Calls that a commit has to wait for continue after a stop. */
+  get isHalted(): boolean {
+    if (this.isDropped || this.state === 'broken') return true
+    return this.state === 'stopped' && this.#aheadMax === Infinity
+  }
+
+  /** An estimate of the memory that the next commit will release. */
+  get uncommittedBytes(): number {
+    const weight = this.plan.part.stores.length === 0 ? 0 : STATE_BYTES_PER_INPUT_BYTE
+    let stateBytes = 0
+    for (const keeper of this.#keepers) stateBytes += keeper.uncommittedBytes ?? 0
+    return this.#steps.results.releasedBytes + Math.max(stateBytes, this.#inputBytes * weight)
+  }
+
+  get hasUnfinished(): boolean {
+    return this.#steps.results.unfinishedCount > 0
+  }
+
+  /** Whether a commit is being prepared, and `take` must be called again when calls have ended. */
+  get isFlushing(): boolean {
+    return this.#flush !== undefined && this.state !== 'broken'
+  }
+
+  onProgress(): void {
+    this.#deps.onProgress(this)
+  }
+
+  onTime(): void {
+    this.#hasTimePassed = true
+  }
+
+  onBehind({ topic }: Input, behindMs: number): void {
+    if (behindMs >= LOGGED_BEHIND_MS && this.plan.part.stores.length > 0)
+      this.#deps.onBehind(topic, behindMs)
+  }
+
+  onWanted(seenMs: WallMs): void {
+    this.#deps.onWanted(seenMs)
+  }
+
+  stop(error: Error, isConsistent: boolean): void {
+    if (this.state === 'broken') return
+    const notReady = notReadyIn(error)
+    this.state = isConsistent && notReady === undefined ? 'stopped' : 'broken'
+    if (notReady === undefined) this.#deps.onFailure(error)
+    else this.#deps.onNotReady(notReady)
+  }
+
+  /** Stops before the partitions are dropped. */
+  finish(): void {
+    // Version 0.1 can take over a sort buffer only between two milliseconds.
+    const isWithinMs = ({ buffer }: Input) => buffer?.isWithinMs === true
+    for (let count = 0; count < LAST_RECORDS_MAX && this.inputs.some(isWithinMs); count++) {
+      if (this.state !== 'running' || !this.step()) break
+    }
+    if (this.state === 'running') this.state = 'stopped'
+  }
+
+  /** Does the next piece of work. Returns false if there is none or it cannot be done yet. */
+  step(): boolean {
+    if (this.state === 'broken') return false
+    if (this.#backfills.length > 0) this.#backfill()
+    return this.state === 'running' && this.#flush === undefined
+      ? this.#time.step()
+      : this.#time.finishStep()
+  }
+
+  /** Gives the rows of tables to the operators that were added to them, before any other work. */
+  #backfill(): void {
+    const { wallClock } = this.#deps
+    const start = new Moment(0, `\0${uint32Text(this.partition)}`, wallClock.nowMs())
+    for (const [table, { rows, takers }] of this.#backfills.splice(0)) {
+      const store = table.store!
+      for (const { node } of takers) {
+        const forward = this.#operators.follower(table, node)
+        const add = (key: unknown, after: unknown, timestampMs: number) => {
+          const change: RowChange = { before: undefined, after }
+          if (after !== undefined)
+            this.run(start.deferred(), () => forward(key, change, timestampMs))
+        }
+        // A row whose changes are still on their way is given as it was before them.
+        const changing = new Set<string>()
+        for (const { key, value, timestampMs } of this.#operators.waitingFor(table, node)) {
+          const storeKey = keyTextOf(store.key, key)
+          if (!changing.has(storeKey)) add(key, (value as RowChange).before, timestampMs)
+          changing.add(storeKey)
+        }
+        for (const [storeKey, { value, timestampMs }] of rows) {
+          if (changing.has(storeKey)) continue
+          add(store.key.decode(bytesOf(storeKey)), decoded(store, value), timestampMs)
+        }
+      }
+      rows.length = 0
+      for (const { note } of takers) this.#steps.results.released.push(note)
+    }
+  }
+
+  get untilMs(): ProgressMs {
+    return this.#deps.untilMs()
+  }
+
+  hasRoom(): boolean {
+    if (!this.plan.hasCalls) return true
+    const { unfinishedCount, unfinishedBytes } = this.#steps.results
+    if (unfinishedCount < this.#aheadMax && unfinishedBytes < UNFINISHED_BYTES_MAX) return true
+    this.#steps.flush()
+    return false
+  }
+
+  run(moment: Moment | undefined, work: () => void): void {
+    this.#hasTimePassed = true
+    this.#steps.open(undefined, moment)
+    try {
+      this.#steps.undo.begin()
+      work()
+    } finally {
+      this.#steps.close()
+    }
+  }
+
+  process(input: Input): boolean {
+    this.#deps.activity.enter(input.reader, this.partition, input.offset)
+    this.#steps.open(input, input.moment)
+    try {
+      if (!input.isOwn || !this.#isControl(input)) return this.#runRecord(input)
+      input.shift()
+      return true
+    } finally {
+      this.#steps.close()
+      this.#deps.activity.leave()
+    }
+  }
+
+  /** Handles a record of a repartition topic that is not meant for the operators. */
+  #isControl(input: Input): boolean {
+    if (input.hasKey) return this.#isRerouted(input)
+    if (!input.isWatermark) this.#steps.drop(input.nodes[0]!, 'null_key')
+    return true
+  }
+
+  /** Passes on a record that was repartitioned before the right partitioner was known. */
+  #isRerouted(input: Input): boolean {
+    const partitioner = this.#deps.partitionerOf(input.topic)
+    const partition = partitioner?.(input.keyBytes!, this.#deps.partitionCount(input.topic))
+    if (partition === undefined || partition === this.partition) return false
+    this.#steps.send(input.topic, { ...input.record(true), partition })
+    return true
+  }
+
+  /** Passes the current record to its source nodes. Returns false if it remains unprocessed. */
+  #runRecord(input: Input): boolean {
+    const entrances = this.#entrances.get(input)!
+    let hasFailed = false
+    for (const [node, enter] of entrances) {
+      const failure = this.#steps.attempt(enter)
+      if (failure === undefined) continue
+      if (failure.cause === ROW_MISSING) return false
+      hasFailed = true
+      const failed = failedRecord(node.source!.handler ?? this.#deps.app, input.record())
+      const error = this.#steps.giveUp(node, failed, failure.cause)
+      if (error === undefined) continue
+      this.stop(error, node === entrances[0]![0])
+      return false
+    }
+    this.#inputBytes += input.sizeBytes
+    input.shift(hasFailed)
+    // The record may have brought the row for which another input is waiting.
+    if (this.inputs.length > 1) for (const other of this.inputs) other.waitMs = 0
+    return true
+  }
+
+  #awaitRow(waitMs: number): void {
+    const { input } = this.#steps
+    if (input === undefined) return
+    const { clock, wallClock } = this.#deps
+    const others = this.inputs.filter((other) => other !== input && !other.isCaughtUp)
+    const heldMs = Math.max(wallClock.nowMs() - input.arrivedMs, clock.nowMs() - input.writtenMs)
+    // When the time is up, a backlog of the table may still have the row.
+    if (heldMs >= waitMs && others.length === 0) return
+    const untilMs = input.moment!.ms + waitMs
+    const isPast = ({ moment, waitMs }: Input) =>
+      moment !== undefined && moment.ms + waitMs >= untilMs
+    if (others.length > 0 && others.every(isPast)) return
+    input.waitMs = waitMs
+    input.isWaiting = true
+    throw ROW_MISSING
+  }
+
+  /** Accounts for inputs without records, and makes the next commit report the time downstream. */
+  tick(): void {
+    this.#time.tick()
+  }
+
+  /**
+   * Takes the output and changes since the last call. Returns undefined if there are none, or if
+   * calls must finish first. Unless `mayDrain`, it does not begin to wait for calls.
+   */
+  take(mayDrain: boolean): Taken | undefined {
+    const { mustDrain } = this.plan
+    const { stores } = this.plan.part
+    if (this.#backfills.length > 0) this.#backfill()
+    if (mayDrain || this.#flush !== undefined) this.#steps.flush()
+    if (this.#flush === undefined) {
+      if (mustDrain && this.hasUnfinished && !mayDrain) return undefined
+      if (!this.#hasNews() && !(mustDrain && this.hasUnfinished)) return undefined
+      this.#flush = { at: 0, stores: [] }
+    }
+    // Flush upstream stores first, so that the updates they forward are part of this commit.
+    const flush = this.#flush
+    for (; this.#isDrained(); flush.at++) {
+      const node = stores[flush.at]
+      if (node === undefined) return this.#finishTaking(flush.stores)
+      if (!isTakenLast(node)) this.#takeStore(node, flush.stores)
+    }
+    return undefined
+  }
+
+  /** Finishes the work that records have left. Returns false if a commit must wait for calls. */
+  #isDrained(): boolean {
+    if (this.plan.mustDrain) {
+      do {
+        while (this.step());
+        this.#steps.flush()
+      } while (this.step())
+    }
+    return this.state !== 'broken' && !(this.plan.mustDrain && this.hasUnfinished)
+  }
+
+  #finishTaking(stores: TakenStore[]): Taken | undefined {
+    assert(this.#time.isDrained, 'a commit leaves no record between two stages')
+    this.#operators.trimHistories()
+    for (const node of this.plan.part.stores) if (isTakenLast(node)) this.#takeStore(node, stores)
+    if (this.state === 'broken') return undefined
+    this.#flush = undefined
+    this.#hasTimePassed = false
+    this.#inputBytes = 0
+    const { reports, notes } = this.#time.takeReports()
+    for (const input of this.inputs) {
+      const position = this.#positionOf(input)
+      const own = this.#notesOf(input, notes)
+      input.committed = own === undefined ? position : { ...position, ...own }
+      input.doneCount = input.nextOffset - position.offset
+    }
+    return { outputs: this.#steps.results.take(), stores, reports }
+  }
+
+  /** Returns what to commit with the offset of an input, if anything. */
+  #notesOf(input: Input, { reports, loops }: Notes): Notes | undefined {
+    let notes: Notes | undefined
+    const table = input.nodes[0]!.store
+    if (reports !== undefined && input === this.inputs[0]) notes = { reports }
+    if (loops !== undefined) notes = { ...notes, loops }
+    if (input.ahead !== undefined) notes = { ...notes, ahead: input.ahead }
+    if (table !== undefined && this.#deps.backupOf(table) !== undefined) {
+      notes = { ...notes, loggedAs: table.name }
+    }
+    for (const one of this.#samples.values()) {
+      if (one.input !== input) continue
+      const samples = Object.fromEntries(one.samples.map(({ probe, note }) => [probe.name, note]))
+      notes = { ...notes, samples: { ...notes?.samples, ...samples } }
+    }
+    return notes
+  }
+
+  /** Returns the position before an input's oldest record whose results are not complete. */
+  #positionOf(input: Input): Position {
+    return this.#steps.results.oldestOf(input)?.from ?? input.position()
+  }
+
+  #hasNews(): boolean {
+    const { results } = this.#steps
+    if (this.#hasTimePassed || this.uncommittedBytes > 0 || results.hasFinished) return true
+    if (this.state === 'running' && this.#time.hasNews) return true
+    return this.inputs.some((input) => {
+      if (input.ahead !== undefined && input.ahead !== input.committed.ahead) return true
+      return !isSamePosition(this.#positionOf(input), input.committed)
+    })
+  }
+
+  #takeStore(node: Node, stores: TakenStore[]): void {
+    const store = node.store!
+    const steps = this.#steps
+    steps.open(undefined, undefined)
+    try {
+      steps.undo.begin()
+      const changes = this.#operators.keepers.get(node)!.take()
+      const topic = this.#log(store, changes)
+      for (const sample of this.#samples.get(node)?.samples ?? []) sample.update(changes)
+      const lostPart = lostPartOf(store, changes[0])
+      if (lostPart !== undefined) this.#deps.onLossy(store, lostPart)
+      const input = this.inputs.find((one) => one.topic === store.changelog)
+      stores.push({ store, changes, written: topic ?? input!.nextOffset })
+    } catch (cause) {
+      const text = `${this.#deps.app} cannot write the state of ${store.name}: ${messageOf(cause)}`
+      if (this.#deps.onUnwritable(store)) this.state = 'broken'
+      else this.stop(new Error(text, { cause }), false)
+    }
+    steps.close()
+    steps.flush()
+  }
+
+  onCommitted(): void {
+    for (const keeper of this.#keepers) keeper.onCommitted()
+  }
+
+  /** Writes changes to a store's changelog. Returns its name, unless that is an input topic. */
+  #log(store: Store, changes: readonly Omit<Change, 'key' | 'value'>[]): string | undefined {
+    const topic = store.isCopy ? this.#deps.backupOf(store) : store.changelog
+    if (topic === undefined || changes.length === 0) return topic
+    let headers = formHeaders(store)
+    const last = changes.at(-1)!
+    const hasInterim = this.#deps.mayCommitInPart === true && last.interim !== undefined
+    const all = hasInterim ? [{ ...last, kept: last.interim!() }, ...changes] : changes
+    for (const { storeKey, kept, timestampMs } of all) {
+      const record = {
+        key: bytesOf(changelogKey(store.kind, storeKey)),
+        value: kept === null ? null : bytesOf(kept.value),
+        partition: this.partition,
+        timestampMs,
+        headers,
+      }
+      const output = { topic, record }
+      this.#steps.checkSize(output)
+      this.#steps.results.released.push(output)
+      headers = NO_HEADERS
+    }
+    return topic
+  }
+
+  #enter(input: Input, node: Node, forward: Forward): void {
+    const { timestampMs } = input
+    const { topic, maxAheadMs = input.plan.lenientAheadMs, handler } = node.source!
+    if (this.inputs.length > 1 && !input.rules.isKnown) {
+      checkCoPartitioning(input, this.inputs, this.#deps.partitionCount(input.topic))
+    }
+    input.checkTime()
+    if (handler !== undefined) {
+      if (maxAheadMs !== Infinity) checkTimestamp(input, maxAheadMs)
+      forward(null, input.record(), timestampMs)
+    } else if (node.store !== undefined && !input.hasKey) {
+      this.#steps.drop(node, 'null_key')
+    } else {
+      const key = input.key(topic)
+      const value = input.value(topic)
+      checkTimestamp(input, maxAheadMs)
+      forward(key, value, timestampMs)
+    }
+  }
+}
+
+function checkTimestamp(input: Input, maxAheadMs: number): void {
+  if (input.timestampMs < 0) throw new BadTime('the record has no timestamp')
+  const aheadMs = input.aheadMs(input.timestampMs, maxAheadMs)
+  if (aheadMs === 0) return
+  const ahead =
+    aheadMs >= HOUR_MS ? `${Math.floor(aheadMs / HOUR_MS)} h` : `${Math.ceil(aheadMs / 1000)} s`
+  throw new BadTime(`the timestamp is ${ahead} ahead of this machine's clock`)
+}
+
+/** Whether a store emits nothing at a commit, and can change until the last call has ended. */
+function isTakenLast({ kind, pending }: Node): boolean {
+  return kind === 'each' || kind === 'timers' || pending !== undefined
+}

@@ -1,0 +1,113 @@
+/**
+ * The headers in which a record carries its stamp through a topic that its application reads again.
+ *
+ * In a repartition topic, the value of `odradek.order` is `# seenMs(8) ms(8) tie`. If `ms` is not
+ * the record's timestamp, a second header has it in decimal, which is all that version 0.1 reads.
+ * In any other topic, `odradek.loop` has `APP,TOPIC,LOOPS` in front of the same value.
+ */
+
+import type { RecordHeader } from '../../../base/wire/batch/records.ts'
+import type { BatchReader } from '../../client/fetched-batches.ts'
+import type { ProducerRecord } from '../../client/producer-record.ts'
+import { Moment, type WallMs } from './stamp.ts'
+
+const ORDER = 'odradek.order'
+const LOOP = 'odradek.loop'
+const ORDER_BYTES = Buffer.from(ORDER)
+const MARK = 0x23
+const SEEN_AT = 1
+const MS_AT = 9
+const TIE_AT = 17
+
+function encoded(prefix: string, { ms, tie, seenMs }: Moment): Buffer {
+  const at = prefix.length
+  const bytes = Buffer.allocUnsafe(at + TIE_AT + tie.length)
+  if (at > 0) bytes.write(prefix, 'latin1')
+  bytes[at] = MARK
+  bytes.writeDoubleBE(seenMs, at + SEEN_AT)
+  bytes.writeDoubleBE(ms, at + MS_AT)
+  for (let i = 0; i < tie.length; i++) bytes[at + TIE_AT + i] = tie.charCodeAt(i)
+  return bytes
+}
+
+/** The clock of another machine can be ahead, so a record is never seen later than it arrived. */
+function decoded(bytes: Buffer, at: number, end: number, arrivedMs: WallMs): Moment | undefined {
+  if (end < at + TIE_AT || bytes[at] !== MARK) return undefined
+  const seenMs = Math.min(arrivedMs, bytes.readDoubleBE(at + SEEN_AT))
+  return new Moment(
+    bytes.readDoubleBE(at + MS_AT),
+    bytes.toString('latin1', at + TIE_AT, end),
+    seenMs,
+  )
+}
+
+/** Stamps a record for a repartition topic. */
+export function withStamp(record: ProducerRecord, moment: Moment): ProducerRecord {
+  const { timestampMs, headers: own = [] } = record
+  const stamp = { key: ORDER, value: encoded('', moment) }
+  const headers = own.length === 0 ? [stamp] : [...own, stamp]
+  if (moment.ms !== timestampMs) {
+    headers.push({ key: ORDER, value: Buffer.from(String(moment.ms)) })
+  }
+  return { ...record, headers }
+}
+
+/** Returns the stamp of a repartitioned record. Its tie is empty if version 0.1 wrote it. */
+export function stampOf(reader: BatchReader, arrivedMs: WallMs): Moment {
+  const { bytes, cursor, timestampMs } = reader
+  // Version 0.1 removes only the last header, so a stamp with another time was passed on by it.
+  let stamp: Moment | undefined
+  let ms = timestampMs
+  cursor.firstHeader()
+  for (let left = cursor.headerCount; left > 0; left--) {
+    cursor.nextHeader()
+    const { headerValueStart: at, headerValueLength: length } = cursor
+    ms = timestampMs
+    if (!isOrder(bytes, cursor.headerKeyStart, cursor.headerKeyLength)) stamp = undefined
+    else if (length > 0 && bytes[at] === MARK) stamp = decoded(bytes, at, at + length, arrivedMs)
+    else if (length > 0) ms = Number(bytes.toString('latin1', at, at + length)) || timestampMs
+  }
+  return stamp?.ms === ms ? stamp : new Moment(ms, '', arrivedMs)
+}
+
+function isOrder(bytes: Buffer, at: number, length: number): boolean {
+  if (length !== ORDER_BYTES.length) return false
+  for (let i = 0; i < length; i++) if (bytes[at + i] !== ORDER_BYTES[i]) return false
+  return true
+}
+
+/** Identifies a topic that an application both writes and reads. */
+export interface Loop {
+  readonly app: string
+  readonly topic: string
+}
+
+/** Stamps a record for such a topic. It tells the reader of the known `Definition.loops`. */
+export function withLoopStamp(
+  record: ProducerRecord,
+  { app, topic }: Loop,
+  loops: readonly string[],
+  moment: Moment,
+): ProducerRecord {
+  const header = { key: LOOP, value: encoded(`${app},${topic},${loops}`, moment) }
+  return { ...record, headers: [...(record.headers ?? []), header] }
+}
+
+/** Returns undefined unless the application itself wrote the record to this topic. */
+export function loopStampOf(
+  reader: BatchReader,
+  { app, topic }: Loop,
+  arrivedMs: WallMs,
+): { readonly loops: string; readonly moment: Moment } | undefined {
+  const last = reader.headers().at(-1)
+  if (last?.key !== LOOP || last.value === null) return undefined
+  const at = last.value.indexOf(MARK)
+  const [text, own] = [last.value.toString('latin1', 0, at), `${app},${topic},`]
+  const moment = decoded(last.value, at, last.value.length, arrivedMs)
+  return text.startsWith(own) && moment ? { loops: text.slice(own.length), moment } : undefined
+}
+
+export function withoutStamp(headers: readonly RecordHeader[]): readonly RecordHeader[] {
+  const length = headers.findLastIndex(({ key }) => key !== ORDER && key !== LOOP) + 1
+  return length === headers.length ? headers : headers.slice(0, length)
+}
