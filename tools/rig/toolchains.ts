@@ -13,7 +13,8 @@ import { fileURLToPath } from 'node:url'
 import { lockFile } from '../../base/real/lock.ts'
 
 /** Drivers in other languages are read from the repository, because they are not in `dist`. */
-export const COMPAT_SOURCES = fileURLToPath(new URL('../../../tools/compat/', import.meta.url))
+const REPOSITORY = fileURLToPath(new URL('../../../', import.meta.url))
+export const COMPAT_SOURCES = join(REPOSITORY, 'tools/compat/')
 const PREPARE_LIMIT_MS = 9 * 60_000
 /** Time limit for compiling librdkafka on a busy machine. */
 const COMPILE_LIMIT_MS = 20 * 60_000
@@ -226,7 +227,7 @@ export async function prepareRelease(commit: string): Promise<string> {
   requireCommands('git', 'tar')
   const directory = await cached(`release-${commit}`, [], async (cwd) => {
     const archive = join(cwd, 'sources.tar')
-    await mustRun('git', ['archive', '--output', archive, commit], { cwd: dirname(COMPAT_SOURCES) })
+    await mustRun('git', ['archive', '--output', archive, commit], { cwd: REPOSITORY })
     await mustRun('tar', ['xf', archive], { cwd })
     await mustRun('npm', ['ci', '--no-audit', '--no-fund'], { cwd })
     await mustRun('npm', ['run', 'build'], { cwd })
