@@ -24,19 +24,31 @@ export async function prepareNode(
   const server = await prepareServer({ peer: 'odradek', program })
   const store = join(server.directory, 'store')
   mkdirSync(store)
-  const registryAddress = `127.0.0.1:${(await freePorts(1))[0]}`
+  const [registryPort] = await freePorts(1)
   server.options.properties = {
     ...settingsFor(format),
-    ...(format >= 4 && {
-      'remote.log.storage.system.enable': 'true',
-      'rsm.config.storage.root': store,
-      'schema.registry.address': registryAddress,
-      'http.login': 'true',
-      'super.users': 'User:ANONYMOUS;User:ann',
-    }),
+    ...serviceSettings(format, store, registryPort!),
     ...properties,
   }
-  return { server, store, registryUrl: `http://ann:secret@${registryAddress}` }
+  return { server, store, registryUrl: registryUrlOf(registryPort!) }
+}
+
+export const registryUrlOf = (port: number): string => `http://ann:secret@127.0.0.1:${port}`
+
+/** Returns the settings of the object store and the registry, if the format uses them. */
+export function serviceSettings(
+  format: number,
+  store: string,
+  registryPort: number,
+): Record<string, string> {
+  if (format < 4) return {}
+  return {
+    'remote.log.storage.system.enable': 'true',
+    'rsm.config.storage.root': store,
+    'schema.registry.address': `127.0.0.1:${registryPort}`,
+    'http.login': 'true',
+    'super.users': 'User:ANONYMOUS;User:ann',
+  }
 }
 
 export function clientOf(port: number): Cluster {

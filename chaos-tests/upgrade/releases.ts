@@ -17,6 +17,7 @@ export const RELEASES: readonly Release[] = [
   { name: 'ce0105f', commit: 'ce0105f', format: 1 },
   { name: '9d283f4', commit: '9d283f4', format: 2 },
   { name: '0.1.0', commit: 'bcc1b6d', format: 3 },
+  { name: '0.2.0', commit: 'eecc54d1', format: 4 },
 ]
 
 /** Rolling upgrade and rollback are supported from this release only. */

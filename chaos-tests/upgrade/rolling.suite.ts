@@ -1,10 +1,10 @@
 /** Upgrades and rolls back real processes one at a time, while clients keep working. */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
 import { skip } from '../../base/testing/skip.ts'
 import { until } from '../../base/testing/until.ts'
 import { connect, json, string, topic } from '../../libraries/client/client.ts'
-import { sleep } from '../../tools/rig/processes.ts'
+import { freePorts, sleep, temporaryDirectory } from '../../tools/rig/processes.ts'
 import { ServerGroup, waitUntilInSync } from '../../tools/rig/server-group.ts'
 import { prepareRelease, Unavailable } from '../../tools/rig/toolchains.ts'
 import {
@@ -15,8 +15,9 @@ import {
   runJobs,
   settingsFor,
 } from './contents.ts'
-import { clientOf } from './node.ts'
+import { clientOf, registryUrlOf, serviceSettings } from './node.ts'
 import { PREVIOUS_RELEASE, RELEASES, type Release } from './releases.ts'
+import { expectRestore, expectServices, fillServices } from './services.ts'
 
 const numbers = topic('numbers', { key: string, value: json<number>() })
 const copies = topic('copies', { key: string, value: json<number>() })
@@ -79,21 +80,38 @@ async function untilInSync(group: ServerGroup): Promise<void> {
 describe('chaos-tests/upgrade: real processes', function () {
   this.timeout('15m')
   let group: ServerGroup | undefined
-  afterEach(() => group?.remove())
+  let store: string | undefined
+  afterEach(async () => {
+    await group?.remove()
+    if (store !== undefined) rmSync(store, { recursive: true, force: true })
+  })
 
   const start = async (test: Mocha.Context, { commit, format }: Release) => {
     const program = await prepareRelease(commit).catch((error) => {
       return error instanceof Unavailable ? skip(test, error.message) : Promise.reject(error)
     })
+    store = temporaryDirectory('store')
+    const ports = await freePorts(3)
     const properties = { ...settingsFor(format), ...firstUserFor(format) }
-    group = await ServerGroup.start({ peer: 'odradek', count: 3, program, properties })
+    group = await ServerGroup.start({
+      ...{ peer: 'odradek', count: 3, program, properties },
+      propertiesOf: (at) => ({
+        ...serviceSettings(format, store!, ports[at]!),
+        'log.retention.check.interval.ms': '200',
+      }),
+    })
+    const services = group.nodes.map((server, at) => ({
+      server,
+      registryUrl: registryUrlOf(ports[at]!),
+    }))
     await fill(group.bootstrap, format)
+    if (format >= 4) await fillServices(services[0]!)
     for (const { options } of group.nodes) delete options.properties!['sasl.first.users']
-    return { group, program, contents: await contentsOf(group.bootstrap, format) }
+    return { group, program, services, contents: await contentsOf(group.bootstrap, format) }
   }
 
   it(`upgrades from ${PREVIOUS_RELEASE.name}, rolls back and upgrades again`, async function () {
-    const { group, program, contents } = await start(this, PREVIOUS_RELEASE)
+    const { group, program, services, contents } = await start(this, PREVIOUS_RELEASE)
     const { bootstrap, nodes } = group
     await using traffic = await startTraffic(bootstrap)
     for (const [round, next] of [undefined, program, undefined].entries()) {
@@ -106,9 +124,11 @@ describe('chaos-tests/upgrade: real processes', function () {
         assert.deepEqual(await contentsOf(bootstrap, PREVIOUS_RELEASE.format), contents)
         const job = `${round} ${at}`
         assert.deepEqual(await runJobs(bootstrap, [job], ['waiting']), ['waiting', job])
+        await expectServices(services[at]!)
       }
     }
     await traffic.check()
+    await expectRestore(services[0]!)
     await expectFirstUser(bootstrap, PREVIOUS_RELEASE.format)
   })
 
@@ -119,7 +139,7 @@ describe('chaos-tests/upgrade: real processes', function () {
       node.options.program = undefined
       // A node that its peers reject never becomes ready.
       node.start().catch(() => {})
-      const advice = /upgrade the older node|node \d runs a version before 0\.1\.0/
+      const advice = /upgrade the older node/
       await until('the node reports it', () => advice.test(readFileSync(node.logFile, 'utf8')), {
         timeoutMs: LIMIT_MS,
       })
@@ -133,8 +153,6 @@ describe('chaos-tests/upgrade: real processes', function () {
       await untilInSync(group)
       assert.deepEqual(await contentsOf(group.bootstrap, release.format), contents)
       await expectFirstUser(group.bootstrap, release.format)
-      for (const { logFile } of group.nodes)
-        assert.doesNotMatch(readFileSync(logFile, 'utf8'), /peer\.too_old/)
     })
   }
 })

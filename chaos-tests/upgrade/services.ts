@@ -11,6 +11,8 @@ import { avro, schemaRegistry } from '../../libraries/schemas/schemas.ts'
 import { runCommand } from '../operations/command.ts'
 import { clientOf, type FixtureNode } from './node.ts'
 
+type ServiceNode = Pick<FixtureNode, 'server' | 'registryUrl'>
+
 interface Parcel {
   readonly grams: number
 }
@@ -22,28 +24,28 @@ const NEW_YEAR = { cron: '0 8 1 1 *', timeZone: 'Europe/Prague' }
 const EARLIEST_LOCAL = -4
 const quiet = { handleSignals: false, log: () => {} }
 
-async function parcelsOf({ registryUrl }: FixtureNode, options: { schema?: object } = {}) {
+async function parcelsOf({ registryUrl }: ServiceNode, options: { schema?: object } = {}) {
   const registry = schemaRegistry({ url: registryUrl })
   const register = options.schema !== undefined
   const value = await avro<Parcel>(registry, { subject: 'parcels-value', register, ...options })
   return topic('parcels', { value })
 }
 
-const queueOf = (node: FixtureNode, name: string) =>
+const queueOf = (node: ServiceNode, name: string) =>
   queue(name, string, { brokers: node.server.bootstrap, partitions: 1, ...quiet })
 
-async function firstLocalOffset({ server }: FixtureNode): Promise<number> {
+async function firstLocalOffset({ server }: ServiceNode): Promise<number> {
   const cluster = clientOf(server.ports.kafka)
   const consumer = new Fetcher(cluster, { startAt: 'earliest' })
   return await consumer.offset('parcels', 0, EARLIEST_LOCAL).finally(() => cluster.close())
 }
 
-async function backup({ server }: FixtureNode, words: readonly string[]): Promise<void> {
+async function backup({ server }: ServiceNode, words: readonly string[]): Promise<void> {
   const { code, output } = await runCommand(['backup', ...words, '-b', server.bootstrap])
   assert.equal(code, 0, output)
 }
 
-async function expectParcels(node: FixtureNode, client: Client): Promise<void> {
+async function expectParcels(node: ServiceNode, client: Client): Promise<void> {
   const values = []
   for await (const { value } of client.read(await parcelsOf(node), { until: 'latest' }))
     values.push(value)
@@ -51,7 +53,7 @@ async function expectParcels(node: FixtureNode, client: Client): Promise<void> {
 }
 
 /** The node must check retention often, or the records stay on its disk for minutes. */
-export async function fillServices(node: FixtureNode): Promise<void> {
+export async function fillServices(node: ServiceNode): Promise<void> {
   await using client = await connect({ brokers: node.server.bootstrap, ...quiet })
   const parcels = await parcelsOf(node, { schema: PARCEL })
   const configs = { 'remote.storage.enable': true, 'retention.ms': -1, 'local.retention.ms': 1 }
@@ -67,7 +69,7 @@ export async function fillServices(node: FixtureNode): Promise<void> {
   await backup(node, ['create'])
 }
 
-export async function expectServices(node: FixtureNode): Promise<void> {
+export async function expectServices(node: ServiceNode): Promise<void> {
   await using client = await connect({ brokers: node.server.bootstrap, ...quiet })
   assert.equal(await firstLocalOffset(node), PARCELS.length)
   await expectParcels(node, client)
@@ -77,6 +79,11 @@ export async function expectServices(node: FixtureNode): Promise<void> {
   assert.deepEqual(schedules, [{ name: 'greeting', ...NEW_YEAR }])
   assert.equal(await reminders.isPaused(), true)
   await backup(node, ['verify'])
+}
+
+/** Deletes the tiered topic, and restores it from the backup. */
+export async function expectRestore(node: ServiceNode): Promise<void> {
+  await using client = await connect({ brokers: node.server.bootstrap, ...quiet })
   await client.admin.deleteTopics(['parcels'])
   await backup(node, ['restore', '--topic', 'parcels', '--yes'])
   await expectParcels(node, client)

@@ -10,7 +10,7 @@ import { keyOf, meaningOf, requestOf, sendAgain } from './exchange.ts'
 import { FIXTURES, type Fixture, readFixture, writeFiles } from './fixture.ts'
 import { clientOf, prepareNode } from './node.ts'
 import { RELEASES } from './releases.ts'
-import { expectServices } from './services.ts'
+import { expectRestore, expectServices } from './services.ts'
 
 const PRODUCE = 0
 const FETCH = 1
@@ -83,7 +83,10 @@ describe('chaos-tests/upgrade', function () {
           await expectFirstUser(brokers, fixture.format)
           if (fixture.format >= 3)
             assert.deepEqual(await runJobs(brokers, ['new']), ['waiting', 'new'])
-          if (fixture.format >= 4) await expectServices(node)
+          if (fixture.format >= 4) {
+            await expectServices(node)
+            await expectRestore(node)
+          }
         } finally {
           await client.close()
           await server.remove()

@@ -13,6 +13,8 @@ export interface GroupOptions extends Omit<ServerOptions, 'directory' | 'ports'>
   readonly isLinked?: boolean
   /** Environment of each node, which depends on its directory. */
   readonly environmentOf?: (directory: string) => Readonly<Record<string, string>>
+  /** Returns further settings for the node at this index. */
+  readonly propertiesOf?: (at: number) => Readonly<Record<string, string>>
 }
 
 const PORTS_OF_A_NODE = 3
@@ -63,6 +65,7 @@ export class ServerGroup {
               }
             : {}),
           ...options.properties,
+          ...options.propertiesOf?.(at),
         }
         const directory = temporaryDirectory(options.peer)
         const environment = { ...options.environment, ...options.environmentOf?.(directory) }
