@@ -82,11 +82,7 @@ export interface ShareFetchesPort {
 
 /** Delayed jobs, job IDs and schedules, on the partition's leader. */
 export interface QueuesPort {
-  /** `mayUpgrade` is asked before a feature level is raised, which rules out a rollback. */
-  perform(
-    request: QueueJobsRequest,
-    mayUpgrade: () => boolean,
-  ): Promise<QueueJobsResponse | Failure>
+  perform(request: QueueJobsRequest): Promise<QueueJobsResponse | Failure>
 }
 
 export function isFailure(result: object): result is Failure {

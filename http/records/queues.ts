@@ -1,6 +1,5 @@
 /** Lists queues, and reads and replays the failed jobs in their dead-letter topics (KIP-1191). */
 
-import { QUEUE_LEVEL, RECORDS_FEATURE, rangeOf } from '../../kafka/metadata/image/features.ts'
 import {
   addAgain,
   type QueueAccess,
@@ -203,9 +202,7 @@ async function replay(
   const { partition } = job
   context.cluster.leader(topic, partition)
   let failure: unknown
-  const brokers = [...context.cluster.image.brokers.values()]
   const writer: ReplayWriter = {
-    mustProduce: brokers.some((one) => rangeOf(one, RECORDS_FEATURE)[1] < QUEUE_LEVEL),
     produce: async () => [await produceRecord(context.cluster, { topic, partition }, job)],
     async mark() {
       failure = await settled(marks.read().then((now) => marks.write(now.with(letterOffset))))

@@ -18,13 +18,10 @@ export const queueJobs = defineApi(schema, {
       },
       { to: 'describe', on: 'group', name: ({ countedGroup }) => countedGroup ?? undefined },
     ],
-    within: [{ to: 'alter', on: 'cluster' }],
   },
-  async handle({ broker, fetchQuota, permissions }, request) {
+  async handle({ broker, fetchQuota }, request) {
     if (!broker.shareGroups.isEnabled) return failed(SHARE_GROUPS_DISABLED)
-    const result = await broker.queues!.perform(request, () =>
-      permissions.check('alter', 'cluster'),
-    )
+    const result = await broker.queues!.perform(request)
     if (isFailure(result)) return failed(result)
     const bytes = request.operations.reduce((sum, one) => sum + sizeOf(one), 0)
     return { ...result, throttleTimeMs: fetchQuota?.produce(bytes) ?? 0 }

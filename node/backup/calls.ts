@@ -114,7 +114,7 @@ export class BackupCalls {
     const call = { nodeId, user: NO_USER, service: BACKUP_SERVICE, body, timeoutMs }
     const response = await this.#relay().call(call)
     if (response === undefined) {
-      const message = `Node ${nodeId} did not respond in time, or its release has no backups`
+      const message = `Node ${nodeId} did not respond in time`
       throw new Unavailable(REQUEST_TIMED_OUT, message)
     }
     const { result, errorCode, message } = JSON.parse(response.toString())

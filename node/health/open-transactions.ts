@@ -147,7 +147,6 @@ export class OpenTransactions {
       const response = await peer(nodeId).call(CLUSTER_OWNERS, request, RESPONSE_TIMEOUT_MS)
       return ownersResponse.decode(response)
     } catch (error) {
-      // The node is down, or its release does not have this call.
       if (!(error instanceof RpcError || error instanceof ProtocolError)) throw error
       return { owners: [], loadedPartitions: [] }
     }

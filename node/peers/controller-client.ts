@@ -19,10 +19,6 @@ import { describeQuorum } from '../../kafka/api/55-describe-quorum.ts'
 import type { Api } from '../../kafka/api/define.ts'
 import type { Caller, ControllerPort } from '../../kafka/control.ts'
 import { decodeResponse, encodeRequest } from '../../kafka/forward.ts'
-import {
-  type FailedReplica,
-  reportFailedReplica,
-} from '../../kafka/metadata/partitions/replica-apis.ts'
 import { type MetadataQuorum, NotLeaderError } from '../../kafka/metadata/quorum/quorum.ts'
 import { Unavailable } from '../../kafka/unavailable.ts'
 import { forwardRequest, forwardResponse, ProtocolError } from '../../proto/codecs.ts'
@@ -133,7 +129,7 @@ export class ControllerClient implements ControllerPort {
       } else if (leaderId >= 0 && peers.isOpen(leaderId)) {
         const forwarded = await this.#forward(leaderId, job)
         if (typeof forwarded !== 'string') {
-          const response = responseIn(api, forwarded)
+          const response = decodeResponse(api, forwarded.response) as Written<S>
           await this.#waitUntilApplied(forwarded.metadataOffset, job)
           return response
         }
@@ -204,8 +200,6 @@ function messageOf<Q extends Struct, S extends Struct>(
   request: Infer<Q>,
   caller: Caller | undefined,
 ): Partial<ForwardRequest> {
-  // Version 0.1.0 expects the report in this field.
-  if (api.key === reportFailedReplica.key) return { failedReplica: request as FailedReplica }
   return {
     request: encodeRequest(api, request as Written<Q>),
     ...(caller && {
@@ -217,14 +211,6 @@ function messageOf<Q extends Struct, S extends Struct>(
       },
     }),
   }
-}
-
-function responseIn<Q extends Struct, S extends Struct>(
-  api: Api<Q, S>,
-  { response, errorCode }: ForwardResponse,
-): Written<S> {
-  if (api.key === reportFailedReplica.key) return { errorCode } as Written<S>
-  return decodeResponse(api, response) as Written<S>
 }
 
 function retryReason(error: unknown, job: Job): string {

@@ -43,7 +43,7 @@ export class ForwardService {
       return { outcome: 'NOT_CONTROLLER', sentence }
     }
     if (request.failedReplica !== null) {
-      // Version 0.1.0 sends the report in this field.
+      // Release 0.2.0 sends the report in this field.
       const { errorCode } = await controller.ask(reportFailedReplica, request.failedReplica)
       return { outcome: 'ANSWERED', errorCode }
     }

@@ -10,6 +10,9 @@ import { VERSION } from '../version.ts'
 /** Supported versions of the .proto files. Raise the minimum when dropping old releases. */
 const PROTOCOL_VERSIONS: readonly [min: number, max: number] = [2, 2]
 
+/** The oldest release that can run beside this one. */
+const OLDEST_PEER = '0.2.0'
+
 export const ANY_NODE = -1
 
 /** The identity that this node sends in its hello. */
@@ -116,6 +119,12 @@ export function rejectionReason(
       `${hello.protocolMin} to ${hello.protocolMax}, but node ${self.nodeId} runs ` +
       `${VERSION}, which supports ${PROTOCOL_VERSIONS[0]} to ${PROTOCOL_VERSIONS[1]}: ` +
       'upgrade the older node'
+    )
+  }
+  if (hello.softwareVersion.localeCompare(OLDEST_PEER, 'en', { numeric: true }) < 0) {
+    return (
+      `${who} runs ${hello.softwareVersion}, which cannot run beside ${VERSION}: upgrade the ` +
+      `older node to ${OLDEST_PEER} first, or stop all nodes and upgrade them together`
     )
   }
   if (clusterId !== undefined && hello.clusterId !== '' && clusterId !== hello.clusterId) {

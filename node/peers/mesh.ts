@@ -10,7 +10,6 @@ import type { Logger } from '../../base/logger.ts'
 import type { Rpc, RpcPeer, RpcServer } from '../../base/rpc.ts'
 import type { VoterAddress } from '../../kafka/config/listeners.ts'
 import type { Controller } from '../../kafka/metadata/controller/controller.ts'
-import { isTooOld } from '../../kafka/metadata/image/features.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
 import type { MetadataQuorum } from '../../kafka/metadata/quorum/quorum.ts'
 import { historyOf } from '../../kafka/metadata/quorum/rival-recoveries.ts'
@@ -191,16 +190,13 @@ export class Mesh {
     this.server.routeStream(CLUSTER_SESSION, (remote, stream) => sessions.accept(remote, stream))
     this.#cleanups = [
       this.peers.onUp(({ nodeId }) => quorum.peerIsUp(nodeId)),
-      this.peers.onUp(({ nodeId }) => this.#warnIfTooOld(quorum.image, nodeId)),
       this.peers.onDead((nodeId, incarnationId) => {
         if (!this.transport.hasNewerLeaderProcess(nodeId, incarnationId)) quorum.peerIsDead(nodeId)
         if (incarnationId === undefined && this.peers.isCutOff) return
         if (isRegisteredAs(quorum.image, nodeId, incarnationId)) controller.nodeIsDead(nodeId)
       }),
       quorum.onApplied((image, { changedBrokers }) => {
-        if (changedBrokers.size === 0) return
-        this.#updateAddresses(image)
-        for (const nodeId of image.brokers.keys()) this.#warnIfTooOld(image, nodeId)
+        if (changedBrokers.size > 0) this.#updateAddresses(image)
       }),
     ]
     this.meet()
@@ -213,19 +209,6 @@ export class Mesh {
         this.#updateAddresses(quorum.image, new Map([...this.#addresses, ...addresses])),
     })
     this.#cleanups.push(() => discovery.close())
-  }
-
-  /** Some versions before 0.1.0 pass the handshake, so their registration has to identify them. */
-  #warnIfTooOld(image: MetadataImage, nodeId: number): void {
-    const broker = image.brokers.get(nodeId)
-    if (broker === undefined || !isTooOld(broker)) return
-    if (this.peers.runningAs(nodeId) !== broker.incarnationId) return
-    this.#deps.logger.warn('Another node runs a version that cannot work with this one', {
-      event: 'peer.too_old',
-      reason:
-        `node ${nodeId} runs a version before 0.1.0: upgrade the cluster to 0.1.0 first, or stop ` +
-        'all nodes and upgrade them together',
-    })
   }
 
   /**

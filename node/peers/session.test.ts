@@ -123,7 +123,6 @@ class Seat {
       isMigratingZkBroker: false,
       logDirs: [],
       previousBrokerEpoch: -1,
-      reportsReplicas: true,
     }
   }
 }

@@ -224,9 +224,7 @@ export class UnreadableLogs {
       if (nodeId === this.#deps.nodeId || !isActive(this.#deps.image(), nodeId)) continue
       const [end] = (await this.#deps.askLogEnds(nodeId, [question])) ?? []
       if (end === undefined || end.leaderEpoch !== this.#imageOf(log)?.leaderEpoch) continue
-      // An older release does not set `isEligible`, but its leader is a witness too.
-      const isEligible = end.isEligible || end.state === 'LEADING'
-      if (isEligible) witnesses.set(nodeId, { ...end, isEligible })
+      if (end.isEligible) witnesses.set(nodeId, end)
     }
     return witnesses
   }

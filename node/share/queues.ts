@@ -6,19 +6,14 @@ import type { RecordFilter } from '../../base/wire/batch/batch-validation.ts'
 import { RecordCursor } from '../../base/wire/batch/record-cursor.ts'
 import { encodeBatch } from '../../base/wire/batch/records.ts'
 import {
-  CLUSTER_AUTHORIZATION_FAILED,
   COORDINATOR_LOAD_IN_PROGRESS,
   errorName,
-  INVALID_CONFIG,
   INVALID_TOPIC_EXCEPTION,
-  INVALID_UPDATE_VERSION,
   NONE,
   NOT_LEADER_OR_FOLLOWER,
   POLICY_VIOLATION,
   REQUEST_TIMED_OUT,
-  UNSUPPORTED_VERSION,
 } from '../../base/wire/errors.ts'
-import { UPGRADE } from '../../base/wire/messages/57-update-features.ts'
 import {
   ADD,
   DECLARE,
@@ -31,7 +26,6 @@ import {
 } from '../../base/wire/messages/1000-queue-jobs.ts'
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
 import { incrementalAlterConfigs } from '../../kafka/api/44-incremental-alter-configs.ts'
-import { updateFeatures } from '../../kafka/api/57-update-features.ts'
 import type { Failure } from '../../kafka/api/spec.ts'
 import type { Settings } from '../../kafka/config/settings.ts'
 import { effectiveValue, topicSetting } from '../../kafka/config/topic-log-config.ts'
@@ -45,7 +39,6 @@ import {
   QueuePartition,
   type QueueSettings,
 } from '../../kafka/coordinator/share/queue/queue-partition.ts'
-import { QUEUE_LEVEL, RECORDS_FEATURE } from '../../kafka/metadata/image/features.ts'
 import { type MetadataImage, overridesOf, RESOURCE } from '../../kafka/metadata/image/image.ts'
 import { groupsByQueue } from '../../kafka/metadata/image/queues.ts'
 import type { QueuesPort } from '../../kafka/share-ports.ts'
@@ -65,15 +58,8 @@ export interface QueuesDeps {
 
 const ENABLE = 'queue.enable'
 const UPKEEP_MS_MAX = 10_000
-const CONTROLLER_TIMEOUT_MS = 10_000
 /** A follower deletes only what its leader has deleted. */
 const FOLLOWING: RetentionHold = { offset: 0, firmOffset: 0, bytesMax: 0, onHeld() {} }
-const NEEDS_UPGRADE: Failure = {
-  errorCode: CLUSTER_AUTHORIZATION_FAILED,
-  message:
-    'Delays, IDs and schedules rule out a rollback of the nodes, so an administrator must first ' +
-    `run \`odradek cluster finalize ${RECORDS_FEATURE}=${QUEUE_LEVEL}\`.`,
-}
 
 export class Queues implements QueuesPort {
   readonly #deps: QueuesDeps
@@ -155,10 +141,7 @@ export class Queues implements QueuesPort {
     }
   }
 
-  async perform(
-    request: QueueJobsRequest,
-    mayUpgrade: () => boolean,
-  ): Promise<QueueJobsResponse | Failure> {
+  async perform(request: QueueJobsRequest): Promise<QueueJobsResponse | Failure> {
     const { topic, operations, countedGroup } = request
     const replica = this.#deps.partitions.find(topic, request.partition)
     const errorCode = replica?.reads.checkReader(-1) ?? NOT_LEADER_OR_FOLLOWER
@@ -172,7 +155,7 @@ export class Queues implements QueuesPort {
       return { errorCode: POLICY_VIOLATION, message: `Topic ${topic} is not a job queue.` }
     }
     const isAdding = operations.some(({ kind }) => kind === ADD || kind === SCHEDULE)
-    const failure = isAdding ? await this.#enable(replica, mayUpgrade) : undefined
+    const failure = isAdding ? await this.#enable(replica) : undefined
     const partition = this.open(replica)
     // Without the lease, another leader may have newer jobs.
     if (failure === undefined && (!replica.lease.isHeld || (isAdding && !partition))) {
@@ -220,28 +203,11 @@ export class Queues implements QueuesPort {
   }
 
   /** Makes sure that every later leader of the partition will look for its delayed jobs. */
-  async #enable(replica: Partition, mayUpgrade: () => boolean): Promise<Failure | undefined> {
-    const { partitions, controller } = this.#deps
+  async #enable(replica: Partition): Promise<Failure | undefined> {
     const { topic } = replica
-    const hasLevel = (partitions.image.features.get(RECORDS_FEATURE) ?? 0) >= QUEUE_LEVEL
     const wasEnabled = this.#isEnabled(topic)
     const failure = await this.#declare(replica)
-    if (failure !== undefined || (hasLevel && wasEnabled)) return failure
-    if (!hasLevel) {
-      if (!mayUpgrade()) return NEEDS_UPGRADE
-      const update = {
-        feature: RECORDS_FEATURE,
-        maxVersionLevel: QUEUE_LEVEL,
-        upgradeType: UPGRADE,
-      }
-      const featureUpdates = [{ ...update, allowDowngrade: false }]
-      const request = { featureUpdates, timeoutMs: CONTROLLER_TIMEOUT_MS, validateOnly: false }
-      const { errorCode, errorMessage } = await controller.ask(updateFeatures, request)
-      if (errorCode === INVALID_UPDATE_VERSION) {
-        const message = `Delays, IDs and schedules need all nodes to be upgraded. ${errorMessage}`
-        return { errorCode: UNSUPPORTED_VERSION, message }
-      }
-    }
+    if (failure !== undefined || wasEnabled) return failure
     return {
       errorCode: COORDINATOR_LOAD_IN_PROGRESS,
       message: `Topic ${topic} is becoming a queue.`,
@@ -267,8 +233,7 @@ export class Queues implements QueuesPort {
     if (errorCode === NONE) return undefined
     const reason = errorMessage ?? errorName(errorCode)
     const message = `Cannot set ${ENABLE} on topic ${topic}: ${reason}`
-    // A controller of an earlier release does not know the setting.
-    return { errorCode: errorCode === INVALID_CONFIG ? UNSUPPORTED_VERSION : errorCode, message }
+    return { errorCode, message }
   }
 
   #isQueue(topic: string): boolean {

@@ -19,7 +19,6 @@ import {
 } from '../schema.ts'
 
 /** An Odradek extension, far above Kafka's own tags. Receivers ignore unknown tags. */
-const REPORTS_REPLICAS_TAG = 10_000
 
 const request = struct({
   brokerId: int32(),
@@ -35,8 +34,6 @@ const request = struct({
   isMigratingZkBroker: bool({ since: 1 }),
   logDirs: array(uuid(), { since: 2, ignorable: true }),
   previousBrokerEpoch: int64({ since: 3, default: -1, ignorable: true }),
-  /** Always true. It tells a 0.1.0 controller that the broker will report its missing replicas. */
-  reportsReplicas: bool({ tag: REPORTS_REPLICAS_TAG, ignorable: true }),
 })
 
 const response = struct({

@@ -451,16 +451,6 @@ function accessTests(): void {
   }
   scenario('needs Write to change jobs, and Describe to see them', acls, { settings: ACLS })
 
-  const level = async (all: Operated) => {
-    const q = await SimQueue.open(all)
-    await grant(all, ['cluster', 'kafka-cluster', 'clusterAction', 'allow'])
-    const before = all.image!.features.get('odradek.version')
-    await assert.rejects(all.ask(q.add('job', { id: 'a' })), /cluster finalize odradek.version=4/)
-    await all.ask(q.add('job'))
-    assert.equal(all.image!.features.get('odradek.version'), before)
-  }
-  scenario('lets only an administrator rule out a rollback', level, { settings: ACLS })
-
   scenario('applies the produce quota to delayed jobs', async (all) => {
     const q = await SimQueue.open(all)
     await all.ask(q.add('job', { delay: '1h' }))

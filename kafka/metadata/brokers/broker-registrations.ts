@@ -78,7 +78,6 @@ export function registrationRequest(registration: Registration): BrokerRegistrat
     isMigratingZkBroker: false,
     logDirs: [...registration.directoryIds].sort(),
     previousBrokerEpoch: registration.previousEpoch,
-    reportsReplicas: true,
   }
 }
 

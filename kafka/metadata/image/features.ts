@@ -59,19 +59,16 @@ const SEALED_LEVEL = 2
  * their snapshots, and then accept a replaced password even after they have been upgraded.
  */
 const SUCCESSOR_LEVEL = 3
-/** The level of the nodes that can run a rebalance. */
-const REBALANCE_LEVEL = 4
 /** Earlier releases would let clients write to the registry's topic, and not validate records. */
 const SCHEMAS_LEVEL = 4
 const SCHEMA_VALIDATION = /^confluent\.(key|value)\.schema\.validation$/
-/** The level required for delayed jobs, pauses and rate limits, which earlier releases ignore. */
-export const QUEUE_LEVEL = 4
+/** The level required for the pauses and rate limits of queues. */
+const QUEUE_LEVEL = 4
 const RECORDS_VERSION = Math.max(
   QUEUE_LEVEL,
   SCHEMAS_LEVEL,
   SEALED_LEVEL,
   SUCCESSOR_LEVEL,
-  REBALANCE_LEVEL,
   ...Object.values(RECORD_LEVELS),
 )
 
@@ -167,13 +164,6 @@ function whyUnsupported(
 function levelNeededBy(records: readonly MetadataRecord[]): number {
   return records.reduce((level, record) => Math.max(level, levelOfRecord(record)), 0)
 }
-
-/** Returns true for a node older than 0.1.0, which cannot run beside this release. */
-export const isTooOld = (broker: Pick<BrokerImage, 'features'>): boolean =>
-  rangeOf(broker, SHARE_FEATURE)[1] < SHARE_VERSION
-
-export const supportsRebalancing = (broker: Pick<BrokerImage, 'features'>): boolean =>
-  rangeOf(broker, RECORDS_FEATURE)[1] >= REBALANCE_LEVEL
 
 function levelOfRecord(record: MetadataRecord): number {
   if (record.type === 'TopicRecord' && record.name === SCHEMA_REGISTRY_TOPIC) return SCHEMAS_LEVEL

@@ -2,7 +2,6 @@
 
 import type { RebalancePlan, RebalancePlanRequest } from '../../../base/wire/messages/rebalance.ts'
 import type { Settings } from '../../config/settings.ts'
-import { supportsRebalancing } from '../image/features.ts'
 import { leaderOf, type MetadataImage, type PartitionImage } from '../image/image.ts'
 import { settledReplicas, wantedReplicas } from '../partitions/partition-change.ts'
 import { placementNodes } from '../placement/cluster-layout.ts'
@@ -56,7 +55,7 @@ export function* planCluster(
     (id) => !request.joiningNodes.includes(id),
   )
   const registered = placementNodes(image, settings, leaving)
-  const obstacle = obstacleOf(image, registered, request)
+  const obstacle = obstacleOf(registered, request)
   if (obstacle !== undefined) return { ...NO_PLAN, obstacle }
   const topics = yield* existingTopics(context, request)
   const nodes = withEmptiedNodes(registered, image, topics, request.joiningNodes)
@@ -90,14 +89,9 @@ export function* planCluster(
 }
 
 function obstacleOf(
-  image: MetadataImage,
   nodes: readonly PlacementNode[],
   request: RebalancePlanRequest,
 ): string | undefined {
-  const old = [...image.brokers.values()].find((one) => !one.isFenced && !supportsRebalancing(one))
-  if (old !== undefined) {
-    return `node ${old.id} runs a release that cannot throttle or continue a rebalance; upgrade it`
-  }
   if (request.goal === 'empty') return undefined
   if (request.goal !== 'rebalance') return `'${request.goal.slice(0, 50)}' is not a known goal`
   const down = nodes.find(({ state }) => state === 'down')?.id

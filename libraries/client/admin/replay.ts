@@ -99,8 +99,6 @@ export interface Revived {
 }
 
 export interface ReplayWriter {
-  /** True if a leader may lack QueueJobs, and the requests would not report that. */
-  readonly mustProduce?: boolean
   /** Appends jobs as ordinary records, and returns their offsets. */
   produce(jobs: readonly Job[]): Promise<readonly number[]>
   /** Records the letters as replayed, and returns false if that has failed. */
@@ -131,7 +129,7 @@ export async function addAgain(
   })
   const isNotIndexed = (error: Error) =>
     error instanceof ClientError ? error.code === 'unsupported' : hasCode(error, NOT_INDEXED)
-  const indexed = writer.mustProduce ? [] : await performAll(requests, queue, calls, isNotIndexed)
+  const indexed = await performAll(requests, queue, calls, isNotIndexed)
   const others = revived.flatMap(({ job }, at) => (indexed[at] === undefined ? job : []))
   const offsets = others.length === 0 ? [] : await writer.produce(others)
   if (await writer.mark()) {
