@@ -1,6 +1,6 @@
 /** The route that moves all leadership away from the serving node. */
 import type { Logger } from '../base/logger.ts'
-import type { NodeView } from './node-view.ts'
+import type { NodeView } from '../node/node-view.ts'
 import type { Handler } from './server/handlers.ts'
 
 export interface Drainable extends Pick<NodeView, 'quorum' | 'settings'> {

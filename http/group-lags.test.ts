@@ -12,8 +12,8 @@ import { GroupMember } from '../libraries/client/group-member.ts'
 import { Producer } from '../libraries/client/producer.ts'
 import { TransactionalProducer } from '../libraries/client/transactional-producer.ts'
 import { Node } from '../node/node.ts'
-import { scrapeHandlers } from './metrics/scrapes.ts'
 import { nodeStateHandlers } from './node-state.ts'
+import { scrapeHandlers } from './scrapes.ts'
 
 const ROOT = { principal: 'User:root', permissions: ALLOW_ALL }
 
@@ -24,7 +24,7 @@ const VOTERS = IDS.map((id) => `${id}@node-${id}:9093`).join(',')
 const records = (count: number, partition: number, sizeBytes = 1) =>
   Array.from({ length: count }, () => ({ value: Buffer.alloc(sizeBytes), partition }))
 
-describe('http/group-lags', () => {
+describe('node/metrics/group-lags', () => {
   let world: SimWorld
   let nodes: Node[]
   let admins: (ReturnType<typeof scrapeHandlers> & ReturnType<typeof nodeStateHandlers>)[]

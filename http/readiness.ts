@@ -4,8 +4,8 @@
  * a single in-sync replica. Whether the process needs a restart is a matter for `/livez`.
  */
 import type { MetadataImage } from '../kafka/metadata/image/image.ts'
+import type { NodeView } from '../node/node-view.ts'
 import type { Readiness } from './api/node.ts'
-import type { NodeView } from './node-view.ts'
 
 export function readinessOf(
   node: Pick<NodeView, 'state' | 'settings' | 'partitions' | 'member'>,

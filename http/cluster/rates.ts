@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/clock.ts'
 import type { PartitionImage } from '../../kafka/metadata/image/image.ts'
 import type { ThroughputOfCluster } from '../../node/monitoring/cluster-throughput.ts'
-import type { NodeView } from '../node-view.ts'
+import type { NodeView } from '../../node/node-view.ts'
 
 /** A little less than the interval of the live stream. */
 const FRESH_MS = 800

@@ -1,7 +1,7 @@
 /** Explains why a group rebalanced. */
 import type { GroupSnapshot } from '../../kafka/coordinator/group/group-reads.ts'
+import { causeText } from '../../node/diagnosis/rebalance-causes.ts'
 import type { Rebalance } from '../api/groups.ts'
-import { causeText } from '../diagnosis/rebalance-causes.ts'
 
 /** Newest first. */
 export function rebalancesOf({ rebalances, members }: GroupSnapshot): Rebalance[] {

@@ -127,7 +127,7 @@ function stopCluster(): void {
   for (const name of ['outside', ...IDS.map((id) => `node-${id}`)]) world.host(name).kill()
 }
 
-describe('http/diagnosis: consumers', function () {
+describe('node/diagnosis: consumers', function () {
   this.timeout(600_000)
   beforeEach(startCluster)
   afterEach(stopCluster)
@@ -285,7 +285,7 @@ describe('http/diagnosis: consumers', function () {
   })
 })
 
-describe('http/diagnosis: partitions', function () {
+describe('node/diagnosis: partitions', function () {
   this.timeout(600_000)
   beforeEach(startCluster)
   afterEach(stopCluster)

@@ -1,22 +1,28 @@
 /** Gathers the findings of all nodes, and applies the rules that need more than one node's data. */
+
+import { groupedByCause } from '../../node/diagnosis/causes.ts'
+import { healthOf } from '../../node/diagnosis/health-findings.ts'
+import { availabilityFindings } from '../../node/diagnosis/rules/availability.ts'
+import { DISK_HISTORY_MIN_MS } from '../../node/diagnosis/rules/disk-filling.ts'
+import {
+  HOT_MINUTES,
+  hotPartitions,
+  type Inflow,
+  isBusy,
+} from '../../node/diagnosis/rules/hot-partition.ts'
+import { STUCK_MS } from '../../node/diagnosis/rules/stuck-consumer.ts'
+import type { Sampler } from '../../node/diagnosis/sampler.ts'
+import { MINUTE_MS } from '../../node/diagnosis/series.ts'
+import { durationText } from '../../node/diagnosis/units.ts'
 import { LISTED_PER_KIND_MAX } from '../../node/health/findings.ts'
+import { detailsOf, visible } from '../../node/health/visibility.ts'
 import type { Finding, Findings } from '../api/diagnosis.ts'
 import { compare, groupBy } from '../cluster/lists.ts'
 import { listTransactions } from '../cluster/transactions.ts'
 import type { NodeQuery } from '../cluster/user-cluster.ts'
 import type { ApiContext } from '../server/handlers.ts'
-import { groupedByCause } from './causes.ts'
 import type { FrequentKeys } from './frequent-keys.ts'
-import { healthOf } from './health-findings.ts'
-import { availabilityFindings } from './rules/availability.ts'
-import { DISK_HISTORY_MIN_MS } from './rules/disk-filling.ts'
-import { hangingTransactions, type Stall } from './rules/hanging-transaction.ts'
-import { HOT_MINUTES, hotPartitions, type Inflow, isBusy } from './rules/hot-partition.ts'
-import { STUCK_MS } from './rules/stuck-consumer.ts'
-import type { Sampler } from './sampler.ts'
-import { MINUTE_MS } from './series.ts'
-import { durationText } from './units.ts'
-import { detailsOf, visible } from './visibility.ts'
+import { hangingTransactions, type Stall } from './hanging-transaction.ts'
 
 const SEVERITIES = ['critical', 'warning', 'info']
 /** Keys are sampled for this many hot partitions, which bounds the reads of one request. */

@@ -1,12 +1,13 @@
 /** Finds the most frequent keys among the newest records of a hot partition. */
+
+import { MINUTE_MS } from '../../node/diagnosis/series.ts'
+import { nameText } from '../../node/diagnosis/units.ts'
 import { groupBy } from '../cluster/lists.ts'
 import { settled } from '../cluster/retries.ts'
 import { readPage } from '../records/browse.ts'
 import type { RecordReader } from '../records/record-reader.ts'
 import { HttpError } from '../server/errors.ts'
 import type { ApiContext } from '../server/handlers.ts'
-import { MINUTE_MS } from './series.ts'
-import { nameText } from './units.ts'
 
 const SAMPLED_RECORDS = 200
 const NAMED_KEYS = 3

@@ -1,4 +1,4 @@
-/** The counters of tiered storage, which `http/metrics/` reads. */
+/** The counters of tiered storage, which `node/metrics/` reads. */
 
 export type StoreOperation = 'put' | 'get' | 'list' | 'delete'
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { FAMILIES } from '../../http/metrics/all.ts'
 import { AppMetrics, familiesOf } from '../../libraries/streams/metrics.ts'
+import { FAMILIES } from '../../node/metrics/all.ts'
 import { DASHBOARDS } from '../dashboards/dashboards.ts'
 import { renderDashboard } from '../dashboards/panels.ts'
 

@@ -1,7 +1,7 @@
 /**
  * Generates docs/reference/metrics.md from the metric families that a node serves at `/metrics`.
  */
-import { FAMILIES } from '../../http/metrics/all.ts'
+import { FAMILIES } from '../../node/metrics/all.ts'
 
 const HEAD = `# Metrics
 
@@ -23,7 +23,7 @@ Connections that fail to authenticate are counted in \`odradek_connections_close
 metrics for replica fetch requests, because a leader streams records to its followers; use
 \`odradek_replica_lag_seconds\` to monitor replication.
 
-This page is generated from the definitions in \`http/metrics/\`. After changing them, run
+This page is generated from the definitions in \`node/metrics/\`. After changing them, run
 \`npm run docs:write\`.
 
 | Family | Type | Meaning |

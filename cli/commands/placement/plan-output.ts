@@ -1,7 +1,7 @@
 /** Prints a rebalance plan: its moves, its bytes and the resulting spread. */
 
 import type { RebalancePlan } from '../../../base/wire/messages/rebalance.ts'
-import { bytesText, durationText } from '../../../http/diagnosis/units.ts'
+import { bytesText, durationText } from '../../../node/diagnosis/units.ts'
 import { type Format, print, printRows, printStatus, yamlOf } from '../../output.ts'
 
 /** `-o wide` lists all moves. */

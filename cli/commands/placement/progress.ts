@@ -2,10 +2,10 @@
 
 import { UserError } from '../../../base/errors.ts'
 import type { RebalanceChange, RebalanceStatus } from '../../../base/wire/messages/rebalance.ts'
-import { bytesText, durationText } from '../../../http/diagnosis/units.ts'
 import { diskUsage, rebalanceStatus } from '../../../libraries/client/admin/rebalance.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
 import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { bytesText, durationText } from '../../../node/diagnosis/units.ts'
 import { expectNotIsolated } from '../../client/brokers.ts'
 import { printStatus } from '../../output.ts'
 import { type Copy, copyTimeMs, counted, totalBytes } from './plan-output.ts'

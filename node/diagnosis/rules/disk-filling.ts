@@ -1,8 +1,13 @@
 /** The rule for a disk that is nearly full, or that will fill before retention limits its logs. */
-import type { Finding } from '../../api/diagnosis.ts'
+import type { Finding } from '../../../http/api/diagnosis.ts'
+import {
+  DESCRIBE_CLUSTER,
+  describeTopic,
+  detailsOf,
+  type Guarded,
+} from '../../health/visibility.ts'
 import { HOUR_MS, MINUTE_MS, type Series } from '../series.ts'
 import { bytesText, durationText } from '../units.ts'
-import { DESCRIBE_CLUSTER, describeTopic, detailsOf, type Guarded } from '../visibility.ts'
 
 export const DISK_TREND_MS = 30 * MINUTE_MS
 export const DISK_HISTORY_MIN_MS = 10 * MINUTE_MS

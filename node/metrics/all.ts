@@ -3,8 +3,7 @@
  * users' dashboards, recording rules and alerts rely on them.
  */
 import type { Metrics } from '../../base/metrics.ts'
-import { GroupLags } from '../group-lags.ts'
-import { ShareLags } from '../share-lags.ts'
+import { GroupLags } from './group-lags.ts'
 import { GROUP_FAMILIES } from './groups.ts'
 import { HEALTH_FAMILIES } from './health.ts'
 import { LOG_FAMILIES } from './log.ts'
@@ -15,6 +14,7 @@ import { REGISTRY_FAMILIES } from './registry.ts'
 import { REPLICATION_FAMILIES } from './replication.ts'
 import { SERVER_FAMILIES } from './server.ts'
 import { SHARE_GROUP_FAMILIES } from './share-groups.ts'
+import { ShareLags } from './share-lags.ts'
 import { type Family, type ScrapedNode, Source, type SourceDeps } from './source.ts'
 import { TIER_FAMILIES } from './tier.ts'
 import { TRANSACTION_FAMILIES } from './transactions.ts'

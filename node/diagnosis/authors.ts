@@ -3,9 +3,10 @@
  * administrative requests that it has served, and they are matched with events by kind, resource
  * and time.
  */
+
+import type { TimelineEvent } from '../../http/api/diagnosis.ts'
 import type { HandlerContext } from '../../kafka/api/define.ts'
 import { shorten } from '../../kafka/audit.ts'
-import type { TimelineEvent } from '../api/diagnosis.ts'
 
 export const AUTHOR_LABEL = 'Requested by'
 /** Allows for the difference between the clocks of two nodes, and for a late follower. */

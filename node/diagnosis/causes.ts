@@ -1,8 +1,9 @@
 /** Puts each failed node before the findings that its failure explains. */
+
+import type { Finding } from '../../http/api/diagnosis.ts'
+import { groupBy } from '../../http/cluster/lists.ts'
 import type { MetadataImage } from '../../kafka/metadata/image/image.ts'
-import { LISTED_PER_KIND_MAX } from '../../node/health/findings.ts'
-import type { Finding } from '../api/diagnosis.ts'
-import { groupBy } from '../cluster/lists.ts'
+import { LISTED_PER_KIND_MAX } from '../health/findings.ts'
 import { failedReplicaOf } from './rules/availability.ts'
 
 export interface CauseFacts {

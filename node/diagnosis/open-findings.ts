@@ -1,8 +1,8 @@
 /** Keeps a finding open until it has had no symptoms for a minute, so that it does not flap. */
-import type { Finding } from '../api/diagnosis.ts'
+import type { Finding } from '../../http/api/diagnosis.ts'
+import type { Guarded } from '../health/visibility.ts'
 import { MINUTE_MS } from './series.ts'
 import { durationText } from './units.ts'
-import type { Guarded } from './visibility.ts'
 
 interface Open {
   readonly finding: Guarded<Finding>

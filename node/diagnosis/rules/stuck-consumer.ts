@@ -1,9 +1,9 @@
 /** The rule for consumers, or the workers of a queue, that have work and do not advance. */
-import type { Finding } from '../../api/diagnosis.ts'
-import { counted } from '../../cluster/wording.ts'
+import type { Finding } from '../../../http/api/diagnosis.ts'
+import { counted } from '../../../http/cluster/wording.ts'
+import { describeGroup, describeTopic, detailsOf, type Guarded } from '../../health/visibility.ts'
 import { MINUTE_MS } from '../series.ts'
 import { durationText, nameText } from '../units.ts'
-import { describeGroup, describeTopic, detailsOf, type Guarded } from '../visibility.ts'
 
 export const STUCK_MS = 2 * MINUTE_MS
 /** A job usually takes longer than the interval between two commits. */

@@ -20,9 +20,6 @@ import type { MetadataImage, PartitionImage } from '../../kafka/metadata/image/i
 import type { ElectionKind } from '../../kafka/metadata/partitions/election-counts.ts'
 import type { SchemaRegistry } from '../../kafka/registry/registry.ts'
 import type { ServerProbe } from '../../kafka/server/probe.ts'
-import type { HealthReport, Warning } from '../../node/health/findings.ts'
-import type { ClusterLags } from '../../node/monitoring/cluster-lags.ts'
-import type { RpcProbe } from '../../node/peers/rpc-probe.ts'
 import type { RaftRole } from '../../raft/driver.ts'
 import type { RaftProbe } from '../../raft/probe.ts'
 import type { RemoteReplica } from '../../replication/leader/remote-replica.ts'
@@ -32,7 +29,10 @@ import type { Doubt } from '../../storage/log/integrity/doubts.ts'
 import type { PartitionLog } from '../../storage/log/partition-log.ts'
 import type { LogProbe } from '../../storage/log/probe.ts'
 import type { TierProbe } from '../../storage/tier/probe.ts'
-import type { GroupLags } from '../group-lags.ts'
+import type { HealthReport, Warning } from '../health/findings.ts'
+import type { ClusterLags } from '../monitoring/cluster-lags.ts'
+import type { RpcProbe } from '../peers/rpc-probe.ts'
+import type { GroupLags } from './group-lags.ts'
 
 export type Emit = (labels: Labels, value: number | Histogram) => void
 

@@ -1,8 +1,8 @@
 /** The rule for a partition that receives much more than the others of its topic. */
-import type { Finding } from '../../api/diagnosis.ts'
+import type { Finding } from '../../../http/api/diagnosis.ts'
+import { detailsOf } from '../../health/visibility.ts'
 import { MINUTE_MS } from '../series.ts'
 import { bytesText } from '../units.ts'
-import { detailsOf } from '../visibility.ts'
 
 export const HOT_MINUTES = 5
 const HOT_BYTES_PER_SECOND = 100_000

@@ -5,12 +5,12 @@ import type { TransactionCoordinator } from '../kafka/coordinator/transaction/tr
 import type { RaftQuorum } from '../kafka/metadata/quorum/raft-quorum.ts'
 import type { SchemaRegistry } from '../kafka/registry/registry.ts'
 import type { KafkaServer } from '../kafka/server/listener.ts'
-import type { ClusterMember } from '../node/cluster-member.ts'
-import type { HealthMonitor } from '../node/health/monitor.ts'
-import type { ClusterLags } from '../node/monitoring/cluster-lags.ts'
-import type { ClusterThroughput } from '../node/monitoring/cluster-throughput.ts'
-import type { Relay } from '../node/relay/relay.ts'
-import type { Partitions } from '../node/replicas/partitions.ts'
+import type { ClusterMember } from './cluster-member.ts'
+import type { HealthMonitor } from './health/monitor.ts'
+import type { ClusterLags } from './monitoring/cluster-lags.ts'
+import type { ClusterThroughput } from './monitoring/cluster-throughput.ts'
+import type { Relay } from './relay/relay.ts'
+import type { Partitions } from './replicas/partitions.ts'
 
 /** The cluster is changed only by Kafka requests, which `relay` sends as the user. */
 export interface NodeView {

@@ -2,8 +2,8 @@
  * The lag of the share groups that this node coordinates. It comes from the share coordinator and
  * the partition leaders, so it is known even while a group has no members.
  */
-import type { Clock } from '../base/clock.ts'
-import type { SharePosition } from '../kafka/coordinator/group/share/share-offsets.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { SharePosition } from '../../kafka/coordinator/group/share/share-offsets.ts'
 
 export interface ShareLagsDeps {
   readonly clock: Clock

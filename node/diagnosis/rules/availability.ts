@@ -1,15 +1,15 @@
 /** The problems that the metadata shows: nodes that are down, and the partitions they affect. */
 
 import { isUnderReplicated } from '../../../base/wire/replication-factor.ts'
+import type { Finding } from '../../../http/api/diagnosis.ts'
+import { groupBy } from '../../../http/cluster/lists.ts'
+import { counted } from '../../../http/cluster/wording.ts'
 import {
   leaderOf,
   type MetadataImage,
   type PartitionImage,
 } from '../../../kafka/metadata/image/image.ts'
-import type { Finding } from '../../api/diagnosis.ts'
-import { groupBy } from '../../cluster/lists.ts'
-import { counted } from '../../cluster/wording.ts'
-import { detailsOf } from '../visibility.ts'
+import { detailsOf } from '../../health/visibility.ts'
 
 const NAMED_PARTITIONS = 10
 

@@ -1,7 +1,7 @@
 /** Samples the bytes that producers write to the partitions that this node leads. */
 
 import { isInternalTopic } from '../../base/wire/topic-names.ts'
-import type { Flow } from '../../node/monitoring/throughput.ts'
+import type { Flow } from '../monitoring/throughput.ts'
 import { HOT_MINUTES, type Inflow } from './rules/hot-partition.ts'
 import { MINUTE_MS, Series } from './series.ts'
 

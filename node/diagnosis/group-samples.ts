@@ -2,16 +2,16 @@
 
 import type { Clock } from '../../base/clock.ts'
 import { NONE } from '../../base/wire/errors.ts'
+import type { Finding, LagTrend } from '../../http/api/diagnosis.ts'
+import { recordsReplays } from '../../http/cluster/group-queries.ts'
+import { groupBy } from '../../http/cluster/lists.ts'
 import type { GroupSnapshot, RebalanceEntry } from '../../kafka/coordinator/group/group-reads.ts'
-import type { Finding, LagTrend } from '../api/diagnosis.ts'
-import { recordsReplays } from '../cluster/group-queries.ts'
-import { groupBy } from '../cluster/lists.ts'
+import type { Guarded } from '../health/visibility.ts'
 import type { NodeView } from '../node-view.ts'
 import { lagTrendOf, NO_TREND, type Progress } from './lag-trend.ts'
 import { rebalanceStorms, STORM_WINDOW_MS } from './rules/rebalance-storm.ts'
 import { type Owner, stuckConsumers, stuckQueues } from './rules/stuck-consumer.ts'
 import { HOUR_MS, Series } from './series.ts'
-import type { Guarded } from './visibility.ts'
 import { Waits } from './waits.ts'
 
 /** Bounds the work and memory of sampling. With more offsets than this, the groups take turns. */

@@ -1,5 +1,5 @@
 /** Derives the trend of a group's lag from its samples. */
-import type { LagTrend } from '../api/diagnosis.ts'
+import type { LagTrend } from '../../http/api/diagnosis.ts'
 import { MINUTE_MS, SAMPLE_MS, type Series } from './series.ts'
 
 const WINDOW_MS = 2 * MINUTE_MS

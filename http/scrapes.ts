@@ -1,12 +1,12 @@
 /** The routes that Prometheus scrapes. */
-import { CONTENT_TYPES, PrometheusMetrics } from '../../base/real/exposition.ts'
-import type { World } from '../../base/world.ts'
-import { ALLOW_ALL, type ClientPermissions } from '../../kafka/client-permissions.ts'
-import type { Document } from '../server/handlers.ts'
-import { FAMILIES, registerFamilies, sourceOf } from './all.ts'
-import { KAFKA_FAMILIES } from './kafka.ts'
-import type { ScrapedNode } from './source.ts'
-import { visibleSeries } from './visible-series.ts'
+import { CONTENT_TYPES, PrometheusMetrics } from '../base/real/exposition.ts'
+import type { World } from '../base/world.ts'
+import { ALLOW_ALL, type ClientPermissions } from '../kafka/client-permissions.ts'
+import { FAMILIES, registerFamilies, sourceOf } from '../node/metrics/all.ts'
+import { KAFKA_FAMILIES } from '../node/metrics/kafka.ts'
+import type { ScrapedNode } from '../node/metrics/source.ts'
+import { visibleSeries } from '../node/metrics/visible-series.ts'
+import type { Document } from './server/handlers.ts'
 
 const WARN_EVERY_MS = 3_600_000
 

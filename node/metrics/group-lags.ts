@@ -2,9 +2,9 @@
  * The lag of the groups that this node coordinates. Metric families are collected synchronously, so
  * a scrape first awaits `refresh` and the families then read its results.
  */
-import type { Clock } from '../base/clock.ts'
-import type { GroupStats } from '../kafka/coordinator/group/group-reads.ts'
-import type { CommittedPosition, PartitionLag } from '../node/monitoring/cluster-lags.ts'
+import type { Clock } from '../../base/clock.ts'
+import type { GroupStats } from '../../kafka/coordinator/group/group-reads.ts'
+import type { CommittedPosition, PartitionLag } from '../monitoring/cluster-lags.ts'
 import type { ShareLags } from './share-lags.ts'
 
 export interface GroupLagsDeps {

@@ -2,6 +2,9 @@
 
 import { aclWords } from '../../base/security/acls.ts'
 import { parseQuotaKey } from '../../base/security/quotas.ts'
+import type { Severity, TimelineEvent } from '../../http/api/diagnosis.ts'
+import { groupBy } from '../../http/cluster/lists.ts'
+import { counted } from '../../http/cluster/wording.ts'
 import {
   type BrokerImage,
   type ConfigResource,
@@ -13,17 +16,14 @@ import {
   type TopicImage,
 } from '../../kafka/metadata/image/image.ts'
 import type { SharedMap } from '../../kafka/metadata/image/shared-map.ts'
-import type { Severity, TimelineEvent } from '../api/diagnosis.ts'
-import { groupBy } from '../cluster/lists.ts'
-import { counted } from '../cluster/wording.ts'
-import { nameText } from './units.ts'
 import {
   DESCRIBE_CLUSTER,
   describeTopic,
   detailsOf,
   type Guarded,
   type Permission,
-} from './visibility.ts'
+} from '../health/visibility.ts'
+import { nameText } from './units.ts'
 
 /** An event that has not been given its time yet. */
 export type Occurrence = Guarded<Omit<TimelineEvent, 'atMs'>>

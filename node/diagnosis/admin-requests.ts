@@ -27,6 +27,7 @@ import { deleteShareGroupOffsets } from '../../kafka/api/92-delete-share-group-o
 import type { Api, HandlerContext } from '../../kafka/api/define.ts'
 import { outcomeOf } from '../../kafka/gate.ts'
 import type { RequestObserver } from '../../kafka/server/api-dispatch.ts'
+import { DESCRIBE_CLUSTER } from '../health/visibility.ts'
 import type { NodeView } from '../node-view.ts'
 import { AUTHOR_LABEL, type Authorship, authorOf } from './authors.ts'
 import {
@@ -37,7 +38,6 @@ import {
   recordsDeleted,
 } from './data-events.ts'
 import { condensed, type Occurrence } from './metadata-events.ts'
-import { DESCRIBE_CLUSTER } from './visibility.ts'
 
 /** Bounds the memory of one request. The remaining resources get no author. */
 const NAMES_MAX = 100

@@ -2,11 +2,12 @@
  * The rule for a transaction that blocks `read_committed` consumers. The health monitor decides
  * whether a last stable offset is stuck; this rule names the transaction and the blocked groups.
  */
-import type { Transaction } from '../../api/cluster.ts'
-import type { Finding } from '../../api/diagnosis.ts'
-import { commandOf, counted } from '../../cluster/wording.ts'
-import { nameText } from '../units.ts'
-import { detailsOf } from '../visibility.ts'
+
+import { nameText } from '../../node/diagnosis/units.ts'
+import { detailsOf } from '../../node/health/visibility.ts'
+import type { Transaction } from '../api/cluster.ts'
+import type { Finding } from '../api/diagnosis.ts'
+import { commandOf, counted } from '../cluster/wording.ts'
 
 /** A partition with the health finding `last-stable-offset-stuck`. */
 export interface Stall {

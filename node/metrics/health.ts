@@ -1,5 +1,5 @@
 /** The health findings of this node, as `odradek cluster health` reports them. */
-import { LISTED_PER_KIND_MAX, WARNING_KINDS } from '../../node/health/findings.ts'
+import { LISTED_PER_KIND_MAX, WARNING_KINDS } from '../health/findings.ts'
 import type { Family } from './source.ts'
 
 export const HEALTH_FAMILIES: readonly Family[] = [

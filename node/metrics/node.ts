@@ -1,6 +1,6 @@
 /** Node-level metrics: identity, runtime, and the node's role in the cluster. */
 import { getHeapStatistics } from 'node:v8'
-import { REVISION, VERSION } from '../../node/version.ts'
+import { REVISION, VERSION } from '../version.ts'
 import { type Family, type Source, single } from './source.ts'
 
 const STATES = ['starting', 'recovering', 'fenced', 'running', 'draining']

@@ -1,9 +1,10 @@
 /** Presents the findings of `odradek cluster health` in the form of the other findings. */
-import type { FindingKind, Finding as HealthFinding, Warning } from '../../node/health/findings.ts'
-import type { Finding } from '../api/diagnosis.ts'
+
+import type { Finding } from '../../http/api/diagnosis.ts'
+import type { Stall } from '../../http/diagnosis/hanging-transaction.ts'
+import type { FindingKind, Finding as HealthFinding, Warning } from '../health/findings.ts'
+import { DESCRIBE_CLUSTER, describeTopic, detailsOf, type Guarded } from '../health/visibility.ts'
 import type { NodeView } from '../node-view.ts'
-import type { Stall } from './rules/hanging-transaction.ts'
-import { DESCRIBE_CLUSTER, describeTopic, detailsOf, type Guarded } from './visibility.ts'
 
 const TITLES: Readonly<Record<FindingKind, (resource: string, node: number) => string>> = {
   'disk-full': (_, node) => `The disk of node ${node} is full`,

@@ -1,10 +1,10 @@
 /** Each rule with its fault, and with a harmless twin that must stay quiet. */
 import assert from 'node:assert/strict'
+import { hangingTransactions } from '../../../http/diagnosis/hanging-transaction.ts'
 import type { RebalanceEntry } from '../../../kafka/coordinator/group/group-reads.ts'
 import { lagTrendOf } from '../lag-trend.ts'
 import { HOUR_MS, MINUTE_MS, SAMPLE_MS, Series } from '../series.ts'
 import { diskFilling, type TopicUsage } from './disk-filling.ts'
-import { hangingTransactions } from './hanging-transaction.ts'
 import { hotPartitions } from './hot-partition.ts'
 import { rebalanceStorms } from './rebalance-storm.ts'
 import { stuckConsumers } from './stuck-consumer.ts'
@@ -18,7 +18,7 @@ function seriesOf(minutes: number, valueAt: (minute: number) => number): Series 
   return series
 }
 
-describe('http/diagnosis/rules', () => {
+describe('node/diagnosis/rules', () => {
   it('advises aborting a transaction only if every coordinator has responded', () => {
     const place = { topic: 't', partition: 0 }
     const actionIn = (state: string) => {
