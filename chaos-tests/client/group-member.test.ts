@@ -1,7 +1,7 @@
 /** Tests a group member while its coordinator moves, dies, loads or stops responding. */
 import assert from 'node:assert/strict'
+import type { Assignor } from '../../libraries/client/assignor.ts'
 import type { Cluster } from '../../libraries/client/cluster.ts'
-import type { Assignor } from '../../libraries/client/consumer-protocol.ts'
 import { KafkaError } from '../../libraries/client/errors.ts'
 import { GroupMember } from '../../libraries/client/group-member.ts'
 import { RANGE } from '../../libraries/client/range-assignor.ts'

@@ -21,8 +21,6 @@ import { heartbeat } from '../../base/wire/messages/12-heartbeat.ts'
 import { leaveGroup } from '../../base/wire/messages/13-leave-group.ts'
 import { syncGroup } from '../../base/wire/messages/14-sync-group.ts'
 import { describeGroups } from '../../base/wire/messages/15-describe-groups.ts'
-import type { Cluster } from './cluster.ts'
-import type { BrokerConnection } from './connection.ts'
 import {
   type Assigned,
   type Assignor,
@@ -31,7 +29,9 @@ import {
   decodeSubscription,
   encodeAssignment,
   type JoinedMember,
-} from './consumer-protocol.ts'
+} from './assignor.ts'
+import type { Cluster } from './cluster.ts'
+import type { BrokerConnection } from './connection.ts'
 import { CoordinatorLink, GROUP_KEY } from './coordinator.ts'
 import { ClientError, check, hasCode, KafkaError } from './errors.ts'
 import { isAmong } from './group/membership.ts'

@@ -5,7 +5,7 @@ import {
   decodeSubscription,
   encodeSubscription,
   type Share,
-} from './consumer-protocol.ts'
+} from './assignor.ts'
 
 /** An eager assignor: every member revokes all its partitions in each rebalance. */
 export const RANGE: Assignor = {

@@ -1,7 +1,7 @@
 /** Checks the assignment in each generation while instances join and leave at random. */
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../base/sim/random.ts'
-import type { Assigned } from '../client/consumer-protocol.ts'
+import type { Assigned } from '../client/assignor.ts'
 import { processIdOf, TaskAssignor } from './task-assignor.ts'
 
 const SEEDS = 50

@@ -16,7 +16,7 @@ import {
   encodeSubscription,
   type JoinedMember,
   type Share,
-} from '../client/consumer-protocol.ts'
+} from '../client/assignor.ts'
 import type { GroupReports } from './tasks/task-time.ts'
 
 export interface TaskAssignorOptions {

@@ -1,6 +1,6 @@
 /** A partition that changes owner must be unassigned for one rebalance in between. */
 import assert from 'node:assert/strict'
-import type { Assigned } from '../../../libraries/client/consumer-protocol.ts'
+import type { Assigned } from '../../../libraries/client/assignor.ts'
 import { COOPERATIVE } from './cooperative-assignor.ts'
 
 const PARTITIONS = 7

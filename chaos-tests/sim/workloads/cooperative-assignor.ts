@@ -9,7 +9,7 @@ import {
   encodeSubscription,
   type JoinedMember,
   type Share,
-} from '../../../libraries/client/consumer-protocol.ts'
+} from '../../../libraries/client/assignor.ts'
 
 export const COOPERATIVE: Assignor = {
   name: 'cooperative-sticky',

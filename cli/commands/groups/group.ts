@@ -1,6 +1,7 @@
 /** odradek group list|describe|reset|delete */
 import type { Command } from 'commander'
 import { deleteGroup, describeGroup, groupsOfNode } from '../../../libraries/client/admin/groups.ts'
+import { countUnread } from '../../../libraries/client/admin/lag.ts'
 import { lookUpRanges } from '../../../libraries/client/admin/offset-lookup.ts'
 import { groupOffsets, inPartitionOrder } from '../../../libraries/client/admin/offsets.ts'
 import { remoteRequests } from '../../../libraries/client/admin/requests.ts'
@@ -12,7 +13,6 @@ import type {
 import type { Cluster } from '../../../libraries/client/cluster.ts'
 import { byTopic } from '../../../libraries/client/group/offsets.ts'
 import { fromEachNode } from '../../client/each-node.ts'
-import { countUnread } from '../../client/lag.ts'
 import { type SharedOptions, withCluster, withSharedOptions } from '../../client/session.ts'
 import { ask } from '../../confirm.ts'
 import { forEach } from '../../outcomes.ts'

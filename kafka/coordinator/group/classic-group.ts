@@ -8,12 +8,16 @@
  * is a member.
  */
 import { assert } from '../../../base/assert.ts'
+import {
+  assignedTopics,
+  CONSUMER_PROTOCOL_TYPE,
+  subscribedTopics,
+} from '../../../base/wire/consumer-protocol.ts'
 import { FENCED_INSTANCE_ID, NONE, UNKNOWN_MEMBER_ID } from '../../../base/wire/errors.ts'
 import type { JoinGroupResponse } from '../../../base/wire/messages/11-join-group.ts'
 import type { SyncGroupResponse } from '../../../base/wire/messages/14-sync-group.ts'
 import { EMPTY_BYTES } from '../../../base/wire/reader.ts'
 import type { ScheduledTask } from '../timers.ts'
-import { assignedTopics, CONSUMER_PROTOCOL_TYPE, subscribedTopics } from './consumer-protocol.ts'
 import type { ExpiryBasis, Group, GroupDetails } from './group.ts'
 import type { GroupMetadataValue } from './records.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../base/sim/random.ts'
-import { assignedTopics, subscribedTopics } from './consumer-protocol.ts'
+import { assignedTopics, subscribedTopics } from '../../../base/wire/consumer-protocol.ts'
 import { subscription } from './testing/group-world.ts'
 
 describe('consumer protocol data', () => {

@@ -6,9 +6,10 @@
  * Invariant: once a shard is active, a group ID belongs to at most one store. During a load it may
  * be in several, because records can arrive in any order.
  */
+
+import type { AssignedTopic } from '../../../base/wire/consumer-protocol.ts'
 import type { OffsetCommitRequest } from '../../../base/wire/messages/08-offset-commit.ts'
 import type { ClusterChange, ClusterView } from './cluster-view.ts'
-import type { AssignedTopic } from './consumer-protocol.ts'
 import type { CommittedOffset } from './offsets.ts'
 import type { GroupRecord } from './records.ts'
 

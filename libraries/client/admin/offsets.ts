@@ -9,7 +9,7 @@ import { COMMIT_BY_NAME, offsetCommit } from '../../../base/wire/messages/08-off
 import { offsetFetch } from '../../../base/wire/messages/09-offset-fetch.ts'
 import { describeShareGroupOffsets } from '../../../base/wire/messages/90-describe-share-group-offsets.ts'
 import { alterShareGroupOffsets } from '../../../base/wire/messages/91-alter-share-group-offsets.ts'
-import type { Assigned } from '../consumer-protocol.ts'
+import type { Assigned } from '../assignor.ts'
 import { committedRequest, committedTopicsOf } from '../coordinator.ts'
 import { check, KafkaError } from '../errors.ts'
 import { byTopic, commitTopicsOf, isCoordinatorElsewhere } from '../group/offsets.ts'

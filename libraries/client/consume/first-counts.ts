@@ -3,7 +3,7 @@
  * were added later, and are read from their beginning. The count is stored in the metadata of every
  * commit, because the member that gets such a partition may have started after it was added.
  */
-import type { Assigned } from '../consumer-protocol.ts'
+import type { Assigned } from '../assignor.ts'
 import type { CommittedPosition } from '../group/offsets.ts'
 
 const PREFIX = 'odradek.first.partitions='

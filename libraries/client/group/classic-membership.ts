@@ -4,8 +4,9 @@
  * Invariant: a partition is released before another member can receive it, and a partition that
  * another member may have owned in the meantime is reported as lost before it is taken again.
  */
+
+import type { Assigned } from '../assignor.ts'
 import type { Cluster } from '../cluster.ts'
-import type { Assigned } from '../consumer-protocol.ts'
 import { GroupMember, type GroupOptions } from '../group-member.ts'
 import { persist } from '../retry.ts'
 import {

@@ -14,8 +14,8 @@ import {
   UNSUPPORTED_VERSION,
 } from '../../../base/wire/errors.ts'
 import { consumerGroupHeartbeat } from '../../../base/wire/messages/68-consumer-group-heartbeat.ts'
+import type { Assigned } from '../assignor.ts'
 import type { Cluster } from '../cluster.ts'
-import type { Assigned } from '../consumer-protocol.ts'
 import { CoordinatorLink } from '../coordinator.ts'
 import { ClientError, hasCode, KafkaError } from '../errors.ts'
 import { delayMs, isTransient, persist } from '../retry.ts'

@@ -1,5 +1,5 @@
 /** What a consumer needs from its group, whichever protocol the group uses. */
-import type { Assigned } from '../consumer-protocol.ts'
+import type { Assigned } from '../assignor.ts'
 import type { Commit, CommittedPosition } from './offsets.ts'
 
 /** Callbacks for assignment changes, like Kafka's ConsumerRebalanceListener. */

@@ -2,7 +2,7 @@
 
 import { COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR } from '../../../base/wire/errors.ts'
 import { COMMIT_BY_NAME, offsetCommit } from '../../../base/wire/messages/08-offset-commit.ts'
-import type { Assigned } from '../consumer-protocol.ts'
+import type { Assigned } from '../assignor.ts'
 import { type CoordinatorLink, fetchCommitted } from '../coordinator.ts'
 import { check, KafkaError } from '../errors.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
-import type { Assigned } from '../consumer-protocol.ts'
+import type { Assigned } from '../assignor.ts'
 import { COOPERATIVE_STICKY } from './sticky-assignor.ts'
 
 type Owners = Map<string, readonly Assigned[]>

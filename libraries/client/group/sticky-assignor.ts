@@ -7,7 +7,7 @@ import {
   type Assignor,
   decodeSubscription,
   encodeSubscription,
-} from '../consumer-protocol.ts'
+} from '../assignor.ts'
 
 interface Member {
   readonly memberId: string

@@ -5,6 +5,10 @@
  */
 
 import {
+  CONSUMER_PROTOCOL_TYPE,
+  encodeAssignment,
+} from '../../../../base/wire/consumer-protocol.ts'
+import {
   GROUP_MAX_SIZE_REACHED,
   ILLEGAL_GENERATION,
   INCONSISTENT_GROUP_PROTOCOL,
@@ -22,7 +26,6 @@ import type {
   SyncGroupResponse,
 } from '../../../../base/wire/messages/14-sync-group.ts'
 import { confirm, type Decision, response } from '../../decision.ts'
-import { CONSUMER_PROTOCOL_TYPE, encodeAssignment } from '../consumer-protocol.ts'
 import type { MemberClaim } from '../group.ts'
 import { ID_REQUIRED_SINCE, joinOptions, newMemberId } from '../join.ts'
 import type { Client, GroupDeps } from '../options.ts'

@@ -5,8 +5,12 @@
  * result is therefore the same in whatever order the records are loaded, and whichever of the
  * superseded ones compaction has removed.
  */
+
+import {
+  type AssignedTopic,
+  CONSUMER_PROTOCOL_TYPE,
+} from '../../../../base/wire/consumer-protocol.ts'
 import type { ClusterView } from '../cluster-view.ts'
-import { type AssignedTopic, CONSUMER_PROTOCOL_TYPE } from '../consumer-protocol.ts'
 import type { ExpiryBasis, Group, GroupDetails } from '../group.ts'
 import { listOf, NO_PARTITIONS, PartitionSet, type Partitions } from './partitions.ts'
 import { assignmentFromValue, type CurrentAssignment, STABLE, UNASSIGNED } from './reconcile.ts'

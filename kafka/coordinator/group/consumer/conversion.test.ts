@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { SimRandom } from '../../../../base/sim/random.ts'
+import { assignedTopics, encodeAssignment } from '../../../../base/wire/consumer-protocol.ts'
 import * as errors from '../../../../base/wire/errors.ts'
-import { assignedTopics, encodeAssignment } from '../consumer-protocol.ts'
 import { type ConsumerGroupOptions, DEFAULT_GROUP_OPTIONS } from '../options.ts'
 import { ConsumerWorld } from '../testing/consumer-world.ts'
 import { context, type JoinOptions, subscription } from '../testing/group-world.ts'

@@ -2,8 +2,7 @@
  * Converts a classic group to a consumer group and back, while its members keep consuming. Each
  * function returns the records of one atomic step.
  */
-import type { ClassicGroup, MemberOptions } from '../classic-group.ts'
-import type { ClusterView } from '../cluster-view.ts'
+
 import {
   type AssignedTopic,
   assignedTopics,
@@ -11,7 +10,9 @@ import {
   encodeAssignment,
   hasUserData,
   parseSubscription,
-} from '../consumer-protocol.ts'
+} from '../../../../base/wire/consumer-protocol.ts'
+import type { ClassicGroup, MemberOptions } from '../classic-group.ts'
+import type { ClusterView } from '../cluster-view.ts'
 import type { GroupRecord } from '../records.ts'
 import { type ConsumerGroup, named } from './consumer-group.ts'
 import { contains, listOf, PartitionSet, withEpoch } from './partitions.ts'

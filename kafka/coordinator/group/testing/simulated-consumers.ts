@@ -2,6 +2,12 @@
 import { delay } from '../../../../base/clock.ts'
 import type { Random } from '../../../../base/random.ts'
 import {
+  type AssignedTopic,
+  assignedTopics,
+  encodeAssignment,
+  parseSubscription,
+} from '../../../../base/wire/consumer-protocol.ts'
+import {
   FENCED_MEMBER_EPOCH,
   GROUP_ID_NOT_FOUND,
   ILLEGAL_GENERATION,
@@ -10,12 +16,6 @@ import {
   REBALANCE_IN_PROGRESS,
   UNKNOWN_MEMBER_ID,
 } from '../../../../base/wire/errors.ts'
-import {
-  type AssignedTopic,
-  assignedTopics,
-  encodeAssignment,
-  parseSubscription,
-} from '../consumer-protocol.ts'
 import type { ConsumerWorld, PartitionName } from './consumer-world.ts'
 import { context, subscription } from './group-world.ts'
 

@@ -1,9 +1,9 @@
 /** Consumer lag as the commands show it, measured through the Kafka protocol. */
 
-import { fetch } from '../../base/wire/messages/01-fetch.ts'
-import type { Cluster } from '../../libraries/client/cluster.ts'
-import { ClientError, check, KafkaError } from '../../libraries/client/errors.ts'
-import { SCAN_READ_BYTES, UnreadRecords } from '../../libraries/client/unread-records.ts'
+import { fetch } from '../../../base/wire/messages/01-fetch.ts'
+import type { Cluster } from '../cluster.ts'
+import { ClientError, check, KafkaError } from '../errors.ts'
+import { SCAN_READ_BYTES, UnreadRecords } from '../unread-records.ts'
 
 /** The last version of Fetch that identifies topics by name. */
 const FETCH_VERSION = 12

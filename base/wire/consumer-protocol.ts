@@ -4,8 +4,8 @@
  * member's partitions. In a consumer group, it also writes the assignments of the classic members.
  * All versions start with the fields of version 0.
  */
-import { Reader, WireError } from '../../../base/wire/reader.ts'
-import { Writer } from '../../../base/wire/writer.ts'
+import { Reader, WireError } from './reader.ts'
+import { Writer } from './writer.ts'
 
 export const CONSUMER_PROTOCOL_TYPE = 'consumer'
 
