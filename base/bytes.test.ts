@@ -1,12 +1,7 @@
 import assert from 'node:assert/strict'
 import {
-  Cursor,
-  compareBytes,
-  equalBytes,
   readInt64,
-  readUnsignedVarint,
   readUuid,
-  readVarint,
   unsignedVarintBytes,
   varintBytes,
   writeInt64,
@@ -50,36 +45,18 @@ describe('base/bytes', () => {
     assert.throws(() => writeInt64(buffer, 0.5, 0), RangeError)
   })
 
-  it('reads and writes varints as bigint arithmetic does', () => {
+  it('writes varints as bigint arithmetic does', () => {
     const buffer = Buffer.alloc(16)
-    const cursor = new Cursor()
     for (const magnitude of samples()) {
       let end = writeUnsignedVarint(buffer, 2, magnitude)
       assert.equal(buffer.subarray(2, end).toString('hex'), leb128(BigInt(magnitude)))
       assert.equal(end - 2, unsignedVarintBytes(magnitude))
-      cursor.at = 2
-      assert.equal(readUnsignedVarint(buffer, cursor, end), magnitude)
-      assert.equal(cursor.at, end)
       for (const value of [magnitude, -magnitude]) {
         const big = BigInt(value)
         end = writeVarint(buffer, 2, value)
         const expected = leb128(big < 0n ? -2n * big - 1n : 2n * big)
         assert.equal(buffer.subarray(2, end).toString('hex'), expected, String(value))
         assert.equal(end - 2, varintBytes(value))
-        cursor.at = 2
-        assert.ok(readVarint(buffer, cursor, end) === value, String(value))
-        assert.equal(cursor.at, end)
-      }
-    }
-  })
-
-  it('rejects truncated, overlong and unsafe varints', () => {
-    const cursor = new Cursor()
-    for (const hex of ['', '80', 'ffff', `${'80'.repeat(10)}00`, `${'ff'.repeat(9)}01`]) {
-      const bytes = Buffer.from(hex, 'hex')
-      for (const read of [readVarint, readUnsignedVarint]) {
-        cursor.at = 0
-        assert.throws(() => read(bytes, cursor, bytes.length), RangeError, hex)
       }
     }
   })
@@ -98,14 +75,6 @@ describe('base/bytes', () => {
     for (const text of ['', 'AAAA', `${ZERO_UUID}AA`, '!'.repeat(22)]) {
       assert.throws(() => writeUuid(buffer, text, 0), RangeError, text)
     }
-  })
-
-  it('compares byte ranges', () => {
-    assert.ok(compareBytes(Buffer.from('a'), Buffer.from('b')) < 0)
-    assert.ok(compareBytes(Buffer.from('a\xff', 'latin1'), Buffer.from('a')) > 0)
-    assert.equal(compareBytes(Buffer.from('a'), Buffer.from('a')), 0)
-    assert.ok(equalBytes(Buffer.from('xabc'), 1, Buffer.from('abc'), 0, 3))
-    assert.ok(!equalBytes(Buffer.from('xabc'), 1, Buffer.from('abd'), 0, 3))
   })
 })
 

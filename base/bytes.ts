@@ -1,5 +1,5 @@
 /**
- * Reads and writes integers, varints and UUIDs at a position in a buffer.
+ * Reads and writes integers and UUIDs at a position in a buffer, and writes varints.
  *
  * Invariant: a 64-bit integer is converted to a number only if it is a safe integer. Reading two
  * 32-bit halves is three times faster than reading a bigint.
@@ -8,16 +8,10 @@
 const TWO_32 = 2 ** 32
 const UUID_BYTES = 16
 const UUID_TEXT_LENGTH = 22
-const VARINT_BYTES_MAX = 10
 const HIGH_SAFE = 0x1fffff
 
 /** The all-zero UUID. */
 export const ZERO_UUID = 'AAAAAAAAAAAAAAAAAAAAAA'
-
-/** A read position that the caller owns and that each read advances. */
-export class Cursor {
-  at = 0
-}
 
 /** Big endian. Throws RangeError when the value is not a safe integer. */
 export function readInt64(source: Buffer, at: number): number {
@@ -34,24 +28,6 @@ export function writeInt64(target: Buffer, value: number, at: number): void {
   if (!Number.isSafeInteger(value)) throw new RangeError(`not a safe integer: ${value}`)
   target.writeInt32BE(Math.floor(value / TWO_32), at)
   target.writeUInt32BE(value >>> 0, at + 4)
-}
-
-/**
- * Reads an unsigned LEB128 varint from source[cursor.at, end). Throws `RangeError` if it is
- * truncated, too long or not a safe integer.
- */
-export function readUnsignedVarint(source: Uint8Array, cursor: Cursor, end: number): number {
-  const first = nextByte(source, cursor, end)
-  if (first < 0x80) return first
-  return readTail(source, cursor, end, first & 0x7f, 0x80)
-}
-
-/** Reads a zigzag varint (0, -1, 1, -2, ...). Throws like `readUnsignedVarint`. */
-export function readVarint(source: Uint8Array, cursor: Cursor, end: number): number {
-  const first = nextByte(source, cursor, end)
-  const low = (first & 0x7f) >>> 1
-  const magnitude = first < 0x80 ? low : readTail(source, cursor, end, low, 0x40)
-  return (first & 1) === 1 ? -magnitude - 1 : magnitude
 }
 
 /** Writes an unsigned varint, and returns the position after it. */
@@ -128,45 +104,4 @@ export function writeUuid(target: Buffer, uuid: string, at: number): void {
     throw new RangeError(`not a uuid: ${uuid}`)
   }
   bytes.copy(target, at)
-}
-
-/** True when a[aStart, aStart + length) and b[bStart, ...) hold the same bytes. */
-export function equalBytes(
-  a: Uint8Array,
-  aStart: number,
-  b: Uint8Array,
-  bStart: number,
-  length: number,
-): boolean {
-  for (let i = 0; i < length; i++) if (a[aStart + i] !== b[bStart + i]) return false
-  return true
-}
-
-/** Compares lexicographically, and returns a negative number, 0 or a positive number. */
-export function compareBytes(a: Uint8Array, b: Uint8Array): number {
-  return Buffer.compare(a, b)
-}
-
-function nextByte(source: Uint8Array, cursor: Cursor, end: number): number {
-  if (cursor.at >= end) throw new RangeError('truncated varint')
-  return source[cursor.at++]!
-}
-
-function readTail(
-  source: Uint8Array,
-  cursor: Cursor,
-  end: number,
-  start: number,
-  firstScale: number,
-): number {
-  let value = start
-  let scale = firstScale
-  for (let count = 1; count < VARINT_BYTES_MAX; count++) {
-    const byte = nextByte(source, cursor, end)
-    value += (byte & 0x7f) * scale
-    if (value > Number.MAX_SAFE_INTEGER) throw new RangeError('varint exceeds 2^53')
-    if (byte < 0x80) return value
-    scale *= 0x80
-  }
-  throw new RangeError('varint is longer than 10 bytes')
 }

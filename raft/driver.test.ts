@@ -437,9 +437,6 @@ describe('raft/driver', () => {
     await nodes.scheduler.runFor(1500)
     assert.deepEqual([...types].sort(), ['heartbeat', 'heartbeat-response'])
     assert.ok(count >= 36 && count <= 44, `${count} messages in 1.5 s`)
-    const other = [1, 2, 3].find((id) => id !== leader.driver.status.leaderId)!
-    assert.ok(leader.driver.peerProgress(other) > 0)
-    assert.equal(nodes.get(other).driver.peerProgress(other), -1)
     for (const replica of leader.driver.replicas()) {
       assert.equal(replica.logEndOffset, leader.driver.status.endOffset)
       assert.ok(replica.lastHeardMs > 0 && replica.lastCaughtUpMs > 0)
@@ -451,6 +448,7 @@ describe('raft/driver', () => {
       // A message takes 0.1 ms in each direction.
       assert.ok(answers >= 10 && Math.abs(sum / answers - 0.0002) < 1e-6, `${sum} s of ${answers}`)
     }
+    const other = [1, 2, 3].find((id) => id !== leader.driver.status.leaderId)!
     assert.equal(nodes.get(other).driver.probe.roundTrips.size, 0)
     assert.equal(
       syncSeconds.counts.reduce((all, one) => all + one, 0),

@@ -310,14 +310,6 @@ export class RaftDriver {
     })
   }
 
-  /**
-   * Returns the event loop counter (`loopProgress`) from a peer's last heartbeat response, or -1 if
-   * it is unknown. The counter stops increasing when the peer stalls.
-   */
-  peerProgress(nodeId: number): number {
-    return this.#core.leader?.sender.get(nodeId)?.loopProgress ?? -1
-  }
-
   /** Drops the log prefix below `startOffset`, which a new snapshot in the storage must cover. */
   dropBefore(startOffset: number): void {
     this.probe.snapshotsTaken++

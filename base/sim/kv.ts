@@ -3,7 +3,6 @@
  * failure may lose the latest unsynced ones. Corruption is either detected by a value's checksum or
  * silent (`lose`). The stores are kept separately from the simulated disk.
  */
-import { compareBytes } from '../bytes.ts'
 import { CorruptionError, type StorageCode, StorageError } from '../errors.ts'
 import type { Kv, KvOptions, KvRange, KvStores, KvWrite } from '../kv.ts'
 import type { SimRandom } from './random.ts'
@@ -61,7 +60,7 @@ class SimStore {
   }
 
   sorted(): readonly Entry[] {
-    this.#sorted ??= [...this.entries.values()].sort((a, b) => compareBytes(a.key, b.key))
+    this.#sorted ??= [...this.entries.values()].sort((a, b) => Buffer.compare(a.key, b.key))
     return this.#sorted
   }
 
@@ -311,8 +310,8 @@ class SimKv implements Kv {
 }
 
 function isWithin(key: Buffer, { from, to }: KvRange): boolean {
-  const isBefore = from !== undefined && compareBytes(key, from) < 0
-  return !isBefore && (to === undefined || compareBytes(key, to) < 0)
+  const isBefore = from !== undefined && Buffer.compare(key, from) < 0
+  return !isBefore && (to === undefined || Buffer.compare(key, to) < 0)
 }
 
 function applyBatch(entries: Map<string, Entry>, writes: Batch): void {

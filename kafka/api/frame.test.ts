@@ -1,9 +1,10 @@
 /** Compares headers and frames with those that Kafka writes. */
+
 import assert from 'node:assert/strict'
 import { FrameHeader, responseHeaderBytes, writeResponseHeader } from '../../base/wire/frame.ts'
 import { requestHeaderCodecs, responseHeaderCodecs } from '../../base/wire/header.ts'
 import { readLines } from '../../base/wire/testing/golden.ts'
-import { apiOf } from './registry.ts'
+import { definitionOf } from './definitions.ts'
 
 interface GoldenHeader {
   readonly kind: 'requestHeader' | 'responseHeader'
@@ -46,7 +47,7 @@ describe('frames', () => {
     let count = 0
     for (const frame of readLines<GoldenFrame>('golden/frames.jsonl')) {
       if (frame.kind !== 'request') continue
-      const api = apiOf(frame.key)
+      const api = definitionOf(frame.key)
       assert.ok(api)
       if (!api.serves(frame.version)) continue
       const bytes = Buffer.from(frame.hex, 'hex')

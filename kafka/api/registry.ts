@@ -127,10 +127,3 @@ export const registry: readonly Api[] = [
   alterShareGroupOffsets,
   deleteShareGroupOffsets,
 ]
-
-const byKey = new Map(registry.map((api) => [api.key, api]))
-
-/** Undefined for a key that is not served. */
-export function apiOf(key: number): Api | undefined {
-  return byKey.get(key)
-}

@@ -139,7 +139,6 @@ export const short: Define<number | null> = define('SHORT')
 export const long: Define<number | string | null> = define('LONG')
 export const double: Define<number | string | null> = define('DOUBLE')
 export const list: Define<string | null> = define('LIST')
-export const className: Define<string | null> = define('CLASS')
 export const password: Define<string | null> = define('PASSWORD')
 
 export const HIGH = 'HIGH'

@@ -17,8 +17,6 @@ describe('kafka/metadata/brokers/liveness', () => {
     assert.deepEqual(liveness.expired([ONE, TWO], 1100), [1, 2])
     liveness.begin([ONE, TWO], 2000, new Map([[2, 60]]))
     assert.deepEqual(liveness.expired([ONE, TWO], 2040), [2])
-    assert.equal(liveness.nextExpiryMs([ONE, TWO]), 2040)
-    assert.equal(liveness.nextExpiryMs([ONE]), 2100)
   })
 
   it('accepts only heartbeats of the current broker epoch that show progress', () => {
@@ -31,8 +29,6 @@ describe('kafka/metadata/brokers/liveness', () => {
     assert.equal(liveness.metadataOffset(1), 5)
     assert.equal(liveness.metadataOffset(2), -1)
     assert.equal(liveness.heard(ONE, -1, 7, 1140), true, 'who does not say is believed')
-    assert.equal(liveness.silenceMs(1, 1150), 10)
-    assert.equal(liveness.silenceMs(3, 1150), undefined)
   })
 
   it('applies a process exit only to the registration that it belongs to', () => {

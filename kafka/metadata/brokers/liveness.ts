@@ -146,26 +146,8 @@ export class Liveness {
     return ids
   }
 
-  /** Returns the time at which the first session will expire if no more heartbeats arrive. */
-  nextExpiryMs(brokers: Iterable<LivenessBroker>): number | undefined {
-    let next: number | undefined
-    for (const { id } of brokers) {
-      const contact = this.#contacts.get(id)
-      if (contact === undefined) continue
-      const at = contact.heardAtMs + this.#sessionTimeoutMs
-      if (next === undefined || at < next) next = at
-    }
-    return next
-  }
-
   /** Returns the metadata offset that the broker last reported, or -1 if unknown. */
   metadataOffset(id: number): number {
     return this.#contacts.get(id)?.metadataOffset ?? -1
-  }
-
-  /** Returns the time since the last heartbeat, or undefined if the broker has no session. */
-  silenceMs(id: number, nowMs: number): number | undefined {
-    const contact = this.#contacts.get(id)
-    return contact === undefined ? undefined : nowMs - contact.heardAtMs
   }
 }

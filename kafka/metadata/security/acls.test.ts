@@ -9,12 +9,8 @@ import { replay } from '../image/apply.ts'
 import { EMPTY_IMAGE, type MetadataImage } from '../image/image.ts'
 import { decodeRecord, encodeRecord, type MetadataRecord } from '../image/records.ts'
 import { imageOfSnapshot, snapshotRecords } from '../image/snapshot-records.ts'
-import {
-  createAclsInPortions,
-  decideCreateAcls,
-  deleteAclsInPortions,
-  describeAcls,
-} from './acls.ts'
+import { decideCreateAcls } from '../testing/acls.ts'
+import { createAclsInPortions, deleteAclsInPortions, describeAcls } from './acls.ts'
 
 const [TOPIC, GROUP, CLUSTER] = [2, 3, 4]
 const [ANY, MATCH, LITERAL, PREFIXED] = [1, 2, 3, 4]

@@ -29,7 +29,7 @@ import type {
 } from '../../../base/wire/messages/31-delete-acls.ts'
 import { aclOf } from '../../api/30-create-acls.ts'
 import { filterOf } from '../../api/31-delete-acls.ts'
-import type { Decision, View } from '../controller/decision.ts'
+import type { Decision } from '../controller/decision.ts'
 import { mapInPortions, type PortionDeps } from '../controller/portions.ts'
 import { newUuid } from '../identity/meta-properties.ts'
 import type { MetadataImage } from '../image/image.ts'
@@ -52,7 +52,10 @@ const PERMISSION_TYPES = valuesOf(PERMISSIONS)
 type Creation = { readonly key: string; readonly record: MetadataRecord } | string
 
 /** Does the work that needs no image. Returns an error message if the ACL is invalid. */
-function prepare(requested: CreateAclsRequest['creations'][number], random: Random): Creation {
+export function prepare(
+  requested: CreateAclsRequest['creations'][number],
+  random: Random,
+): Creation {
   const acl = aclOf(requested)
   const type = 'AccessControlEntryRecord'
   return validationError(acl) ?? { key: aclKey(acl), record: { type, id: newUuid(random), ...acl } }
@@ -71,18 +74,7 @@ export async function createAclsInPortions(
   return response
 }
 
-export function decideCreateAcls(
-  { image }: Pick<View, 'image'>,
-  { creations }: CreateAclsRequest,
-  random: Random,
-): Decision<CreateAclsResponse> {
-  return decidePrepared(
-    image,
-    creations.map((one) => prepare(one, random)),
-  )
-}
-
-function decidePrepared(
+export function decidePrepared(
   image: MetadataImage,
   creations: readonly Creation[],
 ): Decision<CreateAclsResponse> {

@@ -12,7 +12,7 @@ import { CheckedAcls } from '../../../kafka/client-permissions.ts'
 import { newUuid } from '../../../kafka/metadata/identity/meta-properties.ts'
 import { replay } from '../../../kafka/metadata/image/apply.ts'
 import { EMPTY_IMAGE } from '../../../kafka/metadata/image/image.ts'
-import { decideCreateAcls } from '../../../kafka/metadata/security/acls.ts'
+import { decideCreateAcls } from '../../../kafka/metadata/testing/acls.ts'
 import { ImageAuthorizer } from '../../../node/adapters/image-authorizer.ts'
 import type { Results } from '../harness/benchmark.ts'
 
