@@ -11,8 +11,6 @@ import { authenticationBenchmark } from './broker/authentication.ts'
 import { authorizationBenchmark } from './broker/authorization.ts'
 import { connectionsBenchmark, tlsConnectionsBenchmark } from './broker/connections.ts'
 import { consoleBenchmark } from './broker/console.ts'
-import { coordinatorLoadBenchmark } from './broker/coordinator-load.ts'
-import { countingBenchmark } from './broker/counting.ts'
 import { deletionsBenchmark } from './broker/deletions.ts'
 import { manyGroupsBenchmark } from './broker/many-groups.ts'
 import { recordSearch } from './broker/record-search.ts'
@@ -20,9 +18,7 @@ import { registryBenchmarks } from './broker/schema-registry.ts'
 import { scrapeBenchmark } from './broker/scrape.ts'
 import type { LoadJob } from './clients/load-job.ts'
 import { nodeClientsBenchmark } from './clients/node-clients.ts'
-import { backlogBenchmark, catchUpBenchmark } from './cluster/backlog.ts'
-import { controllerBenchmark } from './cluster/controller-failover.ts'
-import { copyBenchmark } from './cluster/copy.ts'
+import { backlogBenchmark } from './cluster/backlog.ts'
 import {
   type Fault,
   failoverBenchmark,
@@ -33,17 +29,8 @@ import { groupJoinBenchmark } from './cluster/group-join.ts'
 import { idleBenchmark } from './cluster/idle.ts'
 import { KEYED_BENCHMARKS } from './cluster/keyed.ts'
 import { manyReplicasBenchmark, type Shape } from './cluster/many-replicas.ts'
-import { npmStartBenchmark } from './cluster/npm-start.ts'
-import { pacedBenchmark } from './cluster/paced.ts'
-import { rebalanceBenchmark } from './cluster/rebalance.ts'
 import { SHARE_GROUP_BENCHMARK } from './cluster/share-groups.ts'
-import { simulationBenchmark } from './cluster/simulation.ts'
-import { timelineBenchmark } from './cluster/timeline.ts'
-import {
-  delayedEndBenchmark,
-  prepareTransactions,
-  transactionCostBenchmark,
-} from './cluster/transactions.ts'
+import { prepareTransactions, transactionCostBenchmark } from './cluster/transactions.ts'
 import {
   alternating,
   type Benchmark,
@@ -57,10 +44,8 @@ import { FRESH_WARM_SECONDS, usageOf, warmUp } from './harness/warm-up.ts'
 import { queueBenchmark } from './queue/queue.ts'
 import { QUERIES, type Query } from './streams/nexmark-queries.ts'
 import { nexmarkBenchmark, type StreamsWork, streamsBenchmark } from './streams/streams.ts'
-import { streamsDriverBenchmark } from './streams/streams-driver.ts'
 import { streamsStateBenchmark } from './streams/streams-state.ts'
 import { tiersBenchmark } from './tier/tiers.ts'
-import { transportBenchmark } from './transport/transport.ts'
 
 const LOAD: Omit<LoadJob, 'port' | 'topic' | 'seconds' | 'warmSeconds'> = {
   kind: 'produce',
@@ -438,7 +423,6 @@ export const BENCHMARKS: readonly Benchmark[] = [
   produceBenchmark('durable-250-1', { ...DURABLE }, SYNCED),
   produceBenchmark('durable-250-50', { ...DURABLE, partitions: 50 }, SYNCED, false),
   { name: 'start', startsOwnServers: true, runs: 3, inShort: true, run: startBenchmark },
-  { name: 'npm-start', startsOwnServers: true, runs: 3, inShort: false, run: npmStartBenchmark },
   {
     name: 'idle',
     startsOwnServers: true,
@@ -465,43 +449,11 @@ export const BENCHMARKS: readonly Benchmark[] = [
     { ...LARGE, partitions: 6, connections: 6 },
     UNSYNCED,
   ),
-  {
-    name: 'replication-transport',
-    startsOwnServers: true,
-    runs: 3,
-    inShort: false,
-    run: transportBenchmark,
-  },
-  {
-    name: 'replication-grpc',
-    startsOwnServers: true,
-    runs: 2,
-    inShort: false,
-    run: (context) => copyBenchmark(context, { ...LOAD, ...LARGE, partitions: 6, connections: 6 }),
-  },
   replicatedBenchmark('replicated-durable-250', { connections: 50, inFlight: 5 }, SYNCED),
   replicatedBenchmark('replicated-100b-1x1', { inFlight: 1 }),
-  { name: 'paced-10mb', startsOwnServers: true, runs: 2, inShort: false, run: pacedBenchmark },
   ...KEYED_BENCHMARKS,
   SHARE_GROUP_BENCHMARK,
-  { name: 'timeline', startsOwnServers: true, runs: 1, inShort: false, run: timelineBenchmark },
-  { name: 'simulation', startsOwnServers: true, runs: 1, inShort: false, run: simulationBenchmark },
   { name: 'start-3', startsOwnServers: true, runs: 3, inShort: false, run: groupStartBenchmark },
-  {
-    name: 'controller-kill',
-    startsOwnServers: true,
-    runs: 1,
-    inShort: false,
-    run: controllerBenchmark,
-  },
-  {
-    name: 'catch-up',
-    startsOwnServers: true,
-    runs: 1,
-    inShort: false,
-    run: (context) =>
-      catchUpBenchmark(context, { ...LOAD, ...LARGE, partitions: 6, connections: 6 }),
-  },
   {
     name: 'backlog-10gb',
     startsOwnServers: true,
@@ -565,41 +517,12 @@ export const BENCHMARKS: readonly Benchmark[] = [
   streams('streams-join', { work: 'join', guarantee: 'at-least-once' }),
   streams('streams-join-once', { work: 'join', guarantee: 'exactly-once' }),
   ...(Object.keys(QUERIES) as Query[]).map(nexmark),
-  {
-    name: 'streams-driver',
-    startsOwnServers: true,
-    runs: 3,
-    inShort: false,
-    run: streamsDriverBenchmark,
-  },
   { name: 'queue', startsOwnServers: true, runs: 3, inShort: false, run: queueBenchmark },
   transactionCost('transaction-cost-1kb', { batches: 10, valueBytes: 1000 }),
   transactionCost('transaction-cost-100b', { batches: 1, valueBytes: 100 }),
-  {
-    name: 'delayed-end',
-    startsOwnServers: true,
-    runs: 1,
-    inShort: false,
-    run: delayedEndBenchmark,
-  },
   failover('kill', 20),
   failover('stop', 10),
   failover('restart', 10),
-  {
-    name: 'counting',
-    alias: 'metrics-overhead',
-    startsOwnServers: true,
-    runs: 2,
-    inShort: false,
-    run: (context) => countingBenchmark(context, { ...LOAD, partitions: 6, connections: 8 }),
-  },
-  {
-    name: 'coordinator-load',
-    startsOwnServers: true,
-    runs: 1,
-    inShort: false,
-    run: coordinatorLoadBenchmark,
-  },
   {
     name: 'any-requests',
     startsOwnServers: true,
@@ -609,7 +532,6 @@ export const BENCHMARKS: readonly Benchmark[] = [
   },
   { name: 'node-clients', startsOwnServers: true, inShort: false, run: nodeClientsBenchmark },
   { name: 'tiers', startsOwnServers: true, runs: 1, inShort: false, run: tiersBenchmark },
-  { name: 'rebalance', startsOwnServers: true, runs: 3, inShort: false, run: rebalanceBenchmark },
   { name: 'record-search', startsOwnServers: true, runs: 1, inShort: false, run: recordSearch },
   { name: 'console-10000', startsOwnServers: true, runs: 1, inShort: false, run: consoleBenchmark },
   { name: 'scrape-2000', startsOwnServers: true, runs: 1, inShort: false, run: scrapeBenchmark },

@@ -2,18 +2,20 @@
  * Measures reads of a large backlog on three nodes: by a follower that catches up while clients
  * produce, and by the Java and librdkafka consumers. One node leads all partitions.
  */
+
 import { join } from 'node:path'
-import type { Cluster } from '../../../libraries/client/cluster.ts'
+import { realClock } from '../../../base/real/clock.ts'
+import { realNetwork } from '../../../base/real/network.ts'
+import { Cluster } from '../../../libraries/client/cluster.ts'
 import { recordBatch, sampleValues } from '../../rig/frames.ts'
 import { sleep } from '../../rig/processes.ts'
-import { type ServerGroup, waitUntilInSync } from '../../rig/server-group.ts'
+import { ServerGroup, waitUntilInSync } from '../../rig/server-group.ts'
 import { COMPAT_SOURCES, prepareKafkaLibs, preparePython, run } from '../../rig/toolchains.ts'
 import type { LoadJob } from '../clients/load-job.ts'
 import { PacedSender, quantile } from '../clients/paced-sender.ts'
 import type { BenchmarkContext, Results } from '../harness/benchmark.ts'
 import { cpuSecondsOf, peakResidentBytes, runLoadProcess } from '../harness/measure.ts'
 import { dropPageCache } from '../harness/page-cache.ts'
-import { withGroup } from './controller-failover.ts'
 import { makeReplicatedTopic } from './failover.ts'
 
 const TOPIC = 'backlog'
@@ -31,10 +33,6 @@ interface Setup {
   readonly group: ServerGroup
   readonly observer: Cluster
   readonly load: Load
-}
-
-export function catchUpBenchmark(context: BenchmarkContext, load: Load): Promise<Results> {
-  return withGroup(context, (group, observer) => catchUp({ context, group, observer, load }, 2))
 }
 
 export function backlogBenchmark(context: BenchmarkContext, load: Load): Promise<Results> {
@@ -139,4 +137,20 @@ async function readByLibrdkafka(bootstrap: string, records: number): Promise<num
   const { code, stdout, stderr } = await run(await preparePython(), words)
   if (code !== 0) throw new Error(`librdkafka did not read all records: ${stderr}`)
   return Number(stdout)
+}
+
+async function withGroup<T>(
+  { target }: BenchmarkContext,
+  run: (group: ServerGroup, observer: Cluster) => Promise<T>,
+): Promise<T> {
+  const group = await ServerGroup.start({ ...target.options, count: 3 })
+  const bootstrap = group.nodes.map((node) => node.bootstrap)
+  const deps = { network: realNetwork, clock: realClock }
+  const observer = new Cluster(deps, { bootstrap, clientId: 'observer', timeoutMs: 5000 })
+  try {
+    return await run(group, observer)
+  } finally {
+    await observer.close()
+    await group.remove()
+  }
 }

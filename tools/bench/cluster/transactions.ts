@@ -1,7 +1,6 @@
 /**
- * Measures transaction throughput and CPU cost, and checks that a delayed EndTxn request cannot
- * affect the next transaction. The producers are minimal, so that the results reflect the brokers
- * rather than a client library.
+ * Measures transaction throughput and CPU cost. The producers are minimal, so that the results
+ * reflect the brokers rather than a client library.
  */
 import { realClock } from '../../../base/real/clock.ts'
 import { realNetwork } from '../../../base/real/network.ts'
@@ -16,13 +15,11 @@ import {
 import { produce } from '../../../base/wire/messages/00-produce.ts'
 import { createTopics } from '../../../base/wire/messages/19-create-topics.ts'
 import { initProducerId } from '../../../base/wire/messages/22-init-producer-id.ts'
-import { addPartitionsToTxn } from '../../../base/wire/messages/24-add-partitions-to-txn.ts'
 import { endTxn } from '../../../base/wire/messages/26-end-txn.ts'
 import { Cluster } from '../../../libraries/client/cluster.ts'
 import type { BrokerConnection } from '../../../libraries/client/connection.ts'
 import { lookUpCoordinator, TRANSACTION_KEY } from '../../../libraries/client/coordinator.ts'
 import { check } from '../../../libraries/client/errors.ts'
-import { readCommitted, textOf } from '../../rig/java-program.ts'
 import { sleep } from '../../rig/processes.ts'
 import { ServerGroup } from '../../rig/server-group.ts'
 import type { BenchmarkContext, Prepared, Results } from '../harness/benchmark.ts'
@@ -33,15 +30,9 @@ const TIMEOUT_MS = 20_000
 const RETRY_BACKOFF_MS = 2
 const PRODUCERS = 16
 const VALUE = Buffer.alloc(100, 'v')
-const TRIALS = 1000
-const TOPICS = ['a', 'b']
 
-/**
- * The API versions before and after KIP-890. Before it, a producer sends AddPartitionsToTxn itself
- * and keeps the same epoch across transactions.
- */
-const OLD = { produce: 11, addPartitions: 3, end: 4 }
-const NEW = { produce: 12, end: 5 }
+/** The API versions of KIP-890, with which the broker adds a partition at its first write. */
+const VERSIONS = { produce: 12, end: 5 }
 
 interface TopicPartition {
   readonly topic: string
@@ -52,22 +43,14 @@ interface TopicPartition {
 class ThinProducer {
   readonly #cluster: Cluster
   readonly #id: string | null
-  readonly #isOld: boolean
   #coordinator: BrokerConnection | undefined
   #producerId = -1
   #epoch = -1
   readonly #sequences = new Map<string, number>()
-  /** Partitions added to the open transaction. Only the old protocol needs them. */
-  readonly #added = new Set<string>()
 
-  constructor(cluster: Cluster, id: string | null, isOld = false) {
+  constructor(cluster: Cluster, id: string | null) {
     this.#cluster = cluster
     this.#id = id
-    this.#isOld = isOld
-  }
-
-  get endVersion(): number {
-    return this.#isOld ? OLD.end : NEW.end
   }
 
   /** Builds the EndTxn request for the open transaction, so that it can be sent later. */
@@ -91,7 +74,6 @@ class ThinProducer {
       ),
     )
     this.#adoptEpoch(response)
-    this.#added.clear()
   }
 
   /** Connects to the coordinator. Each `lane` gets its own connection. */
@@ -111,9 +93,6 @@ class ThinProducer {
 
   async write({ topic, partition }: TopicPartition, values: readonly Buffer[]): Promise<void> {
     const name = `${topic}/${partition}`
-    if (this.#id !== null && this.#isOld && !this.#added.has(name))
-      await this.#add(topic, partition)
-    this.#added.add(name)
     const baseSequence = this.#sequences.get(name) ?? 0
     const timestampMs = Date.now()
     const records = encodeBatch(
@@ -129,7 +108,7 @@ class ThinProducer {
     const leader = await this.#cluster.node(leaderId, `${this.#producerId}`)
     const topicData = [{ name: topic, partitionData: [{ index: partition, records }] }]
     const body = { transactionalId: this.#id, acks: -1, timeoutMs: TIMEOUT_MS, topicData }
-    const version = this.#isOld ? OLD.produce : NEW.produce
+    const version = VERSIONS.produce
     await withRetries(async () => {
       const response = await leader.request(produce, body, TIMEOUT_MS, version)
       return { errorCode: response.responses[0]!.partitionResponses[0]!.errorCode }
@@ -137,33 +116,12 @@ class ThinProducer {
     this.#sequences.set(name, baseSequence + values.length)
   }
 
-  async #add(topic: string, partition: number): Promise<void> {
-    const body = {
-      v3AndBelowTransactionalId: this.#id ?? '',
-      v3AndBelowProducerId: this.#producerId,
-      v3AndBelowProducerEpoch: this.#epoch,
-      v3AndBelowTopics: [{ name: topic, partitions: [partition] }],
-    }
-    await withRetries(async () => {
-      const version = OLD.addPartitions
-      const response = await this.#coordinator!.request(
-        addPartitionsToTxn,
-        body,
-        TIMEOUT_MS,
-        version,
-      )
-      const result = response.resultsByTopicV3AndBelow[0]!.resultsByPartition[0]!
-      return { errorCode: result.partitionErrorCode }
-    })
-  }
-
   async end(committed: boolean): Promise<void> {
     const body = this.endRequest(committed)
     const response = await withRetries(() =>
-      this.#coordinator!.request(endTxn, body, TIMEOUT_MS, this.endVersion),
+      this.#coordinator!.request(endTxn, body, TIMEOUT_MS, VERSIONS.end),
     )
-    this.#added.clear()
-    if (!this.#isOld) this.#adoptEpoch(response)
+    this.#adoptEpoch(response)
   }
 
   #adoptEpoch({ producerId, producerEpoch }: { producerId: number; producerEpoch: number }): void {
@@ -346,75 +304,4 @@ export function transactionCostBenchmark(
     const ratio = costs.whole / costs.plain
     return { 'CPU us': costs.whole, 'CPU us plain': costs.plain, 'of plain': ratio }
   })
-}
-
-interface Trial {
-  readonly value: string
-  readonly isCommitted: boolean
-}
-
-/**
- * Simulates a client that times out on EndTxn and retries it on another connection. The original
- * request then arrives in the middle of the next transaction.
- */
-export function delayedEndBenchmark(context: BenchmarkContext): Promise<Results> {
-  const count = context.faults ?? TRIALS
-  return withNodes(context, 1, async (cluster) => {
-    await createAll(cluster, TOPICS, 1)
-    const trials: Trial[] = []
-    for (const isOld of [true, false]) {
-      const id = isOld ? 'old' : 'new'
-      let producer = new ThinProducer(cluster, id, isOld)
-      await producer.open()
-      for (let i = 0; i < count / 2; i++) {
-        // Cover all four combinations of commit and abort.
-        const pair = [i % 2 === 0, i % 4 < 2].map((isCommitted, at) => {
-          return { value: `${id}-${i}-${at}`, isCommitted }
-        })
-        trials.push(...pair)
-        try {
-          await delayEnd(producer, pair[0]!, pair[1]!, `${i}`)
-        } catch {
-          // The delayed request broke this producer. Replace it, which also fences it.
-          producer = new ThinProducer(cluster, id, isOld)
-          await producer.open()
-        }
-      }
-    }
-    return await countAnomalies(cluster, trials)
-  })
-}
-
-async function delayEnd(producer: ThinProducer, first: Trial, next: Trial, lane: string) {
-  const [a, b] = TOPICS.map((topic) => ({ topic, partition: 0 }))
-  const late = await producer.coordinator(`-late-${lane}`)
-  producer.useCoordinator(late)
-  await producer.write(a!, [Buffer.from(first.value)])
-  await producer.write(b!, [Buffer.from(first.value)])
-  const request = producer.endRequest(first.isCommitted)
-  const current = await producer.coordinator(`-${lane}`)
-  producer.useCoordinator(current)
-  await producer.end(first.isCommitted)
-  await producer.write(a!, [Buffer.from(next.value)])
-  await late.request(endTxn, request, TIMEOUT_MS, producer.endVersion)
-  late.close()
-  await producer.write(b!, [Buffer.from(next.value)])
-  await producer.end(next.isCommitted)
-}
-
-async function countAnomalies(cluster: Cluster, trials: readonly Trial[]): Promise<Results> {
-  const found = await Promise.all(
-    TOPICS.map(async (topic) => {
-      const records = await readCommitted(cluster, topic)
-      return new Set(records.map(({ value }) => textOf(value)))
-    }),
-  )
-  let torn = 0
-  let lost = 0
-  for (const { value, isCommitted } of trials) {
-    const counts = found.filter((values) => values.has(value)).length
-    if (isCommitted && counts === 0) lost++
-    else if (counts !== (isCommitted ? TOPICS.length : 0)) torn++
-  }
-  return { trials: trials.length / 2, torn, lost }
 }
